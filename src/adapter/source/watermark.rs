@@ -1,12 +1,12 @@
 //! Watermarks: values that grow when a row changes, and what "five minutes earlier" means for each kind.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time, UtcOffset, macros::format_description};
 
 use base::clock;
 
 /// How a watermark is written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
     /// Fourteen digits of local time, the form of old Oracle systems.
     #[serde(rename = "yyyymmddhh24miss")]

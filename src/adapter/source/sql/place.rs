@@ -36,6 +36,8 @@ struct Stored {
     unseen: Unseen,
     #[serde(skip_serializing_if = "Option::is_none")]
     by: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    format: Option<Kind>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_sought: bool,
 }
@@ -61,6 +63,8 @@ pub struct Place {
     window: Window,
     /// Table and column whose values these are; the released version did not say.
     by: Option<String>,
+    /// How they are written; the released version did not say.
+    format: Option<Kind>,
     /// The adapter has named others: this run of pages only finds where they end.
     pub is_sought: bool,
 }
@@ -89,6 +93,7 @@ impl Place {
             unseen: stored.unseen,
             window: Window::from_json(&json["window"]),
             by: stored.by,
+            format: stored.format,
             is_sought: stored.is_sought,
         }
     }
@@ -100,6 +105,13 @@ impl Place {
         let is_same = |known: &str| known.rsplit('.').zip(name.rsplit('.')).all(|(was, is)| was == is);
         let place = if self.by.as_deref().is_none_or(is_same) { self } else { Self { is_sought: true, ..Self::default() } };
         Self { by: Some(name), ..place }
+    }
+
+    /// The place among values of this format: the database refuses one of another, or puts it behind all its rows.
+    pub fn written_as(self, kind: Kind) -> Self {
+        let is_same = self.format.is_none_or(|known| known == kind);
+        let place = if is_same { self } else { Self { by: self.by, is_sought: true, ..Self::default() } };
+        Self { format: Some(kind), ..place }
     }
 
     /// As if everything before a moment, or a value of the counter, had been read.
@@ -139,8 +151,8 @@ impl Place {
             Cursor::After(mark, key) => (Some(mark), Some(key)),
         };
         let (window, alike) = (self.window.to_json(), Some(self.alike).filter(|alike| *alike > 0 && key.is_some()));
-        let Self { last, high, floor, checked, bound, touched, unseen, by, is_sought, .. } = self;
-        let stored = Stored { watermark, key, alike, last, high, floor, checked, bound, unseen, by, is_sought };
+        let Self { last, high, floor, checked, bound, touched, unseen, by, format, is_sought, .. } = self;
+        let stored = Stored { watermark, key, alike, last, high, floor, checked, bound, unseen, by, format, is_sought };
         let mut json = serde_json::to_value(stored).unwrap_or_default();
         json["window"] = window;
         if !touched.is_null() {

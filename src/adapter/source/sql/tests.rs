@@ -280,6 +280,23 @@ async fn milliseconds_that_are_taken_for_seconds_lead_to_the_option() {
     assert!(batch.bad[0].faults[0].to_string().contains("`watermark_format`"));
 }
 
+/// The place in milliseconds lay behind every counter: no row came any more, and nothing told of it.
+#[tokio::test]
+async fn another_format_has_the_table_read_again_and_is_followed() {
+    let folder = tempfile::tempdir().unwrap();
+    let make = "CREATE TABLE t (ID INTEGER, T INTEGER); INSERT INTO t VALUES (1, 1499043660)";
+    let (mut source, _database) = source_on(folder.path(), make, "unix").await;
+    let first = source.read(&Position::default(), 9).await.unwrap();
+
+    let (mut source, mut database) = source_on(folder.path(), "UPDATE t SET T = 1", "integer").await;
+    let changed = source.read(&first.next, 9).await.unwrap();
+    assert_eq!((changed.rows.len(), changed.again.as_deref()), (0, Some("")));
+
+    sqlx::raw_sql("INSERT INTO t VALUES (2, 2)").execute(&mut database).await.unwrap();
+    let next = source.read(&changed.next, 9).await.unwrap();
+    assert_eq!((next.rows.len(), next.again), (1, None));
+}
+
 /// The place among the values of the first column lay behind all of the second: no row came any more.
 #[tokio::test]
 async fn another_watermark_has_the_table_read_again_and_is_followed() {
