@@ -2,7 +2,7 @@
 //!
 //! An answer whose request cannot be opened waits in its file. The others are taken once: read again, they could undo a correction.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use super::{
     told::{Told, answers, torn},
 };
 use crate::exchange::{
-    BAD_ANSWER,
+    BAD_ANSWER, Subject,
     answer::{self, Taken},
     book::Books,
 };
@@ -107,13 +107,7 @@ impl Seen<'_> {
     /// Takes the answers out of `all` that may lack an account: the rest of one would count as all that its person has.
     /// Code and text of each.
     async fn refuse_torn(&self, rows: &[Vec<String>], all: &mut Vec<Told>) -> Result<Vec<(String, String)>, Error> {
-        let sql = "SELECT query_no FROM verification_query WHERE (provider || '') = $2 \
-                   AND query_no IN (SELECT value ->> 0 FROM {rows})";
-        // PostgreSQL takes no text with a zero byte.
-        let numbers = Arg::rows(rows.iter().map(|fields| fields[1].as_str()).filter(|number| !number.contains('\0')));
-        let found = self.books.store.read(sql, &[numbers, self.bank.into()]).await?;
-        let known: BTreeSet<String> = found.iter().map(|row| row.text(0)).collect();
-        let lacking = torn(rows, &known);
+        let lacking = torn(rows, &self.asked(rows).await?);
         let (mut stray, mut refused) = (Vec::new(), Vec::new());
         for told in all.as_slice() {
             if let Some(line) = lacking.get(told.number()) {
@@ -128,6 +122,25 @@ impl Seen<'_> {
         }
         all.retain(|told| !lacking.contains_key(told.number()));
         Ok(refused)
+    }
+
+    /// The queries to this bank that the lines name, each with the number of its person; none where the request is closed or cannot
+    /// be opened.
+    async fn asked(&self, rows: &[Vec<String>]) -> Result<BTreeMap<String, Option<String>>, Error> {
+        let sql = "SELECT q.query_no, q.member, v.members FROM verification_query q JOIN verification v ON v.request_no = q.request_no \
+                   WHERE (q.provider || '') = $2 AND q.query_no IN (SELECT value ->> 0 FROM {rows})";
+        // PostgreSQL takes no text with a zero byte.
+        let numbers: Vec<&str> = rows.iter().map(|fields| fields[1].as_str()).filter(|number| !number.contains('\0')).collect();
+        let mut asked = BTreeMap::new();
+        for chunk in numbers.chunks(CHUNK) {
+            let args = [Arg::rows(chunk.iter().copied()), self.bank.into()];
+            for row in self.books.store.read(sql, &args).await? {
+                let members: Vec<Subject> = self.books.open(row.str(2)).unwrap_or_default();
+                let member = usize::try_from(row.int(1)).ok().and_then(|place| members.get(place));
+                asked.insert(row.text(0), member.map(|member| member.id_number.clone()));
+            }
+        }
+        Ok(asked)
     }
 
     /// Earlier versions left a name in another case unread, so the first file of such a name may have lain here while later

@@ -1,9 +1,10 @@
 //! Answers from the lines of a file, and where in the file a fault of one stands.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use crate::exchange::upgraded;
 use base::error::Fault;
 
 /// The first line behind the header.
@@ -47,21 +48,28 @@ pub fn answers(lines: &[Vec<String>]) -> Vec<Told> {
     answers
 }
 
-/// The queries whose answers may lack an account, each with the line of that account. Its number is none of `known`, and it names
-/// their person, or names nobody and stands below.
-pub fn torn(lines: &[Vec<String>], known: &BTreeSet<String>) -> BTreeMap<String, u64> {
-    let mut lost: BTreeMap<&str, u64> = BTreeMap::new();
+/// The queries whose answers may lack an account, each with the line of that account. It names their person, or names nobody and
+/// stands below, and its number is that of no query about this person.
+///
+/// `asked` has the queries of the bank, each with the number of its person where that can still be read.
+pub fn torn(lines: &[Vec<String>], asked: &BTreeMap<String, Option<String>>) -> BTreeMap<String, u64> {
+    let is_in_place = |fields: &[String]| match asked.get(&fields[1]) {
+        Some(Some(person)) => fields[4].is_empty() || upgraded(person) == upgraded(&fields[4]),
+        Some(None) => true,
+        None => false,
+    };
+    let mut lost: BTreeMap<String, u64> = BTreeMap::new();
     let mut person = "";
     for (row, fields) in (FIRST..).zip(lines) {
         if !fields[4].is_empty() {
             person = fields[4].as_str();
         }
-        if !known.contains(&fields[1]) && fields[5] != "NONE" && has_account(fields) {
-            lost.entry(person).or_insert(row);
+        if fields[5] != "NONE" && has_account(fields) && !is_in_place(fields) {
+            lost.entry(upgraded(person)).or_insert(row);
         }
     }
-    let ours = lines.iter().filter(|fields| known.contains(&fields[1]));
-    ours.filter_map(|fields| lost.get(fields[4].as_str()).map(|row| (fields[1].clone(), *row))).collect()
+    let ours = lines.iter().filter(|fields| is_in_place(fields));
+    ours.filter_map(|fields| lost.get(&upgraded(&fields[4])).map(|row| (fields[1].clone(), *row))).collect()
 }
 
 fn has_account(fields: &[String]) -> bool {

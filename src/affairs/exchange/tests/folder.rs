@@ -120,7 +120,22 @@ async fn an_answer_is_not_taken_without_an_account_that_has_lost_its_number() {
         let fields = ["D", query, "王建国", "01", person, "FOUND", "62280001", "", "", "CNY", amount, "0.00", "", ""];
         line::write(Form::Csv, line::ANSWER, &fields).unwrap()
     };
-    for (query, person, expected) in [("", "", (0, 2)), ("Q-0", WIFE, (0, 2)), ("Q-0", "X2", (1, 1))] {
+    let member = json!({ "name": "李秀英", "id_number": "220171197202020063" });
+    let signed = json!({ "name": member["name"], "id_number": member["id_number"], "signed": true });
+    authorisation::put(&desk.books, &paper(json!({ "no": "SQ2", "members": [signed] }))).await.unwrap().unwrap();
+    let second = ask(
+        json!({ "request_no": "HD2", "authorisation": "SQ2", "household": "H2", "members": [member], "providers": ["CITIC"] }),
+    );
+    begin(&desk.books, &second, "operator").await.unwrap();
+    assert_eq!(states(&desk).await.len(), 2);
+    let hers = query_no("HD2", &second.members[0], "CITIC");
+    for (query, person, expected) in [
+        ("", "", (0, 2)),
+        ("Q-0", WIFE, (0, 2)),
+        ("Q-0", "220171700101005", (0, 2)),
+        (hers.as_str(), WIFE, (0, 2)),
+        ("Q-0", "X2", (1, 1)),
+    ] {
         let details = [detail(&number, WIFE, "1.00"), detail(query, person, "90000.00")];
         let folder = word(&desk, "HD1", "RSP", &details).await;
         assert_eq!(taken(&desk, &folder).await, expected, "{query} {person}");
