@@ -267,6 +267,13 @@ pub(super) async fn routers_hear_what_humans_decide(database: &Database) {
     one(&router, said("settlement", "1", ["", NUMBERS[0], "", "", "", ""])).await;
     let part = desk.split(&both, &["a/1", "d/1"].map(str::to_owned), "two after all").await.unwrap();
     assert_eq!((desk.index.by_number(NUMBERS[0]).await.unwrap(), part.records), (Some(part.split_key), 3));
+    // Taken along, one that had come since the merge cost its person the retired key; the other person lost hers to him.
+    let her = one(&router, said("a", "2", ["张一", "", "1960-03-04", "2", "", ""])).await.key;
+    let him = one(&router, said("a", "3", ["钱五", NUMBERS[1], "", "", "", ""])).await.key;
+    desk.merge(&her, &him, "by mistake", true).await.unwrap();
+    one(&router, said("settlement", "2", ["", NUMBERS[1], "", "", "", ""])).await;
+    let part = desk.split(&her, &["a/3".to_owned()], "two persons").await.unwrap();
+    assert_eq!((part.split_key, part.revived, part.records), (him, true, 2));
     invariants(&desk.store).await;
 }
 

@@ -64,19 +64,30 @@ impl StoreIndex {
     /// Splits a person: the named records go one way, the others the other. A key that a merge had retired comes back to
     /// the records that came with it; else the larger part keeps the key. The two are told apart from then on.
     ///
-    /// `records` are ids or beginnings of at least eight digits of them, or `system/reference`.
+    /// `records` are ids or beginnings of at least eight digits of them, or `system/reference`. The ids in `along` go with them;
+    /// most have come since a merge, so they do not keep a retired key from coming back.
     ///
     /// # Errors
     /// No such person or record, nothing left on one side, or the store failed.
-    pub async fn split(&self, tx: &mut Tx, key: &PersonKey, records: &[String], why: &Why) -> Result<Parted, Fault> {
+    pub async fn split(
+        &self,
+        tx: &mut Tx,
+        key: &PersonKey,
+        records: &[String],
+        along: &[String],
+        why: &Why,
+    ) -> Result<Parted, Fault> {
         let (key, _) = self.held(tx, key).await?;
         let failed = |error: Error| error.fault();
         let filed = tx.read(RECORDS, &[key.as_str().into()]).await.map_err(failed)?;
         let filed: Vec<Filed> =
             filed.iter().map(|row| Filed { id: row.text(0), name: row.text(1), first_key: row.text(2) }).collect();
         let redirects = redirects(tx, &key).await.map_err(failed)?;
-        let (named, rest) = parts(filed, records)?;
-        let (moved, stay, revived) = match (own_key(&named, &rest, &redirects), own_key(&rest, &named, &redirects)) {
+        let (mut named, rest) = parts(filed, records)?;
+        let (following, rest): (Vec<Filed>, Vec<Filed>) = rest.into_iter().partition(|filed| along.contains(&filed.id));
+        let retired = (own_key(&named, &rest, &redirects), own_key(&rest, &named, &redirects));
+        named.extend(following);
+        let (moved, stay, revived) = match retired {
             (Some(old), _) => (named, rest, Some(old)),
             (None, Some(old)) => (rest, named, Some(old)),
             _ if named.len() > rest.len() => (rest, named, None),

@@ -43,26 +43,27 @@ impl StoreIndex {
         Ok((filed(moved).chain(filed(with_moved)).collect(), filed(stay).chain(filed(with_stay)).collect()))
     }
 
-    /// The ids of the records that a human has named for a split, and of those that have no name and came by a number of theirs,
-    /// as settlements do. Left behind they would keep the number, and with it claims and caps, with the other person.
+    /// The ids of the records that have no name and came by a number of those that a human has named for a split, as settlements
+    /// do; never all the others. Left behind they would keep the number, and with it claims and caps, with the other person.
     ///
     /// # Errors
     /// As [`Self::split`].
-    pub async fn with_nameless(&self, tx: &mut Tx, key: &PersonKey, records: &[String]) -> Result<Vec<String>, Fault> {
+    pub async fn nameless_along(&self, tx: &mut Tx, key: &PersonKey, records: &[String]) -> Result<Vec<String>, Fault> {
         let (key, _) = self.held(tx, key).await?;
         let failed = |error: Error| error.fault();
         let found = tx.read(RECORDS, &[key.as_str().into(), "".into()]).await.map_err(failed)?;
         let all: Vec<(Filed, Said)> =
             found.iter().map(|row| self.record_and_word(row)).collect::<Result<_, _>>().map_err(failed)?;
         let (chosen, _) = parts(all.iter().map(|(filed, _)| filed.clone()).collect(), records)?;
-        let mut ids: BTreeSet<String> = chosen.into_iter().map(|filed| filed.id).collect();
-        let (nameless, with_name): (Vec<_>, Vec<_>) = all.into_iter().partition(|(_, said)| said.name.is_none());
-        let (going, staying): (Vec<_>, Vec<_>) = with_name.into_iter().partition(|(filed, _)| ids.contains(&filed.id));
-        // Where no name stays, those without one are what the human has told apart.
-        if !staying.is_empty() {
-            ids.extend(nameless.into_iter().filter(|(_, said)| speaks_of(said, &going, &staying)).map(|(filed, _)| filed.id));
+        let chosen: BTreeSet<String> = chosen.into_iter().map(|filed| filed.id).collect();
+        let (going, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|(filed, _)| chosen.contains(&filed.id));
+        let (nameless, staying): (Vec<_>, Vec<_>) = rest.into_iter().partition(|(_, said)| said.name.is_none());
+        let (along, left): (Vec<_>, Vec<_>) = nameless.into_iter().partition(|(_, said)| speaks_of(said, &going, &staying));
+        // Where nothing else stays, they are what the human has told apart.
+        if staying.is_empty() && left.is_empty() {
+            return Ok(Vec::new());
         }
-        Ok(ids.into_iter().collect())
+        Ok(along.into_iter().map(|(filed, _)| filed.id).collect())
     }
 
     fn record_and_word(&self, row: &Row) -> Result<(Filed, Said), Error> {
