@@ -65,6 +65,10 @@ async fn a_delivery_is_fetched_acknowledged_disputed_billed_and_sent_again() {
                 INSERT INTO receipt (delivery_id, subscription, at, receipt) SELECT 'd' || n, 'finance', n, $1 FROM n";
     side.running.hub.store.write(fill, &["x".repeat(1_000_000).into()]).await.unwrap();
     let bill = side.get("/v1/bills/1970-01-01").await;
+    // The time of its making was taken off the five minutes of the link.
+    let told = |place: usize| bill["link"].as_str().unwrap().split('.').nth(place).unwrap().parse::<i64>().unwrap();
+    let (made_at, expires) = (told(3), told(4));
+    assert!(expires - made_at > 300_000 && bill["expires_at"] == clock::rfc3339_of(expires), "{bill}");
     let answer = http::get(side.base.join(bill["link"].as_str().unwrap()).unwrap()).await.unwrap();
     assert_eq!((answer.content_length(), &bill["deliveries"]), (bill["bytes"].as_u64(), &json!(17)));
     assert_eq!(digest::sha256_hex(&answer.bytes().await.unwrap()), bill["sha256"]);

@@ -24,7 +24,7 @@ use super::{
 use base::{clock, signature::digest::Running};
 use store::ledger::receipt::Receipts;
 
-/// Milliseconds that a link is good.
+/// Milliseconds that a link is good, from the answer on: a long bill takes minutes to make.
 const GOOD: i64 = 300_000;
 /// Hex digits of its SHA-256 by which a link names a file.
 const DIGITS: usize = 16;
@@ -121,8 +121,8 @@ pub async fn show(
     let bill = Bill { partner: &caller.partner, day: date, open, made_at: clock::millis(), deliveries: usize::MAX };
     let mut lines = Lines::of(&api, &bill).await?;
     while lines.read().await?.is_some() {}
-    let (sha256, expires) = (lines.digests.sha256_hex(), bill.made_at + GOOD);
-    let token = token(&api, &Bill { deliveries: lines.deliveries, ..bill }, &sha256[..DIGITS]);
+    let (sha256, expires) = (lines.digests.sha256_hex(), clock::millis() + GOOD);
+    let token = token(&api, &Bill { deliveries: lines.deliveries, ..bill }, expires, &sha256[..DIGITS]);
     Ok(Json(json!({
         "date": clock::iso_date(date),
         // The bill of today still grows.
@@ -143,17 +143,22 @@ fn mac(api: &Api, text: &str) -> Option<Hmac<Sha256>> {
     Some(mac)
 }
 
-fn token(api: &Api, Bill { partner, day, open, made_at, deliveries }: &Bill<'_>, sha256: &str) -> String {
-    let text = format!("{partner}.{}.{open}.{made_at}.{deliveries}.{sha256}", clock::iso_date(*day));
+fn token(api: &Api, Bill { partner, day, open, made_at, deliveries }: &Bill<'_>, expires: i64, sha256: &str) -> String {
+    let text = format!("{partner}.{}.{open}.{made_at}.{expires}.{deliveries}.{sha256}", clock::iso_date(*day));
     let tag = mac(api, &text).map(|mac| hex::encode(mac.finalize().into_bytes())).unwrap_or_default();
     format!("{text}.{tag}")
 }
 
-/// The bill of a link that the hub has made, and how the SHA-256 of its file begins.
+/// The bill of a link that the hub has made and that is still good, and how the SHA-256 of its file begins.
 fn read<'a>(api: &Api, token: &'a str) -> Option<(Bill<'a>, &'a str)> {
     let (text, tag) = token.rsplit_once('.')?;
     mac(api, text)?.verify_slice(&hex::decode(tag).ok()?).ok()?;
-    let [partner, date, open, made_at, deliveries, sha256] = text.split('.').collect::<Vec<_>>()[..] else { return None };
+    let [partner, date, open, made_at, expires, deliveries, sha256] = text.split('.').collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    if clock::millis() > expires.parse::<i64>().ok()? {
+        return None;
+    }
     let (made_at, deliveries) = (made_at.parse().ok()?, deliveries.parse().ok()?);
     Some((Bill { partner, day: clock::parse_day(date)?, open: open.parse().ok()?, made_at, deliveries }, sha256))
 }
@@ -161,8 +166,7 @@ fn read<'a>(api: &Api, token: &'a str) -> Option<(Bill<'a>, &'a str)> {
 /// `GET /v1/files/{token}`: the link itself is the permission.
 pub async fn file(State(api): State<Api>, Path(token): Path<String>) -> Result<Response, Problem> {
     let not_found = |why: &str| Problem::from(NOT_FOUND).detail(format!("{why}: ask for the bill again"));
-    let good = read(&api, &token).filter(|(bill, _)| clock::millis() <= bill.made_at + GOOD);
-    let (bill, sha256) = good.ok_or_else(|| not_found("the link is not good or no longer good"))?;
+    let (bill, sha256) = read(&api, &token).ok_or_else(|| not_found("the link is not good or no longer good"))?;
     let (mut lines, mut text) = (Lines::of(&api, &bill).await?, String::new());
     while let Some(piece) = lines.read().await? {
         if lines.bytes <= LONGEST_ANSWER {
