@@ -97,18 +97,13 @@ pub(super) async fn audit(global: &Global, dir: &Path, args: AuditArgs) -> anyho
 
 pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
-    let spec = Arc::new(find(dir, &args.system)?);
     store.migrate().await.map_err(|error| error.fault())?;
-    let keys = crate::cli::keys_of(&config, &store).await?;
+    // A reading may outlive the folder of its adapter, and keeps a gap from being written off.
+    let latest = order::list(&store, Some(args.system.as_str()), 1).await.map_err(|error| error.fault())?;
+    let is_known = latest.iter().any(|one| one.system == args.system);
     // As orders name it, also where the shell has completed it to `funeral/`.
-    let system = spec.slug.as_str();
-    let Which { object, since, file, deliver, deletions } = args.which;
-    let asked = Asked { object, since, file, deliver, deletions };
-    if args.dry_run {
-        let context = SourceContext { store: store.clone(), inbox: config.inbox(), env: config.env.clone() };
-        let sights = look(&spec, &asked, &store, &keys, &context).await.map_err(Faults)?;
-        return show(&sights, args.format);
-    }
+    let slug = if is_known { args.system.clone() } else { find(dir, &args.system)?.slug.to_string() };
+    let (system, keys) = (slug.as_str(), crate::cli::keys_of(&config, &store).await?);
     if args.stop {
         let stopped = order::stop(&store, system).await.map_err(|error| error.fault())?;
         if args.format.is_json() {
@@ -122,6 +117,14 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
         let orders = order::list(&store, Some(system), SHOWN).await.map_err(|error| error.fault())?;
         output::if_cut(orders.len(), SHOWN, "`civilhub ledger export` has every order");
         return status(&orders, args.format);
+    }
+    let spec = Arc::new(find(dir, &args.system)?);
+    let Which { object, since, file, deliver, deletions } = args.which;
+    let asked = Asked { object, since, file, deliver, deletions };
+    if args.dry_run {
+        let context = SourceContext { store: store.clone(), inbox: config.inbox(), env: config.env.clone() };
+        let sights = look(&spec, &asked, &store, &keys, &context).await.map_err(Faults)?;
+        return show(&sights, args.format);
     }
     warn_unless_read(&config, &store, system).await?;
     ask(&store, &keys, &spec, &asked, &args.by, args.format).await

@@ -34,6 +34,11 @@ const CASES: &[(&str, i32, &str)] = &[
     ("partner backfill bigdata --stop", 1, "error CH-6601"),
     ("partner backfill bigdata --status", 1, "error CH-6601"),
     ("partner backfill removed --stop", 0, ""),
+    ("adapter reread funerl --stop", 1, "error CH-1011"),
+    ("adapter reread '' --status", 1, "error CH-1011"),
+    ("adapter reread removed", 1, "error CH-1011"),
+    ("adapter reread removed --status", 0, ""),
+    ("adapter reread removed --stop", 0, ""),
     ("supervise list --data DIR/broken", 1, "error CH-8"),
     ("supervise list --data DIR/none", 0, ""),
     ("bundle --config DIR/none.toml --out DIR/keys.toml", 1, "error CH-1043"),
@@ -48,6 +53,10 @@ async fn what_the_hub_does_not_know_is_told() {
     // Of a partner whose file is gone.
     let sql = "INSERT INTO backfill (id, partner, agreement, since, state, last, pack, slot, seen, sent, asked_at, at) \
                VALUES ('b', 'removed', '', '', 'done', 0, 0, 0, 0, 0, 1, 1)";
+    store.write(sql, &[]).await.unwrap();
+    // Of a system whose folder is gone.
+    let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, \
+               refused, reason, asked_at, at) VALUES ('r', 'removed', 'o', 0, '', '', 0, 0, 'open', 'null', 0, 0, 0, 0, '', 1, 1)";
     store.write(sql, &[]).await.unwrap();
     std::fs::create_dir(dir.path().join("broken")).unwrap();
     std::fs::write(dir.path().join("broken/hub.db"), "no database ".repeat(100)).unwrap();

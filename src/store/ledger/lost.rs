@@ -83,7 +83,8 @@ async fn certain(store: &Store, system: &str) -> Result<(), Error> {
         return Err(refused("no hub runs that would count the queues".to_owned(), "start it first"));
     }
     if !store.read("SELECT 1 FROM reread WHERE system = $1 AND state = 'open' LIMIT 1", &[system.into()]).await?.is_empty() {
-        return Err(refused(format!("`{system}` is still being read again"), "try again when that is done"));
+        let hint = format!("try again when that is done, or end it with `civilhub adapter reread {system} --stop`");
+        return Err(refused(format!("`{system}` is still being read again"), &hint));
     }
     if books::waiting(store).await? > 0 {
         return Err(refused("records may still wait for a router".to_owned(), "try again in a minute"));
