@@ -37,7 +37,7 @@ struct Stored {
     #[serde(skip_serializing_if = "Option::is_none")]
     by: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    format: Option<Kind>,
+    format: Option<(Kind, String)>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_sought: bool,
 }
@@ -63,8 +63,8 @@ pub struct Place {
     window: Window,
     /// Table and column whose values these are; the released version did not say.
     by: Option<String>,
-    /// How they are written; the released version did not say.
-    format: Option<Kind>,
+    /// How they are written, and the columns of the key; the released version did not say.
+    format: Option<(Kind, String)>,
     /// The adapter has named others: this run of pages only finds where they end.
     pub is_sought: bool,
 }
@@ -107,11 +107,13 @@ impl Place {
         Self { by: Some(name), ..place }
     }
 
-    /// The place among values of this format: the database refuses one of another, or puts it behind all its rows.
-    pub fn written_as(self, kind: Kind) -> Self {
-        let is_same = self.format.is_none_or(|known| known == kind);
+    /// The place among values of this format: the database refuses one of another, or puts it behind all its rows. So it does
+    /// with the value of another key, which a cursor has only among the rows of one watermark.
+    pub fn written_as(self, kind: Kind, key: &[String]) -> Self {
+        let (key, has_key) = (key.join(",").to_lowercase(), matches!(self.cursor, Cursor::After(..)));
+        let is_same = self.format.as_ref().is_none_or(|known| known.0 == kind && (known.1 == key || !has_key));
         let place = if is_same { self } else { Self { by: self.by, is_sought: true, ..Self::default() } };
-        Self { format: Some(kind), ..place }
+        Self { format: Some((kind, key)), ..place }
     }
 
     /// As if everything before a moment, or a value of the counter, had been read.

@@ -110,7 +110,7 @@ impl SqlSource {
     /// Pages up to the first that has news.
     async fn pages(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let table = self.table().await?;
-        let mut place = Place::of(position).by(&self.name, &self.watermark).written_as(self.kind);
+        let mut place = Place::of(position).by(&self.name, &self.watermark).written_as(self.kind, &self.key);
         place.measure(self.kind);
         if self.has_text_times(&table) {
             place.widen(self.kind, self.overlap, self.overlap(&table));

@@ -297,6 +297,19 @@ async fn another_format_has_the_table_read_again_and_is_followed() {
     assert_eq!((next.rows.len(), next.again), (1, None));
 }
 
+/// The value of the first key was held against the second: rows of that watermark with a lower one never came.
+#[tokio::test]
+async fn another_key_in_the_middle_of_a_poll_has_the_table_read_again() {
+    for (max, again) in [(2, Some("")), (9, None)] {
+        let folder = tempfile::tempdir().unwrap();
+        let make = "CREATE TABLE t (ID INTEGER, T INTEGER, B INTEGER); INSERT INTO t VALUES (1, 7, 3), (2, 7, 2), (3, 7, 1)";
+        let (mut source, _database) = source_on(folder.path(), make, "integer").await;
+        let first = source.read(&Position::default(), max).await.unwrap();
+        (source.key, source.table) = (vec!["B".to_owned()], None);
+        assert_eq!(source.read(&first.next, 9).await.unwrap().again.as_deref(), again, "{max}");
+    }
+}
+
 /// The place among the values of the first column lay behind all of the second: no row came any more.
 #[tokio::test]
 async fn another_watermark_has_the_table_read_again_and_is_followed() {
