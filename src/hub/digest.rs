@@ -6,8 +6,8 @@ use std::{collections::BTreeMap, fs, path::Path};
 use base::{
     config::{BusKind, Config, keys::Keys},
     domain::keyed_hash::KeyedHash,
-    servers,
 };
+use bus::rabbit::vhost;
 pub use store::process::KEYS;
 use store::process::{digest, digest_of, hash_of_plans};
 
@@ -30,8 +30,8 @@ pub fn plans(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
     ];
     let mut plans = BTreeMap::from([("settings".to_owned(), digest(&hash, &settings)), (KEYS.to_owned(), digest_of(keys))]);
     // A part of its own: a process of an earlier version has none, and is not told for that.
-    if bus.kind == BusKind::Rabbitmq {
-        plans.insert("vhosts".to_owned(), digest(&hash, &vhost(&bus.url)));
+    if let Some(name) = vhost(&bus.url).filter(|_| bus.kind == BusKind::Rabbitmq) {
+        plans.insert("vhosts".to_owned(), digest(&hash, &name));
     }
     for (name, folder) in folders {
         let mut text = String::new();
@@ -39,13 +39,6 @@ pub fn plans(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
         plans.insert(name.to_owned(), digest(&hash, &text));
     }
     plans
-}
-
-/// The vhost of a broker's address; empty for `/`, however that is written.
-fn vhost(address: &str) -> String {
-    let node = servers::each(address).first().and_then(|node| url::Url::parse(node).ok());
-    let path = node.map(|node| node.path().replace("%2f", "/").replace("%2F", "/")).unwrap_or_default();
-    path.trim_start_matches('/').to_owned()
 }
 
 /// Adds a line for each file that a hub reads: samples and examples are for developers, names with a dot for volumes.
@@ -96,5 +89,8 @@ mod tests {
         assert_eq!(first, look("amqps://router:other@b:5671,a:5671/%2F?cacertfile=/etc/ca.pem"));
         assert_eq!(first, look("amqp://hub:secret@a"));
         assert_ne!(first, look("amqp://hub:secret@a:5672,b:5672/civilhub"));
+        assert_ne!(look("amqp://a/civilhub"), look("amqp://a/%2fcivilhub"));
+        assert_eq!(look("amqp://a/civil@hub"), look("amqp://a/civil%40hub"));
+        assert!(!look("no address").contains_key("vhosts"), "that is no fault of a process");
     }
 }

@@ -52,6 +52,11 @@ impl Dial {
     }
 }
 
+/// The vhost of an address as the broker is asked for it; nothing if the address cannot be read.
+pub fn vhost(url: &str) -> Option<String> {
+    Some(node(servers::each(url).first()?)?.vhost)
+}
+
 /// The library takes an address of IPv6 for none, and would log in at `localhost`.
 fn node(url: &str) -> Option<AMQPUri> {
     let mut node: AMQPUri = url.parse().ok()?;

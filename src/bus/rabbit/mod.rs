@@ -32,6 +32,7 @@ mod publish;
 pub mod tap;
 mod topology;
 
+pub use self::dial::vhost;
 use self::{
     consumer::RabbitConsumer,
     dial::Dial,
