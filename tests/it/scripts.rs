@@ -34,6 +34,8 @@ const CASES: &[(&str, i32, &str)] = &[
     ("partner backfill bigdata --stop", 1, "error CH-6601"),
     ("partner backfill bigdata --status", 1, "error CH-6601"),
     ("partner backfill removed --stop", 0, ""),
+    ("partner key retire bigdata 1", 1, "error CH-6601"),
+    ("partner key retire removed 1", 0, ""),
     ("adapter reread funerl --stop", 1, "error CH-1011"),
     ("adapter reread '' --status", 1, "error CH-1011"),
     ("adapter reread removed", 1, "error CH-1011"),
@@ -53,6 +55,9 @@ async fn what_the_hub_does_not_know_is_told() {
     // Of a partner whose file is gone.
     let sql = "INSERT INTO backfill (id, partner, agreement, since, state, last, pack, slot, seen, sent, asked_at, at) \
                VALUES ('b', 'removed', '', '', 'done', 0, 0, 0, 0, 0, 1, 1)";
+    store.write(sql, &[]).await.unwrap();
+    let sql =
+        "INSERT INTO partner_key (partner, serial, public_key, added_at, valid_to, added_by) VALUES ('removed', 1, '', 1, 0, '')";
     store.write(sql, &[]).await.unwrap();
     // Of a system whose folder is gone.
     let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, \

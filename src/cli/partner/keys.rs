@@ -128,8 +128,10 @@ async fn public_keys(global: &Global, command: Public) -> anyhow::Result<ExitCod
     let partner = match &command {
         Public::Add { partner, .. } | Public::List { partner, .. } | Public::Retire { partner, .. } => partner.clone(),
     };
-    // With a fault in its file a partner goes on as it was, and so do its keys: a stolen one must be ended all the same.
-    there(global, &partner)?;
+    // Keys outlive a fault in the file of their partner, and the file itself: a stolen one must be ended all the same.
+    if keys::of(&store, &partner).await.map_err(|error| error.fault())?.is_empty() {
+        there(global, &partner)?;
+    }
     let (who, signing) = (user(), audit::keys(&config, &store).await?);
     let by = Actor { name: &who, keys: signing.as_ref() };
     match command {
