@@ -23,6 +23,11 @@ use store::{Error, Store};
 /// # Errors
 /// The store failed.
 pub async fn partners(hub: Arc<Hub>) -> Result<Vec<SubscriptionId>, Error> {
+    of(&hub).await
+}
+
+/// As [`partners`], for who has borrowed the hub.
+pub(crate) async fn of(hub: &Hub) -> Result<Vec<SubscriptionId>, Error> {
     among(&hub.agreements, &hub.registry, &hub.store, &hub.keys, clock::today()).await
 }
 

@@ -129,6 +129,7 @@ const MAY: &[(&str, &str)] = &[
     ("fuzz::texts", "check shelf"),
     ("fuzz::web", "check shelf"),
     ("hub::alive", "digest"),
+    ("hub::astray", "keyed"),
     ("hub::doctor", "alive digest exchange lasting oidc retention tables tls validity"),
     ("hub::exchange", "boxes lasting query_xml"),
     ("hub::flow", "alive"),

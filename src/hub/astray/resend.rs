@@ -9,7 +9,7 @@ use super::{
     missed::{Missed, name},
     way::{Known, Way},
 };
-use crate::Hub;
+use crate::{Hub, keyed};
 use base::{
     clock,
     envelope::{Event, Op},
@@ -19,6 +19,7 @@ use bus::{
     Message,
     send::{self, Ordered, Sent},
 };
+use people::desk::{SYSTEM, notify};
 use store::{
     Error,
     dead::{self, Letter, State},
@@ -61,6 +62,18 @@ pub(super) async fn take_care(hub: &Hub, mut missed: Vec<Missed>, cancel: &Cance
             None => lost.push(one),
         }
     }
+    // Last, so that little time lies between the look at later changes and the publish.
+    let mut changes = Box::pin(changes_of_keys(hub, &lost)).await?;
+    for one in std::mem::take(&mut lost) {
+        match changes.remove(one.delivery.as_str()) {
+            Some(message) => {
+                // All of them are true today, in any order.
+                messages.push(Ordered { message, order: 0, round: 0 });
+                sent.push(one);
+            }
+            None => lost.push(one),
+        }
+    }
     loop {
         let (limit, left) = match send::publish(hub.bus.as_ref(), messages, cancel).await {
             Sent::All => return write_down(hub, &sent, &past, &lost).await,
@@ -72,6 +85,17 @@ pub(super) async fn take_care(hub: &Hub, mut missed: Vec<Missed>, cancel: &Cance
         lost.extend(sent.extract_if(.., |one| large.contains(one.delivery.as_str())));
         messages = left.into_iter().filter(|one| one.fits(limit)).collect();
     }
+}
+
+/// The hub keeps no copy of a merge or split, but the person index can make it again. By delivery id.
+async fn changes_of_keys(hub: &Hub, lost: &[Missed]) -> Result<BTreeMap<String, Message>, Error> {
+    let events: BTreeSet<String> =
+        lost.iter().filter(|one| one.stands.system_name() == SYSTEM).map(|one| one.stands.id.as_str().to_owned()).collect();
+    if events.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let entitled = keyed::of(hub).await?;
+    notify::again(&hub.store, &events, &entitled).await
 }
 
 /// Ledger, books and dead letters, in one transaction. What was sent again is owed as before.
@@ -121,7 +145,10 @@ fn letter(one: &Missed, state: State) -> Letter {
 }
 
 fn cure(system: &str) -> &'static str {
-    if [people::desk::SYSTEM, affairs::service::SYSTEM].contains(&system) {
+    if system == SYSTEM {
+        "a merge or split that comes late can do harm: have the receiver forget the changes that it keeps, send it the person keys of \
+         today with `civilhub partner backfill <partner>`, then discard the dead letter"
+    } else if system == affairs::service::SYSTEM {
         "the hub itself made it, and no source has it: tell the receiver by other means, then discard the dead letter"
     } else {
         "read the source again and deliver what it has: `civilhub adapter reread <system> --deliver`"
@@ -137,5 +164,6 @@ mod tests {
     fn only_a_source_is_read_again() {
         let rereads = ["funeral", "person-index", "community-services"].map(|system| cure(system).contains("reread"));
         assert_eq!(rereads, [true, false, false]);
+        assert!(cure("person-index").contains("partner backfill"));
     }
 }

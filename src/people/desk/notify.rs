@@ -4,6 +4,7 @@
 //! purpose of that record. Ids are derived from the event: after a crash the same deliveries are published again and known by
 //! their ids.
 
+mod again;
 mod holders;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -11,6 +12,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 use tokio_util::sync::CancellationToken;
+
+pub use again::again;
 
 use super::SYSTEM;
 use crate::identity::{

@@ -1,9 +1,9 @@
 //! A bus that loses what it held: what a receiver is still to get is found in the store.
 
-use std::{fs, time::Duration};
+use std::{collections::BTreeSet, fs, time::Duration};
 
 use lapin::{Connection, ConnectionProperties, options::QueuePurgeOptions};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{Province, Stub, all_is_well, drain, ends_well, hub, province::name};
 use crate::support::{
@@ -33,12 +33,13 @@ async fn deliveries_are_found(backends: Backends) {
     let hub = hub(&province, "hub", backends, &stub, 0);
     stub.set_away(true);
     let mut child = hub.start(&["serve", "all"]);
-    let files: Vec<_> = province.files("fund-payment", "PAY").into_iter().take(3).collect();
+    let files: Vec<_> = province.files("fund-payment", "PAY").into_iter().take(6).collect();
     files.iter().for_each(|file| hub.hand_in("fund-payment", file));
     eventually(Duration::from_secs(60), "all of it waits for the stub", async || {
         files.iter().all(|file| hub.has_put_away("fund-payment", &name(file))) && only_the_stub_is_left(&hub).await
     })
     .await;
+    merge_two(&hub).await;
     signal("-TERM", &child.id().unwrap().to_string()).await;
     ends_well(&hub, &mut child).await;
     let waiting = total(&hub.books().await, "in_flight");
@@ -63,6 +64,19 @@ async fn ledger(hub: &HubFolder) -> Vec<Value> {
     export.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
+/// Afterwards a merge waits for the stub too. Lost, it became a dead letter, and the receiver kept the retired key.
+async fn merge_two(hub: &HubFolder) {
+    let lines = ledger(hub).await;
+    let received = lines.iter().filter(|line| line["kind"] == "received");
+    let keys: BTreeSet<&str> = received.filter_map(|line| line["body"]["persons"][0].as_str()).collect();
+    let (one, other) = (*keys.first().unwrap(), *keys.last().unwrap());
+    assert!(hub.run(&["identity", "merge", one, other, "--reason", "one person"]).await.status.success());
+    eventually(Duration::from_secs(60), "the merge waits for the stub", async || {
+        hub.books().await.contains_key("person-index") && only_the_stub_is_left(hub).await
+    })
+    .await;
+}
+
 /// Every record has passed the router and is in the lake: one that has not is in no table, and would be lost with the bus.
 async fn only_the_stub_is_left(hub: &HubFolder) -> bool {
     let lines = ledger(hub).await;
@@ -74,14 +88,19 @@ async fn only_the_stub_is_left(hub: &HubFolder) -> bool {
 /// They were sent as they were found, the newest first.
 async fn went_in_order(hub: &HubFolder) {
     let lines = ledger(hub).await;
-    let events = |chain: &Value| -> Vec<&Value> {
-        lines.iter().filter(|line| line["chain"] == *chain).map(|line| &line["event_id"]).collect()
+    let events = |chain: &str| -> Vec<&Value> {
+        lines.iter().filter(|line| line["chain"] == chain).map(|line| &line["event_id"]).collect()
     };
-    let again = events(&json!("astray"));
-    let partition = &lines.iter().find(|line| line["kind"] == "received" && line["event_id"] == *again[0]).unwrap()["chain"];
-    let came: Vec<&Value> = events(partition).into_iter().filter(|event| again.contains(event)).collect();
-    assert!(came.len() > 1);
-    assert_eq!(again[..came.len()], came);
+    let again = events("astray");
+    let mut longest = 0_usize;
+    // Which record lies in which partition depends on the keys of the hub.
+    for partition in ["router.0", "router.1"] {
+        let came: Vec<&Value> = events(partition).into_iter().filter(|event| again.contains(event)).collect();
+        let went: Vec<&Value> = again.iter().copied().filter(|event| came.contains(event)).collect();
+        assert_eq!(went, came);
+        longest = longest.max(came.len());
+    }
+    assert!(longest > 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

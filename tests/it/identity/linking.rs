@@ -1,6 +1,9 @@
 //! Evidence, reviews, merges and splits over a real store.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use base::{
     config::keys::Keys,
@@ -308,6 +311,12 @@ pub(super) async fn receivers_of_an_old_key_are_told(database: &Database) {
     assert_eq!((&events[1]["type"], &events[1]["purpose"]), (&json!("person.split"), &json!("payment")));
     assert_eq!(events[1]["data"]["record"]["split_key"], json!(second));
     consumer.settle(&received.iter().map(|received| (received.tag, Settle::Ack)).collect::<Vec<_>>()).await.unwrap();
+
+    // Had both been lost, the split would go again as it was. The merge would join the two once more.
+    let lost: BTreeSet<String> = events.iter().map(|event| event["id"].as_str().unwrap().to_owned()).collect();
+    let again = notify::again(&desk.store, &lost, &["bank".into()]).await.unwrap();
+    assert_eq!(again.values().map(|message| &message.body).collect::<Vec<_>>(), [&received[1].body]);
+    assert!(notify::again(&desk.store, &lost, &["other".into()]).await.unwrap().is_empty());
 
     let view = desk.citizen(&second, false).await.unwrap();
     let receivers: Vec<_> = view.deliveries.iter().map(|one| (one.receiver.as_str(), one.unconfirmed)).collect();
