@@ -155,6 +155,32 @@ async fn a_household_that_has_left_dibao_is_on_no_list_of_its_time() {
     }
 }
 
+/// It was named again on every day on which a clerk touched the ended case, and for good once it had applied anew.
+#[tokio::test]
+async fn only_dibao_brings_a_household_back_that_has_left() {
+    let said = |&(status, day): &(&str, u8)| {
+        case(&json!({ "status": status, "history": [{ "step": status, "at": format!("2017-07-{day:02}T10:00:00+08:00") }] }))
+    };
+    for (later, shown) in [
+        (vec![("TERMINATED", 20)], 0),
+        (vec![("SUBMITTED", 10), ("REJECTED", 12)], 0),
+        (vec![("SUBMITTED", 10), ("TERMINATED", 20)], 0),
+        (vec![("IN_BENEFIT", 10), ("TERMINATED", 20)], 1),
+    ] {
+        let records: Vec<_> = [("TERMINATED", 5)].iter().chain(&later).map(said).collect();
+        for first in 1..=records.len() {
+            let world = World::new().await;
+            world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
+            for batch in [&records[..first], &records[first..]] {
+                let mut tx = world.store.begin().await.unwrap();
+                note(&mut tx, &world.keys, batch.iter()).await.unwrap();
+                tx.commit().await.unwrap();
+            }
+            assert_eq!(world.on(date!(2017 - 07 - 20), "22").await.len(), shown, "{later:?} {first}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn a_head_who_is_a_child_is_not_named() {
     let world = World::new().await;
