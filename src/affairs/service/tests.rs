@@ -1,3 +1,5 @@
+mod courses;
+
 use std::path::Path;
 
 use super::{

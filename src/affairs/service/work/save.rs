@@ -58,7 +58,9 @@ impl Work<'_> {
     fn dispatch(&mut self) {
         let (agreements, today) = (&self.desk.agreements, clock::today());
         for matter in self.matters.values_mut() {
-            let waits = matter.state == "ACCEPTED" || matter.state == "DISPATCHED" && matter.partner.is_empty();
+            // A platform may have said more before the hub has looked at its acceptance.
+            let is_under_way = matter.state == "DISPATCHED" || matter.is_open() && matter.worker == "platform";
+            let waits = matter.state == "ACCEPTED" || is_under_way && matter.partner.is_empty();
             if !waits || matter.dept.is_empty() {
                 continue;
             }
