@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use super::{at, desk};
-use crate::service::{Desk, link, list, matter::Matter, news, request, work::Work};
+use super::{at, desk, hrss, said};
+use crate::service::{Desk, act::act, link, list, matter::Matter, news, request, work::Work};
 use base::{clock, envelope::Event};
 
 /// The platform says states of one request, each on a day of July; then the hub looks at what is news.
@@ -37,4 +37,19 @@ async fn a_matter_whose_acceptance_went_by_unseen_reaches_its_department() {
     assert_eq!((matter.state.as_str(), matter.partner.as_str()), ("SUSPENDED", "dept-hrss"));
     let told = desk.store.read("SELECT id FROM service_telling WHERE partner = 'dept-hrss'", &[]).await.unwrap();
     assert_eq!(told.len(), 1);
+}
+
+/// The department told its steps at night: the citizen's 1 of that day was dropped, and counted as 5.
+#[tokio::test]
+async fn a_score_that_is_told_before_the_end_it_judges_holds() {
+    for (ended, expected) in [(5, ("EVALUATED", 1)), (7, ("COMPLETED", 0))] {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = desk(dir.path()).await;
+        let id = look(&desk, &[("ACCEPTED", 3)]).await.id;
+        act(&desk, &id, &hrss(), &said("take", at(4, 9))).await.unwrap();
+        assert_eq!(look(&desk, &[("EVALUATED", 6)]).await.state, "PROCESSING");
+        act(&desk, &id, &hrss(), &said("complete", at(ended, 9))).await.unwrap();
+        let matter = look(&desk, &[]).await;
+        assert_eq!((matter.state.as_str(), matter.score), expected, "{ended}");
+    }
 }

@@ -43,6 +43,8 @@ const HEARD: &str = "UPDATE service_request SET matter = value ->> 1, link = val
 /// What names the applicant is given up when the matter is over, unless news may need it. `+ 0`: not by the index of news.
 const FORGET: &str =
     "UPDATE service_request SET named = 0, record = '' FROM {rows} WHERE object_id = value ->> 0 AND news + 0 = 0";
+/// A score may be told before the end that it judges: it is heard again when that is known.
+const JUDGED: &str = "UPDATE service_request SET news = 1 FROM {rows} WHERE object_id = value ->> 0";
 
 /// The columns of a matter, and the matter itself as one text.
 fn row(one: &Matter) -> impl Cells {
@@ -123,12 +125,26 @@ impl Work<'_> {
         if !heard.is_empty() && tx.execute(HEARD, &[heard.into()]).await? != self.heard.len() as u64 {
             return Err(Error::Taken("another process has placed a request".to_owned()));
         }
-        for (sql, rows) in [(PLACE, placed), (FORGET, forgotten)] {
+        for (sql, rows) in [(PLACE, placed), (FORGET, forgotten), (JUDGED, self.judged(changed))] {
             if !rows.is_empty() {
                 tx.execute(sql, &[rows.into()]).await?;
             }
         }
         Ok(())
+    }
+
+    /// Requests with a score that was given after an end which is told only now.
+    fn judged(&self, changed: &[Matter]) -> Rows {
+        let was_open = |one: &&Matter| self.before.get(&one.id).is_some_and(Matter::is_open);
+        let mut judged = Rows::default();
+        for matter in changed.iter().filter(was_open).filter(|one| matches!(one.state.as_str(), "COMPLETED" | "REJECTED")) {
+            for one in self.requests_of(&matter.id) {
+                if one.status == "EVALUATED" && one.score > 0 && one.said_at >= matter.ended_at {
+                    judged.push(&one.object_id);
+                }
+            }
+        }
+        judged
     }
 
     /// A matter whose time is over is the subdistrict's until it ends, or turns out to have been suspended in time.
