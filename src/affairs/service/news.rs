@@ -116,6 +116,7 @@ fn sealed(keys: &Keys, mut row: Value) -> Value {
 }
 
 /// What the bus brings again is no news: its platform would be told twice. Words that nobody looks at do not grow without end.
+/// What was given up and is submitted anew has not been accepted yet.
 const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no, origin_no, person, item, division, status, score, \
      first_at, said_at, accepted_at, completed_at, sequence, event_id, named, record, matter, link, news, noted_at, words) \
      SELECT value ->> 'id', value ->> 'sys', value ->> 'no', value ->> 'from', value ->> 'p', value ->> 'i', value ->> 'div', value ->> 'st', \
@@ -125,7 +126,9 @@ const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no
      ON CONFLICT (object_id) DO UPDATE SET person = excluded.person, item = excluded.item, division = excluded.division, \
      status = excluded.status, said_at = excluded.said_at, sequence = excluded.sequence, event_id = excluded.event_id, \
      score = CASE WHEN excluded.score > 0 THEN excluded.score ELSE service_request.score END, \
-     accepted_at = CASE WHEN excluded.accepted_at > 0 THEN excluded.accepted_at ELSE service_request.accepted_at END, \
+     accepted_at = CASE WHEN excluded.accepted_at > 0 THEN excluded.accepted_at \
+     WHEN service_request.status IN ('NOT_ACCEPTED', 'WITHDRAWN') AND excluded.words LIKE '%SUBMITTED@%' THEN 0 \
+     ELSE service_request.accepted_at END, \
      completed_at = CASE WHEN excluded.completed_at > 0 AND (excluded.status <> 'EVALUATED' OR service_request.completed_at = 0) \
      THEN excluded.completed_at ELSE service_request.completed_at END, \
      origin_no = CASE WHEN excluded.origin_no <> '' THEN excluded.origin_no ELSE service_request.origin_no END, \

@@ -53,3 +53,16 @@ async fn a_score_that_is_told_before_the_end_it_judges_holds() {
         assert_eq!((matter.state.as_str(), matter.score), expected, "{ended}");
     }
 }
+
+/// The new matter had the clock of the one that was withdrawn, and was overdue on its first day.
+#[tokio::test]
+async fn what_is_submitted_anew_has_a_clock_of_its_own() {
+    for batch in [1, 2] {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = desk(dir.path()).await;
+        for words in [("ACCEPTED", 3), ("WITHDRAWN", 4)].chunks(1).chain([("SUBMITTED", 17), ("DISPATCHED", 18)].chunks(batch)) {
+            look(&desk, words).await;
+        }
+        assert_eq!(look(&desk, &[]).await.due_on, "2017-07-25", "{batch}");
+    }
+}
