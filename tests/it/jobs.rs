@@ -201,6 +201,10 @@ async fn a_row_that_stays_behind_in_a_split_is_counted_where_it_stays() {
     let old = format!("{tables}; ALTER TABLE records DROP row_taken_at");
     let output = Command::new(&python).args(["-c", program, &old, query]).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected.replace("'a'", "'b'"), "{output:?}");
+    // A row that had waited beyond the split outweighed its back-fill, which has the key of today.
+    let again = format!("{tables}; INSERT INTO records VALUES ('later', 'a', to_timestamp(1))");
+    let output = Command::new(&python).args(["-c", program, &again, query]).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&output.stdout), expected.replace("'later', 'b'", "'later', 'a'"), "{output:?}");
 }
 
 /// The time at the source decided among versions of one sequence, where the router goes by their order; and a merge was a person.
