@@ -317,6 +317,11 @@ pub(super) async fn receivers_of_an_old_key_are_told(database: &Database) {
     let again = notify::again(&desk.store, &lost, &["bank".into()]).await.unwrap();
     assert_eq!(again.values().map(|message| &message.body).collect::<Vec<_>>(), [&received[1].body]);
     assert!(notify::again(&desk.store, &lost, &["other".into()]).await.unwrap().is_empty());
+    // The merge went again where a machine whose clock is behind had made the split.
+    let shift = "UPDATE identity_event SET at = at + $1 WHERE kind = 'person.split'";
+    desk.store.write(shift, &[(-600_000_i64).into()]).await.unwrap();
+    assert!(notify::again(&desk.store, &lost, &["bank".into()]).await.unwrap().is_empty());
+    desk.store.write(shift, &[600_000_i64.into()]).await.unwrap();
 
     let view = desk.citizen(&second, false).await.unwrap();
     let receivers: Vec<_> = view.deliveries.iter().map(|one| (one.receiver.as_str(), one.unconfirmed)).collect();

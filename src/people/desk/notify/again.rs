@@ -17,9 +17,10 @@ use bus::Message;
 use store::{Arg, Error, Store, ledger::line};
 
 /// All changes that name one of some keys.
-const ABOUT: &str = "SELECT id, kind, person_key, other_key, event_id, at FROM identity_event \
+const ABOUT: &str = "SELECT id, kind, person_key, other_key, event_id, at, turn FROM identity_event \
      WHERE person_key IN (SELECT value ->> 0 FROM {rows}) \
-     UNION SELECT id, kind, person_key, other_key, event_id, at FROM identity_event WHERE other_key IN (SELECT value ->> 0 FROM {rows})";
+     UNION SELECT id, kind, person_key, other_key, event_id, at, turn FROM identity_event \
+     WHERE other_key IN (SELECT value ->> 0 FROM {rows})";
 
 /// Of the changes that were told as these events, those that are still true: their messages to these subscriptions, by delivery id.
 /// A merge that was told once more for a late record is not among them: the note that gave it its ids is not kept.
@@ -35,9 +36,15 @@ pub async fn again(
     for told in line::received(store, events).await? {
         keys.extend(told.said()["persons"].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned));
     }
-    let all: Vec<IdentityEvent> = store.read(ABOUT, &[Arg::rows(keys)]).await?.iter().map(IdentityEvent::of).collect();
+    let rows = store.read(ABOUT, &[Arg::rows(keys)]).await?;
+    let all: Vec<(IdentityEvent, i64)> = rows.iter().map(|row| (IdentityEvent::of(row), row.int(6))).collect();
     let is_lost = |change: &IdentityEvent| events.contains(word(change, Value::Null).id.as_str());
-    let due: Vec<IdentityEvent> = all.iter().filter(|change| is_lost(change) && !is_overtaken(change, &all)).cloned().collect();
+    let mut due = Vec::new();
+    for (change, turn) in &all {
+        if is_lost(change) && !is_overtaken(change, *turn, &all) {
+            due.push(change.clone());
+        }
+    }
     let (mut holders, mut messages) = (Holders::of(store, &due).await?, BTreeMap::new());
     for change in &due {
         for (name, sent) in holders.tell(change, subscriptions) {
@@ -48,8 +55,11 @@ pub async fn again(
     Ok(messages)
 }
 
-/// Whether one of its keys was retired or split since. Changes of one moment count as later than one another.
-fn is_overtaken(change: &IdentityEvent, all: &[IdentityEvent]) -> bool {
+/// Whether one of its keys was retired or split since. Changes of one moment count as later than one another. A clock may be
+/// behind, and the released version writes no turn: either is enough.
+fn is_overtaken(change: &IdentityEvent, turn: i64, all: &[(IdentityEvent, i64)]) -> bool {
     let keys = [change.person_key.as_str(), change.other_key.as_str()];
-    all.iter().any(|other| other.at >= change.at && other.id != change.id && keys.contains(&old_key(other)))
+    all.iter().any(|(other, its_turn)| {
+        (other.at >= change.at || *its_turn > turn) && other.id != change.id && keys.contains(&old_key(other))
+    })
 }
