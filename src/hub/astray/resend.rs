@@ -95,7 +95,15 @@ async fn changes_of_keys(hub: &Hub, lost: &[Missed]) -> Result<BTreeMap<String, 
         return Ok(BTreeMap::new());
     }
     let entitled = keyed::of(hub).await?;
-    notify::again(&hub.store, &events, &entitled).await
+    Ok(readable(notify::again(&hub.store, &events, &entitled).await)?.unwrap_or_default())
+}
+
+/// None where the archive or a copy cannot be read: that becomes a dead letter, and the search for all others goes on.
+fn readable<T>(made: Result<T, Error>) -> Result<Option<T>, Error> {
+    match made {
+        Err(error @ Error::Unfit(_)) if !error.is_of_no_record() => Ok(None),
+        made => made.map(Some),
+    }
 }
 
 /// Ledger, books and dead letters, in one transaction. What was sent again is owed as before.
@@ -158,6 +166,14 @@ fn cure(system: &str) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Each search ended at a merge whose person had rows in a part of the archive that was away, before any record went again.
+    #[test]
+    fn what_cannot_be_read_stops_only_itself() {
+        let away = Fault::new(store::ledger::archive::AWAY, "away");
+        assert!(matches!(readable::<()>(Err(Error::Unfit(Box::new(away)))), Ok(None)));
+        assert!(readable::<()>(Err(Error::Unreachable("away".to_owned()))).is_err());
+    }
 
     /// The command ended with "there is no adapter `person-index`".
     #[test]
