@@ -21,7 +21,7 @@ pub mod list;
 mod newer;
 pub mod open;
 mod versions;
-mod withdraw;
+pub mod withdraw;
 
 pub use book::{Books, CHAIN};
 

@@ -420,6 +420,29 @@ async fn a_withdrawal_gives_way_to_a_newer_record_unless_it_may_be_on_its_way() 
     }
 }
 
+/// It became a dead letter, the receiver kept the wrong value, and the dispute stayed open.
+#[tokio::test]
+async fn a_lost_withdrawal_goes_again_until_its_receiver_has_a_right_record() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
+    let id = world.open("p").await;
+    world.word("e2", 2, &["p"], &[("p", "张玮")]).await;
+    answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+    let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
+    drive::step(&broker, &world.books, &world.agreements).await.unwrap();
+    let first = list::receivers(&world.books.store, &id).await.unwrap().remove(0);
+    let again = withdraw::again(&world.books, &world.agreements, &id, "m").await.unwrap().unwrap();
+    let copy: Event = serde_json::from_slice(&again.body).unwrap();
+    assert_eq!((again.id, copy.kind.as_str(), copy.subject.as_str()), (first.delivery_id, "person.delete", "k1"));
+    // A back-fill brings the corrected record itself, whose sequence is that of the withdrawal.
+    let sql = "UPDATE ledger SET body = $1 WHERE event_id = 'e2' AND kind = 'received'";
+    let body = json!({ "occurrence": "o-e2", "to": [["p", "a", "test"], ["m", "a", "test"]] });
+    world.books.store.write(sql, &[body.to_string().into()]).await.unwrap();
+    world.deliver("e2", "m", &copy).await;
+    assert!(withdraw::again(&world.books, &world.agreements, &id, "m").await.unwrap().is_none());
+    assert_eq!(drive::step(&broker, &world.books, &world.agreements).await.unwrap(), 1);
+}
+
 #[tokio::test]
 async fn what_the_router_has_withdrawn_is_not_withdrawn_again() {
     let world = World::new().await;

@@ -4,14 +4,15 @@
 use serde_json::{Map, Value, json};
 
 use super::{
-    Books,
+    Books, NO_DISPUTE,
     book::entry,
-    list::{self, Dispute, Receiver},
-    versions::{self, Version},
+    list::{self, COLUMNS, Dispute, Receiver},
+    versions::{self, To, Version},
 };
 use base::{
     clock,
     envelope::{ContentHash, DeliveryId, Event, EventId, Occurrence, PartitionKey, SubscriptionId, event::PROVINCE},
+    error::Fault,
     govern::Agreements,
 };
 use bus::{Bus, Confirm, Message};
@@ -37,9 +38,7 @@ pub(super) async fn tell(bus: &dyn Bus, books: &Books, agreements: &Agreements, 
     for one in &due {
         // A still newer record may have gone there meanwhile: a deletion after it would take the right value away. Not if the
         // withdrawal may be on the bus already: then it is counted, and its sequence is older than that of the record.
-        let since = words.iter().rev().take_while(|word| word.event_id != dispute.fix_event);
-        let newer = since.filter_map(|word| word.to(&one.subscription)).next();
-        if let Some(to) = newer.filter(|_| one.delivery_id.is_empty()) {
+        if let Some(to) = newer(&words, dispute, one).filter(|_| one.delivery_id.is_empty()) {
             has_newer(books, dispute, one, &to.delivery()).await?;
             continue;
         }
@@ -56,6 +55,32 @@ pub(super) async fn tell(bus: &dyn Bus, books: &Books, agreements: &Agreements, 
     Ok(())
 }
 
+/// A withdrawal that was lost with its queue, made again under the same ids; none if its receiver was sent a newer record since.
+///
+/// # Errors
+/// The store failed, does not have the dispute or its receiver, or a part of the archive or the wrong copy cannot be read.
+pub async fn again(books: &Books, agreements: &Agreements, id: &str, subscription: &str) -> Result<Option<Message>, Error> {
+    let found = books.store.read(&format!("{COLUMNS} WHERE id = $1"), &[id.into()]).await?.first().map(Dispute::of);
+    let receivers = list::receivers(&books.store, id).await?;
+    let Some((dispute, one)) = found.zip(receivers.into_iter().find(|one| one.subscription == subscription)) else {
+        return Err(Error::Unfit(Box::new(Fault::new(NO_DISPUTE, "there is no such dispute"))));
+    };
+    let words = versions::of(&books.store, &dispute.object_id, None).await?;
+    if let Some(to) = newer(&words, &dispute, &one) {
+        has_newer(books, &dispute, &one, &to.delivery()).await?;
+        return Ok(None);
+    }
+    let copies = versions::copies(books, std::slice::from_ref(&one.wrong_delivery)).await?;
+    let copy = withdrawal(agreements, &dispute, &one, copies.get(&one.wrong_delivery));
+    Ok(copy.deliveryid.as_ref().map(|delivery| Message::delivery(&SubscriptionId::from(subscription), delivery, &copy)))
+}
+
+/// The last record that went to a receiver from the corrected one on. A back-fill may have brought that one itself.
+fn newer<'a>(words: &'a [Version], dispute: &Dispute, to: &Receiver) -> Option<&'a To> {
+    let since = words.iter().position(|word| word.event_id == dispute.fix_event)?;
+    words[since..].iter().rev().find_map(|word| word.to(&to.subscription))
+}
+
 /// From here on it may be on the bus.
 async fn attempt(books: &Books, dispute: &Dispute, to: &Receiver, delivery: &str) -> Result<(), Error> {
     let sql = "UPDATE dispute_receiver SET delivery_id = $3 WHERE dispute_id = $1 AND subscription = $2 AND state = 'due'";
@@ -65,8 +90,9 @@ async fn attempt(books: &Books, dispute: &Dispute, to: &Receiver, delivery: &str
 /// The receiver gets a record after all: its receipt is what is waited for.
 async fn has_newer(books: &Books, dispute: &Dispute, to: &Receiver, delivery: &str) -> Result<(), Error> {
     let sql = "UPDATE dispute_receiver SET kind = 'version', state = 'sent', delivery_id = $3 \
-               WHERE dispute_id = $1 AND subscription = $2 AND state = 'due'";
-    books.store.write(sql, &[dispute.id.as_str().into(), to.subscription.as_str().into(), delivery.into()]).await.map(|_| ())
+               WHERE dispute_id = $1 AND subscription = $2 AND state = $4 AND state IN ('due', 'sent')";
+    let args = [dispute.id.as_str().into(), to.subscription.as_str().into(), delivery.into(), to.state.as_str().into()];
+    books.store.write(sql, &args).await.map(|_| ())
 }
 
 /// What the receiver is told: the deletion of the record as it knows it.

@@ -20,6 +20,8 @@ pub(super) struct Missed {
     pub(super) stands: Event,
     /// It takes back what its receiver has, whatever the object says now.
     pub(super) withdraws: bool,
+    /// The dispute whose withdrawal it is.
+    pub(super) dispute: Option<String>,
 }
 
 /// The deliveries on a page of the ledger of which there is neither a receipt nor a dead letter.
@@ -86,5 +88,6 @@ fn one(line: &Line, body: &Value, to: &str) -> Missed {
         ..event
     };
     let withdraws = body["withdraws"].is_string() || body["withdrawn"][to].is_string();
-    Missed { to: to.to_owned(), delivery, object: String::new(), stands, withdraws }
+    let dispute = body["dispute"].as_str().map(str::to_owned);
+    Missed { to: to.to_owned(), delivery, object: String::new(), stands, withdraws, dispute }
 }

@@ -10,6 +10,7 @@ use super::{
     way::{Known, Way},
 };
 use crate::{Hub, keyed};
+use affairs::correction::withdraw;
 use base::{
     clock,
     envelope::{Event, Op},
@@ -65,15 +66,30 @@ pub(super) async fn take_care(hub: &Hub, mut missed: Vec<Missed>, cancel: &Cance
     // Last, so that little time lies between the look at later changes and the publish.
     let mut changes = Box::pin(changes_of_keys(hub, &lost)).await?;
     for one in std::mem::take(&mut lost) {
-        match changes.remove(one.delivery.as_str()) {
-            Some(message) => {
+        let made = match &one.dispute {
+            Some(id) => readable(Box::pin(withdraw::again(&hub.disputes(), &hub.agreements, id, &one.to)).await)?,
+            None => changes.remove(one.delivery.as_str()).map(Some),
+        };
+        match made {
+            Some(Some(message)) => {
                 // All of them are true today, in any order.
                 messages.push(Ordered { message, order: 0, round: 0 });
                 sent.push(one);
             }
+            Some(None) => past.push(one),
             None => lost.push(one),
         }
     }
+    publish(hub, messages, [sent, past, lost], cancel).await
+}
+
+/// Publishes the messages of those that are `sent`, and writes down what became of all.
+async fn publish(
+    hub: &Hub,
+    mut messages: Vec<Ordered>,
+    [mut sent, past, mut lost]: [Vec<Missed>; 3],
+    cancel: &CancellationToken,
+) -> Result<(), Error> {
     loop {
         let (limit, left) = match send::publish(hub.bus.as_ref(), messages, cancel).await {
             Sent::All => return write_down(hub, &sent, &past, &lost).await,
@@ -147,16 +163,16 @@ fn letter(one: &Missed, state: State) -> Letter {
             Fault::new(LOST, "the delivery was lost with its queue; its receiver gets a later version of the record")
         }
         _ => Fault::new(LOST, "the delivery was lost with its queue, and the hub has no copy of the record")
-            .hint(cure(one.stands.system_name())),
+            .hint(cure(one.stands.system_name(), one.dispute.is_some())),
     };
     Letter::of_event(&one.stands, "deliver", &one.to, state, vec![fault], &[])
 }
 
-fn cure(system: &str) -> &'static str {
+fn cure(system: &str, is_of_dispute: bool) -> &'static str {
     if system == SYSTEM {
         "a merge or split that comes late can do harm: have the receiver forget the changes that it keeps, send it the person keys of \
          today with `civilhub partner backfill <partner>`, then discard the dead letter"
-    } else if system == affairs::service::SYSTEM {
+    } else if is_of_dispute || system == affairs::service::SYSTEM {
         "the hub itself made it, and no source has it: tell the receiver by other means, then discard the dead letter"
     } else {
         "read the source again and deliver what it has: `civilhub adapter reread <system> --deliver`"
@@ -178,8 +194,9 @@ mod tests {
     /// The command ended with "there is no adapter `person-index`".
     #[test]
     fn only_a_source_is_read_again() {
-        let rereads = ["funeral", "person-index", "community-services"].map(|system| cure(system).contains("reread"));
+        let rereads = ["funeral", "person-index", "community-services"].map(|system| cure(system, false).contains("reread"));
         assert_eq!(rereads, [true, false, false]);
-        assert!(cure("person-index").contains("partner backfill"));
+        assert!(cure("person-index", false).contains("partner backfill"));
+        assert!(!cure("funeral", true).contains("reread"));
     }
 }

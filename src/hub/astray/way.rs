@@ -90,7 +90,14 @@ mod tests {
     #[test]
     fn a_withdrawal_goes_again_as_a_deletion_unless_its_record_came_back() {
         let stands = Event::new("tekun", "w1".into(), "person", json!({}));
-        let one = Missed { to: "bank".to_owned(), delivery: "d1".into(), object: "o1".to_owned(), stands, withdraws: true };
+        let one = Missed {
+            to: "bank".to_owned(),
+            delivery: "d1".into(),
+            object: "o1".to_owned(),
+            stands,
+            withdraws: true,
+            dispute: None,
+        };
         let last = Last { event: "e2".to_owned(), sequence: 2, is_deleted: false };
         let last = [("o1".to_owned(), last)].into();
         let mut known = Known { last, went: BTreeSet::new(), records: BTreeMap::new(), gone: BTreeMap::new() };
