@@ -53,9 +53,15 @@ impl Agreements {
 
     /// A partner's copy of the deletion of a version that it was sent for a purpose; `None` unless the agreement withdraws.
     pub fn withdrawal(&self, slug: &str, purpose: &str, deletion: &Event, today: Date) -> Option<Outgoing> {
+        self.for_purpose(slug, purpose, deletion, today).filter(|copy| self.withdraws_under(copy))
+    }
+
+    /// The same under any agreement of that purpose. A deletion without its record fits every `where`, so the first in the file may
+    /// be one under which the partner never had it.
+    pub fn for_purpose(&self, slug: &str, purpose: &str, deletion: &Event, today: Date) -> Option<Outgoing> {
         let receiver = self.receivers.iter().find(|receiver| receiver.subscription.as_str() == slug)?;
         let agreement = self.of(slug).find(|one| one.purpose == purpose && one.judge(deletion, today) == Verdict::Applies)?;
-        agreement.withdraw.then(|| project(deletion, agreement, receiver, today))
+        Some(project(deletion, agreement, receiver, today))
     }
 
     /// Makes the key fields of one delivery to a partner those of another: an encrypted one opens with the id of its own delivery alone.

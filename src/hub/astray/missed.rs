@@ -14,6 +14,8 @@ use store::{
 /// A record that went to a receiver and did not get there.
 pub(super) struct Missed {
     pub(super) to: String,
+    /// For which it went there.
+    pub(super) purpose: String,
     pub(super) delivery: DeliveryId,
     pub(super) object: String,
     /// What is known of it without a copy.
@@ -89,5 +91,7 @@ fn one(line: &Line, body: &Value, to: &str) -> Missed {
     };
     let withdraws = body["withdraws"].is_string() || body["withdrawn"][to].is_string();
     let dispute = body["dispute"].as_str().map(str::to_owned);
-    Missed { to: to.to_owned(), delivery, object: String::new(), stands, withdraws, dispute }
+    let went = body["to"].as_array().into_iter().flatten().find(|went| went[0] == to);
+    let purpose = went.and_then(|went| went[2].as_str()).unwrap_or_default().to_owned();
+    Missed { to: to.to_owned(), purpose, delivery, object: String::new(), stands, withdraws, dispute }
 }

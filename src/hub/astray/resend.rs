@@ -15,6 +15,7 @@ use base::{
     clock,
     envelope::{Event, Op},
     error::{Code, Fault},
+    govern::{Agreements, Outgoing},
 };
 use bus::{
     Message,
@@ -52,8 +53,7 @@ pub(super) async fn take_care(hub: &Hub, mut missed: Vec<Missed>, cancel: &Cance
     let named = hub.router().with_persons(events).await?;
     let (mut messages, mut sent) = (Vec::new(), Vec::<Missed>::new());
     for (one, (event, _)) in ones.into_iter().zip(named) {
-        let copies = hub.agreements.outgoing(&event, clock::today());
-        match copies.into_iter().find(|copy| copy.subscription.as_str() == one.to) {
+        match copy_of(&hub.agreements, &event, &one.to, &one.purpose) {
             Some(copy) => {
                 let message = Message::delivery(&copy.subscription, &copy.delivery, &copy.event);
                 // Of an object only its latest version goes: one round.
@@ -81,6 +81,13 @@ pub(super) async fn take_care(hub: &Hub, mut missed: Vec<Missed>, cancel: &Cance
         }
     }
     publish(hub, messages, [sent, past, lost], cancel).await
+}
+
+/// A deletion that is made anew has no record to choose an agreement by: it keeps its purpose, as long as the partner has that.
+fn copy_of(agreements: &Agreements, event: &Event, to: &str, purpose: &str) -> Option<Outgoing> {
+    let today = clock::today();
+    let kept = if event.op() == Some(Op::Delete) { agreements.for_purpose(to, purpose, event, today) } else { None };
+    kept.or_else(|| agreements.outgoing(event, today).into_iter().find(|copy| copy.subscription.as_str() == to))
 }
 
 /// Publishes the messages of those that are `sent`, and writes down what became of all.
@@ -182,6 +189,24 @@ fn cure(system: &str, is_of_dispute: bool) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// It came for the purpose of the first agreement in the file, under which the partner never had the record.
+    #[test]
+    fn a_deletion_goes_again_for_its_own_purpose() {
+        let (dir, mut text) =
+            (tempfile::tempdir().unwrap(), "slug = 'bank'\nname = 'x'\n[transport]\nkind = 'mailbox'\n".to_owned());
+        for (purpose, sex) in [("audit", 1), ("payroll", 2)] {
+            text.push_str(&format!(
+                "[[agreement]]\nid = '{purpose}'\ndataset = 'person'\npurpose = '{purpose}'\nlegal_basis = 'x'\nvalid_from = '2017-07-01'\n\
+                 valid_to = '2099-12-31'\ndivisions = ['22']\nwhere = {{ sex = '{sex}' }}\nfields = {{ sex = 'plain' }}\n"
+            ));
+        }
+        std::fs::write(dir.path().join("bank.toml"), text).unwrap();
+        let agreements = Agreements::load(dir.path(), &base::govern::keys::GovernKeys::new([7; 32])).unwrap();
+        let deletion = Event { kind: "person.delete".to_owned(), ..Event::new("tekun", "w1".into(), "person", json!({})) };
+        let purposes = ["payroll", "given-up"].map(|purpose| copy_of(&agreements, &deletion, "bank", purpose).unwrap().purpose);
+        assert_eq!(purposes, ["payroll", "audit"]);
+    }
 
     /// Each search ended at a merge whose person had rows in a part of the archive that was away, before any record went again.
     #[test]

@@ -92,6 +92,7 @@ mod tests {
         let stands = Event::new("tekun", "w1".into(), "person", json!({}));
         let one = Missed {
             to: "bank".to_owned(),
+            purpose: String::new(),
             delivery: "d1".into(),
             object: "o1".to_owned(),
             stands,
