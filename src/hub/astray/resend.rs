@@ -177,8 +177,8 @@ fn letter(one: &Missed, state: State) -> Letter {
 
 fn cure(system: &str, is_of_dispute: bool) -> &'static str {
     if system == SYSTEM {
-        "a merge or split that comes late can do harm: have the receiver forget the changes that it keeps, send it the person keys of \
-         today with `civilhub partner backfill <partner>`, then discard the dead letter"
+        "a merge or split that comes late can do harm: discard the dead letter, have the receiver forget the changes that it keeps, \
+         then send it the person keys of today with `civilhub partner backfill <partner>`"
     } else if is_of_dispute || system == affairs::service::SYSTEM {
         "the hub itself made it, and no source has it: tell the receiver by other means, then discard the dead letter"
     } else {
