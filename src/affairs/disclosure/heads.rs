@@ -17,12 +17,11 @@ use base::{
 };
 use store::{Arg, Error, Row, Store, Tx};
 
-/// Sources date an end by the last change of their row, and a new application may reuse the row. So a record that gives no dibao
-/// `adds` to the end that is known: `left_on` begins with the day that was said first, and ends with the one that was said last.
+/// A record that says nothing of an end (NULL) leaves the one that is known.
 const UPSERT: &str = "INSERT INTO notice_head (object_id, head, in_dibao, left_on, child_until) \
      SELECT value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT), \
-     COALESCE((SELECT CASE WHEN value ->> 3 = '' THEN h.left_on ELSE substr(h.left_on, 1, 10) END FROM notice_head h \
-        WHERE h.object_id = value ->> 0 AND value ->> 5 = 'adds'), '') || (value ->> 3), value ->> 4 FROM {rows} WHERE true \
+     COALESCE(value ->> 3, (SELECT h.left_on FROM notice_head h WHERE h.object_id = value ->> 0), ''), \
+     value ->> 4 FROM {rows} WHERE true \
      ON CONFLICT (object_id) DO UPDATE SET head = excluded.head, in_dibao = excluded.in_dibao, left_on = excluded.left_on, \
      child_until = excluded.child_until";
 
@@ -57,14 +56,13 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(
         // A deletion may have nothing but the key.
         let Some(mut row) = row(&hash, &object, event, year) else { continue };
         // What `UPSERT` does with the end that an earlier batch has said.
-        if let Some(former) = rows.get(&object).filter(|_| row[5] == "adds") {
-            let days = [&former[3], &row[3]].map(|days| days.as_str().unwrap_or_default()).concat();
-            (row[3], row[5]) = (json!(days), former[5].clone());
+        if let Some(former) = rows.get(&object).filter(|_| row[3].is_null()) {
+            row[3] = former[3].clone();
         }
         // What `FORMER` does for a record of an earlier batch.
         if let Some(former) = rows.remove(&object).filter(|former| former[1] != row[1]) {
             let id = format!("{object}/{}", former[1].as_str().unwrap_or_default());
-            rows.insert(id.clone(), json!([id, former[1], 0, "", former[4], ""]));
+            rows.insert(id.clone(), json!([id, former[1], 0, "", former[4]]));
         }
         rows.insert(object, row);
     }
@@ -88,18 +86,12 @@ fn row(hash: &KeyedHash, object: &str, event: &Event, year: i32) -> Option<Value
     let in_dibao = is_dibao && matches!(status, "APPROVED" | "IN_BENEFIT" | "ADJUSTED" | "SUSPENDED");
     let ends = record["history"].as_array().into_iter().flatten().filter(|step| step["step"] == "TERMINATED");
     let ended = ends.filter_map(|step| step["at"].as_str()).max().unwrap_or(event.time.as_str());
-    let left_on = ended.get(..10).filter(|_| is_dibao && status == "TERMINATED").unwrap_or_default();
+    // A new application may reuse the row of the case that has ended: only dibao, or another kind of aid, takes the end back.
+    let left_on = if in_dibao || !is_dibao { Some("") } else { ended.get(..10).filter(|_| status == "TERMINATED") };
     let born = text("applicant_id_number").get(6..10).and_then(|born| born.parse::<i32>().ok());
     let child_until = born.map(|born| born + 18).filter(|until| *until >= year).map(|until| until.to_string());
     let head = head(hash, text("division_code"), name);
-    let adds = if is_dibao && !in_dibao { "adds" } else { "" };
-    Some(json!([object, head, i64::from(in_dibao), left_on, child_until.unwrap_or_default(), adds]))
-}
-
-/// Whether a case has ended before a day. A list that begins after its end is of a new one.
-fn has_ended(left_on: &str, from: &str, day: &str) -> bool {
-    let days = left_on.get(..10).zip(left_on.get(left_on.len().saturating_sub(10)..));
-    days.is_some_and(|(first, last)| first.min(last) < day && from <= last)
+    Some(json!([object, head, i64::from(in_dibao), left_on, child_until.unwrap_or_default()]))
 }
 
 fn head(hash: &KeyedHash, village: &str, name: &str) -> String {
@@ -130,7 +122,9 @@ pub(super) async fn screened(store: &Store, keys: &Keys, day: &str, mut notices:
             if cases.iter().any(|case| case.str(2) >= year) {
                 WITHHELD.clone_into(&mut item.head_name);
             }
-            let has_left = cases.iter().any(|case| has_ended(case.str(1), &notice.from, day));
+            // A list that begins after the end of a case is of a new one. The day of the end counts: sources date an end by the
+            // last change of their row, so it is today again whenever a clerk touches the case.
+            let has_left = cases.iter().any(|case| (notice.from.as_str()..=day).contains(&case.str(1)));
             notice.kind != "LIST" || !has_left || cases.iter().any(|case| case.int(3) != 0)
         });
         !had_lines || !notice.items.is_empty()

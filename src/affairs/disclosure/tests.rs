@@ -130,8 +130,8 @@ async fn a_household_that_has_left_dibao_is_on_no_list_of_its_time() {
     };
     world.case("rural", ended("RD")).await;
     world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
-    let (last, next) = (date!(2017 - 07 - 05), date!(2017 - 07 - 06));
-    assert_eq!((world.on(last, "22").await.len(), world.on(next, "22").await.len()), (1, 0));
+    let (last, end, next) = (date!(2017 - 07 - 04), date!(2017 - 07 - 05), date!(2017 - 07 - 06));
+    assert_eq!((world.on(last, "22").await.len(), world.on(end, "22").await.len()), (1, 0));
     world.note("elsewhere", &event(json!({ "kind": "LIST", "division_code": "220171002200" }), "upsert", 1)).await;
     let page = standing(&world.store, &world.keys, next, "22", ("", ""), 1).await.unwrap();
     assert_eq!(page[0].division, "220171002200", "the page is full all the same");
@@ -165,7 +165,11 @@ async fn only_dibao_brings_a_household_back_that_has_left() {
         (vec![("TERMINATED", 20)], 0),
         (vec![("SUBMITTED", 10), ("REJECTED", 12)], 0),
         (vec![("SUBMITTED", 10), ("TERMINATED", 20)], 0),
-        (vec![("IN_BENEFIT", 10), ("TERMINATED", 20)], 1),
+        (vec![("IN_BENEFIT", 10), ("SUBMITTED", 12)], 1),
+        (vec![("SUBMITTED", 10), ("APPROVED", 12)], 1),
+        (vec![("IN_BENEFIT", 10), ("TERMINATED", 20)], 0),
+        // The day of the end was a slip.
+        (vec![("TERMINATED", 31)], 1),
     ] {
         let records: Vec<_> = [("TERMINATED", 5)].iter().chain(&later).map(said).collect();
         for first in 1..=records.len() {
