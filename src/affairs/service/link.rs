@@ -70,9 +70,7 @@ fn relocate(work: &mut Work<'_>, request: &Request) {
     let is_elsewhere = |one: &&mut Matter| one.is_open() && !one.is_begun() && one.division != request.division;
     let Some(matter) = work.matters.get_mut(&request.matter).filter(is_elsewhere) else { return };
     request.division.clone_into(&mut matter.division);
-    if matter.state == "DISPATCHED" {
-        matter.partner.clear();
-    }
+    matter.partner.clear();
 }
 
 /// The matter of a request whose number this one states, or that states the number of this one.

@@ -39,6 +39,18 @@ async fn a_matter_whose_acceptance_went_by_unseen_reaches_its_department() {
     assert_eq!(told.len(), 1);
 }
 
+/// Once its platform had said `PROCESSING` it stayed with an office whose agreement did not cover it, and that could not give it back.
+#[tokio::test]
+async fn a_corrected_division_moves_a_matter_that_only_its_platform_calls_begun() {
+    let dir = tempfile::tempdir().unwrap();
+    let desk = desk(dir.path()).await;
+    look(&desk, &[("ACCEPTED", 3), ("PROCESSING", 4)]).await;
+    for (division, partner) in [("230102001001", ""), ("220202001001", "dept-hrss")] {
+        desk.store.write("UPDATE service_request SET division = $1, news = 1", &[division.into()]).await.unwrap();
+        assert_eq!(look(&desk, &[]).await.partner, partner);
+    }
+}
+
 /// The department told its steps at night: the citizen's 1 of that day was dropped, and counted as 5.
 #[tokio::test]
 async fn a_score_that_is_told_before_the_end_it_judges_holds() {
@@ -51,6 +63,7 @@ async fn a_score_that_is_told_before_the_end_it_judges_holds() {
         act(&desk, &id, &hrss(), &said("complete", at(ended, 9))).await.unwrap();
         let matter = look(&desk, &[]).await;
         assert_eq!((matter.state.as_str(), matter.score), expected, "{ended}");
+        assert!(request::fresh(&desk.store).await.unwrap().is_empty(), "it is heard again once");
     }
 }
 
