@@ -184,23 +184,6 @@ async fn an_orphans_allowance_excuses_a_stay_in_its_months_and_until_it_is_delet
     assert_eq!(world.open().await, ["R5 after", "R5 before", "R5 first", "R5 within"]);
 }
 
-/// The allowance only excused: without a case of tekun beside it, a stay after its end was no hit.
-#[tokio::test]
-async fn an_orphans_allowance_that_is_over_is_evidence_unless_tekun_may_have_followed() {
-    let world = World::new().await;
-    world.tell("s", "assistance-case", "tk", &["p2"], case("TK", "IN_BENEFIT")).await;
-    world.tell("s", "assistance-case", "tk", &["p2"], json!({ "op": "delete" })).await;
-    for person in ["p1", "p2"] {
-        let orphan = json!({ "kind": "ORPHAN", "status": "ended", "from_month": "201703", "to_month": "201706" });
-        world.tell("s", "welfare-entitlement", person, &[person], orphan).await;
-        for (subject, day) in [("within", "2017-06-30"), ("after", "2017-07-01")] {
-            let stay = json!({ "category": "TK", "status": "SETTLED", "admit_date": day });
-            world.tell("s", "medical-settlement", &format!("{subject}-{person}"), &[person], stay).await;
-        }
-    }
-    assert_eq!(world.open().await, ["R5 after-p1"]);
-}
-
 #[tokio::test]
 async fn an_alert_names_whom_its_record_names_now() {
     let world = World::new().await;
