@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::{World, case, payment};
+use base::{config::keys::Keys, domain::keyed_hash::KeyedHash};
 
 #[tokio::test]
 async fn an_annulment_hides_one_marriage() {
@@ -180,4 +181,21 @@ async fn a_rare_character_that_a_bank_cannot_write_accuses_nobody() {
             .await;
     }
     assert_eq!(world.open().await, ["R8 line3"]);
+}
+
+/// The widow's own subsidy, whose source tells no account, was the dead veteran's and under another name.
+#[tokio::test]
+async fn a_veterans_account_speaks_for_his_pension_only() {
+    let world = World::new().await;
+    let account = KeyedHash::new(&Keys::dry_run().hmac).hex("622");
+    let pension =
+        json!({ "kind": "VETERAN", "status": "ended", "person_name": "王建国", "account_ref": format!("account:{account}") });
+    world.tell("s", "welfare-entitlement", "pension", &["p1"], pension).await;
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-20" })).await;
+    for purpose in ["VB", "DL"] {
+        let mut line = payment("201706", "PAID", "622", "李桂芝");
+        line["purpose"] = json!(purpose);
+        world.tell("bank", "assistance-payment", purpose, &["a1"], line).await;
+    }
+    assert_eq!(world.open().await, ["R1 VB", "R8 VB"]);
 }
