@@ -59,6 +59,15 @@ pub struct Flag {
     pub evidence: Value,
 }
 
+impl Flag {
+    /// Whether this remark of the adapter says that its source has no state for the steps that were not seen: `follows-county-review`
+    /// of a record whose case was in `COUNTY_REVIEW`. From any other state the source could have told more.
+    pub fn is_excused_by(&self, remark: &str) -> bool {
+        let state = remark.strip_prefix("follows-").filter(|_| self.code == SKIPPED_STEP);
+        state.is_some_and(|state| self.evidence["from"] == state.replace('-', "_").to_ascii_uppercase().as_str())
+    }
+}
+
 /// Judges what a record says of its object, and gives what is known of it from now on. `time` is the event's.
 pub fn watch(dataset: &str, record: &Value, time: &str, known: Option<&Known>) -> (Option<Known>, Vec<Flag>) {
     let Some((_, name, list)) = MACHINES.iter().find(|(of, ..)| *of == dataset) else { return (None, Vec::new()) };

@@ -150,7 +150,8 @@ impl Known {
             self.states.remove(object);
             return;
         }
-        let (state, flags) = cases::watch(event.dataset_name(), &event.data.record, &event.time, self.states.get(object));
+        let (state, mut flags) = cases::watch(event.dataset_name(), &event.data.record, &event.time, self.states.get(object));
+        flags.retain(|flag| !event.data.quality.iter().any(|remark| flag.is_excused_by(&remark.rule)));
         event.data.quality.extend(flags.iter().map(|flag| Quality {
             rule: flag.rule.to_owned(),
             level: QualityLevel::Warn,
@@ -267,6 +268,32 @@ mod tests {
         items[3].fate = Fate::Rejected(Vec::new());
         fence(&mut items, &mut Known::default());
         assert_eq!(items.iter().map(|item| letter(&item.fate)).collect::<String>(), "osp?p");
+    }
+
+    /// Every honest application had alerts where its system knows fewer states than the table.
+    #[test]
+    fn a_step_that_the_source_cannot_tell_is_not_skipped() {
+        for (before, expected) in [
+            ("COUNTY_REVIEW", None),
+            ("SUBMITTED", Some("step-skipped")),
+            ("REVIEW_PUBLICITY", Some("publicity-short")),
+            ("TERMINATED", Some("illegal-step")),
+        ] {
+            let mut items = [item(1, (0, 1, 1, false)), item(2, (0, 2, 2, false))];
+            for (item, status) in items.iter_mut().zip([before, "IN_BENEFIT"]) {
+                "assistance-case.upsert".clone_into(&mut item.event.kind);
+                item.event.data.record = serde_json::json!({ "status": status });
+                for rule in ["follows-county-review", "follows-review-publicity", "follows-terminated"] {
+                    item.event.data.quality.push(Quality {
+                        rule: rule.to_owned(),
+                        level: QualityLevel::Fix,
+                        field: "status".to_owned(),
+                    });
+                }
+            }
+            fence(&mut items, &mut Known::default());
+            assert_eq!(items[1].flags.first().map(|flag| flag.rule), expected, "{before}");
+        }
     }
 
     proptest! {
