@@ -27,6 +27,8 @@ pub(super) struct Query {
     /// The answer that is there, as it is stored.
     sealed: String,
     answer: Option<Answer>,
+    /// Of one that is answered: a correction was refused.
+    has_fault: bool,
 }
 
 pub(super) async fn known(
@@ -38,7 +40,7 @@ pub(super) async fn known(
     // What was taken back from a mailbox may have been fetched while the authorisation held.
     let sql = "SELECT q.query_no, q.request_no, q.member, CASE WHEN q.state = 'CANCELLED' AND q.acked = 1 THEN 'ACKED' ELSE q.state END, \
                q.answer, v.members, v.state, v.kinds, \
-               CASE q.as_of WHEN '' THEN v.as_of ELSE q.as_of END FROM verification_query q \
+               CASE q.as_of WHEN '' THEN v.as_of ELSE q.as_of END, q.fault FROM verification_query q \
                JOIN verification v ON v.request_no = q.request_no \
                WHERE q.provider = $2 AND q.query_no IN (SELECT value ->> 0 FROM {rows})";
     let numbers: Vec<Value> = values.iter().map(|value| json!([value["query_no"].as_str().unwrap_or_default()])).collect();
@@ -54,6 +56,7 @@ pub(super) async fn known(
             asked: asked.map(|member| subjects.swap_remove(member)),
             answer: if row.text(4).is_empty() { None } else { Some(books.open(&row.text(4))?) },
             sealed: row.text(4),
+            has_fault: !row.text(9).is_empty(),
             state: if closed { "CANCELLED".to_owned() } else { row.text(3) },
         };
         // An earlier version may have kept more of it: the same again is no correction.
@@ -117,6 +120,9 @@ pub(super) fn one(
             work.repeated.retain(|row| row[0] != number);
             work.repeated.push(json!([number, books.seal(&answer), query.sealed]));
             query.answer = Some(answer);
+        }
+        if query.has_fault && may_correct {
+            work.upheld.push(json!([number]));
         }
         return Taken::Known;
     }

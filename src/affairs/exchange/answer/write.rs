@@ -2,7 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::exchange::book::{Books, entry};
+use crate::exchange::{
+    SECOND_ANSWER,
+    book::{Books, entry},
+};
 use base::{clock, error::Fault};
 use store::{
     Arg, Error, Tx,
@@ -25,6 +28,8 @@ pub(super) struct Work {
     /// Number, sealed answer, and the sealed one that says the same at an earlier time.
     pub repeated: Vec<Value>,
     pub refused: Vec<Refused>,
+    /// Queries whose answer came again after a correction was refused.
+    pub upheld: Vec<Value>,
     /// Requests that have an answer more, and those of which one was corrected.
     pub requests: Vec<Value>,
     pub corrected: Vec<Value>,
@@ -33,7 +38,7 @@ pub(super) struct Work {
 
 impl Work {
     pub fn is_empty(&self) -> bool {
-        self.answered.is_empty() && self.repeated.is_empty() && self.refused.is_empty()
+        self.answered.is_empty() && self.repeated.is_empty() && self.refused.is_empty() && self.upheld.is_empty()
     }
 }
 
@@ -52,6 +57,10 @@ pub(super) async fn write(books: &Books, tx: &mut Tx, provider: &str, work: Work
                    FROM (SELECT value ->> 0 AS number, value ->> 1 AS sealed, value ->> 2 AS earlier FROM {rows}) AS r \
                    WHERE query_no = r.number AND verification_query.answer = r.earlier AND r.earlier <> ''";
         tx.execute(sql, &[rows(&work.repeated)]).await?;
+    }
+    if !work.upheld.is_empty() {
+        let sql = "UPDATE verification_query SET fault = '' WHERE query_no IN (SELECT value ->> 0 FROM {rows})";
+        tx.execute(sql, &[rows(&work.upheld)]).await?;
     }
     let mut entries = work.rows;
     if !work.refused.is_empty() {
@@ -97,8 +106,25 @@ async fn refusals(tx: &mut Tx, provider: &str, refused: &[Refused], told_at: i64
                FROM (SELECT value ->> 0 AS number, value ->> 2 AS code FROM {rows}) AS r WHERE query_no = r.number \
                AND COALESCE(verification_query.state NOT IN ('ANSWERED', 'CANCELLED'), FALSE)";
     tx.execute(sql, &[rows(&lines)]).await?;
+    doubt(tx, &fresh).await?;
     let noted = |row: &store::Row| entry(Kind::Refused, &row.text(0), json!({ "provider": provider, "code": row.text(1) }));
     Ok(fresh.iter().map(noted).collect())
+}
+
+/// An answer stays in force when its correction is refused, and its query gets the code: whoever decides must know that the provider
+/// wanted to say something else. `fresh` has number and code of each new refusal. An older answer casts no doubt on a later one.
+async fn doubt(tx: &mut Tx, fresh: &[store::Row]) -> Result<(), Error> {
+    let older = SECOND_ANSWER.to_string();
+    let doubted: Vec<Value> =
+        fresh.iter().filter(|row| row.text(1) != older).map(|row| json!([row.text(0), row.text(1)])).collect();
+    // A closed request has no answers, and refuses the same one too.
+    let sql = "UPDATE verification_query SET fault = r.code \
+               FROM (SELECT value ->> 0 AS number, value ->> 1 AS code FROM {rows}) AS r WHERE query_no = r.number \
+               AND verification_query.answer <> ''";
+    if !doubted.is_empty() {
+        tx.execute(sql, &[rows(&doubted)]).await?;
+    }
+    Ok(())
 }
 
 /// A late answer opens its request again, and so does a corrected one that a report had: the next report is due. Only behind the

@@ -78,6 +78,37 @@ async fn a_corrected_answer_makes_the_next_report() {
     assert!(matches!(retried, Taken::Refused(fault) if fault.code == SECOND_ANSWER));
 }
 
+/// The verdict stood, and nothing told the county that its provider had wanted to correct it.
+#[tokio::test]
+async fn a_refused_correction_shows_until_the_provider_answers_again() {
+    let desk = desk().await;
+    let books = &desk.books;
+    authorisation::put(books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(books, &ask(json!({ "providers": ["CMB"] })), "operator").await.unwrap();
+    let subject = Subject::resident("王建国", WIFE);
+    let said = |balance: &str, hour: u8| {
+        json!({ "query_no": request::query_no("HD1", &subject, "CMB"), "subject": subject, "outcome": "FOUND",
+            "answered_at": format!("2017-07-03T{hour:02}:00:00"), "answers": [{ "balance": balance }] })
+    };
+    let shown = async || report::status(books, "HD1").await.unwrap().unwrap()["providers"].clone();
+    let with = |code: Option<&str>| json!([{ "provider": "CMB", "state": "ANSWERED", "code": code, "queries": 1 }]);
+    let doubted = Some("CH-6711");
+    for (balance, hour, code) in [
+        ("5", 9, None),
+        ("7", 8, None),
+        ("9万", 10, doubted),
+        ("5", 9, None),
+        ("8万", 10, doubted),
+        ("80000", 11, None),
+        ("7万", 12, doubted),
+    ] {
+        answer::take(books, "CMB", &said(balance, hour)).await.unwrap();
+        assert_eq!(shown().await, with(code), "{balance} at {hour}");
+    }
+    assert_eq!(answer::take_old(books, "CMB", &[said("80000", 11)]).await.unwrap(), [Taken::Known]);
+    assert_eq!(shown().await, with(doubted), "a file that comes twice says nothing new");
+}
+
 fn misspelt(query: &Value) -> Reply {
     Reply::Answer(json!({ "query_no": query["query_no"], "subject": query["subject"], "outcome": "FOUND",
         "answers": [{ "account_no": "4567", "balance_amount": "99000.00" }] }))

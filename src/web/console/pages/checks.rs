@@ -51,6 +51,9 @@ impl Asked {
             Self { tried: 1.., due_at, .. } if *due_at < clock::millis() => (Health::Bad, lang.t("已逾期", "late")),
             Self { waiting: 1.., due_at, .. } if *due_at < clock::millis() => (Health::Bad, lang.t("未发出", "not sent")),
             Self { waiting: 1.., .. } => (Health::Warn, lang.t("等待答复", "waits")),
+            Self { all, answered, fault, .. } if answered == all && !fault.is_empty() => {
+                (Health::Warn, lang.t("更正被拒绝", "correction refused"))
+            }
             Self { all, answered, .. } if answered == all => (Health::Well, lang.t("已答复", "answered")),
             _ => (Health::Away, lang.t("未能答复", "no answer")),
         };
@@ -66,7 +69,11 @@ async fn asked(store: &Store, request: &str) -> Result<BTreeMap<String, Asked>, 
         let one = all.entry(row.text(0)).or_default();
         one.all += 1;
         match row.text(1).as_str() {
-            "ANSWERED" => one.answered += 1,
+            "ANSWERED" if row.str(3).is_empty() => one.answered += 1,
+            "ANSWERED" => {
+                one.answered += 1;
+                one.fault = row.text(3);
+            }
             "CREATED" | "SENT" | "ACKED" => {
                 one.waiting += 1;
                 one.tried += i64::from(row.int(4) > 0);
@@ -184,9 +191,12 @@ mod tests {
         assert_eq!(["ABC", "ICBC"].map(|bank| banks[bank].cell(Lang::En).text), ["no answer", "answered"]);
         // What the hub had never sent was counted against the bank, before and after it expired.
         let sql = "UPDATE verification_query SET state = $1, fault = $2, attempts = $3 WHERE provider = 'ABC'";
-        for (now, fault, attempts, late, shown) in
-            [("EXPIRED", "CH-6718", 0_i64, 0, "no answer"), ("CREATED", "", 0, 0, "not sent"), ("SENT", "", 1, 1, "late")]
-        {
+        for (now, fault, attempts, late, shown) in [
+            ("EXPIRED", "CH-6718", 0_i64, 0, "no answer"),
+            ("CREATED", "", 0, 0, "not sent"),
+            ("SENT", "", 1, 1, "late"),
+            ("ANSWERED", "CH-6711", 1, 0, "correction refused"),
+        ] {
             store.write(sql, &[now.into(), fault.into(), attempts.into()]).await.unwrap();
             assert_eq!(households(&store, "220102", 0..10).await.unwrap()[0].int(7), late, "{now}");
             assert_eq!(asked(&store, "HD1").await.unwrap()["ABC"].cell(Lang::En).text, shown);
