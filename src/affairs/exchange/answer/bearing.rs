@@ -6,10 +6,11 @@ use serde_json::Value;
 use super::{
     Account, Answer,
     fields::{Fields, wrong},
-    item::Item,
+    item::{DEATH, Item, MONEY},
     read::is_asked,
 };
 use base::{
+    clock,
     domain::{codes::CodeLists, date, workday::is_workday},
     error::Fault,
 };
@@ -127,4 +128,16 @@ pub(super) fn day(said: &Value, answer: &Answer, asked: &str) -> Result<(), Faul
         return Err(wrong("/as_of".to_owned(), "the day of the query"));
     }
     Ok(())
+}
+
+/// What became the person's after the day that was asked about would count as if it had been there then. `list` has the places of
+/// the items. A death matters whenever it was, and an empty account never.
+pub(super) fn owned(list: &Value, answer: &Answer, asked: &str) -> Result<(), Fault> {
+    let Ok(asked) = date::cn_date(asked) else { return Ok(()) };
+    let is_empty = |item: &Item| MONEY.contains(&item.kind.as_str()) && worth(item) == Some(Decimal::ZERO);
+    let mut days =
+        answer.items.iter().filter(|item| item.kind != DEATH && !is_empty(item)).filter_map(|item| item.since.as_deref());
+    let Some(late) = days.find(|since| clock::parse_day(since).is_some_and(|since| since > asked)) else { return Ok(()) };
+    let at = list.as_array().into_iter().flatten().position(|one| one["since"].as_str().map(str::trim) == Some(late));
+    Err(wrong(format!("/answers/{}/since", at.unwrap_or_default()), "only what was owned on the day of the query"))
 }

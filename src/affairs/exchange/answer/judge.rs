@@ -83,6 +83,7 @@ fn judged(query: &Query, value: &Value, own: &[String], may_correct: bool) -> Re
     bearing::total_alone(&value["totals"], &answer, &query.kinds)?;
     read::cut(&mut answer, &query.kinds);
     bearing::day(&value["as_of"], &answer, &query.as_of)?;
+    bearing::owned(&value["answers"], &answer, &query.as_of)?;
     let newest = query.answer.as_ref().and_then(|before| before.answered_at);
     if answer.answered_at.zip(newest).is_some_and(|(this, newest)| this < newest) {
         return Err(Fault::new(SECOND_ANSWER, "a later answer to this query is there").at_pointer("/answered_at"));

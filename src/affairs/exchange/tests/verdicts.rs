@@ -113,6 +113,19 @@ async fn what_would_hide_money_is_refused() {
     assert_eq!(trial.report("CMB", json!({ "declared": { "DEPOSITS": "1000.00" } }), &[]).await.unwrap_err(), "/declared");
 }
 
+/// Shares that were bought after the day made the household exceed the limit on it.
+#[tokio::test]
+async fn what_was_not_yet_owned_is_refused() {
+    let mut trial = Trial::new().await;
+    for (value, since, refused) in
+        [("90000", "2017-07-01", Some("/answers/1/since")), ("90000", "2017-06-30", None), ("0", "2017-07-01", None)]
+    {
+        let depots = json!({ "answers": [{ "value": "5" }, { "value": value, "since": since }] });
+        let report = trial.report("securities", json!({ "kinds": ["SECURITY"] }), &[depots]).await;
+        assert_eq!(report.err().as_deref(), refused, "{value} since {since}");
+    }
+}
+
 #[tokio::test]
 async fn what_changes_no_verdict_is_taken() {
     let mut trial = Trial::new().await;
