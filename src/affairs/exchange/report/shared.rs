@@ -21,7 +21,7 @@ pub(super) fn once(all: &mut [Said]) {
     for answers in all.chunk_by_mut(|one, next| one.provider == next.provider) {
         mark_other_owners(answers);
         keep_largest(answers.iter_mut().map(|said| &mut said.answer.answers).collect(), joint);
-        keep_largest(answers.iter_mut().map(|said| &mut said.answer.items).collect(), house);
+        keep_largest(answers.iter_mut().map(|said| &mut said.answer.items).collect(), registered);
     }
 }
 
@@ -56,10 +56,10 @@ fn mark_of(account: &Account) -> Option<Mark> {
     Some(([known_by, account.account_type.clone(), account.currency.clone()], held))
 }
 
-/// Nothing marks a house as shared, and the ends of deeds are often alike: all that is told of it must agree.
-fn house(item: &Item) -> Option<Mark> {
-    let key = || [item.number_tail4.clone(), item.name.clone(), item.value.clone().unwrap_or_default()];
-    (item.kind == "HOUSE" && is_number(&item.number_tail4)).then(|| (key(), Decimal::ONE))
+/// Nothing marks a house or vehicle as shared, and the ends of deeds and plates are often alike: all that is told of it must agree.
+fn registered(item: &Item) -> Option<Mark> {
+    let key = || [item.number_tail4.clone(), format!("{} {}", item.kind, item.name), item.value.clone().unwrap_or_default()];
+    (matches!(item.kind.as_str(), "HOUSE" | "VEHICLE") && is_number(&item.number_tail4)).then(|| (key(), Decimal::ONE))
 }
 
 /// Not `****`, `不详` or the zeros with which forms fill their empty places. Deeds end in `号`, so three digits do.
@@ -137,5 +137,10 @@ mod tests {
         assert_eq!(left("items", &lists), ["9", "7"]);
         let unnumbered = json!([{ "kind": "HOUSE", "name": "住宅", "number_tail4": "不详", "value": "9", "since": null }]);
         assert_eq!(left("items", &[("housing", unnumbered.clone()), ("housing", unnumbered)]), ["9", "9"]);
+        // So it was with their car. Equal shares in a business are two.
+        for (kind, expected) in [("VEHICLE", vec!["9"]), ("BUSINESS", vec!["9", "9"])] {
+            let thing = json!([{ "kind": kind, "name": "x", "number_tail4": "2345", "value": "9", "since": null }]);
+            assert_eq!(left("items", &[("office", thing.clone()), ("office", thing)]), expected);
+        }
     }
 }
