@@ -414,6 +414,7 @@ fn an_agreement_warns_before_its_last_day_and_stops_after_it() {
     assert!(agreements.permit(&waiting.subscription, &waiting.event, date!(2027 - 12 - 31)).is_ok());
     let stopped = agreements.permit(&waiting.subscription, &waiting.event, date!(2028 - 01 - 01)).unwrap_err();
     assert_eq!(stopped.code, ENDED);
+    assert!(stopped.message.contains("ran out or was narrowed"), "one text tells of both");
     assert!(agreements.outgoing(&event, date!(2028 - 01 - 01)).is_empty());
     // The agreement was taken out of the file while the delivery waited.
     let mut other = waiting.event.clone();

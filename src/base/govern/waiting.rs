@@ -20,7 +20,7 @@ use crate::{
     error::{Code, Fault},
 };
 
-/// A delivery waited longer than its agreement held.
+/// A delivery waited longer than its agreement held, or covered it.
 pub const ENDED: Code = Code::new(5115);
 
 impl Agreements {
@@ -33,8 +33,8 @@ impl Agreements {
     ) -> Result<Option<Event>, Fault> {
         let Some(partner) = self.partner(subscription.as_str()) else { return Ok(None) };
         leaving(&partner.agreements, copy, today).ok_or_else(|| {
-            Fault::new(ENDED, "the agreement ran out while the delivery waited")
-                .hint("renew the agreement, then `civilhub dead replay`")
+            Fault::new(ENDED, "the agreement ran out or was narrowed while the delivery waited")
+                .hint("if the partner is to have it, renew or widen the agreement, then `civilhub dead replay`; else discard it")
         })
     }
 }
