@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Desk, SYSTEM, due, follow,
-    link::place,
+    link::{hear_given_up, place},
     matter::Matter,
     page, partners, persons, request, tell,
     work::{Work, matter},
@@ -92,12 +92,14 @@ async fn place_all(desk: &Desk, ids: &[String]) -> Result<(), Error> {
     saved
 }
 
-const CASES: &str = "SELECT object_id, matter, system, dataset, case_no, status, said_at, sequence, words FROM service_case \
+/// Last comes how many cases the matter still has.
+const CASES: &str = "SELECT object_id, matter, system, dataset, case_no, status, said_at, sequence, words, \
+     (SELECT COUNT(*) FROM service_case o WHERE o.matter = c.matter AND o.status <> 'GONE') FROM service_case c \
      WHERE news = 1 AND (said_at, object_id, matter) > ($1, $2, $3) ORDER BY said_at, object_id, matter LIMIT $4";
 const SEEN: &str = "UPDATE service_case SET news = 0 FROM {rows} WHERE object_id = value ->> 0 AND matter = value ->> 1 \
-     AND sequence = CAST(value ->> 2 AS BIGINT)";
+     AND sequence = CAST(value ->> 2 AS BIGINT) AND status = value ->> 3";
 
-async fn cases(desk: &Desk) -> Result<usize, Error> {
+pub(super) async fn cases(desk: &Desk) -> Result<usize, Error> {
     let after = vec![(6, Arg::Int(i64::MIN)), (0, "".into()), (1, "".into())];
     let mut pages = Pages::new(&desk.store, CASES, &[], after, page::PAGE);
     while let Some(rows) = pages.read().await? {
@@ -112,12 +114,15 @@ async fn follow_cases(desk: &Desk, rows: &[Row]) -> Result<(), Error> {
     let mut work = Work::of(desk, &ids.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     for row in rows {
         let case = case(row);
-        if let Some(matter) = work.matters.get_mut(&row.text(1)) {
-            follow::case(&desk.keys, matter, &case);
+        let Some(matter) = work.matters.get_mut(&row.text(1)) else { continue };
+        follow::case(&desk.keys, matter, &case);
+        if row.int(9) == 0 && matter.is_open() {
+            follow::without_case(matter, &case);
+            hear_given_up(&mut work, row.str(1));
         }
     }
     work.save().await?;
-    let seen: Value = rows.iter().map(|row| json!([row.text(0), row.text(1), row.int(7)])).collect();
+    let seen: Value = rows.iter().map(|row| json!([row.text(0), row.text(1), row.int(7), row.text(5)])).collect();
     // A death before this follows the same states again, to which no step leads any more.
     desk.store.write(SEEN, &[(&seen).into()]).await.map(drop)
 }

@@ -188,7 +188,25 @@ pub(super) fn case(keys: &Keys, matter: &mut Matter, case: &Case) {
             case_word(keys, matter, case, status, at);
         }
     }
-    case_word(keys, matter, case, &case.status, case.said_at);
+    // A case may end and be gone before anybody looks.
+    let is_end = |status: &str| meaning(&case.dataset, status).is_some_and(|(to, _)| !is_work(to));
+    let unseen = request::states(&case.words).last().filter(|word| case.status == "GONE" && is_end(word.0));
+    let (status, at) = unseen.unwrap_or((case.status.as_str(), case.said_at));
+    case_word(keys, matter, case, status, at);
+}
+
+/// The last case of an open matter is gone, and will tell no end. That is no answer: the matter is left to those who had it before.
+pub(super) fn without_case(matter: &mut Matter, case: &Case) {
+    if matter.worker == "case" {
+        let is_taken = matter.course.iter().any(|step| matches!(step.act.as_str(), "take" | "suspend" | "resume" | "progress"));
+        let worker = if is_taken { "department" } else { "platform" };
+        worker.clone_into(&mut matter.worker);
+    }
+    let pause = matter.course.iter().rfind(|step| step.state == "SUSPENDED" && matches!(step.act.as_str(), "follow" | "suspend"));
+    if matter.state == "SUSPENDED" && pause.is_some_and(|step| step.by == case.system) {
+        let at = case.said_at.max(matter.suspended_at);
+        matter.enter("follow", "PROCESSING", &case.system, at, String::new());
+    }
 }
 
 fn case_word(keys: &Keys, matter: &mut Matter, case: &Case, status: &str, at: i64) {

@@ -54,6 +54,16 @@ pub(super) fn hear(work: &mut Work<'_>, request: &Request) {
     }
 }
 
+/// A withdrawal that went unheard counts once nothing else holds the matter.
+pub(super) fn hear_given_up(work: &mut Work<'_>, matter: &str) {
+    let requests: Vec<Request> = work.requests_of(matter).into_iter().cloned().collect();
+    if requests.iter().all(|one| follow::is_given_up(&one.status)) {
+        for request in &requests {
+            hear(work, request);
+        }
+    }
+}
+
 /// A later word names the citizen, or another one.
 fn rename(work: &mut Work<'_>, request: &Request) {
     let Some(mut matter) = work.matters.get(&request.matter).filter(|one| one.person != request.person).cloned() else { return };

@@ -50,10 +50,19 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
                    FROM {rows} WHERE object_id = value ->> 0 AND sequence <= CAST(value ->> 1 AS BIGINT)";
         tx.execute(sql, &[Value::Array(gone).to_string().into()]).await?;
     }
-    let cases = events.filter(|event| DATASETS.contains(&event.dataset_name()) && event.op() != Some(Op::Delete));
-    let cases = cases.filter(|event| !is_undated_and_over(event));
-    let mut last: BTreeMap<String, Value> = BTreeMap::new();
-    for (object, mut row) in cases.filter_map(|event| case(event.object_id(), event)) {
+    let cases: Vec<&Event> = events.filter(|event| DATASETS.contains(&event.dataset_name())).collect();
+    if cases.is_empty() { Ok(()) } else { note_cases(tx, &cases).await }
+}
+
+async fn note_cases(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
+    let (mut last, mut versions) = (BTreeMap::<String, Value>::new(), BTreeMap::<String, Value>::new());
+    for event in events {
+        let (object, is_deleted) = (event.object_id(), event.op() == Some(Op::Delete));
+        versions.insert(object.clone(), json!([object, event.sequence, i64::from(is_deleted), millis(&json!(event.time))]));
+        if is_deleted || is_undated_and_over(event) {
+            continue;
+        }
+        let Some((object, mut row)) = case(object, event) else { continue };
         if let Some(before) = last.get(&object) {
             row["w"] = words(before, &row);
         }
@@ -63,6 +72,8 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
         let sql = with_words(CASES, "service_case");
         tx.execute(&sql, &[Value::Array(last.into_values().collect()).to_string().into()]).await?;
     }
+    let versions = Value::Array(versions.into_values().collect()).to_string();
+    tx.execute(GONE, &[versions.as_str().into()]).await?;
     Ok(())
 }
 
@@ -146,11 +157,18 @@ const CASES: &str = "WITH named AS (SELECT value, value ->> 'p' AS k FROM {rows}
      SELECT value ->> 'id', m.id, value ->> 'sys', value ->> 'set', value ->> 'no', value ->> 'st', CAST(value ->> 'at' AS BIGINT), \
      CAST(value ->> 'seq' AS BIGINT), 1, value ->> 'w' FROM named n CROSS JOIN service_matter m WHERE m.person = n.k AND m.system = value ->> 'sys' \
      AND (m.ended_at = 0 OR value ->> 'st' IN ('APPROVED', 'IN_BENEFIT') AND EXISTS (SELECT 1 FROM service_case c \
-        WHERE c.object_id = value ->> 'id' AND c.matter = m.id AND c.status IN ('REJECTED', 'NOT_ACCEPTED'))) \
+        WHERE c.object_id = value ->> 'id' AND c.matter = m.id AND c.status IN ('REJECTED', 'NOT_ACCEPTED', 'GONE'))) \
      AND m.opened_at < CAST(value ->> 'until' AS BIGINT) \
      AND (value ->> 'items' = '' OR value ->> 'items' LIKE '%' || m.item || '%') \
      ON CONFLICT (object_id, matter) DO UPDATE SET status = excluded.status, said_at = excluded.said_at, sequence = excluded.sequence, \
      news = 1";
+
+/// A case is gone for an open matter when it is deleted, or when [`CASES`] has passed the matter over: it is another citizen's now.
+/// Rows: the case, its sequence, 1 for a deletion, and the time.
+const GONE: &str = "UPDATE service_case SET status = 'GONE', sequence = CAST(value ->> 1 AS BIGINT), \
+     said_at = CAST(value ->> 3 AS BIGINT), words = CASE WHEN news = 1 THEN words ELSE '' END, news = 1 FROM {rows} \
+     WHERE object_id = value ->> 0 AND status <> 'GONE' AND sequence - CAST(value ->> 2 AS BIGINT) < CAST(value ->> 1 AS BIGINT) \
+     AND EXISTS (SELECT 1 FROM service_matter m WHERE m.id = service_case.matter AND m.ended_at + 0 = 0)";
 
 /// Ends [`UPSERT`] or [`CASES`]: old news changes nothing, and words that nobody has looked at yet stay before the new ones.
 fn with_words(upsert: &str, table: &str) -> String {

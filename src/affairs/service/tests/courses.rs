@@ -3,20 +3,23 @@
 use serde_json::json;
 
 use super::{at, desk, hrss, said};
-use crate::service::{Desk, act::act, link, list, matter::Matter, news, request, work::Work};
+use crate::service::{Desk, act::act, drive, link, list, matter::Matter, news, request, work::Work};
 use base::{clock, envelope::Event};
 
 /// The platform says states of one request, each on a day of July; then the hub looks at what is news.
 async fn look(desk: &Desk, words: &[(&str, u8)]) -> Matter {
+    look_at(desk, ("SQ1", "02001"), words).await
+}
+
+/// The same of any request of the citizen `p1`, by its number and item.
+async fn look_at(desk: &Desk, (number, item): (&str, &str), words: &[(&str, u8)]) -> Matter {
     for &(status, day) in words {
         let time = clock::rfc3339_of(at(day, 9));
-        let record = json!({ "request_no": "SQ1", "item_code": "02001", "division_code": "220171001001", "status": status,
+        let record = json!({ "request_no": number, "item_code": item, "division_code": "220171001001", "status": status,
+            "applicant_key": "p1",
             "accepted_at": (status == "ACCEPTED").then_some(&time), "score": (status == "EVALUATED").then_some(1) });
-        let event = Event::new("community-platform", format!("e{day}").into(), "service-request", record);
-        let event = Event { subject: "SQ1".to_owned(), time, sequence: day.into(), ..event };
-        let mut tx = desk.store.begin().await.unwrap();
-        news::note(&mut tx, &desk.keys, [&event].into_iter()).await.unwrap();
-        tx.commit().await.unwrap();
+        let event = Event::new("community-platform", format!("{number}/{day}").into(), "service-request", record);
+        note(desk, &Event { subject: number.to_owned(), time, sequence: day.into(), ..event }).await;
     }
     let ids = request::fresh(&desk.store).await.unwrap();
     let mut work = Work::about(desk, request::still_fresh(&desk.store, &ids).await.unwrap()).await.unwrap();
@@ -24,7 +27,58 @@ async fn look(desk: &Desk, words: &[(&str, u8)]) -> Matter {
         link::place(&mut work, id);
     }
     work.save().await.unwrap();
-    list::one(&desk.store, "SQ1").await.unwrap()
+    list::one(&desk.store, number).await.unwrap()
+}
+
+async fn note(desk: &Desk, event: &Event) {
+    let mut tx = desk.store.begin().await.unwrap();
+    news::note(&mut tx, &desk.keys, [event].into_iter()).await.unwrap();
+    tx.commit().await.unwrap();
+}
+
+const AID: (&str, &str) = ("SQ1", "01008");
+
+/// Cases of temporary assistance, each known by the day of its application, say a state on a day, or that they are `deleted` or
+/// `another's`; the hub looks after so many words.
+async fn follow_cases(desk: &Desk, words: &[(u8, &str, u8)], batch: usize) {
+    for words in words.chunks(batch) {
+        for &(applied, status, day) in words {
+            let record = json!({ "case_no": format!("C{applied}"), "apply_date": format!("2017-07-{applied:02}"),
+                "status": status, "applicant_key": if status == "another's" { "p2" } else { "p1" } });
+            let event = Event::new("temp-aid", format!("C{applied}/{day}").into(), "assistance-case", record);
+            let kind = if status == "deleted" { "assistance-case.delete" } else { "assistance-case.upsert" }.to_owned();
+            let (subject, time) = (format!("C{applied}"), clock::rfc3339_of(at(day, 9)));
+            note(desk, &Event { kind, subject, time, sequence: day.into(), ..event }).await;
+        }
+        drive::cases(desk).await.unwrap();
+    }
+}
+
+/// The clock stood still for good, and the citizen could not withdraw.
+#[tokio::test]
+async fn a_case_that_is_gone_holds_its_matter_no_longer() {
+    for (words, expected) in [
+        (vec![(3, "SURVEYING", 4), (3, "deleted", 6)], ("PROCESSING", "2017-07-19", "WITHDRAWN")),
+        (vec![(3, "SUBMITTED", 4), (3, "another's", 6)], ("PROCESSING", "2017-07-17", "WITHDRAWN")),
+        (vec![(3, "SUBMITTED", 4), (4, "SUBMITTED", 5), (3, "deleted", 6)], ("PROCESSING", "2017-07-17", "PROCESSING")),
+        (vec![(3, "APPROVED", 4), (3, "deleted", 6)], ("COMPLETED", "2017-07-17", "COMPLETED")),
+    ] {
+        for batch in [1, 3] {
+            let dir = tempfile::tempdir().unwrap();
+            let desk = desk(dir.path()).await;
+            look_at(&desk, AID, &[("ACCEPTED", 3)]).await;
+            follow_cases(&desk, &words, batch).await;
+            let (matter, withdrawn) = (look_at(&desk, AID, &[]).await, look_at(&desk, AID, &[("WITHDRAWN", 7)]).await);
+            assert_eq!((matter.state.as_str(), matter.due_on.as_str(), withdrawn.state.as_str()), expected, "{words:?} {batch}");
+        }
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let desk = desk(dir.path()).await;
+    look_at(&desk, AID, &[("ACCEPTED", 3)]).await;
+    follow_cases(&desk, &[(3, "SUBMITTED", 4)], 1).await;
+    look_at(&desk, AID, &[("WITHDRAWN", 5)]).await;
+    follow_cases(&desk, &[(3, "deleted", 6)], 1).await;
+    assert_eq!(look_at(&desk, AID, &[]).await.state, "WITHDRAWN", "the citizen was first");
 }
 
 /// The department never got it and could not read it, and was overdue with it all the same.
