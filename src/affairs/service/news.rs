@@ -68,12 +68,16 @@ async fn note_cases(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
         }
         last.insert(object, row);
     }
+    let mut followed = 0;
     if !last.is_empty() {
         let sql = with_words(CASES, "service_case");
-        tx.execute(&sql, &[Value::Array(last.into_values().collect()).to_string().into()]).await?;
+        followed = tx.execute(&sql, &[Value::Array(last.into_values().collect()).to_string().into()]).await?;
     }
     let versions = Value::Array(versions.into_values().collect()).to_string();
     tx.execute(GONE, &[versions.as_str().into()]).await?;
+    if followed > 0 {
+        tx.execute(ANOTHERS, &[versions.into()]).await?;
+    }
     Ok(())
 }
 
@@ -150,14 +154,17 @@ const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no
 
 /// A case counts for matters that were open when it was applied for; one that existed before is none of them.
 /// A matter may have a key that was retired since: a request often lacks the number that its case brings.
-/// One that has ended hears only that the case which was refused is approved after all.
+/// One that has ended hears only that the case which was refused is approved after all, or another that is its alone:
+/// a case that was entered twice is refused once.
 const CASES: &str = "WITH named AS (SELECT value, value ->> 'p' AS k FROM {rows} \
         UNION ALL SELECT value, r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 'p') \
      INSERT INTO service_case (object_id, matter, system, dataset, case_no, status, said_at, sequence, news, words) \
      SELECT value ->> 'id', m.id, value ->> 'sys', value ->> 'set', value ->> 'no', value ->> 'st', CAST(value ->> 'at' AS BIGINT), \
      CAST(value ->> 'seq' AS BIGINT), 1, value ->> 'w' FROM named n CROSS JOIN service_matter m WHERE m.person = n.k AND m.system = value ->> 'sys' \
      AND (m.ended_at = 0 OR value ->> 'st' IN ('APPROVED', 'IN_BENEFIT') AND EXISTS (SELECT 1 FROM service_case c \
-        WHERE c.object_id = value ->> 'id' AND c.matter = m.id AND c.status IN ('REJECTED', 'NOT_ACCEPTED', 'GONE'))) \
+        CROSS JOIN service_case refused WHERE c.object_id = value ->> 'id' AND c.matter = m.id AND refused.matter = m.id \
+        AND refused.status IN ('REJECTED', 'NOT_ACCEPTED', 'GONE') AND (refused.object_id = c.object_id \
+        OR NOT EXISTS (SELECT 1 FROM service_case o WHERE o.object_id = c.object_id AND o.matter <> m.id)))) \
      AND m.opened_at < CAST(value ->> 'until' AS BIGINT) \
      AND (value ->> 'items' = '' OR value ->> 'items' LIKE '%' || m.item || '%') \
      ON CONFLICT (object_id, matter) DO UPDATE SET status = excluded.status, said_at = excluded.said_at, sequence = excluded.sequence, \
@@ -169,6 +176,13 @@ const GONE: &str = "UPDATE service_case SET status = 'GONE', sequence = CAST(val
      said_at = CAST(value ->> 3 AS BIGINT), words = CASE WHEN news = 1 THEN words ELSE '' END, news = 1 FROM {rows} \
      WHERE object_id = value ->> 0 AND status <> 'GONE' AND sequence - CAST(value ->> 2 AS BIGINT) < CAST(value ->> 1 AS BIGINT) \
      AND EXISTS (SELECT 1 FROM service_matter m WHERE m.id = service_case.matter AND m.ended_at + 0 = 0)";
+
+/// Who asks twice has two cases, and the later fits both matters. The only case of one matter is not a second one of another.
+const ANOTHERS: &str = "DELETE FROM service_case AS c WHERE c.object_id IN (SELECT value ->> 0 FROM {rows}) AND c.status <> 'GONE' \
+     AND EXISTS (SELECT 1 FROM service_case o WHERE o.matter = c.matter AND o.object_id <> c.object_id AND o.status <> 'GONE') \
+     AND EXISTS (SELECT 1 FROM service_case s CROSS JOIN service_matter m WHERE s.object_id = c.object_id AND s.status <> 'GONE' \
+        AND m.id = s.matter AND m.state NOT IN ('JOINED', 'WITHDRAWN', 'NOT_ACCEPTED') AND NOT EXISTS \
+        (SELECT 1 FROM service_case o WHERE o.matter = s.matter AND o.object_id <> s.object_id AND o.status <> 'GONE'))";
 
 /// Ends [`UPSERT`] or [`CASES`]: old news changes nothing, and words that nobody has looked at yet stay before the new ones.
 fn with_words(upsert: &str, table: &str) -> String {

@@ -133,3 +133,24 @@ async fn what_is_submitted_anew_has_a_clock_of_its_own() {
         assert_eq!(look(&desk, &[]).await.due_on, "2017-07-25", "{batch}");
     }
 }
+
+/// A citizen who got the aid was told that it was refused, and one who did not that it was approved: under the other case's number.
+#[tokio::test]
+async fn a_second_case_does_not_answer_for_the_first() {
+    for (asks_twice, second, first, expected) in [
+        (true, "REJECTED", "APPROVED", "COMPLETED"),
+        (true, "APPROVED", "REJECTED", "REJECTED"),
+        (false, "REJECTED", "APPROVED", "COMPLETED"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = desk(dir.path()).await;
+        look_at(&desk, AID, &[("ACCEPTED", 3)]).await;
+        if asks_twice {
+            look_at(&desk, ("SQ2", "01008"), &[("ACCEPTED", 5)]).await;
+        }
+        follow_cases(&desk, &[(3, "SUBMITTED", 4), (5, second, 6), (3, first, 7)], 1).await;
+        let matter = look_at(&desk, AID, &[]).await;
+        let result = list::result(&desk, &matter).unwrap().unwrap();
+        assert_eq!((matter.state.as_str(), result["document_no"].as_str()), (expected, Some("C3")), "{asks_twice} {second}");
+    }
+}
