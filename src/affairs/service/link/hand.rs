@@ -1,6 +1,6 @@
 //! Links that a human decides: a request is handed over to a matter, or taken out of one.
 
-use super::{HAND, busy};
+use super::{HAND, busy, hear, hear_given_up};
 use crate::service::{
     Desk, NO_LINK, NO_MATTER, NO_REQUEST, TRIES,
     act::words,
@@ -50,7 +50,11 @@ pub async fn hand_over(desk: &Desk, number: &str, into: &str, by: &str, reason: 
             let fault = Fault::new(NO_LINK, "the request cannot be handed over to this matter");
             return Err(fault.expected("an open matter in which it is not yet"));
         }
-        unmoved(&work, &request)?;
+        let now = unmoved(&work, &request)?;
+        // Only an acceptance comes along: an end that its platform has told is that of the matter which it leaves.
+        let accepts = target.accepted_at == 0
+            && matches!(now.status.as_str(), "ACCEPTED" | "DISPATCHED" | "PROCESSING" | "SUSPENDED")
+            && work.matters.get(&request.matter).is_some_and(Matter::is_open);
         let note = desk.keys.seal(reason.as_bytes());
         if work.requests_of(&request.matter).len() == 1 {
             work.join(&request.matter, into, HAND, by);
@@ -60,6 +64,10 @@ pub async fn hand_over(desk: &Desk, number: &str, into: &str, by: &str, reason: 
                 old.note("separate", by, clock::millis(), note.clone());
             }
             work.bring(&request.object_id, into, HAND, by);
+            hear_given_up(&mut work, &request.matter);
+        }
+        if accepts {
+            hear(&mut work, &Request { matter: into.to_owned(), ..now });
         }
         let Some(matter) = work.matters.get_mut(into) else { continue };
         matter.note("hand-over", by, clock::millis(), note);

@@ -154,3 +154,23 @@ async fn a_second_case_does_not_answer_for_the_first() {
         assert_eq!((matter.state.as_str(), result["document_no"].as_str()), (expected, Some("C3")), "{asks_twice} {second}");
     }
 }
+
+/// The department lost an application that was accepted, and kept one that was withdrawn.
+#[tokio::test]
+async fn both_matters_of_a_hand_over_follow_the_requests_that_they_have_then() {
+    let dir = tempfile::tempdir().unwrap();
+    let desk = desk(dir.path()).await;
+    let hand_over =
+        async |number: &str, into: &str| Box::pin(link::hand_over(&desk, number, into, "li", "the same")).await.unwrap();
+    look(&desk, &[("ACCEPTED", 3)]).await;
+    let second = look_at(&desk, ("SQ2", "02001"), &[("SUBMITTED", 4)]).await;
+    let second = hand_over("SQ1", &second.id).await;
+    assert_eq!(
+        (second.state.as_str(), second.partner.as_str(), second.due_on.as_str()),
+        ("DISPATCHED", "dept-hrss", "2017-07-10")
+    );
+    assert_eq!(look_at(&desk, ("SQ2", "02001"), &[("WITHDRAWN", 5)]).await.state, "DISPATCHED");
+    let third = look_at(&desk, ("SQ3", "02001"), &[("ACCEPTED", 6)]).await;
+    hand_over("SQ1", &third.id).await;
+    assert_eq!(list::one(&desk.store, "SQ2").await.unwrap().state, "WITHDRAWN");
+}
