@@ -73,6 +73,7 @@ pub struct Done {
 pub async fn act(desk: &Desk, id: &str, who: &Who, said: &Said) -> Result<Done, Fault> {
     for _ in 0..TRIES {
         let mut work = Work::of(desk, &[id]).await.map_err(|error| error.fault())?;
+        work.is_undated = said.at == 0;
         let matter = work.matters.get_mut(id).ok_or_else(no_matter)?;
         let repeated = !apply(&desk.keys, matter, who, said)?;
         let matter = matter.clone();

@@ -108,13 +108,13 @@ async fn a_corrected_division_moves_a_matter_that_only_its_platform_calls_begun(
 /// The department told its steps at night: the citizen's 1 of that day was dropped, and counted as 5.
 #[tokio::test]
 async fn a_score_that_is_told_before_the_end_it_judges_holds() {
-    for (ended, expected) in [(5, ("EVALUATED", 1)), (7, ("COMPLETED", 0))] {
+    for (ended, expected) in [(at(5, 9), ("EVALUATED", 1)), (at(7, 9), ("COMPLETED", 0)), (0, ("EVALUATED", 1))] {
         let dir = tempfile::tempdir().unwrap();
         let desk = desk(dir.path()).await;
         let id = look(&desk, &[("ACCEPTED", 3)]).await.id;
         act(&desk, &id, &hrss(), &said("take", at(4, 9))).await.unwrap();
         assert_eq!(look(&desk, &[("EVALUATED", 6)]).await.state, "PROCESSING");
-        act(&desk, &id, &hrss(), &said("complete", at(ended, 9))).await.unwrap();
+        act(&desk, &id, &hrss(), &said("complete", ended)).await.unwrap();
         let matter = look(&desk, &[]).await;
         assert_eq!((matter.state.as_str(), matter.score), expected, "{ended}");
         assert!(request::fresh(&desk.store).await.unwrap().is_empty(), "it is heard again once");

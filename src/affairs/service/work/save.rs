@@ -139,7 +139,7 @@ impl Work<'_> {
         let mut judged = Rows::default();
         for matter in changed.iter().filter(was_open).filter(|one| matches!(one.state.as_str(), "COMPLETED" | "REJECTED")) {
             for one in self.requests_of(&matter.id) {
-                if one.status == "EVALUATED" && one.score > 0 && one.said_at >= matter.ended_at {
+                if one.status == "EVALUATED" && one.score > 0 && (self.is_undated || one.said_at >= matter.ended_at) {
                     judged.push(&one.object_id);
                 }
             }
