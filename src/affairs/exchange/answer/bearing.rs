@@ -102,8 +102,9 @@ pub(super) fn totals(totals: &Value, accounts: &[Account], items: &[Item]) -> Re
     Err(wrong("/totals/deposit_total".to_owned(), "both totals together as the accounts have it"))
 }
 
-/// One total alone tells at least that no money is left out, if it was asked for and the answer is said to be whole.
-pub(super) fn total_alone(totals: &Value, answer: &Answer, kinds: &Value) -> Result<(), Fault> {
+/// One total alone tells at least that no money is left out, if it was asked for and the answer is said to be whole. `own` are the
+/// kinds that the provider answers: the total of one that is no bank can only be of those.
+pub(super) fn total_alone(totals: &Value, answer: &Answer, kinds: &Value, own: &[String]) -> Result<(), Fault> {
     let (at, total) = match stated(totals)? {
         [Some(total), None] => (0, total),
         [None, Some(total)] => (1, total),
@@ -111,7 +112,8 @@ pub(super) fn total_alone(totals: &Value, answer: &Answer, kinds: &Value) -> Res
     };
     let Some(amounts) = amounts(&answer.answers) else { return Ok(()) };
     let found: Decimal = amounts.into_iter().chain(answer.items.iter().filter_map(worth)).filter(Decimal::is_sign_positive).sum();
-    if total <= found || answer.outcome == "PARTIAL" || !is_asked(kinds, KINDS[at]) {
+    let is_bank = own.iter().any(|kind| KINDS.contains(&kind.as_str()));
+    if total <= found || answer.outcome == "PARTIAL" || (is_bank && !is_asked(kinds, KINDS[at])) {
         return Ok(());
     }
     Err(wrong(format!("/totals/{}", TOTALS[at]), "no more than the accounts have"))

@@ -80,7 +80,7 @@ fn judged(query: &Query, value: &Value, own: &[String], may_correct: bool) -> Re
         return Err(Fault::new(WRONG_SUBJECT, "the answer is about another person").at_pointer("/subject"));
     }
     let mut answer = read::read(value, own)?;
-    bearing::total_alone(&value["totals"], &answer, &query.kinds)?;
+    bearing::total_alone(&value["totals"], &answer, &query.kinds, own)?;
     read::cut(&mut answer, &query.kinds);
     bearing::day(&value["as_of"], &answer, &query.as_of)?;
     bearing::owned(&value["answers"], &answer, &query.as_of)?;

@@ -110,6 +110,8 @@ async fn what_would_hide_money_is_refused() {
     ] {
         assert_eq!(trial.report("CMB", json!({}), &answers).await.unwrap_err(), pointer);
     }
+    let none = [json!({ "outcome": "NONE", "totals": { "deposit_total": "90000.00" } })];
+    assert_eq!(trial.report("securities", json!({ "kinds": ["SECURITY"] }), &none).await.unwrap_err(), "/totals/deposit_total");
     assert_eq!(trial.report("CMB", json!({ "declared": { "DEPOSITS": "1000.00" } }), &[]).await.unwrap_err(), "/declared");
 }
 
