@@ -40,8 +40,6 @@ const ACCOUNT: &[(&str, &str)] = &[
 const ITEM: &[(&str, &str)] = &[("Kind", "kind"), ("Name", "name"), ("Number", "number"), ("Value", "value"), ("Since", "since")];
 const OUTFLOW: &[(&str, &str)] = &[("Date", "date"), ("Amount", "amount")];
 const TOTALS: &[(&str, &str)] = &[("DepositTotal", "deposit_total"), ("WealthTotal", "wealth_total")];
-/// Attributes that say in what an amount is counted, as ISO 20022 and UBL have them.
-const MEASURES: [&str; 5] = ["@ccy", "@currency", "@currencycode", "@currencyid", "@unit"];
 
 fn element(name: &str, text: &str) -> String {
     format!("<{name}>{}</{name}>", escaped(text))
@@ -99,7 +97,7 @@ pub(super) fn answer(bytes: &[u8]) -> Result<Value, Fault> {
     let (mut answer, mut subject, mut accounts) = (Map::new(), Map::new(), Vec::new());
     for (name, value) in root {
         if let Some((_, field)) = SUBJECT.iter().find(|(known, _)| *known == name) {
-            subject.insert((*field).to_owned(), plain(value));
+            subject.insert((*field).to_owned(), plain(value, SUBJECT));
         } else if name == "Account" {
             accounts.extend(listed(value).into_iter().map(account));
         } else if name == "Item" {
@@ -128,27 +126,35 @@ fn row(bytes: &[u8], path: &str) -> Result<Map<String, Value>, Fault> {
     row.data.as_object().cloned().ok_or_else(wrong)
 }
 
-/// Attributes say how an element is written, not what it holds; but passed over, `Ccy="USD"` or `unit="万元"` would make yuan of it.
-fn is_passed_over(name: &str, value: &Value) -> bool {
-    let is_yuan = |said: &str| {
-        let currency = CodeLists::embedded().get("currency").and_then(|list| list.find(said));
-        matches!(said.to_lowercase().as_str(), "" | "元" | "yuan") || currency.is_some_and(|entry| entry.code == "CNY")
-    };
-    name.starts_with('@') && (!MEASURES.contains(&name.to_lowercase().as_str()) || value.as_str().is_some_and(is_yuan))
+/// Attributes say how an element is written, not what it holds; but passed over, `Ccy="USD"` or `unit="万元"` would make yuan of it,
+/// and `per="year"` the wage of a month. `known` are the elements beside it: the period of an account is only its term.
+fn is_passed_over(name: &str, value: &Value, known: &[(&str, &str)]) -> bool {
+    let Some(name) = name.strip_prefix('@') else { return false };
+    let said = value.as_str().unwrap_or_default();
+    let is_one_of = |words: &[&str]| said.is_empty() || words.contains(&said.to_lowercase().as_str());
+    match name.to_lowercase().as_str() {
+        "ccy" | "currency" | "currencycode" | "currencyid" | "unit" | "unitcode" | "币种" | "单位" => {
+            let currency = CodeLists::embedded().get("currency").and_then(|list| list.find(said));
+            is_one_of(&["元", "yuan"]) || currency.is_some_and(|entry| entry.code == "CNY")
+        }
+        "per" | "period" | "frequency" | "周期" if known == ITEM => is_one_of(&["month", "monthly", "月", "每月"]),
+        "multiplier" | "factor" => is_one_of(&["1"]),
+        _ => true,
+    }
 }
 
 fn put(fields: &mut Map<String, Value>, known: &[(&str, &str)], name: String, value: Value) {
-    if is_passed_over(&name, &value) {
+    if is_passed_over(&name, &value, known) {
         return;
     }
     let name = known.iter().find(|(element, _)| *element == name).map_or(name, |(_, field)| (*field).to_owned());
-    fields.insert(name, plain(value));
+    fields.insert(name, plain(value, known));
 }
 
 /// The text of an element that has attributes beside it.
-fn plain(value: Value) -> Value {
+fn plain(value: Value, known: &[(&str, &str)]) -> Value {
     match value {
-        Value::Object(mut members) if members.iter().all(|(name, said)| name == "#text" || is_passed_over(name, said)) => {
+        Value::Object(mut members) if members.iter().all(|(name, said)| name == "#text" || is_passed_over(name, said, known)) => {
             members.remove("#text").unwrap_or_default()
         }
         other => other,
@@ -233,10 +239,18 @@ mod tests {
             ("><Balance Ccy='USD'>5</Balance>", json!({ "balance": { "@Ccy": "USD", "#text": "5" } })),
             (" unit='万元'><Balance>5</Balance>", json!({ "@unit": "万元", "balance": "5" })),
             (" unit='元'><Balance Ccy='CNY'>5</Balance>", json!({ "balance": "5" })),
+            (
+                " period='12'><Balance multiplier='1000'>5</Balance>",
+                json!({ "balance": { "@multiplier": "1000", "#text": "5" } }),
+            ),
             ("><LargeOutflow xmlns:x='urn:x' x:nil='true'/>", json!({ "large_outflows": [] })),
         ] {
             let text = format!("<AssetAnswer><Account{account}</Account></AssetAnswer>");
             assert_eq!(answer(text.as_bytes()).unwrap()["answers"][0], expected);
+        }
+        for (per, expected) in [("year", json!({ "@per": "year", "#text": "5" })), ("Month", json!("5"))] {
+            let text = format!("<AssetAnswer><Item><Value per='{per}'>5</Value></Item></AssetAnswer>");
+            assert_eq!(answer(text.as_bytes()).unwrap()["answers"][0]["value"], expected);
         }
     }
 
