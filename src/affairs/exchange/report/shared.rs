@@ -56,9 +56,11 @@ fn mark_of(account: &Account) -> Option<Mark> {
     Some(([known_by, account.account_type.clone(), account.currency.clone()], held))
 }
 
-/// Nothing marks a house or vehicle as shared, and the ends of deeds and plates are often alike: all that is told of it must agree.
+/// Nothing marks a house or vehicle as shared, and the ends of deeds and plates are often alike: name and value must agree too.
+/// Most vehicles are told as `小型轿车` and without a value: then their days must.
 fn registered(item: &Item) -> Option<Mark> {
-    let key = || [item.number_tail4.clone(), format!("{} {}", item.kind, item.name), item.value.clone().unwrap_or_default()];
+    let told = item.value.as_ref().or_else(|| item.since.as_ref().filter(|_| item.kind == "VEHICLE"));
+    let key = || [item.number_tail4.clone(), format!("{} {}", item.kind, item.name), told.cloned().unwrap_or_default()];
     (matches!(item.kind.as_str(), "HOUSE" | "VEHICLE") && is_number(&item.number_tail4)).then(|| (key(), Decimal::ONE))
 }
 
@@ -142,5 +144,15 @@ mod tests {
             let thing = json!([{ "kind": kind, "name": "x", "number_tail4": "2345", "value": "9", "since": null }]);
             assert_eq!(left("items", &[("office", thing.clone()), ("office", thing)]), expected);
         }
+    }
+
+    /// Two plates that end alike were one car.
+    #[test]
+    fn cars_without_a_value_are_told_apart_by_their_days() {
+        let car = |since: &str| {
+            let told = json!({ "kind": "VEHICLE", "name": "小型轿车", "number_tail4": "8888", "value": null, "since": since });
+            registered(&serde_json::from_value::<Item>(told).unwrap()).unwrap()
+        };
+        assert_ne!(car("2015-03-01"), car("2016-08-09"));
     }
 }
