@@ -51,7 +51,9 @@ fn shown(api: &Api, caller: &Caller, letter: &Letter) -> Value {
     let attributes = api.hub.agreements.attributes(&caller.partner);
     let permitted = event.as_ref().map_or(Ok(None), |event| api.hub.agreements.permit(&subscription, event, clock::today()));
     let Some(less) = permitted.ok().filter(|_| !letter.is_left_out(&api.hub.agreements, &caller.partner)) else {
-        return json!({ "cursor": letter.cursor, "event": null, "withheld": { "code": ENDED.code, "en": ENDED.en, "zh": ENDED.zh } });
+        let en = "the agreement has run out or covers it no more";
+        let why = json!({ "code": ENDED.code, "en": en, "zh": "协议已到期或不再覆盖该数据" });
+        return json!({ "cursor": letter.cursor, "event": null, "withheld": why });
     };
     json!({ "cursor": letter.cursor, "event": less.or(event).map(|event| attributes.value(&event)) })
 }
