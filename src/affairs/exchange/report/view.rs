@@ -79,7 +79,7 @@ pub async fn status(books: &Books, request_no: &str) -> Result<Option<Value>, Er
     // Of a person that a provider was asked about again, the newest query tells.
     let sql = "SELECT q.provider, q.state, q.fault, COUNT(*) FROM verification_query q WHERE q.request_no = $1 AND q.turn = \
                (SELECT MAX(n.turn) FROM verification_query n WHERE n.request_no = q.request_no AND n.provider = q.provider) \
-               GROUP BY q.provider, q.state, q.fault ORDER BY q.provider, q.state";
+               GROUP BY q.provider, q.state, q.fault ORDER BY q.provider, q.state, q.fault";
     let mut states: BTreeMap<String, i64> = BTreeMap::new();
     let (mut providers, mut waiting) = (Vec::new(), BTreeSet::new());
     for row in books.store.read(sql, &[request_no.into()]).await? {
