@@ -154,17 +154,14 @@ const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no
 
 /// A case counts for matters that were open when it was applied for; one that existed before is none of them.
 /// A matter may have a key that was retired since: a request often lacks the number that its case brings.
-/// One that has ended hears only that the case which was refused is approved after all, or another that is its alone:
-/// a case that was entered twice is refused once.
+/// One that has ended hears only that the case which was refused is approved after all.
 const CASES: &str = "WITH named AS (SELECT value, value ->> 'p' AS k FROM {rows} \
         UNION ALL SELECT value, r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 'p') \
      INSERT INTO service_case (object_id, matter, system, dataset, case_no, status, said_at, sequence, news, words) \
      SELECT value ->> 'id', m.id, value ->> 'sys', value ->> 'set', value ->> 'no', value ->> 'st', CAST(value ->> 'at' AS BIGINT), \
      CAST(value ->> 'seq' AS BIGINT), 1, value ->> 'w' FROM named n CROSS JOIN service_matter m WHERE m.person = n.k AND m.system = value ->> 'sys' \
      AND (m.ended_at = 0 OR value ->> 'st' IN ('APPROVED', 'IN_BENEFIT') AND EXISTS (SELECT 1 FROM service_case c \
-        CROSS JOIN service_case refused WHERE c.object_id = value ->> 'id' AND c.matter = m.id AND refused.matter = m.id \
-        AND refused.status IN ('REJECTED', 'NOT_ACCEPTED', 'GONE') AND (refused.object_id = c.object_id \
-        OR NOT EXISTS (SELECT 1 FROM service_case o WHERE o.object_id = c.object_id AND o.matter <> m.id)))) \
+        WHERE c.object_id = value ->> 'id' AND c.matter = m.id AND c.status IN ('REJECTED', 'NOT_ACCEPTED', 'GONE'))) \
      AND m.opened_at < CAST(value ->> 'until' AS BIGINT) \
      AND (value ->> 'items' = '' OR value ->> 'items' LIKE '%' || m.item || '%') \
      ON CONFLICT (object_id, matter) DO UPDATE SET status = excluded.status, said_at = excluded.said_at, sequence = excluded.sequence, \

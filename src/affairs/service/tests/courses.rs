@@ -137,10 +137,11 @@ async fn what_is_submitted_anew_has_a_clock_of_its_own() {
 /// A citizen who got the aid was told that it was refused, and one who did not that it was approved: under the other case's number.
 #[tokio::test]
 async fn a_second_case_does_not_answer_for_the_first() {
-    for (asks_twice, second, first, expected) in [
-        (true, "REJECTED", "APPROVED", "COMPLETED"),
-        (true, "APPROVED", "REJECTED", "REJECTED"),
-        (false, "REJECTED", "APPROVED", "COMPLETED"),
+    for (asks_twice, words, batch, expected) in [
+        (true, [(3, "SUBMITTED", 4), (5, "REJECTED", 6), (3, "APPROVED", 7)], 1, "COMPLETED"),
+        (true, [(3, "SUBMITTED", 4), (5, "APPROVED", 6), (3, "REJECTED", 7)], 1, "REJECTED"),
+        // Refused, and applied for anew at the counter: one poll brings both.
+        (false, [(3, "REJECTED", 4), (5, "SUBMITTED", 5), (5, "APPROVED", 7)], 2, "REJECTED"),
     ] {
         let dir = tempfile::tempdir().unwrap();
         let desk = desk(dir.path()).await;
@@ -148,10 +149,10 @@ async fn a_second_case_does_not_answer_for_the_first() {
         if asks_twice {
             look_at(&desk, ("SQ2", "01008"), &[("ACCEPTED", 5)]).await;
         }
-        follow_cases(&desk, &[(3, "SUBMITTED", 4), (5, second, 6), (3, first, 7)], 1).await;
+        follow_cases(&desk, &words, batch).await;
         let matter = look_at(&desk, AID, &[]).await;
         let result = list::result(&desk, &matter).unwrap().unwrap();
-        assert_eq!((matter.state.as_str(), result["document_no"].as_str()), (expected, Some("C3")), "{asks_twice} {second}");
+        assert_eq!((matter.state.as_str(), result["document_no"].as_str()), (expected, Some("C3")), "{words:?}");
     }
 }
 
