@@ -11,6 +11,7 @@ mod database;
 mod embedded;
 mod finding;
 mod folders;
+mod gaps;
 mod history;
 mod http;
 mod keys;
@@ -199,6 +200,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend((!pre).then(|| orders::check(config, &plans.adapters, &plans.partners)));
     checks.extend((!pre).then(|| left::check(config, &plans.adapters, &plans.partners)));
     checks.extend((!pre).then(|| uncovered::check(config)));
+    checks.extend((!pre).then(|| gaps::check(config, &plans.partners)));
     checks.extend((!pre).then(|| rules::check(config)));
     checks.extend((!pre).then(|| unanswered::check(config)));
     checks.extend((!pre).then(|| history::check(config)));

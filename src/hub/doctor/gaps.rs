@@ -1,0 +1,122 @@
+//! Partners that were without an agreement for a time. What changed then went to others only, so no dead letter tells of it, and after
+//! the renewal all looks well.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::{Category::Agreements, Check, Finding, history::ask, plans::RUN_OUT};
+use crate::agreed::{CHAIN, REMOVED};
+use base::{
+    clock,
+    config::Config,
+    govern::{agreement::When, partner::Partner},
+};
+use store::{Error, Row, Store};
+
+/// What was made good in another way is not told for ever.
+const TOLD: i64 = 90 * clock::DAY_MS;
+/// The rows of one edit need not have one time.
+const EDIT: i64 = 1_000;
+
+const ROWS: &str = "SELECT body, at FROM ledger WHERE chain = $1 AND kind = 'agreed' ORDER BY seq";
+const FILLED: &str =
+    "SELECT id FROM backfill WHERE partner = $1 AND agreement IN ('', $2) AND since = '' AND state = 'done' AND asked_at >= $3";
+
+/// From when until when an agreement held in the hub, in milliseconds, and its id.
+type Span = (i64, i64, String);
+
+pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
+    let slugs: Vec<String> = partners.iter().map(|partner| partner.slug.clone()).collect();
+    let url = config.store_url();
+    Check::asking(Agreements, "gaps between agreements", async move {
+        ask(&url, move |store| look(store, slugs, clock::millis())).await
+    })
+}
+
+async fn look(store: Store, slugs: Vec<String>, now: i64) -> Result<Vec<Finding>, Error> {
+    let all = spans(&store.read(ROWS, &[CHAIN.into()]).await?);
+    let mut findings = Vec::new();
+    for ((partner, dataset), held) in all {
+        let Some((from, to, id)) = last_gap(held, now) else { continue };
+        if to < now - TOLD || !slugs.contains(&partner) {
+            continue;
+        }
+        if store.read(FILLED, &[partner.as_str().into(), id.into(), to.into()]).await?.is_empty() {
+            let (from, to) = (clock::day_of(from), clock::day_of(to));
+            let message = format!("`{partner}` had no agreement for `{dataset}` from {from} to {to}: it lacks what changed then");
+            let hint = format!(
+                "when all that waited for it has arrived, `civilhub partner backfill {partner}`; tell it to drop what does not come again"
+            );
+            findings.push(Finding::warn(Agreements, RUN_OUT, message, hint));
+        }
+    }
+    Ok(findings)
+}
+
+/// By partner and dataset. Terms hold from their row to the next of their agreement, whatever days they name.
+fn spans(rows: &[Row]) -> BTreeMap<(String, String), Vec<Span>> {
+    let mut all: BTreeMap<(String, String), Vec<Span>> = BTreeMap::new();
+    let mut next: BTreeMap<(String, String), i64> = BTreeMap::new();
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    for row in rows.iter().rev() {
+        let body: Value = serde_json::from_str(row.str(0)).unwrap_or_default();
+        let (partner, id, terms) = (text(&body["partner"]), text(&body["agreement"]), &body["terms"]);
+        let replaced = next.insert((partner.clone(), id.clone()), row.int(1)).unwrap_or(i64::MAX);
+        let day = |name: &str| terms[name].as_str().and_then(clock::beginning_of);
+        let (Some(first), Some(last)) = (day("valid_from"), day("valid_to")) else { continue };
+        let (from, to) = (first.max(row.int(1)), replaced.min(last + clock::DAY_MS));
+        if from < to && body["change"] != REMOVED && terms["when"] == When::Recorded.as_str() {
+            all.entry((partner, text(&terms["dataset"]))).or_default().push((from, to, id));
+        }
+    }
+    all
+}
+
+/// With the agreement that ended it; none unless one holds now.
+fn last_gap(mut held: Vec<Span>, now: i64) -> Option<Span> {
+    held.retain(|span| span.0 <= now);
+    held.sort();
+    let (mut until, mut gap) = (held.first()?.1, None);
+    for (from, to, id) in held {
+        if from > until + EDIT {
+            gap = Some((until, from, id));
+        }
+        until = until.max(to);
+    }
+    gap.filter(|_| until > now)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// An agreement was renewed ten days late: its partner kept entitlements that had ended, and all was "in force".
+    #[tokio::test]
+    async fn a_late_renewal_is_told_until_a_back_fill_is_done() {
+        let at = |day: &str| clock::beginning_of(day).unwrap();
+        for (noted, id, valid_from, filled, told) in [
+            ("2018-01-10", "a", "2017-01-01", "2018-01-09", 1),
+            ("2018-01-10", "a", "2017-01-01", "2018-01-11", 0),
+            ("2017-12-20", "a", "2017-01-01", "2017-07-01", 0),
+            ("2017-12-20", "b", "2018-01-01", "2017-07-01", 0),
+            ("2017-12-20", "b", "2018-01-10", "2017-07-01", 1),
+            ("2017-12-20", "b", "2018-03-01", "2017-07-01", 0),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let store = Store::scratch(dir.path()).await.unwrap();
+            let sql = "INSERT INTO ledger VALUES ('agreements', $1, $1, 'agreed', '', '', '', '', $2, '')";
+            for (day, id, from, to) in [("2017-06-01", "a", "2017-01-01", "2017-12-31"), (noted, id, valid_from, "2018-12-31")] {
+                let terms = json!({ "dataset": "person", "when": "recorded", "valid_from": from, "valid_to": to });
+                let body = json!({ "change": "added", "partner": "bank", "agreement": id, "terms": terms });
+                store.write(sql, &[at(day).into(), body.to_string().into()]).await.unwrap();
+            }
+            let sql = "INSERT INTO backfill VALUES ('x', 'bank', '', '', 'done', 0, 0, 0, 0, 0, $1, 0)";
+            store.write(sql, &[at(filled).into()]).await.unwrap();
+            let findings = look(store, vec!["bank".to_owned()], at("2018-01-20")).await.unwrap();
+            assert_eq!(findings.len(), told, "{noted} {id} {valid_from} {filled}");
+        }
+    }
+}
