@@ -95,6 +95,34 @@ async fn a_row_that_goes_back_is_asked_for_once() {
     }
 }
 
+/// Two pages of one row each; the first row says something else in the fourth and fifth pass, all within one second.
+struct Returning(AtomicUsize);
+
+#[async_trait]
+impl Pages for Returning {
+    async fn page(&self, _: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        let (number, is_other) = match mark {
+            Mark::Number(1) => (1, matches!(self.0.fetch_add(1, Ordering::Relaxed), 3 | 4)),
+            Mark::Number(2) => (2, false),
+            _ => return Ok(Page::Beyond),
+        };
+        let row = json!({ "no": number, "at": "2017-07-03 09:00:00", "is_other": is_other });
+        Ok(Page::Rows(vec![(number, Ok(row))], Next::Numbered { total: None }))
+    }
+}
+
+/// Of the two states that one poll saw only the first was remembered, and receivers kept the second.
+#[tokio::test]
+async fn a_row_that_changed_between_two_passes_and_goes_back_is_asked_for() {
+    let mut sweep = Sweep::new(Plan { overlap: 60_000, ..plan() }, Returning(AtomicUsize::new(0)));
+    let mut position = Position::default();
+    for expected in [(2, false), (1, true), (0, true), (0, false)] {
+        let batch = sweep.read(&position, 10).await.unwrap();
+        assert_eq!((batch.rows.len(), batch.again.is_some()), expected);
+        position = batch.next;
+    }
+}
+
 /// One page whose row says something else at each call, and 404 behind it.
 struct Busy(AtomicUsize);
 

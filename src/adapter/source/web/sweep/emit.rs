@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Item, Mark, Pages, Place, Run, Sweep};
+use super::{Item, Mark, PASSES, Pages, Place, Run, Sweep};
 use crate::{
     load::Load,
     source::{
@@ -52,7 +52,11 @@ impl<P: Pages> Sweep<P> {
                 place.high = Some(units);
                 place.newest = Some(item.updated.clone());
             }
-            let has_changed = self.states.has_changed(&item.updated, std::slice::from_ref(&item.key), item.print);
+            // Each pass may have seen the row in another state. All count, or a way back to the first would be no change.
+            let later =
+                run.rows.iter().rev().take(PASSES).take_while(|next| next.key == item.key && next.updated == item.updated);
+            let states = later.fold(item.print, |states, next| states ^ next.print);
+            let has_changed = self.states.has_changed(&item.updated, std::slice::from_ref(&item.key), states);
             if window.insert(units, item.print) {
                 batch.rows.push(self.row(item));
             } else if has_changed && batch.again.is_none() {
