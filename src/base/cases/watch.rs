@@ -25,6 +25,8 @@ const PUBLICITIES: [&str; 2] = ["REVIEW_PUBLICITY", "APPROVAL_PUBLICITY"];
 /// Where an objection leads, at any time. All other states lie behind a publicity that has lasted.
 const AFTER_OBJECTION: [&str; 3] = ["OBJECTION", "REJECTED", "REVIEW_PUBLICITY"];
 const PUBLICITY_DAYS: i64 = 7;
+/// Where a case is over.
+const ENDS: [&str; 4] = ["TERMINATED", "REJECTED", "NOT_ACCEPTED", "WITHDRAWN"];
 
 /// What is known of an object: its state, and the day since which it is in it. Written in one column, as `STATE yyyy-mm-dd`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,7 +82,7 @@ pub fn watch(dataset: &str, record: &Value, time: &str, known: Option<&Known>) -
         flags.extend(within(machine, &record[*steps], step, steps));
     }
     let mut now = Known { state: state.to_owned(), since: day };
-    if let Some(known) = known {
+    if let Some(known) = known.filter(|known| !applied_anew(record, known, &now)) {
         flags.extend(step(machine, known, &now));
         if known.state == now.state {
             now.since = known.since;
@@ -92,6 +94,13 @@ pub fn watch(dataset: &str, record: &Value, time: &str, known: Option<&Known>) -
         flags.extend(publicity(record));
     }
     (Some(now), flags)
+}
+
+/// Whether the record is of another case than the one that is over: a source with one row for a household writes the next
+/// application into it. The day of the change itself is believed of a submission only, for it also stands in for a missing day.
+fn applied_anew(record: &Value, before: &Known, now: &Known) -> bool {
+    let Some(applied) = record["apply_date"].as_str().and_then(|text| date::cn_date(text).ok()) else { return false };
+    ENDS.contains(&before.state.as_str()) && applied > before.since && (applied < now.since || now.state == "SUBMITTED")
 }
 
 /// One change of state.
@@ -215,6 +224,22 @@ mod tests {
         assert!(told(json!([step("SUBMITTED", "01-02"), step("IN_BENEFIT", "07-01")])).is_empty());
         assert_eq!(told(json!([step("TERMINATED", "01-02"), step("IN_BENEFIT", "07-01")])), ["illegal-step"]);
         assert_eq!(told(json!([step("APPROVAL_PUBLICITY", "06-29"), step("APPROVED", "07-01")])), ["publicity-short"]);
+    }
+
+    /// A household that fell into need again had `illegal-step`.
+    #[test]
+    fn an_application_after_the_end_is_a_new_case() {
+        for (before, status, applied, expected) in [
+            ("TERMINATED", "IN_BENEFIT", "2017-06-10", None),
+            ("TERMINATED", "SUBMITTED", "2017-07-20", None),
+            ("TERMINATED", "IN_BENEFIT", "2016-01-05", Some("illegal-step")),
+            ("TERMINATED", "IN_BENEFIT", "2017-07-20", Some("illegal-step")),
+            ("SUBMITTED", "IN_BENEFIT", "2017-06-10", Some("step-skipped")),
+        ] {
+            let record = json!({ "status": status, "apply_date": applied });
+            let found = rules("assistance-case", &record, "2017-07-20", Some(&known(before, "2017-03-01")));
+            assert_eq!(found.first().copied(), expected, "{before} {status} {applied}");
+        }
     }
 
     #[test]
