@@ -183,19 +183,21 @@ async fn a_rare_character_that_a_bank_cannot_write_accuses_nobody() {
     assert_eq!(world.open().await, ["R8 line3"]);
 }
 
-/// The widow's own subsidy, whose source tells no account, was the dead veteran's and under another name.
+/// The widow's own subsidy, whose source tells no account, was the dead man's and under another name.
 #[tokio::test]
-async fn a_veterans_account_speaks_for_his_pension_only() {
-    let world = World::new().await;
-    let account = KeyedHash::new(&Keys::dry_run().hmac).hex("622");
-    let pension =
-        json!({ "kind": "VETERAN", "status": "ended", "person_name": "王建国", "account_ref": format!("account:{account}") });
-    world.tell("s", "welfare-entitlement", "pension", &["p1"], pension).await;
-    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-20" })).await;
-    for purpose in ["VB", "DL"] {
-        let mut line = payment("201706", "PAID", "622", "李桂芝");
-        line["purpose"] = json!(purpose);
-        world.tell("bank", "assistance-payment", purpose, &["a1"], line).await;
+async fn the_account_of_an_entitlement_speaks_for_its_purpose_and_its_name() {
+    for (kind, own) in [("VETERAN", "VB"), ("SENIOR", "SA")] {
+        let world = World::new().await;
+        let account = KeyedHash::new(&Keys::dry_run().hmac).hex("622");
+        let granted =
+            json!({ "kind": kind, "status": "ended", "person_name": "王建国", "account_ref": format!("account:{account}") });
+        world.tell("s", "welfare-entitlement", "granted", &["p1"], granted).await;
+        world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-20" })).await;
+        for (subject, purpose, holder) in [("own", own, "李桂芝"), ("hers", "DL", "李桂芝"), ("his", "DL", "王建国")] {
+            let mut line = payment("201706", "PAID", "622", holder);
+            line["purpose"] = json!(purpose);
+            world.tell("bank", "assistance-payment", subject, &["a1"], line).await;
+        }
+        assert_eq!(world.open().await, ["R1 his", "R1 own", "R8 own"], "{kind}");
     }
-    assert_eq!(world.open().await, ["R1 VB", "R8 VB"]);
 }
