@@ -2,6 +2,7 @@
 
 mod award;
 mod back;
+mod brought;
 mod change;
 mod correct;
 mod part;

@@ -53,6 +53,8 @@ const ADD_GIVERS: &str = "INSERT INTO number_giver (number_hash, surname) SELECT
 const RETIRE: [&str; 10] = [
     "INSERT INTO identity_moved (change, kind, id) \
      SELECT value ->> 'id', 'record', s.reference_id FROM {rows} CROSS JOIN source_record s WHERE s.person_key = value ->> 'old' \
+     UNION ALL SELECT value ->> 'id', 'number', i.number_hash FROM {rows} CROSS JOIN person_identifier i \
+     WHERE i.person_key = value ->> 'old' AND COALESCE(i.active = 1, FALSE) \
      UNION ALL SELECT value ->> 'id', 'person', r.id FROM {rows} CROSS JOIN review_item r \
      WHERE r.person_key = value ->> 'old' AND COALESCE(r.state = 'open', FALSE) \
      UNION ALL SELECT value ->> 'id', 'other', r.id FROM {rows} CROSS JOIN review_item r \

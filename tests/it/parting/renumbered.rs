@@ -29,6 +29,7 @@ on_both! {
     a_number_is_corrected_back_after_other_news
     a_record_without_a_number_goes_with_whom_it_fits
     one_answer_takes_a_second_number_for_all_records
+    an_earlier_number_goes_back_with_its_person
     a_record_that_changed_back_keeps_its_number
     a_question_tells_of_its_deleted_record_and_takes_an_answer
 }
@@ -130,6 +131,27 @@ async fn one_answer_takes_a_second_number_for_all_records(db: Db) {
     town.desk.answer(&asked(&town).await[1].id, Answer::Accept, "a number was given out twice").await.unwrap();
     assert_eq!((claims(&town).await, asked(&town).await.len()), ([true, true], 0));
     assert_eq!(town.texts("SELECT DISTINCT event_id FROM ledger WHERE kind = 'decided'", &[]).await.len(), 2);
+}
+
+/// No record with a name gives it, so it stayed with the namesake, and found her claim and her cap.
+async fn an_earlier_number_goes_back_with_its_person(db: Db) {
+    let town = Town::new(db).await;
+    // One after the other: hers is the key that a merge retires.
+    for (system, at) in [("a", 0), ("b", 1)] {
+        town.say(vec![person(system, "m:1", [NUMBERS[at], HOMES[at], ""])]).await;
+    }
+    town.say(vec![person("b", "m:1", ["220171201001010140", HOMES[1], ""])]).await;
+    town.desk.answer(&asked(&town).await[0].id, Answer::Accept, "she has had both").await.unwrap();
+    let (one, other) = (town.owner("a/m:1").await, town.owner("b/m:1").await);
+    for is_undone in [true, false] {
+        let merged = town.desk.merge(&one, &other, "by mistake", true).await.unwrap();
+        if is_undone {
+            town.desk.undo(&merged.change, "namesakes").await.unwrap();
+        } else {
+            town.desk.split(&one, &["b/m:1".to_owned()], "namesakes").await.unwrap();
+        }
+        assert_eq!(town.desk.index.by_number(NUMBERS[1]).await.unwrap().as_ref(), Some(&other), "{is_undone}");
+    }
 }
 
 /// An answer to its question, or to another record's, made a word count that the source had taken back.

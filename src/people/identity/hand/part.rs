@@ -4,7 +4,11 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::{NO_RECORD, NOTHING_LEFT, Why, questions};
+use super::{
+    NO_RECORD, NOTHING_LEFT, Why,
+    brought::{brought, give_back, last_merge},
+    questions,
+};
 use crate::identity::{
     StoreIndex,
     follow::{announce, follow},
@@ -99,8 +103,11 @@ impl StoreIndex {
         };
         let cut = Cut { key: &key, new: &new, moved: &moved, stay: &stay, redirects: &redirects };
         let change = self.cut(tx, &cut, why).await.map_err(failed)?;
+        let merge = last_merge(tx, new.as_str()).await.map_err(failed)?;
         questions::follow(tx, key.as_str(), new.as_str()).await.map_err(failed)?;
         self.tell_apart(tx, &key, &new, "split").await?;
+        let numbers = brought(tx, &merge, &key).await.map_err(failed)?;
+        give_back(tx, &numbers, &new).await.map_err(failed)?;
         self.rebuild(tx, &[&key, &new]).await?;
         Ok(Parted { person_key: key, split_key: new, revived: revived.is_some(), records: moved.len(), change })
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
+    brought::{Brought, brought, last_merge},
     change::Change,
     part::{Filed, parts},
 };
@@ -19,7 +20,7 @@ type Parts = (Vec<Filed>, Vec<Filed>);
 
 impl StoreIndex {
     /// The records that go with the retired key, and the others.
-    pub(super) async fn sides(&self, tx: &mut Tx, change: &Change, key: &PersonKey) -> Result<Parts, Error> {
+    pub(super) async fn sides(&self, tx: &mut Tx, change: &Change, key: &PersonKey, numbers: &Brought) -> Result<Parts, Error> {
         let found = tx.read(RECORDS, &[key.as_str().into(), change.id.as_str().into()]).await?;
         // Merges of before they were noted are known by the keys that their records had.
         let noted = found.iter().any(|row| row.int(5) > 0);
@@ -38,7 +39,8 @@ impl StoreIndex {
                 (false, false) => stay.push((filed, said)),
             }
         }
-        let (with_moved, with_stay): (Vec<_>, Vec<_>) = since.into_iter().partition(|(_, said)| speaks_of(said, &moved, &stay));
+        let goes = |said: &Said| speaks_of(said, &moved, &stay).unwrap_or_else(|| self.gives_one_of(said, numbers));
+        let (with_moved, with_stay): (Vec<_>, Vec<_>) = since.into_iter().partition(|(_, said)| goes(said));
         let filed = |part: Vec<(Filed, Said)>| part.into_iter().map(|(filed, _)| filed);
         Ok((filed(moved).chain(filed(with_moved)).collect(), filed(stay).chain(filed(with_stay)).collect()))
     }
@@ -58,7 +60,18 @@ impl StoreIndex {
         let chosen: BTreeSet<String> = chosen.into_iter().map(|filed| filed.id).collect();
         let (going, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|(filed, _)| chosen.contains(&filed.id));
         let (nameless, staying): (Vec<_>, Vec<_>) = rest.into_iter().partition(|(_, said)| said.name.is_none());
-        let (along, left): (Vec<_>, Vec<_>) = nameless.into_iter().partition(|(_, said)| speaks_of(said, &going, &staying));
+        let mut keys: BTreeSet<&str> = going.iter().map(|(filed, _)| filed.first_key.as_str()).collect();
+        keys.retain(|first| staying.iter().all(|(filed, _)| filed.first_key != *first));
+        let mut numbers = Brought::new();
+        for retired in keys {
+            let merge = last_merge(tx, retired).await.map_err(failed)?;
+            numbers.extend(brought(tx, &merge, &key).await.map_err(failed)?);
+        }
+        let goes = |said: &Said| {
+            let is_left = staying.iter().any(|(_, other)| other.get("id_number") == said.get("id_number"));
+            speaks_of(said, &going, &staying).unwrap_or_else(|| !is_left && self.gives_one_of(said, &numbers))
+        };
+        let (along, left): (Vec<_>, Vec<_>) = nameless.into_iter().partition(|(_, said)| goes(said));
         // Where nothing else stays, they are what the human has told apart.
         if staying.is_empty() && left.is_empty() {
             return Ok(Vec::new());
@@ -75,17 +88,17 @@ impl StoreIndex {
     }
 }
 
-/// Whether a record speaks of the first part: it alone gives the record's number, or else its name.
-fn speaks_of(said: &Said, one: &[(Filed, Said)], other: &[(Filed, Said)]) -> bool {
+/// Whether a record speaks of the first part: it alone gives the record's number, or else its name. Nothing if neither tells.
+fn speaks_of(said: &Said, one: &[(Filed, Said)], other: &[(Filed, Said)]) -> Option<bool> {
     for field in ["id_number", "name"] {
         let Some(value) = said.get(field) else { continue };
         let gives = |part: &[(Filed, Said)]| part.iter().any(|(_, said)| said.get(field) == Some(value));
         let (one, other) = (gives(one), gives(other));
         if one != other {
-            return one;
+            return Some(one);
         }
     }
-    false
+    None
 }
 
 /// The keys that led to a retired one when it retired, and itself.

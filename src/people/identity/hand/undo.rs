@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::{
     NOTHING_LEFT, Why,
+    brought::{brought, give_back},
     change::{COLUMNS, Change, NO_CHANGE, later, no_change},
     part::{Cut, redirects},
     questions,
@@ -98,7 +99,8 @@ impl StoreIndex {
 
     async fn unmerge(&self, tx: &mut Tx, change: &Change, key: PersonKey, why: &Why) -> Result<Undone, Fault> {
         let failed = |error: Error| error.fault();
-        let (moved, stay) = self.sides(tx, change, &key).await.map_err(failed)?;
+        let numbers = brought(tx, &change.id, &key).await.map_err(failed)?;
+        let (moved, stay) = self.sides(tx, change, &key, &numbers).await.map_err(failed)?;
         if moved.is_empty() || stay.is_empty() {
             let fault = Fault::new(NOTHING_LEFT, "the records of one of the two have gone elsewhere since");
             return Err(fault.hint("`civilhub citizen KEY` shows whose they are"));
@@ -112,6 +114,11 @@ impl StoreIndex {
         questions::follow(tx, key.as_str(), old.as_str()).await.map_err(failed)?;
         self.tell_apart(tx, &key, &old, UNDONE).await?;
         self.rebuild(tx, &[&key, &old]).await?;
+        give_back(tx, &numbers, &old).await.map_err(failed)?;
+        // Each alone: together, the first would get every number that both give.
+        for one in [&key, &old] {
+            self.rebuild_one(tx, one).await?;
+        }
         let (undone, kind, records) = (change.id.clone(), change.kind.clone(), moved.len());
         Ok(Undone { undone, kind, person_key: key, other_key: old, records, change: done })
     }

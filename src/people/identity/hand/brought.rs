@@ -1,0 +1,40 @@
+//! The numbers that a merge took from a person go back with its key, also those that no record gives any more.
+
+use std::collections::BTreeMap;
+
+use crate::identity::{StoreIndex, number::classify, standard::Said};
+use base::envelope::PersonKey;
+use store::{Arg, Error, Tx};
+
+const LAST: &str =
+    "SELECT id FROM identity_event WHERE other_key = $1 AND COALESCE(kind = 'person.merged', FALSE) ORDER BY at DESC LIMIT 1";
+const BROUGHT: &str = "SELECT i.number_hash, i.awarded FROM identity_moved m CROSS JOIN person_identifier i \
+     WHERE m.change = $1 AND m.kind = 'number' AND i.number_hash = m.id AND i.active = 1 AND i.person_key = $2";
+const BACK: &str = "UPDATE person_identifier SET person_key = $2, awarded = $3 WHERE number_hash = $1 AND active = 1";
+
+/// By their hashes, each with its mark of having been awarded.
+pub(super) type Brought = BTreeMap<String, i64>;
+
+/// The last merge that retired a key; empty if none did.
+pub(super) async fn last_merge(tx: &mut Tx, retired: &str) -> Result<String, Error> {
+    Ok(tx.read(LAST, &[retired.into()]).await?.first().map(|row| row.text(0)).unwrap_or_default())
+}
+
+/// What a merge brought, as far as the person still holds it.
+pub(super) async fn brought(tx: &mut Tx, merge: &str, holder: &PersonKey) -> Result<Brought, Error> {
+    let rows = tx.read(BROUGHT, &[merge.into(), holder.as_str().into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+pub(super) async fn give_back(tx: &mut Tx, numbers: &Brought, to: &PersonKey) -> Result<(), Error> {
+    for (hash, awarded) in numbers {
+        tx.execute(BACK, &[hash.as_str().into(), to.as_str().into(), Arg::Int(*awarded)]).await?;
+    }
+    Ok(())
+}
+
+impl StoreIndex {
+    pub(super) fn gives_one_of(&self, said: &Said, numbers: &Brought) -> bool {
+        said.get("id_number").is_some_and(|text| numbers.contains_key(&self.lore.keys.number_hash(&classify(text, None, None).0)))
+    }
+}
