@@ -138,8 +138,9 @@ async fn an_earlier_number_goes_back_with_its_person(db: Db) {
     let town = Town::new(db).await;
     // One after the other: hers is the key that a merge retires.
     for (system, at) in [("a", 0), ("b", 1)] {
-        town.say(vec![person(system, "m:1", [NUMBERS[at], HOMES[at], ""])]).await;
+        town.say(vec![person(system, "m:1", [NUMBERS[at], HOMES[1], ""])]).await;
     }
+    let alike = town.desk.index.reviews(Some("open"), None, 1).await.unwrap().remove(0);
     town.say(vec![person("b", "m:1", ["220171201001010140", HOMES[1], ""])]).await;
     town.desk.answer(&asked(&town).await[0].id, Answer::Accept, "she has had both").await.unwrap();
     let (one, other) = (town.owner("a/m:1").await, town.owner("b/m:1").await);
@@ -151,6 +152,8 @@ async fn an_earlier_number_goes_back_with_its_person(db: Db) {
             town.desk.split(&one, &["b/m:1".to_owned()], "namesakes").await.unwrap();
         }
         assert_eq!(town.desk.index.by_number(NUMBERS[1]).await.unwrap().as_ref(), Some(&other), "{is_undone}");
+        let again = town.desk.index.review(&alike.id).await.unwrap().item;
+        assert_eq!((&again.person_key, &again.other_key), (&alike.person_key, &alike.other_key), "{is_undone}");
     }
 }
 

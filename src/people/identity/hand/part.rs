@@ -104,6 +104,7 @@ impl StoreIndex {
         let cut = Cut { key: &key, new: &new, moved: &moved, stay: &stay, redirects: &redirects };
         let change = self.cut(tx, &cut, why).await.map_err(failed)?;
         let merge = last_merge(tx, new.as_str()).await.map_err(failed)?;
+        questions::side_again(tx, &merge, key.as_str(), new.as_str()).await.map_err(failed)?;
         questions::follow(tx, key.as_str(), new.as_str()).await.map_err(failed)?;
         self.tell_apart(tx, &key, &new, "split").await?;
         let numbers = brought(tx, &merge, &key).await.map_err(failed)?;

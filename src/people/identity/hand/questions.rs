@@ -30,6 +30,22 @@ const RAISED: &str = "UPDATE review_item SET person_key = CASE WHEN person_key =
      AND closed_at = 0 AND $2 NOT IN (person_key, other_key) \
      AND reference_id IN (SELECT s.reference_id FROM source_record s WHERE s.person_key = $2)";
 
+/// Those of which a merge ($1) moved one side: a question of a person about itself goes with its record.
+const SIDE_AGAIN: [&str; 2] = [
+    "UPDATE review_item SET person_key = $3 WHERE closed_at = 0 AND person_key = $2 AND id IN (SELECT m.id FROM identity_moved m \
+     WHERE m.change = $1 AND m.kind = 'person' EXCEPT SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind = 'other')",
+    "UPDATE review_item SET other_key = $3 WHERE closed_at = 0 AND other_key = $2 AND id IN (SELECT m.id FROM identity_moved m \
+     WHERE m.change = $1 AND m.kind = 'other' EXCEPT SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind = 'person')",
+];
+
+/// A key that a split brings back has the sides of open questions again that its merge took from it.
+pub(super) async fn side_again(tx: &mut Tx, merge: &str, kept: &str, revived: &str) -> Result<(), Error> {
+    for sql in SIDE_AGAIN {
+        tx.execute(sql, &[merge.into(), kept.into(), revived.into()]).await?;
+    }
+    Ok(())
+}
+
 /// Open questions go with the records that raised them: a yes would join somebody whom nobody has asked about.
 pub(super) async fn follow(tx: &mut Tx, kept: &str, new: &str) -> Result<(), Error> {
     tx.execute(RAISED, &[kept.into(), new.into()]).await.map(|_| ())
