@@ -18,10 +18,12 @@ use store::{Error, Row, Store};
 const TOLD: i64 = 90 * clock::DAY_MS;
 /// The rows of one edit need not have one time.
 const EDIT: i64 = 1_000;
+/// A back-fill that is asked for right after the edit is older than the row of the renewal, and waits for it.
+const AHEAD: i64 = 60_000;
 
 const ROWS: &str = "SELECT body, at FROM ledger WHERE chain = $1 AND kind = 'agreed' ORDER BY seq";
-const FILLED: &str =
-    "SELECT id FROM backfill WHERE partner = $1 AND agreement IN ('', $2) AND since = '' AND state = 'done' AND asked_at >= $3";
+const FILLED: &str = "SELECT id FROM backfill WHERE partner = $1 AND agreement IN ('', $2) AND since = '' AND state = 'done' \
+                      AND at >= $3 AND asked_at >= $4";
 
 /// From when until when an agreement held in the hub, in milliseconds, and its id.
 type Span = (i64, i64, String);
@@ -42,11 +44,12 @@ async fn look(store: Store, slugs: Vec<String>, now: i64) -> Result<Vec<Finding>
         if to < now - TOLD || !slugs.contains(&partner) {
             continue;
         }
-        if store.read(FILLED, &[partner.as_str().into(), id.into(), to.into()]).await?.is_empty() {
+        if store.read(FILLED, &[partner.as_str().into(), id.into(), to.into(), (to - AHEAD).into()]).await?.is_empty() {
             let (from, to) = (clock::day_of(from), clock::day_of(to));
-            let message = format!("`{partner}` had no agreement for `{dataset}` from {from} to {to}: it lacks what changed then");
+            let message = format!("`{partner}` had no agreement for `{dataset}` from {from} to {to}: it may lack what changed");
             let hint = format!(
-                "when all that waited for it has arrived, `civilhub partner backfill {partner}`; tell it to drop what does not come again"
+                "when all that waited for it has arrived, `civilhub partner backfill {partner}`; the manual says when it may \
+                 then drop what does not come again (agreements, \"Back-fill\")"
             );
             findings.push(Finding::warn(Agreements, RUN_OUT, message, hint));
         }
@@ -99,6 +102,7 @@ mod tests {
         let at = |day: &str| clock::beginning_of(day).unwrap();
         for (noted, id, valid_from, filled, told) in [
             ("2018-01-10", "a", "2017-01-01", "2018-01-09", 1),
+            ("2018-01-10", "a", "2017-01-01", "2018-01-10", 0),
             ("2018-01-10", "a", "2017-01-01", "2018-01-11", 0),
             ("2017-12-20", "a", "2017-01-01", "2017-07-01", 0),
             ("2017-12-20", "b", "2018-01-01", "2017-07-01", 0),
@@ -113,8 +117,8 @@ mod tests {
                 let body = json!({ "change": "added", "partner": "bank", "agreement": id, "terms": terms });
                 store.write(sql, &[at(day).into(), body.to_string().into()]).await.unwrap();
             }
-            let sql = "INSERT INTO backfill VALUES ('x', 'bank', '', '', 'done', 0, 0, 0, 0, 0, $1, 0)";
-            store.write(sql, &[at(filled).into()]).await.unwrap();
+            let sql = "INSERT INTO backfill VALUES ('x', 'bank', '', '', 'done', 0, 0, 0, 0, 0, $1, $2)";
+            store.write(sql, &[(at(filled) - 2_000).into(), (at(filled) + 2_000).into()]).await.unwrap();
             let findings = look(store, vec!["bank".to_owned()], at("2018-01-20")).await.unwrap();
             assert_eq!(findings.len(), told, "{noted} {id} {valid_from} {filled}");
         }
