@@ -30,6 +30,7 @@ on_both! {
     a_record_without_a_number_goes_with_whom_it_fits
     one_answer_takes_a_second_number_for_all_records
     an_earlier_number_goes_back_with_its_person
+    a_number_that_was_a_slip_does_not_go_back
     a_record_that_changed_back_keeps_its_number
     a_question_tells_of_its_deleted_record_and_takes_an_answer
 }
@@ -155,6 +156,21 @@ async fn an_earlier_number_goes_back_with_its_person(db: Db) {
         let again = town.desk.index.review(&alike.id).await.unwrap().item;
         assert_eq!((&again.person_key, &again.other_key), (&alike.person_key, &alike.other_key), "{is_undone}");
     }
+}
+
+/// It left its owner, who alone gave it, and found the claim of the one who had been entered under it.
+async fn a_number_that_was_a_slip_does_not_go_back(db: Db) {
+    let town = Town::new(db).await;
+    let owner = |number| but(person("a", "m:1", [number, HOMES[0], ""]), &json!({"name": "欧阳兰"}));
+    for word in [owner(""), person("b", "m:1", [NUMBERS[0], HOMES[1], ""]), owner(NUMBERS[0])] {
+        town.say(vec![word]).await;
+    }
+    let (one, other) = (town.owner("a/m:1").await, town.owner("b/m:1").await);
+    let merged = town.desk.merge(&one, &other, "by mistake", true).await.unwrap();
+    town.say(vec![person("b", "m:1", [NUMBERS[1], HOMES[1], ""])]).await;
+    town.desk.answer(&asked(&town).await[0].id, Answer::Accept, "saw the card").await.unwrap();
+    town.desk.undo(&merged.change, "two persons").await.unwrap();
+    assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(one));
 }
 
 /// An answer to its question, or to another record's, made a word count that the source had taken back.

@@ -35,6 +35,11 @@ pub(super) async fn give_back(tx: &mut Tx, numbers: &Brought, to: &PersonKey) ->
 
 impl StoreIndex {
     pub(super) fn gives_one_of(&self, said: &Said, numbers: &Brought) -> bool {
-        said.get("id_number").is_some_and(|text| numbers.contains_key(&self.lore.keys.number_hash(&classify(text, None, None).0)))
+        self.hash_in(said).is_some_and(|hash| numbers.contains_key(&hash))
+    }
+
+    /// The hash of the number that a record gives.
+    pub(super) fn hash_in(&self, said: &Said) -> Option<String> {
+        said.get("id_number").map(|text| self.lore.keys.number_hash(&classify(text, None, None).0))
     }
 }

@@ -19,8 +19,14 @@ const RECORDS: &str = "SELECT s.reference_id, s.system || '/' || s.reference, s.
 type Parts = (Vec<Filed>, Vec<Filed>);
 
 impl StoreIndex {
-    /// The records that go with the retired key, and the others.
-    pub(super) async fn sides(&self, tx: &mut Tx, change: &Change, key: &PersonKey, numbers: &Brought) -> Result<Parts, Error> {
+    /// The records that go with the retired key, and the others. Of `numbers` those are left that go with it.
+    pub(super) async fn sides(
+        &self,
+        tx: &mut Tx,
+        change: &Change,
+        key: &PersonKey,
+        numbers: &mut Brought,
+    ) -> Result<Parts, Error> {
         let found = tx.read(RECORDS, &[key.as_str().into(), change.id.as_str().into()]).await?;
         // Merges of before they were noted are known by the keys that their records had.
         let noted = found.iter().any(|row| row.int(5) > 0);
@@ -39,6 +45,9 @@ impl StoreIndex {
                 (false, false) => stay.push((filed, said)),
             }
         }
+        // The only number of the other person was a slip in a record that has been corrected since.
+        let (theirs, others) = (self.given(&moved), self.given(&stay));
+        numbers.retain(|hash, awarded| *awarded != 0 || theirs.contains(hash) || others.len() > 1 || !others.contains(hash));
         let goes = |said: &Said| speaks_of(said, &moved, &stay).unwrap_or_else(|| self.gives_one_of(said, numbers));
         let (with_moved, with_stay): (Vec<_>, Vec<_>) = since.into_iter().partition(|(_, said)| goes(said));
         let filed = |part: Vec<(Filed, Said)>| part.into_iter().map(|(filed, _)| filed);
@@ -77,6 +86,11 @@ impl StoreIndex {
             return Ok(Vec::new());
         }
         Ok(along.into_iter().map(|(filed, _)| filed.id).collect())
+    }
+
+    /// The hashes of the numbers that records with a name give.
+    fn given(&self, part: &[(Filed, Said)]) -> BTreeSet<String> {
+        part.iter().filter(|(_, said)| said.name.is_some()).filter_map(|(_, said)| self.hash_in(said)).collect()
     }
 
     fn record_and_word(&self, row: &Row) -> Result<(Filed, Said), Error> {
