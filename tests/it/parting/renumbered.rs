@@ -31,6 +31,7 @@ on_both! {
     one_answer_takes_a_second_number_for_all_records
     an_earlier_number_goes_back_with_its_person
     a_number_that_was_a_slip_does_not_go_back
+    an_earlier_number_stays_with_the_third_of_two_merges
     a_record_that_changed_back_keeps_its_number
     a_question_tells_of_its_deleted_record_and_takes_an_answer
 }
@@ -171,6 +172,24 @@ async fn a_number_that_was_a_slip_does_not_go_back(db: Db) {
     town.desk.answer(&asked(&town).await[0].id, Answer::Accept, "saw the card").await.unwrap();
     town.desk.undo(&merged.change, "two persons").await.unwrap();
     assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(one));
+}
+
+/// Both merges had brought it, and it left with the key of the second.
+async fn an_earlier_number_stays_with_the_third_of_two_merges(db: Db) {
+    let town = Town::new(db).await;
+    for (system, name, home) in [("a", "欧阳兰", HOMES[0]), ("b", "司马青", HOMES[1])] {
+        town.say(vec![but(person(system, "m:1", ["", home, ""]), &json!({"name": name}))]).await;
+    }
+    for number in NUMBERS {
+        town.say(vec![person("c", "m:1", [number, HOMES[2], ""])]).await;
+    }
+    town.desk.answer(&asked(&town).await[0].id, Answer::Accept, "she has had both").await.unwrap();
+    let (first, second, third) = (town.owner("a/m:1").await, town.owner("b/m:1").await, town.owner("c/m:1").await);
+    for (one, other) in [(&second, &third), (&first, &second)] {
+        town.desk.merge(one, other, "one person", true).await.unwrap();
+    }
+    town.desk.split(&first, &["b/m:1".to_owned()], "somebody else").await.unwrap();
+    assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(first));
 }
 
 /// An answer to its question, or to another record's, made a word count that the source had taken back.

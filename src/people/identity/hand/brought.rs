@@ -1,6 +1,6 @@
 //! The numbers that a merge took from a person go back with its key, also those that no record gives any more.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::identity::{StoreIndex, number::classify, standard::Said};
 use base::envelope::PersonKey;
@@ -10,6 +10,7 @@ const LAST: &str =
     "SELECT id FROM identity_event WHERE other_key = $1 AND COALESCE(kind = 'person.merged', FALSE) ORDER BY at DESC LIMIT 1";
 const BROUGHT: &str = "SELECT i.number_hash, i.awarded FROM identity_moved m CROSS JOIN person_identifier i \
      WHERE m.change = $1 AND m.kind = 'number' AND i.number_hash = m.id AND i.active = 1 AND i.person_key = $2";
+const RETIRED: &str = "SELECT old_key FROM person_redirect WHERE new_key = $1 ORDER BY at DESC, old_key";
 const BACK: &str = "UPDATE person_identifier SET person_key = $2, awarded = $3 WHERE number_hash = $1 AND active = 1";
 
 /// By their hashes, each with its mark of having been awarded.
@@ -24,6 +25,22 @@ pub(super) async fn last_merge(tx: &mut Tx, retired: &str) -> Result<String, Err
 pub(super) async fn brought(tx: &mut Tx, merge: &str, holder: &PersonKey) -> Result<Brought, Error> {
     let rows = tx.read(BROUGHT, &[merge.into(), holder.as_str().into()]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// What came with some of the keys that lead to a person. A number that went through several merges came with the first.
+pub(super) async fn brought_by(tx: &mut Tx, keys: &BTreeSet<String>, holder: &PersonKey) -> Result<Brought, Error> {
+    let retired: Vec<String> = tx.read(RETIRED, &[holder.as_str().into()]).await?.iter().map(|row| row.text(0)).collect();
+    let mut numbers = Brought::new();
+    for key in retired {
+        let merge = last_merge(tx, &key).await?;
+        let found = brought(tx, &merge, holder).await?;
+        if keys.contains(&key) {
+            numbers.extend(found);
+        } else {
+            numbers.retain(|hash, _| !found.contains_key(hash));
+        }
+    }
+    Ok(numbers)
 }
 
 pub(super) async fn give_back(tx: &mut Tx, numbers: &Brought, to: &PersonKey) -> Result<(), Error> {

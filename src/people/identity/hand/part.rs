@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{
     NO_RECORD, NOTHING_LEFT, Why,
-    brought::{brought, give_back, last_merge},
+    brought::{brought_by, give_back, last_merge},
     questions,
 };
 use crate::identity::{
@@ -97,6 +97,9 @@ impl StoreIndex {
             _ if named.len() > rest.len() => (rest, named, None),
             _ => (named, rest, None),
         };
+        let mut keys = keys_of(&moved, &stay);
+        keys.extend(revived.clone());
+        let numbers = brought_by(tx, &keys, &key).await.map_err(failed)?;
         let new = match &revived {
             Some(old) => self.revive(tx, old).await.map_err(failed)?,
             None => self.add(tx, &key, &moved).await.map_err(failed)?,
@@ -107,7 +110,6 @@ impl StoreIndex {
         questions::side_again(tx, &merge, key.as_str(), new.as_str()).await.map_err(failed)?;
         questions::follow(tx, key.as_str(), new.as_str()).await.map_err(failed)?;
         self.tell_apart(tx, &key, &new, "split").await?;
-        let numbers = brought(tx, &merge, &key).await.map_err(failed)?;
         give_back(tx, &numbers, &new).await.map_err(failed)?;
         self.rebuild(tx, &[&key, &new]).await?;
         Ok(Parted { person_key: key, split_key: new, revived: revived.is_some(), records: moved.len(), change })
@@ -177,6 +179,13 @@ pub(super) fn parts(filed: Vec<Filed>, records: &[String]) -> Result<(Vec<Filed>
         return Err(fault.hint(hint));
     }
     Ok((named, rest))
+}
+
+/// The keys that came with records of a part, and with none of the others.
+pub(super) fn keys_of(part: &[Filed], rest: &[Filed]) -> BTreeSet<String> {
+    let mut keys: BTreeSet<String> = part.iter().map(|filed| filed.first_key.clone()).collect();
+    keys.retain(|first| rest.iter().all(|filed| filed.first_key != *first));
+    keys
 }
 
 /// The retired key under which a part was known: the eldest that came with its records, if none of the others did.

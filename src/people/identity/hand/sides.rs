@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::{
-    brought::{Brought, brought, last_merge},
+    brought::{Brought, brought_by},
     change::Change,
-    part::{Filed, parts},
+    part::{Filed, keys_of, parts},
 };
 use crate::identity::{StoreIndex, standard::Said};
 use base::{envelope::PersonKey, error::Fault};
@@ -65,17 +65,13 @@ impl StoreIndex {
         let found = tx.read(RECORDS, &[key.as_str().into(), "".into()]).await.map_err(failed)?;
         let all: Vec<(Filed, Said)> =
             found.iter().map(|row| self.record_and_word(row)).collect::<Result<_, _>>().map_err(failed)?;
-        let (chosen, _) = parts(all.iter().map(|(filed, _)| filed.clone()).collect(), records)?;
-        let chosen: BTreeSet<String> = chosen.into_iter().map(|filed| filed.id).collect();
+        let (named, _) = parts(all.iter().map(|(filed, _)| filed.clone()).collect(), records)?;
+        let chosen: BTreeSet<String> = named.iter().map(|filed| filed.id.clone()).collect();
         let (going, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|(filed, _)| chosen.contains(&filed.id));
         let (nameless, staying): (Vec<_>, Vec<_>) = rest.into_iter().partition(|(_, said)| said.name.is_none());
-        let mut keys: BTreeSet<&str> = going.iter().map(|(filed, _)| filed.first_key.as_str()).collect();
-        keys.retain(|first| staying.iter().all(|(filed, _)| filed.first_key != *first));
-        let mut numbers = Brought::new();
-        for retired in keys {
-            let merge = last_merge(tx, retired).await.map_err(failed)?;
-            numbers.extend(brought(tx, &merge, &key).await.map_err(failed)?);
-        }
+        let others: Vec<Filed> = staying.iter().map(|(filed, _)| filed.clone()).collect();
+        let keys = keys_of(&named, &others);
+        let numbers = brought_by(tx, &keys, &key).await.map_err(failed)?;
         let goes = |said: &Said| {
             let is_left = staying.iter().any(|(_, other)| other.get("id_number") == said.get("id_number"));
             speaks_of(said, &going, &staying).unwrap_or_else(|| !is_left && self.gives_one_of(said, &numbers))
