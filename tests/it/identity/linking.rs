@@ -273,10 +273,14 @@ pub(super) async fn routers_hear_what_humans_decide(database: &Database) {
     // Taken along, one that had come since the merge cost its person the retired key; the other person lost hers to him.
     let her = one(&router, said("a", "2", ["张一", "", "1960-03-04", "2", "", ""])).await.key;
     let him = one(&router, said("a", "3", ["钱五", NUMBERS[1], "", "", "", ""])).await.key;
-    desk.merge(&her, &him, "by mistake", true).await.unwrap();
-    one(&router, said("settlement", "2", ["", NUMBERS[1], "", "", "", ""])).await;
-    let part = desk.split(&her, &["a/3".to_owned()], "two persons").await.unwrap();
-    assert_eq!((part.split_key, part.revived, part.records), (him, true, 2));
+    for (settlement, named, records) in [("2", "a/2", 2), ("3", "a/3", 3)] {
+        desk.merge(&her, &him, "by mistake", true).await.unwrap();
+        // In the same millisecond it would not have come since.
+        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        one(&router, said("settlement", settlement, ["", NUMBERS[1], "", "", "", ""])).await;
+        let part = desk.split(&her, &[named.to_owned()], "two persons").await.unwrap();
+        assert_eq!((&part.split_key, part.revived, part.records), (&him, true, records), "{named}");
+    }
     invariants(&desk.store).await;
 }
 

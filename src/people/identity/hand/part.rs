@@ -16,7 +16,7 @@ use crate::identity::{
     write,
 };
 use base::{clock, envelope::PersonKey, error::Fault};
-use store::{Arg, Error, Tx};
+use store::{Arg, Error, Row, Tx};
 
 /// What a split did.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
@@ -39,6 +39,15 @@ pub(super) struct Filed {
     pub name: String,
     /// The key that it got first.
     pub first_key: String,
+    /// It came after the last merge, so its first key does not tell whose it is.
+    pub is_new: bool,
+}
+
+impl Filed {
+    /// From a row that begins as those of `RECORDS`.
+    pub(super) fn of(row: &Row) -> Self {
+        Self { id: row.text(0), name: row.text(1), first_key: row.text(2), is_new: (1..row.int(3)).contains(&row.int(4)) }
+    }
 }
 
 /// Two parts of a person, and the keys under which they go on.
@@ -51,8 +60,9 @@ pub(super) struct Cut<'a> {
     pub redirects: &'a [String],
 }
 
-const RECORDS: &str =
-    "SELECT reference_id, system || '/' || reference, first_key FROM source_record WHERE person_key = $1 ORDER BY reference_id";
+const RECORDS: &str = "SELECT reference_id, system || '/' || reference, first_key, linked_at, \
+     (SELECT COALESCE(MAX(r.at), 0) FROM person_redirect r WHERE r.new_key = $1) \
+     FROM source_record WHERE person_key = $1 ORDER BY reference_id";
 /// The eldest first: of the keys of a part it is the one that comes back.
 const REDIRECTS: &str =
     "SELECT r.old_key FROM person_redirect r JOIN person p ON p.person_key = r.old_key WHERE r.new_key = $1 ORDER BY p.seq";
@@ -84,12 +94,12 @@ impl StoreIndex {
         let (key, _) = self.held(tx, key).await?;
         let failed = |error: Error| error.fault();
         let filed = tx.read(RECORDS, &[key.as_str().into()]).await.map_err(failed)?;
-        let filed: Vec<Filed> =
-            filed.iter().map(|row| Filed { id: row.text(0), name: row.text(1), first_key: row.text(2) }).collect();
+        let filed: Vec<Filed> = filed.iter().map(Filed::of).collect();
         let redirects = redirects(tx, &key).await.map_err(failed)?;
         let (mut named, rest) = parts(filed, records)?;
         let (following, rest): (Vec<Filed>, Vec<Filed>) = rest.into_iter().partition(|filed| along.contains(&filed.id));
-        let retired = (own_key(&named, &rest, &redirects), own_key(&rest, &named, &redirects));
+        let earlier: Vec<Filed> = rest.iter().filter(|filed| !filed.is_new).cloned().collect();
+        let retired = (own_key(&named, &rest, &redirects), own_key(&earlier, &named, &redirects));
         named.extend(following);
         let (moved, stay, revived) = match retired {
             (Some(old), _) => (named, rest, Some(old)),

@@ -12,7 +12,8 @@ use base::{envelope::PersonKey, error::Fault};
 use store::{Error, Row, Tx};
 
 /// The last column says whether the merge ($2) moved the record.
-const RECORDS: &str = "SELECT s.reference_id, s.system || '/' || s.reference, s.first_key, s.linked_at, t.sealed, \
+const RECORDS: &str = "SELECT s.reference_id, s.system || '/' || s.reference, s.first_key, s.linked_at, \
+     (SELECT COALESCE(MAX(r.at), 0) FROM person_redirect r WHERE r.new_key = $1), t.sealed, \
      (SELECT COUNT(*) FROM identity_moved m WHERE m.change = $2 AND m.kind = 'record' AND m.id = s.reference_id) \
      FROM source_record s LEFT JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1 ORDER BY s.reference_id";
 
@@ -29,7 +30,7 @@ impl StoreIndex {
     ) -> Result<Parts, Error> {
         let found = tx.read(RECORDS, &[key.as_str().into(), change.id.as_str().into()]).await?;
         // Merges of before they were noted are known by the keys that their records had.
-        let noted = found.iter().any(|row| row.int(5) > 0);
+        let noted = found.iter().any(|row| row.int(6) > 0);
         let below = if noted { BTreeSet::new() } else { below(tx, change).await? };
         let sql = "SELECT old_key FROM person_redirect WHERE new_key = $1 AND at > $2";
         let joined = tx.read(sql, &[key.as_str().into(), change.at.into()]).await?;
@@ -37,7 +38,7 @@ impl StoreIndex {
         let (mut moved, mut stay, mut since) = (Vec::new(), Vec::new(), Vec::new());
         for row in &found {
             let (filed, said) = self.record_and_word(row)?;
-            let went = row.int(5) > 0 || below.contains(&filed.first_key);
+            let went = row.int(6) > 0 || below.contains(&filed.first_key);
             let came_since = row.int(3) > change.at || joined.contains(&filed.first_key);
             match (went, came_since) {
                 (true, _) => moved.push((filed, said)),
@@ -69,14 +70,17 @@ impl StoreIndex {
         let chosen: BTreeSet<String> = named.iter().map(|filed| filed.id.clone()).collect();
         let (going, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|(filed, _)| chosen.contains(&filed.id));
         let (nameless, staying): (Vec<_>, Vec<_>) = rest.into_iter().partition(|(_, said)| said.name.is_none());
-        let others: Vec<Filed> = staying.iter().map(|(filed, _)| filed.clone()).collect();
+        let others: Vec<Filed> = staying.iter().map(|(filed, _)| filed.clone()).filter(|filed| !filed.is_new).collect();
         let keys = keys_of(&named, &others);
         let numbers = brought_by(tx, &keys, &key).await.map_err(failed)?;
-        let goes = |said: &Said| {
-            let is_left = staying.iter().any(|(_, other)| other.get("id_number") == said.get("id_number"));
-            speaks_of(said, &going, &staying).unwrap_or_else(|| !is_left && self.gives_one_of(said, &numbers))
+        let theirs = brought_by(tx, &keys_of(&others, &named), &key).await.map_err(failed)?;
+        let goes = |filed: &Filed, said: &Said| {
+            let came_with = !others.is_empty() && !filed.is_new && keys.contains(&filed.first_key);
+            let is_left = self.gives_one_of(said, &theirs)
+                || staying.iter().any(|(_, other)| other.get("id_number") == said.get("id_number"));
+            speaks_of(said, &going, &staying).unwrap_or_else(|| !is_left && (came_with || self.gives_one_of(said, &numbers)))
         };
-        let (along, left): (Vec<_>, Vec<_>) = nameless.into_iter().partition(|(_, said)| goes(said));
+        let (along, left): (Vec<_>, Vec<_>) = nameless.into_iter().partition(|(filed, said)| goes(filed, said));
         // Where nothing else stays, they are what the human has told apart.
         if staying.is_empty() && left.is_empty() {
             return Ok(Vec::new());
@@ -90,11 +94,11 @@ impl StoreIndex {
     }
 
     fn record_and_word(&self, row: &Row) -> Result<(Filed, Said), Error> {
-        let said = match row.optional_text(4) {
+        let said = match row.optional_text(5) {
             Some(sealed) => self.lore.unseal(&sealed)?,
             None => Said::default(),
         };
-        Ok((Filed { id: row.text(0), name: row.text(1), first_key: row.text(2) }, said))
+        Ok((Filed::of(row), said))
     }
 }
 
