@@ -5,9 +5,11 @@ mod back;
 mod brought;
 mod change;
 mod correct;
+mod nameless;
 mod part;
 mod questions;
 mod rebuild;
+mod records;
 mod sides;
 mod undo;
 

@@ -10,7 +10,11 @@ const LAST: &str =
     "SELECT id FROM identity_event WHERE other_key = $1 AND COALESCE(kind = 'person.merged', FALSE) ORDER BY at DESC LIMIT 1";
 const BROUGHT: &str = "SELECT i.number_hash, i.awarded FROM identity_moved m CROSS JOIN person_identifier i \
      WHERE m.change = $1 AND m.kind = 'number' AND i.number_hash = m.id AND i.active = 1 AND i.person_key = $2";
-const RETIRED: &str = "SELECT old_key FROM person_redirect WHERE new_key = $1 ORDER BY at DESC, old_key";
+/// The same for the last merge of each key that leads to a person, the latest first.
+const BROUGHT_BY: &str = "SELECT r.old_key, i.number_hash, i.awarded FROM person_redirect r CROSS JOIN identity_moved m \
+     CROSS JOIN person_identifier i WHERE r.new_key = $1 AND m.change = (SELECT e.id FROM identity_event e \
+     WHERE e.other_key = r.old_key AND COALESCE(e.kind = 'person.merged', FALSE) ORDER BY e.at DESC LIMIT 1) \
+     AND m.kind = 'number' AND i.number_hash = m.id AND i.active = 1 AND i.person_key = $1 ORDER BY r.at DESC, r.old_key";
 const BACK: &str = "UPDATE person_identifier SET person_key = $2, awarded = $3 WHERE number_hash = $1 AND active = 1";
 
 /// By their hashes, each with its mark of having been awarded.
@@ -29,15 +33,12 @@ pub(super) async fn brought(tx: &mut Tx, merge: &str, holder: &PersonKey) -> Res
 
 /// What came with some of the keys that lead to a person. A number that went through several merges came with the first.
 pub(super) async fn brought_by(tx: &mut Tx, keys: &BTreeSet<String>, holder: &PersonKey) -> Result<Brought, Error> {
-    let retired: Vec<String> = tx.read(RETIRED, &[holder.as_str().into()]).await?.iter().map(|row| row.text(0)).collect();
     let mut numbers = Brought::new();
-    for key in retired {
-        let merge = last_merge(tx, &key).await?;
-        let found = brought(tx, &merge, holder).await?;
-        if keys.contains(&key) {
-            numbers.extend(found);
+    for row in tx.read(BROUGHT_BY, &[holder.as_str().into()]).await? {
+        if keys.contains(row.str(0)) {
+            numbers.insert(row.text(1), row.int(2));
         } else {
-            numbers.retain(|hash, _| !found.contains_key(hash));
+            numbers.remove(row.str(1));
         }
     }
     Ok(numbers)

@@ -8,6 +8,7 @@ use super::{
     NO_RECORD, NOTHING_LEFT, Why,
     brought::{brought_by, give_back, last_merge},
     questions,
+    records::{Filed, keys_of, records_of},
 };
 use crate::identity::{
     StoreIndex,
@@ -16,7 +17,7 @@ use crate::identity::{
     write,
 };
 use base::{clock, envelope::PersonKey, error::Fault};
-use store::{Arg, Error, Row, Tx};
+use store::{Arg, Error, Tx};
 
 /// What a split did.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
@@ -32,24 +33,6 @@ pub struct Parted {
     pub change: String,
 }
 
-/// A record of the person that is split.
-#[derive(Clone)]
-pub(super) struct Filed {
-    pub id: String,
-    pub name: String,
-    /// The key that it got first.
-    pub first_key: String,
-    /// It came after the last merge, so its first key does not tell whose it is.
-    pub is_new: bool,
-}
-
-impl Filed {
-    /// From a row that begins as those of `RECORDS`.
-    pub(super) fn of(row: &Row) -> Self {
-        Self { id: row.text(0), name: row.text(1), first_key: row.text(2), is_new: (1..row.int(3)).contains(&row.int(4)) }
-    }
-}
-
 /// Two parts of a person, and the keys under which they go on.
 pub(super) struct Cut<'a> {
     pub key: &'a PersonKey,
@@ -60,9 +43,6 @@ pub(super) struct Cut<'a> {
     pub redirects: &'a [String],
 }
 
-const RECORDS: &str = "SELECT reference_id, system || '/' || reference, first_key, linked_at, \
-     (SELECT COALESCE(MAX(r.at), 0) FROM person_redirect r WHERE r.new_key = $1) \
-     FROM source_record WHERE person_key = $1 ORDER BY reference_id";
 /// The eldest first: of the keys of a part it is the one that comes back.
 const REDIRECTS: &str =
     "SELECT r.old_key FROM person_redirect r JOIN person p ON p.person_key = r.old_key WHERE r.new_key = $1 ORDER BY p.seq";
@@ -93,11 +73,11 @@ impl StoreIndex {
     ) -> Result<Parted, Fault> {
         let (key, _) = self.held(tx, key).await?;
         let failed = |error: Error| error.fault();
-        let filed = tx.read(RECORDS, &[key.as_str().into()]).await.map_err(failed)?;
-        let filed: Vec<Filed> = filed.iter().map(Filed::of).collect();
+        let filed = records_of(tx, &key).await.map_err(failed)?;
         let redirects = redirects(tx, &key).await.map_err(failed)?;
         let (mut named, rest) = parts(filed, records)?;
         let (following, rest): (Vec<Filed>, Vec<Filed>) = rest.into_iter().partition(|filed| along.contains(&filed.id));
+        // A record that came since the merge has the surviving key as its first, whoever it speaks of.
         let earlier: Vec<Filed> = rest.iter().filter(|filed| !filed.is_new).cloned().collect();
         let retired = (own_key(&named, &rest, &redirects), own_key(&earlier, &named, &redirects));
         named.extend(following);
@@ -107,6 +87,7 @@ impl StoreIndex {
             _ if named.len() > rest.len() => (rest, named, None),
             _ => (named, rest, None),
         };
+        // Read before the cut, while all retired keys still lead to the person.
         let mut keys = keys_of(&moved, &stay);
         keys.extend(revived.clone());
         let numbers = brought_by(tx, &keys, &key).await.map_err(failed)?;
@@ -120,6 +101,7 @@ impl StoreIndex {
         questions::side_again(tx, &merge, key.as_str(), new.as_str()).await.map_err(failed)?;
         questions::follow(tx, key.as_str(), new.as_str()).await.map_err(failed)?;
         self.tell_apart(tx, &key, &new, "split").await?;
+        // Before the rebuild, which returns to the kept key every number that its records give.
         give_back(tx, &numbers, &new).await.map_err(failed)?;
         self.rebuild(tx, &[&key, &new]).await?;
         Ok(Parted { person_key: key, split_key: new, revived: revived.is_some(), records: moved.len(), change })
@@ -189,13 +171,6 @@ pub(super) fn parts(filed: Vec<Filed>, records: &[String]) -> Result<(Vec<Filed>
         return Err(fault.hint(hint));
     }
     Ok((named, rest))
-}
-
-/// The keys that came with records of a part, and with none of the others.
-pub(super) fn keys_of(part: &[Filed], rest: &[Filed]) -> BTreeSet<String> {
-    let mut keys: BTreeSet<String> = part.iter().map(|filed| filed.first_key.clone()).collect();
-    keys.retain(|first| rest.iter().all(|filed| filed.first_key != *first));
-    keys
 }
 
 /// The retired key under which a part was known: the eldest that came with its records, if none of the others did.

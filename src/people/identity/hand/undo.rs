@@ -11,6 +11,7 @@ use super::{
     change::{COLUMNS, Change, NO_CHANGE, later, no_change},
     part::{Cut, redirects},
     questions,
+    sides::NOTED,
 };
 use crate::identity::{StoreIndex, turn};
 use base::{
@@ -91,8 +92,7 @@ impl StoreIndex {
         why: &Why,
     ) -> Result<Undone, Fault> {
         let merged = self.merge(tx, one, other, &Why { event: why.event.clone(), despite: true }).await?;
-        let sql = "SELECT id FROM identity_moved WHERE change = $1 AND kind = 'record'";
-        let records = tx.read(sql, &[merged.change.as_str().into()]).await.map_err(|error| error.fault())?.len();
+        let records = tx.read(NOTED, &[merged.change.as_str().into()]).await.map_err(|error| error.fault())?.len();
         let (undone, kind) = (change.id.clone(), change.kind.clone());
         Ok(Undone { undone, kind, person_key: merged.person_key, other_key: merged.retired_key, records, change: merged.change })
     }
@@ -114,6 +114,7 @@ impl StoreIndex {
         questions::follow(tx, key.as_str(), old.as_str()).await.map_err(failed)?;
         self.tell_apart(tx, &key, &old, UNDONE).await?;
         self.rebuild(tx, &[&key, &old]).await?;
+        // After the rebuild, unlike a split: a number that both give is again with who had it before the merge.
         give_back(tx, &numbers, &old).await.map_err(failed)?;
         // Each alone: together, the first would get every number that both give.
         for one in [&key, &old] {

@@ -1,0 +1,71 @@
+//! The records of a person who is parted, and what tells whose each one is.
+
+use std::collections::BTreeSet;
+
+use crate::identity::{StoreIndex, standard::Said};
+use base::envelope::PersonKey;
+use store::{Error, Row, Tx};
+
+/// The last column is the time of the person's last merge, 0 if there was none.
+const RECORDS: &str = "SELECT s.reference_id, s.system || '/' || s.reference, s.first_key, s.linked_at, t.sealed, \
+     (SELECT COALESCE(MAX(r.at), 0) FROM person_redirect r WHERE r.new_key = $1) \
+     FROM source_record s LEFT JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1 ORDER BY s.reference_id";
+
+/// A record of the person that is split.
+#[derive(Clone)]
+pub(super) struct Filed {
+    pub id: String,
+    pub name: String,
+    /// The key that it got first.
+    pub first_key: String,
+    pub linked_at: i64,
+    /// It came after the last merge, so its first key does not tell whose it is.
+    pub is_new: bool,
+}
+
+impl Filed {
+    fn of(row: &Row) -> Self {
+        let (linked_at, merged_at) = (row.int(3), row.int(5));
+        let is_new = merged_at > 0 && linked_at > merged_at;
+        Self { id: row.text(0), name: row.text(1), first_key: row.text(2), linked_at, is_new }
+    }
+}
+
+pub(super) async fn records_of(tx: &mut Tx, key: &PersonKey) -> Result<Vec<Filed>, Error> {
+    Ok(tx.read(RECORDS, &[key.as_str().into()]).await?.iter().map(Filed::of).collect())
+}
+
+impl StoreIndex {
+    /// The records of a person, each with what it says today.
+    pub(super) async fn records_with_words(&self, tx: &mut Tx, key: &PersonKey) -> Result<Vec<(Filed, Said)>, Error> {
+        let mut all = Vec::new();
+        for row in tx.read(RECORDS, &[key.as_str().into()]).await? {
+            let said = match row.optional_text(4) {
+                Some(sealed) => self.lore.unseal(&sealed)?,
+                None => Said::default(),
+            };
+            all.push((Filed::of(&row), said));
+        }
+        Ok(all)
+    }
+}
+
+/// The keys that came with records of a part, and with none of the others.
+pub(super) fn keys_of(part: &[Filed], rest: &[Filed]) -> BTreeSet<String> {
+    let mut keys: BTreeSet<String> = part.iter().map(|filed| filed.first_key.clone()).collect();
+    keys.retain(|first| rest.iter().all(|filed| filed.first_key != *first));
+    keys
+}
+
+/// Whether a record speaks of the first part: it alone gives the record's number, or else its name. Nothing if neither tells.
+pub(super) fn speaks_of(said: &Said, one: &[(Filed, Said)], other: &[(Filed, Said)]) -> Option<bool> {
+    for field in ["id_number", "name"] {
+        let Some(value) = said.get(field) else { continue };
+        let gives = |part: &[(Filed, Said)]| part.iter().any(|(_, said)| said.get(field) == Some(value));
+        let (one, other) = (gives(one), gives(other));
+        if one != other {
+            return Some(one);
+        }
+    }
+    None
+}
