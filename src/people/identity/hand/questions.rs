@@ -30,18 +30,22 @@ const RAISED: &str = "UPDATE review_item SET person_key = CASE WHEN person_key =
      AND closed_at = 0 AND $2 NOT IN (person_key, other_key) \
      AND reference_id IN (SELECT s.reference_id FROM source_record s WHERE s.person_key = $2)";
 
-/// Those of which a merge ($1) moved one side: a question of a person about itself goes with its record.
-const SIDE_AGAIN: [&str; 2] = [
-    "UPDATE review_item SET person_key = $3 WHERE closed_at = 0 AND person_key = $2 AND id IN (SELECT m.id FROM identity_moved m \
-     WHERE m.change = $1 AND m.kind = 'person' EXCEPT SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind = 'other')",
-    "UPDATE review_item SET other_key = $3 WHERE closed_at = 0 AND other_key = $2 AND id IN (SELECT m.id FROM identity_moved m \
-     WHERE m.change = $1 AND m.kind = 'other' EXCEPT SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind = 'person')",
-];
-
 /// A key that a split brings back has the sides of open questions again that its merge took from it.
+///
+/// Not those of a person about itself, which go with their record. Nor those of a third person who stays: a side that came with an
+/// earlier merge, or one without which the record that raised the question would be of neither person.
 pub(super) async fn side_again(tx: &mut Tx, merge: &str, kept: &str, revived: &str) -> Result<(), Error> {
-    for sql in SIDE_AGAIN {
-        tx.execute(sql, &[merge.into(), kept.into(), revived.into()]).await?;
+    for (side, opposite) in [("person", "other"), ("other", "person")] {
+        let sql = format!(
+            "UPDATE review_item SET {side}_key = $3 WHERE closed_at = 0 AND {side}_key = $2 \
+             AND id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind = '{side}' \
+             EXCEPT SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind = '{opposite}' \
+             EXCEPT SELECT m.id FROM person_redirect r CROSS JOIN identity_event e CROSS JOIN identity_moved m \
+             WHERE r.new_key = $2 AND r.at < (SELECT at FROM identity_event WHERE id = $1) \
+             AND e.other_key = r.old_key AND e.at = r.at AND m.change = e.id AND m.kind = '{side}') \
+             AND ({opposite}_key = $2 OR reference_id NOT IN (SELECT s.reference_id FROM source_record s WHERE s.person_key = $2))"
+        );
+        tx.execute(&sql, &[merge.into(), kept.into(), revived.into()]).await?;
     }
     Ok(())
 }
@@ -66,4 +70,35 @@ pub(super) async fn open_again(tx: &mut Tx, change: &Change) -> Result<(), Error
         tx.execute(UNSAID, &word).await?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// C was merged into B, and B into A. When B was split off, questions about C, who stayed, went with B.
+    #[tokio::test]
+    async fn questions_about_a_third_person_stay() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = store::Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let mut tx = store.begin().await.unwrap();
+        for sql in [
+            "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
+             VALUES ('c-b', 'person.merged', 'B', 'C', '', 1, 1), ('b-a', 'person.merged', 'A', 'B', '', 2, 1)",
+            "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('C', 'A', 'hand', '', 1)",
+            "INSERT INTO source_record (reference_id, system, reference, person_key, evidence, event_id, linked_at) \
+             VALUES ('c', 'c', '1', 'A', '', '', 0)",
+            "INSERT INTO review_item (id, reference_id, person_key, other_key, reason, state, system, event_id, evidence, \
+             decision, opened_at, closed_at) SELECT column1, column2, 'A', 'X', '', 'open', '', '', '', '', 0, 0 \
+             FROM (VALUES ('about b', 'x'), ('about c', 'x'), ('raised by c', 'c'))",
+            "INSERT INTO identity_moved (change, kind, id) SELECT 'b-a', 'person', id FROM review_item \
+             UNION ALL SELECT 'c-b', 'person', 'about c'",
+        ] {
+            tx.execute(sql, &[]).await.unwrap();
+        }
+        side_again(&mut tx, "b-a", "A", "B").await.unwrap();
+        let sides = tx.read("SELECT person_key FROM review_item ORDER BY id", &[]).await.unwrap();
+        assert_eq!(sides.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["B", "A", "A"]);
+    }
 }
