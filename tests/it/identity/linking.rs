@@ -281,6 +281,15 @@ pub(super) async fn routers_hear_what_humans_decide(database: &Database) {
         let part = desk.split(&her, &[named.to_owned()], "two persons").await.unwrap();
         assert_eq!((&part.split_key, part.revived, part.records), (&him, true, records), "{named}");
     }
+    // Where no key comes back, a stranger's settlements made his the larger part.
+    let child =
+        |system, number| said(system, "4", ["孙桂兰", number, "2010-01-01", "2", "通化市东昌区新华大街7号", "14001112222"]);
+    let own = one(&router, child("a", "")).await.key;
+    let settled = ["4", "5"].map(|no| said("settlement", no, ["", NUMBERS[2], "", "", "", ""]));
+    for record in [child("b", ""), child("c", NUMBERS[2])].into_iter().chain(settled) {
+        assert_eq!(one(&router, record).await.key, own);
+    }
+    assert_eq!(desk.split(&own, &["c/4".to_owned()], "a stranger").await.unwrap().records, 3);
     invariants(&desk.store).await;
 }
 

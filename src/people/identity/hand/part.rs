@@ -80,11 +80,13 @@ impl StoreIndex {
         // A record that came since the merge has the surviving key as its first, whoever it speaks of.
         let earlier: Vec<Filed> = rest.iter().filter(|filed| !filed.is_new).cloned().collect();
         let retired = (own_key(&named, &rest, &redirects), own_key(&earlier, &named, &redirects));
+        // Without those that follow: a stranger's settlements must not win him the key.
+        let is_larger = named.len() > rest.len();
         named.extend(following);
         let (moved, stay, revived) = match retired {
             (Some(old), _) => (named, rest, Some(old)),
             (None, Some(old)) => (rest, named, Some(old)),
-            _ if named.len() > rest.len() => (rest, named, None),
+            _ if is_larger => (rest, named, None),
             _ => (named, rest, None),
         };
         // Read before the cut, while all retired keys still lead to the person.
