@@ -220,5 +220,13 @@ fn case_word(keys: &Keys, matter: &mut Matter, case: &Case, status: &str, at: i6
         matter.result = keys.seal(result.to_string().as_bytes());
     }
     let note = if reason.is_empty() { String::new() } else { keys.seal(reason.as_bytes()) };
+    // A case that was gone comes back with its old time, and the last day has what it stood still until then.
+    let at = if to == "SUSPENDED" { at.max(resumed_at(matter)) } else { at };
     matter.enter("follow", to, &case.system, at, note);
+}
+
+/// When the last pause ended; 0 if none has.
+fn resumed_at(matter: &Matter) -> i64 {
+    let end = matter.course.windows(2).rfind(|pair| pair[0].state == "SUSPENDED" && pair[1].state != "SUSPENDED");
+    end.map_or(0, |pair| pair[1].at)
 }

@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use super::{at, desk, hrss, said};
-use crate::service::{Desk, act::act, drive, link, list, matter::Matter, news, request, work::Work};
+use super::{at, desk, dispatched, hrss, keys, said};
+use crate::service::{Desk, act::act, drive, follow, link, list, matter::Matter, news, request, work::Work};
 use base::{clock, envelope::Event};
 
 /// The platform says states of one request, each on a day of July; then the hub looks at what is news.
@@ -79,6 +79,27 @@ async fn a_case_that_is_gone_holds_its_matter_no_longer() {
     look_at(&desk, AID, &[("WITHDRAWN", 5)]).await;
     follow_cases(&desk, &[(3, "deleted", 6)], 1).await;
     assert_eq!(look_at(&desk, AID, &[]).await.state, "WITHDRAWN", "the citizen was first");
+}
+
+/// A list lacked the case once: the days from the 4th to the 6th were added to the last day twice.
+#[test]
+fn the_pause_of_a_case_that_is_back_counts_once() {
+    let (keys, mut matter) = (keys(), dispatched("01008"));
+    for (status, day) in [("SURVEYING", 4), ("GONE", 6), ("SURVEYING", 4), ("TOWN_REVIEW", 7)] {
+        let case = follow::Case {
+            system: "temp-aid".to_owned(),
+            dataset: "assistance-case".to_owned(),
+            case_no: "C3".to_owned(),
+            status: status.to_owned(),
+            said_at: at(day, 9),
+            words: String::new(),
+        };
+        follow::case(&keys, &mut matter, &case);
+        if status == "GONE" {
+            follow::without_case(&mut matter, &case);
+        }
+    }
+    assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("PROCESSING", "2017-07-20"));
 }
 
 /// The department never got it and could not read it, and was overdue with it all the same.
