@@ -2,7 +2,7 @@
 
 mod look;
 
-use std::{process::ExitCode, sync::Arc};
+use std::{path::Path, process::ExitCode, sync::Arc};
 
 use serde_json::json;
 
@@ -136,6 +136,11 @@ fn known_state(text: &str) -> Result<String, String> {
     found.map(|state| (*state).to_owned()).ok_or_else(|| format!("not one of {}", known.join(", ")))
 }
 
+/// The partners that have a file. Without their folder the matters that no partner was given are listed all the same.
+fn with_files(folder: &Path) -> Option<Vec<String>> {
+    Agreements::slugs_in(folder).inspect_err(|fault| output::remark(format_args!("warning {fault}"))).ok()
+}
+
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     if let Command::Items { department, format } = &args.command {
         return items(department.as_deref(), *format);
@@ -157,12 +162,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::List { department, state, division, overdue, stranded, limit, format } => {
             let dept = number(department.as_deref())?;
             let state = if state == "all" { String::new() } else { state };
-            matters(
-                &desk,
-                &list::Filter { dept, state, stem: base::domain::division::stem(&division).to_owned(), overdue, stranded, limit },
-                format,
-            )
-            .await
+            let stem = base::domain::division::stem(&division).to_owned();
+            let partners = if stranded { with_files(&config.paths.partners) } else { None };
+            matters(&desk, &list::Filter { dept, state, stem, overdue, stranded, partners, limit }, format).await
         }
         Command::Show { matter, format } => show(&desk, &matter, format).await,
         Command::Act { matter, step, by, reason, department, decision, document, format } => {

@@ -83,6 +83,8 @@ pub struct Filter {
     pub overdue: bool,
     /// Those that wait for somebody to say which department it is, or whose department has no partner file.
     pub stranded: bool,
+    /// The partners that have a file, if that is known: a matter that is with another one is stranded too.
+    pub partners: Option<Vec<String>>,
     pub limit: i64,
 }
 
@@ -94,16 +96,20 @@ pub async fn list(store: &Store, filter: &Filter) -> Result<Vec<Matter>, Error> 
     let sql = "SELECT body FROM service_matter WHERE ($1 = '' OR dept = $1) AND ($2 = '' AND state <> 'JOINED' OR state = $2 OR $2 = 'open' AND ended_at = 0) \
                AND substr(division, 1, length($3)) = $3 \
                AND ($4 = '' OR ended_at = 0 AND (state <> 'SUSPENDED' OR escalated_at > 0) AND due_on <> '' AND due_on < $4) \
-               AND ($5 = '' OR partner = '' AND state IN ('ACCEPTED', 'DISPATCHED')) \
+               AND ($5 = '' OR ended_at = 0 AND (partner = '' AND (state IN ('ACCEPTED', 'DISPATCHED') OR body LIKE $7) \
+               OR partner <> '' AND $8 <> '' AND $8 NOT LIKE '%/' || partner || '/%')) \
                ORDER BY CASE WHEN ended_at = 0 THEN 0 ELSE 1 END, due_on, opened_at, id LIMIT $6";
     let flag = |set: bool| if set { clock::iso_date(clock::today()) } else { String::new() };
-    let args: [Arg; 6] = [
+    let args: [Arg; 8] = [
         filter.dept.as_str().into(),
         filter.state.as_str().into(),
         filter.stem.as_str().into(),
         flag(filter.overdue).into(),
         flag(filter.stranded).into(),
         filter.limit.into(),
+        // Under way by the word of its platform alone: neither an officer nor a case works on it.
+        r#"%"worker":"platform"%"#.into(),
+        filter.partners.as_ref().map(|slugs| format!("/{}/", slugs.join("/"))).unwrap_or_default().into(),
     ];
     Ok(store.read(sql, &args).await?.iter().filter_map(matter).collect())
 }

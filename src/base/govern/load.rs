@@ -33,6 +33,14 @@ impl Agreements {
         if faults.is_empty() { Ok(agreements) } else { Err(faults) }
     }
 
+    /// The slugs of the partners that have a file, good or not. No file is read.
+    ///
+    /// # Errors
+    /// The folder cannot be listed.
+    pub fn slugs_in(dir: &Path) -> Result<Vec<String>, Fault> {
+        Ok(files(dir)?.iter().filter_map(|path| path.file_stem()?.to_str()).map(str::to_owned).collect())
+    }
+
     /// The partners whose files are good, or were when they were last kept, and what is wrong with files.
     ///
     /// # Errors
