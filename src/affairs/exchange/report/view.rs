@@ -57,7 +57,23 @@ pub async fn version(books: &Books, request_no: &str, version: Option<i64>) -> R
     let mut body: Value = books.open(&row.text(1))?;
     body["version"] = row.int(0).into();
     body["replaced_by"] = row.optional_text(2).into();
+    if body["replaced_by"].is_null() {
+        let refused = refused_corrections(books, request_no).await?;
+        if !refused.is_empty() {
+            body["refused_corrections"] = refused.into();
+        }
+    }
     Ok(Some(body))
+}
+
+/// Whose answer counts though its provider has tried to correct it. That comes and goes without a new version, so no report keeps it.
+async fn refused_corrections(books: &Books, request_no: &str) -> Result<Vec<Value>, Error> {
+    let sql = "SELECT q.provider, q.member FROM verification_query q WHERE q.request_no = $1 AND (q.state || '') = 'ANSWERED' \
+               AND q.fault <> '' AND NOT EXISTS (SELECT 1 FROM verification_query n WHERE n.request_no = q.request_no \
+               AND (n.provider || '') = q.provider AND n.member = q.member AND n.turn > q.turn AND (n.state || '') = 'ANSWERED') \
+               ORDER BY q.provider, q.member";
+    let rows = books.store.read(sql, &[request_no.into()]).await?;
+    Ok(rows.iter().map(|row| json!({ "provider": row.text(0), "member": row.int(1) })).collect())
 }
 
 /// Every version, the oldest first.

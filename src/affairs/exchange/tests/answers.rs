@@ -76,6 +76,11 @@ async fn a_corrected_answer_makes_the_next_report() {
     assert_eq!(answer::take(&desk.books, "JLBANK", &said("98000.00", "")).await.unwrap(), taken);
     let retried = answer::take(&desk.books, "JLBANK", &said("1.00", "2017-07-03T09:00:00+08:00")).await.unwrap();
     assert!(matches!(retried, Taken::Refused(fault) if fault.code == SECOND_ANSWER));
+    // Who read only the report did not learn that a correction was refused.
+    for (balance, refused) in [("9万", json!([{ "provider": "JLBANK", "member": 0 }])), ("98000.00", Value::Null)] {
+        answer::take(&desk.books, "JLBANK", &said(balance, "")).await.unwrap();
+        assert_eq!(report::newest(&desk.books, "HD1").await.unwrap().unwrap()["refused_corrections"], refused);
+    }
 }
 
 /// The verdict stood, and nothing told the county that its provider had wanted to correct it.
