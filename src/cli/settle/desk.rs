@@ -12,6 +12,7 @@ use super::{
 use affairs::settle::{
     desk::{BAD_REQUEST, Desk, NOT_FOUND, Request, recon::SiteLine},
     policy::Policy,
+    window::Window,
 };
 use base::{
     config::sqlite,
@@ -26,8 +27,8 @@ const LIMITS: Limits = Limits { bytes: 256 << 20, depth: 64, faults: 1_000, memo
 
 #[derive(clap::Args)]
 pub(super) struct Run {
-    /// Requests: one JSON object, an array, or one object a line. Each has `op`: checkEligibility, quote, preSettle, settle, reverse or query.
-    /// `-` is standard input.
+    /// Requests: one JSON object, an array, or one object a line. Each has `op`: checkEligibility, quote, preSettle, settle, reenter,
+    /// reenterSales, reverse or query. `-` is standard input.
     #[arg(long)]
     input: PathBuf,
 }
@@ -77,12 +78,12 @@ pub(super) async fn open(global: &Global) -> anyhow::Result<Desk> {
 pub(super) async fn run(global: &Global, args: &Run) -> anyhow::Result<ExitCode> {
     let bytes = read(&args.input)?;
     let requests = records(&bytes)?;
-    let desk = open(global).await?;
+    let window = Window::new(open(global).await?, 0);
     let mut bad = false;
     for (index, (request, broken)) in requests.enumerate() {
         let done = match broken {
             Some(fault) => Err(fault),
-            None => one(&desk, &request).await,
+            None => one(&window, &request).await,
         };
         bad |= done.is_err();
         let (answer, error) = done.map_or_else(|fault| (None, Some(fault)), |answer| (Some(answer), None));
@@ -95,22 +96,29 @@ fn shown(value: &impl Serialize) -> Value {
     serde_json::to_value(value).unwrap_or_default()
 }
 
-async fn one(desk: &Desk, request: &Value) -> Result<Value, Fault> {
+async fn one(window: &Window, request: &Value) -> Result<Value, Fault> {
     let object = request.as_object().ok_or_else(|| Fault::new(BAD_REQUEST, "the request is not an object"))?;
+    let desk = &window.desk;
     let text = |field: &str| text(object, field);
+    let day = |field: &str| {
+        date::cn_date(&text(field)?).map_err(|refusal| {
+            Fault::new(affairs::settle::BAD_DAY, refusal.message).at_pointer(format!("/{field}")).expected(refusal.expected)
+        })
+    };
     Ok(match object.get("op").and_then(Value::as_str).unwrap_or_default() {
         "quote" => shown(&desk.quote(&Request::read(object)?).await.map_err(|error| error.fault())?),
         "preSettle" | "presettle" => shown(&desk.presettle(&Request::read(object)?).await.map_err(|error| error.fault())?),
         "settle" => shown(&desk.settle(&Request::read(object)?).await.map_err(|error| error.fault())?),
+        "reenter" => shown(&Box::pin(window.reenter(object)).await.map_err(|error| error.fault())?),
+        "reenterSales" => Box::pin(window.reenter_sales(object)).await.map_err(|error| error.fault())?,
         "reverse" => {
             let approved = object.get("approved") == Some(&Value::Bool(true));
-            let twin = desk.reverse(&text("settle_no")?, &text("reason")?, approved).await;
+            let on = if object.contains_key("reversed_on") { Some(day("reversed_on")?) } else { None };
+            let twin = desk.reverse_on(&text("settle_no")?, &text("reason")?, approved, on).await;
             shown(&twin.map_err(|error| error.fault())?)
         }
         "checkEligibility" => {
-            let day = date::cn_date(&text("date")?).map_err(|refusal| {
-                Fault::new(affairs::settle::BAD_DAY, refusal.message).at_pointer("/date").expected(refusal.expected)
-            })?;
+            let day = day("date")?;
             shown(&desk.eligibility(&text("id_number")?, day).await.map_err(|error| error.fault())?)
         }
         "query" => {
@@ -123,7 +131,7 @@ async fn one(desk: &Desk, request: &Value) -> Result<Value, Fault> {
         }
         _ => {
             let fault = Fault::new(BAD_REQUEST, "the operation is not known").at_pointer("/op");
-            return Err(fault.expected("checkEligibility, quote, preSettle, settle, reverse or query"));
+            return Err(fault.expected("checkEligibility, quote, preSettle, settle, reenter, reenterSales, reverse or query"));
         }
     })
 }

@@ -84,6 +84,9 @@ pub(super) struct TakeBack {
     settle_no: String,
     #[arg(long)]
     reason: String,
+    /// After a restore: the day on which it was first taken back, yyyy-mm-dd.
+    #[arg(long, value_parser = output::day)]
+    date: Option<String>,
 }
 
 fn month(text: &str) -> Result<String, String> {
@@ -164,10 +167,11 @@ fn show(statements: &[clearing::Statement], format: output::Format) -> anyhow::R
 
 pub(super) async fn take_back(global: &Global, args: &TakeBack, adjust: bool) -> anyhow::Result<ExitCode> {
     let desk = open(global).await?;
+    let on = args.date.as_deref().and_then(base::clock::parse_day);
     let twin = if adjust {
-        desk.adjust(&args.settle_no, &args.reason).await
+        desk.adjust_on(&args.settle_no, &args.reason, on).await
     } else {
-        desk.reverse(&args.settle_no, &args.reason, true).await
+        desk.reverse_on(&args.settle_no, &args.reason, true, on).await
     };
     output::json(&twin.map_err(|error| error.fault())?)?;
     Ok(ExitCode::SUCCESS)

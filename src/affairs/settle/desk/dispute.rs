@@ -93,7 +93,7 @@ impl Desk {
             |line: &Settlement| line.reverses.is_empty() && matches!(line.status.as_str(), "SETTLED" | "RECONCILED" | "CLEARED");
         let line = tx.read(&Settlement::by_key(), &[idem_key.into()]).await?.first().map(|row| Settlement::read(row, 0));
         if let Some(line) = line.filter(|line| right == Right::Site && was_there && holds(line)) {
-            self.take_back_in(&mut tx, &line.settle_no, reason, reverse::Right::County).await?;
+            self.take_back_in(&mut tx, &line.settle_no, reason, reverse::Right::County, clock::today()).await?;
         }
         if right == Right::Hub && was_there {
             let sql = "UPDATE settlement SET recon = 'MATCH', status = CASE status WHEN 'SETTLED' THEN 'RECONCILED' ELSE status END \

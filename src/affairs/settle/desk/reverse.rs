@@ -1,10 +1,13 @@
 //! Reversal: a twin with the negative amounts, and the cap given back.
 
+use time::Date;
+
 use super::{
     Desk, Error, NOT_FOUND, NOT_REVERSIBLE, Settlement,
     year::{add, lock},
     yuan,
 };
+use crate::settle::BAD_DAY;
 use base::{clock, error::Fault};
 use store::{Arg, Row, Tx};
 
@@ -26,7 +29,15 @@ impl Desk {
     /// # Errors
     /// There is no such settlement, or it cannot be reversed; or the outcome is unknown.
     pub async fn reverse(&self, settle_no: &str, reason: &str, approved: bool) -> Result<Settlement, Error> {
-        self.take_back(settle_no, reason, if approved { Right::County } else { Right::Site }).await
+        self.reverse_on(settle_no, reason, approved, None).await
+    }
+
+    /// As [`Self::reverse`]; one that a restore has lost names its day, on which the institution has it.
+    ///
+    /// # Errors
+    /// As [`Self::reverse`]; the day is not between the settlement and today.
+    pub async fn reverse_on(&self, settle_no: &str, reason: &str, approved: bool, on: Option<Date>) -> Result<Settlement, Error> {
+        self.take_back(settle_no, reason, if approved { Right::County } else { Right::Site }, on).await
     }
 
     /// Takes back what stands in a statement: the statement stays as it is, the twin is a line of the next one. Afterwards the
@@ -35,17 +46,29 @@ impl Desk {
     /// # Errors
     /// There is no such settlement, or it stands in no statement; or the outcome is unknown.
     pub async fn adjust(&self, settle_no: &str, reason: &str) -> Result<Settlement, Error> {
-        self.take_back(settle_no, reason, Right::Adjustment).await
+        self.adjust_on(settle_no, reason, None).await
     }
 
-    async fn take_back(&self, settle_no: &str, reason: &str, right: Right) -> Result<Settlement, Error> {
+    /// As [`Self::adjust`]; one that a restore has lost names its day, which chooses the statement.
+    ///
+    /// # Errors
+    /// As [`Self::adjust`]; the day is not between the settlement and today.
+    pub async fn adjust_on(&self, settle_no: &str, reason: &str, on: Option<Date>) -> Result<Settlement, Error> {
+        self.take_back(settle_no, reason, Right::Adjustment, on).await
+    }
+
+    async fn take_back(&self, settle_no: &str, reason: &str, right: Right, on: Option<Date>) -> Result<Settlement, Error> {
         let found = self.find(settle_no).await?.ok_or_else(|| not_found("/settle_no"))?;
         if !found.reverses.is_empty() {
             let fault = Fault::new(NOT_REVERSIBLE, "a reversal is not taken back").at_pointer("/settle_no");
             return Err(fault.hint("settle the visit again with the next seq").into());
         }
+        if on.is_some_and(|day| clock::iso_date(day) < found.settled_on || day > clock::today()) {
+            let fault = Fault::new(BAD_DAY, "the reversal lies before the settlement, or in the future");
+            return Err(fault.expected(format!("a day from {} until today", found.settled_on)).into());
+        }
         let mut tx = self.turn(&found.institution).await?;
-        let twin = self.take_back_in(&mut tx, settle_no, reason, right).await?;
+        let twin = self.take_back_in(&mut tx, settle_no, reason, right, on.unwrap_or_else(clock::today)).await?;
         tx.commit().await?;
         Ok(twin)
     }
@@ -57,6 +80,7 @@ impl Desk {
         settle_no: &str,
         reason: &str,
         right: Right,
+        on: Date,
     ) -> Result<Settlement, Error> {
         let find = "SELECT person, year, service FROM settlement WHERE settle_no = $1 AND reverses = ''";
         let found = tx.read(find, &[settle_no.into()]).await?;
@@ -75,7 +99,7 @@ impl Desk {
         }
         let original = rows.iter().find(|row| row.text(0) == settle_no).ok_or_else(|| not_found("/settle_no"))?;
         may(&original.text(3), !original.text(10).is_empty(), right)?;
-        let twin = twin(original, right);
+        let twin = twin(original, right, on);
         self.insert_twin(tx, settle_no, &twin, reason, right).await?;
         // A statement may have been issued since we looked.
         let sql = "UPDATE settlement SET status = 'REVERSED' WHERE settle_no = $1 AND clearing_no = $2";
@@ -117,7 +141,7 @@ impl Desk {
     }
 }
 
-fn twin(original: &Row, right: Right) -> Settlement {
+fn twin(original: &Row, right: Right, on: Date) -> Settlement {
     let of = Settlement::read(original, 0);
     let negative = |column: usize| format!("{:.2}", yuan(-original.int(column)));
     Settlement {
@@ -130,7 +154,7 @@ fn twin(original: &Row, right: Right) -> Settlement {
         personal_pay: negative(6),
         reverses: of.settle_no,
         repeated: false,
-        settled_on: clock::iso_date(clock::today()),
+        settled_on: clock::iso_date(on),
         institution: of.institution,
     }
 }

@@ -131,7 +131,7 @@ impl Window {
 }
 
 /// The day of the discharge. Forms leave it blank for outpatients, and before the patient has left.
-fn discharged(given: &Map<String, Value>, admitted: Date) -> Result<Option<Date>, Fault> {
+pub(super) fn discharged(given: &Map<String, Value>, admitted: Date) -> Result<Option<Date>, Fault> {
     let Some(left) = given.get("discharge_date").and_then(Value::as_str).filter(|text| !text.trim().is_empty()) else {
         return Ok(None);
     };

@@ -21,7 +21,7 @@ pub(in crate::settle) struct Contract {
 }
 
 impl Contract {
-    fn read(body: &Value) -> Option<Self> {
+    pub(super) fn read(body: &Value) -> Option<Self> {
         let text = |field: &str| body[field].as_str().unwrap_or_default();
         let pharmacy = match text("type") {
             "PHARMACY" => true,

@@ -9,6 +9,7 @@ mod contract;
 mod day;
 mod fields;
 mod lines;
+mod lost;
 mod till;
 mod visit;
 
@@ -150,7 +151,7 @@ impl Window {
                 Ok(shown(&self.desk.step(&number, step, Some(&caller.institution)).await?))
             }
             Call::TillList => self.till_list(caller).await,
-            Call::TillSales => self.till_sales(caller, given).await,
+            Call::TillSales => self.till_sales(caller, given, None).await,
         }
     }
 

@@ -39,7 +39,8 @@ impl Window {
         let mut years = self.lock_years(&mut tx, fresh.iter().flat_map(|(sale, _)| counted(sale)).collect()).await?;
         let before = years.clone();
         let mut unheard = self.unheard(&mut tx, till, &fresh).await?;
-        let (now, limit) = (clock::millis(), i64::from(self.desk.policy.pharmacy.must_sync_within_hours) * 3_600_000);
+        let now = till.first_heard.unwrap_or_else(clock::millis);
+        let limit = i64::from(self.desk.policy.pharmacy.must_sync_within_hours) * 3_600_000;
         let (mut outcomes, mut buyers) = (Vec::new(), Vec::new());
         for (sale, known) in fresh {
             let person = self.desk.hash.hex(&sale.number);
@@ -90,7 +91,7 @@ impl Window {
             till.caller.institution.as_str().into(),
             till.name.into(),
             till.contract.county.as_str().into(),
-            clock::millis().into(),
+            till.first_heard.unwrap_or_else(clock::millis).into(),
         ];
         Ok(tx.read(sql, &args).await?.iter().map(|row| row.int(0)).collect())
     }

@@ -18,4 +18,6 @@ struct Till<'a> {
     caller: &'a Caller,
     name: &'a str,
     contract: &'a Contract,
+    /// When a batch that a restore has lost first came, in milliseconds since 1970.
+    first_heard: Option<i64>,
 }

@@ -27,7 +27,12 @@ const GAPS: usize = 100;
 
 impl Window {
     /// Takes sales in. The same sale again gets the same answer; the numbers that are missing are named.
-    pub(in super::super) async fn till_sales(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
+    pub(in super::super) async fn till_sales(
+        &self,
+        caller: &Caller,
+        given: &Map<String, Value>,
+        first_heard: Option<i64>,
+    ) -> Result<Value, Error> {
         let contract = self.contract_of(&caller.institution).await?;
         let contract = contract.as_ref().clone().filter(|contract| contract.pharmacy);
         let contract = contract.ok_or_else(|| Fault::new(NO_CONTRACT, "no pharmacy of this code is known"))?;
@@ -53,7 +58,7 @@ impl Window {
             }
         }
         let sales: Vec<Sale> = good.into_values().collect();
-        let till = Till { caller, name: &name, contract: &contract };
+        let till = Till { caller, name: &name, contract: &contract, first_heard };
         self.take_in(&till, &sales).await?;
         answers.extend(self.outcomes(&till, &sales).await?);
         Ok(json!({ "results": answers, "missing": gaps(&self.desk.store, caller.institution.as_str(), &name).await? }))

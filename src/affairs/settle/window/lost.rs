@@ -1,0 +1,208 @@
+//! After a restore: a settlement that was paid and is gone from the store is entered again, as the window had made it.
+//!
+//! The officer has the institution's bill and the answer to it. Category and division were never in either, and the visit may be
+//! lost as well: without it the institution's repeat would find nothing, or open a stay that nothing ends.
+
+use serde_json::{Map, Value, json};
+use time::{OffsetDateTime, format_description::well_known::Rfc3339};
+
+use super::{
+    Caller, Window,
+    visit::{OFFLINE, details},
+};
+use crate::settle::{
+    ADMITTED, MISSING, NOT_ELIGIBLE,
+    desk::{
+        Error, NOT_AS_PRESETTLED, Request, Settlement,
+        request::{bad, day, text},
+    },
+    figure::amount,
+};
+use base::{clock, error::Fault};
+
+impl Window {
+    /// Enters a lost settlement on its first day, with its visit, if it comes to the `aid_pay` that was paid. May be repeated, also
+    /// after its reversal.
+    ///
+    /// # Errors
+    /// Another aid is due now; as [`Desk::settle`](crate::settle::desk::Desk::settle).
+    pub async fn reenter(&self, given: &Map<String, Value>) -> Result<Settlement, Error> {
+        let coded = super::fields::coded(given);
+        let given = coded.as_ref().unwrap_or(given);
+        let paid = given.get("aid_pay").ok_or_else(|| Fault::new(MISSING, "a needed field is missing").at_pointer("/aid_pay"))?;
+        let paid = format!("{:.2}", amount(paid, "/aid_pay", false)?);
+        if day(given, "settled_on")? > clock::today() {
+            return Err(bad("settled_on", "the day of the first settlement, today at the latest").into());
+        }
+        let request = Box::pin(self.as_it_was(given)).await?;
+        // Its till would find the key taken, and lose the whole batch at every try.
+        if request.visit_no.starts_with(OFFLINE) {
+            return Err(bad("visit_no", "no sale of a till: that is entered by `reenterSales`").into());
+        }
+        let known = self.desk.query(&request.idem_key()).await?;
+        let due = match &known {
+            Some(known) => known.aid_pay.clone(),
+            None => Box::pin(self.desk.presettle(&request)).await?.aid_pay,
+        };
+        if due != paid {
+            let fault = Fault::new(NOT_AS_PRESETTLED, "the aid is not the one that was paid").at_pointer("/aid_pay");
+            return Err(fault.expected(due).hint("repeat the patient's settlements and reversals in their first order").into());
+        }
+        if let Some(reversed) = known.filter(|known| known.status == "REVERSED") {
+            return Ok(reversed);
+        }
+        let settlement = Box::pin(self.desk.settle(&request)).await?;
+        self.keep_settled(&request).await?;
+        Ok(settlement)
+    }
+
+    /// Enters a lost batch of a till as of its `sent_at`. Heard today, all sales since the copy would share the limit that a person
+    /// has between two synchronisations.
+    ///
+    /// # Errors
+    /// As a batch of the till itself is refused.
+    pub async fn reenter_sales(&self, given: &Map<String, Value>) -> Result<Value, Error> {
+        let sent = OffsetDateTime::parse(&text(given, "sent_at")?, &Rfc3339).ok().map(clock::millis_of);
+        let sent = sent.filter(|at| *at <= clock::millis());
+        let sent = sent.ok_or_else(|| bad("sent_at", "a moment of the past such as 2017-07-03T09:00:00+08:00"))?;
+        let institution = text(given, "institution")?;
+        // The ledger says under whose agreement the pharmacy was told.
+        let site =
+            self.desk.store.read("SELECT partner FROM aid_site WHERE institution = $1", &[institution.as_str().into()]).await?;
+        let caller =
+            Caller { institution, partner: site.first().map(|row| row.text(0)).unwrap_or_default(), persons_per_day: None };
+        Box::pin(self.till_sales(&caller, given, Some(sent))).await
+    }
+
+    /// What is not given is that of the visit, or else what the records say of the day of admission.
+    async fn as_it_was(&self, given: &Map<String, Value>) -> Result<Request, Error> {
+        let caller = Caller { institution: text(given, "institution")?, partner: String::new(), persons_per_day: None };
+        let (admitted, service) = (day(given, "admit_date")?, text(given, "service")?);
+        let (number, snapshot) = self.desk.register.look_up(&text(given, "id_number")?, admitted).await?;
+        let visit = self.visit(&caller, &text(given, "visit_no")?).await?.filter(|visit| visit.state != "CANCELLED");
+        if visit.as_ref().is_some_and(|visit| visit.number != number) {
+            let fault = Fault::new(ADMITTED, "the number belongs to another admission").at_pointer("/visit_no");
+            return Err(fault.hint("where that was cancelled, the institution cancels it again").into());
+        }
+        let visit = visit.filter(|visit| visit.service == service && visit.admitted == admitted);
+        let (category, division, person_key, mut all) = match visit {
+            Some(visit) => (Some(visit.category), visit.division, visit.person_key, visit.details),
+            None => {
+                let found = Map::from_iter([("snapshot".to_owned(), Value::from(snapshot.version.as_str()))]);
+                (snapshot.category.map(str::to_owned), snapshot.home.clone(), snapshot.person.clone(), found)
+            }
+        };
+        let mut bill = given.clone();
+        if let Some(category) = category {
+            bill.entry("category").or_insert(Value::String(category));
+            bill.entry("division").or_insert(Value::String(division));
+        } else if !bill.contains_key("category") {
+            let fault = Fault::new(NOT_ELIGIBLE, snapshot.reason.unwrap_or_default()).at_pointer("/id_number");
+            return Err(fault.hint("wait until the systems have been read again, or give `category` and `division`").into());
+        }
+        all.extend(details(given, &service)?);
+        if let Some(left) = super::bill::discharged(given, admitted)? {
+            all.insert("discharge_date".to_owned(), clock::iso_date(left).into());
+        }
+        Ok(Request { person_key, details: all, ..Request::read(&bill)? })
+    }
+
+    /// The visit as it was settled: a repeat of the institution is made of it, and must have the same content.
+    async fn keep_settled(&self, request: &Request) -> Result<(), Error> {
+        let sql = "INSERT INTO aid_visit (institution, visit_no, person, category, service, division, admit_date, state, body, at) \
+                   VALUES ($1, $2, $3, $4, $5, $6, $7, 'SETTLED', $8, $9) ON CONFLICT (institution, visit_no) DO UPDATE SET \
+                   person = excluded.person, category = excluded.category, service = excluded.service, division = excluded.division, \
+                   admit_date = excluded.admit_date, state = excluded.state, body = excluded.body";
+        let body = json!({ "number": request.person, "person_key": request.person_key, "details": request.details });
+        let args = [
+            request.institution.as_str().into(),
+            request.visit_no.as_str().into(),
+            self.desk.hash.hex(&request.person).into(),
+            request.category.as_str().into(),
+            request.service.as_str().into(),
+            request.division.as_str().into(),
+            clock::iso_date(request.admit_date).into(),
+            self.desk.keys.seal(body.to_string().as_bytes()).into(),
+            clock::millis().into(),
+        ];
+        self.desk.store.write(sql, &args).await?;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use base::config::keys::Keys;
+    use store::Store;
+    use time::macros::date;
+
+    use super::*;
+    use crate::settle::{
+        BAD_DAY,
+        desk::{BAD_REQUEST, Desk},
+        policy::Policy,
+        window::{Call, contract::Contract},
+    };
+
+    fn object(mut fields: Value, more: &Value) -> Map<String, Value> {
+        let mut fields = std::mem::take(fields.as_object_mut().unwrap());
+        fields.extend(more.as_object().unwrap().clone());
+        fields
+    }
+
+    async fn window(folder: &std::path::Path) -> Window {
+        let store = Box::pin(Store::scratch(folder)).await.unwrap();
+        Window::new(Desk::new(store, Keys::dry_run(), Arc::new(Policy::built_in().unwrap())), 0)
+    }
+
+    /// Sent again by the till, the third of three sales that had each been heard before the next was left to the pharmacy.
+    #[tokio::test]
+    async fn lost_sales_are_judged_as_of_their_synchronisation() {
+        let dir = tempfile::tempdir().unwrap();
+        let window = Box::pin(window(dir.path())).await;
+        let record = json!({ "type": "PHARMACY", "division_code": "220105", "designated": true, "status": "open",
+            "contract_from": "2017-01-01" });
+        window.contracts.insert("P1".to_owned(), Arc::new(Contract::read(&record)));
+        for (seq, sold, sent, state) in
+            [(1, 10, 11, "loss"), (2, 12, 13, "loss"), (3, 14, 17, "loss"), (4, 15, 17, "loss"), (5, 16, 17, "refused")]
+        {
+            let at = |hour: i32| format!("2017-07-03T{hour}:00:00+08:00");
+            let sale = json!({ "seq": seq, "sold_at": at(sold), "id_number": "220171197001010053", "total": 90, "in_scope": 90,
+                "aid_pay": 90 });
+            let batch = object(json!({ "institution": "P1", "sent_at": at(sent), "sales": [sale] }), &json!({}));
+            assert_eq!(Box::pin(window.reenter_sales(&batch)).await.unwrap()["results"][0]["state"], state, "{seq}");
+        }
+    }
+
+    /// By `settle` of the desk any aid was taken, the hospital's repeat found no visit, and a reversal lay on the day of the repair.
+    #[tokio::test]
+    async fn a_lost_day_comes_back_as_it_was() {
+        let dir = tempfile::tempdir().unwrap();
+        let window = Box::pin(window(dir.path())).await;
+        let enter = async |more: Value| {
+            let stay = json!({ "institution": "H1", "visit_no": "Z1", "id_number": "220171197001010053", "service": "inpatient",
+                "admit_date": "2017-07-01", "settled_on": "2017-07-03", "total": 1000, "in_scope": 1000, "aid_pay": 700 });
+            Box::pin(window.reenter(&object(stay, &more))).await.map_err(|error| error.fault().code)
+        };
+        let known = |more: Value| Value::Object(object(json!({ "category": "DB", "division": "220105" }), &more));
+        assert_eq!(enter(json!({})).await, Err(NOT_ELIGIBLE));
+        assert_eq!(enter(known(json!({ "aid_pay": 500 }))).await, Err(NOT_AS_PRESETTLED));
+        assert_eq!(enter(known(json!({ "visit_no": "OFFLINE-1-1" }))).await, Err(BAD_REQUEST));
+        let first = enter(known(json!({}))).await.unwrap();
+        assert_eq!(enter(known(json!({ "id_number": "220171197001019015" }))).await, Err(ADMITTED));
+
+        let hospital = Caller { institution: "H1".to_owned(), partner: String::new(), persons_per_day: None };
+        let bill = object(json!({ "visit_no": "Z1", "total": 1000, "in_scope": 1000 }), &json!({}));
+        let again = Box::pin(window.call(&hospital, Call::Settle, &bill)).await.unwrap();
+        assert_eq!((again["settle_no"].as_str(), again["repeated"].as_bool()), (Some(first.settle_no.as_str()), Some(true)));
+
+        let early = Box::pin(window.desk.reverse_on(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 02)))).await;
+        assert_eq!(early.unwrap_err().fault().code, BAD_DAY);
+        let twin = Box::pin(window.desk.reverse_on(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 04)))).await;
+        assert_eq!(twin.unwrap().settled_on, "2017-07-04");
+        assert!(!enter(json!({ "seq": 2 })).await.unwrap().repeated, "category and division are those of the visit");
+        assert_eq!(enter(json!({})).await.unwrap().status, "REVERSED", "the file may be given again");
+    }
+}
