@@ -22,6 +22,9 @@ pub(super) async fn run(global: &Global) -> anyhow::Result<ExitCode> {
     output::say!(
         "the hub reads every system again when it starts; `civilhub adapter reread <system> --status` tells how far it is"
     );
+    output::say!(
+        "if this hub settles medical assistance: caps that were used since the copy are free again, and what was paid since would be paid twice. Keep the institutions out before the start, and issue no statement until all is repeated: \"After a restore\" in docs/settlement.md"
+    );
     // Only now: who puts the right file in its place and starts the hub must not find the cursors left behind.
     if config.key_file().exists() {
         let hint =
