@@ -40,9 +40,7 @@ pub async fn take(books: &Books, bank: &str, folder: &dyn DropBox, now: i64) -> 
             // Taken before, and its removal failed; or sent twice.
             Some(fault) if fault.is_empty() => visit.repeated(&ending).await?,
             // Refused before, for a key of the bank that the partner file has by now.
-            Some(fault) if ending == "RSP" && fault == FILE_SIGNATURE.to_string() && visit.details().is_ok() => {
-                visit.look(&ending, true).await?
-            }
+            Some(fault) if fault == FILE_SIGNATURE.to_string() && visit.details().is_ok() => visit.look(&ending, true).await?,
             // Refused before: a whole one of the same name has another digest.
             Some(_) => (0, 0),
             None => visit.look(&ending, false).await?,
@@ -192,8 +190,8 @@ impl Visit<'_> {
 
     /// Takes the file out of the folder; a failure is mended by the next pass. Says whether it is gone.
     async fn done(&self, ending: &str) -> Result<bool, Error> {
-        if ending == "ERR" {
-            // The next refusal of the same request file is the same bytes, and means the next half file. Forgotten first:
+        if ending != "RSP" {
+            // The next `.ACK` or `.ERR` of a request file is the same bytes, and means its next copy. Forgotten first:
             // once this one has left the folder, nothing would try it again.
             let sql = "DELETE FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
             self.books.store.write(sql, &[self.bank.into(), self.file.into(), self.digest().into()]).await?;

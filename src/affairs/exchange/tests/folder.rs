@@ -169,6 +169,33 @@ async fn a_file_that_was_refused_for_its_signature_is_taken_when_the_key_is_know
     assert!(left.is_empty());
 }
 
+/// They stayed unread when the key was known, and so did the same bytes sent again.
+#[tokio::test]
+async fn an_ack_or_err_that_was_refused_for_its_signature_counts_when_the_key_is_known() {
+    let desk = before_the_reminder().await;
+    let half = word(&desk, "HD1", "ERR", &[b"E,CH-6801,half\r\n".to_vec()]).await;
+    // It has the bytes of the `.ACK` of the first copy.
+    let whole = word(&desk, "HD1", "ACK", &[]).await;
+    for (folder, before, after) in [(&half, "ACKED", "SENT"), (&whole, "SENT", "ACKED")] {
+        for (is_signed, expected) in [(false, before), (true, after)] {
+            SIGNED.set(is_signed);
+            taken(&desk, folder).await;
+            assert_eq!(states(&desk).await, [expected], "{} {is_signed}", folder.0);
+        }
+    }
+}
+
+/// It was passed over as a repeat, so the end of the authorisation cancelled a query that the bank had.
+#[tokio::test]
+async fn the_ack_of_a_second_copy_counts() {
+    let desk = before_the_reminder().await;
+    desk.books.store.write("UPDATE verification_file SET remind_at = 0", &[]).await.unwrap();
+    say(&desk, "HD1", "ERR", &[b"E,CH-6801,half\r\n".to_vec()]).await;
+    assert_eq!(sent(&desk).await, 1);
+    say(&desk, "HD1", "ACK", &[]).await;
+    assert_eq!(states(&desk).await, ["ACKED"]);
+}
+
 /// It was read to its bad line with every pass, and the bank went on looking for a fault of its key.
 #[tokio::test]
 async fn a_fault_behind_the_signature_is_told_once() {
