@@ -56,7 +56,7 @@ pub fn unpack<'a>(
             .expected("form, bank, day and number of the name"));
     }
     if header[5].parse() != Ok(details.len()) || trailer[1].parse() != Ok(details.len()) {
-        let fault = Fault::new(FILE_COUNT, "header, trailer and lines do not agree about their number");
+        let fault = Fault::new(FILE_COUNT, "header, trailer and lines disagree about their number");
         return Err(fault.expected(format!("{} as there are lines", details.len())));
     }
     let body = &bytes[header_at + first_end(&bytes[*header_at..])..*trailer_at];
@@ -66,7 +66,7 @@ pub fn unpack<'a>(
         _ => return Err(Fault::new(FILE_FORM, "the header names no known digest").at_row(1).expected("SHA256 or SM3")),
     };
     if !digest.eq_ignore_ascii_case(&header[7]) {
-        return Err(Fault::new(FILE_DIGEST, "the lines are not those whose digest stands in the header"));
+        return Err(Fault::new(FILE_DIGEST, "the lines do not have the digest that the header names"));
     }
     if !is_signed(&bytes[..*trailer_at], &trailer[2]) {
         return Err(Fault::new(FILE_SIGNATURE, "the signature of the file does not fit"));

@@ -123,7 +123,7 @@ impl Visit<'_> {
             // The rest of it may be on its way.
             Err(_) if !self.folder.is_at_rest(self.file) => {}
             Err(fault) => {
-                self.complain(&fault).await?;
+                self.complain(ending, &fault).await?;
                 counts.1 += 1;
             }
         }
@@ -176,7 +176,9 @@ impl Visit<'_> {
                    fault = CASE WHEN attempts > 1 THEN fault ELSE $3 END WHERE provider = $1 AND file = $2 AND state IN ('SENT', 'ACKED') \
                    AND EXISTS (SELECT 1 FROM verification_file f WHERE f.name = $2 AND f.state = 'REFUSED')";
         let args: [Arg; 3] = [self.bank.into(), self.name.stem().into(), FILE_REFUSED.to_string().into()];
-        self.books.store.write(sql, &args).await?;
+        if self.books.store.write(sql, &args).await? > 0 {
+            tracing::error!(code = %FILE_REFUSED, file = self.name.stem().as_str(), "a bank refuses a file of queries");
+        }
         Ok(Ok(()))
     }
 
@@ -221,9 +223,9 @@ impl Visit<'_> {
     }
 
     /// Tells the bank, the ledger and the log, once for one content.
-    async fn complain(&self, fault: &Fault) -> Result<(), Error> {
+    async fn complain(&self, ending: &str, fault: &Fault) -> Result<(), Error> {
         let code = fault.code.to_string();
-        if !self.tell(&[(code.clone(), told::error(fault))]).await {
+        if !self.tell(&[(code.clone(), told::about(ending, fault))]).await {
             return Ok(());
         }
         let mut tx = self.books.store.begin().await?;

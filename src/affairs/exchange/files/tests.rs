@@ -215,7 +215,8 @@ fn who_is_refused_hears_the_line_and_what_it_lacks() {
         let file = pack(Form::Csv, &name(), &[good.to_vec(), detail.to_vec()], |_| SIGNED.to_owned()).unwrap();
         let file = [title.as_bytes(), file.as_slice()].concat();
         let fault = open(Form::Csv, &file).and_then(|details| fields(Form::Csv, ANSWER, &details)).unwrap_err();
-        assert_eq!(told::error(&fault), expected);
+        assert_eq!(told::about("RSP", &fault), expected);
+        assert_eq!(told::about("ACK", &fault), format!("ACK: {expected}"));
         assert!(!fault.to_string().contains("220171"), "it goes into the log");
     }
 }

@@ -112,6 +112,11 @@ pub fn error(fault: &Fault) -> String {
     }
 }
 
+/// The same of a file with this ending. The hub's `.ERR` has one name for all three, and is taken to mean the `.RSP`.
+pub fn about(ending: &str, fault: &Fault) -> String {
+    if ending == "RSP" { error(fault) } else { fitted(&format!("{ending}: {}", error(fault))) }
+}
+
 /// An expectation may name codes in Chinese; the width counts bytes.
 fn fitted(text: &str) -> String {
     text.chars().filter(char::is_ascii).take(TEXT).collect()
