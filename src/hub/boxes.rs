@@ -39,7 +39,8 @@ pub(super) struct Files {
     form: Form,
     place: Where,
     key: Box<dyn Sign>,
-    bank: Option<Box<dyn Verify>>,
+    /// Two while the bank changes its key; none where its files are not signed.
+    bank: Vec<Box<dyn Verify>>,
 }
 
 enum Where {
@@ -65,7 +66,8 @@ pub(super) fn open(partner: &str, endpoint: &QueryEndpoint, form: Form, seed: [u
     };
     let secret = format!("ed25519-secret:{}", STANDARD.encode(seed));
     let key = algorithm::secret(&secret.into()).map_err(|fault| vec![fault])?;
-    let bank = endpoint.public_key.as_deref().map(algorithm::public).transpose().map_err(|fault| vec![fault])?;
+    let agreed = endpoint.public_key.iter().chain(&endpoint.next_public_key);
+    let bank = agreed.map(String::as_str).map(algorithm::public).collect::<Result<Vec<_>, _>>().map_err(|fault| vec![fault])?;
     Ok(Files { partner: partner.to_owned(), lying: Mutex::default(), form, place, key, bank })
 }
 
@@ -217,8 +219,8 @@ impl DropBox for Files {
     }
 
     fn is_signed(&self, content: &[u8], signature: &str) -> bool {
-        let Some(key) = &self.bank else { return true };
-        STANDARD.decode(signature).is_ok_and(|signature| key.verify(content, &signature))
+        let fits = |signature: Vec<u8>| self.bank.iter().any(|key| key.verify(content, &signature));
+        self.bank.is_empty() || STANDARD.decode(signature).is_ok_and(fits)
     }
 }
 
@@ -248,7 +250,26 @@ mod tests {
         let key = algorithm::secret(&algorithm::generate(algorithm::Algorithm::Ed25519).unwrap().0).unwrap();
         std::fs::create_dir(dir.join("in")).unwrap();
         let place = Where::Disk(dir.to_owned());
-        Files { partner: "bank".to_owned(), lying: Mutex::default(), form: Form::Csv, place, key, bank: None }
+        Files { partner: "bank".to_owned(), lying: Mutex::default(), form: Form::Csv, place, key, bank: Vec::new() }
+    }
+
+    /// With one key at a time, the files of the other were refused, and a correction among them was not taken.
+    #[test]
+    fn both_keys_of_a_bank_are_good_while_it_changes_them() {
+        let pairs = [(); 3].map(|()| algorithm::generate(algorithm::Algorithm::Ed25519).unwrap());
+        let endpoint = QueryEndpoint {
+            url: "file:///bank".to_owned(),
+            sftp: None,
+            public_key: Some(pairs[0].1.write()),
+            next_public_key: Some(pairs[1].1.write()),
+            every: Duration::ZERO,
+            allow: Vec::new(),
+            timeout: Duration::ZERO,
+            ca_file: None,
+        };
+        let files = open("bank", &endpoint, Form::Csv, [7; 32]).unwrap();
+        let signatures = pairs.map(|(secret, _)| STANDARD.encode(algorithm::secret(&secret).unwrap().sign(b"file").unwrap()));
+        assert_eq!(signatures.map(|signature| files.is_signed(b"file", &signature)), [true, true, false]);
     }
 
     #[tokio::test]

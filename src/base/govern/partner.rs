@@ -90,6 +90,8 @@ pub struct QueryEndpoint {
     pub sftp: Option<(PathBuf, String)>,
     /// The bank's public key: then its files must be signed by it.
     pub public_key: Option<String>,
+    /// The one that follows it: both are good while the bank changes its key.
+    pub next_public_key: Option<String>,
     /// How often a folder on an SFTP server is looked at.
     pub every: Duration,
     pub allow: Vec<Network>,

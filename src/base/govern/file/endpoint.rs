@@ -12,8 +12,10 @@ use crate::govern::{network::Network, partner::QueryEndpoint};
 
 /// Where queries go. An address that is not set is no fault: they wait in the mailbox then.
 pub(super) fn query(root: &Section<'_>, lookup: &Lookup<'_>) -> Option<QueryEndpoint> {
-    let section =
-        root.section("query", &["url", "allow", "timeout", "format", "key_file", "host_key", "public_key", "every", "ca_file"])?;
+    let section = root.section(
+        "query",
+        &["url", "allow", "timeout", "format", "key_file", "host_key", "public_key", "next_public_key", "every", "ca_file"],
+    )?;
     let written = section.text("url")?;
     let allow = networks(&section, "allow");
     let timeout = section.duration("timeout", Duration::from_secs(30), Duration::from_secs(120));
@@ -24,13 +26,14 @@ pub(super) fn query(root: &Section<'_>, lookup: &Lookup<'_>) -> Option<QueryEndp
         section.wrong(INVALID, "format", "queries have no such format", &expected);
     }
     let public_key = section.get("public_key").and_then(|_| section.optional_text("public_key"));
+    let next_public_key = section.optional_text("next_public_key");
     let url = match written.strip_prefix("${").and_then(|rest| rest.strip_suffix('}')) {
         Some(variable) => lookup.keys.variable(variable)?.expose_secret().trim().to_owned(),
         None => written,
     };
     let sftp = server(&section, lookup, &url);
     let ca_file = section.optional_text("ca_file").map(|path| beside(lookup.file, &path));
-    Some(QueryEndpoint { url, sftp, public_key, every, allow, timeout, ca_file })
+    Some(QueryEndpoint { url, sftp, public_key, next_public_key, every, allow, timeout, ca_file })
 }
 
 /// The keys of both sides of a folder on an SFTP server.

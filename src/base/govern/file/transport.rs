@@ -36,8 +36,8 @@ const WEBHOOK_KEYS: [&str; 15] = [
 const MAILBOX_KEYS: [&str; 8] =
     ["kind", "rate_per_second", "charset", "token", "token_file", "next_token", "next_token_file", "capacity"];
 
-const FILE_KEYS: [&str; 9] =
-    ["kind", "rate_per_second", "charset", "url", "key_file", "host_key", "public_key", "every", "linger"];
+const FILE_KEYS: [&str; 10] =
+    ["kind", "rate_per_second", "charset", "url", "key_file", "host_key", "public_key", "next_public_key", "every", "linger"];
 
 /// The transport, its rate, and whether calls name their charset.
 pub(super) fn transport(root: &Section<'_>, lookup: &Lookup<'_>) -> Option<(Transport, Option<NonZeroU32>, bool)> {
@@ -105,6 +105,7 @@ fn files(section: &Section<'_>, lookup: &Lookup<'_>) -> Option<Files> {
     let folder = QueryEndpoint {
         sftp: server(section, lookup, &url),
         public_key: section.get("public_key").and_then(|_| section.optional_text("public_key")),
+        next_public_key: section.optional_text("next_public_key"),
         every: section.duration("every", Duration::from_secs(30), Duration::from_secs(86_400)),
         allow: Vec::new(),
         timeout: Duration::from_secs(60),
