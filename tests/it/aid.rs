@@ -345,6 +345,8 @@ async fn soap_refuses_by_code_whatever_is_sent(db: Db) {
     assert_eq!(code(&ask("uploadLines", &format!("<settleNo>{settle_no}</settleNo>{}", line("1000"))).await), "00000");
     let day = ask("dayFile", &format!("<date>{}</date>", clock::iso_date(clock::today()))).await;
     assert_eq!((tag(&day, "count").as_str(), tag(&day, "aidSum").as_str()), ("1", "350.00"), "{day}");
+    assert_eq!(code(&ask("checkDay", &format!("<date>{}</date><lines/>", tag(&day, "date"))).await), "00000");
+    assert_eq!(tag(&ask("dispute", "<idemKey>220171H00001-S1-1</idemKey><problem>x</problem>").await, "state"), "disputed");
     let twin = ask("reverse", &format!("<settleNo>{settle_no}</settleNo><reason>医保更正</reason>")).await;
     assert_eq!((code(&twin).as_str(), tag(&twin, "assistPay").as_str()), ("00000", "-350.00"), "{twin}");
     let again = ask("settle", bill).await;

@@ -66,7 +66,7 @@ pub enum Call {
 
 impl Call {
     /// Calls by the names that hospital systems know, those of the first provincial system among them.
-    pub const NAMES: [(&'static str, Self); 14] = [
+    pub const NAMES: [(&'static str, Self); 15] = [
         ("checkEligibility", Self::CheckEligibility),
         ("checkIdentity", Self::CheckEligibility),
         ("register", Self::Register),
@@ -78,6 +78,7 @@ impl Call {
         ("uploadLines", Self::UploadLines),
         ("dayFile", Self::DayFile),
         ("checkDay", Self::CheckDay),
+        ("dispute", Self::Dispute),
         ("query", Self::Query),
         ("statements", Self::Statements),
         ("confirm", Self::Confirm),

@@ -32,7 +32,7 @@ pub(super) async fn admit(api: &Api, asked: &Asked, peer: Option<IpAddr>, certif
     let Some(site) = site.filter(|site| fits(site, asked)) else {
         let fault = refused("the hospital is not connected, or its signature is wrong").at_column("sign");
         let expected = "HMAC-SHA256, hexadecimal, over hospitalId, operation, timestamp and request, a line feed between them";
-        return Err(fault.expected(expected).hint("docs/settlement.md has a worked example").into());
+        return Err(fault.expected(expected).hint("use the newest secret; docs/settlement.md has a worked example").into());
     };
     if moment(&asked.timestamp).is_none_or(|sent| (sent - clock::now().unix_timestamp()).abs() > WINDOW) {
         let fault = refused("the time is unreadable or too far from the hub's clock").at_column("timestamp");
