@@ -4,6 +4,7 @@
 //! what is new of the same object, and the router drops it if something newer has overtaken it.
 
 mod pace;
+mod portion;
 mod sender;
 
 pub use sender::Sender;

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::Order;
+use super::{Order, portion::Portion};
 use base::{
     config::keys::Keys,
     envelope::{Event, Occurrence},
@@ -74,7 +74,9 @@ pub(super) struct Pace {
     /// Whether somebody would wait behind a large portion, and how many records live ones hardly feel.
     pub(super) beside_live: bool,
     pub(super) portion: usize,
-    /// What went last, and when.
+    /// What went last, until routers have it.
+    pub(super) unrouted: Option<Portion>,
+    /// From then on: when it went, and what.
     pub(super) under_way: Option<(Instant, Vec<Occurrence>)>,
     /// The shortest time in which a portion went through: that of the way itself.
     quickest: Duration,
@@ -93,6 +95,7 @@ impl Default for Pace {
             open: None,
             beside_live: true,
             portion: FEW,
+            unrouted: None,
             under_way: None,
             quickest: Duration::MAX,
             stood: None,

@@ -7,17 +7,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     Asked, COLUMNS, Order, copies, late, order,
     pace::{ALONE, Open, Pace},
+    portion::{Portion, waiting},
 };
 use base::{
     clock,
     config::{BusKind, keys::Keys},
-    envelope::{BACKFILL, Occurrence},
+    envelope::BACKFILL,
     govern::Agreements,
 };
 use bus::{Bus, Confirm, Message};
@@ -34,8 +34,6 @@ const EVERY: Duration = Duration::from_secs(1);
 const TIDY_EVERY: u32 = 600;
 /// So long after a live record others are expected.
 const LIVE: Duration = Duration::from_secs(10);
-/// So long others wait for an order whose receiver takes nothing.
-const STALLED: Duration = Duration::from_secs(5);
 /// So long an order belongs to the process that moved it last.
 const OWN_MS: i64 = 5_000;
 
@@ -52,7 +50,7 @@ pub struct Sender {
 
 /// What came of one step.
 #[derive(Debug, PartialEq, Eq)]
-enum Step {
+pub(super) enum Step {
     /// There is more at once.
     On,
     /// What went last is under way.
@@ -98,7 +96,14 @@ impl Sender {
     async fn turn(&self, paces: &mut BTreeMap<String, Pace>) -> Result<Step, Error> {
         let sql = format!("SELECT {COLUMNS} FROM backfill WHERE state = 'open' ORDER BY asked_at, id");
         let orders: Vec<Order> = self.store.read(&sql, &[]).await?.iter().map(order).collect();
-        paces.retain(|id, _| orders.iter().any(|order| order.id == *id));
+        let is_open = |id: &String| orders.iter().any(|order| order.id == *id);
+        // What a stopped order had published reaches its partner all the same.
+        let last: Vec<Portion> =
+            paces.iter_mut().filter(|(id, _)| !is_open(id)).filter_map(|(_, pace)| pace.unrouted.take()).collect();
+        paces.retain(|id, _| is_open(id));
+        for portion in last {
+            Box::pin(self.count(&portion)).await?;
+        }
         for order in orders {
             let pace = paces.entry(order.id.clone()).or_default();
             if pace.stood.is_none_or(|since| since.elapsed() >= EVERY) {
@@ -116,9 +121,12 @@ impl Sender {
     }
 
     async fn step(&self, order: Order, pace: &mut Pace) -> Result<Step, Error> {
+        if let Some(portion) = pace.unrouted.take() {
+            return Box::pin(self.follow(portion, pace)).await;
+        }
         if let Some((since, sent)) = &pace.under_way {
             if !self.are_through(sent).await? {
-                return Ok(if since.elapsed() < STALLED { Step::Busy } else { Step::Idle });
+                return Ok(waiting(*since));
             }
             pace.through(since.elapsed());
         }
@@ -155,8 +163,7 @@ impl Sender {
             return self.finish(&order).await;
         }
         let portion = open.take(size);
-        let next = open.place();
-        let (day, seen) = (order.day(), i64::try_from(portion.len()).unwrap_or(i64::MAX));
+        let (day, seen) = (order.day(), portion.len());
         let mut going = Vec::new();
         for event in portion {
             let event = late(event, (&order.id, &day), &asked);
@@ -164,12 +171,8 @@ impl Sender {
         }
         let began = Instant::now();
         self.publish(going.iter().map(Message::record).collect()).await?;
-        let sent = i64::try_from(going.len()).unwrap_or(i64::MAX);
-        pace.mine = self.advance(&order, next, [seen, sent], "open").await?.then_some(next);
-        pace.open = pace.mine.map(|_| open);
-        if sent > 0 {
-            pace.under_way = Some((began, going.into_iter().map(|event| event.occurrence).collect()));
-        }
+        let sent = going.into_iter().map(|event| event.occurrence).collect();
+        pace.unrouted = Some(Portion { order, open, seen, sent, began });
         Ok(Step::On)
     }
 
@@ -214,14 +217,6 @@ impl Sender {
         Ok(None)
     }
 
-    /// Whether the receiver has these records, or they are set aside.
-    async fn are_through(&self, sent: &[Occurrence]) -> Result<bool, Error> {
-        let rows: Value = sent.iter().map(|occurrence| json!([occurrence])).collect();
-        let sql = "SELECT value ->> 0 FROM {rows} LEFT JOIN arrival ON occurrence = value ->> 0 \
-                   WHERE occurrence IS NULL OR state = 'early' OR open > parked LIMIT 1";
-        Ok(self.store.read(sql, &[(&rows).into()]).await?.is_empty())
-    }
-
     async fn note_gap(&self, order: &Order) -> Result<(), Error> {
         let sql = format!(
             "INSERT INTO backfill ({COLUMNS}) VALUES ($1, '', '', '', 'stopped', 0, 0, 0, 0, 0, 0, 0) ON CONFLICT DO NOTHING"
@@ -243,12 +238,19 @@ impl Sender {
         self.advance(order, (order.pack, order.slot), [0, 0], state).await.map(|_| Step::On)
     }
 
-    /// Moves the order and counts what was sent, unless it was stopped or somebody else moved it meanwhile: then the router has
-    /// the same records twice and takes them once.
-    async fn advance(&self, order: &Order, next: (i64, i64), [seen, sent]: [i64; 2], state: &str) -> Result<bool, Error> {
+    /// Moves the order and counts what was sent, unless somebody else moved it meanwhile: then the router has the same records
+    /// twice and takes them once. One that was stopped stays so.
+    pub(super) async fn advance(
+        &self,
+        order: &Order,
+        next: (i64, i64),
+        [seen, sent]: [i64; 2],
+        state: &str,
+    ) -> Result<bool, Error> {
         let mut tx = self.store.begin().await?;
-        let sql = "UPDATE backfill SET pack = $2, slot = $3, seen = seen + $4, sent = sent + $5, at = $6, state = $7 \
-                   WHERE id = $1 AND pack = $8 AND slot = $9 AND state = 'open'";
+        let sql = "UPDATE backfill SET pack = $2, slot = $3, seen = seen + $4, sent = sent + $5, at = $6, \
+                   state = CASE WHEN state = 'open' THEN $7 ELSE state END \
+                   WHERE id = $1 AND pack = $8 AND slot = $9 AND state <> 'done'";
         let args = [
             order.id.as_str().into(),
             next.0.into(),
@@ -273,10 +275,10 @@ impl Sender {
 mod tests {
     use std::path::Path;
 
-    use base::govern::keys::GovernKeys;
+    use base::{envelope::Occurrence, govern::keys::GovernKeys};
     use bus::embedded::EmbeddedBus;
 
-    use super::*;
+    use super::{super::portion::STALLED, *};
 
     /// The sender of a hub with one partner, `office`, whose agreements are long over, in force, and yet to begin.
     async fn sender(dir: &Path) -> Sender {
@@ -327,6 +329,38 @@ mod tests {
             begun(&sender, id, asked, 1).await;
             Box::pin(sender.turn(&mut BTreeMap::new())).await.unwrap();
             assert_eq!(state(&sender, id).await, expected, "{id}");
+        }
+        sender.bus.close().await;
+    }
+
+    /// The order stood behind what a purged queue had lost. It waited for that without a word, and was done after a restart.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn an_order_moves_past_its_records_when_routers_have_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let sender = sender(dir.path()).await;
+        sender.store.write("INSERT INTO queue_depth (queue, messages, at) VALUES ('records.0', 0, 0)", &[]).await.unwrap();
+        for (id, meanwhile, expected) in [
+            ("waits", "UPDATE queue_depth SET messages = 1", ("open", 4, true)),
+            ("purged", "UPDATE queue_depth SET messages = 0", ("open", 4, false)),
+            ("stopped", "UPDATE backfill SET state = 'stopped'", ("stopped", 5, false)),
+            (
+                "routed",
+                "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ('{}', 'backfill', '', 'dispatched', 1, 0)",
+                ("open", 5, false),
+            ),
+        ] {
+            sender.store.write("DELETE FROM backfill WHERE partner <> ''", &[]).await.unwrap();
+            begun(&sender, id, ["office", "", "2002-01-01"], 1).await;
+            let listed = async || crate::backfill::list(&sender.store, None).await.unwrap().remove(0);
+            let (order, sent) = (listed().await, Occurrence::derive(&id.into(), "late"));
+            sender.store.write(&meanwhile.replace("{}", sent.as_str()), &[]).await.unwrap();
+            let (open, began) = (Open::at(&order), Instant::now().checked_sub(STALLED).unwrap());
+            let unrouted = Some(Portion { order, open, seen: 1, sent: vec![sent], began });
+            let mut paces = BTreeMap::from([(id.to_owned(), Pace::default())]);
+            paces.get_mut(id).unwrap().unrouted = unrouted;
+            Box::pin(sender.turn(&mut paces)).await.unwrap();
+            let (order, is_kept) = (listed().await, paces.values().any(|pace| pace.unrouted.is_some()));
+            assert_eq!((order.state.as_str(), order.sent, is_kept), expected, "{id}");
         }
         sender.bus.close().await;
     }
