@@ -28,6 +28,7 @@ mod roots;
 mod rules;
 mod shelf;
 mod sources;
+mod stalled;
 mod start;
 mod unanswered;
 mod uncovered;
@@ -203,6 +204,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend((!pre).then(|| gaps::check(config, &plans.partners)));
     checks.extend((!pre).then(|| rules::check(config)));
     checks.extend((!pre).then(|| unanswered::check(config)));
+    checks.extend((!pre).then(|| stalled::check(config, &plans.partners)));
     checks.extend((!pre).then(|| history::check(config)));
     checks.extend((!pre).then(|| history::archive(config)));
     checks.extend((!pre).then(|| history::lake(config)));
