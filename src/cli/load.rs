@@ -2,8 +2,12 @@
 
 use std::process::ExitCode;
 
-use super::{Global, audit, control::user, output};
-use adapter::load::held;
+use super::{
+    Global, audit,
+    control::{user, warn_unless_read},
+    output,
+};
+use adapter::{load::held, spec};
 use base::error::Fault;
 use store::control::Actor;
 
@@ -91,6 +95,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let (who, keys) = (user(), audit::keys(&config, &store).await?);
     let by = Actor { name: &who, keys: keys.as_ref() };
     let (found, done) = if releases {
+        warn_unless_read(&config, &store, &load.system).await?;
+        if !spec::is_adapter(&config.paths.adapters.join(&load.system)) {
+            eprintln!("warning: `{}` has no adapter here; nothing is deleted before a hub reads it", load.system);
+        }
         (held::release(&store, load, &decision.reason, by).await, "is released; a running hub deletes what vanished")
     } else {
         (held::give_up(&store, load, &decision.reason, by).await, "is dropped; nothing is deleted")

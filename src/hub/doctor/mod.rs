@@ -24,6 +24,7 @@ mod process;
 mod processes;
 mod proxy;
 mod reach;
+mod retired;
 mod roots;
 mod rules;
 mod shelf;
@@ -200,6 +201,7 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend(sources::checks(config, &plans.adapters));
     checks.extend((!pre).then(|| orders::check(config, &plans.adapters, &plans.partners)));
     checks.extend((!pre).then(|| left::check(config, &plans.adapters, &plans.partners)));
+    checks.extend((!pre).then(|| retired::check(config, &plans.adapters)));
     checks.extend((!pre).then(|| uncovered::check(config)));
     checks.extend((!pre).then(|| gaps::check(config, &plans.partners)));
     checks.extend((!pre).then(|| rules::check(config)));

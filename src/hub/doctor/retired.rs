@@ -1,0 +1,93 @@
+//! What systems have left that nobody reads any more: records that still give aid, and deletions that nobody makes.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use super::{Category::Sources, Check, Finding, history::ask};
+use adapter::spec::AdapterSpec;
+use base::{clock, config::Config, error::Code};
+use store::{Error, Store};
+
+/// A system that is not read has records of aid, or a load that is still to delete.
+pub const RETIRED: Code = Code::new(8279);
+
+/// What adapters have read; partners and the hub's own offices are systems too, but leave no such rows.
+const KNOWN: &str = "SELECT system FROM source_columns UNION SELECT system FROM position UNION SELECT system FROM full_load";
+/// A process with other settings may read a system.
+const TURNS: &str = "SELECT system FROM source_turn WHERE at > $1";
+const AID: &str =
+    "SELECT COUNT(*) FROM fact WHERE dataset IN ('assistance-case', 'welfare-entitlement') AND system = $1 AND deleted = 0";
+const DELETING: &str = "SELECT DISTINCT system, object FROM full_load WHERE state = 'deleting' ORDER BY system, object";
+
+pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Check {
+    let objects = |spec: &AdapterSpec| -> Vec<String> { spec.objects.iter().map(|object| object.name.clone()).collect() };
+    let read: BTreeMap<String, Vec<String>> =
+        adapters.iter().map(|spec| (spec.slug.as_str().to_owned(), objects(spec))).collect();
+    let url = config.store_url();
+    Check::asking(Sources, "systems that are not read", async move { ask(&url, move |store| look(store, read)).await })
+}
+
+/// `read` has the connected systems with their objects.
+async fn look(store: Store, read: BTreeMap<String, Vec<String>>) -> Result<Vec<Finding>, Error> {
+    let turns = store.read(TURNS, &[(clock::millis() - clock::DAY_MS).into()]).await?;
+    let is_left = |system: &str| !read.contains_key(system) && !turns.iter().any(|row| row.str(0) == system);
+    let mut findings = Vec::new();
+    for row in store.read(KNOWN, &[]).await? {
+        let system = row.str(0);
+        if !is_left(system) {
+            continue;
+        }
+        let records = store.read(AID, &[system.into()]).await?.first().map_or(0, |count| count.int(0));
+        if records > 0 {
+            let message = format!(
+                "source `{system}` is not connected, and settlement and supervision still go by {records} of its records of aid"
+            );
+            let hint = "connect it again; to end it, have its records deleted first (manual: install, \"Retire a system\")";
+            findings.push(Finding::warn(Sources, RETIRED, message, hint));
+        }
+    }
+    for row in store.read(DELETING, &[]).await? {
+        let (system, object) = (row.str(0), row.text(1));
+        if is_left(system) || read.get(system).is_some_and(|objects| !objects.contains(&object)) {
+            let message =
+                format!("a full load of source `{system}`, object `{object}`, is still to delete, and nobody reads that object");
+            let hint = "connect the system with that object until `civilhub adapter load list` has the load as `done`";
+            findings.push(Finding::warn(Sources, RETIRED, message, hint));
+        }
+    }
+    Ok(findings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Hospitals settled by the entitlements of a retired system, and its released load stayed `deleting`, both without a word.
+    #[tokio::test]
+    async fn what_nobody_reads_is_told_while_it_gives_aid_or_is_to_delete() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let load = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, \
+                    deleted, at, note) VALUES ($1, 'A', 'x', 'A', '', $2, 0, '', 0, 0, 0, 0, 0, 0, '')";
+        let fact = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+                    VALUES ($1, 'welfare-entitlement', $1, '', '', '', 0, '', 0, 0, $2)";
+        for (system, state, deleted) in [
+            ("read", "deleting", 0_i64),
+            ("elsewhere", "deleting", 0),
+            ("renamed", "deleting", 0),
+            ("retired", "deleting", 0),
+            ("emptied", "done", 1),
+        ] {
+            store.write(load, &[system.into(), state.into()]).await.unwrap();
+            store.write(fact, &[system.into(), deleted.into()]).await.unwrap();
+        }
+        let turns = "INSERT INTO source_turn (system, at, since, reason) VALUES ('elsewhere', $1, 0, ''), ('retired', 1, 0, '')";
+        store.write(turns, &[clock::millis().into()]).await.unwrap();
+        let read = [("read", "A"), ("renamed", "B")].map(|(system, object)| (system.to_owned(), vec![object.to_owned()]));
+        let findings = look(store, BTreeMap::from(read)).await.unwrap();
+        let told: Vec<&str> = findings.iter().filter_map(|finding| finding.message.split(',').next()).collect();
+        assert_eq!(
+            told,
+            ["source `retired` is not connected", "a full load of source `renamed`", "a full load of source `retired`"]
+        );
+    }
+}
