@@ -45,11 +45,12 @@ async fn look(store: Store, slugs: Vec<String>, now: i64) -> Result<Vec<Finding>
             continue;
         }
         if store.read(FILLED, &[partner.as_str().into(), id.into(), to.into(), (to - AHEAD).into()]).await?.is_empty() {
-            let (from, to) = (clock::day_of(from), clock::day_of(to));
+            // To the second: a file that was away for a moment leaves a gap too, and only the operator can tell whether records came.
+            let (from, to) = (clock::rfc3339_of(from), clock::rfc3339_of(to));
             let message = format!("`{partner}` had no agreement for `{dataset}` from {from} to {to}: it may lack what changed");
             let hint = format!(
-                "when all that waited for it has arrived, `civilhub partner backfill {partner}`; the manual says when it may \
-                 then drop what does not come again (agreements, \"Back-fill\")"
+                "nothing, if no router took such records in that time; else, when all that waited for it has arrived, \
+                 `civilhub partner backfill {partner}`; the manual says when it may then drop what does not come again (agreements, \"Back-fill\")"
             );
             findings.push(Finding::warn(Agreements, RUN_OUT, message, hint));
         }
@@ -121,6 +122,7 @@ mod tests {
             store.write(sql, &[(at(filled) - 2_000).into(), (at(filled) + 2_000).into()]).await.unwrap();
             let findings = look(store, vec!["bank".to_owned()], at("2018-01-20")).await.unwrap();
             assert_eq!(findings.len(), told, "{noted} {id} {valid_from} {filled}");
+            assert!(findings.iter().all(|finding| finding.message.contains("from 2018-01-01T00:00:00+08:00 to 2018-01-10T")));
         }
     }
 }
