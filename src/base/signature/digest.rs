@@ -49,15 +49,22 @@ pub fn sha256_hex(body: &[u8]) -> String {
     hex::encode(Sha256::digest(body))
 }
 
-/// SHA-256 and SM3 of what comes in pieces.
+/// SHA-256 of what comes in pieces.
 #[derive(Default)]
-pub struct Running(Sha256, Sm3);
+pub struct Running(Sha256, Option<Sm3>);
 
 impl Running {
+    /// One that computes SM3 too.
+    pub fn with_sm3() -> Self {
+        Self(Sha256::default(), Some(Sm3::default()))
+    }
+
     /// The next piece.
     pub fn add(&mut self, piece: &[u8]) {
         self.0.update(piece);
-        self.1.update(piece);
+        if let Some(sm3) = &mut self.1 {
+            sm3.update(piece);
+        }
     }
 
     /// SHA-256 in hex, of all pieces so far.
@@ -65,9 +72,9 @@ impl Running {
         hex::encode(self.0.clone().finalize())
     }
 
-    /// SM3 in hex, of all pieces so far.
-    pub fn sm3_hex(&self) -> String {
-        hex::encode(self.1.clone().finalize())
+    /// SM3 in hex, of all pieces so far, if it is computed.
+    pub fn sm3_hex(&self) -> Option<String> {
+        self.1.clone().map(|sm3| hex::encode(sm3.finalize()))
     }
 }
 
@@ -88,6 +95,15 @@ mod tests {
         assert_eq!(check("sha-256=1", b"{}"), Err(Error::Unreadable(FIELD)));
         let rfc = "sha-512=:WZDPaVn/7XgHaAy8pmojAkGWoRx2UFChF41A2svX+TaPm+AbwAgBWnrIiYllu7BNNyealdVLvRwEmTHWXvJwew==:";
         assert_eq!(check(rfc, br#"{"hello": "world"}"#), Ok(()));
+    }
+
+    #[test]
+    fn sm3_of_pieces_is_computed_only_when_asked_for() {
+        for (mut running, sm3) in [(Running::default(), None), (Running::with_sm3(), Some(sm3_hex(b"abc")))] {
+            running.add(b"a");
+            running.add(b"bc");
+            assert_eq!((running.sha256_hex(), running.sm3_hex()), (sha256_hex(b"abc"), sm3));
+        }
     }
 
     /// GB/T 32905, example 1.

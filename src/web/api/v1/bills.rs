@@ -119,7 +119,7 @@ pub async fn show(
         return Err(Problem::from(PARAMETER).at("/path/date").detail("a day like 2017-07-03"));
     };
     let bill = Bill { partner: &caller.partner, day: date, open, made_at: clock::millis(), deliveries: usize::MAX };
-    let mut lines = Lines::of(&api, &bill).await?;
+    let mut lines = Lines { digests: Running::with_sm3(), ..Lines::of(&api, &bill).await? };
     while lines.read().await?.is_some() {}
     let (sha256, expires) = (lines.digests.sha256_hex(), clock::millis() + GOOD);
     let token = token(&api, &Bill { deliveries: lines.deliveries, ..bill }, expires, &sha256[..DIGITS]);
