@@ -7,7 +7,10 @@ use crate::sniff::{
     self, Form, UNKNOWN_FORM,
     columns::{self, CREATED, Sort, UPDATED},
 };
-use adapter::source::live::{Rows, Shown};
+use adapter::source::{
+    http_pull::live::has_time,
+    live::{Rows, Shown},
+};
 use base::error::Fault;
 
 /// What is said where nothing in a row grows with its changes.
@@ -19,6 +22,8 @@ const GUESSED: &str = "`watermark` is a guess: a row that is added or changed wi
 const NO_PAGE: &str = "the address names no page: the hub sends `page=1`, `page=2` and so on. Set `page` if it is called otherwise, `offset` if rows are counted (from 1: `first_offset = 1`), and `first_page = 0` if pages count from 0, or the first is never read";
 const FROM_ONE: &str =
     "the address counts rows from 1: take `first_offset` out if the server counts from 0, or its first row is never read";
+const SINCE: &str = "`since` is a guess: the server must compare it with the field in `updated`, take it in the form of that field, and give all rows at the first poll, which goes without it";
+const FIXED_TIME: &str = "`path` has a fixed time, and rows outside of it are never read: take it out, and name the parameter in `since` if it means \"changed after\"";
 
 /// What interfaces call the code of an answer, and what else they say of how it went; in small letters, without `_`.
 const CODES: [&str; 7] = ["code", "errcode", "errorcode", "retcode", "resultcode", "statuscode", "status"];
@@ -124,6 +129,12 @@ pub(super) fn settle(part: &mut Part<'_>, shown: &Shown) {
     }
     if shown.options.contains_key("first_offset") {
         part.to_do.push(FROM_ONE);
+    }
+    if shown.options.contains_key("since") {
+        part.to_do.push(SINCE);
+    }
+    if part.form.option("path").is_some_and(has_time) {
+        part.to_do.push(FIXED_TIME);
     }
 }
 

@@ -267,6 +267,8 @@ fn a_guess_that_may_leave_rows_out_is_told() {
     };
     assert!(pages("path = '/a'\npage = 'p'").is_empty() && pages("path = '/a'").concat().contains("`first_page = 0`"));
     assert!(pages("path = '/a'\noffset = 'o'\nfirst_offset = 1").concat().contains("take `first_offset` out"));
+    let told = pages("path = '/a?jssj=2026-02-01'\nsince = 's'").concat();
+    assert!(told.contains("`since` is a guess") && told.contains("`path` has a fixed time"), "{told}");
 }
 
 /// Two rows of a table had the key `A-1-2`, and one person took the place of the other.

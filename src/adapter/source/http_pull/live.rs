@@ -1,7 +1,7 @@
 //! One answer of an interface that nobody has described yet.
 
 use serde_json::Value;
-use url::Url;
+use url::{Url, form_urlencoded};
 
 use crate::{
     decode::mark,
@@ -11,7 +11,7 @@ use crate::{
         web::client::{Ask, Client, Key, Line, Token, Verdict, too_large},
     },
 };
-use base::error::Fault;
+use base::{domain::date, error::Fault};
 
 /// What interfaces call the number of all rows.
 const TOTALS: [&str; 7] = ["total", "totalcount", "totalrows", "totalelements", "totalrecords", "recordcount", "count"];
@@ -19,9 +19,16 @@ const TOTALS: [&str; 7] = ["total", "totalcount", "totalrows", "totalelements", 
 const DEEPEST: usize = 3;
 /// Parts of the names of the parameter for the size of a page, and whole names that mean it where there is no such one.
 const SIZES: [&str; 4] = ["size", "limit", "rows", "perpage"];
-const LENGTHS: [&str; 4] = ["length", "per", "take", "maxresultcount"];
+const LENGTHS: &str = "length per take maxresultcount pagecount showcount pagelength count myts mysl 每页条数";
+/// Names of the parameter for the page. Any other with `page` in it comes after them: `isPage=1` is a switch.
+const PAGES: &str = "page pageno pagenum pagenumber pageindex currentpage currpage curpage nowpage pagenow dqy yema 页码 当前页";
+/// Parts of the name of a parameter for "changed after": one of each list. `updateTime` alone may ask for that very time.
+const CHANGED: &str = "update modif change gxsj xgsj gxrq xgrq 更新 修改";
+const AFTER: &str = "since after start begin from 开始 起";
+/// Names of a parameter whose four digits are a year.
+const YEARS: &str = "year nd nf niandu nianfen 年度 年份";
 /// Names of the parameter for the rows that are passed over. `start` may as well be a day, unless it is 0.
-const OFFSETS: [&str; 3] = ["offset", "skip", "skipcount"];
+const OFFSETS: &str = "offset pageoffset skip skipcount";
 const STARTS: [&str; 2] = ["startrow", "startindex"];
 
 /// Asks once, as the address says. `shown` is its path with variables in place of their values: faults and the object are named by it.
@@ -43,17 +50,20 @@ pub async fn look(url: &Url, shown: &str, header: Option<&str>, token: Option<&s
     Ok(Shown { name, options, key: Vec::new(), version: None, rows: Rows::Document(body) })
 }
 
-/// The path, and what the parameters of the address say of pages.
+/// The path, and what the parameters of the address say of pages and of changes.
 fn paging(url: &Url) -> toml::Table {
     let mut pairs: Vec<(String, String)> = url.query_pairs().into_owned().collect();
     let is_size = |name: &str| SIZES.iter().any(|word| name.contains(word));
     let size = take(&mut pairs, |name, size| is_size(name) && (1..=1000).contains(&size))
-        .or_else(|| take(&mut pairs, |name, size| LENGTHS.contains(&name) && (1..=1000).contains(&size)));
-    let page = take(&mut pairs, |name, _| name.contains("page") && !is_size(name))
+        .or_else(|| take(&mut pairs, |name, size| is_one_of(name, LENGTHS) && (1..=1000).contains(&size)));
+    // In `pageNum=20&page=1` the first is the size.
+    let page = take(&mut pairs, |name, number| is_one_of(name, PAGES) && number <= 1)
+        .or_else(|| take(&mut pairs, |name, _| is_one_of(name, PAGES)))
+        .or_else(|| take(&mut pairs, |name, _| name.contains("page") && !is_size(name) && !name.ends_with("offset")))
         .or_else(|| take(&mut pairs, |name, _| name == "current"));
     // Without a size a start goes with an end, which would stay in the path: all behind the first page would be empty.
     let is_start = |name: &str, rows: i64| size.is_some() && (STARTS.contains(&name) || (name == "start" && rows == 0));
-    let is_offset = |name: &str, rows: i64| OFFSETS.contains(&name) || is_start(name, rows);
+    let is_offset = |name: &str, rows: i64| is_one_of(name, OFFSETS) || is_start(name, rows);
     let mut options = toml::Table::new();
     if let Some((name, first)) = page {
         options.insert("page".to_owned(), name.into());
@@ -72,6 +82,9 @@ fn paging(url: &Url) -> toml::Table {
         options.insert("size".to_owned(), name.into());
         options.insert("page_size".to_owned(), rows.into());
     }
+    if let Some(at) = pairs.iter().position(|(name, value)| is_since(&plain(name)) && is_time(value)) {
+        options.insert("since".to_owned(), pairs.remove(at).0.into());
+    }
     let mut rest = url.clone();
     rest.set_query(None);
     for (name, value) in &pairs {
@@ -82,11 +95,42 @@ fn paging(url: &Url) -> toml::Table {
     options
 }
 
-/// Takes out the first parameter whose name, in small letters and without `_`, and whose number fit.
+/// Whether a path keeps a day, a month or a year, which every poll would send as it is.
+pub fn has_time(path: &str) -> bool {
+    let is_year = |value: &str| value.parse::<u16>().is_ok_and(|year| (1900..2100).contains(&year));
+    let (place, query) = path.split_once('?').unwrap_or((path, ""));
+    let mut pairs = form_urlencoded::parse(query.as_bytes());
+    place.split('/').any(is_time)
+        || pairs.any(|(name, value)| is_time(&value) || (is_one_of(&plain(&name), YEARS) && is_year(&value)))
+}
+
+/// A month, whatever begins with a day (a span too), or seconds or milliseconds since 1970.
+fn is_time(value: &str) -> bool {
+    let counts = matches!(value.len(), 10 | 13) && value.starts_with('1') && value.parse::<u64>().is_ok();
+    counts || [Some(value), value.get(..10)].into_iter().flatten().any(|text| date::yyyymm(text).is_ok())
+}
+
+/// `beginTime` is none: it may be of the day of an application, and older ones that change would never come.
+fn is_since(name: &str) -> bool {
+    let has = |words: &str| words.split(' ').any(|word| name.contains(word));
+    name == "since" || (has(CHANGED) && has(AFTER))
+}
+
+/// The name of a parameter in small letters, without `_` and `-`.
+fn plain(name: &str) -> String {
+    name.to_lowercase().replace(['_', '-'], "")
+}
+
+/// `pager.offset` is `offset`.
+fn is_one_of(name: &str, names: &str) -> bool {
+    names.split(' ').any(|one| name.rsplit('.').next() == Some(one))
+}
+
+/// Takes out the first parameter whose plain name and whose number fit.
 fn take(pairs: &mut Vec<(String, String)>, fits: impl Fn(&str, i64) -> bool) -> Option<(String, i64)> {
     let (at, number) = pairs.iter().enumerate().find_map(|(at, (name, value))| {
         let number: i64 = value.parse().ok()?;
-        fits(&name.to_lowercase().replace(['_', '-'], ""), number).then_some((at, number))
+        fits(&plain(name), number).then_some((at, number))
     })?;
     Some((pairs.remove(at).0, number))
 }
@@ -95,10 +139,10 @@ fn take(pairs: &mut Vec<(String, String)>, fits: impl Fn(&str, i64) -> bool) -> 
 fn total(value: &Value, pointer: &str, deeper: usize) -> Option<String> {
     let (fields, rows) = (value.as_object()?, longest_list(value));
     let here = fields.iter().find(|(name, value)| {
-        let plain = name.to_lowercase().replace('_', "");
+        let name = plain(name);
         // `count` may as well be the rows of this page, after which the hub would ask for no more.
-        let is_of_page = plain == "count" && value.as_u64() == Some(rows as u64);
-        value.is_u64() && TOTALS.contains(&plain.as_str()) && !is_of_page
+        let is_of_page = name == "count" && value.as_u64() == Some(rows as u64);
+        value.is_u64() && TOTALS.contains(&name.as_str()) && !is_of_page
     });
     let at = |name: &str| format!("{pointer}/{}", name.replace('~', "~0").replace('/', "~1"));
     here.map(|(name, _)| at(name))
@@ -139,12 +183,35 @@ mod tests {
             ("skip=1&limit=20", "path = '/a'\noffset = 'skip'\nsize = 'limit'"),
             ("start=0&length=20", "path = '/a'\noffset = 'start'\nsize = 'length'"),
             ("SkipCount=0&MaxResultCount=20", "path = '/a'\noffset = 'SkipCount'\nsize = 'MaxResultCount'"),
+            ("pageCount=20&pageIndex=1", "path = '/a'\npage = 'pageIndex'\nsize = 'pageCount'"),
+            ("isPage=1&currPage=3&showCount=20", "path = '/a?isPage=1'\npage = 'currPage'\nsize = 'showCount'"),
+            ("dqy=1&myts=20", "path = '/a'\npage = 'dqy'\nsize = 'myts'"),
+            ("pager.offset=0&pageSize=20", "path = '/a'\noffset = 'pager.offset'\nsize = 'pageSize'"),
             ("start=20170703&limit=20", "path = '/a?start=20170703'\nsize = 'limit'"),
         ] {
             let expected: toml::Table = format!("{expected}\npage_size = 20").parse().unwrap();
             assert_eq!(paging(&format!("http://host/a?{query}").parse().unwrap()), expected);
         }
         assert!(!paging(&"http://host/a?startRow=1&endRow=20".parse().unwrap()).contains_key("offset"));
+    }
+
+    /// It stayed in the path without a word: every poll read all since that day, or nothing after it.
+    #[test]
+    fn a_time_becomes_since_or_is_noticed() {
+        for (query, since, is_left) in [
+            ("updated_since=2026-01-01&areaCode=220104003001&deptId=10001&no=2026", Some("updated_since"), false),
+            ("startGxsj=20260101000000", Some("startGxsj"), false),
+            ("since=1767225600000", Some("since"), false),
+            ("updateTimeEnd=2026-02-01&updateTimeBegin=2026-01-01T00:00:00+08:00", Some("updateTimeBegin"), true),
+            ("updateTime=2026-01-01", None, true),
+            ("kssj=2026-01-01%2000:00:00", None, true),
+            ("ffny=202601", None, true),
+            ("nd=2026", None, true),
+        ] {
+            let options = paging(&format!("http://host/a?{query}").parse().unwrap());
+            let text = |name: &str| options.get(name).and_then(toml::Value::as_str);
+            assert_eq!((text("since"), has_time(text("path").unwrap())), (since, is_left), "{query}");
+        }
     }
 
     #[test]
