@@ -1,5 +1,6 @@
 //! A column in the words of a mapping program: its path, its value for a field, the comment on it.
 
+use super::propose::is_month;
 use crate::sniff::columns::{BIRTH, Column, FEN, HUKOU, Sort, ZERO_DATE};
 use base::schema::{Field, Kind};
 
@@ -42,7 +43,7 @@ pub(super) fn expression(field: &Field, column: &Column) -> Option<String> {
         (Kind::String, Sort::Mobile) => format!("mobile!({at})"),
         (Kind::String, Sort::BankCard) => format!("bank_card!({at})"),
         (Kind::String, Sort::Uscc) => format!("uscc!({at})"),
-        (Kind::String, Sort::Month) => format!("yyyymm!({at})"),
+        (Kind::String, sort) if *sort == Sort::Month || is_month(field) => format!("yyyymm!({at})"),
         (Kind::String, Sort::Name) => format!("nfkc({at})"),
         (Kind::String, _) => format!("strip_whitespace(to_string!({at}))"),
         _ => return None,

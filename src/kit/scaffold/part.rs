@@ -67,6 +67,12 @@ pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Fou
         let long = columns.iter().filter(|column| matches!(column.sort, columns::Sort::Identity | columns::Sort::BankCard));
         let long: Vec<toml::Value> = long.map(|column| column.path.to_string().into()).collect();
         form.options.insert("text".to_owned(), long.into());
+        // And of 2017.10 the zero, which makes it January.
+        let months = columns.iter().filter(|column| column.sort == columns::Sort::Month);
+        let months: Vec<toml::Value> = months.map(|column| column.path.to_string().into()).collect();
+        if !months.is_empty() {
+            form.options.insert("dates".to_owned(), months.into());
+        }
     }
     let schema = choose(registry, wish.dataset, &columns)?;
     propose::settle_codes(schema, &mut columns);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::whose;
-use crate::sniff::columns::{ADDRESS, BIRTH, Column, HUKOU, NATION, NET, PAID, PHONE, Sort};
+use crate::sniff::columns::{ADDRESS, BIRTH, Column, FIRST, HUKOU, LAST, MONTH, NATION, NET, PAID, PERIOD, PHONE, Sort};
 use base::{
     domain::{codes::CodeLists, text},
     schema::{DatasetSchema, Field, Kind, PersonSlot, SchemaRegistry},
@@ -173,6 +173,11 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
         return by_person - if whose::is_of_another(field, column) { 5 } else { 0 };
     }
     let spoken = spoken(field, column);
+    // A workbook keeps a month as its first day.
+    let has_months = column.sort == Sort::Month || matches!(column.sort, Sort::Date | Sort::Time) && column.hints(MONTH);
+    if is_month(field) && has_months {
+        return spoken.max(by_month(field, column));
+    }
     let form = match (&field.kind, &column.sort) {
         (Kind::Code(list), Sort::Code(found)) if list == found => 8,
         (Kind::Code(list), Sort::Integer | Sort::Text | Sort::Key) if spoken > 0 && knows(list, column) => 0,
@@ -188,6 +193,23 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
     };
     let nation = i32::from(column.hints(NATION) && name == "ethnicity" || column.hints(PHONE) && name == "mobile");
     form + spoken + nation * 2
+}
+
+/// Whether a field is a month, `yyyymm`.
+pub(super) fn is_month(field: &Field) -> bool {
+    matches!(field.kind, Kind::String) && (field.name() == "period" || field.name().ends_with("_month"))
+}
+
+/// How well the heading of a column of months fits such a field. Arrears are paid in one month for another: 所属月份 comes first.
+fn by_month(field: &Field, column: &Column) -> i32 {
+    let heading = column.heading().to_uppercase().replace('_', "");
+    let is_plain = ["月份", "年月", "NY", "YF", "MONTH", "YEARMONTH", "PAYMONTH"].contains(&heading.as_str());
+    match (field.name(), column.hints(FIRST), column.hints(LAST)) {
+        ("period", false, false) if column.hints(PERIOD) => 7,
+        ("period", false, false) if column.hints(PAID) || is_plain => 6,
+        ("begin_month" | "from_month", true, false) | ("end_month" | "to_month", false, true) => 5,
+        _ => 0,
+    }
 }
 
 /// How much the two names say the same.

@@ -149,3 +149,18 @@ fn a_time_of_change_counts_though_some_rows_have_none() {
     let (program, _) = draft(list, "person").unwrap();
     assert!(program.contains("{ cn_time!(.GXSJ) } else { cn_time!(.CJSJ) }"), "{program}");
 }
+
+/// 发放月份 was left over, while the draft said that no column fits `period`.
+#[test]
+fn a_month_goes_to_the_field_that_its_heading_means() {
+    for (head, months, dataset, line) in [
+        ("申请年月,发放月份", "201701,2017年7月", "assistance-payment", "period = yyyymm!(.\"发放月份\")"),
+        ("发放月份,所属月份", "2017.07,2017.06", "assistance-payment", "period = yyyymm!(.\"所属月份\")"),
+        ("CSNY,FFNY", "198003,2017-07-01", "assistance-payment", "period = yyyymm!(.FFNY)"),
+        ("停发月份,起领月份", "201712,201701", "welfare-entitlement", "from_month = yyyymm!(.\"起领月份\")"),
+    ] {
+        let list = format!("业务单号,金额,{head}\nFF001,500.00,{months}\nFF002,600.00,{months}\n");
+        let (program, _) = draft(list, dataset).unwrap();
+        assert!(program.contains(line), "{program}");
+    }
+}

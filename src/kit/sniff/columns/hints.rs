@@ -14,7 +14,8 @@ pub const PHONE: Hint = Hint(&["DH", "PHONE", "MOBILE", "TEL", "LXDH", "SJH", "�
 pub const PLACE: Hint = Hint(&["DIVISION", "AREA", "REGION", "XZQH", "HKDM", "区划", "地区", "户籍"], &["QH", "DM"]);
 pub const HUKOU: Hint = Hint(&["HUKOU", "HKDM", "HKSZ", "HJD", "户籍", "户口"], &[]);
 pub const MONEY: Hint = Hint(&["JE", "MONEY", "AMOUNT", "金额", "元", "JINE"], &["JE"]);
-pub const PAID: Hint = Hint(&["发放", "实发", "应发", "FFJE", "SFJE", "YFJE", "FFNY", "FFRQ", "FAFANG", "PAYMENT", "PAID"], &[]);
+pub const PAID: Hint =
+    Hint(&["发放", "实发", "应发", "FFJE", "SFJE", "YFJE", "FFNY", "FFYF", "FFRQ", "FAFANG", "PAYMENT", "PAID"], &[]);
 /// What was paid after deductions.
 pub const NET: Hint = Hint(&["实发", "实付", "SFJE"], &[]);
 pub const CHANGED: Hint = Hint(&["UPDATE", "MODIF", "MOD_", "GXSJ", "XGSJ", "TIME", "时间", "SHIJIAN"], &["SJ"]);
@@ -31,6 +32,12 @@ pub const ACCOUNT: Hint =
     Hint(&["账号", "帐号", "账户", "帐户", "卡号", "存折", "ACCOUNT", "ACCT", "BANK", "YHZH", "YHKH", "ZHANGHAO", "KAHAO"], &[]);
 pub const MYRIADS: Hint = Hint(&["万元", "亿元", "千元", "(万)", "（万）", "WANYUAN"], &["_WY"]);
 pub const FEN: Hint = Hint(&["(分)", "（分）", ":分)", "：分）"], &["_FEN", "_分", "/分"]);
+pub const MONTH: Hint = Hint(&["月份", "年月", "所属期", "MONTH", "PERIOD", "YUEFEN", "NIANYUE"], &["NY", "YF", "SSQ", "月"]);
+/// Of months: the one that a payment is for, and the first and last of a benefit.
+pub const PERIOD: Hint = Hint(&["所属", "SSNY", "SSYF", "SSQ", "PERIOD"], &[]);
+pub const FIRST: Hint = Hint(&["起", "开始", "BEGIN", "START", "FROM", "KSNY", "KSYF", "QSNY", "QSYF"], &[]);
+pub const LAST: Hint =
+    Hint(&["止", "结束", "停发", "ENDMONTH", "END_MONTH", "ZZNY", "ZZYF", "JZNY", "JZYF", "JSNY", "TFNY", "TFYF"], &[]);
 pub(super) const DAY: Hint = Hint(&["RQ", "DATE", "日期", "RIQI"], &["RQ"]);
 const MOMENT: Hint =
     Hint(&["TIME", "GMT", "时间", "日期", "SHIJIAN"], &["SJ", "RQ", "DATE", "EDAT", "_AT", "MODIFIED", "UPDATED", "CREATED"]);

@@ -11,8 +11,8 @@ mod hints;
 mod sort;
 
 pub use hints::{
-    ACCOUNT, ADDRESS, BIRTH, CHANGED, CREATED, FEN, GONE, HOUSEHOLD, HUKOU, Hint, KEY, MONEY, MYRIADS, NAME, NATION, NET, PAID,
-    PHONE, PLACE, SEX, UPDATED,
+    ACCOUNT, ADDRESS, BIRTH, CHANGED, CREATED, FEN, FIRST, GONE, HOUSEHOLD, HUKOU, Hint, KEY, LAST, MONEY, MONTH, MYRIADS, NAME,
+    NATION, NET, PAID, PERIOD, PHONE, PLACE, SEX, UPDATED,
 };
 use sort::sort;
 pub use sort::{Sort, is_name};
@@ -134,6 +134,8 @@ mod tests {
             ("补助", ["300元", "1,200元"], Sort::Money),
             ("入住", ["2017/3/1", "2017.4.5"], Sort::Date),
             ("所属期", ["2017年7月", "2017-08"], Sort::Month),
+            ("发放月份", ["2017.07", "2017.8"], Sort::Month),
+            ("amount_month", ["2000.05", "1980.10"], Sort::Money),
             ("编号", ["201703310001", "201703310002"], Sort::Key),
             ("身份证号", ["220105198003150041", "22010519800315004x"], Sort::Identity),
             ("F3", ["男", "女"], Sort::Code("sex")),

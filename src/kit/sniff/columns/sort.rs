@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     Column, ENOUGH,
-    hints::{BIRTH, CHANGED, DAY, KEY, LISTS, MONEY, NAME, NUMBER},
+    hints::{BIRTH, CHANGED, DAY, KEY, LISTS, MONEY, MONTH, NAME, NUMBER},
 };
 use base::domain::{bank, codes::CodeLists, date, division, money, phone, resident_id::ResidentId, text, uscc};
 
@@ -73,7 +73,9 @@ pub(super) fn sort(column: &Column) -> (Sort, usize) {
     };
     let other = |value: &str| division_like(value) || number(value);
     let day = |value: &str| (6..=23).contains(&digits(value)) && date::cn_date(value).is_ok() && !other(value);
-    let sorts: [(Sort, Fits<'_>); 9] = [
+    // 2017.07 could be an amount.
+    let of_months = column.hints(MONTH) && !column.hints(MONEY);
+    let sorts: [(Sort, Fits<'_>); 10] = [
         (Sort::Identity, &|value| ResidentId::parse(value).is_ok()),
         (Sort::Uscc, &|value| text::without_apostrophe(value).len() == 18 && uscc::uscc(value).is_ok()),
         (Sort::Mobile, &|value| phone::mobile(value).is_ok()),
@@ -81,6 +83,7 @@ pub(super) fn sort(column: &Column) -> (Sort, usize) {
         (Sort::Division, &|value| division_like(value)),
         (Sort::Time, &|value| day(value) && (digits(value) >= 12 || value.contains(':')) && date::cn_time(value).is_ok()),
         (Sort::Date, &day),
+        (Sort::Month, &|value| of_months && month_like(value)),
         (Sort::Money, &|value| value.contains(['.', ',', '元', '¥', '￥']) && money::yuan(value).is_ok()),
         (Sort::Name, &|value| is_name(value)),
     ];
@@ -125,7 +128,7 @@ fn by_name(column: &Column, share: &dyn Fn(Fits<'_>) -> usize) -> (Sort, usize) 
     if column.hints(MONEY) && share(&|value| money::yuan(value).is_ok()) >= ENOUGH {
         return (Sort::Money, share(&|value| money::yuan(value).is_ok()));
     }
-    let months = share(&|value| date::cn_date(value).is_err() && date::yyyymm(value).is_ok());
+    let months = share(&month_like);
     if months >= ENOUGH && !(column.unique && column.hints(KEY)) {
         return (Sort::Month, months);
     }
@@ -136,6 +139,10 @@ fn by_name(column: &Column, share: &dyn Fn(Fits<'_>) -> usize) -> (Sort, usize) 
         return (Sort::Key, 100);
     }
     if whole >= ENOUGH { (Sort::Integer, whole) } else { (Sort::Text, 100) }
+}
+
+fn month_like(value: &str) -> bool {
+    date::cn_date(value).is_err() && date::yyyymm(value).is_ok()
 }
 
 fn division_like(value: &str) -> bool {
