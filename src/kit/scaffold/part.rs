@@ -5,6 +5,7 @@ use std::path::Path as FilePath;
 use super::{Found, LEAK, Part, Wish, keyed, propose, whose};
 use crate::sniff::{self, columns};
 use base::{
+    domain::text::nfkc,
     error::{Fault, nearest},
     schema::{DatasetSchema, SchemaRegistry},
 };
@@ -22,6 +23,7 @@ pub(super) const WHOLE: &str =
 pub(super) const ZERO_SEX: &str =
     "sex is written 0 and 1, and the hub reads 0 as unknown and 1 as male: say what they mean in `[codes.sex]`";
 pub(super) const DUMP: &str = "a database seems to have written the file: ask for the command, and hold `backslash`, `quotes`, `null` and `report` against it";
+pub(super) const UNNAMED: &str = "columns without a name are not read: the header of a CSV is one line. If it has two or merged cells, give the workbook itself";
 const DBT: &str = "memo fields are null: those of dBase (.DBT) are not read; have the table saved by FoxPro (.FPT)";
 
 /// The tables of a sample: every sheet of a workbook that has rows, or the file.
@@ -59,9 +61,12 @@ pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Fou
         let fault = Fault::new(LEAK, "names of fields are names or numbers of persons");
         return Err(fault.hint("give the rows as a list, under a name that does not look like a person's"));
     }
-    // A row is a set of names: the order of the columns is the file's.
-    let header = &form.header;
-    columns.sort_by_key(|column| header.iter().position(|name| *name == column.path.to_string()).unwrap_or(usize::MAX));
+    // A row is a set of names: the order of the columns is the file's. The fields of a workbook have no spaces in their names.
+    let header: Vec<_> = form.header.iter().map(|name| nfkc(name).into_owned()).collect();
+    columns.sort_by_cached_key(|column| {
+        let own = nfkc(&column.path.to_string()).into_owned();
+        header.iter().position(|name| *name == own).unwrap_or(usize::MAX)
+    });
     if form.format == "xlsx" {
         // Of a long number that Excel took for a number, the last digits are lost.
         let long = columns.iter().filter(|column| matches!(column.sort, columns::Sort::Identity | columns::Sort::BankCard));
@@ -83,6 +88,7 @@ pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Fou
     let is_dump = ["backslash", "quotes", "null", "report"].iter().any(|name| form.options.contains_key(*name));
     let pairs = propose::pairs(schema, &columns);
     let doubts = [
+        (form.unnamed > 0, UNNAMED),
         (is_dump, DUMP),
         (emptied, keyed::EMPTIED),
         (has_dbt, DBT),

@@ -47,6 +47,8 @@ pub struct Form {
     pub options: toml::Table,
     /// Columns in their order, where the file has an order.
     pub header: Vec<String>,
+    /// How many columns of a text have values and no name, as below a merged cell.
+    pub unnamed: usize,
     /// Begins with a byte order mark.
     pub bom: bool,
     /// Lines end in CR LF.

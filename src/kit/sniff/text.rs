@@ -132,6 +132,8 @@ pub fn table(bytes: &[u8]) -> Option<Form> {
         Some(at) => table.records[at].clone(),
         None => (1..=table.width).map(|place| format!("F{place}")).collect(),
     };
+    let has_values = |at: usize| table.records.iter().any(|record| record.get(at).is_some_and(|cell| !cell.is_empty()));
+    form.unnamed = form.header.iter().enumerate().filter(|(at, name)| name.is_empty() && has_values(*at)).count();
     form.in_myriads = has_myriads(&table.records, &form.header);
     // By its columns the decoder finds a header below titles, and tells when one is missing.
     let names = form.header.iter().filter(|name| !name.is_empty()).map(|name| Toml::from(name.as_str())).collect::<Vec<_>>();

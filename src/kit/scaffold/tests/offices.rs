@@ -1,7 +1,7 @@
 //! Lists as offices write them, of which a draft ran and was wrong without a word.
 
 use super::*;
-use crate::scaffold::part::{GONE, RIVAL, WHOLE};
+use crate::scaffold::part::{GONE, RIVAL, UNNAMED, WHOLE};
 
 #[test]
 fn a_unit_is_found_wherever_it_stands() {
@@ -163,4 +163,24 @@ fn a_month_goes_to_the_field_that_its_heading_means() {
         let (program, _) = draft(list, dataset).unwrap();
         assert!(program.contains(line), "{program}");
     }
+}
+
+/// `姓 名` came last, where of two columns the first is taken. Saved as a CSV, the list lost its numbers without a word.
+#[test]
+fn a_header_of_two_lines_keeps_its_order_or_is_told() {
+    let [a, b] = NUMBERS;
+    let rows = [
+        ["序号", "人员信息", "", "发放月份"],
+        ["", "姓 名", "身份证号", ""],
+        ["1", "郭建军", a, "2017.07"],
+        ["2", "马志强", b, "2017.07"],
+    ];
+    let dir = tempfile::tempdir().unwrap();
+    let mut book = Workbook::new();
+    fill(&mut book, "名册", &rows);
+    book.save(dir.path().join("a.xlsx")).unwrap();
+    let object = made_from(&dir.path().join("a.xlsx"), "person").unwrap().objects.remove(0);
+    assert_eq!(object.columns[1].path.to_string(), "姓名");
+    assert_eq!(object.form.options["dates"][0].as_str(), Some("发放月份"));
+    assert!(draft(rows.map(|row| row.join(",")).join("\n"), "person").unwrap().1.contains(&UNNAMED));
 }
