@@ -23,7 +23,7 @@ const LENGTHS: &str = "length per take maxresultcount pagecount showcount pagele
 /// Names of the parameter for the page. Any other with `page` in it comes after them: `isPage=1` is a switch.
 const PAGES: &str = "page pageno pagenum pagenumber pageindex currentpage currpage curpage nowpage pagenow dqy yema 页码 当前页";
 /// Parts of the name of a parameter for "changed after": one of each list. `updateTime` alone may ask for that very time.
-const CHANGED: &str = "update modif change gxsj xgsj gxrq xgrq 更新 修改";
+const CHANGED: &str = "update modif changed gxsj xgsj gxrq xgrq 更新 修改";
 const AFTER: &str = "since after start begin from 开始 起";
 /// Names of a parameter whose four digits are a year.
 const YEARS: &str = "year nd nf niandu nianfen 年度 年份";
