@@ -64,7 +64,7 @@ impl Order {
         clock::day_of(self.asked_at)
     }
 
-    /// The id of the row, without a partner, which says that it has passed a damaged pack: another process may bring it to its end.
+    /// The id of the row, without a partner, which says that it has passed a damaged pack or lost records: another process may bring it to its end.
     fn gap(&self) -> String {
         format!("{}/gap", self.id)
     }

@@ -76,7 +76,9 @@ pub(super) struct Pace {
     pub(super) portion: usize,
     /// What went last, until routers have it.
     pub(super) unrouted: Option<Portion>,
-    /// From then on: when it went, and what.
+    /// How often it was sent again.
+    pub(super) resends: u8,
+    /// Once routers have it: when it went, and what.
     pub(super) under_way: Option<(Instant, Vec<Occurrence>)>,
     /// The shortest time in which a portion went through: that of the way itself.
     quickest: Duration,
@@ -96,6 +98,7 @@ impl Default for Pace {
             beside_live: true,
             portion: FEW,
             unrouted: None,
+            resends: 0,
             under_way: None,
             quickest: Duration::MAX,
             stood: None,

@@ -10,17 +10,23 @@ use super::{
     pace::{Open, Pace},
     sender::{Sender, Step},
 };
-use base::envelope::Occurrence;
+use base::{clock, envelope::Occurrence};
 use store::{Error, ledger::books};
 
 /// So long others wait for an order whose records do not get on.
 pub(super) const STALLED: Duration = Duration::from_secs(5);
+/// So often a portion is sent again. What a router cannot read is counted under another name, and would be missed for ever.
+pub(super) const RESENDS: u8 = 3;
+/// Older counts of the queues say nothing of a portion that is stalled.
+const FRESH_MS: i64 = 3_000;
 
 /// One that the broker has given up is a dead letter, though no router has counted it.
 const UNROUTED: &str = "SELECT value ->> 0 FROM {rows} LEFT JOIN arrival ON occurrence = value ->> 0 \
                         WHERE occurrence IS NULL OR state = 'early' AND parked = 0 LIMIT 1";
-const NOT_THROUGH: &str = "SELECT value ->> 0 FROM {rows} LEFT JOIN arrival ON occurrence = value ->> 0 \
-                           WHERE occurrence IS NULL OR state = 'early' OR open > parked LIMIT 1";
+/// A row that is gone is not waited for: the replay of a dead letter removes it, and so does retention.
+const NOT_THROUGH: &str =
+    "SELECT value ->> 0 FROM {rows} CROSS JOIN arrival WHERE occurrence = value ->> 0 AND open > parked LIMIT 1";
+const COUNTED: &str = "SELECT queue FROM queue_depth WHERE queue LIKE 'records.%' AND at > $1 LIMIT 1";
 
 /// Published, and not counted yet.
 pub(super) struct Portion {
@@ -37,20 +43,32 @@ pub(super) struct Portion {
 impl Sender {
     /// Moves the order once routers have the portion. One that is dropped here is read again from the order's place.
     pub(super) async fn follow(&self, portion: Portion, pace: &mut Pace) -> Result<Step, Error> {
-        if self.has_none(UNROUTED, &portion.sent).await? {
-            let is_moved = self.count(&portion).await?;
-            pace.mine = is_moved.then_some(portion.open.place());
-            pace.open = is_moved.then_some(portion.open);
-            pace.under_way = (!portion.sent.is_empty()).then_some((portion.began, portion.sent));
-            return Ok(Step::On);
+        if !self.has_none(UNROUTED, &portion.sent).await? {
+            let step = waiting(portion.began);
+            if step == Step::Busy || !self.are_queues_empty().await? {
+                pace.unrouted = Some(portion);
+                return Ok(step);
+            }
+            if pace.resends < RESENDS {
+                tracing::warn!(partner = %portion.order.partner, "records of a back-fill are on no queue; they are sent again");
+                pace.resends += 1;
+                return Ok(Step::On);
+            }
+            tracing::warn!(partner = %portion.order.partner, "records of a back-fill never arrive; it goes on, and ends as stopped");
+            self.note_gap(&portion.order).await?;
         }
-        let step = waiting(portion.began);
-        if step == Step::Idle && books::waiting(&self.store).await? == 0 {
-            tracing::warn!(partner = %portion.order.partner, "records of a back-fill are on no queue; they are sent again");
-            return Ok(Step::On);
-        }
-        pace.unrouted = Some(portion);
-        Ok(step)
+        let is_moved = self.count(&portion).await?;
+        pace.resends = 0;
+        pace.mine = is_moved.then_some(portion.open.place());
+        pace.open = is_moved.then_some(portion.open);
+        pace.under_way = (!portion.sent.is_empty()).then_some((portion.began, portion.sent));
+        Ok(Step::On)
+    }
+
+    /// A broker that is too busy to be counted leaves the last numbers standing, and needs no more records.
+    async fn are_queues_empty(&self) -> Result<bool, Error> {
+        let counted = self.store.read(COUNTED, &[(clock::millis() - FRESH_MS).into()]).await?;
+        Ok(!counted.is_empty() && books::waiting(&self.store).await? == 0)
     }
 
     /// False if somebody else has moved the order meanwhile.

@@ -217,7 +217,7 @@ impl Sender {
         Ok(None)
     }
 
-    async fn note_gap(&self, order: &Order) -> Result<(), Error> {
+    pub(super) async fn note_gap(&self, order: &Order) -> Result<(), Error> {
         let sql = format!(
             "INSERT INTO backfill ({COLUMNS}) VALUES ($1, '', '', '', 'stopped', 0, 0, 0, 0, 0, 0, 0) ON CONFLICT DO NOTHING"
         );
@@ -278,7 +278,10 @@ mod tests {
     use base::{envelope::Occurrence, govern::keys::GovernKeys};
     use bus::embedded::EmbeddedBus;
 
-    use super::{super::portion::STALLED, *};
+    use super::{
+        super::portion::{RESENDS, STALLED},
+        *,
+    };
 
     /// The sender of a hub with one partner, `office`, whose agreements are long over, in force, and yet to begin.
     async fn sender(dir: &Path) -> Sender {
@@ -338,10 +341,16 @@ mod tests {
     async fn an_order_moves_past_its_records_when_routers_have_them() {
         let dir = tempfile::tempdir().unwrap();
         let sender = sender(dir.path()).await;
-        sender.store.write("INSERT INTO queue_depth (queue, messages, at) VALUES ('records.0', 0, 0)", &[]).await.unwrap();
+        sender
+            .store
+            .write("INSERT INTO queue_depth (queue, messages, at) VALUES ('records.0', 0, 9000000000000)", &[])
+            .await
+            .unwrap();
         for (id, meanwhile, expected) in [
             ("waits", "UPDATE queue_depth SET messages = 1", ("open", 4, true)),
-            ("purged", "UPDATE queue_depth SET messages = 0", ("open", 4, false)),
+            ("not counted", "UPDATE queue_depth SET messages = 0, at = 0", ("open", 4, true)),
+            ("purged", "UPDATE queue_depth SET at = 9000000000000", ("open", 4, false)),
+            ("never arrives", "UPDATE queue_depth SET messages = 0", ("open", 5, false)),
             ("stopped", "UPDATE backfill SET state = 'stopped'", ("stopped", 5, false)),
             (
                 "routed",
@@ -357,10 +366,16 @@ mod tests {
             let (open, began) = (Open::at(&order), Instant::now().checked_sub(STALLED).unwrap());
             let unrouted = Some(Portion { order, open, seen: 1, sent: vec![sent], began });
             let mut paces = BTreeMap::from([(id.to_owned(), Pace::default())]);
-            paces.get_mut(id).unwrap().unrouted = unrouted;
+            let pace = paces.get_mut(id).unwrap();
+            (pace.unrouted, pace.resends) = (unrouted, if id == "never arrives" { RESENDS } else { 0 });
             Box::pin(sender.turn(&mut paces)).await.unwrap();
             let (order, is_kept) = (listed().await, paces.values().any(|pace| pace.unrouted.is_some()));
             assert_eq!((order.state.as_str(), order.sent, is_kept), expected, "{id}");
+            if id == "never arrives" {
+                // No row of `arrival` is waited for, and the partner is not told that it has everything.
+                Box::pin(sender.turn(&mut paces)).await.unwrap();
+                assert_eq!(state(&sender, id).await, "stopped");
+            }
         }
         sender.bus.close().await;
     }
