@@ -14,8 +14,9 @@ pub const RETIRED: Code = Code::new(8279);
 const KNOWN: &str = "SELECT system FROM source_columns UNION SELECT system FROM position UNION SELECT system FROM full_load";
 /// A process with other settings may read a system.
 const TURNS: &str = "SELECT system FROM source_turn WHERE at > $1";
-const AID: &str =
-    "SELECT COUNT(*) FROM fact WHERE dataset IN ('assistance-case', 'welfare-entitlement') AND system = $1 AND deleted = 0";
+/// No index has the system, so this reads all records of aid: once, and only when a system is left.
+const AID: &str = "SELECT system, COUNT(*) FROM fact WHERE dataset IN ('assistance-case', 'welfare-entitlement') AND deleted = 0 \
+                   GROUP BY system";
 const DELETING: &str = "SELECT DISTINCT system, object FROM full_load WHERE state = 'deleting' ORDER BY system, object";
 
 pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Check {
@@ -31,13 +32,12 @@ async fn look(store: Store, read: BTreeMap<String, Vec<String>>) -> Result<Vec<F
     let turns = store.read(TURNS, &[(clock::millis() - clock::DAY_MS).into()]).await?;
     let is_left = |system: &str| !read.contains_key(system) && !turns.iter().any(|row| row.str(0) == system);
     let mut findings = Vec::new();
-    for row in store.read(KNOWN, &[]).await? {
-        let system = row.str(0);
-        if !is_left(system) {
-            continue;
-        }
-        let records = store.read(AID, &[system.into()]).await?.first().map_or(0, |count| count.int(0));
-        if records > 0 {
+    let mut left = store.read(KNOWN, &[]).await?;
+    left.retain(|row| is_left(row.str(0)));
+    let aid = if left.is_empty() { Vec::new() } else { store.read(AID, &[]).await? };
+    for row in aid {
+        let (system, records) = (row.str(0), row.int(1));
+        if left.iter().any(|known| known.str(0) == system) {
             let message = format!(
                 "source `{system}` is not connected, and settlement and supervision still go by {records} of its records of aid"
             );
