@@ -151,7 +151,8 @@ pub async fn look(store: &Store) -> Result<Asked, Error> {
 /// The store failed.
 pub async fn is_paused(store: &Store, subject: Subject, name: &str) -> Result<bool, Error> {
     let sql = "SELECT name FROM control WHERE kind = $1 AND name = $2 AND paused = 1";
-    Ok(!store.read(sql, &[subject.as_str().into(), name.into()]).await?.is_empty())
+    // A store that no newer program has opened yet has no such table.
+    Ok(!store.read_if_there("control", sql, &[subject.as_str().into(), name.into()]).await?.is_empty())
 }
 
 fn pause_of(row: &Row) -> Pause {
@@ -244,5 +245,7 @@ mod tests {
         assert!(told[1].body.contains("they migrate") && told[1].body.contains("li"));
         drop((orders, heard));
         tokio::time::timeout(Duration::from_secs(5), watching).await.unwrap().unwrap();
+        store.write("DROP TABLE control", &[]).await.unwrap();
+        assert!(!is_paused(&store, Subject::Adapter, "funeral").await.unwrap(), "it failed on a store of the released version");
     }
 }
