@@ -133,6 +133,7 @@ fn is_passed_over(name: &str, value: &Value, known: &[(&str, &str)]) -> bool {
     let said = value.as_str().unwrap_or_default();
     let is_one_of = |words: &[&str]| said.is_empty() || words.contains(&said.to_lowercase().as_str());
     match name.to_lowercase().as_str() {
+        "unit" | "unitcode" | "单位" if is_organisation(said) => true,
         "ccy" | "currency" | "currencycode" | "currencyid" | "unit" | "unitcode" | "币种" | "单位" => {
             let currency = CodeLists::embedded().get("currency").and_then(|list| list.find(said));
             is_one_of(&["元", "yuan"]) || currency.is_some_and(|entry| entry.code == "CNY")
@@ -141,6 +142,13 @@ fn is_passed_over(name: &str, value: &Value, known: &[(&str, &str)]) -> bool {
         "multiplier" | "factor" => is_one_of(&["1"]),
         _ => true,
     }
+}
+
+/// A unit is also who answers, or who employs. Only what is surely one counts: a number may be a multiple, or the code of a measure.
+fn is_organisation(said: &str) -> bool {
+    let find = |list: &str| CodeLists::embedded().get(list).and_then(|list| list.find(said));
+    let is_bank = find("bank").is_some_and(|bank| bank.code == said) && find("currency").is_none();
+    is_bank || (["行", "社", "局", "公司", "中心"].iter().any(|end| said.ends_with(end)) && !said.contains('元'))
 }
 
 fn put(fields: &mut Map<String, Value>, known: &[(&str, &str)], name: String, value: Value) {
@@ -251,6 +259,22 @@ mod tests {
         for (per, expected) in [("year", json!({ "@per": "year", "#text": "5" })), ("Month", json!("5"))] {
             let text = format!("<AssetAnswer><Item><Value per='{per}'>5</Value></Item></AssetAnswer>");
             assert_eq!(answer(text.as_bytes()).unwrap()["answers"][0]["value"], expected);
+        }
+    }
+
+    /// The name of the bank was taken for a unit of money, and its answer refused.
+    #[test]
+    fn a_unit_that_is_an_organisation_is_passed_over() {
+        let is_kept = |attribute: &str| {
+            let text = format!("<AssetAnswer {attribute}><Account {attribute}><Balance>5</Balance></Account></AssetAnswer>");
+            answer(text.as_bytes()).unwrap().to_string().contains('@')
+        };
+        for attribute in ["单位='工商银行'", "单位='工行长春分行'", "unitCode='ICBC'"] {
+            assert!(!is_kept(attribute), "{attribute}");
+        }
+        for attribute in ["单位='万元'", "单位='分'", "单位='万元，工商银行'", "unitCode='USD'", "unitCode='102'"]
+        {
+            assert!(is_kept(attribute), "{attribute}");
         }
     }
 
