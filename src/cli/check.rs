@@ -12,6 +12,7 @@ use base::{
     config::keys::Keys,
     error::Fault,
     govern::partner::{Partner, Transport},
+    signature::algorithm,
 };
 use hub::{Plans, Secrets, doctor};
 use kit::lint;
@@ -93,11 +94,47 @@ fn warnings(plans: &Plans) -> Vec<String> {
     let withheld = partners.iter().flat_map(|partner| doctor::withheld(partner, &plans.registry));
     let of_schemas = plans.registry.warnings().into_iter().chain(withheld).map(|fault| fault.to_string());
     let ties = service::partners::ties(&plans.agreements, today);
-    of_partners.chain(partners.iter().flat_map(unasked)).chain(unmet).chain(ties).chain(keys).chain(of_schemas).collect()
+    let away = partners.iter().flat_map(|partner| [unasked(partner), unserved(partner)].concat());
+    of_partners.chain(away).chain(unmet).chain(ties).chain(keys).chain(of_schemas).collect()
 }
 
 /// Why the queries of a provider would not leave. As with a source, the hub starts.
 fn unasked(partner: &Partner) -> Vec<String> {
     let faults = hub::exchange::at_address(&Keys::dry_run(), partner).err().unwrap_or_default();
     faults.iter().map(|fault| format!("`{}` will not be asked: {fault}", partner.slug)).collect()
+}
+
+/// Why a partner would get no files of deliveries: a key for its answers cannot be read.
+fn unserved(partner: &Partner) -> Vec<String> {
+    let Transport::Files(files) = &partner.transport else { return Vec::new() };
+    let keys = files.folder.public_key.iter().chain(&files.folder.next_public_key);
+    let faults = keys.filter_map(|key| algorithm::public(key).err());
+    faults.map(|fault| format!("`{}` will get no files: {fault}", partner.slug)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use base::govern::{Agreements, keys::GovernKeys};
+
+    use super::*;
+
+    /// A mistyped key was found good, and its partner got nothing from then on.
+    #[test]
+    fn a_key_of_files_that_cannot_be_used_is_told() {
+        let (dir, good) = (tempfile::tempdir().unwrap(), hub::exchange::public_key(&Keys::dry_run(), "finance"));
+        for (keys, expected) in [
+            (format!("public_key = '{good}'\nnext_public_key = '{good}'"), Some(0)),
+            (format!("public_key = '{good}'\nnext_public_key = 'ed25519:short'"), Some(1)),
+            (format!("next_public_key = '{good}'"), None),
+        ] {
+            let text = format!(
+                "slug = 'finance'\nname = 'P'\n[transport]\nkind = 'file'\nurl = 'file:///finance'\n{keys}\n[[agreement]]\nid = 'x'\n\
+                 dataset = 'person'\npurpose = 'p'\nlegal_basis = 'law'\nvalid_from = '2017-07-01'\nvalid_to = '2017-12-31'\n\
+                 divisions = ['22']\n[agreement.fields]\nname = 'masked'\n"
+            );
+            std::fs::write(dir.path().join("finance.toml"), text).unwrap();
+            let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32])).ok();
+            assert_eq!(agreements.map(|all| unserved(&all.partners()[0]).len()), expected, "{keys}");
+        }
+    }
 }

@@ -25,8 +25,7 @@ pub(super) fn query(root: &Section<'_>, lookup: &Lookup<'_>) -> Option<QueryEndp
         let expected = format!("one of {}", QUERY_FORMATS.join(", "));
         section.wrong(INVALID, "format", "queries have no such format", &expected);
     }
-    let public_key = section.get("public_key").and_then(|_| section.optional_text("public_key"));
-    let next_public_key = section.optional_text("next_public_key");
+    let (public_key, next_public_key) = public_keys(&section);
     let url = match written.strip_prefix("${").and_then(|rest| rest.strip_suffix('}')) {
         Some(variable) => lookup.keys.variable(variable)?.expose_secret().trim().to_owned(),
         None => written,
@@ -34,6 +33,14 @@ pub(super) fn query(root: &Section<'_>, lookup: &Lookup<'_>) -> Option<QueryEndp
     let sftp = server(&section, lookup, &url);
     let ca_file = section.optional_text("ca_file").map(|path| beside(lookup.file, &path));
     Some(QueryEndpoint { url, sftp, public_key, next_public_key, every, allow, timeout, ca_file })
+}
+
+/// The key of the partner's files, and the next. That one alone would have the files refused that are not signed yet.
+pub(super) fn public_keys(section: &Section<'_>) -> (Option<String>, Option<String>) {
+    if section.get("next_public_key").is_some() && section.get("public_key").is_none() {
+        section.wrong(MISSING, "public_key", "`public_key` is missing beside `next_public_key`", "the key that signs today");
+    }
+    (section.optional_text("public_key"), section.optional_text("next_public_key"))
 }
 
 /// The keys of both sides of a folder on an SFTP server.

@@ -5,7 +5,7 @@ use std::{num::NonZeroU32, time::Duration};
 use secrecy::ExposeSecret;
 
 use super::{
-    endpoint::{networks, server},
+    endpoint::{networks, public_keys, server},
     lookup::{Lookup, SECRET, address, beside, secrets},
     reader::{INVALID, MISSING, Section},
 };
@@ -102,10 +102,11 @@ fn files(section: &Section<'_>, lookup: &Lookup<'_>) -> Option<Files> {
     if !url.is_empty() && !url.starts_with("file:///") && !url.starts_with("sftp://") {
         section.wrong(INVALID, "url", "files go into a folder", "file:///folder or sftp://user@host/folder");
     }
+    let (public_key, next_public_key) = public_keys(section);
     let folder = QueryEndpoint {
         sftp: server(section, lookup, &url),
-        public_key: section.get("public_key").and_then(|_| section.optional_text("public_key")),
-        next_public_key: section.optional_text("next_public_key"),
+        public_key,
+        next_public_key,
         every: section.duration("every", Duration::from_secs(30), Duration::from_secs(86_400)),
         allow: Vec::new(),
         timeout: Duration::from_secs(60),
