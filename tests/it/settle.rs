@@ -110,11 +110,11 @@ async fn a_reversal_gives_the_cap_back(db: Db) {
     let settled = desk.settle(&whole).await.unwrap();
     assert_eq!(settled.aid_pay, "2000.00");
     assert_eq!(desk.quote(&request("v2", json!({}))).await.unwrap().aid_pay, "0.00");
-    let twin = desk.reverse(&settled.settle_no, "the insurance corrected its part", false).await.unwrap();
+    let twin = desk.reverse(&settled.settle_no, "the insurance corrected its part", false, None).await.unwrap();
     assert_eq!((twin.aid_pay.as_str(), twin.total.as_str(), twin.repeated), ("-2000.00", "-9000.00", false));
-    let again = desk.reverse(&settled.settle_no, "sent twice", false).await.unwrap();
+    let again = desk.reverse(&settled.settle_no, "sent twice", false, None).await.unwrap();
     assert!(again.repeated && again.settle_no == twin.settle_no);
-    assert_eq!(code(desk.reverse(&twin.settle_no, "by mistake", true).await), NOT_REVERSIBLE, "it was told to send again");
+    assert_eq!(code(desk.reverse(&twin.settle_no, "by mistake", true, None).await), NOT_REVERSIBLE, "it was told to send again");
     assert_eq!(desk.query(&whole.idem_key()).await.unwrap().unwrap().status, "REVERSED");
     // The visit is settled again under the next sequence number, and the whole cap is there.
     let next = request("v1", json!({ "seq": 2, "total": "9000", "in_scope": "8000" }));
@@ -174,8 +174,8 @@ async fn reconciliation_finds_every_difference_and_no_other(db: Db) {
     assert_eq!((statement[0].lines, statement[0].aid.as_str(), statement[0].waiting), (2, "1200.00", 3));
     let matched = desk.query(&keys[0]).await.unwrap().unwrap();
     assert_eq!(matched.status, "RECONCILED");
-    assert_eq!(code(desk.reverse(&matched.settle_no, "late", false).await), NOT_REVERSIBLE);
-    desk.reverse(&matched.settle_no, "late", true).await.unwrap();
+    assert_eq!(code(desk.reverse(&matched.settle_no, "late", false, None).await), NOT_REVERSIBLE);
+    desk.reverse(&matched.settle_no, "late", true, None).await.unwrap();
     // The site puts its file right.
     let right: Vec<SiteLine> =
         keys[1..].iter().map(|key| line(key, 60_000, "SETTLED")).chain([line(&keys[0], 60_000, "REVERSED")]).collect();
@@ -217,7 +217,7 @@ async fn the_home_county_pays(db: Db) {
     let after = desk.issue("2017-07").await.unwrap();
     assert_eq!((paid(&after), after[1].waiting), (rows("ISSUED").to_vec(), 1));
     assert_eq!(desk.issue("2017-08").await.unwrap()[0].lines, 1);
-    assert_eq!(code(desk.reverse(&late, "too late", true).await), NOT_REVERSIBLE, "it stands in a statement");
+    assert_eq!(code(desk.reverse(&late, "too late", true, None).await), NOT_REVERSIBLE, "it stands in a statement");
     let number = &after[1].clearing_no;
     assert_eq!(code(desk.step(number, Step::Approve, None).await), NO_STATEMENT, "the institution comes first");
     assert_eq!(code(desk.step(number, Step::Confirm, Some("220105H00002")).await), NO_STATEMENT, "and only its own");
@@ -233,14 +233,14 @@ async fn what_was_cleared_is_put_right_by_the_next_statement(db: Db) {
     let store = db.open().await;
     let desk = desk(&store);
     let wrong = reconciled(&desk, &store, "v1", "220105").await;
-    assert_eq!(code(desk.adjust(&wrong, "early").await), NOT_REVERSIBLE, "it stands in no statement: it is reversed");
+    assert_eq!(code(desk.adjust(&wrong, "early", None).await), NOT_REVERSIBLE, "it stands in no statement: it is reversed");
     let july = desk.issue("2017-07").await.unwrap();
     for step in [Step::Confirm, Step::Approve, Step::Pay] {
         desk.step(&july[0].clearing_no, step, None).await.unwrap();
     }
-    let twin = desk.adjust(&wrong, "the insurance corrected its part").await.unwrap();
+    let twin = desk.adjust(&wrong, "the insurance corrected its part", None).await.unwrap();
     assert_eq!((twin.aid_pay.as_str(), twin.status.as_str()), ("-600.00", "RECONCILED"));
-    assert!(desk.adjust(&wrong, "sent twice").await.unwrap().repeated);
+    assert!(desk.adjust(&wrong, "sent twice", None).await.unwrap().repeated);
     // The visit is settled again, rightly, and the cap was given back.
     let right = request("v1", json!({ "id_number": "v1", "seq": 2, "total": "500.00", "in_scope": "500.00" }));
     assert_eq!(desk.settle(&right).await.unwrap().aid_pay, "300.00");
@@ -262,7 +262,7 @@ async fn the_loss_of_a_sale_waits_with_its_line(db: Db) {
     let waiting = desk.settle(&request("v2", json!({}))).await.unwrap().settle_no;
     // As an earlier version left a sale that was taken back.
     let gone = desk.settle(&request("v3", json!({}))).await.unwrap().settle_no;
-    desk.reverse(&gone, "brought back", false).await.unwrap();
+    desk.reverse(&gone, "brought back", false, None).await.unwrap();
     let sql = "INSERT INTO aid_sale (institution, till, seq, request_hash, person, county, state, reason, settle_no, aid, loss, late, \
                sold_on, sold_at, at, clearing_no) \
                VALUES ('220105H00001', $1, 1, '', '', '220105', 'loss', '', $1, 0, $2, 0, '2017-07-03', 0, 0, '')";
@@ -275,7 +275,7 @@ async fn the_loss_of_a_sale_waits_with_its_line(db: Db) {
     // An adjustment took the aid back and left the loss, which was paid once more with the sale that came in its place.
     let sql = "UPDATE aid_sale SET person = (SELECT person FROM settlement WHERE settle_no = $1) WHERE settle_no = $1";
     store.write(sql, &[ready.as_str().into()]).await.unwrap();
-    desk.adjust(&ready, "sold to somebody else").await.unwrap();
+    desk.adjust(&ready, "sold to somebody else", None).await.unwrap();
     for month in [desk.clearing("2099-01").await.unwrap(), desk.issue("2099-01").await.unwrap()] {
         assert_eq!((month[0].adjusted.as_str(), month[0].payable.as_str()), ("-601.00", "-601.00"), "{}", month[0].state);
     }

@@ -114,7 +114,7 @@ async fn one(window: &Window, request: &Value) -> Result<Value, Fault> {
         "reverse" => {
             let approved = object.get("approved") == Some(&Value::Bool(true));
             let on = if object.contains_key("reversed_on") { Some(day("reversed_on")?) } else { None };
-            let twin = desk.reverse_on(&text("settle_no")?, &text("reason")?, approved, on).await;
+            let twin = desk.reverse(&text("settle_no")?, &text("reason")?, approved, on).await;
             shown(&twin.map_err(|error| error.fault())?)
         }
         "checkEligibility" => {

@@ -169,9 +169,9 @@ pub(super) async fn take_back(global: &Global, args: &TakeBack, adjust: bool) ->
     let desk = open(global).await?;
     let on = args.date.as_deref().and_then(base::clock::parse_day);
     let twin = if adjust {
-        desk.adjust_on(&args.settle_no, &args.reason, on).await
+        desk.adjust(&args.settle_no, &args.reason, on).await
     } else {
-        desk.reverse_on(&args.settle_no, &args.reason, true, on).await
+        desk.reverse(&args.settle_no, &args.reason, true, on).await
     };
     output::json(&twin.map_err(|error| error.fault())?)?;
     Ok(ExitCode::SUCCESS)

@@ -111,6 +111,6 @@ async fn a_reversal_that_overlaps_the_reconciliation_needs_the_county() {
     let (store, desk) = differing().await;
     let number = desk.query(KEY).await.unwrap().unwrap().settle_no;
     let (left, twin) =
-        overlap(&store, LINE, Box::pin(check(&desk, 3, true)), Box::pin(desk.reverse(&number, "wrong", false))).await;
+        overlap(&store, LINE, Box::pin(check(&desk, 3, true)), Box::pin(desk.reverse(&number, "wrong", false, None))).await;
     assert_eq!((left, code(twin)), (0, NOT_REVERSIBLE));
 }

@@ -153,7 +153,7 @@ async fn caller(desk: Desk, load: Load, run_no: String, next: Arc<AtomicU64>, pa
             None => settle(&desk, &request, number, &mut times).await?,
         };
         if number % 20 == 7 {
-            desk.reverse(&settlement.settle_no, "bench", false).await?;
+            desk.reverse(&settlement.settle_no, "bench", false, None).await?;
             times.reversals += 1;
         }
     }

@@ -24,36 +24,21 @@ pub(super) enum Right {
 
 impl Desk {
     /// Takes a whole settlement back. Before reconciliation the hospital may, after it the county (`approved`), once it stands
-    /// in a statement nobody: see [`Self::adjust`]. The same reversal again gets the same twin.
+    /// in a statement nobody: see [`Self::adjust`]. The same reversal again gets the same twin. It is of today, unless a restore has
+    /// lost it and `on` names the day on which the institution has it.
     ///
     /// # Errors
-    /// There is no such settlement, or it cannot be reversed; or the outcome is unknown.
-    pub async fn reverse(&self, settle_no: &str, reason: &str, approved: bool) -> Result<Settlement, Error> {
-        self.reverse_on(settle_no, reason, approved, None).await
-    }
-
-    /// As [`Self::reverse`]; one that a restore has lost names its day, on which the institution has it.
-    ///
-    /// # Errors
-    /// As [`Self::reverse`]; the day is not between the settlement and today.
-    pub async fn reverse_on(&self, settle_no: &str, reason: &str, approved: bool, on: Option<Date>) -> Result<Settlement, Error> {
+    /// There is no such settlement, it cannot be reversed, or not on that day; or the outcome is unknown.
+    pub async fn reverse(&self, settle_no: &str, reason: &str, approved: bool, on: Option<Date>) -> Result<Settlement, Error> {
         self.take_back(settle_no, reason, if approved { Right::County } else { Right::Site }, on).await
     }
 
     /// Takes back what stands in a statement: the statement stays as it is, the twin is a line of the next one. Afterwards the
-    /// visit may be settled again, rightly.
+    /// visit may be settled again, rightly. `on` is as for [`Self::reverse`]: no statement of an earlier month has the twin.
     ///
     /// # Errors
-    /// There is no such settlement, or it stands in no statement; or the outcome is unknown.
-    pub async fn adjust(&self, settle_no: &str, reason: &str) -> Result<Settlement, Error> {
-        self.adjust_on(settle_no, reason, None).await
-    }
-
-    /// As [`Self::adjust`]; one that a restore has lost names its day, which chooses the statement.
-    ///
-    /// # Errors
-    /// As [`Self::adjust`]; the day is not between the settlement and today.
-    pub async fn adjust_on(&self, settle_no: &str, reason: &str, on: Option<Date>) -> Result<Settlement, Error> {
+    /// There is no such settlement, it stands in no statement, or the day does not fit; or the outcome is unknown.
+    pub async fn adjust(&self, settle_no: &str, reason: &str, on: Option<Date>) -> Result<Settlement, Error> {
         self.take_back(settle_no, reason, Right::Adjustment, on).await
     }
 

@@ -45,7 +45,7 @@ impl Window {
     pub(super) async fn reverse(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
         let settlement = self.own(caller, given, "settle_no").await?;
         whole(given, &settlement)?;
-        Ok(shown(&self.desk.reverse(&settlement.settle_no, &words(given, "reason")?, false).await?))
+        Ok(shown(&self.desk.reverse(&settlement.settle_no, &words(given, "reason")?, false, None).await?))
     }
 
     pub(super) async fn query(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {

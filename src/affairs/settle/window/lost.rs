@@ -198,9 +198,9 @@ mod tests {
         let again = Box::pin(window.call(&hospital, Call::Settle, &bill)).await.unwrap();
         assert_eq!((again["settle_no"].as_str(), again["repeated"].as_bool()), (Some(first.settle_no.as_str()), Some(true)));
 
-        let early = Box::pin(window.desk.reverse_on(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 02)))).await;
+        let early = Box::pin(window.desk.reverse(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 02)))).await;
         assert_eq!(early.unwrap_err().fault().code, BAD_DAY);
-        let twin = Box::pin(window.desk.reverse_on(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 04)))).await;
+        let twin = Box::pin(window.desk.reverse(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 04)))).await;
         assert_eq!(twin.unwrap().settled_on, "2017-07-04");
         assert!(!enter(json!({ "seq": 2 })).await.unwrap().repeated, "category and division are those of the visit");
         assert_eq!(enter(json!({})).await.unwrap().status, "REVERSED", "the file may be given again");
