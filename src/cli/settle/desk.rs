@@ -113,7 +113,12 @@ async fn one(window: &Window, request: &Value) -> Result<Value, Fault> {
         "reenterSales" => Box::pin(window.reenter_sales(object)).await.map_err(|error| error.fault())?,
         "reverse" => {
             let approved = object.get("approved") == Some(&Value::Bool(true));
-            let on = if object.contains_key("reversed_on") { Some(day("reversed_on")?) } else { None };
+            // Programs write null or nothing into the fields that they do not use.
+            let on = match object.get("reversed_on") {
+                None | Some(Value::Null) => None,
+                Some(Value::String(said)) if said.trim().is_empty() => None,
+                Some(_) => Some(day("reversed_on")?),
+            };
             let twin = desk.reverse(&text("settle_no")?, &text("reason")?, approved, on).await;
             shown(&twin.map_err(|error| error.fault())?)
         }
@@ -195,6 +200,18 @@ mod tests {
         fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
         Box::pin(open(&Global { config: None, data: Some(dir.path().to_owned()) })).await.unwrap();
         assert_eq!(fs::metadata(dir.path()).unwrap().permissions().mode() & 0o777, 0o700);
+    }
+
+    /// A reversal with `"reversed_on": null` was refused for a missing field.
+    #[tokio::test]
+    async fn a_reversal_need_not_name_its_day() {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = Box::pin(open(&Global { config: None, data: Some(dir.path().to_owned()) })).await.unwrap();
+        let window = Window::new(desk, 0);
+        for (day, code) in [(Value::Null, NOT_FOUND), (json!(" "), NOT_FOUND), (json!("soon"), affairs::settle::BAD_DAY)] {
+            let request = json!({ "op": "reverse", "settle_no": "JS1", "reason": "wrong", "reversed_on": day });
+            assert_eq!(Box::pin(one(&window, &request)).await.unwrap_err().code, code, "{request}");
+        }
     }
 
     #[test]
