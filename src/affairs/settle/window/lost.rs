@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{
-    Caller, Window,
+    Call, Caller, Window, fields,
     visit::{OFFLINE, details},
 };
 use crate::settle::{
@@ -27,7 +27,7 @@ impl Window {
     /// # Errors
     /// Another aid is due now; as [`Desk::settle`](crate::settle::desk::Desk::settle).
     pub async fn reenter(&self, given: &Map<String, Value>) -> Result<Settlement, Error> {
-        let coded = super::fields::coded(given);
+        let coded = fields::coded(given);
         let given = coded.as_ref().unwrap_or(given);
         let paid = given.get("aid_pay").ok_or_else(|| Fault::new(MISSING, "a needed field is missing").at_pointer("/aid_pay"))?;
         let paid = format!("{:.2}", amount(paid, "/aid_pay", false)?);
@@ -65,6 +65,10 @@ impl Window {
         let sent = OffsetDateTime::parse(&text(given, "sent_at")?, &Rfc3339).ok().map(clock::millis_of);
         let sent = sent.filter(|at| *at <= clock::millis());
         let sent = sent.ok_or_else(|| bad("sent_at", "a moment of the past such as 2017-07-03T09:00:00+08:00"))?;
+        // With `till` misspelt the sales would be those of another till, and be paid again when their own sends them.
+        let mut batch = given.clone();
+        batch.retain(|name, _| name != "op" && name != "sent_at");
+        fields::check(Call::TillSales, &batch)?;
         let institution = text(given, "institution")?;
         // The ledger says under whose agreement the pharmacy was told.
         let site =
@@ -104,7 +108,8 @@ impl Window {
         if let Some(left) = super::bill::discharged(given, admitted)? {
             all.insert("discharge_date".to_owned(), clock::iso_date(left).into());
         }
-        Ok(Request { person_key, details: all, ..Request::read(&bill)? })
+        // The window passes over a bill's `offline`, and the institution's repeat must have the same content.
+        Ok(Request { person_key, offline: false, details: all, ..Request::read(&bill)? })
     }
 
     /// The visit as it was settled: a repeat of the institution is made of it, and must have the same content.
@@ -140,10 +145,10 @@ mod tests {
 
     use super::*;
     use crate::settle::{
-        BAD_DAY,
+        BAD_CASE, BAD_DAY,
         desk::{BAD_REQUEST, Desk},
         policy::Policy,
-        window::{Call, contract::Contract},
+        window::contract::Contract,
     };
 
     fn object(mut fields: Value, more: &Value) -> Map<String, Value> {
@@ -171,7 +176,9 @@ mod tests {
             let at = |hour: i32| format!("2017-07-03T{hour}:00:00+08:00");
             let sale = json!({ "seq": seq, "sold_at": at(sold), "id_number": "220171197001010053", "total": 90, "in_scope": 90,
                 "aid_pay": 90 });
-            let batch = object(json!({ "institution": "P1", "sent_at": at(sent), "sales": [sale] }), &json!({}));
+            let batch = json!({ "op": "reenterSales", "institution": "P1", "sent_at": at(sent), "sales": [sale] });
+            let (misspelt, batch) = (object(batch.clone(), &json!({ "till_no": "B" })), object(batch, &json!({})));
+            assert_eq!(Box::pin(window.reenter_sales(&misspelt)).await.unwrap_err().fault().code, BAD_CASE);
             assert_eq!(Box::pin(window.reenter_sales(&batch)).await.unwrap()["results"][0]["state"], state, "{seq}");
         }
     }
@@ -190,7 +197,7 @@ mod tests {
         assert_eq!(enter(json!({})).await, Err(NOT_ELIGIBLE));
         assert_eq!(enter(known(json!({ "aid_pay": 500 }))).await, Err(NOT_AS_PRESETTLED));
         assert_eq!(enter(known(json!({ "visit_no": "OFFLINE-1-1" }))).await, Err(BAD_REQUEST));
-        let first = enter(known(json!({}))).await.unwrap();
+        let first = enter(known(json!({ "offline": true }))).await.unwrap();
         assert_eq!(enter(known(json!({ "id_number": "220171197001019015" }))).await, Err(ADMITTED));
 
         let hospital = Caller { institution: "H1".to_owned(), partner: String::new(), persons_per_day: None };
