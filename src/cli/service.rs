@@ -2,7 +2,7 @@
 
 mod look;
 
-use std::{path::Path, process::ExitCode, sync::Arc};
+use std::{process::ExitCode, sync::Arc};
 
 use serde_json::json;
 
@@ -13,7 +13,7 @@ use affairs::service::{
     link, list,
     matter::Matter,
 };
-use base::{error::Faults, govern::Agreements};
+use base::{config::Config, error::Faults, govern::Agreements};
 use hub::Secrets;
 use look::{items, matters, number, show, view};
 
@@ -137,8 +137,12 @@ fn known_state(text: &str) -> Result<String, String> {
 }
 
 /// The partners that have a file. Without their folder the matters that no partner was given are listed all the same.
-fn with_files(folder: &Path) -> Option<Vec<String>> {
-    Agreements::slugs_in(folder).inspect_err(|fault| output::remark(format_args!("warning {fault}"))).ok()
+fn with_files(config: &Config) -> Option<Vec<String>> {
+    // The empty stand-in for a missing folder does not tell which files the hub has.
+    if shipped::has_no_partners(config) {
+        return None;
+    }
+    Agreements::slugs_in(&config.paths.partners).inspect_err(|fault| output::remark(format_args!("warning {fault}"))).ok()
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
@@ -163,7 +167,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             let dept = number(department.as_deref())?;
             let state = if state == "all" { String::new() } else { state };
             let stem = base::domain::division::stem(&division).to_owned();
-            let partners = if stranded { with_files(&config.paths.partners) } else { None };
+            let partners = if stranded { with_files(&config) } else { None };
             matters(&desk, &list::Filter { dept, state, stem, overdue, stranded, partners, limit }, format).await
         }
         Command::Show { matter, format } => show(&desk, &matter, format).await,
@@ -201,4 +205,19 @@ fn told(matter: &Matter, text: &str, format: output::Format) -> anyhow::Result<E
         output::say!("{text}");
     }
     Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Asked in another folder than the hub's, the list called every open matter stranded.
+    #[test]
+    fn a_missing_folder_does_not_say_that_all_files_are_gone() {
+        let mut config = Config::load(None, None).unwrap();
+        config.paths.partners = shipped::examples().unwrap();
+        assert!(with_files(&config).unwrap().iter().any(|slug| slug == "dept-hrss"));
+        config.paths.partners.set_file_name("nobody");
+        assert_eq!(with_files(&config), None);
+    }
 }

@@ -93,23 +93,24 @@ pub struct Filter {
 /// # Errors
 /// The store fails.
 pub async fn list(store: &Store, filter: &Filter) -> Result<Vec<Matter>, Error> {
-    let sql = "SELECT body FROM service_matter WHERE ($1 = '' OR dept = $1) AND ($2 = '' AND state <> 'JOINED' OR state = $2 OR $2 = 'open' AND ended_at = 0) \
-               AND substr(division, 1, length($3)) = $3 \
-               AND ($4 = '' OR ended_at = 0 AND (state <> 'SUSPENDED' OR escalated_at > 0) AND due_on <> '' AND due_on < $4) \
-               AND ($5 = '' OR ended_at = 0 AND (partner = '' AND (state IN ('ACCEPTED', 'DISPATCHED') OR body LIKE $7) \
-               OR partner <> '' AND $8 <> '' AND $8 NOT LIKE '%/' || partner || '/%')) \
-               ORDER BY CASE WHEN ended_at = 0 THEN 0 ELSE 1 END, due_on, opened_at, id LIMIT $6";
+    let sql = "SELECT body FROM service_matter WHERE ($2 = '' OR dept = $2) AND ($3 = '' AND state <> 'JOINED' OR state = $3 OR $3 = 'open' AND ended_at = 0) \
+               AND substr(division, 1, length($4)) = $4 \
+               AND ($5 = '' OR ended_at = 0 AND (state <> 'SUSPENDED' OR escalated_at > 0) AND due_on <> '' AND due_on < $5) \
+               AND ($6 = '' OR ended_at = 0 AND (partner = '' AND (state IN ('ACCEPTED', 'DISPATCHED') OR body LIKE $7) \
+               OR partner <> '' AND $8 <> '' AND partner NOT IN (SELECT value ->> 0 FROM {rows}))) \
+               ORDER BY CASE WHEN ended_at = 0 THEN 0 ELSE 1 END, due_on, opened_at, id LIMIT $9";
     let flag = |set: bool| if set { clock::iso_date(clock::today()) } else { String::new() };
-    let args: [Arg; 8] = [
+    let args: [Arg; 9] = [
+        Arg::rows(filter.partners.iter().flatten()),
         filter.dept.as_str().into(),
         filter.state.as_str().into(),
         filter.stem.as_str().into(),
         flag(filter.overdue).into(),
         flag(filter.stranded).into(),
-        filter.limit.into(),
-        // Under way by the word of its platform alone: neither an officer nor a case works on it.
+        // Under way by the word of its platform alone: neither an officer nor a case works on it. No column has the worker.
         r#"%"worker":"platform"%"#.into(),
-        filter.partners.as_ref().map(|slugs| format!("/{}/", slugs.join("/"))).unwrap_or_default().into(),
+        flag(filter.partners.is_some()).into(),
+        filter.limit.into(),
     ];
     Ok(store.read(sql, &args).await?.iter().filter_map(matter).collect())
 }
