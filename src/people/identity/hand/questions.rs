@@ -80,8 +80,7 @@ mod tests {
     #[tokio::test]
     async fn questions_about_a_third_person_stay() {
         let folder = tempfile::tempdir().unwrap();
-        let store = store::Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
-        store.migrate().await.unwrap();
+        let store = store::Store::scratch(folder.path()).await.unwrap();
         let mut tx = store.begin().await.unwrap();
         for sql in [
             "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
