@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::identity::{StoreIndex, number::classify, standard::Said};
+use crate::identity::{StoreIndex, standard::Said};
 use base::envelope::PersonKey;
 use store::{Arg, Error, Tx};
 
@@ -54,8 +54,8 @@ impl StoreIndex {
         self.hash_in(said).is_some_and(|hash| numbers.contains_key(&hash))
     }
 
-    /// The hash of the number that a record gives.
+    /// The hash of the number that a record gives, in the standard form of `records_with_words`.
     pub(super) fn hash_in(&self, said: &Said) -> Option<String> {
-        said.get("id_number").map(|text| self.lore.keys.number_hash(&classify(text, None, None).0))
+        said.get("id_number").map(|text| self.lore.keys.number_hash(text))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::identity::{StoreIndex, standard::Said};
+use crate::identity::{StoreIndex, number::classify, standard::Said};
 use base::envelope::PersonKey;
 use store::{Error, Row, Tx};
 
@@ -36,7 +36,7 @@ pub(super) async fn records_of(tx: &mut Tx, key: &PersonKey) -> Result<Vec<Filed
 }
 
 impl StoreIndex {
-    /// The records of a person, each with what it says today.
+    /// The records of a person, each with what it says today, as it is compared.
     pub(super) async fn records_with_words(&self, tx: &mut Tx, key: &PersonKey) -> Result<Vec<(Filed, Said)>, Error> {
         let mut all = Vec::new();
         for row in tx.read(RECORDS, &[key.as_str().into()]).await? {
@@ -44,10 +44,15 @@ impl StoreIndex {
                 Some(sealed) => self.lore.unseal(&sealed)?,
                 None => Said::default(),
             };
-            all.push((Filed::of(&row), said));
+            all.push((Filed::of(&row), comparable(said)));
         }
         Ok(all)
     }
+}
+
+/// With its number in standard form: fifteen digits and the eighteen that are made of them are one number.
+fn comparable(said: Said) -> Said {
+    Said { number: said.number.as_deref().map(|text| classify(text, None, None).0), ..said }
 }
 
 /// The keys that came with records of a part, and with none of the others.
@@ -68,4 +73,18 @@ pub(super) fn speaks_of(said: &Said, one: &[(Filed, Said)], other: &[(Filed, Sai
         }
     }
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Between namesakes a record under the old form of a number stayed with the other one.
+    #[test]
+    fn both_forms_of_a_number_speak_of_one_person() {
+        let said = |number: &str| comparable(Said { number: Some(number.to_owned()), ..Said::default() });
+        let filed = Filed { id: String::new(), name: String::new(), first_key: String::new(), linked_at: 0, is_new: false };
+        let [one, other] = ["220171197001010053", "220171201001010108"].map(|number| [(filed.clone(), said(number))]);
+        assert_eq!(speaks_of(&said("220171700101005"), &one, &other), Some(true));
+    }
 }
