@@ -258,13 +258,14 @@ pub(super) async fn routers_hear_what_humans_decide(database: &Database) {
     let seen = |reference: &str| said("c", reference, ["李秀英", "", "1971-05-06", "2", AWAY, "14009299299"]);
     assert_eq!(one(&router, seen("1")).await.key, second);
     desk.merge(&first, &second, "one person", false).await.unwrap();
+    tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     assert_eq!(one(&router, seen("2")).await.key, first, "the retired person's keys lead to the survivor");
     let moved = ["b/1", "c/1", "c/2"].map(str::to_owned);
     let part = desk.split(&first, &moved, "two persons").await.unwrap();
-    assert_eq!(part.person_key, first, "the larger part keeps the key");
-    assert_eq!(one(&router, seen("3")).await.key, first);
+    assert_eq!(part.split_key, second, "her key comes back, also with a record that came since");
+    assert_eq!(one(&router, seen("3")).await.key, second);
     let number = one(&router, said("d", "1", ["王芳", NUMBERS[0], "", "", "", ""])).await;
-    assert_eq!(number.key, part.split_key, "the number went with its record");
+    assert_eq!(number.key, first, "the number stayed with its record");
     // A settlement gives the number alone. It stayed behind, and kept the number with the other person.
     let both = desk.merge(&first, &part.split_key, "one after all", true).await.unwrap().person_key;
     one(&router, said("settlement", "1", ["", NUMBERS[0], "", "", "", ""])).await;

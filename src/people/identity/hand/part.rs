@@ -39,13 +39,19 @@ pub(super) struct Cut<'a> {
     pub new: &'a PersonKey,
     pub moved: &'a [Filed],
     pub stay: &'a [Filed],
-    /// Retired keys that lead to the person, the eldest first.
-    pub redirects: &'a [String],
+    /// The eldest first.
+    pub redirects: &'a [Retired],
+}
+
+/// A key that leads to the person, and the time of the merge that retired it.
+pub(super) struct Retired {
+    key: String,
+    at: i64,
 }
 
 /// The eldest first: of the keys of a part it is the one that comes back.
 const REDIRECTS: &str =
-    "SELECT r.old_key FROM person_redirect r JOIN person p ON p.person_key = r.old_key WHERE r.new_key = $1 ORDER BY p.seq";
+    "SELECT r.old_key, r.at FROM person_redirect r JOIN person p ON p.person_key = r.old_key WHERE r.new_key = $1 ORDER BY p.seq";
 const ADD: &str = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \
      VALUES ($1, 'active', $2, 1, $3, (SELECT COALESCE(MAX(seq), 0) + 1 FROM person), \
      (SELECT turn FROM identity_turn WHERE name = 'index'))";
@@ -58,8 +64,8 @@ impl StoreIndex {
     /// Splits a person: the named records go one way, the others the other. A key that a merge had retired comes back to
     /// the records that came with it; else the larger part keeps the key. The two are told apart from then on.
     ///
-    /// `records` are ids or beginnings of at least eight digits of them, or `system/reference`. The ids in `along` go with them;
-    /// most have come since a merge, so they do not keep a retired key from coming back.
+    /// `records` are ids or beginnings of at least eight digits of them, or `system/reference`. The ids in `along` go with them,
+    /// and have no say in who gets which key.
     ///
     /// # Errors
     /// No such person or record, nothing left on one side, or the store failed.
@@ -77,9 +83,7 @@ impl StoreIndex {
         let redirects = redirects(tx, &key).await.map_err(failed)?;
         let (mut named, rest) = parts(filed, records)?;
         let (following, rest): (Vec<Filed>, Vec<Filed>) = rest.into_iter().partition(|filed| along.contains(&filed.id));
-        // A record that came since the merge has the surviving key as its first, whoever it speaks of.
-        let earlier: Vec<Filed> = rest.iter().filter(|filed| !filed.is_new).cloned().collect();
-        let retired = (own_key(&named, &rest, &redirects), own_key(&earlier, &named, &redirects));
+        let retired = (own_key(&named, &rest, &redirects), own_key(&rest, &named, &redirects));
         // Without those that follow: a stranger's settlements must not win him the key.
         let is_larger = named.len() > rest.len();
         named.extend(following);
@@ -142,7 +146,10 @@ impl StoreIndex {
     /// Retired keys go with their records, when all of them went.
     async fn lead(&self, tx: &mut Tx, Cut { new, moved, stay, redirects, .. }: &Cut<'_>) -> Result<(), Error> {
         let came_with = |old: &String, part: &[Filed]| part.iter().any(|filed| filed.first_key == *old);
-        let gone = redirects.iter().filter(|old| *old != new.as_str() && came_with(old, moved) && !came_with(old, stay));
+        let gone = redirects
+            .iter()
+            .map(|old| &old.key)
+            .filter(|old| *old != new.as_str() && came_with(old, moved) && !came_with(old, stay));
         let rows: Vec<Value> = gone.map(|old| json!({"old": old, "new": new})).collect();
         let sql = "UPDATE person_redirect SET new_key = value ->> 'new' FROM {rows} WHERE old_key = value ->> 'old'";
         write::run(tx, sql, rows, "old", &[]).await.map(|_| ())
@@ -150,8 +157,9 @@ impl StoreIndex {
 }
 
 /// Retired keys that lead to a person.
-pub(super) async fn redirects(tx: &mut Tx, key: &PersonKey) -> Result<Vec<String>, Error> {
-    Ok(tx.read(REDIRECTS, &[key.as_str().into()]).await?.iter().map(|row| row.text(0)).collect())
+pub(super) async fn redirects(tx: &mut Tx, key: &PersonKey) -> Result<Vec<Retired>, Error> {
+    let rows = tx.read(REDIRECTS, &[key.as_str().into()]).await?;
+    Ok(rows.iter().map(|row| Retired { key: row.text(0), at: row.int(1) }).collect())
 }
 
 /// The named records and the others.
@@ -175,9 +183,34 @@ pub(super) fn parts(filed: Vec<Filed>, records: &[String]) -> Result<(Vec<Filed>
     Ok((named, rest))
 }
 
-/// The retired key under which a part was known: the eldest that came with its records, if none of the others did.
-fn own_key(part: &[Filed], rest: &[Filed], redirects: &[String]) -> Option<String> {
-    let own = |filed: &Filed| redirects.contains(&filed.first_key) && rest.iter().all(|other| other.first_key != filed.first_key);
-    let eldest = redirects.iter().find(|old| part.iter().any(|filed| filed.first_key == **old));
-    eldest.filter(|_| part.iter().all(own)).cloned()
+/// The retired key under which a part was known: the eldest that came with its records and with none of the others, if the part has
+/// nothing else from before that merge. A record that came since has the surviving key as its first, whoever it speaks of.
+fn own_key(part: &[Filed], rest: &[Filed], redirects: &[Retired]) -> Option<String> {
+    let keys = keys_of(part, rest);
+    let own: Vec<&Retired> = redirects.iter().filter(|old| keys.contains(&old.key)).collect();
+    let is_own = |filed: &Filed| own.iter().any(|old| old.key == filed.first_key);
+    own.iter().find(|old| part.iter().all(|filed| is_own(filed) || filed.linked_at > old.at)).map(|old| old.key.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Named with a record that had come since, B did not get its key back, and A could lose its own to B.
+    #[test]
+    fn records_since_its_merge_do_not_keep_a_key_retired() {
+        let filed = |(key, linked_at): (&str, i64)| Filed {
+            id: String::new(),
+            name: String::new(),
+            first_key: key.to_owned(),
+            linked_at,
+            is_new: false,
+        };
+        let redirects = [("B", 10), ("C", 20)].map(|(key, at)| Retired { key: key.to_owned(), at });
+        let rest = [("A", 1), ("C", 3)].map(filed);
+        for (other, key) in [(("A", 25), Some("B")), (("A", 15), Some("B")), (("A", 5), None), (("C", 4), None)] {
+            assert_eq!(own_key(&[("B", 2), other].map(filed), &rest, &redirects).as_deref(), key, "{other:?}");
+        }
+        assert_eq!(own_key(&[filed(("A", 25))], &rest, &redirects), None);
+    }
 }
