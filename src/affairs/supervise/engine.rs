@@ -163,19 +163,22 @@ impl Engine {
         let looked = batch.facts.iter().map(|fact| &fact.object_id).chain(objects);
         let open = self.store.read(sql, &[Arg::rows(looked)]).await?;
         let ours = |rule: &str| self.rules.iter().any(|known| known.form.id == rule) && !found.failed.contains_key(rule);
-        let over = open.iter().filter(|row| ours(&row.text(1)) && !found.alerts.contains_key(&row.text(0)));
-        let mut over: Vec<_> = over.collect();
+        // One that gathers causes may name one that is none any more, such as a namesake's death: a part of the household cannot tell.
+        let is_in_doubt = |id: &str| found.alerts.get(id).is_none_or(|alert| causes::gathers(&self.rules, alert));
+        let mut over: Vec<_> = open.iter().filter(|row| ours(row.str(1)) && is_in_doubt(row.str(0))).collect();
         if !over.is_empty() {
             // It may hold with the facts of somebody who is not in this batch.
             let objects: Vec<String> = over.iter().map(|row| row.text(2)).collect();
             let all = around(&self.store, &self.keys, &objects).await?;
             let again = self.judge(&all);
-            // One that holds by other causes names those from now on.
+            over.retain(|row| !all.shut.contains(row.str(2)));
+            // One that holds names the causes of today from now on.
             let holding =
                 over.iter().filter_map(|row| again.alerts.get(row.str(0))).filter(|alert| causes::gathers(&self.rules, alert));
             found.alerts.extend(holding.map(|alert| (alert.id.clone(), alert.clone())));
             over.retain(|row| {
-                !again.alerts.contains_key(row.str(0)) && !again.failed.contains_key(row.str(1)) && !all.shut.contains(row.str(2))
+                let holds = found.alerts.contains_key(row.str(0)) || again.alerts.contains_key(row.str(0));
+                !holds && !again.failed.contains_key(row.str(1))
             });
         }
         let unfound: Rows = open.iter().filter(|row| row.str(1) == alert::NUMBER_NOT_USED).map(|row| row.str(2)).collect();

@@ -120,6 +120,17 @@ async fn a_death_that_was_a_mistake_is_no_evidence() {
     assert!(evidence.contains("\"p3\"") && !evidence.contains("\"p2\""), "{evidence}");
 }
 
+/// After a split the household's alert went on naming it beside the death that was its own.
+#[tokio::test]
+async fn a_death_that_was_a_namesakes_is_no_evidence() {
+    let world = bereaved().await;
+    world.tell("funeral", "funeral-record", "p2", &["namesake"], json!({ "died_on": "2017-06-02" })).await;
+    world.store.write("UPDATE fact SET due = 1", &[]).await.unwrap();
+    assert_eq!(world.open().await, ["review-death ud"]);
+    let evidence = &world.texts("SELECT evidence FROM alert").await[0];
+    assert!(evidence.contains("\"p3\"") && !evidence.contains("\"p2\""), "{evidence}");
+}
+
 #[tokio::test]
 async fn a_closed_review_that_does_not_name_all_its_old_causes_stays_closed() {
     let world = bereaved().await;
