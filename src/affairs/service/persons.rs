@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use base::clock;
 use store::{Arg, Error, Store};
 
 /// Requests in the open matters of persons who changed since a time: event and key of each, whether the event has left that key,
@@ -18,12 +19,40 @@ const CAME: &str = "SELECT came.person_key FROM identity_event e CROSS JOIN pers
      AND came.person_key IN (e.person_key, e.other_key) AND came.event_id = $2 AND came.records <> '' \
      ORDER BY $3 IN (e.person_key, e.other_key) DESC, e.at DESC LIMIT 1";
 const NEWS: &str = "UPDATE service_request SET person = value ->> 2, news = 1 FROM {rows} WHERE object_id = value ->> 0 AND event_id = value ->> 1";
+/// Cases in open matters that a split has taken to another citizen. Not while the matter itself may be on its way there.
+const STRAYED: &str = "SELECT DISTINCT c.object_id, c.matter, c.sequence \
+     FROM identity_event e CROSS JOIN service_matter m CROSS JOIN service_case c \
+     WHERE e.published IN (0, 1) AND e.at >= $1 AND e.kind = 'person.split' AND m.person IN (e.person_key, e.other_key) \
+     AND m.ended_at + 0 = 0 AND c.matter = m.id AND c.status <> 'GONE' \
+     AND (SELECT MAX(CASE WHEN m.person IN (l.value, d.new_key) THEN 1 ELSE 0 END) FROM fact_link l \
+        LEFT JOIN person_redirect d ON d.old_key = l.value WHERE l.object_id = c.object_id AND l.kind = 'person' AND l.gone = 0) = 0 \
+     AND NOT EXISTS (SELECT 1 FROM person_redirect d WHERE d.old_key = m.person) \
+     AND NOT EXISTS (SELECT 1 FROM service_request r WHERE r.matter = m.id AND (r.news = 1 OR r.link = 'first' AND EXISTS \
+        (SELECT 1 FROM person_event went WHERE went.person_key = r.person AND went.event_id = r.event_id AND went.records = '')))";
+/// What it has said unheard was not said of this matter.
+const GONE: &str = "UPDATE service_case SET status = 'GONE', said_at = $2, words = '', news = 1 FROM {rows} \
+     WHERE object_id = value ->> 0 AND matter = value ->> 1 AND sequence = CAST(value ->> 2 AS BIGINT)";
 
 /// Looks at the changes since a time, as often as one likes.
 ///
 /// # Errors
 /// The store fails.
 pub async fn follow(store: &Store, since: i64) -> Result<(), Error> {
+    requests(store, since).await?;
+    cases(store, since).await
+}
+
+/// A case may say nothing for months, and would keep a namesake's matter suspended so long.
+async fn cases(store: &Store, since: i64) -> Result<(), Error> {
+    let found = store.read(STRAYED, &[since.into()]).await?;
+    if found.is_empty() {
+        return Ok(());
+    }
+    let rows = Arg::rows(found.iter().map(|row| (row.str(0), row.str(1), row.int(2))));
+    store.write(GONE, &[rows, clock::millis().into()]).await.map(|_| ())
+}
+
+async fn requests(store: &Store, since: i64) -> Result<(), Error> {
     let found = store.read(CONCERNED, &[since.into()]).await?;
     let mut news = BTreeMap::new();
     for row in &found {
@@ -36,4 +65,33 @@ pub async fn follow(store: &Store, since: i64) -> Result<(), Error> {
         }
     }
     if news.is_empty() { Ok(()) } else { store.write(NEWS, &[Arg::rows(news)]).await.map(|_| ()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// B's case had come while A and B were one. Parted, A's matter stayed suspended by it.
+    #[tokio::test]
+    async fn a_namesakes_case_is_gone_for_a_matter() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        for sql in [
+            "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
+             VALUES ('s', 'person.split', 'A', 'B', '', 1, 1)",
+            "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('C', 'A', '', '', 0)",
+            "INSERT INTO service_matter (id, version, item, dept, division, person, system, state, partner, claim, opened_at, \
+             ended_at, yellow_on, due_on, escalated_at, score, auto, body) \
+             VALUES ('m', 1, '', '', '', 'A', '', 'SUSPENDED', '', '', 0, 0, '', '', 0, 0, 0, '')",
+            "INSERT INTO fact_link (object_id, kind, value, gone) \
+             VALUES ('a', 'person', 'A', 0), ('b', 'person', 'A', 1), ('b', 'person', 'B', 0), ('c', 'person', 'C', 0)",
+            "INSERT INTO service_case (object_id, matter, system, dataset, case_no, status, said_at, sequence, news) \
+             SELECT column1, 'm', '', '', '', 'SURVEYING', 0, 7, 0 FROM (VALUES ('a'), ('b'), ('c'), ('no fact'))",
+        ] {
+            store.write(sql, &[]).await.unwrap();
+        }
+        follow(&store, 0).await.unwrap();
+        let gone = store.read("SELECT object_id FROM service_case WHERE status = 'GONE' AND news = 1", &[]).await.unwrap();
+        assert_eq!(gone.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["b"]);
+    }
 }
