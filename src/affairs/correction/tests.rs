@@ -443,6 +443,24 @@ async fn a_lost_withdrawal_goes_again_until_its_receiver_has_a_right_record() {
     assert_eq!(drive::step(&broker, &world.books, &world.agreements).await.unwrap(), 1);
 }
 
+/// It stood in the view of the namesake with whom its person had been merged.
+#[tokio::test]
+async fn a_withdrawal_is_filed_where_a_split_has_taken_the_wrong_record() {
+    let world = World::new().await;
+    let store = &world.books.store;
+    world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
+    let id = world.open("p").await;
+    let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
+               VALUES ('s', 'person.split', 'key-1', 'key-2', '', 1, 1)";
+    store.write(sql, &[]).await.unwrap();
+    store.write("INSERT INTO person_event VALUES ('key-1', 'e1', ''), ('key-2', 'e1', 'mark')", &[]).await.unwrap();
+    world.word("e2", 2, &["p"], &[("p", "张玮")]).await;
+    answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+    drive::step(&Broker(AtomicUsize::new(0), Confirm::Stored), &world.books, &world.agreements).await.unwrap();
+    let filed = store.read("SELECT person_key, records FROM person_event WHERE event_id <> 'e1'", &[]).await.unwrap();
+    assert_eq!(filed.iter().map(|row| (row.str(0), row.str(1))).collect::<Vec<_>>(), [("key-2", "mark")]);
+}
+
 #[tokio::test]
 async fn what_the_router_has_withdrawn_is_not_withdrawn_again() {
     let world = World::new().await;

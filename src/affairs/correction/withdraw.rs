@@ -16,13 +16,19 @@ use base::{
     govern::Agreements,
 };
 use bus::{Bus, Confirm, Message};
+use people::identity::follow::today;
 use store::{
-    Error,
+    Arg, Error,
     ledger::{
         Kind,
         told::{self, Told},
     },
 };
+
+/// A withdrawal speaks of its persons by the records of the wrong event, so that a split takes both along.
+const SAME_RECORDS: &str = "UPDATE person_event SET records = COALESCE((SELECT w.records FROM person_event w \
+     WHERE w.person_key = person_event.person_key AND w.event_id = $3), records) \
+     WHERE event_id = $2 AND person_key IN (SELECT value ->> 0 FROM {rows})";
 
 /// Publishes the withdrawals of a dispute that are due, then marks them. A death between repeats them under the same ids.
 pub(super) async fn tell(bus: &dyn Bus, books: &Books, agreements: &Agreements, dispute: &Dispute) -> Result<(), Error> {
@@ -142,6 +148,7 @@ fn key(agreements: &Agreements, to: &Receiver, wrong: Option<&Event>) -> Value {
 async fn mark(books: &Books, dispute: &Dispute, to: &Receiver, copy: &Event, words: &[Version]) -> Result<(), Error> {
     let delivery = copy.deliveryid.as_ref().map(DeliveryId::as_str).unwrap_or_default();
     let persons = words.iter().find(|word| word.event_id == to.wrong_event).map(|word| word.persons.clone()).unwrap_or_default();
+    let persons = today::filed_under(&books.store, &to.wrong_event, &persons).await?;
     let mut tx = books.store.begin().await?;
     let sql = "UPDATE dispute_receiver SET state = 'sent', delivery_id = $3 WHERE dispute_id = $1 AND subscription = $2 AND state = 'due'";
     let args = [dispute.id.as_str().into(), to.subscription.as_str().into(), delivery.into()];
@@ -152,6 +159,7 @@ async fn mark(books: &Books, dispute: &Dispute, to: &Receiver, copy: &Event, wor
     let (system, day) = (dispute.system.as_str(), copy.bookdate.as_str());
     let persons_named = persons.iter().map(AsRef::as_ref).collect();
     told::count(&mut tx, &[Told { event: copy, receivers: vec![&to.subscription], persons: persons_named }]).await?;
+    tx.execute(SAME_RECORDS, &[Arg::rows(&persons), copy.id.as_str().into(), to.wrong_event.as_str().into()]).await?;
     let body = json!({ "occurrence": copy.occurrence, "to": [[to.subscription, to.agreement, to.purpose]], "persons": persons,
         "dispute": dispute.id, "withdraws": to.wrong_event, "division": copy.division });
     let row = entry(Kind::Received, (copy.id.as_str(), system, &dispute.dataset), body);

@@ -50,6 +50,19 @@ pub async fn renew(store: &Store, events: &mut [Event]) -> Result<Vec<bool>, Err
     Ok(events.iter_mut().map(renewed).collect())
 }
 
+/// Under which keys an event is filed that named these: others, where a split has taken it along.
+///
+/// # Errors
+/// The store failed.
+pub async fn filed_under(store: &Store, event: &str, keys: &[String]) -> Result<Vec<String>, Error> {
+    let mut today = BTreeSet::new();
+    for row in store.read(FILED, &[Arg::rows(keys.iter().map(|key| (key.as_str(), event)))]).await? {
+        let gone_to = if row.str(3) == "left" { owner(store, row.str(0), event).await? } else { None };
+        today.insert(gone_to.unwrap_or_else(|| row.text(0)));
+    }
+    Ok(today.into_iter().collect())
+}
+
 /// What may be keys of persons, by its form. A merge or split has none: the changes behind it speak of the keys that it has.
 fn keys_of(event: &mut Event) -> Vec<&mut String> {
     if matches!(event.kind.as_str(), "person.merged" | "person.split") {
