@@ -211,6 +211,10 @@ pub(super) fn without_case(matter: &mut Matter, case: &Case) {
 
 fn case_word(keys: &Keys, matter: &mut Matter, case: &Case, status: &str, at: i64) {
     let Some((to, reason)) = meaning(&case.dataset, status) else { return };
+    // The platform may have been the first to say the same. No step leads there, yet the end is the case's to tell.
+    if matter.state == to && is_work(to) && !matter.is_begun() {
+        "case".clone_into(&mut matter.worker);
+    }
     if !leads_on(&matter.state, to) && !overturn(matter, &case.system, to, at) {
         return;
     }

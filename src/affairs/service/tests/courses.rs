@@ -81,19 +81,33 @@ async fn a_case_that_is_gone_holds_its_matter_no_longer() {
     assert_eq!(look_at(&desk, AID, &[]).await.state, "WITHDRAWN", "the citizen was first");
 }
 
+fn aid_case(status: &str, day: u8) -> follow::Case {
+    follow::Case {
+        system: "temp-aid".to_owned(),
+        dataset: "assistance-case".to_owned(),
+        case_no: "C3".to_owned(),
+        status: status.to_owned(),
+        said_at: at(day, 9),
+        words: String::new(),
+    }
+}
+
+/// The platform went on being believed, and could end a matter whose case was open.
+#[test]
+fn a_case_has_begun_though_its_platform_said_so_first() {
+    let mut matter = dispatched("01008");
+    matter.worker = "platform".to_owned();
+    matter.enter("follow", "PROCESSING", "platform-community", at(4, 9), String::new());
+    follow::case(&keys(), &mut matter, &aid_case("TOWN_REVIEW", 5));
+    assert_eq!((matter.state.as_str(), matter.is_begun()), ("PROCESSING", true));
+}
+
 /// A list lacked the case once: the days from the 4th to the 6th were added to the last day twice.
 #[test]
 fn the_pause_of_a_case_that_is_back_counts_once() {
     let (keys, mut matter) = (keys(), dispatched("01008"));
     for (status, day) in [("SURVEYING", 4), ("GONE", 6), ("SURVEYING", 4), ("TOWN_REVIEW", 7)] {
-        let case = follow::Case {
-            system: "temp-aid".to_owned(),
-            dataset: "assistance-case".to_owned(),
-            case_no: "C3".to_owned(),
-            status: status.to_owned(),
-            said_at: at(day, 9),
-            words: String::new(),
-        };
+        let case = aid_case(status, day);
         follow::case(&keys, &mut matter, &case);
         if status == "GONE" {
             follow::without_case(&mut matter, &case);
