@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use super::{Category::Process as Processes, Check, Finding};
 use crate::{alive, digest};
 use base::{
+    clock,
     config::{Config, keys::Keys},
     error::Code,
 };
@@ -14,6 +15,8 @@ use store::process::{self, Process};
 pub const SILENT_ROLE: Code = Code::new(8292);
 /// A process runs with other files than those that are here.
 pub const OTHER_FILES: Code = Code::new(8293);
+/// Several processes have the role `exchange`.
+pub const TWO_EXCHANGES: Code = Code::new(8295);
 
 const LIMIT: Duration = Duration::from_secs(8);
 
@@ -36,10 +39,21 @@ fn judge(processes: &[Process], plans: Option<&BTreeMap<String, String>>) -> Vec
     });
     let mut findings: Vec<Finding> = missing.collect();
     findings.extend(living.iter().filter_map(|process| outdated(process, plans?)));
+    findings.extend(exchanges(&living));
     if findings.is_empty() {
         findings.push(Finding::ok(Processes, format!("{} processes have all roles and run with these files", living.len())));
     }
     findings
+}
+
+/// Two would put the same files into the folders of banks. One that has just started may follow one that was killed.
+fn exchanges(living: &[&Process]) -> Option<Finding> {
+    let settled = clock::millis() - process::SILENT_MS;
+    let count = living.iter().filter(|process| process.covers("exchange") && process.started_at < settled).count();
+    (count > 1).then(|| {
+        let message = format!("{count} processes have the role `exchange`: a bank may get a file twice, or half of it");
+        Finding::warn(Processes, TWO_EXCHANGES, message, "leave it to one; start the others as `router` or `api`")
+    })
 }
 
 fn outdated(process: &Process, plans: &BTreeMap<String, String>) -> Option<Finding> {
@@ -71,5 +85,8 @@ mod tests {
         assert_eq!(codes(&[process("all", "new")]), [super::super::IN_ORDER]);
         assert_eq!(codes(&[process("adapters", "new")]), [SILENT_ROLE]);
         assert_eq!(codes(&[process("all", "old")]), [OTHER_FILES]);
+        assert_eq!(codes(&[process("all", "new"), process("exchange", "new")]), [TWO_EXCHANGES]);
+        let successor = Process { started_at: clock::millis(), ..process("all", "new") };
+        assert_eq!(codes(&[process("all", "new"), successor]), [super::super::IN_ORDER]);
     }
 }
