@@ -7,10 +7,10 @@ use super::{
     super::{
         BAD_ANSWER, Reply, UNREADABLE,
         answer::{self, Taken},
-        authorisation,
+        appeal, authorisation,
         drive::pass,
         report,
-        request::{Begun, begin},
+        request::{Begun, begin, query_no},
     },
     Street, WIFE, ask, desk, found, none, paper, rows,
 };
@@ -102,4 +102,17 @@ async fn without_a_standard_there_are_sums_and_no_verdict() {
     pass(&desk.books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap();
     let report = report::newest(&desk.books, "HD1").await.unwrap().unwrap();
     assert_eq!((&report["result"], &report["total"]), (&Value::Null, &json!("1200.50")), "{report}");
+}
+
+/// An appeal that was approved again after a restore had the number of the lost query: its answer counted as one about today.
+#[tokio::test]
+async fn the_number_of_a_second_query_is_of_its_day() {
+    let (desk, asked) = (desk().await, ask(json!({ "providers": ["JLBANK"] })));
+    authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&desk.books, &asked, "operator").await.unwrap();
+    pass(&desk.books, &desk.agreements, &Street::new(&[]).providers(), clock::millis()).await.unwrap();
+    let id = appeal::ask(&desk.books, "HD1", "JLBANK", appeal::Word { by: "li", reason: "closed" }).await.unwrap();
+    appeal::decide(&desk.books, &id, "wang", true).await.unwrap();
+    let second = desk.books.store.read("SELECT query_no, as_of FROM verification_query WHERE turn = 1", &[]).await.unwrap();
+    assert_eq!(second[0].text(0), query_no("HD1", &asked.members[0], &format!("JLBANK/1/{}", second[0].text(1))));
 }
