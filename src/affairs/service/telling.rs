@@ -39,15 +39,16 @@ pub(super) struct Said {
     record: Value,
 }
 
-/// What follows from a change of a matter.
-pub(super) fn of(work: &Work<'_>, before: Option<&Matter>, matter: &Matter) -> Result<Vec<Telling>, Error> {
+/// What follows from a change of a matter. Its sequence counts on from `restored`, the time of the last restore in milliseconds
+/// or 0: partners know versions that the store has lost, and would skip another step under the same sequence and delivery id.
+pub(super) fn of(work: &Work<'_>, before: Option<&Matter>, matter: &Matter, restored: i64) -> Result<Vec<Telling>, Error> {
     let had = before.map_or("", |before| before.partner.as_str());
     let mut tellings = Vec::new();
     let telling = |partner: &str, name: &str, said: Said| Telling {
         id: format!("{}/{}/{name}", matter.id, matter.version),
         matter: matter.id.clone(),
         partner: partner.to_owned(),
-        said,
+        said: Said { version: restored + said.version, ..said },
     };
     if let Some(before) = before.filter(|_| !had.is_empty() && had != matter.partner) {
         let gone = said(matter, "delete", json!({ "request_no": matter.number, "dept": before.dept }));

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{at, desk, dispatched, hrss, keys, said};
-use crate::service::{Desk, act::act, drive, follow, link, list, matter::Matter, news, request, work::Work};
+use crate::service::{Desk, act::act, drive, follow, link, list, matter::Matter, news, request, telling, work::Work};
 use base::{clock, envelope::Event};
 
 /// The platform says states of one request, each on a day of July; then the hub looks at what is news.
@@ -228,4 +228,23 @@ async fn both_matters_of_a_hand_over_follow_the_requests_that_they_have_then() {
     let third = look_at(&desk, ("SQ3", "02001"), &[("ACCEPTED", 6)]).await;
     hand_over("SQ1", &third.id).await;
     assert_eq!(list::one(&desk.store, "SQ2").await.unwrap().state, "WITHDRAWN");
+}
+
+/// A completion came under the sequence and delivery id of a step that the store had lost, and the platform skipped it.
+#[tokio::test]
+async fn after_a_restore_no_step_is_told_under_the_id_or_sequence_of_a_lost_one() {
+    let mut told: Vec<Event> = Vec::new();
+    for is_restored in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = desk(dir.path()).await;
+        if is_restored {
+            store::restored::note(&desk.store).await.unwrap();
+        }
+        look(&desk, &[("ACCEPTED", 3)]).await;
+        let rows = desk.store.read("SELECT id, body FROM service_telling ORDER BY id", &[]).await.unwrap();
+        let body = store::sealed::open(&desk.keys, rows[0].str(1)).unwrap();
+        told.push(telling::event(rows[0].str(0), &serde_json::from_slice(&body).unwrap()));
+    }
+    assert!(told[1].sequence > told[0].sequence + 1_000_000);
+    assert_ne!(told[1].occurrence, told[0].occurrence);
 }

@@ -87,9 +87,10 @@ impl Work<'_> {
                 changed.push(matter.clone());
             }
         }
+        let restored = if changed.is_empty() { 0 } else { store::restored::last(&self.desk.store).await?.unwrap_or_default() };
         let mut tellings: Vec<Telling> = Vec::new();
         for matter in &changed {
-            tellings.extend(telling::of(&self, self.before.get(&matter.id), matter)?);
+            tellings.extend(telling::of(&self, self.before.get(&matter.id), matter, restored)?);
         }
         let mut tx = self.desk.store.begin().await?;
         if !changed.is_empty() {
