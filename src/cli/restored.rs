@@ -25,6 +25,9 @@ pub(super) async fn run(global: &Global) -> anyhow::Result<ExitCode> {
     output::say!(
         "if this hub settles medical assistance: caps that were used since the copy are free again, and what was paid since would be paid twice. Keep the institutions out before the start, and issue no statement until all is repeated: \"After a restore\" in docs/settlement.md"
     );
+    output::say!(
+        "authorisations, keys, endpoints and accounts that were ended since the copy hold again, and pauses are gone. Repeat that before the start: \"What to repeat\" in docs/backup.md"
+    );
     // Only now: who puts the right file in its place and starts the hub must not find the cursors left behind.
     if config.key_file().exists() {
         let hint =

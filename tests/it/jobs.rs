@@ -255,7 +255,7 @@ async fn a_copy_of_the_store_is_restored_and_what_came_since_is_read_again() {
     machine
         .follow(&format!("{}\ncmp kept.db /var/backups/hub.db", job("backup.md", "backup")), &[("data/hub.db", "data/lost.db")]);
     let told = machine.follow(&job("backup.md", "restore"), &[]);
-    assert!(told.contains("would be paid twice"), "{told}");
+    assert!(told.contains("would be paid twice") && told.contains("hold again"), "{told}");
     assert!(told.contains(" 0 faults"), "{told}");
     machine.arrives(whole).await;
 }
