@@ -167,6 +167,14 @@ async fn a_number_that_was_a_slip_does_not_go_back(db: Db) {
         town.say(vec![word]).await;
     }
     let (one, other) = (town.owner("a/m:1").await, town.owner("b/m:1").await);
+    // While both give it, it goes back to who had it, also where a split in between had left it with the other.
+    let holder = town.desk.index.by_number(NUMBERS[0]).await.unwrap();
+    let merged = town.desk.merge(&one, &other, "by mistake", true).await.unwrap();
+    let parted = town.desk.split(&one, &["b/m:1".to_owned()], "two persons").await.unwrap();
+    for change in [parted.change, merged.change] {
+        town.desk.undo(&change, "as it was").await.unwrap();
+    }
+    assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), holder);
     let merged = town.desk.merge(&one, &other, "by mistake", true).await.unwrap();
     town.say(vec![person("b", "m:1", [NUMBERS[1], HOMES[1], ""])]).await;
     town.desk.answer(&asked(&town).await[0].id, Answer::Accept, "saw the card").await.unwrap();

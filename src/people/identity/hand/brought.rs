@@ -8,8 +8,10 @@ use store::{Arg, Error, Tx};
 
 const LAST: &str =
     "SELECT id FROM identity_event WHERE other_key = $1 AND COALESCE(kind = 'person.merged', FALSE) ORDER BY at DESC LIMIT 1";
-/// What the last merge of each key that leads to a person has brought, the latest first.
-const BROUGHT: &str = "SELECT r.old_key, i.number_hash, i.awarded FROM person_redirect r CROSS JOIN identity_moved m \
+const BROUGHT: &str = "SELECT i.number_hash, i.awarded FROM identity_moved m CROSS JOIN person_identifier i \
+     WHERE m.change = $1 AND m.kind = 'number' AND i.number_hash = m.id AND i.active = 1 AND i.person_key = $2";
+/// The same for the last merge of each key that leads to a person, the latest first.
+const BROUGHT_BY: &str = "SELECT r.old_key, i.number_hash, i.awarded FROM person_redirect r CROSS JOIN identity_moved m \
      CROSS JOIN person_identifier i WHERE r.new_key = $1 AND m.change = (SELECT e.id FROM identity_event e \
      WHERE e.other_key = r.old_key AND COALESCE(e.kind = 'person.merged', FALSE) ORDER BY e.at DESC LIMIT 1) \
      AND m.kind = 'number' AND i.number_hash = m.id AND i.active = 1 AND i.person_key = $1 ORDER BY r.at DESC, r.old_key";
@@ -23,16 +25,16 @@ pub(super) async fn last_merge(tx: &mut Tx, retired: &str) -> Result<String, Err
     Ok(tx.read(LAST, &[retired.into()]).await?.first().map(|row| row.text(0)).unwrap_or_default())
 }
 
-/// What came with a key that leads to a person, as far as the person still holds it.
-pub(super) async fn brought(tx: &mut Tx, retired: &PersonKey, holder: &PersonKey) -> Result<Brought, Error> {
-    let rows = tx.read(BROUGHT, &[holder.as_str().into()]).await?;
-    Ok(rows.iter().filter(|row| row.str(0) == retired.as_str()).map(|row| (row.text(1), row.int(2))).collect())
+/// What a merge brought, as far as the person still holds it. It need not be the last of its key: taking a split back merges too.
+pub(super) async fn brought(tx: &mut Tx, merge: &str, holder: &PersonKey) -> Result<Brought, Error> {
+    let rows = tx.read(BROUGHT, &[merge.into(), holder.as_str().into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
 /// What came with some of the keys that lead to a person. A number that went through several merges came with the first.
 pub(super) async fn brought_by(tx: &mut Tx, keys: &BTreeSet<String>, holder: &PersonKey) -> Result<Brought, Error> {
     let mut numbers = Brought::new();
-    for row in tx.read(BROUGHT, &[holder.as_str().into()]).await? {
+    for row in tx.read(BROUGHT_BY, &[holder.as_str().into()]).await? {
         if keys.contains(row.str(0)) {
             numbers.insert(row.text(1), row.int(2));
         } else {

@@ -99,7 +99,7 @@ impl StoreIndex {
 
     async fn unmerge(&self, tx: &mut Tx, change: &Change, key: PersonKey, why: &Why) -> Result<Undone, Fault> {
         let failed = |error: Error| error.fault();
-        let mut numbers = brought(tx, &change.other_key, &key).await.map_err(failed)?;
+        let mut numbers = brought(tx, &change.id, &key).await.map_err(failed)?;
         let (moved, stay) = self.sides(tx, change, &key, &mut numbers).await.map_err(failed)?;
         if moved.is_empty() || stay.is_empty() {
             let fault = Fault::new(NOTHING_LEFT, "the records of one of the two have gone elsewhere since");
