@@ -83,7 +83,7 @@ impl StoreIndex {
         let redirects = redirects(tx, &key).await.map_err(failed)?;
         let (mut named, rest) = parts(filed, records)?;
         let (following, rest): (Vec<Filed>, Vec<Filed>) = rest.into_iter().partition(|filed| along.contains(&filed.id));
-        let retired = (own_key(&named, &rest, &redirects), own_key(&rest, &named, &redirects));
+        let retired = own_keys(&named, &rest, &redirects);
         // Without those that follow: a stranger's settlements must not win him the key.
         let is_larger = named.len() > rest.len();
         named.extend(following);
@@ -183,13 +183,21 @@ pub(super) fn parts(filed: Vec<Filed>, records: &[String]) -> Result<(Vec<Filed>
     Ok((named, rest))
 }
 
+/// The retired key that comes back, in the place of its part. Where both have one, the merge that came last is the one that ends:
+/// the other part had gone by the surviving key before it.
+fn own_keys(one: &[Filed], other: &[Filed], redirects: &[Retired]) -> (Option<String>, Option<String>) {
+    let (first, second) = (own_key(one, other, redirects), own_key(other, one, redirects));
+    let key = |old: &Retired| old.key.clone();
+    if first.map(|old| old.at) >= second.map(|old| old.at) { (first.map(key), None) } else { (None, second.map(key)) }
+}
+
 /// The retired key under which a part was known: the eldest that came with its records and with none of the others, if the part has
 /// nothing else from before that merge. A record that came since has the surviving key as its first, whoever it speaks of.
-fn own_key(part: &[Filed], rest: &[Filed], redirects: &[Retired]) -> Option<String> {
+fn own_key<'r>(part: &[Filed], rest: &[Filed], redirects: &'r [Retired]) -> Option<&'r Retired> {
     let keys = keys_of(part, rest);
     let own: Vec<&Retired> = redirects.iter().filter(|old| keys.contains(&old.key)).collect();
     let is_own = |filed: &Filed| own.iter().any(|old| old.key == filed.first_key);
-    own.iter().find(|old| part.iter().all(|filed| is_own(filed) || filed.linked_at > old.at)).map(|old| old.key.clone())
+    own.iter().find(|old| part.iter().all(|filed| is_own(filed) || filed.linked_at > old.at)).copied()
 }
 
 #[cfg(test)]
@@ -209,8 +217,12 @@ mod tests {
         let redirects = [("B", 10), ("C", 20)].map(|(key, at)| Retired { key: key.to_owned(), at });
         let rest = [("A", 1), ("C", 3)].map(filed);
         for (other, key) in [(("A", 25), Some("B")), (("A", 15), Some("B")), (("A", 5), None), (("C", 4), None)] {
-            assert_eq!(own_key(&[("B", 2), other].map(filed), &rest, &redirects).as_deref(), key, "{other:?}");
+            assert_eq!(own_keys(&[("B", 2), other].map(filed), &rest, &redirects).0.as_deref(), key, "{other:?}");
         }
-        assert_eq!(own_key(&[filed(("A", 25))], &rest, &redirects), None);
+        assert_eq!(own_keys(&[filed(("A", 25))], &rest, &redirects), (None, None));
+        // A's first record has no say, as a settlement that goes along. C must not get A's key, whichever part is named.
+        let (hers, his) = ([("B", 2), ("A", 15)].map(filed), [filed(("C", 3))]);
+        assert_eq!(own_keys(&hers, &his, &redirects), (None, Some("C".to_owned())));
+        assert_eq!(own_keys(&his, &hers, &redirects), (Some("C".to_owned()), None));
     }
 }
