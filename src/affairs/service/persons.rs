@@ -19,7 +19,8 @@ const CAME: &str = "SELECT came.person_key FROM identity_event e CROSS JOIN pers
      AND came.person_key IN (e.person_key, e.other_key) AND came.event_id = $2 AND came.records <> '' \
      ORDER BY $3 IN (e.person_key, e.other_key) DESC, e.at DESC LIMIT 1";
 const NEWS: &str = "UPDATE service_request SET person = value ->> 2, news = 1 FROM {rows} WHERE object_id = value ->> 0 AND event_id = value ->> 1";
-/// Cases in open matters that a split has taken to another citizen. Not while the matter itself may be on its way there.
+/// Cases in open matters that a split has taken to another citizen. Not while a request of the matter is not its citizen's: the
+/// matter is on its way there, or was made by hand and does not follow.
 const STRAYED: &str = "SELECT DISTINCT c.object_id, c.matter, c.sequence \
      FROM identity_event e CROSS JOIN service_matter m CROSS JOIN service_case c \
      WHERE e.published IN (0, 1) AND e.at >= $1 AND e.kind = 'person.split' AND m.person IN (e.person_key, e.other_key) \
@@ -27,7 +28,8 @@ const STRAYED: &str = "SELECT DISTINCT c.object_id, c.matter, c.sequence \
      AND (SELECT MAX(CASE WHEN m.person IN (l.value, d.new_key) THEN 1 ELSE 0 END) FROM fact_link l \
         LEFT JOIN person_redirect d ON d.old_key = l.value WHERE l.object_id = c.object_id AND l.kind = 'person' AND l.gone = 0) = 0 \
      AND NOT EXISTS (SELECT 1 FROM person_redirect d WHERE d.old_key = m.person) \
-     AND NOT EXISTS (SELECT 1 FROM service_request r WHERE r.matter = m.id AND (r.news = 1 OR r.link = 'first' AND EXISTS \
+     AND NOT EXISTS (SELECT 1 FROM service_request r WHERE r.matter = m.id AND (r.person <> '' \
+        AND m.person <> COALESCE((SELECT d.new_key FROM person_redirect d WHERE d.old_key = r.person), r.person) OR EXISTS \
         (SELECT 1 FROM person_event went WHERE went.person_key = r.person AND went.event_id = r.event_id AND went.records = '')))";
 /// What it has said unheard was not said of this matter.
 const GONE: &str = "UPDATE service_case SET status = 'GONE', said_at = $2, words = '', news = 1 FROM {rows} \
@@ -83,6 +85,9 @@ mod tests {
             "INSERT INTO service_matter (id, version, item, dept, division, person, system, state, partner, claim, opened_at, \
              ended_at, yellow_on, due_on, escalated_at, score, auto, body) \
              VALUES ('m', 1, '', '', '', 'A', '', 'SUSPENDED', '', '', 0, 0, '', '', 0, 0, 0, '')",
+            "INSERT INTO service_request (object_id, system, request_no, origin_no, person, item, division, status, score, first_at, \
+             said_at, accepted_at, completed_at, sequence, event_id, named, record, matter, link, news, noted_at) \
+             VALUES ('r', '', '', '', '', '', '', '', 0, 0, 0, 0, 0, 0, 'e', 0, '', 'm', 'hand', 0, 0)",
             "INSERT INTO fact_link (object_id, kind, value, gone) \
              VALUES ('a', 'person', 'A', 0), ('b', 'person', 'A', 1), ('b', 'person', 'B', 0), ('c', 'person', 'C', 0)",
             "INSERT INTO service_case (object_id, matter, system, dataset, case_no, status, said_at, sequence, news) \
@@ -90,8 +95,12 @@ mod tests {
         ] {
             store.write(sql, &[]).await.unwrap();
         }
-        follow(&store, 0).await.unwrap();
-        let gone = store.read("SELECT object_id FROM service_case WHERE status = 'GONE' AND news = 1", &[]).await.unwrap();
-        assert_eq!(gone.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["b"]);
+        // Where it is B who has asked, the case is the right one.
+        for (asker, expected) in [("B", vec![]), ("C", vec!["b"])] {
+            store.write("UPDATE service_request SET person = $1", &[asker.into()]).await.unwrap();
+            follow(&store, 0).await.unwrap();
+            let gone = store.read("SELECT object_id FROM service_case WHERE status = 'GONE' AND news = 1", &[]).await.unwrap();
+            assert_eq!(gone.iter().map(|row| row.str(0)).collect::<Vec<_>>(), expected, "{asker}");
+        }
     }
 }
