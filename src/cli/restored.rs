@@ -16,18 +16,11 @@ pub(super) async fn run(global: &Global) -> anyhow::Result<ExitCode> {
     }
     store.migrate().await.map_err(|error| error.fault())?;
     let moved = store::restored::note(&store).await.map_err(|error| error.fault())?;
-    output::say!(
-        "cursors of mailboxes and numbers of today's files go on beyond any that partners know; {moved} deliveries wait in mailboxes"
-    );
-    output::say!(
-        "the hub reads every system again when it starts; `civilhub adapter reread <system> --status` tells how far it is"
-    );
-    output::say!(
-        "if this hub settles medical assistance: caps that were used since the copy are free again, and what was paid since would be paid twice. Keep the institutions out before the start, and issue no statement until all is repeated: \"After a restore\" in docs/settlement.md"
-    );
-    output::say!(
-        "authorisations, keys, endpoints and accounts that were ended since the copy hold again, and pauses are gone. Repeat that before the start: \"What to repeat\" in docs/backup.md"
-    );
+    output::say!("cursors, names of files and sequences of matters jump ahead; {moved} deliveries wait in mailboxes");
+    output::say!("every system is read again at the start: `civilhub adapter reread <system> --status`");
+    output::say!("before the start, go through \"What to repeat\" in docs/backup.md:");
+    output::say!("  authorisations, keys, endpoints and accounts that were ended hold again; pauses are gone");
+    output::say!("  medical assistance would be paid twice: keep the institutions out, issue no statement");
     // Only now: who puts the right file in its place and starts the hub must not find the cursors left behind.
     if config.key_file().exists() {
         let hint =
