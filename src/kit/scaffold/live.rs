@@ -8,7 +8,7 @@ use crate::sniff::{
     columns::{self, CREATED, Sort, UPDATED},
 };
 use adapter::source::{
-    http_pull::live::has_time,
+    http_pull::live::{SINCE_LIKE, has_time},
     live::{Rows, Shown},
 };
 use base::error::Fault;
@@ -23,6 +23,7 @@ const NO_PAGE: &str = "the address names no page: the hub sends `page=1`, `page=
 const FROM_ONE: &str =
     "the address counts rows from 1: take `first_offset` out if the server counts from 0, or its first row is never read";
 const SINCE: &str = "`since` is a guess: the server must compare it with the field in `updated`, take it in the form of that field, and give all rows at the first poll, which goes without it";
+const NO_SINCE: &str = "the parameter for \"changed after\" is left out, and every poll reads all pages: name it in `since` if the server compares it with the field in `updated`, and takes it in the form of that field";
 const FIXED_TIME: &str = "`path` has a fixed time, and rows outside of it are never read: take it out, and name the parameter in `since` if it means \"changed after\"";
 
 /// What interfaces call the code of an answer, and what else they say of how it went; in small letters, without `_`.
@@ -130,12 +131,24 @@ pub(super) fn settle(part: &mut Part<'_>, shown: &Shown) {
     if shown.options.contains_key("first_offset") {
         part.to_do.push(FROM_ONE);
     }
-    if shown.options.contains_key("since") {
-        part.to_do.push(SINCE);
+    if let Some(toml::Value::String(like)) = part.form.options.remove(SINCE_LIKE) {
+        if changed.is_some_and(|column| goes_as_since(column, &like)) {
+            part.to_do.push(SINCE);
+        } else {
+            part.form.options.remove("since");
+            part.to_do.push(NO_SINCE);
+        }
     }
     if part.form.option("path").is_some_and(has_time) {
         part.to_do.push(FIXED_TIME);
     }
+}
+
+/// The hub sends `since` as the rows write their time of change. To a server that takes seconds, milliseconds lie far ahead: it
+/// would answer without rows for ever.
+fn goes_as_since(column: &columns::Column, like: &str) -> bool {
+    let digits = |time: &str| time.bytes().all(|c| c.is_ascii_digit()).then_some(time.len());
+    column.hints(UPDATED) && column.values.iter().all(|value| digits(value) == digits(like))
 }
 
 /// The `watermark_format` of times that are written as digits.

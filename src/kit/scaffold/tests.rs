@@ -267,8 +267,30 @@ fn a_guess_that_may_leave_rows_out_is_told() {
     };
     assert!(pages("path = '/a'\npage = 'p'").is_empty() && pages("path = '/a'").concat().contains("`first_page = 0`"));
     assert!(pages("path = '/a'\noffset = 'o'\nfirst_offset = 1").concat().contains("take `first_offset` out"));
-    let told = pages("path = '/a?jssj=2026-02-01'\nsince = 's'").concat();
-    assert!(told.contains("`since` is a guess") && told.contains("`path` has a fixed time"), "{told}");
+    assert!(pages("path = '/a?jssj=2026-02-01'").concat().contains("`path` has a fixed time"));
+}
+
+/// A server that takes seconds would have got milliseconds, and told of no change.
+#[test]
+fn since_is_kept_only_for_a_time_of_change_in_its_form() {
+    for (field, time, like, is_kept) in [
+        ("updateTime", "2017-07-03 09:00:00", "2017-01-01", true),
+        ("updateTime", "1499043605000", "1483200000000", true),
+        ("updateTime", "1499043605000", "1483200000", false),
+        ("SQSJ", "2017-07-03 09:00:00", "2017-01-01", false),
+        ("BZ", "", "2017-01-01", false),
+    ] {
+        let rows = serde_json::json!([{ "BH": "R1", "XM": "郭建军", "SFZH": NUMBERS[0], field: time }]);
+        let options = format!("path = '/a'\nsince = 's'\nsince_like = '{like}'").parse().unwrap();
+        let rows = Rows::Document(serde_json::to_vec(&rows).unwrap());
+        let shown = Shown { name: "a".to_owned(), options, key: Vec::new(), version: None, rows };
+        let source = "kind = 'http_pull'\nbase = 'http://127.0.0.1'".parse().unwrap();
+        let sight = Sight { source, variables: Vec::new(), objects: vec![shown] };
+        let dir = tempfile::tempdir().unwrap();
+        let object = made_in(dir.path(), From::Live(&sight), "person").unwrap().objects.remove(0);
+        assert_eq!((object.form.option("since").is_some(), object.form.option("since_like")), (is_kept, None), "{field} {like}");
+        assert!(object.to_do.concat().contains(if is_kept { "`since` is a guess" } else { "every poll reads all pages" }));
+    }
 }
 
 /// Two rows of a table had the key `A-1-2`, and one person took the place of the other.

@@ -13,6 +13,9 @@ use crate::{
 };
 use base::{domain::date, error::Fault};
 
+/// Stands beside `since`, with the time that the address gave it. No adapter has this option: who writes one takes it out.
+pub const SINCE_LIKE: &str = "since_like";
+
 /// What interfaces call the number of all rows.
 const TOTALS: [&str; 7] = ["total", "totalcount", "totalrows", "totalelements", "totalrecords", "recordcount", "count"];
 /// How deep it is looked for.
@@ -83,7 +86,9 @@ fn paging(url: &Url) -> toml::Table {
         options.insert("page_size".to_owned(), rows.into());
     }
     if let Some(at) = pairs.iter().position(|(name, value)| is_since(&plain(name)) && is_time(value)) {
-        options.insert("since".to_owned(), pairs.remove(at).0.into());
+        let (name, time) = pairs.remove(at);
+        options.insert("since".to_owned(), name.into());
+        options.insert(SINCE_LIKE.to_owned(), time.into());
     }
     let mut rest = url.clone();
     rest.set_query(None);
@@ -211,6 +216,7 @@ mod tests {
             let options = paging(&format!("http://host/a?{query}").parse().unwrap());
             let text = |name: &str| options.get(name).and_then(toml::Value::as_str);
             assert_eq!((text("since"), has_time(text("path").unwrap())), (since, is_left), "{query}");
+            assert_eq!(text(SINCE_LIKE).is_some(), since.is_some(), "{query}");
         }
     }
 
