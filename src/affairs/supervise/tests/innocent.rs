@@ -154,6 +154,24 @@ async fn after_a_move_the_case_that_is_left_behind_is_hit() {
     assert_eq!(world.open().await, ["R2 a-old", "R2 d-old", "R2 g-one-month"]);
 }
 
+/// While a successor ran beside a system of dibao, every household was covered twice.
+#[tokio::test]
+async fn one_application_in_two_systems_is_one_case() {
+    let world = World::new().await;
+    for (person, system, category, applied) in [
+        ("p1", "new", "UD", "2016-01-05"),
+        ("p2", "new", "UD", "2016-02-05"),
+        ("p3", "new", "TK", "2016-01-05"),
+        ("p4", "old", "UD", "2016-01-05"),
+    ] {
+        world.tell("old", "assistance-case", person, &[person], case("UD", "IN_BENEFIT")).await;
+        let mut second = case(category, "IN_BENEFIT");
+        second["apply_date"] = json!(applied);
+        world.tell(system, "assistance-case", &format!("a-{person}"), &[person], second).await;
+    }
+    assert_eq!(world.open().await, ["R2 p2", "R2 p3", "R2 p4"]);
+}
+
 #[tokio::test]
 async fn a_living_subsidy_may_last_as_long_as_the_last_case() {
     let world = World::new().await;
