@@ -150,7 +150,7 @@ impl Seen<'_> {
     }
 
     /// Whether no other content has come under its name.
-    pub async fn is_alone(&self) -> Result<bool, Error> {
+    async fn is_alone(&self) -> Result<bool, Error> {
         let sql = "SELECT digest FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest <> $3 LIMIT 1";
         Ok(self.books.store.read(sql, &self.args()).await?.is_empty())
     }

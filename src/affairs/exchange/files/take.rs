@@ -72,9 +72,9 @@ impl Visit<'_> {
     }
 
     /// A file that comes again corrects nothing. But it may be meant to take a correction back, so the bank hears that it has not:
-    /// once for each time that the file has left the folder.
+    /// once for each time that the file has left the folder. And its queries may be known only now, as after a restore.
     async fn repeated(&self, ending: &str) -> Result<(usize, usize), Error> {
-        if !self.done(ending).await? || ending != "RSP" || self.seen().is_alone().await? {
+        if !self.done(ending).await? || ending != "RSP" {
             return Ok((0, 0));
         }
         let Ok(rows) = self.rows() else { return Ok((0, 0)) };

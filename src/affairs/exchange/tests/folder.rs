@@ -221,6 +221,18 @@ async fn a_bank_hears_that_its_first_file_takes_no_correction_back() {
     }
 }
 
+/// After a restore it came before its request was handed in again. Sent once more, it was removed unread.
+#[tokio::test]
+async fn a_file_that_came_before_its_request_counts_when_it_comes_again() {
+    let lost = before_the_reminder().await;
+    let (folder, desk) = (balance(&lost, "1.00").await, desk().await);
+    assert_eq!(taken(&desk, &folder).await, (0, 1));
+    authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&desk.books, &ask(json!({ "providers": ["CITIC"] })), "operator").await.unwrap();
+    assert_eq!(sent(&desk).await, 1);
+    assert_eq!([taken(&desk, &folder).await, taken(&desk, &folder).await], [(1, 0), (0, 0)]);
+}
+
 /// It got an `.ERR` and an error in the log with every pass.
 #[tokio::test]
 async fn a_file_in_which_answers_waited_is_refused_once() {
