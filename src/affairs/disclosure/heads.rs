@@ -12,7 +12,7 @@ use super::{Notice, item::WITHHELD};
 use base::{
     clock,
     config::keys::Keys,
-    domain::{keyed_hash::KeyedHash, text::nfkc},
+    domain::{division, keyed_hash::KeyedHash, text::nfkc},
     envelope::{Event, Op},
 };
 use store::{Arg, Error, Row, Store, Tx};
@@ -98,12 +98,26 @@ fn head(hash: &KeyedHash, village: &str, name: &str) -> String {
     hash.hex(&format!("head/{village}/{}", nfkc(name)))[..32].to_owned()
 }
 
+/// The code of a village, and its last digits under the other codes of its county or township: systems take up a new code months
+/// apart. That the village has kept its digits is a guess, good enough to hide a name and not to end a line.
+fn villages(code: &str) -> BTreeSet<String> {
+    let mut all = BTreeSet::from([code.to_owned()]);
+    for length in [6_usize, 9] {
+        if let Some((above, rest)) = code.split_at_checked(length) {
+            all.extend(division::stems(above).into_iter().map(|stem| format!("{stem:0<length$}{rest}")));
+        }
+    }
+    all
+}
+
 /// The notices as they may be shown on a day, `yyyy-mm-dd`. A list whose households have all left is none.
 pub(super) async fn screened(store: &Store, keys: &Keys, day: &str, mut notices: Vec<Notice>) -> Result<Vec<Notice>, Error> {
     let hash = KeyedHash::new(&keys.hmac);
     let mut heads = BTreeSet::new();
     for notice in &notices {
-        heads.extend(notice.items.iter().map(|item| head(&hash, &notice.division, &item.head_name)));
+        for village in villages(&notice.division) {
+            heads.extend(notice.items.iter().map(|item| head(&hash, &village, &item.head_name)));
+        }
     }
     if heads.is_empty() {
         return Ok(notices);
@@ -117,11 +131,15 @@ pub(super) async fn screened(store: &Store, keys: &Keys, day: &str, mut notices:
     let year = day.get(..4).unwrap_or_default();
     notices.retain_mut(|notice| {
         let had_lines = !notice.items.is_empty();
+        let codes = villages(&notice.division);
         notice.items.retain_mut(|item| {
-            let Some(cases) = known.get(head(&hash, &notice.division, &item.head_name).as_str()) else { return true };
-            if cases.iter().any(|case| case.str(2) >= year) {
+            let own = known.get(head(&hash, &notice.division, &item.head_name).as_str());
+            let near = codes.iter().filter_map(|village| known.get(head(&hash, village, &item.head_name).as_str()));
+            let is_child = near.flatten().any(|case| case.str(2) >= year);
+            if is_child {
                 WITHHELD.clone_into(&mut item.head_name);
             }
+            let Some(cases) = own else { return true };
             // A list that begins after the end of a case is of a new one. The day of the end counts: sources date an end by the
             // last change of their row, so it is today again whenever a clerk touches the case.
             let has_left = cases.iter().any(|case| (notice.from.as_str()..=day).contains(&case.str(1)));

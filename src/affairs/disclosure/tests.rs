@@ -196,6 +196,22 @@ async fn a_head_who_is_a_child_is_not_named() {
     }
 }
 
+/// The list had the new code of the county and the case still the old one, or the other way round: the child was named.
+#[tokio::test]
+async fn a_child_is_not_named_under_the_other_code_of_its_county() {
+    let (world, today) = (World::new().await, base::clock::today());
+    let number = format!("220171{}01010053", today.year() - 12);
+    for (list, home, shown) in [
+        ("220184100200", "220381100200", WITHHELD),
+        ("220381101200", "220184101200", WITHHELD),
+        ("220184102200", "220381102201", "王建国"),
+    ] {
+        world.note(list, &event(json!({ "kind": "LIST", "to_date": "", "division_code": list }), "upsert", 1)).await;
+        world.case(home, json!({ "division_code": home, "applicant_id_number": number })).await;
+        assert_eq!(world.on(today, list).await[0].items[0].head_name, shown, "{list}");
+    }
+}
+
 /// When the case went to another village, or to a guardian, the list named the child again, and went on naming who had left.
 #[tokio::test]
 async fn a_case_counts_for_the_villages_and_names_that_it_has_had() {

@@ -138,6 +138,7 @@ mod tests {
         // By this a disaster counts a township once.
         for code in ["220171100000", "220171996000", "220171998000"] {
             assert_eq!([2020, 2021, 2023].map(|year| division::stem_in(code, year)), ["220171100", "220171996", "220171998"]);
+            assert_eq!(division::stems(code), ["220171998", "220171996", "220171100"]);
         }
         assert_eq!(codes::has("bank_codes", "SAMPLE"), Some(true));
         let banks = ["示例银行", "示例行", "示例农商银行", "建行"].map(|name| bank(name).unwrap());

@@ -13,7 +13,7 @@ use crate::error::{Code, Fault};
 
 mod successors;
 
-pub use successors::stem_in;
+pub use successors::{stem_in, stems};
 
 /// A division code has a wrong form, or no division ever had it.
 pub const DIVISION: Code = Code::new(3109);

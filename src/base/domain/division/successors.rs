@@ -58,19 +58,33 @@ pub(super) fn add<'l>(lines: impl Iterator<Item = &'l Line>, is_known: impl Fn(u
 /// A township does not follow its county, since its own digits may have changed too. Not for who may see what: that holds for
 /// the codes which somebody has named.
 pub fn stem_in(code: &str, year: i32) -> &str {
-    let changes: &[Change] = WITH_ADDED.get().unwrap_or_else(|| LazyLock::force(&CHANGES));
     let mut digits = stem(code);
-    for &(old, new, since) in changes {
+    for &(old, new, since) in changes() {
         if since <= year && digits == old {
             digits = new;
         }
     }
-    for &(old, new, since) in changes.iter().rev() {
+    for &(old, new, since) in changes().iter().rev() {
         if since > year && digits == new {
             digits = old;
         }
     }
     digits
+}
+
+/// Every [`stem`] that the same place has in some year, the newest first.
+pub fn stems(code: &str) -> Vec<&str> {
+    let mut all = vec![stem_in(code, i32::MAX)];
+    for &(old, new, _) in changes().iter().rev() {
+        if all.last() == Some(&new) {
+            all.push(old);
+        }
+    }
+    all
+}
+
+fn changes() -> &'static [Change] {
+    WITH_ADDED.get().unwrap_or_else(|| LazyLock::force(&CHANGES))
 }
 
 #[cfg(test)]
