@@ -121,9 +121,13 @@ impl Register {
         Ok(found.into_iter().flatten().collect())
     }
 
-    /// Numbers of those whom the records of a county may entitle.
-    pub(super) async fn residents(&self, county: &str) -> Result<Vec<String>, store::Error> {
-        let cases: Vec<String> = self.store.read(CASES, &[county.into()]).await?.iter().map(|row| row.text(0)).collect();
+    /// Numbers of those whom the records of a county may entitle, under any of these codes.
+    pub(super) async fn residents(&self, codes: &[String]) -> Result<Vec<String>, store::Error> {
+        let mut cases: Vec<String> = Vec::new();
+        for county in codes {
+            let rows = self.store.read(CASES, &[county.as_str().into()]).await?;
+            cases.extend(rows.iter().map(|row| row.text(0)));
+        }
         let number = |row: &Row| self.identity.number(row.str(0)).or_else(|| zeros::of_profile(&self.identity, row.str(1)));
         let mut numbers = BTreeSet::new();
         for some in cases.chunks(CASES_AT_ONCE) {

@@ -151,6 +151,12 @@ impl Policy {
         self.rules.iter().any(|rule| in_force(rule.from, rule.to, day))
     }
 
+    /// The six digits of a county, and with successors those of its other codes.
+    pub fn codes_of(&self, county: &str) -> Vec<String> {
+        let stems = if self.successors { division::stems(county) } else { vec![county] };
+        stems.into_iter().map(|stem| format!("{stem:0<6}")).collect()
+    }
+
     /// The file at the path, or the built-in policy where there is none.
     ///
     /// # Errors

@@ -119,6 +119,9 @@ fn a_county_has_one_rule_under_its_old_and_its_new_code() {
         assert_eq!(overrides(date!(2019 - 12 - 31)), ["220300", "220381"], "{home}");
         assert_eq!(overrides(date!(2020 - 01 - 01)), ["220100", "220381"], "{home}");
     }
+    // The list of a till lacked those whose system wrote another code than that of the pharmacy.
+    assert_eq!(["220381", "220184"].map(|county| policy.codes_of(county).join(" ")), ["220184 220381"; 2]);
+    assert_eq!(policy.codes_of("220100"), ["220100"]);
     let fault = Policy::parse(&with_overrides(&["220381", "220184"]).to_string()).unwrap_err();
     assert_eq!(fault.code, BAD_POLICY);
 }
@@ -128,6 +131,7 @@ fn a_file_without_successors_goes_by_the_code_as_it_is_written() {
     let mut file = with_overrides(&["220381", "220300", "220184"]);
     file.as_object_mut().unwrap().remove("division_successors");
     let policy = Policy::parse(&file.to_string()).unwrap();
+    assert_eq!(policy.codes_of("220381"), ["220381"]);
     for on in [date!(2019 - 12 - 31), date!(2020 - 01 - 01)] {
         let overrides = |home: &str| policy.rule("DB", "inpatient", Some(home), on).unwrap().overrides;
         assert_eq!(overrides("220381100200"), ["220300", "220381"]);

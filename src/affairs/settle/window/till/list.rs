@@ -49,7 +49,7 @@ impl Window {
         rand::rng().fill_bytes(&mut salt);
         let salt = hex::encode(salt);
         let mut persons = Map::new();
-        for numbers in self.desk.register.residents(county).await?.chunks(BATCH) {
+        for numbers in self.desk.register.residents(&self.desk.policy.codes_of(county)).await?.chunks(BATCH) {
             for (number, left) in self.left(numbers).await? {
                 persons.insert(short(&salt, &number), format!("{left:.2}").into());
             }
