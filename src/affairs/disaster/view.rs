@@ -135,7 +135,7 @@ fn note_silent(
     at: i64,
     places: &mut Places,
 ) {
-    places.townships = townships.len();
+    places.townships = once(townships.iter().copied()).len();
     places.counted = counted.len();
     let heard: BTreeSet<&str> = counted.keys().map(String::as_str).map(identity).collect();
     // The clock of a first report runs from the moment when the disaster came to the county; by reports that count, if any do
@@ -145,11 +145,24 @@ fn note_silent(
         reports.iter().copied().filter(|report| report.as_of <= at && !counting.contains(county_of(&report.division)));
     let mut began = beginnings(uncounted);
     began.extend(beginnings(counted.values().map(|one| one.report)));
-    for place in townships.iter().filter(|code| !heard.contains(identity(code))) {
+    for place in once(townships.iter().copied().filter(|code| began.contains_key(&code[..6]) && !heard.contains(identity(code))))
+    {
         let Some(&began) = began.get(&place[..6]) else { continue };
-        places.silent.push((*place).clone());
-        places.due.extend(due::due("INITIAL", Level::County, began, began).map(|due| ((*place).clone(), due)));
+        places.silent.push(place.clone());
+        places.due.extend(due::due("INITIAL", Level::County, began, began).map(|due| (place.clone(), due)));
     }
+}
+
+/// Each place once, under its newest code if that is among them.
+fn once<'a>(codes: impl Iterator<Item = &'a String>) -> Vec<&'a String> {
+    let mut places: BTreeMap<&str, &String> = BTreeMap::new();
+    for code in codes {
+        let place = identity(code);
+        if stem(code) == place || !places.contains_key(place) {
+            places.insert(place, code);
+        }
+    }
+    places.into_values().collect()
 }
 
 /// By the digits of each county, when the disaster came to the first of its townships.
@@ -220,4 +233,17 @@ fn lines(counted: &BTreeMap<String, Counted<'_>>, of: &str) -> Vec<Line> {
             }
         })
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A township with an old and a new code was two townships, and silent twice. Only counties are built in.
+    #[test]
+    fn a_place_with_two_codes_is_named_once() {
+        let codes = ["220113", "220181", "220184", "220381", "220724"].map(whole);
+        assert_eq!(once(codes.iter()), [&codes[0], &codes[2], &codes[4]]);
+        assert_eq!(once(codes.iter().rev()), [&codes[0], &codes[2], &codes[4]]);
+    }
 }
