@@ -126,7 +126,9 @@ async fn settle(books: &Books, dispute: &Dispute) -> Result<(), Error> {
         ways.extend(deliveries.into_iter().map(|delivery| (one.subscription.clone(), delivery)));
     }
     let ids: Vec<String> = ways.iter().map(|(_, delivery)| delivery.clone()).collect();
-    let receipts = versions::receipts(&books.store, &ids).await?;
+    // The record that answers may be older than `retention.receipts`.
+    let mut receipts = Box::pin(versions::proven(&books.store, &words[since..])).await?;
+    receipts.extend(versions::receipts(&books.store, &ids).await?);
     let mut rows: BTreeMap<&str, Value> = BTreeMap::new();
     for (name, delivery) in &ways {
         if let Some((at, receipt)) = receipts.get(delivery) {

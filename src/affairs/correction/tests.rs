@@ -15,7 +15,7 @@ use base::{
     clock,
     config::keys::Keys,
     domain::workday,
-    envelope::{DeliveryId, Event, Occurrence, Place, SubscriptionId, event::stand_in, object_of},
+    envelope::{DeliveryId, Event, EventId, Occurrence, Place, SubscriptionId, event::stand_in, object_of},
     govern::{Agreements, keys::GovernKeys},
 };
 use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology};
@@ -468,12 +468,21 @@ async fn what_the_router_has_withdrawn_is_not_withdrawn_again() {
     let id = world.open("p").await;
     world.word("e2", 2, &["p"], &[("p", "张玮")]).await;
     let sql = "UPDATE ledger SET body = json_set(body, '$.withdrawn.m', 'd1') WHERE event_id = 'e2'";
+    world.books.store.write("DELETE FROM receipt", &[]).await.unwrap();
     world.books.store.write(sql, &[]).await.unwrap();
     answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
     let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
     drive::step(&broker, &world.books, &world.agreements).await.unwrap();
     let told = list::receivers(&world.books.store, &id).await.unwrap().remove(0);
     assert_eq!((told.kind.as_str(), told.delivery_id.as_str(), broker.0.load(Ordering::SeqCst)), ("withdrawal", "d1", 0));
+    // The store had forgotten both receipts before the answer came: the dispute stayed open for ever.
+    let sql =
+        "INSERT INTO ledger VALUES ('d', $1, 3, 'delivered', $2, '', '', '', json_object('delivery', $3, 'receipt', 'r'), '')";
+    let gone = EventId::new("e2").withdrawal("o-e2", "m").to_string();
+    for (seq, event, id) in [(1_i64, "e2".to_owned(), delivery("e2", "p")), (2, gone, "d1".to_owned())] {
+        world.books.store.write(sql, &[seq.into(), event.into(), id.into()]).await.unwrap();
+    }
+    assert_eq!(drive::step(&broker, &world.books, &world.agreements).await.unwrap(), 1);
 }
 
 /// One officer upheld and another rejected at the same moment, and both were told that it was done.

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::Books;
-use base::envelope::{DeliveryId, Event, Occurrence, SubscriptionId, id::first_version, objects_of};
+use base::envelope::{DeliveryId, Event, EventId, Occurrence, SubscriptionId, id::first_version, objects_of};
 use store::{
     Error, Store,
     copies::Kept,
-    ledger::{Kind, line},
+    ledger::{Kind, line, receipt},
 };
 
 const EVENTS: &str = "SELECT event_id, sequence, said, CAST(1 AS BIGINT) FROM fence WHERE object_id = $1 \
@@ -48,6 +48,8 @@ pub(super) struct Version {
     pub persons: Vec<String>,
     /// Who was told with it that the object is gone, and by which delivery.
     pub withdrawn: BTreeMap<String, String>,
+    /// The events of those withdrawals, unless the word itself is the deletion that went.
+    withdrawals: Vec<String>,
 }
 
 impl Version {
@@ -107,7 +109,11 @@ pub(super) async fn naming(
 /// A record that was set aside and came again has a second row; a later one counts.
 fn receive(version: &mut Version, at: i64, body: &Value) {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    version.withdrawn.extend(body["withdrawn"].as_object().into_iter().flatten().map(|(to, id)| (to.clone(), text(id))));
+    for (to, delivery) in body["withdrawn"].as_object().into_iter().flatten() {
+        version.withdrawn.insert(to.clone(), text(delivery));
+        let event = EventId::new(version.event_id.as_str()).withdrawal(&text(&body["occurrence"]), to);
+        version.withdrawals.push(event.to_string());
+    }
     // A repeat goes to nobody, and its persons are not looked for.
     let Some(receivers) = body["to"].as_array().filter(|receivers| !receivers.is_empty()) else { return };
     version.at = at;
@@ -136,4 +142,14 @@ pub(super) async fn receipts(store: &Store, deliveries: &[String]) -> Result<BTr
     let rows: Value = deliveries.iter().map(|id| json!({ "d": id })).collect();
     let sql = "SELECT r.delivery_id, r.at, r.receipt FROM {rows} JOIN receipt r ON r.delivery_id = value ->> 'd'";
     Ok(store.read(sql, &[(&rows).into()]).await?.iter().map(|row| (row.text(0), (row.int(1), row.text(2)))).collect())
+}
+
+/// The same of all that went with these words, from the ledger: the store forgets receipts.
+pub(super) async fn proven(store: &Store, words: &[Version]) -> Result<BTreeMap<String, (i64, String)>, Error> {
+    let mut events = Vec::new();
+    for word in words {
+        events.push(word.event_id.clone());
+        events.extend_from_slice(&word.withdrawals);
+    }
+    Ok(receipt::proven(store, events).await?.into_iter().map(|one| (one.delivery, (one.at, one.word))).collect())
 }

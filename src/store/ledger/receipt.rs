@@ -130,6 +130,15 @@ fn proven_by(line: &line::Line) -> Option<Receipt> {
     Some(Receipt { at: line.at, delivery: said["delivery"].as_str()?.to_owned(), word: said["receipt"].as_str()?.to_owned() })
 }
 
+/// The receipts that the ledger has of events, also those that the store has forgotten.
+///
+/// # Errors
+/// The store failed, or a part of the archive that speaks of them cannot be read.
+pub async fn proven(store: &Store, events: Vec<String>) -> Result<Vec<Receipt>, Error> {
+    let lines = line::of(store, events).await?;
+    Ok(lines.iter().filter(|line| line.is(Kind::Delivered)).filter_map(proven_by).collect())
+}
+
 /// The event of whichever of these deliveries has a receipt. No index leads from a delivery to its row of the ledger, but the receipt
 /// says in which chain it stands and when it was written.
 pub(super) async fn event_of(store: &Store, deliveries: &[String]) -> Result<Option<String>, Error> {
