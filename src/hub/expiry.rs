@@ -13,8 +13,8 @@ use store::{Arg, Error, Store};
 const REPEATS: i64 = 30 * clock::DAY_MS;
 /// A stored answer of the partner API is good so long.
 const ANSWERS: i64 = 2 * clock::DAY_MS;
-/// What was delivered can be sent again so long.
-const COPIES: i64 = 7 * clock::DAY_MS;
+/// What was delivered can be sent again so long, in milliseconds.
+pub const COPIES: i64 = 7 * clock::DAY_MS;
 /// Rows that go in one transaction, and those of the same millisecond.
 const STEP: u64 = 2_000;
 

@@ -130,6 +130,22 @@ fn proven_by(line: &line::Line) -> Option<Receipt> {
     Some(Receipt { at: line.at, delivery: said["delivery"].as_str()?.to_owned(), word: said["receipt"].as_str()?.to_owned() })
 }
 
+/// Whether a receiver may have been delivered anything from one moment until before another. No file of the archive is opened: a
+/// part counts with all the time from its first row to its last.
+///
+/// # Errors
+/// The store failed.
+pub async fn any(store: &Store, subscription: &str, from: i64, to: i64) -> Result<bool, Error> {
+    if from >= to {
+        return Ok(false);
+    }
+    let sql = "SELECT at FROM receipt WHERE subscription = $1 AND at >= $2 AND at < $3 ORDER BY at LIMIT 1";
+    if !store.read(sql, &[subscription.into(), from.into(), to.into()]).await?.is_empty() {
+        return Ok(true);
+    }
+    Ok(!archive::during(store, &format!("deliver.{subscription}"), from, to).await?.is_empty())
+}
+
 /// The receipts that the ledger has of events, also those that the store has forgotten.
 ///
 /// # Errors

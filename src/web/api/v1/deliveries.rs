@@ -63,7 +63,9 @@ fn delivery(row: &Row) -> Value {
 async fn one(api: &Api, caller: &Caller, id: &str) -> Result<Row, Problem> {
     let sql = format!("{COLUMNS} WHERE receipt.subscription = $1 AND receipt.delivery_id = $2");
     let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into(), id.into()]).await?;
-    rows.into_iter().next().ok_or_else(|| NOT_FOUND.into())
+    rows.into_iter()
+        .next()
+        .ok_or_else(|| Problem::from(NOT_FOUND).detail("no such delivery, or so old that only the bill of its day lists it"))
 }
 
 /// `GET /v1/deliveries/{id}`

@@ -25,8 +25,9 @@ use base::{
     clock,
     govern::partner::{Endpoint, Partner, Signing, Transport},
 };
+use hub::expiry::COPIES;
 use pipeline::deliver::{guard::address::check_url, signing::Signer};
-use store::{Arg, Row, Store, control::Actor};
+use store::{Arg, Row, Store, control::Actor, ledger::receipt};
 
 /// The endpoint that every partner has: its mailbox, or what its file names.
 const OWN: &str = "default";
@@ -202,6 +203,11 @@ async fn rest_of(store: &Store, partner: &str, from: i64, to: i64) -> Result<Opt
     Ok((!store.read(sql, &args(rest, 0)).await?.is_empty()).then_some(rest))
 }
 
+/// Whether a range has deliveries whose copies are kept no more.
+async fn has_expired(store: &Store, partner: &str, from: i64, to: i64) -> Result<bool, store::Error> {
+    receipt::any(store, partner, from, to.min(clock::millis() - COPIES)).await
+}
+
 /// `POST /v1/endpoints/{id}/replay`: everything that was delivered in a range of time, again, oldest first.
 pub async fn replay(
     State(api): State<Api>,
@@ -225,11 +231,18 @@ pub async fn replay(
                SELECT $4 || '-' || delivery_id, partner, delivery_id, 'open', CAST($5 AS BIGINT) FROM partner_sent \
                WHERE partner = $1 AND at >= $2 AND at < $3 ON CONFLICT DO NOTHING";
     let rest = rest_of(&api.hub.store, &caller.partner, from, to).await?;
+    let expired = has_expired(&api.hub.store, &caller.partner, from, to).await?;
     let args =
         [caller.partner.as_str().into(), from.into(), rest.unwrap_or(to).into(), replay.as_str().into(), clock::millis().into()];
     // SQLite takes `ON CONFLICT` behind a SELECT only where the SELECT has a WHERE; it has.
     let count = api.hub.store.write(sql, &args).await?;
-    let answer = json!({ "id": replay, "deliveries": count, "more": rest.is_some(), "next_from": rest.map(clock::rfc3339_of) });
+    if expired && count == 0 {
+        return Err(Problem::from(CONFLICT)
+            .at("/from")
+            .detail("the copies of that time are no longer kept: ask the department for a back-fill"));
+    }
+    let answer = json!({ "id": replay, "deliveries": count, "expired": expired, "more": rest.is_some(),
+        "next_from": rest.map(clock::rfc3339_of) });
     Ok((StatusCode::ACCEPTED, Json(answer)).into_response())
 }
 
@@ -249,5 +262,22 @@ mod tests {
         for (from, to, rest) in [(0, 9_000, Some(6_000)), (6_000, 9_000, None), (0, 6_000, None), (0, 5_500, None)] {
             assert_eq!(rest_of(&store, "bank", from, to).await.unwrap(), rest, "{from} to {to}");
         }
+    }
+
+    /// It was accepted with no delivery and no more, as if the partner had missed nothing.
+    #[tokio::test]
+    async fn a_replay_knows_of_deliveries_that_are_too_old() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, now) = (Store::scratch(dir.path()).await.unwrap(), clock::millis());
+        let receipts =
+            "INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ('a', 'bank', 50, ''), ('b', 'bank', $1, '')";
+        store.write(receipts, &[now.into()]).await.unwrap();
+        let part = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes) \
+                    VALUES ('deliver.bank', 1, 9, '', '', 10, 20, '', 0)";
+        store.write(part, &[]).await.unwrap();
+        for (from, to, expired) in [(0, 15, true), (21, 50, false), (21, i64::MAX, true), (51, i64::MAX, false)] {
+            assert_eq!(has_expired(&store, "bank", from, to).await.unwrap(), expired, "{from} to {to}");
+        }
+        assert!(!has_expired(&store, "hall", 0, i64::MAX).await.unwrap());
     }
 }
