@@ -67,10 +67,6 @@ const DETAILS: &[(&str, &str)] = &[
     ("expected a list", "应为数组"),
     ("expected an object", "应为对象"),
     ("the copy of this delivery is no longer kept", "该次交付的副本已不再保存"),
-    (
-        "the copies of that time are no longer kept: ask the department for a back-fill",
-        "该时间段的副本已不再保存：请向主管部门申请补发",
-    ),
     ("no such delivery, or so old that only the bill of its day lists it", "没有该次交付，或时间过久，只列在当日的对账单中"),
     ("the default endpoint stays", "默认接收地址不能注销"),
     ("the file is not the one of the manifest: SHA-256 differs", "文件与清单不符：SHA-256 不同"),

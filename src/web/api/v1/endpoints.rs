@@ -236,11 +236,6 @@ pub async fn replay(
         [caller.partner.as_str().into(), from.into(), rest.unwrap_or(to).into(), replay.as_str().into(), clock::millis().into()];
     // SQLite takes `ON CONFLICT` behind a SELECT only where the SELECT has a WHERE; it has.
     let count = api.hub.store.write(sql, &args).await?;
-    if expired && count == 0 {
-        return Err(Problem::from(CONFLICT)
-            .at("/from")
-            .detail("the copies of that time are no longer kept: ask the department for a back-fill"));
-    }
     let answer = json!({ "id": replay, "deliveries": count, "expired": expired, "more": rest.is_some(),
         "next_from": rest.map(clock::rfc3339_of) });
     Ok((StatusCode::ACCEPTED, Json(answer)).into_response())
