@@ -10,6 +10,7 @@ mod part;
 mod questions;
 mod rebuild;
 mod records;
+mod retired;
 mod sides;
 mod undo;
 

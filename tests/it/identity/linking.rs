@@ -266,11 +266,11 @@ pub(super) async fn routers_hear_what_humans_decide(database: &Database) {
     assert_eq!(one(&router, seen("3")).await.key, second);
     let number = one(&router, said("d", "1", ["王芳", NUMBERS[0], "", "", "", ""])).await;
     assert_eq!(number.key, first, "the number stayed with its record");
-    // A settlement gives the number alone. It stayed behind, and kept the number with the other person.
+    // A settlement gives the number alone. Left behind, it kept the number with the other person. And c/2 cost her the key.
     let both = desk.merge(&first, &part.split_key, "one after all", true).await.unwrap().person_key;
     one(&router, said("settlement", "1", ["", NUMBERS[0], "", "", "", ""])).await;
     let part = desk.split(&both, &["a/1", "d/1"].map(str::to_owned), "two after all").await.unwrap();
-    assert_eq!((desk.index.by_number(NUMBERS[0]).await.unwrap(), part.records), (Some(part.split_key), 3));
+    assert_eq!((desk.index.by_number(NUMBERS[0]).await.unwrap(), part.split_key, part.records), (Some(first), second, 4));
     // Taken along, one that had come since the merge cost its person the retired key; the other person lost hers to him.
     let her = one(&router, said("a", "2", ["张一", "", "1960-03-04", "2", "", ""])).await.key;
     let him = one(&router, said("a", "3", ["钱五", NUMBERS[1], "", "", "", ""])).await.key;
@@ -468,8 +468,10 @@ pub(super) async fn a_split_is_taken_back(database: &Database) {
     assert_eq!(one(&desk.index, said("b", "1", ["王芳", NUMBERS[0], "1970-01-01", "2", HOME, ""])).await.key, first);
     let part = desk.split(&first, &["b/1".to_owned()], "by mistake").await.unwrap();
     let undone = desk.undo(&part.change, "one paper, one person").await.unwrap();
-    assert_eq!((undone.person_key, undone.other_key, undone.records), (first.clone(), part.split_key, 1));
+    assert_eq!((&undone.person_key, &undone.other_key, undone.records), (&first, &part.split_key, 1));
     assert!(owners(&desk.store).await.values().all(|owner| owner == first.as_str()));
+    let again = desk.split(&first, &["a/1".to_owned()], "two after all").await.unwrap();
+    assert_eq!(again.split_key, part.split_key, "the key of the first split stayed retired, and b/1 took the other's");
     invariants(&desk.store).await;
 }
 

@@ -8,6 +8,7 @@ use super::{
     brought::brought_by,
     part::parts,
     records::{Filed, keys_of, speaks_of},
+    retired::{redirects, retired_of},
 };
 use crate::identity::{StoreIndex, standard::Said};
 use base::{envelope::PersonKey, error::Fault};
@@ -28,9 +29,9 @@ impl StoreIndex {
         let (going, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|(filed, _)| ids.contains(&filed.id));
         let (nameless, staying): (Vec<_>, Vec<_>) = rest.into_iter().partition(|(_, said)| said.name.is_none());
         let earlier: Vec<Filed> = staying.iter().map(|(filed, _)| filed.clone()).filter(|filed| !filed.is_new).collect();
-        let (going_keys, staying_keys) = (keys_of(&chosen, &earlier), keys_of(&earlier, &chosen));
-        let going_numbers = brought_by(tx, &going_keys, &key).await.map_err(failed)?;
-        let staying_numbers = brought_by(tx, &staying_keys, &key).await.map_err(failed)?;
+        let (going_keys, retired) = (keys_of(&chosen, &earlier), redirects(tx, &key).await.map_err(failed)?);
+        let going_numbers = brought_by(tx, &retired_of(&chosen, &earlier, &retired), &key).await.map_err(failed)?;
+        let staying_numbers = brought_by(tx, &retired_of(&earlier, &chosen, &retired), &key).await.map_err(failed)?;
         let goes = |filed: &Filed, said: &Said| {
             let number_stays = self.gives_one_of(said, &staying_numbers)
                 || staying.iter().any(|(_, other)| other.get("id_number") == said.get("id_number"));

@@ -8,7 +8,8 @@ use super::{
     NO_RECORD, NOTHING_LEFT, Why,
     brought::{brought_by, give_back, last_merge},
     questions,
-    records::{Filed, keys_of, records_of},
+    records::{Filed, records_of},
+    retired::{Retired, own_keys, redirects, retired_of},
 };
 use crate::identity::{
     StoreIndex,
@@ -43,15 +44,6 @@ pub(super) struct Cut<'a> {
     pub redirects: &'a [Retired],
 }
 
-/// A key that leads to the person, and the time of the merge that retired it.
-pub(super) struct Retired {
-    key: String,
-    at: i64,
-}
-
-/// The eldest first: of the keys of a part it is the one that comes back.
-const REDIRECTS: &str =
-    "SELECT r.old_key, r.at FROM person_redirect r JOIN person p ON p.person_key = r.old_key WHERE r.new_key = $1 ORDER BY p.seq";
 const ADD: &str = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \
      VALUES ($1, 'active', $2, 1, $3, (SELECT COALESCE(MAX(seq), 0) + 1 FROM person), \
      (SELECT turn FROM identity_turn WHERE name = 'index'))";
@@ -94,7 +86,7 @@ impl StoreIndex {
             _ => (named, rest, None),
         };
         // Read before the cut, while all retired keys still lead to the person.
-        let mut keys = keys_of(&moved, &stay);
+        let mut keys = retired_of(&moved, &stay, &redirects);
         keys.extend(revived.clone());
         let numbers = brought_by(tx, &keys, &key).await.map_err(failed)?;
         let new = match &revived {
@@ -145,21 +137,12 @@ impl StoreIndex {
 
     /// Retired keys go with their records, when all of them went.
     async fn lead(&self, tx: &mut Tx, Cut { new, moved, stay, redirects, .. }: &Cut<'_>) -> Result<(), Error> {
-        let came_with = |old: &String, part: &[Filed]| part.iter().any(|filed| filed.first_key == *old);
-        let gone = redirects
-            .iter()
-            .map(|old| &old.key)
-            .filter(|old| *old != new.as_str() && came_with(old, moved) && !came_with(old, stay));
-        let rows: Vec<Value> = gone.map(|old| json!({"old": old, "new": new})).collect();
+        let gone = retired_of(moved, stay, redirects);
+        let rows: Vec<Value> =
+            gone.iter().filter(|old| *old != new.as_str()).map(|old| json!({"old": old, "new": new})).collect();
         let sql = "UPDATE person_redirect SET new_key = value ->> 'new' FROM {rows} WHERE old_key = value ->> 'old'";
         write::run(tx, sql, rows, "old", &[]).await.map(|_| ())
     }
-}
-
-/// Retired keys that lead to a person.
-pub(super) async fn redirects(tx: &mut Tx, key: &PersonKey) -> Result<Vec<Retired>, Error> {
-    let rows = tx.read(REDIRECTS, &[key.as_str().into()]).await?;
-    Ok(rows.iter().map(|row| Retired { key: row.text(0), at: row.int(1) }).collect())
 }
 
 /// The named records and the others.
@@ -181,48 +164,4 @@ pub(super) fn parts(filed: Vec<Filed>, records: &[String]) -> Result<(Vec<Filed>
         return Err(fault.hint(hint));
     }
     Ok((named, rest))
-}
-
-/// The retired key that comes back, in the place of its part. Where both have one, the merge that came last is the one that ends:
-/// the other part had gone by the surviving key before it.
-fn own_keys(one: &[Filed], other: &[Filed], redirects: &[Retired]) -> (Option<String>, Option<String>) {
-    let (first, second) = (own_key(one, other, redirects), own_key(other, one, redirects));
-    let key = |old: &Retired| old.key.clone();
-    if first.map(|old| old.at) >= second.map(|old| old.at) { (first.map(key), None) } else { (None, second.map(key)) }
-}
-
-/// The retired key under which a part was known: the eldest that came with its records and with none of the others, if the part has
-/// nothing else from before that merge. A record that came since has the surviving key as its first, whoever it speaks of.
-fn own_key<'r>(part: &[Filed], rest: &[Filed], redirects: &'r [Retired]) -> Option<&'r Retired> {
-    let keys = keys_of(part, rest);
-    let own: Vec<&Retired> = redirects.iter().filter(|old| keys.contains(&old.key)).collect();
-    let is_own = |filed: &Filed| own.iter().any(|old| old.key == filed.first_key);
-    own.iter().find(|old| part.iter().all(|filed| is_own(filed) || filed.linked_at > old.at)).copied()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Named with a record that had come since, B did not get its key back, and A could lose its own to B.
-    #[test]
-    fn records_since_its_merge_do_not_keep_a_key_retired() {
-        let filed = |(key, linked_at): (&str, i64)| Filed {
-            id: String::new(),
-            name: String::new(),
-            first_key: key.to_owned(),
-            linked_at,
-            is_new: false,
-        };
-        let redirects = [("B", 10), ("C", 20)].map(|(key, at)| Retired { key: key.to_owned(), at });
-        let rest = [("A", 1), ("C", 3)].map(filed);
-        for (other, key) in [(("A", 25), Some("B")), (("A", 15), Some("B")), (("A", 5), None), (("C", 4), None)] {
-            assert_eq!(own_keys(&[("B", 2), other].map(filed), &rest, &redirects).0.as_deref(), key, "{other:?}");
-        }
-        assert_eq!(own_keys(&[filed(("A", 25))], &rest, &redirects), (None, None));
-        // A's first record has no say, as a settlement that goes along. C must not get A's key, whichever part is named.
-        let (hers, his) = ([("B", 2), ("A", 15)].map(filed), [filed(("C", 3))]);
-        assert_eq!(own_keys(&hers, &his, &redirects), (None, Some("C".to_owned())));
-        assert_eq!(own_keys(&his, &hers, &redirects), (Some("C".to_owned()), None));
-    }
 }

@@ -9,8 +9,9 @@ use super::{
     NOTHING_LEFT, Why,
     brought::{brought, give_back},
     change::{COLUMNS, Change, NO_CHANGE, later, no_change},
-    part::{Cut, redirects},
+    part::Cut,
     questions,
+    retired::redirects,
     sides::NOTED,
 };
 use crate::identity::{StoreIndex, turn};

@@ -1,0 +1,122 @@
+//! The retired keys of a person who is parted: which records each goes with, and which one comes back.
+
+use std::collections::BTreeSet;
+
+use super::{brought::last_merge, records::Filed, sides::NOTED};
+use base::envelope::PersonKey;
+use store::{Error, Tx};
+
+/// The eldest first: of the keys of a part it is the one that comes back.
+const REDIRECTS: &str = "SELECT r.old_key, r.at, \
+     (SELECT COUNT(*) FROM source_record s WHERE s.person_key = $1 AND s.first_key = r.old_key) \
+     FROM person_redirect r JOIN person p ON p.person_key = r.old_key WHERE r.new_key = $1 ORDER BY p.seq";
+
+/// A key that leads to the person.
+pub(super) struct Retired {
+    key: String,
+    /// The time of the merge that retired it.
+    at: i64,
+    /// The ids of the records that it had then.
+    noted: BTreeSet<String>,
+    /// Some record of the person got it first. None did if a split made it.
+    is_first: bool,
+}
+
+impl Retired {
+    /// Whether it is one of the records that the key goes with. First keys go before notes: a stranger's record that a split had left
+    /// with the key is noted too.
+    fn has(&self, filed: &Filed) -> bool {
+        if self.is_first { filed.first_key == self.key } else { self.noted.contains(&filed.id) }
+    }
+
+    /// Whether its records are in this part, and none of them in the other.
+    fn is_of(&self, part: &[Filed], rest: &[Filed]) -> bool {
+        part.iter().any(|filed| self.has(filed)) && !rest.iter().any(|filed| self.has(filed))
+    }
+}
+
+/// Retired keys that lead to a person, the eldest first.
+pub(super) async fn redirects(tx: &mut Tx, key: &PersonKey) -> Result<Vec<Retired>, Error> {
+    let mut all = Vec::new();
+    for row in tx.read(REDIRECTS, &[key.as_str().into()]).await? {
+        let merge = last_merge(tx, row.str(0)).await?;
+        let noted = tx.read(NOTED, &[merge.into()]).await?.iter().map(|record| record.text(0)).collect();
+        all.push(Retired { key: row.text(0), at: row.int(1), noted, is_first: row.int(2) > 0 });
+    }
+    Ok(all)
+}
+
+/// The retired keys that go with a part.
+pub(super) fn retired_of(part: &[Filed], rest: &[Filed], redirects: &[Retired]) -> BTreeSet<String> {
+    redirects.iter().filter(|old| old.is_of(part, rest)).map(|old| old.key.clone()).collect()
+}
+
+/// The retired key that comes back, in the place of its part. Where both have one, the merge that came last is the one that ends:
+/// the other part had gone by the surviving key before it.
+pub(super) fn own_keys(one: &[Filed], other: &[Filed], redirects: &[Retired]) -> (Option<String>, Option<String>) {
+    let (first, second) = (own_key(one, other, redirects), own_key(other, one, redirects));
+    let key = |old: &Retired| old.key.clone();
+    if first.map(|old| old.at) >= second.map(|old| old.at) { (first.map(key), None) } else { (None, second.map(key)) }
+}
+
+/// The retired key under which a part was known: the eldest that goes with it, if the part has nothing from before that merge but
+/// what came with its keys. A record that came since has the surviving key as its first, whoever it speaks of; so has one that came
+/// during an earlier merge of the two, which only the note tells.
+fn own_key<'r>(part: &[Filed], rest: &[Filed], redirects: &'r [Retired]) -> Option<&'r Retired> {
+    let own: Vec<&Retired> = redirects.iter().filter(|old| old.is_of(part, rest)).collect();
+    let is_own = |filed: &Filed| own.iter().any(|old| old.key == filed.first_key || old.noted.contains(&filed.id));
+    own.iter().find(|old| part.iter().all(|filed| is_own(filed) || filed.linked_at > old.at)).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Its id is its first key and its time, such as `A5`.
+    fn filed((key, linked_at): (&str, i64)) -> Filed {
+        Filed { id: format!("{key}{linked_at}"), name: String::new(), first_key: key.to_owned(), linked_at, is_new: false }
+    }
+
+    fn retired(key: &str, at: i64, noted: &[&str]) -> Retired {
+        Retired { key: key.to_owned(), at, noted: noted.iter().copied().map(str::to_owned).collect(), is_first: true }
+    }
+
+    /// Named with a record that had come since, B did not get its key back, and A could lose its own to B.
+    #[test]
+    fn records_since_its_merge_do_not_keep_a_key_retired() {
+        let redirects = [retired("B", 10, &[]), retired("C", 20, &[])];
+        let rest = [("A", 1), ("C", 3)].map(filed);
+        for (other, key) in [(("A", 25), Some("B")), (("A", 15), Some("B")), (("A", 5), None), (("C", 4), None)] {
+            assert_eq!(own_keys(&[("B", 2), other].map(filed), &rest, &redirects).0.as_deref(), key, "{other:?}");
+        }
+        assert_eq!(own_keys(&[filed(("A", 25))], &rest, &redirects), (None, None));
+        // A's first record has no say, as a settlement that goes along. C must not get A's key, whichever part is named.
+        let (hers, his) = ([("B", 2), ("A", 15)].map(filed), [filed(("C", 3))]);
+        assert_eq!(own_keys(&hers, &his, &redirects), (None, Some("C".to_owned())));
+        assert_eq!(own_keys(&his, &hers, &redirects), (Some("C".to_owned()), None));
+    }
+
+    /// A record of B came while the two were one. After a split and a second merge it kept B retired, and B's person took A.
+    #[test]
+    fn a_key_comes_back_from_its_second_merge() {
+        let redirects = [retired("B", 20, &["B2", "A15"])];
+        let all = [("A", 1), ("A", 15), ("B", 2)].map(filed);
+        // Also if that record was A's, and the first split a mistake.
+        for place in [1, 2] {
+            let (rest, part) = all.split_at(place);
+            assert_eq!(own_keys(part, rest, &redirects).0.as_deref(), Some("B"), "{place}");
+        }
+    }
+
+    /// No record has it as its first key, so it stayed retired and led to the other person.
+    #[test]
+    fn a_key_that_a_split_made_goes_with_its_noted_records() {
+        let redirects = [Retired { is_first: false, ..retired("N", 20, &["A2", "A3"]) }];
+        let all = [("A", 1), ("A", 2), ("A", 3)].map(filed);
+        for (place, key) in [(1, Some("N")), (2, None)] {
+            let (rest, part) = all.split_at(place);
+            assert_eq!(own_keys(part, rest, &redirects).0.as_deref(), key, "{place}");
+            assert_eq!(retired_of(part, rest, &redirects).first().map(String::as_str), key, "{place}");
+        }
+    }
+}
