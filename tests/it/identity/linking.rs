@@ -470,6 +470,8 @@ pub(super) async fn a_split_is_taken_back(database: &Database) {
     let undone = desk.undo(&part.change, "one paper, one person").await.unwrap();
     assert_eq!((&undone.person_key, &undone.other_key, undone.records), (&first, &part.split_key, 1));
     assert!(owners(&desk.store).await.values().all(|owner| owner == first.as_str()));
+    let split = desk.index.change(&part.change).await.unwrap();
+    assert_eq!(desk.index.joined_records(&split).await.unwrap().len(), 1, "the console showed no record on its side");
     let again = desk.split(&first, &["a/1".to_owned()], "two after all").await.unwrap();
     assert_eq!(again.split_key, part.split_key, "the key of the first split stayed retired, and b/1 took the other's");
     invariants(&desk.store).await;

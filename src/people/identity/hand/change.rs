@@ -1,5 +1,7 @@
 //! The merges and splits that persons have been through, and which of them rest on one another.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -63,6 +65,9 @@ const ABOUT: &str = "(SELECT i.id FROM identity_event i WHERE i.person_key IN (S
 /// Decisions of humans that stand: what took something back, and what was taken back, cancel one another.
 const BY_HAND: &str = "e.undone = '' AND e.undoes = '' AND (e.id LIKE 'split:%' OR e.kind = 'person.merged' \
      AND EXISTS (SELECT 1 FROM person_redirect r WHERE r.old_key = e.other_key AND r.reason = 'hand'))";
+/// The records that the first merge of two keys since a time moved.
+const JOINED: &str = "SELECT m.id FROM identity_moved m WHERE m.kind = 'record' AND m.change = (SELECT e.id FROM identity_event e \
+     WHERE e.other_key = $2 AND COALESCE(e.person_key = $1 AND e.kind = 'person.merged' AND e.at >= $3, FALSE) ORDER BY e.at LIMIT 1)";
 
 impl StoreIndex {
     /// The merges and splits of a person under all its keys, the newest first.
@@ -85,6 +90,16 @@ impl StoreIndex {
         let sql = format!("SELECT {COLUMNS} FROM identity_event e WHERE e.id = $1");
         let rows = self.store.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
         rows.first().map(Change::of).ok_or_else(no_change)
+    }
+
+    /// The ids of the records that came with the other key: by this merge, or by the one that ended this split. None where no merge
+    /// has noted them.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn joined_records(&self, change: &Change) -> Result<BTreeSet<String>, Error> {
+        let args = [Arg::from(change.person_key.as_str()), Arg::from(change.other_key.as_str()), Arg::Int(change.at)];
+        Ok(self.store.read(JOINED, &args).await?.iter().map(|row| row.text(0)).collect())
     }
 
     /// Decisions of humans that rest on a change and are taken back before it, the newest first.

@@ -249,9 +249,11 @@ async fn sides(console: &Console, lang: Lang, change: &Change) -> Result<Vec<Vec
     if one.key != other.key {
         return Ok(vec![row(&one.key, one.records.iter().collect()), row(&other.key, other.records.iter().collect())]);
     }
-    // One person now: its records tell by the key that they got first who they were.
-    let (theirs, own): (Vec<&Filed>, Vec<&Filed>) =
-        one.records.iter().partition(|filed| filed.first_key == change.other_key.as_str());
+    // One person now. Who they were is noted with the merge; else the key that a record got first must tell.
+    let noted = index.joined_records(change).await.map_err(failed)?;
+    let (theirs, own): (Vec<&Filed>, Vec<&Filed>) = one.records.iter().partition(|filed| {
+        if noted.is_empty() { filed.first_key == change.other_key.as_str() } else { noted.contains(&filed.id) }
+    });
     Ok(vec![row(&change.person_key, own), row(&change.other_key, theirs)])
 }
 
