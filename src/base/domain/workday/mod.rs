@@ -134,7 +134,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         load(&dir.path().join("none")).unwrap();
         let text = "[[holidays]]\nname = \"元旦\"\nfrom = 2029-01-01\nto = 2029-01-03\nworked = [2029-01-06]\n";
-        std::fs::write(dir.path().join("2029.toml"), text).unwrap();
+        let rest =
+            ["05", "10"].map(|month| format!("[[holidays]]\nname = \"x\"\nfrom = 2029-{month}-01\nto = 2029-{month}-03\n"));
+        std::fs::write(dir.path().join("2029.toml"), [text, &rest.concat()].concat()).unwrap();
         load(dir.path()).unwrap();
         assert!(!is_workday(date!(2029 - 01 - 03)) && is_workday(date!(2029 - 01 - 06)) && is_noticed(2029));
         assert!(is_provisional(date!(2027 - 12 - 30), "2029-01-05"), "2028 lies between");
@@ -143,6 +145,8 @@ mod tests {
             ("2030.toml", "[[holidays]]\nname = \"x\"\nfrom = 2029-12-31\nto = 2030-01-03\n", "2030"),
             ("2030.toml", "[[holidays]]\nname = \"x\"\nfrom = 2030-01-03\nto = 2030-01-01\n", "from"),
             ("2030.toml", "[[holidays]]\nname = \"x\"\nfrom = 2030-01-01\nto = 2030-01-03\nworked = [2030-01-07]\n", "weekend"),
+            // It was taken for the whole year, and the National Day was worked.
+            ("2030.toml", "[[holidays]]\nname = \"x\"\nfrom = 2030-01-01\nto = 2030-01-03\n", "2030-05-01, 2030-10-01"),
             ("2030.toml", "", "holidays"),
             ("next.toml", "", "2027.toml"),
         ] {

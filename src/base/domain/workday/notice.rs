@@ -4,11 +4,11 @@
 use std::path::Path;
 
 use serde::Deserialize;
-use time::Date;
+use time::{Date, Month};
 use toml::value::Datetime;
 
 use super::{BAD_YEAR, Year, Years, is_weekend};
-use crate::{domain::date::cn_date, error::Fault};
+use crate::{clock::iso_date, domain::date::cn_date, error::Fault};
 
 macro_rules! years {
     ($($year:literal)*) => {
@@ -82,7 +82,19 @@ fn parse(year: i32, text: &str) -> Result<Year, Vec<Fault>> {
             faults.push(fault);
         }
     }
-    if faults.is_empty() { Ok(days) } else { Err(faults) }
+    if faults.is_empty() { whole(year, days) } else { Err(faults) }
+}
+
+/// A file stands for its whole year: one with just the holiday that was added would make workdays of all the others. These three
+/// days are in every notice.
+fn whole(year: i32, days: Year) -> Result<Year, Vec<Fault>> {
+    let fixed = [Month::January, Month::May, Month::October].map(|month| Date::from_calendar_date(year, month, 1));
+    let missing: Vec<String> = fixed.iter().flatten().filter(|day| !days.contains_key(*day)).map(|day| iso_date(*day)).collect();
+    if missing.is_empty() {
+        return Ok(days);
+    }
+    let lacks = fault(format!("no holiday has {}", missing.join(", ")));
+    Err(vec![lacks.expected("all holidays of the year, also those that the program has")])
 }
 
 /// Writes the days of one holiday into its year.
