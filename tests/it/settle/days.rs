@@ -47,10 +47,13 @@ async fn a_settlement_that_came_later_is_not_reversed(db: Db) {
 }
 
 async fn a_line_of_midnight_is_decided_once(db: Db) {
-    let desk = desk(&db.open().await);
+    let store = db.open().await;
+    let desk = desk(&store);
     desk.settle(&request("v1", json!({}))).await.unwrap();
     assert_eq!([check(&desk, 3, false).await, check(&desk, 4, true).await], [1, 1]);
     assert_eq!(open(&desk).await, ["2017-07-03 HUB_ONLY 600.00"]);
+    // As the released version left it. The decision did nothing then, and the line was never paid.
+    store.write("UPDATE recon_line SET result = 'SITE_ONLY', hub_aid = 0, site_aid = 60000", &[]).await.unwrap();
     desk.decide(KEY, Right::Hub, "the hospital's clock is fast").await.unwrap();
     assert_eq!([check(&desk, 4, true).await, check(&desk, 3, false).await, open(&desk).await.len()], [0, 0, 0]);
     assert_eq!(desk.issue("2017-07").await.unwrap()[0].payable, "600.00");

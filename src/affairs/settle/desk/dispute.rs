@@ -38,6 +38,10 @@ pub const LISTED: i64 = 10_000;
 
 const COLUMNS: &str = "idem_key, institution, settled_on, result, hub_aid, site_aid, state, claim, decision";
 
+/// The released version let the file of another day write `SITE_ONLY`, or that day, over the difference of a line of the desk.
+const AS_COMPARED: &str = "UPDATE recon_line SET settled_on = s.settled_on, result = s.recon, hub_aid = s.aid, site_aid = 0 FROM settlement s \
+     WHERE recon_line.idem_key = $1 AND recon_line.state IN ('open', 'disputed') AND s.idem_key = $1 AND s.recon = 'HUB_ONLY'";
+
 impl Desk {
     /// Differences that nobody has decided, of one institution or of all; the oldest first.
     ///
@@ -74,6 +78,7 @@ impl Desk {
     pub async fn decide(&self, idem_key: &str, right: Right, reason: &str) -> Result<Difference, Error> {
         let institution = self.find_difference(idem_key).await?.institution;
         let mut tx = self.turn(&institution).await?;
+        tx.execute(AS_COMPARED, &[idem_key.into()]).await?;
         let before = self.only(&tx.read(&by_key(), &[idem_key.into()]).await?)?;
         if before.state == "closed" {
             return Err(none().into());
