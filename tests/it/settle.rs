@@ -279,6 +279,15 @@ async fn the_loss_of_a_sale_waits_with_its_line(db: Db) {
     for month in [desk.clearing("2099-01").await.unwrap(), desk.issue("2099-01").await.unwrap()] {
         assert_eq!((month[0].adjusted.as_str(), month[0].payable.as_str()), ("-601.00", "-601.00"), "{}", month[0].state);
     }
+    // The released version paid the loss before its line: a reversal left it, and the sale that came again brought it once more.
+    let sql = "UPDATE aid_sale SET person = (SELECT person FROM settlement WHERE settle_no = $1), \
+               clearing_no = 'QS201707-220105H00001-220105' WHERE settle_no = $1";
+    store.write(sql, &[waiting.as_str().into()]).await.unwrap();
+    desk.reverse(&waiting, "brought back", false, None).await.unwrap();
+    for month in [desk.clearing("2099-02").await.unwrap(), desk.issue("2099-02").await.unwrap()] {
+        assert_eq!((month[0].adjusted.as_str(), month[0].payable.as_str()), ("-4.00", "-4.00"), "{}", month[0].state);
+    }
+    assert!(desk.clearing("2099-03").await.unwrap().is_empty(), "it is taken back once");
 }
 
 async fn a_difference_is_disputed_and_decided(db: Db) {

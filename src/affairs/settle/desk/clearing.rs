@@ -74,6 +74,8 @@ const OPEN_LINE: &str = "SELECT 1 FROM settlement l WHERE l.settle_no = aid_sale
 const ADJUSTED: &str = "CASE WHEN adjusts = 1 THEN aid - COALESCE((SELECT MAX(a.loss) FROM aid_sale a \
      WHERE a.person = settlement.person AND a.institution = settlement.institution AND a.settle_no = settlement.reverses \
      AND a.clearing_no NOT IN ('', 'VOID')), 0) ELSE 0 END";
+/// Of a row of sales, the loss that an earlier statement had and a reversal takes back.
+const RETURNED: &str = "CASE WHEN state = 'returned' THEN loss ELSE 0 END";
 const ISSUED: &str = "SELECT clearing_no, state, institution, county, lines, aid, adjusted, loss FROM aid_statement";
 const NEXT_DAY: &str = "SELECT MIN(settled_on) FROM settlement WHERE settled_on > $1";
 
@@ -114,8 +116,9 @@ impl Desk {
         let waits = format!("CASE WHEN EXISTS ({OPEN_LINE} AND NOT ({READY})) THEN loss ELSE 0 END");
         // Earlier versions left the loss of a sale that was reversed.
         let lost = format!(
-            "SELECT {}, institution, county, CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(SUM(loss - {waits}) AS BIGINT), \
-             CAST(0 AS BIGINT), CAST(SUM({waits}) AS BIGINT) FROM aid_sale WHERE loss > 0 AND clearing_no = '' AND substr(sold_on, 1, 7) <= $1 \
+            "SELECT {}, institution, county, CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(-SUM({RETURNED}) AS BIGINT), \
+             CAST(SUM(loss - {RETURNED} - {waits}) AS BIGINT), CAST(0 AS BIGINT), CAST(SUM({waits}) AS BIGINT) \
+             FROM aid_sale WHERE loss > 0 AND clearing_no = '' AND substr(sold_on, 1, 7) <= $1 \
              AND NOT EXISTS ({OPEN_LINE} AND l.status = 'REVERSED') GROUP BY institution, county",
             number("aid_sale")
         );
@@ -162,7 +165,7 @@ impl Desk {
              CAST(SUM(loss) AS BIGINT), $3, $3 FROM (SELECT clearing_no AS no, institution, county, 1 - adjusts AS lines, \
              aid * (1 - adjusts) AS aid, {ADJUSTED} AS adjusted, 0 AS loss FROM settlement \
              WHERE clearing_no <> '' AND clearing_no >= 'QS' || $2 AND substr(clearing_no, 1, 9) = 'QS' || $2 || '-' \
-             UNION ALL SELECT clearing_no, institution, county, 0, 0, 0, loss FROM aid_sale \
+             UNION ALL SELECT clearing_no, institution, county, 0, 0, -({RETURNED}), loss - {RETURNED} FROM aid_sale \
              WHERE loss > 0 AND clearing_no >= 'QS' || $2 AND substr(clearing_no, 1, 9) = 'QS' || $2 || '-') AS part \
              WHERE true GROUP BY no, institution, county ON CONFLICT (clearing_no) DO NOTHING"
         );

@@ -11,6 +11,13 @@ use crate::settle::BAD_DAY;
 use base::{clock, error::Fault};
 use store::{Arg, Row, Tx};
 
+/// The released version put the loss of a till's sale into a statement while its line still waited. No adjustment takes that back, so
+/// it gets a row of its own for the next statement, under a name that no till can have.
+const RETURN_LOSS: &str = "INSERT INTO aid_sale (institution, till, seq, request_hash, person, county, state, reason, settle_no, aid, loss, \
+     late, sold_on, sold_at, at, clearing_no, after_gap) \
+     SELECT institution, till || '-R', seq, '', person, county, 'returned', '', '', 0, loss, 0, $3, sold_at, at, '', 0 FROM aid_sale \
+     WHERE person = $1 AND settle_no = $2 AND clearing_no NOT IN ('', 'VOID')";
+
 /// Who takes a settlement back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Right {
@@ -95,6 +102,9 @@ impl Desk {
         // Nor does the county bear what a till gave beyond the policy.
         let sql = "UPDATE aid_sale SET clearing_no = 'VOID' WHERE loss > 0 AND clearing_no = '' AND settle_no = $1";
         tx.execute(sql, &[settle_no.into()]).await?;
+        if right != Right::Adjustment {
+            tx.execute(RETURN_LOSS, &[key[0].clone(), settle_no.into(), twin.settled_on.as_str().into()]).await?;
+        }
         // The visit may be settled again, and then otherwise.
         for change in ["DELETE FROM presettlement", "UPDATE aid_visit SET state = 'REVERSED'"] {
             let visit = "WHERE (institution, visit_no) IN (SELECT institution, visit_no FROM settlement WHERE settle_no = $1)";
