@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{
-    Answer, Taken, bearing, read,
+    Answer, Taken, bearing, kept, read,
     write::{Refused, Work},
 };
 use crate::exchange::{
@@ -49,20 +49,18 @@ pub(super) async fn known(
         let closed = row.text(6) == "CLOSED";
         let mut subjects: Vec<Subject> = if closed { Vec::new() } else { books.open(&row.text(5))? };
         let asked = usize::try_from(row.int(2)).ok().filter(|member| *member < subjects.len());
-        let mut query = Query {
+        let kinds = serde_json::from_str::<Value>(&row.text(7)).unwrap_or_default()["kinds"].clone();
+        let answer = if row.text(4).is_empty() { None } else { Some(kept::open(books, row.str(4), &kinds)?) };
+        let query = Query {
             request_no: row.text(1),
-            kinds: serde_json::from_str::<Value>(&row.text(7)).unwrap_or_default()["kinds"].clone(),
+            kinds,
             as_of: row.text(8),
             asked: asked.map(|member| subjects.swap_remove(member)),
-            answer: if row.text(4).is_empty() { None } else { Some(books.open(&row.text(4))?) },
+            answer,
             sealed: row.text(4),
             has_fault: !row.text(9).is_empty(),
             state: if closed { "CANCELLED".to_owned() } else { row.text(3) },
         };
-        // An earlier version may have kept more of it: the same again is no correction.
-        if let Some(answer) = &mut query.answer {
-            read::cut(answer, &query.kinds);
-        }
         queries.insert(row.text(0), query);
     }
     Ok(queries)

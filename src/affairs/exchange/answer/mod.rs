@@ -7,6 +7,7 @@ mod bearing;
 mod fields;
 pub mod item;
 mod judge;
+pub(super) mod kept;
 mod read;
 pub mod refusal;
 mod write;

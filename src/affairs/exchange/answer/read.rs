@@ -96,7 +96,7 @@ pub(super) fn subject(value: &Value) -> Result<Subject, Fault> {
     })
 }
 
-fn account(value: &Value, at: usize) -> Result<Account, Fault> {
+pub(super) fn account(value: &Value, at: usize) -> Result<Account, Fault> {
     let fields = Fields::of(value, format!("/answers/{at}"), &ACCOUNT)?;
     let number = fields.text("account_no")?.or(fields.text("account_tail4")?).unwrap_or_default();
     let tail: Vec<char> = number.chars().rev().take(4).collect();
@@ -143,7 +143,7 @@ fn is_nothing(amount: Option<&String>) -> bool {
     amount.is_none_or(|amount| amount == "0.00")
 }
 
-fn is_blank(account: &Account) -> bool {
+pub(super) fn is_blank(account: &Account) -> bool {
     account.account_tail4.trim_matches('0').is_empty()
         && is_nothing(account.balance.as_ref())
         && is_nothing(account.wealth_value.as_ref())

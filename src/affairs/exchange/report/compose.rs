@@ -11,6 +11,7 @@ use crate::exchange::{
     answer::{
         Answer,
         item::{DEATH, MONEY},
+        kept,
     },
     book::Books,
     roll::means,
@@ -128,11 +129,12 @@ pub(super) fn compose(books: &Books, head: &Row, queries: &[&Row]) -> Result<Val
     if let Some(declared) = told.get_mut("declared").and_then(Value::as_object_mut) {
         *declared = by_code(std::mem::take(declared));
     }
+    let request: Value = serde_json::from_str(&head.text(4)).unwrap_or_default();
     let (mut answers, mut missing) = (Vec::new(), BTreeMap::<String, Vec<Value>>::new());
     for row in queries {
         let (provider, member) = (row.text(0), row.int(1));
         if row.text(2) == "ANSWERED" {
-            let answer = books.open::<Answer>(&row.text(4))?;
+            let answer = kept::open(books, row.str(4), &request["kinds"])?;
             if answer.outcome == "PARTIAL" {
                 let why = json!({ "member": member, "state": "ANSWERED", "code": "", "outcome": "PARTIAL" });
                 missing.entry(provider.clone()).or_default().push(why);
@@ -148,7 +150,6 @@ pub(super) fn compose(books: &Books, head: &Row, queries: &[&Row]) -> Result<Val
     for said in &answers {
         found.add(&said.provider, said.member, &said.answer);
     }
-    let request: Value = serde_json::from_str(&head.text(4)).unwrap_or_default();
     // Of a kind that was not asked for nobody can say that there is nothing.
     found.by_kind.retain(|code, sum| !sum.is_zero() || is_asked(&request, code));
     let missing: Vec<Value> =

@@ -9,7 +9,7 @@ mod view;
 use serde_json::{Value, json};
 
 use super::{
-    answer::Answer,
+    answer::kept,
     book::{Books, TRIES, entry},
 };
 use base::clock;
@@ -68,7 +68,7 @@ async fn issue(books: &Books, request_no: &str, version: i64) -> Result<bool, Er
     let report_no = format!("{request_no}-R{}", version + 1);
     let turns = turns(&queries);
     let mut body = compose(books, head, &turns.iter().map(|turns| in_force(turns)).collect::<Vec<_>>())?;
-    body["appeals"] = appeals(books, &turns, head.str(0))?;
+    body["appeals"] = appeals(books, &turns, head)?;
     body["corrections"] = corrections(&mut tx, request_no, version).await?;
     body["report_no"] = report_no.as_str().into();
     body["request_no"] = request_no.into();
@@ -104,24 +104,22 @@ fn in_force(turns: &[Row]) -> &Row {
 }
 
 /// What came of each second query: another answer, the same, or none. A second answer is about another day than the request.
-fn appeals(books: &Books, turns: &[&[Row]], first_day: &str) -> Result<Value, Error> {
+fn appeals(books: &Books, turns: &[&[Row]], head: &Row) -> Result<Value, Error> {
+    let request: Value = serde_json::from_str(head.str(4)).unwrap_or_default();
+    let said = |row: &Row| kept::open(books, row.str(4), &request["kinds"]);
     let mut told = Vec::new();
     for turns in turns.iter().filter(|turns| turns.len() > 1) {
         let newest = &turns[turns.len() - 1];
         let before = in_force(&turns[..turns.len() - 1]);
         let result = match (newest.text(2) == "ANSWERED", before.text(2) == "ANSWERED") {
             (false, _) => "NO_ANSWER",
-            (true, true) if said(books, newest)?.agrees(&said(books, before)?) => "CONFIRMED",
+            (true, true) if said(newest)?.agrees(&said(before)?) => "CONFIRMED",
             (true, _) => "CHANGED",
         };
-        let as_of = Some(in_force(turns).str(7)).filter(|day| !day.is_empty()).unwrap_or(first_day);
+        let as_of = Some(in_force(turns).str(7)).filter(|day| !day.is_empty()).unwrap_or(head.str(0));
         told.push(json!({ "provider": newest.text(0), "member": newest.int(1), "result": result, "as_of": as_of }));
     }
     Ok(Value::Array(told))
-}
-
-fn said(books: &Books, row: &Row) -> Result<Answer, Error> {
-    books.open(&row.text(4))
 }
 
 /// Whose answers have taken the place of others since the version before this one.

@@ -1,0 +1,74 @@
+//! An answer out of the store, in the form in which it would be kept today.
+//!
+//! The released version kept codes and amounts as the bank wrote them, and more than was asked for. Beside an answer of today the
+//! same again would be a correction, and a joint account two.
+
+use serde_json::{Value, json};
+
+use super::{Account, Answer, read};
+use crate::exchange::book::Books;
+use store::Error;
+
+/// Opens a stored answer. `kinds` are those of its request.
+pub(in crate::exchange) fn open(books: &Books, sealed: &str, kinds: &Value) -> Result<Answer, Error> {
+    books.open(sealed).map(|answer| renewed(answer, kinds))
+}
+
+/// What is not understood today stays as it was taken.
+fn renewed(mut answer: Answer, kinds: &Value) -> Answer {
+    let has_wealth = read::is_asked(kinds, "WEALTH");
+    for kept in &mut answer.answers {
+        let Ok(today) = read::account(&json!(kept), 0) else { continue };
+        // Where the value of a product was left out, nothing tells whether its balance is that value.
+        let (balance, wealth_value) = if has_wealth { (today.balance, today.wealth_value) } else { (kept.balance.take(), None) };
+        *kept = Account { account_tail4: std::mem::take(&mut kept.account_tail4), balance, wealth_value, ..today };
+    }
+    if matches!(answer.outcome.as_str(), "NONE" | "MISMATCH") {
+        answer.answers.retain(|account| !read::is_blank(account));
+    }
+    read::cut(&mut answer, kinds);
+    answer
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn told(outcome: &str, account: &Value) -> Value {
+        let subject = json!({ "name": "王建国", "id_type": "01", "id_number": "220171197001010053" });
+        json!({ "query_no": "Q-1", "subject": subject, "outcome": outcome, "answers": [account] })
+    }
+
+    fn taken(told: &Value, kinds: &Value) -> Answer {
+        let mut answer = read::read(told, &["DEPOSIT".to_owned(), "WEALTH".to_owned()]).unwrap();
+        read::cut(&mut answer, kinds);
+        answer
+    }
+
+    /// A joint account of the type `01` counted twice when the answers about its owners came before and after the upgrade.
+    #[test]
+    fn what_the_released_version_kept_is_what_the_bank_says_again() {
+        let kinds = json!(["DEPOSIT", "WEALTH"]);
+        for (outcome, account) in [
+            ("FOUND", json!({ "account_no": "4567", "account_type": "01", "balance": "5.00", "joint": true })),
+            ("FOUND", json!({ "account_type": "活期", "account_status": "正常", "currency": "156", "balance": "5.00" })),
+            ("FOUND", json!({ "account_type": "4", "balance": "5.00", "wealth_value": "5.00" })),
+            ("FOUND", json!({ "balance": "5.00", "large_outflows": [{ "date": "2017-03-01", "amount": "50000" }] })),
+            ("NONE", json!({ "account_no": "0000", "balance": "0.00" })),
+        ] {
+            let told = told(outcome, &account);
+            assert_eq!(renewed(serde_json::from_value(told.clone()).unwrap(), &kinds), taken(&told, &kinds), "{account}");
+        }
+    }
+
+    #[test]
+    fn no_money_is_lost_of_what_is_kept_today_or_not_understood() {
+        let product = json!({ "account_no": "6228 567", "account_type": "4", "balance": "5.00", "wealth_value": "7.00" });
+        for kinds in [json!(["DEPOSIT"]), json!(["WEALTH"]), json!(["DEPOSIT", "WEALTH"])] {
+            let today = taken(&told("FOUND", &product), &kinds);
+            assert_eq!(renewed(today.clone(), &kinds), today, "{kinds}");
+        }
+        let odd: Answer = serde_json::from_value(told("NONE", &json!({ "account_type": "A", "balance": "5.00" }))).unwrap();
+        assert_eq!(renewed(odd.clone(), &json!(["DEPOSIT"])), odd);
+    }
+}
