@@ -132,6 +132,11 @@ pub async fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken)
 
 async fn lane(hub: Arc<Hub>, code: String, provider: Option<Arc<dyn Provider>>, cancel: CancellationToken) {
     let books = hub.books();
+    if let Some(source) = books.roll.find(&code)
+        && let Err(error) = hub.mailboxes().name_queries(&code, &source.partner).await
+    {
+        tracing::warn!(code = %error.fault().code, "queries that an earlier version left in a mailbox are looked for at the next start");
+    }
     while !cancel.is_cancelled() {
         match drive::lane(&books, &hub.agreements, &code, provider.clone(), clock::millis()).await {
             // There may be more.

@@ -1,9 +1,9 @@
 //! A query of a verification that lies in a mailbox has not left yet: it is shown only while its authorisation holds, its
 //! request is not closed, and an agreement covers the division that asked.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::Letter;
+use super::{Letter, Mailboxes};
 use base::{
     clock,
     govern::{Agreements, agreement::Agreement},
@@ -12,6 +12,30 @@ use store::{Arg, Error, Store};
 
 /// The type of such events.
 const QUERY: &str = "asset-query.event";
+/// Deliveries that are opened at once.
+const PAGE: u32 = 1000;
+
+impl Mailboxes {
+    /// Notes under which delivery each query of a provider waits for its partner, where the released version has not. Without that
+    /// a query that is withheld is not taken back, and its report waits for the deadline and blames the provider.
+    pub async fn name_queries(&self, provider: &str, partner: &str) -> Result<(), Error> {
+        let unnamed =
+            "SELECT 1 FROM verification_query WHERE state = 'ACKED' AND provider = $1 AND file = '' AND delivery_id = '' LIMIT 1";
+        let name = "UPDATE verification_query SET delivery_id = m.delivery_id \
+                    FROM (SELECT value ->> 0 AS number, CAST(value ->> 1 AS BIGINT) AS place FROM {rows}) AS r, mailbox m \
+                    WHERE query_no = r.number AND m.partner = $2 AND m.cursor = r.place AND verification_query.delivery_id = ''";
+        let (mut after, mut more) = (0, !self.store.read(unnamed, &[provider.into()]).await?.is_empty());
+        while more {
+            let page = self.read(partner, after, PAGE).await?;
+            let Some(last) = page.letters.last() else { break };
+            (after, more) = (last.cursor, page.more);
+            let rows: Value =
+                page.letters.iter().filter_map(|one| query_no(&one.body).map(|no| json!([no, one.cursor]))).collect();
+            self.store.write(name, &[rows.to_string().into(), partner.into()]).await?;
+        }
+        Ok(())
+    }
+}
 
 impl Letter {
     /// Whether it is a query of a division that no agreement of its partner covers today. Its event does not tell: a bank is shown
@@ -58,7 +82,10 @@ fn query_no(body: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use base::govern::{example, keys::GovernKeys};
+    use base::{
+        config::keys::Keys,
+        govern::{example, keys::GovernKeys},
+    };
 
     use super::*;
 
@@ -79,11 +106,30 @@ mod tests {
         }
         for (state, expected) in [("REPORTED", false), ("CLOSED", true)] {
             store.write("UPDATE verification SET state = $1", &[state.into()]).await.unwrap();
-            let body = serde_json::json!({ "type": QUERY, "subject": "Q" }).to_string();
+            let body = json!({ "type": QUERY, "subject": "Q" }).to_string();
             let mut letters = [Letter { cursor: 1, body, unauthorised: false, division: None }];
             mark(&store, &mut letters).await.unwrap();
             assert_eq!(letters[0].unauthorised, expected, "{state}");
         }
+    }
+
+    /// After an upgrade the report of a household that had revoked waited for a query that its bank could not see.
+    #[tokio::test]
+    async fn a_query_that_the_released_version_laid_there_learns_its_delivery() {
+        let dir = tempfile::tempdir().unwrap();
+        let boxes = Mailboxes::new(Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        for sql in [
+            "INSERT INTO mailbox_head (partner, cursor, acknowledged) VALUES ('bank', 1, 0)",
+            "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
+             next_at, attempts, sent_at, answered_at) VALUES ('Q', 'HD1', 0, 'ICBC', 'ACKED', '', '', '', 0, 0, 1, 0, 0)",
+        ] {
+            boxes.store.write(sql, &[]).await.unwrap();
+        }
+        let body = boxes.keys.seal(json!({ "type": QUERY, "subject": "Q" }).to_string().as_bytes());
+        let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('bank', 1, 'D', 9, $1, 0)";
+        boxes.store.write(sql, &[body.into()]).await.unwrap();
+        boxes.name_queries("ICBC", "bank").await.unwrap();
+        assert_eq!(boxes.store.read("SELECT delivery_id FROM verification_query", &[]).await.unwrap()[0].text(0), "D");
     }
 
     /// A bank that was left with one city could still fetch names and numbers from the others.
