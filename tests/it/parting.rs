@@ -5,6 +5,7 @@ mod matters;
 mod renumbered;
 mod replayed;
 mod town;
+mod unnoted;
 mod verdicts;
 
 use std::sync::Arc;

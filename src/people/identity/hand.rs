@@ -13,6 +13,7 @@ mod records;
 mod retired;
 mod sides;
 mod undo;
+mod unnoted;
 
 pub use change::{Change, NO_CHANGE};
 pub use correct::NO_CORRECTION;

@@ -19,7 +19,7 @@ use super::{
 use rows::{claims, links, moved, names, numbers, persons, recast, retired, review_row, said, statements};
 use store::{Arg, Error, Rows, Tx};
 
-pub(super) use rows::{golden_rows, retired_row};
+pub(super) use rows::{golden_rows, retired_row, review_id};
 
 const ADD_PERSONS: &str = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \
      SELECT value ->> 0, 'active', value ->> 1, 1, $2, CAST(value ->> 2 AS BIGINT), \

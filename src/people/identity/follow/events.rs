@@ -13,13 +13,17 @@ const EVENTS: &str = "SELECT e.person_key, e.event_id, e.records FROM {rows} CRO
      WHERE e.person_key = value ->> 0 AND e.records <> ''";
 const RECORDS: &str = "SELECT person_key, reference_id, system FROM source_record WHERE person_key IN ($1, $2)";
 const OWNER: &str = "SELECT person_key FROM source_record WHERE reference_id >= $1 AND reference_id < $2";
-const NEWS: &str = "SELECT s.person_key, h.event_id FROM source_record s CROSS JOIN said h \
+const NEWS: &str = "SELECT s.person_key, h.event_id, s.reference_id FROM source_record s CROSS JOIN said h \
      WHERE h.reference_id = s.reference_id AND s.person_key IN ($1, $2)";
 /// All words of the facts that name one of the keys.
 const WORDS: &str = "WITH named AS (SELECT f.object_id, f.event_id, f.system FROM (SELECT value ->> 0 AS k FROM {rows}) g \
         CROSS JOIN fact_link l CROSS JOIN fact f WHERE l.kind = 'person' AND l.value = g.k AND f.object_id = l.object_id) \
      SELECT object_id, event_id, system FROM named \
      UNION SELECT n.object_id, p.event_id, n.system FROM named n CROSS JOIN object_past p WHERE p.object_id = n.object_id";
+/// The households and cases of those facts, each in its system.
+const TIES: &str = "SELECT f.object_id, f.system || '/' || t.kind || '/' || t.value FROM (SELECT value ->> 0 AS k FROM {rows}) g \
+     CROSS JOIN fact_link l CROSS JOIN fact f CROSS JOIN fact_link t WHERE l.kind = 'person' AND l.value = g.k \
+     AND f.object_id = l.object_id AND t.object_id = l.object_id AND COALESCE(t.kind IN ('household', 'case') AND t.gone = 0, FALSE)";
 
 /// In the place of marks, where an earlier version of the hub has noted none.
 const UNKNOWN: &str = "?";
@@ -105,7 +109,7 @@ pub(super) async fn strays(tx: &mut Tx, person: &str) -> Result<Vec<String>, Err
 }
 
 /// Whose the events without marks are: of whom alone they brought news, whom alone their system knows, or of whom alone another word of
-/// their object brought news.
+/// their object, household or case brought news.
 async fn infer(tx: &mut Tx, two: &Two<'_>, events: &[Row], records: &[Row]) -> Result<BTreeMap<String, usize>, Error> {
     if events.iter().all(|row| !row.str(2).contains(UNKNOWN)) {
         return Ok(BTreeMap::new());
@@ -114,12 +118,49 @@ async fn infer(tx: &mut Tx, two: &Two<'_>, events: &[Row], records: &[Row]) -> R
     let by_news = sole(news.iter().map(|row| (row.str(1), two.side(row.str(0)))));
     let by_system = sole(records.iter().map(|row| (row.str(2), two.side(row.str(0)))));
     let by_object = sole(words.iter().filter_map(|row| Some((row.str(0), *by_news.get(row.str(1))?))));
-    let of_facts =
-        words.iter().filter_map(|row| Some((row.str(1), *by_system.get(row.str(2)).or_else(|| by_object.get(row.str(0)))?)));
+    let ties = tx.read(TIES, &two.keys()).await?;
+    let by_tie = sole(spread(signs(two, [events, records, &news, &words]), &ties).into_iter());
+    let of_facts = words.iter().filter_map(|row| {
+        let side = by_system.get(row.str(2)).or_else(|| by_object.get(row.str(0))).or_else(|| by_tie.get(row.str(0)))?;
+        Some((row.str(1), *side))
+    });
     // One that names both may have brought news of one only.
     let of_one = sole(events.iter().map(|row| (row.str(1), two.side(row.str(0)))));
     let all = of_facts.chain(by_news).filter(|(event, _)| of_one.contains_key(event));
     Ok(all.map(|(event, side)| (event.to_owned(), side)).collect())
+}
+
+/// Objects, and of whom their words brought news. They may be of both where a word names two keys, or where their system has a record
+/// of which no fact brought news: that one may be in any household.
+fn signs<'r>(two: &Two<'_>, [events, records, news, words]: [&'r [Row]; 4]) -> BTreeSet<(&'r str, usize)> {
+    let of_facts: BTreeSet<&str> = words.iter().map(|row| row.str(1)).collect();
+    let placed: BTreeSet<&str> = news.iter().filter(|row| of_facts.contains(row.str(1))).map(|row| row.str(2)).collect();
+    let unsure: BTreeSet<&str> = records.iter().filter(|row| !placed.contains(row.str(1))).map(|row| row.str(2)).collect();
+    let told: BTreeSet<(&str, usize)> = news.iter().map(|row| (row.str(1), two.side(row.str(0)))).collect();
+    let mut seen = BTreeSet::new();
+    let twice: BTreeSet<&str> = events.iter().map(|row| row.str(1)).filter(|event| !seen.insert(*event)).collect();
+    let mut signs = BTreeSet::new();
+    for word in words {
+        let is_of_both = unsure.contains(word.str(2)) || twice.contains(word.str(1));
+        signs.extend((0..2).filter(|side| is_of_both || told.contains(&(word.str(1), *side))).map(|side| (word.str(0), side)));
+    }
+    signs
+}
+
+/// Gives the sides of each object to all that households and cases tie to it.
+fn spread<'r>(mut sided: BTreeSet<(&'r str, usize)>, ties: &'r [Row]) -> BTreeSet<(&'r str, usize)> {
+    loop {
+        let before = sided.len();
+        for (tie, side) in ties.iter().flat_map(|tie| [(tie, 0), (tie, 1)]) {
+            let ends = [(tie.str(0), side), (tie.str(1), side)];
+            if ends.iter().any(|end| sided.contains(end)) {
+                sided.extend(ends);
+            }
+        }
+        if sided.len() == before {
+            return sided;
+        }
+    }
 }
 
 /// What stands on one side only.

@@ -23,6 +23,7 @@ impl StoreIndex {
     pub async fn nameless_along(&self, tx: &mut Tx, key: &PersonKey, records: &[String]) -> Result<Vec<String>, Fault> {
         let (key, _) = self.held(tx, key).await?;
         let failed = |error: Error| error.fault();
+        Box::pin(self.note_old_merges(tx, &key)).await.map_err(failed)?;
         let all = self.records_with_words(tx, &key).await.map_err(failed)?;
         let (chosen, _) = parts(all.iter().map(|(filed, _)| filed.clone()).collect(), records)?;
         let ids: BTreeSet<String> = chosen.iter().map(|filed| filed.id.clone()).collect();

@@ -71,6 +71,7 @@ impl StoreIndex {
     ) -> Result<Parted, Fault> {
         let (key, _) = self.held(tx, key).await?;
         let failed = |error: Error| error.fault();
+        Box::pin(self.note_old_merges(tx, &key)).await.map_err(failed)?;
         let filed = records_of(tx, &key).await.map_err(failed)?;
         let redirects = redirects(tx, &key).await.map_err(failed)?;
         let (mut named, rest) = parts(filed, records)?;

@@ -14,7 +14,7 @@ const CURRENT: &str = "UPDATE review_item SET \
 const JOINED: &str = "UPDATE review_item SET decision = 'rejected' WHERE decision = 'joined' AND closed_at = $2 \
      AND id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind <> 'record')";
 const OPEN: &str = "UPDATE review_item SET state = 'open', decision = '', note = '', closed_at = 0 \
-     WHERE decision IN ('accepted', 'corrected') AND closed_at >= $2 AND person_key <> other_key \
+     WHERE decision IN ('accepted', 'corrected') AND person_key <> other_key \
      AND id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind <> 'record') RETURNING reference_id, said_id";
 /// What a record said before the answer made another word count.
 const SAID: &str = "UPDATE source_record SET said_id = COALESCE((SELECT h.said_id FROM said h \
@@ -64,7 +64,7 @@ pub(super) async fn open_again(tx: &mut Tx, change: &Change) -> Result<(), Error
     tx.execute(CURRENT, &back[..1]).await?;
     let when = [id, at.clone()];
     tx.execute(JOINED, &when).await?;
-    for row in tx.read(OPEN, &when).await? {
+    for row in tx.read(OPEN, &when[..1]).await? {
         let word = [row.text(0).into(), row.text(1).into(), at.clone()];
         tx.execute(SAID, &word).await?;
         tx.execute(UNSAID, &word).await?;

@@ -27,15 +27,12 @@ impl StoreIndex {
     ) -> Result<Parts, Error> {
         let all = self.records_with_words(tx, key).await?;
         let noted: BTreeSet<String> = tx.read(NOTED, &[change.id.as_str().into()]).await?.iter().map(|row| row.text(0)).collect();
-        // Merges of before they were noted are known by the keys that their records had.
-        let is_noted = all.iter().any(|(filed, _)| noted.contains(&filed.id));
-        let below = if is_noted { BTreeSet::new() } else { below(tx, change).await? };
         let sql = "SELECT old_key FROM person_redirect WHERE new_key = $1 AND at > $2";
         let joined = tx.read(sql, &[key.as_str().into(), change.at.into()]).await?;
         let joined: BTreeSet<String> = joined.iter().map(|row| row.text(0)).collect();
         let (mut moved, mut stay, mut since) = (Vec::new(), Vec::new(), Vec::new());
         for (filed, said) in all {
-            let went = noted.contains(&filed.id) || below.contains(&filed.first_key);
+            let went = noted.contains(&filed.id);
             let came_since = filed.linked_at > change.at || joined.contains(&filed.first_key);
             match (went, came_since) {
                 (true, _) => moved.push((filed, said)),
@@ -57,16 +54,4 @@ impl StoreIndex {
     fn numbers_with_names(&self, part: &[(Filed, Said)]) -> BTreeSet<String> {
         part.iter().filter(|(_, said)| said.name.is_some()).filter_map(|(_, said)| self.hash_in(said)).collect()
     }
-}
-
-/// The keys that led to a retired one when it retired, and itself.
-async fn below(tx: &mut Tx, change: &Change) -> Result<BTreeSet<String>, Error> {
-    let sql = "SELECT other_key FROM identity_event WHERE kind = 'person.merged' AND person_key = $1 AND at <= $2";
-    let (mut below, mut open) = (BTreeSet::new(), vec![change.other_key.as_str().to_owned()]);
-    while let Some(key) = open.pop() {
-        if below.insert(key.clone()) {
-            open.extend(tx.read(sql, &[key.into(), change.at.into()]).await?.iter().map(|row| row.text(0)));
-        }
-    }
-    Ok(below)
 }

@@ -100,6 +100,7 @@ impl StoreIndex {
 
     async fn unmerge(&self, tx: &mut Tx, change: &Change, key: PersonKey, why: &Why) -> Result<Undone, Fault> {
         let failed = |error: Error| error.fault();
+        Box::pin(self.note_old_merges(tx, &key)).await.map_err(failed)?;
         let mut numbers = brought(tx, &change.id, &key).await.map_err(failed)?;
         let (moved, stay) = self.sides(tx, change, &key, &mut numbers).await.map_err(failed)?;
         if moved.is_empty() || stay.is_empty() {

@@ -111,6 +111,11 @@ pub(in crate::identity) fn retired_row(old: &str, new: &str, why: &str, event: &
     json!({"old": old, "new": new, "why": why, "e": event, "at": at.to_string(), "id": format!("merged:{old}:{at}")})
 }
 
+/// Of its reason, two keys and the hash of a number, as a rule.
+pub(in crate::identity) fn review_id(lore: &Lore, parts: &[&str]) -> String {
+    hex::encode(&lore.keys.hash(b"review", parts)[..16])
+}
+
 /// The id of a review is derived from the question, so that the same question is asked once, whatever was answered.
 pub(super) fn review_row(batch: &Batch<'_>, ask: &Ask<'_>, lore: &Lore) -> Value {
     let (person, other) = (&batch.person(ask.person).key, &batch.person(ask.other).key);
@@ -124,7 +129,7 @@ pub(super) fn review_row(batch: &Batch<'_>, ask: &Ask<'_>, lore: &Lore) -> Value
         false if ask.reason == TWO_NUMBERS && ask.score.is_none() => [ask.reason, ask.asked.id, other.as_str(), hash],
         false => [ask.reason, person.as_str(), other.as_str(), hash],
     };
-    let id = hex::encode(&lore.keys.hash(b"review", &parts)[..16]);
+    let id = review_id(lore, &parts);
     let (asked, score) = (ask.asked, ask.score.as_ref());
     let bits = score.map_or(0, |score| tenths(score.bits));
     let evidence = match is_about_two(ask.reason) {

@@ -1,0 +1,83 @@
+//! Merges of the released version, which noted nothing of what they moved, are taken back and split.
+
+use people::identity::review::{Answer, Item};
+use serde_json::json;
+
+use super::{HOMES, NUMBERS, Town, but, dibao, family, merge, payment, person};
+use crate::store::{Db, on_both};
+
+on_both! {
+    numbers_and_questions_go_back
+    so_they_do_by_a_split
+    a_key_that_a_split_made_comes_back
+    case_and_payment_go_with_their_household
+}
+
+async fn as_released(town: &Town) {
+    for sql in ["DELETE FROM identity_moved", "UPDATE identity_event SET turn = 0", "UPDATE person_event SET records = '?'"] {
+        town.desk.store.write(sql, &[]).await.unwrap();
+    }
+}
+
+/// The question about two namesakes, of whom the second has had the second number and gives another now.
+async fn alike(town: &Town) -> Item {
+    for (system, at) in [("a", 0), ("b", 1)] {
+        town.say(vec![person(system, "m:1", [NUMBERS[at], HOMES[1], ""])]).await;
+    }
+    let alike = town.desk.index.reviews(Some("open"), None, 1).await.unwrap().remove(0);
+    town.say(vec![person("b", "m:1", ["220171201001010140", HOMES[1], ""])]).await;
+    let asked = town.desk.index.reviews(Some("open"), None, 9).await.unwrap().into_iter().find(Item::is_renumbering).unwrap();
+    town.desk.answer(&asked.id, Answer::Accept, "she has had both").await.unwrap();
+    alike
+}
+
+async fn is_as_before(town: &Town, alike: &Item) {
+    assert_eq!(town.desk.index.by_number(NUMBERS[1]).await.unwrap(), Some(town.owner("b/m:1").await));
+    let again = town.desk.index.review(&alike.id).await.unwrap().item;
+    assert_eq!((again.state.as_str(), &again.person_key, &again.other_key), ("open", &alike.person_key, &alike.other_key));
+}
+
+/// Her earlier number went on finding the namesake, and the question stayed accepted.
+async fn numbers_and_questions_go_back(db: Db) {
+    let town = Town::new(db).await;
+    let alike = alike(&town).await;
+    let merged = town.desk.answer(&alike.id, Answer::Accept, "by mistake").await.unwrap().change;
+    as_released(&town).await;
+    town.desk.store.write("UPDATE review_item SET closed_at = 1 WHERE id = $1", &[alike.id.as_str().into()]).await.unwrap();
+    town.desk.undo(&merged, "namesakes").await.unwrap();
+    is_as_before(&town, &alike).await;
+}
+
+async fn so_they_do_by_a_split(db: Db) {
+    let town = Town::new(db).await;
+    let alike = alike(&town).await;
+    merge(&town).await;
+    as_released(&town).await;
+    town.desk.split(&town.owner("a/m:1").await, &["b/m:1".to_owned()], "namesakes").await.unwrap();
+    is_as_before(&town, &alike).await;
+}
+
+/// No record had it as its first key, so the merge could not be taken back.
+async fn a_key_that_a_split_made_comes_back(db: Db) {
+    let town = Town::new(db).await;
+    town.say([("a", 0), ("b", 1)].map(|(system, at)| person(system, "m:1", [NUMBERS[0], HOMES[at], ""])).to_vec()).await;
+    let parted = town.desk.split(&town.owner("a/m:1").await, &["b/m:1".to_owned()], "cousins").await.unwrap();
+    let merged = town.desk.merge(&parted.person_key, &parted.split_key, "by mistake", true).await.unwrap();
+    as_released(&town).await;
+    town.desk.undo(&merged.change, "cousins").await.unwrap();
+    assert_eq!([town.owner("a/m:1").await, town.owner("b/m:1").await], [parted.person_key, parted.split_key]);
+}
+
+/// Where one system knew both, they stayed with the other person.
+async fn case_and_payment_go_with_their_household(db: Db) {
+    let town = Town::new(db).await;
+    town.say(vec![but(family("b", &[("李秀英", "m:3", true)]), &json!({"household_ref": "family:2"}))]).await;
+    town.say(vec![family("b", &[("王芳", "m:1", true)])]).await;
+    let merged = town.desk.merge(&town.owner("b/m:3").await, &town.owner("b/m:1").await, "by mistake", false).await.unwrap();
+    let case = but(dibao(), &json!({"applicant_ref": "m:1", "applicant_name": "王芳"}));
+    let paid = but(payment("b", "m:1"), &json!({"case_no": case.2["case_no"]}));
+    let events = town.say(vec![case, paid]).await;
+    as_released(&town).await;
+    town.desk.undo(&merged.change, "not the same").await.unwrap();
+    town.agrees(&[(&events[0], "b/m:1"), (&events[1], "b/m:1")]).await;
+}
