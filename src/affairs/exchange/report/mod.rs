@@ -116,7 +116,7 @@ fn appeals(books: &Books, turns: &[&[Row]], head: &Row) -> Result<Value, Error> 
             (true, true) if said(newest)?.agrees(&said(before)?) => "CONFIRMED",
             (true, _) => "CHANGED",
         };
-        let as_of = Some(in_force(turns).str(7)).filter(|day| !day.is_empty()).unwrap_or(head.str(0));
+        let as_of = Some(in_force(turns).str(7)).filter(|day| !day.is_empty()).unwrap_or_else(|| head.str(0));
         told.push(json!({ "provider": newest.text(0), "member": newest.int(1), "result": result, "as_of": as_of }));
     }
     Ok(Value::Array(told))
