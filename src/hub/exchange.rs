@@ -131,9 +131,9 @@ pub async fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken)
 }
 
 async fn lane(hub: Arc<Hub>, code: String, provider: Option<Arc<dyn Provider>>, cancel: CancellationToken) {
-    let books = hub.books();
+    let (books, mailboxes) = (hub.books(), hub.mailboxes());
     if let Some(source) = books.roll.find(&code)
-        && let Err(error) = hub.mailboxes().name_queries(&code, &source.partner).await
+        && let Some(Err(error)) = cancel.run_until_cancelled(Box::pin(mailboxes.name_queries(&code, &source.partner))).await
     {
         tracing::warn!(code = %error.fault().code, "queries that an earlier version left in a mailbox are looked for at the next start");
     }

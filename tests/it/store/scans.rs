@@ -154,6 +154,7 @@ async fn what_is_asked_all_day_is_not_looked_for_among_what_is_over() {
         ("hub/doctor/unanswered.rs", "MIN(name)", "(at>? AND at<?)"),
         ("affairs/disclosure/store.rs", "to_date >= $3", "(to_date>?)"),
         ("affairs/settle/window/till/sales.rs", "AS numbers", "(after_gap=? AND institution=? AND till=?)"),
+        ("pipeline/deliver/mailbox/consent.rs", "state = 'ACKED'", "(state=? AND provider=?)"),
     ] {
         let sql = statement(file, words);
         let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await.unwrap();

@@ -19,8 +19,9 @@ impl Mailboxes {
     /// Notes under which delivery each query of a provider waits for its partner, where the released version has not. Without that
     /// a query that is withheld is not taken back, and its report waits for the deadline and blames the provider.
     pub async fn name_queries(&self, provider: &str, partner: &str) -> Result<(), Error> {
-        let unnamed =
-            "SELECT 1 FROM verification_query WHERE state = 'ACKED' AND provider = $1 AND file = '' AND delivery_id = '' LIMIT 1";
+        // `|| ''`: not by the index of files, which has every query that was ever asked without one.
+        let unnamed = "SELECT 1 FROM verification_query WHERE state = 'ACKED' AND provider = $1 AND (file || '') = '' \
+                       AND delivery_id = '' LIMIT 1";
         let name = "UPDATE verification_query SET delivery_id = m.delivery_id \
                     FROM (SELECT value ->> 0 AS number, CAST(value ->> 1 AS BIGINT) AS place FROM {rows}) AS r, mailbox m \
                     WHERE query_no = r.number AND m.partner = $2 AND m.cursor = r.place AND verification_query.delivery_id = ''";
