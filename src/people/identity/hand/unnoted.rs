@@ -28,6 +28,15 @@ const NOTE: &str = "INSERT INTO identity_moved (change, kind, id) SELECT value -
 /// A change, and the kind and id of what it moved.
 type Notes = BTreeSet<(String, &'static str, String)>;
 
+/// A word that gives a number.
+struct Giver<'c> {
+    /// The index has the number from its event, in which other records may give it too.
+    is_first: bool,
+    at: i64,
+    /// What its record has gone through.
+    way: Vec<&'c Change>,
+}
+
 impl StoreIndex {
     /// Notes the records, numbers and sides of questions of those merges of a person that have no notes.
     pub(super) async fn note_old_merges(&self, tx: &mut Tx, key: &PersonKey) -> Result<(), Error> {
@@ -45,8 +54,11 @@ impl StoreIndex {
         let changes: Vec<Change> = rows.iter().map(Change::of).collect();
         let mut notes = self.of_records(tx, key, &changes).await?;
         for question in tx.read(QUESTIONS, &keys).await? {
-            let Some(sides) = self.first_sides(tx, &question).await? else { continue };
             let open: Vec<Change> = changes.iter().filter(|change| was_open(&question, change)).cloned().collect();
+            if !open.iter().any(|change| unnoted.contains(&change.id)) {
+                continue;
+            }
+            let Some(sides) = self.first_sides(tx, &question).await? else { continue };
             for (kind, side) in ["person", "other"].into_iter().zip(&sides) {
                 notes.extend(way(&open, side, |_| false).iter().map(|change| (change.id.clone(), kind, question.text(0))));
             }
@@ -55,30 +67,32 @@ impl StoreIndex {
         write::over(tx, NOTE, notes, &[]).await
     }
 
-    /// A number came with the record that gave it first, unless a split has taken that one: the number may have stayed.
+    /// What the records of a person have gone through, and with them its numbers.
     async fn of_records(&self, tx: &mut Tx, key: &PersonKey, changes: &[Change]) -> Result<Notes, Error> {
         let person = [Arg::from(key.as_str())];
         let (words, numbers) = (tx.read(WORDS, &person).await?, tx.read(NUMBERS, &person).await?);
-        let mut givers = BTreeMap::new();
-        for word in &words {
-            let Some(given) = self.lore.open(word.str(3), word.str(4))?.number else { continue };
-            if let Some(number) = numbers.iter().find(|number| number.str(0) == given.hash && number.str(1) == word.str(1)) {
-                givers.insert(given.hash, (word.text(0), number.int(2)));
-            } else if let Some(number) = numbers.iter().find(|number| number.str(0) == given.hash) {
-                givers.entry(given.hash).or_insert((word.text(0), number.int(2)));
-            }
-        }
-        let (taken, mut notes) = (taken(tx, changes, &words).await?, Notes::new());
-        for filed in records_of(tx, key).await? {
+        let (taken, records) = (taken(tx, changes, &words).await?, records_of(tx, key).await?);
+        let (mut notes, mut ways) = (Notes::new(), BTreeMap::new());
+        for filed in &records {
             let goes = |split: &Change| {
                 split.other_key.as_str() == filed.first_key || taken.contains(&(split.id.clone(), filed.id.clone()))
             };
             let way = way(changes, &filed.first_key, goes);
             notes.extend(way.iter().map(|change| (change.id.clone(), "record", filed.id.clone())));
-            for (hash, (_, since)) in givers.iter().filter(|(_, (record, _))| *record == filed.id) {
-                let merges = way.iter().filter(|change| change.at >= *since).take_while(|change| change.is_merge());
-                notes.extend(merges.map(|change| (change.id.clone(), "number", hash.clone())));
+            ways.insert(filed.id.as_str(), way);
+        }
+        let mut given: BTreeMap<String, Vec<&Row>> = BTreeMap::new();
+        for word in &words {
+            let Some(number) = self.lore.open(word.str(3), word.str(4))?.number else { continue };
+            given.entry(number.hash).or_default().push(word);
+        }
+        for number in &numbers {
+            let mut givers = Vec::new();
+            for word in given.get(number.str(0)).into_iter().flatten() {
+                let way = ways.get(word.str(0)).cloned().unwrap_or_default();
+                givers.push(Giver { is_first: word.str(1) == number.str(1), at: word.int(2), way });
             }
+            notes.extend(bringers(givers, number.int(2)).iter().map(|merge| (merge.id.clone(), "number", number.text(0))));
         }
         Ok(notes)
     }
@@ -106,6 +120,10 @@ fn was_open(question: &Row, change: &Change) -> bool {
 
 /// Splits that made a key, and their records: the events of those were filed under it. One with news of several does not tell.
 async fn taken(tx: &mut Tx, changes: &[Change], words: &[Row]) -> Result<BTreeSet<(String, String)>, Error> {
+    let mut speakers: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for word in words {
+        speakers.entry(word.str(1)).or_default().insert(word.str(0));
+    }
     let (mut seen, mut taken) = (BTreeSet::new(), BTreeSet::new());
     for change in changes {
         if !(seen.insert(change.other_key.as_str()) && change.id.starts_with("split:")) {
@@ -113,7 +131,7 @@ async fn taken(tx: &mut Tx, changes: &[Change], words: &[Row]) -> Result<BTreeSe
         }
         let filed = tx.read(FILED, &[change.other_key.as_str().into()]).await?;
         let filed: BTreeSet<&str> = filed.iter().map(|row| row.str(0)).collect();
-        let is_alone = |word: &Row| words.iter().all(|other| other.str(1) != word.str(1) || other.str(0) == word.str(0));
+        let is_alone = |word: &Row| speakers.get(word.str(1)).is_some_and(|records| records.len() == 1);
         let went = words.iter().filter(|word| word.int(2) <= change.at && filed.contains(word.str(1)) && is_alone(word));
         taken.extend(went.map(|word| (change.id.clone(), word.text(0))));
     }
@@ -132,4 +150,39 @@ fn way<'c>(changes: &'c [Change], first: &str, goes: impl Fn(&Change) -> bool) -
         way.push(change);
     }
     way
+}
+
+/// The merges that took a number along: all who may have given it first came by them. After a split it may have stayed.
+fn bringers(mut givers: Vec<Giver<'_>>, since: i64) -> Vec<&Change> {
+    if givers.iter().any(|giver| giver.is_first) {
+        givers.retain(|giver| giver.is_first);
+    }
+    let way = givers.first().into_iter().flat_map(|giver| giver.way.iter().copied());
+    let merges = way.filter(|change| change.at >= since).take_while(|change| change.is_merge());
+    merges.filter(|merge| givers.iter().all(|giver| giver.at > merge.at || giver.way.contains(merge))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A household gave its head's number for a child too. Taking their merge back gave the number to the child.
+    #[test]
+    fn a_number_stays_unless_all_who_may_have_given_it_first_go() {
+        let merge = Change {
+            id: String::new(),
+            kind: "person.merged".to_owned(),
+            person_key: "head".to_owned().into(),
+            other_key: "child".to_owned().into(),
+            event_id: String::new(),
+            at: 5,
+            undone: String::new(),
+            undoes: String::new(),
+        };
+        for (firsts, at, goes) in [([true, true], 1, 0), ([false, false], 2, 0), ([true, false], 2, 1), ([false, false], 9, 1)] {
+            let child = Giver { is_first: firsts[0], at: 1, way: vec![&merge] };
+            let head = Giver { is_first: firsts[1], at, way: Vec::new() };
+            assert_eq!(bringers(vec![child, head], 1).len(), goes, "{firsts:?} {at}");
+        }
+    }
 }
