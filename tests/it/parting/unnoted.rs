@@ -68,16 +68,17 @@ async fn a_key_that_a_split_made_comes_back(db: Db) {
     assert_eq!([town.owner("a/m:1").await, town.owner("b/m:1").await], [parted.person_key, parted.split_key]);
 }
 
-/// Where one system knew both, they stayed with the other person.
+/// Where one system knew both, they stayed with the other person. What that one was paid under the case before stays.
 async fn case_and_payment_go_with_their_household(db: Db) {
     let town = Town::new(db).await;
     town.say(vec![but(family("b", &[("李秀英", "m:3", true)]), &json!({"household_ref": "family:2"}))]).await;
     town.say(vec![family("b", &[("王芳", "m:1", true)])]).await;
-    let merged = town.desk.merge(&town.owner("b/m:3").await, &town.owner("b/m:1").await, "by mistake", false).await.unwrap();
     let case = but(dibao(), &json!({"applicant_ref": "m:1", "applicant_name": "王芳"}));
     let paid = but(payment("b", "m:1"), &json!({"case_no": case.2["case_no"]}));
+    let before = town.say(vec![but(paid.clone(), &json!({"payee_ref": "m:3", "payee_name": "李秀英"}))]).await;
+    let merged = town.desk.merge(&town.owner("b/m:3").await, &town.owner("b/m:1").await, "by mistake", false).await.unwrap();
     let events = town.say(vec![case, paid]).await;
     as_released(&town).await;
     town.desk.undo(&merged.change, "not the same").await.unwrap();
-    town.agrees(&[(&events[0], "b/m:1"), (&events[1], "b/m:1")]).await;
+    town.agrees(&[(&events[0], "b/m:1"), (&events[1], "b/m:1"), (&before[0], "b/m:3")]).await;
 }

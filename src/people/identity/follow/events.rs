@@ -20,10 +20,12 @@ const WORDS: &str = "WITH named AS (SELECT f.object_id, f.event_id, f.system FRO
         CROSS JOIN fact_link l CROSS JOIN fact f WHERE l.kind = 'person' AND l.value = g.k AND f.object_id = l.object_id) \
      SELECT object_id, event_id, system FROM named \
      UNION SELECT n.object_id, p.event_id, n.system FROM named n CROSS JOIN object_past p WHERE p.object_id = n.object_id";
-/// The households and cases of those facts, each in its system.
-const TIES: &str = "SELECT f.object_id, f.system || '/' || t.kind || '/' || t.value FROM (SELECT value ->> 0 AS k FROM {rows}) g \
+/// The households and cases of those facts, each in its system, and when the fact was kept.
+const TIES: &str = "SELECT f.object_id, f.system || '/' || t.kind || '/' || t.value, f.at FROM (SELECT value ->> 0 AS k FROM {rows}) g \
      CROSS JOIN fact_link l CROSS JOIN fact f CROSS JOIN fact_link t WHERE l.kind = 'person' AND l.value = g.k \
      AND f.object_id = l.object_id AND t.object_id = l.object_id AND COALESCE(t.kind IN ('household', 'case') AND t.gone = 0, FALSE)";
+/// The last merge that retired a key. Those of an earlier version have no turn.
+const MERGED: &str = "SELECT at, turn FROM identity_event WHERE other_key = $1 AND COALESCE(kind = 'person.merged', FALSE) ORDER BY at DESC LIMIT 1";
 
 /// In the place of marks, where an earlier version of the hub has noted none.
 const UNKNOWN: &str = "?";
@@ -118,8 +120,12 @@ async fn infer(tx: &mut Tx, two: &Two<'_>, events: &[Row], records: &[Row]) -> R
     let by_news = sole(news.iter().map(|row| (row.str(1), two.side(row.str(0)))));
     let by_system = sole(records.iter().map(|row| (row.str(2), two.side(row.str(0)))));
     let by_object = sole(words.iter().filter_map(|row| Some((row.str(0), *by_news.get(row.str(1))?))));
-    let ties = tx.read(TIES, &two.keys()).await?;
-    let by_tie = sole(spread(signs(two, [events, records, &news, &words]), &ties).into_iter());
+    let (ties, merged) = (tx.read(TIES, &two.keys()).await?, tx.read(MERGED, &[two.now[1].into()]).await?);
+    // What was kept while they were two has the right key, also a payment to one under the case of the other.
+    let since = merged.first().map_or(0, |merge| if merge.int(1) == 0 { merge.int(0) } else { i64::MAX });
+    let tied = sole(spread(signs(two, [events, records, &news, &words]), &ties).into_iter());
+    let going = ties.iter().filter(|tie| tie.int(2) >= since && tied.get(tie.str(0)) == Some(&1));
+    let by_tie: BTreeMap<&str, usize> = going.map(|tie| (tie.str(0), 1)).collect();
     let of_facts = words.iter().filter_map(|row| {
         let side = by_system.get(row.str(2)).or_else(|| by_object.get(row.str(0))).or_else(|| by_tie.get(row.str(0)))?;
         Some((row.str(1), *side))
