@@ -61,14 +61,19 @@ pub fn resume(folder: &Folder, format: &dyn Format, state: State) -> io::Result<
         disk.check()?;
         Err(io::Error::from(io::ErrorKind::InvalidData))
     })?;
-    let mut last = (0, 0);
+    let (mut before, mut last) = ((0, 0), (0, 0));
     while last < (state.member, state.row) {
         let number = match rows.next() {
             Some(Ok(row)) => row.number,
             Some(Err(bad)) => shortage::among(&bad.faults).map(|()| bad.number)?,
             None => break,
         };
-        last = (member(&*rows), number);
+        (before, last) = (last, (member(&*rows), number));
+    }
+    if last > (state.member, state.row) {
+        // Another version or adapter took for a row what is passed over now. The row behind it was never handed over.
+        drop(rows);
+        return resume(folder, format, State { member: before.0, row: before.1, ..state });
     }
     Ok(Open { state, stamp, rows, disk })
 }
@@ -238,6 +243,22 @@ mod tests {
         assert!(verify(&folder, &*format, state.clone(), stamp).is_err());
         let Ok(Picked::Open(open)) = verify(&folder, &Ends, state, stamp) else { panic!("nothing was read yet") };
         assert!(fill(&folder, "A", open, Batch::default(), 1).is_err());
+    }
+
+    /// The released version handed over repeated headers and totals. Where it had stopped at one, the next row was lost.
+    #[test]
+    fn a_file_goes_on_behind_a_line_that_is_no_row_any_more() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("a.csv"), "A,B\n1,2\n\n3,4\n5,6\n").unwrap();
+        let folder = Folder::new(dir.path().into(), vec!["*".into()], Duration::ZERO);
+        let (stamp, content) = identify(&folder, "a.csv").unwrap();
+        let state = State::begun("a.csv".into(), content, &stamp);
+        let format = decode::open("csv", &toml::Table::new()).unwrap();
+        for (row, rest) in [(1, vec![2, 4, 5]), (2, vec![4, 5]), (3, vec![4, 5]), (4, vec![5])] {
+            let open = resume(&folder, &*format, State { row, ..state.clone() }).unwrap();
+            let (batch, _) = fill(&folder, "A", open, Batch::default(), 10).unwrap();
+            assert_eq!(batch.rows.iter().map(|row| row.number).collect::<Vec<_>>(), rest, "behind {row}");
+        }
     }
 
     /// Good files were quarantined, or taken for changed, while the process had too many open.
