@@ -9,7 +9,7 @@ use map::{Mapped, Row};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::spelled::said;
+use super::spelled::mapped;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -36,7 +36,7 @@ fn judge(spec: &AdapterSpec, registry: &SchemaRegistry, case: &Case) -> Vec<Stri
             whole["sequence"] = json!(output.sequence);
             whole
         };
-        said(object, registry, row).map(|(outputs, _)| outputs.iter().map(whole).collect::<Value>())
+        mapped(object, registry, row).map(|outputs| outputs.iter().map(whole).collect::<Value>())
     };
     let mut rows = kit::fields::samples(spec, object).into_iter().flat_map(|sample| sample.rows);
     let mut row =

@@ -42,12 +42,17 @@ fn leaves(value: &Value, pointer: &str) -> Vec<String> {
     }
 }
 
-/// What a row says and how many remarks it has; nothing if program or schema refuse it.
+/// The outputs of a row; nothing if program or schema refuse it.
+pub(super) fn mapped(object: &ObjectSpec, registry: &SchemaRegistry, row: &Row) -> Option<Vec<Mapped>> {
+    let outputs = object.mapper.run(&mut adapter::golden::runtime(), row).ok()?;
+    outputs.iter().all(|output| kit::proof::faults_of(registry, output).is_empty()).then_some(outputs)
+}
+
+/// What a row says without its remarks, and how many those are.
 pub(super) fn said(object: &ObjectSpec, registry: &SchemaRegistry, row: &Row) -> Option<(Vec<Mapped>, usize)> {
-    let mut runtime = adapter::golden::runtime();
-    let mut outputs = object.mapper.run(&mut runtime, row).ok()?;
+    let mut outputs = mapped(object, registry, row)?;
     let remarks = outputs.iter_mut().map(|output| std::mem::take(&mut output.quality).len()).sum();
-    outputs.iter().all(|output| kit::proof::faults_of(registry, output).is_empty()).then_some((outputs, remarks))
+    Some((outputs, remarks))
 }
 
 pub(super) fn registry() -> SchemaRegistry {
