@@ -3,12 +3,12 @@
 //! The officer has the institution's bill and the answer to it. Category and division were never in either, and the visit may be
 //! lost as well: without it the institution's repeat would find nothing, or open a stay that nothing ends.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{
     Call, Caller, Window, fields,
-    visit::{OFFLINE, details},
+    visit::{OFFLINE, Visit, details},
 };
 use crate::settle::{
     ADMITTED, MISSING, NOT_ELIGIBLE,
@@ -52,7 +52,7 @@ impl Window {
             return Ok(reversed);
         }
         let settlement = Box::pin(self.desk.settle(&request)).await?;
-        self.keep_settled(&request).await?;
+        Box::pin(self.keep_settled(request)).await?;
         Ok(settlement)
     }
 
@@ -113,24 +113,23 @@ impl Window {
     }
 
     /// The visit as it was settled: a repeat of the institution is made of it, and must have the same content.
-    async fn keep_settled(&self, request: &Request) -> Result<(), Error> {
-        let sql = "INSERT INTO aid_visit (institution, visit_no, person, category, service, division, admit_date, state, body, at) \
-                   VALUES ($1, $2, $3, $4, $5, $6, $7, 'SETTLED', $8, $9) ON CONFLICT (institution, visit_no) DO UPDATE SET \
-                   person = excluded.person, category = excluded.category, service = excluded.service, division = excluded.division, \
-                   admit_date = excluded.admit_date, state = excluded.state, body = excluded.body";
-        let body = json!({ "number": request.person, "person_key": request.person_key, "details": request.details });
-        let args = [
-            request.institution.as_str().into(),
-            request.visit_no.as_str().into(),
-            self.desk.hash.hex(&request.person).into(),
-            request.category.as_str().into(),
-            request.service.as_str().into(),
-            request.division.as_str().into(),
-            clock::iso_date(request.admit_date).into(),
-            self.desk.keys.seal(body.to_string().as_bytes()).into(),
-            clock::millis().into(),
-        ];
-        self.desk.store.write(sql, &args).await?;
+    async fn keep_settled(&self, request: Request) -> Result<(), Error> {
+        let visit = Visit {
+            visit_no: request.visit_no,
+            number: request.person,
+            person_key: request.person_key,
+            category: request.category,
+            service: request.service,
+            division: request.division,
+            admitted: request.admit_date,
+            details: request.details,
+            state: "SETTLED".to_owned(),
+        };
+        let mut tx = self.desk.store.begin().await?;
+        let sql = "DELETE FROM aid_visit WHERE institution = $1 AND visit_no = $2";
+        tx.execute(sql, &[request.institution.as_str().into(), visit.visit_no.as_str().into()]).await?;
+        self.insert_visit(&mut tx, &request.institution, &visit).await?;
+        tx.commit().await?;
         Ok(())
     }
 }
@@ -140,6 +139,7 @@ mod tests {
     use std::sync::Arc;
 
     use base::config::keys::Keys;
+    use serde_json::json;
     use store::Store;
     use time::macros::date;
 

@@ -114,26 +114,11 @@ impl Window {
     }
 
     async fn keep(&self, caller: &Caller, visit: Visit) -> Result<(Visit, bool), Error> {
-        let person = self.desk.hash.hex(&visit.number);
-        let body = json!({ "number": visit.number, "person_key": visit.person_key, "details": visit.details });
-        let args = [
-            caller.institution.as_str().into(),
-            visit.visit_no.as_str().into(),
-            person.as_str().into(),
-            visit.category.as_str().into(),
-            visit.service.as_str().into(),
-            visit.division.as_str().into(),
-            clock::iso_date(visit.admitted).into(),
-            self.desk.keys.seal(body.to_string().as_bytes()).into(),
-            clock::millis().into(),
-        ];
         let mut tx = self.desk.store.begin().await?;
         // A number whose admission was cancelled may be used again.
         let sql = "DELETE FROM aid_visit WHERE institution = $1 AND visit_no = $2 AND state = 'CANCELLED'";
-        tx.execute(sql, &args[..2]).await?;
-        let sql = "INSERT INTO aid_visit (institution, visit_no, person, category, service, division, admit_date, state, body, at) \
-                   VALUES ($1, $2, $3, $4, $5, $6, $7, 'REGISTERED', $8, $9) ON CONFLICT DO NOTHING";
-        if tx.execute(sql, &args).await? == 1 {
+        tx.execute(sql, &[caller.institution.as_str().into(), visit.visit_no.as_str().into()]).await?;
+        if self.insert_visit(&mut tx, &caller.institution, &visit).await? {
             tx.commit().await?;
             return Ok((visit, false));
         }
@@ -146,6 +131,26 @@ impl Window {
             return Err(Fault::new(ADMITTED, "the number belongs to another admission").at_pointer("/visit_no").into());
         }
         Ok((first, true))
+    }
+
+    /// False where its number is taken, or the patient has an open stay there.
+    pub(super) async fn insert_visit(&self, tx: &mut Tx, institution: &str, visit: &Visit) -> Result<bool, Error> {
+        let sql = "INSERT INTO aid_visit (institution, visit_no, person, category, service, division, admit_date, state, body, at) \
+                   VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10) ON CONFLICT DO NOTHING";
+        let body = json!({ "number": visit.number, "person_key": visit.person_key, "details": visit.details });
+        let args = [
+            institution.into(),
+            visit.visit_no.as_str().into(),
+            self.desk.hash.hex(&visit.number).into(),
+            visit.category.as_str().into(),
+            visit.service.as_str().into(),
+            visit.division.as_str().into(),
+            clock::iso_date(visit.admitted).into(),
+            visit.state.as_str().into(),
+            self.desk.keys.seal(body.to_string().as_bytes()).into(),
+            clock::millis().into(),
+        ];
+        Ok(tx.execute(sql, &args).await? == 1)
     }
 
     /// Cancels an admission that was not settled. The same again changes nothing.
