@@ -85,11 +85,16 @@ pub(super) async fn run(global: &Global, args: &Run) -> anyhow::Result<ExitCode>
             Some(fault) => Err(fault),
             None => one(&window, &request).await,
         };
-        bad |= done.is_err();
+        bad |= !done.as_ref().is_ok_and(is_whole);
         let (answer, error) = done.map_or_else(|fault| (None, Some(fault)), |answer| (Some(answer), None));
         output::say!("{}", serde_json::to_string(&Line { request: index + 1, answer, error })?);
     }
     Ok(output::findings(bad))
+}
+
+/// Whether all sales of a batch were entered. One that is refused now is not paid: those that were refused at first are left out.
+fn is_whole(answer: &Value) -> bool {
+    answer["results"].as_array().into_iter().flatten().all(|sale| sale["error"].is_null() && sale["state"] != "refused")
 }
 
 fn shown(value: &impl Serialize) -> Value {
@@ -212,6 +217,14 @@ mod tests {
             let request = json!({ "op": "reverse", "settle_no": "JS1", "reason": "wrong", "reversed_on": day });
             assert_eq!(Box::pin(one(&window, &request)).await.unwrap_err().code, code, "{request}");
         }
+    }
+
+    /// The exit code was 0, and a script took the repair for done.
+    #[test]
+    fn a_batch_with_a_sale_that_was_not_entered_is_not_whole() {
+        let with = |sale: Value| is_whole(&json!({ "results": [{ "state": "settled" }, sale], "missing": [] }));
+        assert!(with(json!({ "state": "loss" })) && is_whole(&json!({ "status": "SETTLED" })));
+        assert!(!with(json!({ "error": { "code": "CH-7210" } })) && !with(json!({ "state": "refused" })));
     }
 
     #[test]
