@@ -46,6 +46,11 @@ impl Request {
     pub fn read(object: &Map<String, Value>) -> Result<Self, Fault> {
         let mut input = object.get("input").and_then(Value::as_object).unwrap_or(object).clone();
         input.retain(|name, _| !name.ends_with("_ytd"));
+        Self::read_with(object, Amounts::read(&input, if object.contains_key("input") { "/input" } else { "" }, false))
+    }
+
+    /// A request whose amounts were read apart; their fault comes last.
+    pub(in crate::settle) fn read_with(object: &Map<String, Value>, amounts: Result<Amounts, Fault>) -> Result<Self, Fault> {
         let admit_date = day(object, "admit_date")?;
         let settled_on = if object.contains_key("settled_on") { day(object, "settled_on")? } else { clock::today() };
         if settled_on < admit_date {
@@ -69,7 +74,7 @@ impl Request {
             settled_on,
             offline: object.get("offline") == Some(&Value::Bool(true)),
             registered: false,
-            amounts: Amounts::read(&input, if object.contains_key("input") { "/input" } else { "" }, false)?,
+            amounts: amounts?,
             details: Map::new(),
         })
     }

@@ -27,7 +27,7 @@ pub(super) const VISIT: [&str; 11] = [
 ];
 
 /// What else a bill and its settlement say. Systems keep one record of a visit, and send it with every call.
-const SETTLED: [&str; 10] =
+pub(super) const SETTLED: [&str; 10] =
     ["settle_no", "idem_key", "seq", "aid_pay", "personal_pay", "offline", "status", "settled_on", "repeated", "note"];
 
 /// Refuses a field that says something and is not known, where a call asks about a person or moves money. Bills are judged with

@@ -8,10 +8,11 @@ use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{
     Call, Caller, Window, fields,
-    visit::{OFFLINE, Visit, details},
+    visit::{OFFLINE, Visit, check_number, details},
 };
 use crate::settle::{
-    ADMITTED, MISSING, NOT_ELIGIBLE,
+    ADMITTED, MISSING, NO_CONTRACT, NOT_ELIGIBLE,
+    amounts::Amounts,
     desk::{
         Error, NOT_AS_PRESETTLED, Request, Settlement,
         request::{bad, day, text},
@@ -38,6 +39,14 @@ impl Window {
         // Its till would find the key taken, and lose the whole batch at every try.
         if request.visit_no.starts_with(OFFLINE) {
             return Err(bad("visit_no", "no sale of a till: that is entered by `reenterSales`").into());
+        }
+        check_number(&request.visit_no)?;
+        // Under a misspelt code it would use the patient's cap, and be paid again when its institution repeats it. Whether the contract
+        // held is not asked: it may have been ended since.
+        if self.contract_of(&request.institution).await?.is_none() {
+            return Err(Fault::new(NO_CONTRACT, "no hospital or pharmacy of this code is known")
+                .at_pointer("/institution")
+                .into());
         }
         let known = self.desk.query(&request.idem_key()).await?;
         let due = match &known {
@@ -108,8 +117,11 @@ impl Window {
         if let Some(left) = super::bill::discharged(given, admitted)? {
             all.insert("discharge_date".to_owned(), clock::iso_date(left).into());
         }
+        // At the cap the aid is the same though a payment of the insurance is overlooked, and the patient's part is not.
+        let beside = [&fields::VISIT[..], &fields::SETTLED[..], &["op", "input", "reverses"][..]].concat();
+        let request = Request::read_with(&bill, Amounts::of_bill(given, &beside))?;
         // The window passes over a bill's `offline`, and the institution's repeat must have the same content.
-        Ok(Request { person_key, offline: false, details: all, ..Request::read(&bill)? })
+        Ok(Request { person_key, offline: false, details: all, ..request })
     }
 
     /// The visit as it was settled: a repeat of the institution is made of it, and must have the same content.
@@ -188,6 +200,8 @@ mod tests {
     async fn a_lost_day_comes_back_as_it_was() {
         let dir = tempfile::tempdir().unwrap();
         let window = Box::pin(window(dir.path())).await;
+        let record = json!({ "type": "HOSPITAL", "division_code": "220105" });
+        window.contracts.insert("H1".to_owned(), Arc::new(Contract::read(&record)));
         let enter = async |more: Value| {
             let stay = json!({ "institution": "H1", "visit_no": "Z1", "id_number": "220171197001010053", "service": "inpatient",
                 "admit_date": "2017-07-01", "settled_on": "2017-07-03", "total": 1000, "in_scope": 1000, "aid_pay": 700 });
@@ -197,6 +211,12 @@ mod tests {
         assert_eq!(enter(json!({})).await, Err(NOT_ELIGIBLE));
         assert_eq!(enter(known(json!({ "aid_pay": 500 }))).await, Err(NOT_AS_PRESETTLED));
         assert_eq!(enter(known(json!({ "visit_no": "OFFLINE-1-1" }))).await, Err(BAD_REQUEST));
+        // The window refuses these, and they were entered.
+        assert_eq!(enter(known(json!({ "visit_no": "220171197001010053" }))).await, Err(BAD_REQUEST));
+        assert_eq!(enter(known(json!({ "institution": "H7" }))).await, Err(NO_CONTRACT));
+        assert_eq!(enter(known(json!({ "insurancePay": 500 }))).await, Err(BAD_CASE));
+        let beside = json!({ "input": { "total": 1000, "in_scope": 1000 }, "basic_pay": 500 });
+        assert_eq!(enter(known(beside)).await, Err(NOT_AS_PRESETTLED));
         let first = enter(known(json!({ "offline": true }))).await.unwrap();
         assert_eq!(enter(known(json!({ "id_number": "220171197001019015" }))).await, Err(ADMITTED));
 

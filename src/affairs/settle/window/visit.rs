@@ -64,10 +64,7 @@ impl Window {
         admitted: Date,
     ) -> Result<(Visit, bool), Error> {
         let (visit_no, service) = (text(given, "visit_no")?, text(given, "service")?);
-        let plain = visit_no.len() <= 30 && visit_no.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-');
-        if !plain || ResidentId::parse(&visit_no).is_ok() || visit_no.starts_with(OFFLINE) {
-            return Err(bad("visit_no", "a number of the visit, not of the patient: up to 30 letters, digits and hyphens").into());
-        }
+        check_number(&visit_no)?;
         let details = details(given, &service)?;
         if admitted > clock::today() {
             return Err(Fault::new(BAD_DAY, "the admission lies in the future").at_pointer("/admit_date").into());
@@ -210,6 +207,15 @@ impl Window {
             details: body["details"].as_object().cloned().unwrap_or_default(),
         })
     }
+}
+
+/// The number of a visit is kept and passed on in plain, in the key too.
+pub(super) fn check_number(visit_no: &str) -> Result<(), Fault> {
+    let plain = visit_no.len() <= 30 && visit_no.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-');
+    if !plain || ResidentId::parse(visit_no).is_ok() || visit_no.starts_with(OFFLINE) {
+        return Err(bad("visit_no", "a number of the visit, not of the patient: up to 30 letters, digits and hyphens"));
+    }
+    Ok(())
 }
 
 /// What an institution may say beside the bill, in the form of the record.
