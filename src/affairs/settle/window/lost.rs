@@ -182,16 +182,23 @@ mod tests {
         let record = json!({ "type": "PHARMACY", "division_code": "220105", "designated": true, "status": "open",
             "contract_from": "2017-01-01" });
         window.contracts.insert("P1".to_owned(), Arc::new(Contract::read(&record)));
-        for (seq, sold, sent, state) in
-            [(1, 10, 11, "loss"), (2, 12, 13, "loss"), (3, 14, 17, "loss"), (4, 15, 17, "loss"), (5, 16, 17, "refused")]
-        {
+        // The last lay in the future when it was sent, and has an error in place of a state.
+        for (seq, sold, sent, state) in [
+            (1, 10, 11, "loss"),
+            (2, 12, 13, "loss"),
+            (3, 14, 17, "loss"),
+            (4, 15, 17, "loss"),
+            (5, 16, 17, "refused"),
+            (6, 19, 18, ""),
+        ] {
             let at = |hour: i32| format!("2017-07-03T{hour}:00:00+08:00");
             let sale = json!({ "seq": seq, "sold_at": at(sold), "id_number": "220171197001010053", "total": 90, "in_scope": 90,
                 "aid_pay": 90 });
             let batch = json!({ "op": "reenterSales", "institution": "P1", "sent_at": at(sent), "sales": [sale] });
             let (misspelt, batch) = (object(batch.clone(), &json!({ "till_no": "B" })), object(batch, &json!({})));
             assert_eq!(Box::pin(window.reenter_sales(&misspelt)).await.unwrap_err().fault().code, BAD_CASE);
-            assert_eq!(Box::pin(window.reenter_sales(&batch)).await.unwrap()["results"][0]["state"], state, "{seq}");
+            let answer = Box::pin(window.reenter_sales(&batch)).await.unwrap();
+            assert_eq!(answer["results"][0]["state"].as_str().unwrap_or_default(), state, "{seq}");
         }
     }
 

@@ -34,13 +34,15 @@ pub(super) struct Sale {
 }
 
 impl Sale {
+    /// `heard_at` is when its batch came, in milliseconds since 1970.
+    ///
     /// # Errors
     /// The first fault, with its place in the sale.
-    pub(super) fn read(sale: &Value, hash: &KeyedHash) -> Result<Self, Fault> {
+    pub(super) fn read(sale: &Value, hash: &KeyedHash, heard_at: i64) -> Result<Self, Fault> {
         let sale = sale.as_object().ok_or_else(|| bad("", "an object"))?;
         let seq = sale.get("seq").and_then(Value::as_i64).filter(|seq| *seq > 0);
         let seq = seq.ok_or_else(|| bad("seq", "the number that the till gave the sale, from 1"))?;
-        let moment = moment(sale)?;
+        let moment = moment(sale, heard_at)?;
         let amounts = Amounts::of_bill(sale, &["seq", "sold_at", "id_number", "name", "aid_pay", "personal_pay"])?;
         let given = given(sale, &amounts)?;
         let number = standard(&text(sale, "id_number")?)?;
@@ -69,10 +71,10 @@ impl Sale {
     }
 }
 
-fn moment(sale: &Map<String, Value>) -> Result<OffsetDateTime, Fault> {
+fn moment(sale: &Map<String, Value>, heard_at: i64) -> Result<OffsetDateTime, Fault> {
     let moment = OffsetDateTime::parse(&text(sale, "sold_at")?, &Rfc3339);
     let moment = moment.map_err(|_| bad("sold_at", "a moment such as 2017-07-03T09:00:00+08:00"))?;
-    if moment.unix_timestamp() * 1000 > clock::millis() + AHEAD {
+    if moment.unix_timestamp() * 1000 > heard_at + AHEAD {
         return Err(Fault::new(BAD_DAY, "the sale lies in the future").at_pointer("/sold_at").hint("set the clock of the till"));
     }
     Ok(moment)
@@ -101,7 +103,7 @@ mod tests {
             let mut sale = json!({ "seq": 1, "sold_at": "2017-07-03T09:00:00+08:00", "id_number": "220171197001010053",
                 "total": 80, "in_scope": 80, "aid_pay": 10 });
             sale[field] = paid;
-            Sale::read(&sale, &hash).unwrap()
+            Sale::read(&sale, &hash, clock::millis()).unwrap()
         };
         let same = [with("total", json!("80.00")), with("basic_pay", json!(0)), with("special_pay", json!("0.00"))];
         for sale in &same {

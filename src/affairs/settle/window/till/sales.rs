@@ -17,7 +17,7 @@ use crate::settle::{
         yuan,
     },
 };
-use base::error::Fault;
+use base::{clock, error::Fault};
 use store::Store;
 
 /// Most sales of one batch.
@@ -46,7 +46,7 @@ impl Window {
         })?;
         let (mut good, mut answers) = (BTreeMap::new(), Vec::new());
         for (place, sale) in sent.iter().enumerate() {
-            match Sale::read(sale, &self.desk.hash) {
+            match Sale::read(sale, &self.desk.hash, first_heard.unwrap_or_else(clock::millis)) {
                 Ok(sale) if good.contains_key(&sale.seq) => answers.push(json!({ "seq": sale.seq, "error": twice(place) })),
                 Ok(sale) => drop(good.insert(sale.seq, sale)),
                 Err(mut fault) => {
