@@ -14,6 +14,17 @@ const HOLD: &str = "SELECT turn FROM identity_turn WHERE name = 'index' FOR UPDA
 const TURN: &str = "SELECT turn FROM identity_turn WHERE name = 'index'";
 const NEXT_TURN: &str = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'index'";
 const HOLD_HOUSEHOLDS: &str = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'households'";
+const LAST_MERGE: &str = "SELECT id, at, turn FROM identity_event WHERE other_key = $1 AND COALESCE(kind = 'person.merged', FALSE) \
+     ORDER BY at DESC LIMIT 1";
+
+/// A merge, and when it was made.
+#[derive(Default)]
+pub(super) struct Merge {
+    pub id: String,
+    pub at: i64,
+    /// 0 for one of an earlier version.
+    pub turn: i64,
+}
 
 /// How many decisions there were so far.
 pub(super) async fn last(store: &Store) -> Result<i64, Error> {
@@ -45,6 +56,12 @@ pub(super) async fn moment(tx: &mut Tx) -> Result<i64, Error> {
     let now = clock::millis();
     let last = tx.read(sql, &[(now + SET_BACK).into(), (now + SLACK).into()]).await?;
     Ok(last.iter().map(|row| row.int(0) + 1).fold(now, i64::max))
+}
+
+/// The last merge that retired a key; empty if none did.
+pub(super) async fn last_merge(tx: &mut Tx, retired: &str) -> Result<Merge, Error> {
+    let rows = tx.read(LAST_MERGE, &[retired.into()]).await?;
+    Ok(rows.first().map(|row| Merge { id: row.text(0), at: row.int(1), turn: row.int(2) }).unwrap_or_default())
 }
 
 #[cfg(test)]

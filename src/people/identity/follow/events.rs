@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Followed, Turn, Turns, Two};
-use crate::identity::write;
+use crate::identity::{turn, write};
 use store::{Arg, Error, Row, Rows, Tx};
 
 const NOTE: &str = "INSERT INTO person_event (person_key, event_id, records) SELECT value ->> 0, value ->> 1, value ->> 2 FROM {rows} \
@@ -24,8 +24,6 @@ const WORDS: &str = "WITH named AS (SELECT f.object_id, f.event_id, f.system FRO
 const TIES: &str = "SELECT f.object_id, f.system || '/' || t.kind || '/' || t.value, f.at FROM (SELECT value ->> 0 AS k FROM {rows}) g \
      CROSS JOIN fact_link l CROSS JOIN fact f CROSS JOIN fact_link t WHERE l.kind = 'person' AND l.value = g.k \
      AND f.object_id = l.object_id AND t.object_id = l.object_id AND COALESCE(t.kind IN ('household', 'case') AND t.gone = 0, FALSE)";
-/// The last merge that retired a key. Those of an earlier version have no turn.
-const MERGED: &str = "SELECT at, turn FROM identity_event WHERE other_key = $1 AND COALESCE(kind = 'person.merged', FALSE) ORDER BY at DESC LIMIT 1";
 
 /// In the place of marks, where an earlier version of the hub has noted none.
 const UNKNOWN: &str = "?";
@@ -120,9 +118,9 @@ async fn infer(tx: &mut Tx, two: &Two<'_>, events: &[Row], records: &[Row]) -> R
     let by_news = sole(news.iter().map(|row| (row.str(1), two.side(row.str(0)))));
     let by_system = sole(records.iter().map(|row| (row.str(2), two.side(row.str(0)))));
     let by_object = sole(words.iter().filter_map(|row| Some((row.str(0), *by_news.get(row.str(1))?))));
-    let (ties, merged) = (tx.read(TIES, &two.keys()).await?, tx.read(MERGED, &[two.now[1].into()]).await?);
+    let (ties, merge) = (tx.read(TIES, &two.keys()).await?, turn::last_merge(tx, two.now[1]).await?);
     // What was kept while they were two has the right key, also a payment to one under the case of the other.
-    let since = merged.first().map_or(0, |merge| if merge.int(1) == 0 { merge.int(0) } else { i64::MAX });
+    let since = if merge.turn == 0 { merge.at } else { i64::MAX };
     let tied = sole(spread(signs(two, [events, records, &news, &words]), &ties).into_iter());
     let going = ties.iter().filter(|tie| tie.int(2) >= since && tied.get(tie.str(0)) == Some(&1));
     let by_tie: BTreeMap<&str, usize> = going.map(|tie| (tie.str(0), 1)).collect();

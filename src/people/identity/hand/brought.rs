@@ -6,8 +6,6 @@ use crate::identity::{StoreIndex, standard::Said};
 use base::envelope::PersonKey;
 use store::{Arg, Error, Tx};
 
-const LAST: &str =
-    "SELECT id FROM identity_event WHERE other_key = $1 AND COALESCE(kind = 'person.merged', FALSE) ORDER BY at DESC LIMIT 1";
 const BROUGHT: &str = "SELECT i.number_hash, i.awarded FROM identity_moved m CROSS JOIN person_identifier i \
      WHERE m.change = $1 AND m.kind = 'number' AND i.number_hash = m.id AND i.active = 1 AND i.person_key = $2";
 /// The same for the last merge of each key that leads to a person, the latest first.
@@ -19,11 +17,6 @@ const BACK: &str = "UPDATE person_identifier SET person_key = $2, awarded = $3 W
 
 /// By their hashes, each with its mark of having been awarded.
 pub(super) type Brought = BTreeMap<String, i64>;
-
-/// The last merge that retired a key; empty if none did.
-pub(super) async fn last_merge(tx: &mut Tx, retired: &str) -> Result<String, Error> {
-    Ok(tx.read(LAST, &[retired.into()]).await?.first().map(|row| row.text(0)).unwrap_or_default())
-}
 
 /// What a merge brought, as far as the person still holds it. It need not be the last of its key: taking a split back merges too.
 pub(super) async fn brought(tx: &mut Tx, merge: &str, holder: &PersonKey) -> Result<Brought, Error> {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{
     NO_RECORD, NOTHING_LEFT, Why,
-    brought::{brought_by, give_back, last_merge},
+    brought::{brought_by, give_back},
     questions,
     records::{Filed, records_of},
     retired::{Retired, own_keys, redirects, retired_of},
@@ -15,7 +15,7 @@ use crate::identity::{
     StoreIndex,
     follow::{announce, follow},
     golden::{self, Golden},
-    write,
+    turn, write,
 };
 use base::{clock, envelope::PersonKey, error::Fault};
 use store::{Arg, Error, Tx};
@@ -96,8 +96,8 @@ impl StoreIndex {
         };
         let cut = Cut { key: &key, new: &new, moved: &moved, stay: &stay, redirects: &redirects };
         let change = self.cut(tx, &cut, why).await.map_err(failed)?;
-        let merge = last_merge(tx, new.as_str()).await.map_err(failed)?;
-        questions::side_again(tx, &merge, key.as_str(), new.as_str()).await.map_err(failed)?;
+        let merge = turn::last_merge(tx, new.as_str()).await.map_err(failed)?;
+        questions::side_again(tx, &merge.id, key.as_str(), new.as_str()).await.map_err(failed)?;
         questions::follow(tx, key.as_str(), new.as_str()).await.map_err(failed)?;
         self.tell_apart(tx, &key, &new, "split").await?;
         // Before the rebuild, which returns to the kept key every number that its records give.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{brought::last_merge, records::Filed, sides::NOTED};
+use super::records::Filed;
 use base::envelope::PersonKey;
 use store::{Error, Tx};
 
@@ -10,6 +10,10 @@ use store::{Error, Tx};
 const REDIRECTS: &str = "SELECT r.old_key, r.at, \
      (SELECT COUNT(*) FROM source_record s WHERE s.person_key = $1 AND s.first_key = r.old_key) \
      FROM person_redirect r JOIN person p ON p.person_key = r.old_key WHERE r.new_key = $1 ORDER BY p.seq";
+/// The records that each had at its last merge.
+const HAD: &str = "SELECT r.old_key, m.id FROM person_redirect r CROSS JOIN identity_moved m WHERE r.new_key = $1 \
+     AND m.change = (SELECT e.id FROM identity_event e WHERE e.other_key = r.old_key AND COALESCE(e.kind = 'person.merged', FALSE) \
+     ORDER BY e.at DESC LIMIT 1) AND m.kind = 'record'";
 
 /// A key that leads to the person.
 pub(super) struct Retired {
@@ -37,10 +41,9 @@ impl Retired {
 
 /// Retired keys that lead to a person, the eldest first.
 pub(super) async fn redirects(tx: &mut Tx, key: &PersonKey) -> Result<Vec<Retired>, Error> {
-    let mut all = Vec::new();
+    let (mut all, had) = (Vec::new(), tx.read(HAD, &[key.as_str().into()]).await?);
     for row in tx.read(REDIRECTS, &[key.as_str().into()]).await? {
-        let merge = last_merge(tx, row.str(0)).await?;
-        let noted = tx.read(NOTED, &[merge.into()]).await?.iter().map(|record| record.text(0)).collect();
+        let noted = had.iter().filter(|record| record.str(0) == row.str(0)).map(|record| record.text(1)).collect();
         all.push(Retired { key: row.text(0), at: row.int(1), noted, is_first: row.int(2) > 0 });
     }
     Ok(all)
