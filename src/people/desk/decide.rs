@@ -55,8 +55,7 @@ impl Desk {
     pub async fn split(&self, key: &PersonKey, records: &[String], reason: &str) -> Result<Parted, Fault> {
         let why = Why { event: decision("split", &[key.as_str()]), despite: false };
         let mut tx = self.begin(reason).await?;
-        let along = self.index.nameless_along(&mut tx, key, records).await?;
-        let parted = self.index.split(&mut tx, key, records, &along, &why).await?;
+        let parted = self.index.split(&mut tx, key, records, true, &why).await?;
         let body = split(&parted, reason);
         self.end(tx, &[entry(why.event, body)]).await?;
         Ok(parted)

@@ -63,7 +63,7 @@ impl StoreIndex {
         if going.len() < all.len() && holder.as_ref() != Some(&old) {
             let both: store::Rows = holder.iter().chain([&old]).collect();
             store::facts::hold_of(tx, both).await.map_err(failed)?;
-            let parted = self.split(tx, &old, &going, &[], &why).await?;
+            let parted = self.split(tx, &old, &going, false, &why).await?;
             self.tell_apart(tx, &parted.person_key, &parted.split_key, CORRECTED).await?;
             item.parted = Some(parted);
         }

@@ -8,7 +8,7 @@ use super::{
     brought::brought_by,
     part::parts,
     records::{Filed, keys_of, speaks_of},
-    retired::{redirects, retired_of},
+    retired::{Retired, retired_of},
 };
 use crate::identity::{StoreIndex, standard::Said};
 use base::{envelope::PersonKey, error::Fault};
@@ -17,22 +17,23 @@ use store::{Error, Tx};
 impl StoreIndex {
     /// The ids of the nameless records that go along with `records`; never all the others. A record goes with the part that alone
     /// gives its number. Where that does not tell, it goes if it, or its number, came with a key of the chosen records.
-    ///
-    /// # Errors
-    /// As [`Self::split`].
-    pub async fn nameless_along(&self, tx: &mut Tx, key: &PersonKey, records: &[String]) -> Result<Vec<String>, Fault> {
-        let (key, _) = self.held(tx, key).await?;
+    pub(super) async fn nameless_along(
+        &self,
+        tx: &mut Tx,
+        key: &PersonKey,
+        records: &[String],
+        retired: &[Retired],
+    ) -> Result<Vec<String>, Fault> {
         let failed = |error: Error| error.fault();
-        Box::pin(self.note_old_merges(tx, &key)).await.map_err(failed)?;
-        let all = self.records_with_words(tx, &key).await.map_err(failed)?;
+        let all = self.records_with_words(tx, key).await.map_err(failed)?;
         let (chosen, _) = parts(all.iter().map(|(filed, _)| filed.clone()).collect(), records)?;
         let ids: BTreeSet<String> = chosen.iter().map(|filed| filed.id.clone()).collect();
         let (going, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|(filed, _)| ids.contains(&filed.id));
         let (nameless, staying): (Vec<_>, Vec<_>) = rest.into_iter().partition(|(_, said)| said.name.is_none());
         let earlier: Vec<Filed> = staying.iter().map(|(filed, _)| filed.clone()).filter(|filed| !filed.is_new).collect();
-        let (going_keys, retired) = (keys_of(&chosen, &earlier), redirects(tx, &key).await.map_err(failed)?);
-        let going_numbers = brought_by(tx, &retired_of(&chosen, &earlier, &retired), &key).await.map_err(failed)?;
-        let staying_numbers = brought_by(tx, &retired_of(&earlier, &chosen, &retired), &key).await.map_err(failed)?;
+        let going_keys = keys_of(&chosen, &earlier);
+        let going_numbers = brought_by(tx, &retired_of(&chosen, &earlier, retired), key).await.map_err(failed)?;
+        let staying_numbers = brought_by(tx, &retired_of(&earlier, &chosen, retired), key).await.map_err(failed)?;
         let goes = |filed: &Filed, said: &Said| {
             let number_stays = self.gives_one_of(said, &staying_numbers)
                 || staying.iter().any(|(_, other)| other.get("id_number") == said.get("id_number"));

@@ -56,8 +56,8 @@ impl StoreIndex {
     /// Splits a person: the named records go one way, the others the other. A key that a merge had retired comes back to
     /// the records that came with it; else the larger part keeps the key. The two are told apart from then on.
     ///
-    /// `records` are ids or beginnings of at least eight digits of them, or `system/reference`. The ids in `along` go with them,
-    /// and have no say in who gets which key.
+    /// `records` are ids or beginnings of at least eight digits of them, or `system/reference`. With `takes_nameless` the records
+    /// without a name that belong to them go along, and have no say in who gets which key.
     ///
     /// # Errors
     /// No such person or record, nothing left on one side, or the store failed.
@@ -66,7 +66,7 @@ impl StoreIndex {
         tx: &mut Tx,
         key: &PersonKey,
         records: &[String],
-        along: &[String],
+        takes_nameless: bool,
         why: &Why,
     ) -> Result<Parted, Fault> {
         let (key, _) = self.held(tx, key).await?;
@@ -75,6 +75,7 @@ impl StoreIndex {
         let filed = records_of(tx, &key).await.map_err(failed)?;
         let redirects = redirects(tx, &key).await.map_err(failed)?;
         let (mut named, rest) = parts(filed, records)?;
+        let along = if takes_nameless { Box::pin(self.nameless_along(tx, &key, records, &redirects)).await? } else { Vec::new() };
         let (following, rest): (Vec<Filed>, Vec<Filed>) = rest.into_iter().partition(|filed| along.contains(&filed.id));
         let retired = own_keys(&named, &rest, &redirects);
         // Without those that follow: a stranger's settlements must not win him the key.
