@@ -127,7 +127,7 @@ async fn settle(books: &Books, dispute: &Dispute) -> Result<(), Error> {
     }
     let ids: Vec<String> = ways.iter().map(|(_, delivery)| delivery.clone()).collect();
     // The record that answers may be older than `retention.receipts`.
-    let mut receipts = Box::pin(versions::proven(&books.store, &words[since..])).await?;
+    let mut receipts = Box::pin(versions::proven(&books.store, &words[since..], &ids)).await?;
     receipts.extend(versions::receipts(&books.store, &ids).await?);
     let mut rows: BTreeMap<&str, Value> = BTreeMap::new();
     for (name, delivery) in &ways {

@@ -9,7 +9,10 @@ use base::envelope::{DeliveryId, Event, EventId, Occurrence, SubscriptionId, id:
 use store::{
     Error, Store,
     copies::Kept,
-    ledger::{Kind, line, receipt},
+    ledger::{
+        Kind, line,
+        receipt::{self, Receipt},
+    },
 };
 
 const EVENTS: &str = "SELECT event_id, sequence, said, CAST(1 AS BIGINT) FROM fence WHERE object_id = $1 \
@@ -48,8 +51,10 @@ pub(super) struct Version {
     pub persons: Vec<String>,
     /// Who was told with it that the object is gone, and by which delivery.
     pub withdrawn: BTreeMap<String, String>,
-    /// The events of those withdrawals, unless the word itself is the deletion that went.
-    withdrawals: Vec<String>,
+    /// Delivery and event of those withdrawals, unless the word itself is the deletion that went.
+    withdrawals: Vec<(String, String)>,
+    /// What the ledger has of its own deliveries.
+    receipts: Vec<Receipt>,
 }
 
 impl Version {
@@ -82,6 +87,11 @@ pub(super) async fn of(store: &Store, object: &str, also: Option<(&str, i64)>) -
             version.to.iter_mut().for_each(|to| to.is_proven = proven.contains(&to.delivery()));
         }
     }
+    for line in lines.iter().filter(|line| line.is(Kind::Delivered)) {
+        if let Some(version) = found.get_mut(&line.event_id) {
+            version.receipts.extend(receipt::proven_by(line));
+        }
+    }
     let mut versions: Vec<Version> = found.into_values().filter(|version| !version.to.is_empty()).collect();
     versions.sort_by_key(|version| (version.newest, version.sequence, version.at));
     Ok(versions)
@@ -112,7 +122,7 @@ fn receive(version: &mut Version, at: i64, body: &Value) {
     for (to, delivery) in body["withdrawn"].as_object().into_iter().flatten() {
         version.withdrawn.insert(to.clone(), text(delivery));
         let event = EventId::new(version.event_id.as_str()).withdrawal(&text(&body["occurrence"]), to);
-        version.withdrawals.push(event.to_string());
+        version.withdrawals.push((text(delivery), event.to_string()));
     }
     // A repeat goes to nobody, and its persons are not looked for.
     let Some(receivers) = body["to"].as_array().filter(|receivers| !receivers.is_empty()) else { return };
@@ -144,12 +154,20 @@ pub(super) async fn receipts(store: &Store, deliveries: &[String]) -> Result<BTr
     Ok(store.read(sql, &[(&rows).into()]).await?.iter().map(|row| (row.text(0), (row.int(1), row.text(2)))).collect())
 }
 
-/// The same of all that went with these words, from the ledger: the store forgets receipts.
-pub(super) async fn proven(store: &Store, words: &[Version]) -> Result<BTreeMap<String, (i64, String)>, Error> {
-    let mut events = Vec::new();
+/// The same of what went with these words, from the ledger: the store forgets receipts. It is asked again only for the withdrawals
+/// among the deliveries, which are events of their own.
+pub(super) async fn proven(
+    store: &Store,
+    words: &[Version],
+    deliveries: &[String],
+) -> Result<BTreeMap<String, (i64, String)>, Error> {
+    let (mut receipts, mut events) = (Vec::new(), Vec::new());
     for word in words {
-        events.push(word.event_id.clone());
-        events.extend_from_slice(&word.withdrawals);
+        receipts.extend_from_slice(&word.receipts);
+        events.extend(
+            word.withdrawals.iter().filter(|(delivery, _)| deliveries.contains(delivery)).map(|(_, event)| event.clone()),
+        );
     }
-    Ok(receipt::proven(store, events).await?.into_iter().map(|one| (one.delivery, (one.at, one.word))).collect())
+    receipts.extend(receipt::proven(store, events).await?);
+    Ok(receipts.into_iter().map(|one| (one.delivery, (one.at, one.word))).collect())
 }

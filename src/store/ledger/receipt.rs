@@ -125,7 +125,8 @@ fn meet(one: &Range<i64>, other: &Range<i64>) -> bool {
     one.start.max(other.start) < one.end.min(other.end)
 }
 
-fn proven_by(line: &line::Line) -> Option<Receipt> {
+/// The receipt that a row about a delivery proves.
+pub fn proven_by(line: &line::Line) -> Option<Receipt> {
     let said = line.said();
     Some(Receipt { at: line.at, delivery: said["delivery"].as_str()?.to_owned(), word: said["receipt"].as_str()?.to_owned() })
 }
