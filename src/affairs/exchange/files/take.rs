@@ -74,11 +74,12 @@ impl Visit<'_> {
     /// A file that comes again corrects nothing. But it may be meant to take a correction back, so the bank hears that it has not:
     /// once for each time that the file has left the folder. And its queries may be known only now, as after a restore.
     async fn repeated(&self, ending: &str) -> Result<(usize, usize), Error> {
-        if !self.done(ending).await? || ending != "RSP" {
-            return Ok((0, 0));
-        }
-        let Ok(rows) = self.rows() else { return Ok((0, 0)) };
+        let rows = if ending == "RSP" { self.rows().unwrap_or_default() } else { Vec::new() };
         let mut answered = self.seen().take_again(&rows).await?;
+        // Until the store has its answers, the file is their only copy.
+        if !answered.waiting.is_empty() || !self.done(ending).await? {
+            return Ok((answered.taken, 0));
+        }
         // It has heard of the others.
         let overtaken = SECOND_ANSWER.to_string();
         answered.refused.retain(|(code, _)| *code == overtaken);

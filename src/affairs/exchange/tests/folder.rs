@@ -221,7 +221,8 @@ async fn a_bank_hears_that_its_first_file_takes_no_correction_back() {
     }
 }
 
-/// After a restore it came before its request was handed in again. Sent once more, it was removed unread.
+/// After a restore it came before its request was handed in again. Sent once more, it was removed unread, or before the store had
+/// its answer.
 #[tokio::test]
 async fn a_file_that_came_before_its_request_counts_when_it_comes_again() {
     let lost = before_the_reminder().await;
@@ -230,6 +231,14 @@ async fn a_file_that_came_before_its_request_counts_when_it_comes_again() {
     authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
     begin(&desk.books, &ask(json!({ "providers": ["CITIC"] })), "operator").await.unwrap();
     assert_eq!(sent(&desk).await, 1);
+    let (store, removed) = (&desk.books.store, REMOVED.get());
+    store
+        .write("CREATE TRIGGER held BEFORE UPDATE ON verification_query BEGIN SELECT RAISE(ABORT, 'held'); END", &[])
+        .await
+        .unwrap();
+    assert!(take(&desk.books, "CITIC", &folder, 0).await.is_err());
+    assert_eq!(REMOVED.get(), removed);
+    store.write("DROP TRIGGER held", &[]).await.unwrap();
     assert_eq!([taken(&desk, &folder).await, taken(&desk, &folder).await], [(1, 0), (0, 0)]);
 }
 
