@@ -16,7 +16,7 @@ use base::clock;
 use compose::compose;
 use store::{Arg, Error, Row, Tx, ledger::Kind};
 
-pub use view::{destroy, newest, status, version};
+pub use view::{beside, destroy, newest, status, version};
 
 /// Issues the reports of all requests whose queries have ended and whose answers no report has yet.
 pub async fn issue_due(books: &Books) -> Result<usize, Error> {

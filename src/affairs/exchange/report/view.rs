@@ -30,9 +30,9 @@ pub async fn destroy(books: &Books, now: i64, days: u16) -> Result<usize, Error>
     let names = Value::Array(closed.iter().map(|row| json!([row.text(0)])).collect()).to_string();
     let sql = "UPDATE verification_query SET answer = '' WHERE request_no IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[names.as_str().into()]).await?;
-    for beside in ["verification_earlier", "verification_refusal"] {
+    for table in ["verification_earlier", "verification_refusal"] {
         let sql = format!(
-            "DELETE FROM {beside} WHERE query_no IN (SELECT query_no FROM verification_query WHERE request_no IN (SELECT value ->> 0 FROM {{rows}}))"
+            "DELETE FROM {table} WHERE query_no IN (SELECT query_no FROM verification_query WHERE request_no IN (SELECT value ->> 0 FROM {{rows}}))"
         );
         tx.execute(&sql, &[names.as_str().into()]).await?;
     }
@@ -76,10 +76,21 @@ async fn refused_corrections(books: &Books, request_no: &str) -> Result<Vec<Valu
     Ok(rows.iter().map(|row| json!({ "provider": row.text(0), "member": row.int(1) })).collect())
 }
 
-/// Every version, the oldest first.
-async fn versions(books: &Books, request_no: &str) -> Result<Vec<Value>, Error> {
-    let sql = "SELECT version, report_no, result, at FROM verification_report WHERE request_no = $1 ORDER BY version";
-    let rows = books.store.read(sql, &[request_no.into()]).await?;
+/// The report to show beside a [`status`]: its newest, or the one that is named. None that was issued since the status was read.
+pub async fn beside(books: &Books, status: &Value, named: Option<i64>) -> Result<Option<Value>, Error> {
+    let newest = status["report_version"].as_i64().unwrap_or_default();
+    let wanted = named.unwrap_or(newest);
+    if !(1..=newest).contains(&wanted) {
+        return Ok(None);
+    }
+    version(books, status["request_no"].as_str().unwrap_or_default(), Some(wanted)).await
+}
+
+/// Every version up to `newest`, the oldest first: the next may be issued while the status is read.
+async fn versions(books: &Books, request_no: &str, newest: i64) -> Result<Vec<Value>, Error> {
+    let sql =
+        "SELECT version, report_no, result, at FROM verification_report WHERE request_no = $1 AND version <= $2 ORDER BY version";
+    let rows = books.store.read(sql, &[request_no.into(), newest.into()]).await?;
     let shown = |(at, row): (usize, &Row)| {
         json!({ "version": row.int(0), "report_no": row.text(1), "result": row.optional_text(2).filter(|result| !result.is_empty()),
             "issued_at": clock::rfc3339_of(row.int(3)), "replaced_by": rows.get(at + 1).map(|next| next.text(1)) })
@@ -109,7 +120,7 @@ pub async fn status(books: &Books, request_no: &str) -> Result<Option<Value>, Er
         "request_no": request_no,
         "state": head.text(0),
         "report_version": head.int(1),
-        "reports": versions(books, request_no).await?,
+        "reports": versions(books, request_no, head.int(1)).await?,
         "purpose": head.text(3),
         "division": head.text(4),
         "asked_by": head.text(5),

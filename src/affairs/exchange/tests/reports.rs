@@ -116,3 +116,22 @@ async fn the_number_of_a_second_query_is_of_its_day() {
     let second = desk.books.store.read("SELECT query_no, as_of FROM verification_query WHERE turn = 1", &[]).await.unwrap();
     assert_eq!(second[0].text(0), query_no("HD1", &asked.members[0], &format!("JLBANK/1/{}", second[0].text(1))));
 }
+
+/// A report that was issued between two reads stood beside `OPEN` and `report_version` 0.
+#[tokio::test]
+async fn a_status_shows_no_report_that_was_issued_after_it() {
+    let desk = desk().await;
+    let books = &desk.books;
+    authorisation::put(books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(books, &ask(json!({ "providers": ["JLBANK"] })), "operator").await.unwrap();
+    let before = report::status(books, "HD1").await.unwrap().unwrap();
+    pass(books, &desk.agreements, &Street::new(&[]).providers(), clock::millis()).await.unwrap();
+    let after = report::status(books, "HD1").await.unwrap().unwrap();
+    for named in [None, Some(1)] {
+        assert!(report::beside(books, &before, named).await.unwrap().is_none());
+        assert_eq!(report::beside(books, &after, named).await.unwrap().unwrap()["report_no"], "HD1-R1");
+    }
+    // As the first statement of a status saw it.
+    books.store.write("UPDATE verification SET state = 'OPEN', version = 0", &[]).await.unwrap();
+    assert_eq!(report::status(books, "HD1").await.unwrap().unwrap()["reports"], json!([]));
+}

@@ -98,7 +98,8 @@ pub async fn show(
     if api.hub.sandbox.get().is_none() {
         may_verify(&api, &caller)?;
     }
-    status["report"] = report::version(&books, &id, version).await?.unwrap_or_default();
+    let report = report::beside(&books, &status, version).await?;
+    status["report"] = report.unwrap_or_default();
     Ok(Json(status).into_response())
 }
 
