@@ -46,14 +46,26 @@ pub async fn issue_due(books: &Books) -> Result<usize, Error> {
     failed.map_or(Ok(issued), Err)
 }
 
+/// The version that follows `version`. Partners may hold reports that a restore has lost, and would take another verdict under
+/// the same number for the one that they have. So versions count on from the time of the restore, in seconds, unless the household
+/// signed on a later day: of such a request nothing can be lost.
+async fn following(books: &Books, request_no: &str, version: i64) -> Result<i64, Error> {
+    let Some(restored) = store::restored::last(&books.store).await? else { return Ok(version + 1) };
+    let sql = "SELECT a.signed_at FROM verification v JOIN authorisation a ON a.no = v.authorisation WHERE v.request_no = $1";
+    let rows = books.store.read(sql, &[request_no.into()]).await?;
+    let is_later = rows.first().is_some_and(|row| row.text(0) > clock::day_of(restored));
+    Ok(if is_later { version + 1 } else { version.max(restored / 1000) + 1 })
+}
+
 /// Issues the next version, unless another process has.
 async fn issue(books: &Books, request_no: &str, version: i64) -> Result<bool, Error> {
+    let next = following(books, request_no, version).await?;
     let mut tx = books.store.begin().await?;
     books.turn(&mut tx).await?;
     let moved = tx
         .execute(
-            "UPDATE verification SET version = version + 1, state = 'REPORTED', appealed = 0 WHERE request_no = $1 AND version = $2",
-            &[request_no.into(), version.into()],
+            "UPDATE verification SET version = $3, state = 'REPORTED', appealed = 0 WHERE request_no = $1 AND version = $2",
+            &[request_no.into(), version.into(), next.into()],
         )
         .await?;
     if moved != 1 {
@@ -65,7 +77,7 @@ async fn issue(books: &Books, request_no: &str, version: i64) -> Result<bool, Er
     let sql = "SELECT provider, member, state, outcome, answer, fault, turn, as_of FROM verification_query WHERE request_no = $1 ORDER BY provider, member, turn";
     let queries = tx.read(sql, &[request_no.into()]).await?;
     let Some(head) = head.first() else { return Ok(false) };
-    let report_no = format!("{request_no}-R{}", version + 1);
+    let report_no = format!("{request_no}-R{next}");
     let turns = turns(&queries);
     let mut body = compose(books, head, &turns.iter().map(|turns| in_force(turns)).collect::<Vec<_>>())?;
     body["appeals"] = appeals(books, &turns, head)?;
@@ -79,7 +91,7 @@ async fn issue(books: &Books, request_no: &str, version: i64) -> Result<bool, Er
     let sql = "INSERT INTO verification_report (request_no, version, report_no, result, answered, body, at) VALUES ($1, $2, $3, $4, $5, $6, $7)";
     let args: [Arg; 7] = [
         request_no.into(),
-        (version + 1).into(),
+        next.into(),
         report_no.as_str().into(),
         result.as_str().into(),
         i64::try_from(answered).unwrap_or_default().into(),

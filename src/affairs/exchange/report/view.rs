@@ -50,7 +50,7 @@ pub async fn newest(books: &Books, request_no: &str) -> Result<Option<Value>, Er
 /// One version of the report of a request, the newest if none is named. `replaced_by` names the one that took its place.
 pub async fn version(books: &Books, request_no: &str, version: Option<i64>) -> Result<Option<Value>, Error> {
     let sql = "SELECT r.version, r.body, (SELECT n.report_no FROM verification_report n \
-               WHERE n.request_no = r.request_no AND n.version = r.version + 1) FROM verification_report r \
+               WHERE n.request_no = r.request_no AND n.version > r.version ORDER BY n.version LIMIT 1) FROM verification_report r \
                WHERE r.request_no = $1 AND (r.version = $2 OR $2 = 0) ORDER BY r.version DESC LIMIT 1";
     let rows = books.store.read(sql, &[request_no.into(), version.unwrap_or_default().into()]).await?;
     let Some(row) = rows.first() else { return Ok(None) };

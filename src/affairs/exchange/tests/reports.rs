@@ -135,3 +135,27 @@ async fn a_status_shows_no_report_that_was_issued_after_it() {
     books.store.write("UPDATE verification SET state = 'OPEN', version = 0", &[]).await.unwrap();
     assert_eq!(report::status(books, "HD1").await.unwrap().unwrap()["reports"], json!([]));
 }
+
+/// Another verdict came under the number and version of a report that the store had lost and the partner had.
+#[tokio::test]
+async fn after_a_restore_no_report_has_the_number_of_a_lost_one() {
+    let (desk, street) = (desk().await, Street::new(&[]));
+    let books = &desk.books;
+    let newest = async || {
+        pass(books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap();
+        report::newest(books, "HD1").await.unwrap().unwrap()
+    };
+    authorisation::put(books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(books, &ask(json!({ "providers": ["JLBANK"] })), "operator").await.unwrap();
+    assert_eq!(newest().await["version"], 1);
+    // The day before the household signed, and the day on which it did.
+    for (restored, version) in [(1_498_536_000_000_i64, 2_i64), (1_498_622_400_000, 1_498_622_401), (0, 1_498_622_402)] {
+        books.store.write("INSERT INTO restored (at, day, seq) VALUES ($1, '', 0)", &[restored.into()]).await.unwrap();
+        let before = newest().await;
+        books.store.write("UPDATE verification SET state = 'OPEN', appealed = 1", &[]).await.unwrap();
+        let next = newest().await;
+        assert_eq!((&next["version"], &next["supersedes"]), (&json!(version), &before["report_no"]));
+        let before = report::version(books, "HD1", before["version"].as_i64()).await.unwrap().unwrap();
+        assert_eq!(before["replaced_by"], format!("HD1-R{version}"));
+    }
+}
