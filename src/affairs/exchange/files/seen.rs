@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::{
-    Name,
+    NO_BOX, Name,
     told::{Told, answers, torn},
 };
 use crate::exchange::{
@@ -62,6 +62,15 @@ impl Seen<'_> {
         let mut args = self.args();
         args.extend([Arg::from(fault), Arg::from(waiting.join(" ")), Arg::from(clock::millis())]);
         Ok(self.books.store.write(sql, &args).await? == 1)
+    }
+
+    /// Notes that the file, which is taken, could not be removed.
+    pub async fn note_left(&self) -> Result<(), Error> {
+        let sql = "UPDATE verification_file_seen SET fault = $4 WHERE provider = $1 AND name = $2 AND digest = $3 AND fault = ''";
+        let mut args = self.args();
+        args.push(Arg::from(NO_BOX.to_string()));
+        self.books.store.write(sql, &args).await?;
+        Ok(())
     }
 
     /// Takes the answers in these lines; where some were noted as waiting, only those.

@@ -2,7 +2,11 @@
 
 use sha2::{Digest, Sha256};
 
-use super::{DropBox, FILE_REFUSED, FILE_SIGNATURE, Name, QUERIES, line, pack, seen::Seen, told};
+use super::{
+    DropBox, FILE_REFUSED, FILE_SIGNATURE, NO_BOX, Name, QUERIES, line, pack,
+    seen::{Answered, Seen},
+    told,
+};
 use crate::exchange::{
     SECOND_ANSWER,
     book::{Books, entry},
@@ -39,6 +43,8 @@ pub async fn take(books: &Books, bank: &str, folder: &dyn DropBox, now: i64) -> 
         let (answered, refused) = match visit.seen().known().await? {
             // Taken before, and its removal failed; or sent twice.
             Some(fault) if fault.is_empty() => visit.repeated(&ending).await?,
+            // Judged with every pass, its refusals would fill the log, and its answers be refused once their request is closed.
+            Some(fault) if fault == NO_BOX.to_string() => visit.left(&ending).await?,
             // Refused before, for a key of the bank that the partner file has by now.
             Some(fault) if fault == FILE_SIGNATURE.to_string() && visit.details().is_ok() => visit.look(&ending, true).await?,
             // Refused before: a whole one of the same name has another digest.
@@ -75,18 +81,32 @@ impl Visit<'_> {
     /// once for each time that the file has left the folder. And its queries may be known only now, as after a restore.
     async fn repeated(&self, ending: &str) -> Result<(usize, usize), Error> {
         let rows = if ending == "RSP" { self.rows().unwrap_or_default() } else { Vec::new() };
-        let mut answered = self.seen().take_again(&rows).await?;
+        let answered = self.seen().take_again(&rows).await?;
         // Until the store has its answers, the file is their only copy.
         if !answered.waiting.is_empty() || !self.done(ending).await? {
             return Ok((answered.taken, 0));
         }
-        // It has heard of the others.
+        Ok(self.overtaken(answered).await)
+    }
+
+    /// A `.RSP` that could not be removed is not judged again until it has gone.
+    async fn left(&self, ending: &str) -> Result<(usize, usize), Error> {
+        if !self.done(ending).await? {
+            return Ok((0, 0));
+        }
+        self.seen().note(&[]).await?;
+        let answered = self.seen().take_again(&self.rows().unwrap_or_default()).await?;
+        Ok(self.overtaken(answered).await)
+    }
+
+    /// Tells the bank of the answers that a later one has replaced; it has heard of the other refusals.
+    async fn overtaken(&self, mut answered: Answered) -> (usize, usize) {
         let overtaken = SECOND_ANSWER.to_string();
         answered.refused.retain(|(code, _)| *code == overtaken);
         if !answered.refused.is_empty() {
             self.tell(&answered.refused).await;
         }
-        Ok((answered.taken, answered.refused.len()))
+        (answered.taken, answered.refused.len())
     }
 
     async fn look(&self, ending: &str, was_refused: bool) -> Result<(usize, usize), Error> {
@@ -201,7 +221,11 @@ impl Visit<'_> {
         }
         if let Err(fault) = self.folder.remove(self.file, self.bytes).await {
             tracing::warn!(code = %fault.code, "a file of a bank is removed later");
-            self.seen().note(&[]).await?;
+            if ending == "RSP" {
+                self.seen().note_left().await?;
+            } else {
+                self.seen().note(&[]).await?;
+            }
             return Ok(false);
         }
         Ok(true)

@@ -17,7 +17,7 @@ use super::{
         Provider, Reply, authorisation,
         drive::{house, lane, pass},
         files::{
-            DropBox, FILE_DIGEST, Name, QUERIES,
+            DropBox, FILE_DIGEST, NO_BOX, Name, QUERIES,
             line::{self, Form},
             pack::pack,
             seen::Seen,
@@ -38,6 +38,8 @@ thread_local! {
     static TOLD: Cell<usize> = const { Cell::new(0) };
     /// Whether signatures fit.
     static SIGNED: Cell<bool> = const { Cell::new(true) };
+    /// Whether files cannot be removed.
+    static STUCK: Cell<bool> = const { Cell::new(false) };
 }
 
 /// A folder with one file.
@@ -68,7 +70,7 @@ impl DropBox for Lone {
 
     async fn remove(&self, _: &str, _: &[u8]) -> Result<(), Fault> {
         REMOVED.set(REMOVED.get() + 1);
-        Ok(())
+        if STUCK.get() { Err(Fault::new(NO_BOX, "no right")) } else { Ok(()) }
     }
 
     fn sign(&self, _: &[u8]) -> String {
@@ -240,6 +242,21 @@ async fn a_file_that_came_before_its_request_counts_when_it_comes_again() {
     assert_eq!(REMOVED.get(), removed);
     store.write("DROP TRIGGER held", &[]).await.unwrap();
     assert_eq!([taken(&desk, &folder).await, taken(&desk, &folder).await], [(1, 0), (0, 0)]);
+}
+
+/// It was judged with every pass, and its answers were refused once their request was closed.
+#[tokio::test]
+async fn a_file_that_cannot_be_removed_is_judged_once() {
+    let desk = before_the_reminder().await;
+    let (folder, store) = (balance(&desk, "1.00").await, &desk.books.store);
+    STUCK.set(true);
+    assert_eq!(taken(&desk, &folder).await, (1, 0));
+    store.write("UPDATE verification SET state = 'CLOSED'", &[]).await.unwrap();
+    for (is_stuck, sql) in [(true, "verification_refusal"), (false, "verification_file_seen WHERE fault <> ''")] {
+        STUCK.set(is_stuck);
+        assert_eq!(taken(&desk, &folder).await, (0, 0));
+        assert!(store.read(&format!("SELECT digest FROM {sql}"), &[]).await.unwrap().is_empty(), "{sql}");
+    }
 }
 
 /// It got an `.ERR` and an error in the log with every pass.
