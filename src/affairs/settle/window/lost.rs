@@ -42,8 +42,8 @@ impl Window {
         }
         check_number(&request.visit_no)?;
         // Under a misspelt code it would use the patient's cap, and be paid again when its institution repeats it. Whether the contract
-        // held is not asked: it may have been ended since.
-        if self.contract_of(&request.institution).await?.is_none() {
+        // held is not asked: it may have been ended since, or its record deleted.
+        if self.contract_of(&request.institution).await?.is_none() && self.partner_of(&request.institution).await?.is_none() {
             return Err(Fault::new(NO_CONTRACT, "no hospital or pharmacy of this code is known")
                 .at_pointer("/institution")
                 .into());
@@ -80,11 +80,15 @@ impl Window {
         fields::check(Call::TillSales, &batch)?;
         let institution = text(given, "institution")?;
         // The ledger says under whose agreement the pharmacy was told.
-        let site =
-            self.desk.store.read("SELECT partner FROM aid_site WHERE institution = $1", &[institution.as_str().into()]).await?;
-        let caller =
-            Caller { institution, partner: site.first().map(|row| row.text(0)).unwrap_or_default(), persons_per_day: None };
+        let partner = self.partner_of(&institution).await?.unwrap_or_default();
+        let caller = Caller { institution, partner, persons_per_day: None };
         Box::pin(self.till_sales(&caller, given, Some(sent))).await
+    }
+
+    /// The partner of an institution that is connected, or once was.
+    async fn partner_of(&self, institution: &str) -> Result<Option<String>, Error> {
+        let rows = self.desk.store.read("SELECT partner FROM aid_site WHERE institution = $1", &[institution.into()]).await?;
+        Ok(rows.first().map(|row| row.text(0)))
     }
 
     /// What is not given is that of the visit, or else what the records say of the day of admission.
@@ -238,5 +242,10 @@ mod tests {
         assert_eq!(twin.unwrap().settled_on, "2017-07-04");
         assert!(!enter(json!({ "seq": 2 })).await.unwrap().repeated, "category and division are those of the visit");
         assert_eq!(enter(json!({})).await.unwrap().status, "REVERSED", "the file may be given again");
+
+        // Its record has been deleted since it was paid.
+        window.desk.store.write("INSERT INTO aid_site VALUES ('H7', 'hospitals', '', '', '', 0, 0, 1)", &[]).await.unwrap();
+        let closed = known(json!({ "institution": "H7", "id_number": "220171197001019015" }));
+        assert_eq!(enter(closed).await.unwrap().aid_pay, "700.00");
     }
 }
