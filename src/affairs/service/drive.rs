@@ -41,7 +41,7 @@ pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
         // What was just handed in may be old. One look serves all pages of a first load.
         if (has_news && done == 0) || Instant::now() >= next_tick {
             let now = clock::millis();
-            match persons::follow(&desk.store, since).await {
+            match persons::follow(&desk.store, &desk.keys, since).await {
                 Ok(()) => since = now - CHANGED_LATELY,
                 Err(error) => done += failed(error),
             }

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use base::clock;
-use store::{Arg, Error, Store};
+use serde_json::Value;
+
+use base::{clock, config::keys::Keys};
+use store::{Arg, Error, Rows, Store, sealed};
 
 /// Requests in the open matters of persons who changed since a time: event and key of each, whether the event has left that key,
 /// whom the key leads to today, and the person of the matter. `published` says nothing here; the index begins with it.
@@ -19,39 +21,60 @@ const CAME: &str = "SELECT came.person_key FROM identity_event e CROSS JOIN pers
      AND came.person_key IN (e.person_key, e.other_key) AND came.event_id = $2 AND came.records <> '' \
      ORDER BY $3 IN (e.person_key, e.other_key) DESC, e.at DESC LIMIT 1";
 const NEWS: &str = "UPDATE service_request SET person = value ->> 2, news = 1 FROM {rows} WHERE object_id = value ->> 0 AND event_id = value ->> 1";
-/// Cases in open matters that a split has taken to another citizen. Not while a request of the matter is not its citizen's: the
-/// matter is on its way there, or was made by hand and does not follow.
-const STRAYED: &str = "SELECT DISTINCT c.object_id, c.matter, c.sequence \
+/// Cases in open matters that a split has taken to another citizen, and those of them that are the matter's citizen's again. Not while
+/// a request of the matter is not its citizen's: the matter is on its way there, or was made by hand and does not follow.
+const STRAYED: &str = "SELECT DISTINCT c.object_id, c.matter, c.sequence, c.status \
      FROM identity_event e CROSS JOIN service_matter m CROSS JOIN service_case c \
-     WHERE e.published IN (0, 1) AND e.at >= $1 AND e.kind = 'person.split' AND m.person IN (e.person_key, e.other_key) \
-     AND m.ended_at + 0 = 0 AND c.matter = m.id AND c.status <> 'GONE' \
+     WHERE e.published IN (0, 1) AND e.at >= $1 AND m.person IN (e.person_key, e.other_key) \
+     AND m.ended_at + 0 = 0 AND c.matter = m.id \
+     AND CASE WHEN c.status = 'GONE' THEN c.words = 'split ' ELSE e.kind = 'person.split' END \
      AND (SELECT MAX(CASE WHEN m.person IN (l.value, d.new_key) THEN 1 ELSE 0 END) FROM fact_link l \
-        LEFT JOIN person_redirect d ON d.old_key = l.value WHERE l.object_id = c.object_id AND l.kind = 'person' AND l.gone = 0) = 0 \
+        LEFT JOIN person_redirect d ON d.old_key = l.value WHERE l.object_id = c.object_id AND l.kind = 'person' AND l.gone = 0) \
+        = CASE WHEN c.status = 'GONE' THEN 1 ELSE 0 END \
      AND NOT EXISTS (SELECT 1 FROM person_redirect d WHERE d.old_key = m.person) \
      AND NOT EXISTS (SELECT 1 FROM service_request r WHERE r.matter = m.id AND (r.person <> '' \
         AND m.person <> COALESCE((SELECT d.new_key FROM person_redirect d WHERE d.old_key = r.person), r.person) OR EXISTS \
         (SELECT 1 FROM person_event went WHERE went.person_key = r.person AND went.event_id = r.event_id AND went.records = '')))";
-/// What it has said unheard was not said of this matter.
-const GONE: &str = "UPDATE service_case SET status = 'GONE', said_at = $2, words = '', news = 1 FROM {rows} \
+/// What it has said unheard was not said of this matter. The word, which is no state, tells it from a case that its own record
+/// has taken away: no merge brings that back.
+const GONE: &str = "UPDATE service_case SET status = 'GONE', said_at = $2, words = 'split ', news = 1 FROM {rows} \
      WHERE object_id = value ->> 0 AND matter = value ->> 1 AND sequence = CAST(value ->> 2 AS BIGINT)";
+/// A case may have gone on while it was another's.
+const TODAY: &str = "SELECT body, sequence, at FROM fact WHERE object_id = $1 AND deleted = 0";
+const BACK: &str = "UPDATE service_case SET status = value ->> 2, sequence = CAST(value ->> 3 AS BIGINT), \
+     said_at = CAST(value ->> 4 AS BIGINT), words = '', news = 1 FROM {rows} \
+     WHERE object_id = value ->> 0 AND matter = value ->> 1 AND words = 'split ' AND EXISTS (SELECT 1 FROM fact f \
+        WHERE f.object_id = value ->> 0 AND f.sequence = CAST(value ->> 3 AS BIGINT) AND f.deleted = 0)";
 
 /// Looks at the changes since a time, as often as one likes.
 ///
 /// # Errors
 /// The store fails.
-pub async fn follow(store: &Store, since: i64) -> Result<(), Error> {
+pub async fn follow(store: &Store, keys: &Keys, since: i64) -> Result<(), Error> {
     requests(store, since).await?;
-    cases(store, since).await
+    cases(store, keys, since).await
 }
 
-/// A case may say nothing for months, and would keep a namesake's matter suspended so long.
-async fn cases(store: &Store, since: i64) -> Result<(), Error> {
-    let found = store.read(STRAYED, &[since.into()]).await?;
-    if found.is_empty() {
-        return Ok(());
+/// A case may say nothing for months, and would keep a namesake's matter suspended so long, or let the clock of its own run.
+async fn cases(store: &Store, keys: &Keys, since: i64) -> Result<(), Error> {
+    let (mut gone, mut back) = (Rows::default(), Rows::default());
+    for row in store.read(STRAYED, &[since.into()]).await? {
+        if row.str(3) != "GONE" {
+            gone.push((row.str(0), row.str(1), row.int(2)));
+            continue;
+        }
+        for fact in store.read(TODAY, &[row.str(0).into()]).await? {
+            // One that cannot be opened waits for its next record, and stops no other.
+            let body = sealed::json::<Value>(keys, fact.str(0)).unwrap_or_default();
+            if let Some(status) = body["status"].as_str() {
+                back.push((row.str(0), row.str(1), status, fact.int(1), fact.int(2)));
+            }
+        }
     }
-    let rows = Arg::rows(found.iter().map(|row| (row.str(0), row.str(1), row.int(2))));
-    store.write(GONE, &[rows, clock::millis().into()]).await.map(|_| ())
+    if !gone.is_empty() {
+        store.write(GONE, &[gone.into(), clock::millis().into()]).await?;
+    }
+    if back.is_empty() { Ok(()) } else { store.write(BACK, &[back.into()]).await.map(|_| ()) }
 }
 
 async fn requests(store: &Store, since: i64) -> Result<(), Error> {
@@ -73,11 +96,13 @@ async fn requests(store: &Store, since: i64) -> Result<(), Error> {
 mod tests {
     use super::*;
 
-    /// B's case had come while A and B were one. Parted, A's matter stayed suspended by it.
+    /// B's case had come while A and B were one. Parted, A's matter stayed suspended by it. Then it stayed gone when
+    /// the split was taken back.
     #[tokio::test]
-    async fn a_namesakes_case_is_gone_for_a_matter() {
+    async fn a_namesakes_case_is_gone_for_a_matter_while_they_are_two() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
+        let keys = Keys::dry_run();
         for sql in [
             "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
              VALUES ('s', 'person.split', 'A', 'B', '', 1, 1)",
@@ -98,9 +123,28 @@ mod tests {
         // Where it is B who has asked, the case is the right one.
         for (asker, expected) in [("B", vec![]), ("C", vec!["b"])] {
             store.write("UPDATE service_request SET person = $1", &[asker.into()]).await.unwrap();
-            follow(&store, 0).await.unwrap();
+            follow(&store, &keys, 0).await.unwrap();
             let gone = store.read("SELECT object_id FROM service_case WHERE status = 'GONE' AND news = 1", &[]).await.unwrap();
             assert_eq!(gone.iter().map(|row| row.str(0)).collect::<Vec<_>>(), expected, "{asker}");
+        }
+        // Meanwhile b has gone on, and so has a, which its own record has taken from the matter.
+        let facts = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+                     SELECT column1, '', '', '', '', '', 8, $1, 5, 0, 0 FROM (VALUES ('a'), ('b'))";
+        store.write(facts, &[keys.seal(br#"{"status":"APPRAISAL"}"#).into()]).await.unwrap();
+        store.write("UPDATE service_case SET status = 'GONE' WHERE object_id = 'a'", &[]).await.unwrap();
+        for (sql, expected) in [
+            ("UPDATE service_case SET news = 0", vec![]),
+            ("UPDATE identity_event SET kind = 'person.merged'", vec![]),
+            (
+                "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('B', 'A', '', '', 2)",
+                vec!["b APPRAISAL 8"],
+            ),
+        ] {
+            store.write(sql, &[]).await.unwrap();
+            follow(&store, &keys, 0).await.unwrap();
+            let news = "SELECT object_id || ' ' || status || ' ' || sequence FROM service_case WHERE news = 1";
+            let news = store.read(news, &[]).await.unwrap();
+            assert_eq!(news.iter().map(|row| row.str(0)).collect::<Vec<_>>(), expected, "{sql}");
         }
     }
 }
