@@ -156,12 +156,17 @@ async fn two_who_live_alone_have_two_households_again(db: Db) {
     let merged = merge(&town).await;
     town.say(["a", "b"].map(|system| family(system, &[("王芳", "m:1", true)])).to_vec()).await;
     assert_eq!(town.texts("SELECT household_key FROM household", &[]).await.len(), 1);
-    town.desk.undo(&merged, "namesakes").await.unwrap();
+    let lived_in = "SELECT DISTINCT household_key FROM household_source";
+    let before = town.texts(lived_in, &[]).await;
+    let parted = town.desk.undo(&merged, "namesakes").await.unwrap();
     for system in ["a", "b"] {
         let key = town.owner(&format!("{system}/m:1")).await;
         let home = household::of_person(&town.desk.store, &key).await.unwrap().remove(0);
         assert_eq!((home.head.as_str(), home.members.len(), home.systems.concat().as_str()), (key.as_str(), 1, system));
     }
+    // One person after all: she kept two households.
+    town.desk.undo(&parted.change, "a mistake").await.unwrap();
+    assert_eq!(town.texts(lived_in, &[]).await, before);
 }
 
 /// As if merges and splits had been made on a machine whose clock is slow.

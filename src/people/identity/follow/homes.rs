@@ -20,8 +20,18 @@ const HEAD: &str = "UPDATE household SET head_key = $2 WHERE household_key = $1"
 const FOUND: &str = "INSERT INTO household (household_key, division, head_key, changed_at) \
      SELECT $2, division, $3, $4 FROM household WHERE household_key = $1";
 const MOVE: &str = "UPDATE household_source SET household_key = $2 FROM {rows} WHERE source_id = value ->> 0";
+const NOTE: &str = "INSERT INTO identity_moved (change, kind, id) SELECT $2, 'household', value ->> 0 FROM {rows}";
+const NOTED: &str = "SELECT id FROM identity_moved WHERE change = $1 AND kind = 'household'";
+/// Head and division are those of the latest description; then all of the first household go to the second.
+const REJOIN: [&str; 2] = [
+    "UPDATE household SET head_key = n.head_key, division = n.division FROM household n \
+     WHERE n.household_key = $1 AND household.household_key = $2 \
+     AND (SELECT MAX(at) FROM household_source WHERE household_key = $1) > (SELECT MAX(at) FROM household_source WHERE household_key = $2)",
+    "UPDATE household_source SET household_key = $2 WHERE household_key = $1",
+];
 
-pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, two: &Two<'_>, turns: &Turns<'_>) -> Result<(), Error> {
+/// Answers the households that it has founded: the key of each, a space, and the key of the one that it has left.
+pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, two: &Two<'_>, turns: &Turns<'_>) -> Result<Vec<String>, Error> {
     turn::hold_households(tx).await?;
     let places = tx.read(PLACES, &two.keys()).await?;
     let mut changed: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
@@ -33,25 +43,46 @@ pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, two: &Two<'_>, turn
             changed.entry(place.str(4)).or_default().insert(place.str(2));
         }
     }
+    let mut founded = Vec::new();
     for (household, sources) in changed {
-        part(tx, keys, household, &sources).await?;
+        founded.extend(part(tx, keys, household, &sources).await?.map(|new| format!("{new} {household}")));
+    }
+    Ok(founded)
+}
+
+/// Notes with a split what [`follow`] has founded.
+pub(in crate::identity) async fn note_founded(tx: &mut Tx, split: &str, founded: &[String]) -> Result<(), Error> {
+    write::over(tx, NOTE, founded.iter().collect(), &[split.into()]).await
+}
+
+/// Takes back what a split has founded: a description keeps its household for ever, so no later record would.
+pub(in crate::identity) async fn rejoin(tx: &mut Tx, split: &str) -> Result<(), Error> {
+    for row in tx.read(NOTED, &[split.into()]).await? {
+        let Some((new, old)) = row.str(0).split_once(' ') else { continue };
+        turn::hold_households(tx).await?;
+        for sql in REJOIN {
+            tx.execute(sql, &[new, old].map(Arg::from)).await?;
+        }
     }
     Ok(())
 }
 
 /// Two who live alone had one household as long as they were one person: descriptions that share nobody with the others leave.
-async fn part(tx: &mut Tx, keys: &IdentityKeys, household: &str, sources: &BTreeSet<&str>) -> Result<(), Error> {
+/// Answers the key of their new household.
+async fn part(tx: &mut Tx, keys: &IdentityKeys, household: &str, sources: &BTreeSet<&str>) -> Result<Option<String>, Error> {
     let members = tx.read(MEMBERS, &[household.into()]).await?;
     let (changed, mut staying): (Vec<&Row>, Vec<&Row>) = members.iter().partition(|member| sources.contains(member.str(0)));
-    if staying.is_empty() || staying.iter().any(|one| changed.iter().any(|other| one.str(1) == other.str(1))) {
+    let founded = if staying.is_empty() || staying.iter().any(|one| changed.iter().any(|other| one.str(1) == other.str(1))) {
         staying = members.iter().collect();
+        None
     } else {
         let now = clock::millis();
         let key = uuid(keys.hash(b"household", &[household, head(&changed), &now.to_string()]));
         tx.execute(FOUND, &[household.into(), key.as_str().into(), head(&changed).into(), now.into()]).await?;
-        write::over(tx, MOVE, sources.iter().collect(), &[key.into()]).await?;
-    }
-    tx.execute(HEAD, &[household, head(&staying)].map(Arg::from)).await.map(|_| ())
+        write::over(tx, MOVE, sources.iter().collect(), &[key.as_str().into()]).await?;
+        Some(key)
+    };
+    tx.execute(HEAD, &[household, head(&staying)].map(Arg::from)).await.map(|_| founded)
 }
 
 fn head<'r>(members: &[&'r Row]) -> &'r str {

@@ -15,6 +15,7 @@ use super::{IdentityKeys, turn, write};
 use store::{Arg, Error, Tx};
 
 pub use events::{Mark, note};
+pub(super) use homes::{note_founded, rejoin};
 
 const RETIRED: &str = "SELECT old_key, new_key FROM person_redirect WHERE new_key IN ($1, $2)";
 const ANNOUNCE: &str = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published, turn) \
@@ -62,6 +63,8 @@ pub(super) struct Followed {
     pub all: Vec<String>,
     /// Those of them that have just come from the first.
     pub came: Vec<String>,
+    /// The households that were founded for it, as [`note_founded`] takes them.
+    pub founded: Vec<String>,
 }
 
 /// Gives each of two persons what its records have said. Answers it for both ways: from `kept` to `new`, and back.
@@ -69,10 +72,10 @@ pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, kept: &str, new: &s
     // As a router does: first the facts, then their links, alerts and events.
     store::facts::hold_of(tx, [kept, new].into_iter().collect()).await?;
     let two = Two::of(tx, [kept, new]).await?;
-    let (turns, followed) = events::follow(tx, &two).await?;
+    let (turns, mut followed) = events::follow(tx, &two).await?;
     if !turns.is_empty() {
         facts::follow(tx, keys, &two, &turns).await?;
-        homes::follow(tx, keys, &two, &turns).await?;
+        followed[0].founded = homes::follow(tx, keys, &two, &turns).await?;
     }
     Ok(followed)
 }

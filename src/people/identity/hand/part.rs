@@ -13,7 +13,7 @@ use super::{
 };
 use crate::identity::{
     StoreIndex,
-    follow::{announce, follow},
+    follow::{announce, follow, note_founded},
     golden::{self, Golden},
     turn, write,
 };
@@ -114,7 +114,9 @@ impl StoreIndex {
         let (kept, new) = (cut.key.as_str(), cut.new.as_str());
         let [gone, _] = follow(tx, &self.lore.keys, kept, new).await?;
         tx.execute(LED, &[kept.into(), new.into()]).await?;
-        announce(tx, "split", [kept, new], &why.event, &gone.all).await
+        let change = announce(tx, "split", [kept, new], &why.event, &gone.all).await?;
+        note_founded(tx, &change, &gone.founded).await?;
+        Ok(change)
     }
 
     pub(super) async fn revive(&self, tx: &mut Tx, old: &str) -> Result<PersonKey, Error> {

@@ -14,7 +14,7 @@ use super::{
     retired::redirects,
     sides::NOTED,
 };
-use crate::identity::{StoreIndex, turn};
+use crate::identity::{StoreIndex, follow::rejoin, turn};
 use base::{
     envelope::PersonKey,
     error::{Code, Fault},
@@ -93,6 +93,7 @@ impl StoreIndex {
         why: &Why,
     ) -> Result<Undone, Fault> {
         let merged = self.merge(tx, one, other, &Why { event: why.event.clone(), despite: true }).await?;
+        Box::pin(rejoin(tx, &change.id)).await.map_err(|error| error.fault())?;
         let records = tx.read(NOTED, &[merged.change.as_str().into()]).await.map_err(|error| error.fault())?.len();
         let (undone, kind) = (change.id.clone(), change.kind.clone());
         Ok(Undone { undone, kind, person_key: merged.person_key, other_key: merged.retired_key, records, change: merged.change })
