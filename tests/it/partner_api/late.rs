@@ -21,9 +21,21 @@ const LATE: &str = "audit-office";
 
 /// One version of a payment, as its system sends it; no amount for a deletion.
 pub(super) fn payment(number: usize, sequence: i64, amount: Option<&str>) -> Event {
+    payment_to(["220171197001010053", "6228650220171234568"], number, sequence, amount)
+}
+
+/// One of ten that its payee gets. The rules read all payments of a payee for each new one: with 100,000 they would never rest.
+fn one_of_ten(number: usize, amount: &str) -> Event {
+    let payee = number / 10;
+    let digits = format!("220171{}{:02}{:02}005", 1930 + payee / 336, 1 + payee / 28 % 12, 1 + payee % 28);
+    let id_number = format!("{digits}{}", simulate::numbers::resident_check(&digits));
+    payment_to([&id_number, &format!("0220171{payee:08}")], number, 1, Some(amount))
+}
+
+fn payment_to([id_number, account]: [&str; 2], number: usize, sequence: i64, amount: Option<&str>) -> Event {
     let subject = format!("220171UD{number:08}");
     let mut record = json!({ "payment_no": subject, "batch_no": "220171UD20170701", "purpose": "UD", "period": "201707", "payee_name": "王建国",
-        "payee_id_number": "220171197001010053", "case_no": format!("C{}", number / 10), "account_no": "6228650220171234568",
+        "payee_id_number": id_number, "case_no": format!("C{}", number / 10), "account_no": account,
         "bank_code": "JLBANK", "status": "SENT", "sent_at": "2017-07-10T09:00:00+08:00" });
     match amount {
         Some(amount) => record["amount"] = amount.into(),
@@ -212,7 +224,7 @@ async fn a_record_that_is_known_by_its_hash_is_kept_when_it_comes_again() {
 async fn slowest(hub: &Hub, first: usize, count: usize) -> u128 {
     let mut times = Vec::new();
     for number in first..first + count {
-        let (event, began) = (payment(number, 1, Some("9.00")), Instant::now());
+        let (event, began) = (one_of_ten(number, "9.00"), Instant::now());
         let id = event.id.clone();
         say(hub, std::iter::once(event)).await;
         while !line::of(&hub.store, [id.as_str()]).await.unwrap().iter().any(|line| line.is(Kind::Delivered)) {
@@ -231,8 +243,11 @@ async fn live_records_go_before_those_that_come_late() {
     let (all, samples) = if long { (100_000, 400) } else { (3_000, 20) };
     let dir = tempfile::tempdir().unwrap();
     let (hub, running) = start_with(dir.path(), &[("finance", PARTNER), (LATE, &late_partner())], |_| {}).await;
-    say(&hub, (0..all).map(|number| payment(number, 1, Some("1.00")))).await;
+    say(&hub, (0..all).map(|number| one_of_ten(number, "1.00"))).await;
     running.wait_until_drained().await;
+    // The rules give way to a load and work it off afterwards, which takes a core.
+    let is_all_seen = async || hub.store.read("SELECT object_id FROM fact WHERE due > 0 LIMIT 1", &[]).await.unwrap().is_empty();
+    eventually(Duration::from_secs(if long { 600 } else { 60 }), "the rules have seen all", is_all_seen).await;
     let quiet = slowest(&hub, all, samples).await;
     let asked = Asked { partner: LATE.to_owned(), ..Asked::default() };
     backfill::ask(&hub.store, &hub.keys, &asked, "li").await.unwrap();
