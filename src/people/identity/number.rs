@@ -55,6 +55,13 @@ pub fn classify(text: &str, stated_birth: Option<&str>, name: Option<&str>) -> (
     }
 }
 
+/// Whether a birth date is the one in the `earlier` number, and the `later` one has another: programs fill it in from there.
+pub(super) fn outdates_birth([earlier, later]: [&str; 2], birth: &str) -> bool {
+    let born =
+        |text: &str| Number::read(text).filter(|number| number.class.is_evidence() && !number.is_dummy())?.birth.map(Day::of);
+    born(earlier).zip(born(later)).is_some_and(|(earlier, later)| earlier != later && Day::read(birth) == Some(earlier))
+}
+
 /// Whether the name describes somebody, so that the number beside it is taken for another's: a mother's, or that of who reports.
 pub fn is_anothers(text: &str, stated_birth: Option<&str>, name: &str) -> bool {
     let Some(mut number) = Number::read(text).filter(|number| !number.is_dummy()) else { return false };

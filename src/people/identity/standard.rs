@@ -64,15 +64,31 @@ impl Said {
 
     /// What a record says that said this and now says `other`: where both speak, the later word.
     pub(super) fn followed_by(&self, other: &Self) -> Self {
+        let is_outdated = self.is_outdated_by(other);
         let later = |mine: &Option<String>, theirs: &Option<String>| theirs.clone().or_else(|| mine.clone());
+        let of_person =
+            |mine: &Option<String>, theirs: &Option<String>| if is_outdated { theirs.clone() } else { later(mine, theirs) };
         Self {
             name: later(&self.name, &other.name),
             number: later(&self.number, &other.number),
-            birth_date: later(&self.birth_date, &other.birth_date),
-            sex: later(&self.sex, &other.sex),
+            birth_date: of_person(&self.birth_date, &other.birth_date),
+            sex: of_person(&self.sex, &other.sex),
             address: later(&self.address, &other.address),
             phone: later(&self.phone, &other.phone),
         }
+    }
+
+    /// Whether birthday and sex go with a number that is replaced. Beside them the new one would prove nothing, and be filed unasked.
+    fn is_outdated_by(&self, other: &Self) -> bool {
+        let (Some(earlier), Some(later), Some(birth)) =
+            (self.number.as_deref(), other.number.as_deref(), self.birth_date.as_deref())
+        else {
+            return false;
+        };
+        earlier != later
+            && other.birth_date.is_none()
+            && self.name == other.name
+            && number::outdates_birth([earlier, later], birth)
     }
 
     /// Keyed hash of all of it: equal statements have one.
@@ -213,6 +229,25 @@ mod tests {
         let nameless = Standard::of(&query(" "), &keys);
         assert!(!nameless.has_reference && nameless.reference == "event:e");
         assert!(hidden.number.is_none());
+    }
+
+    /// A household named its head by the corrected number. That was filed as odd, and no answer freed the wrong one.
+    #[test]
+    fn a_birthday_goes_with_the_number_that_it_is_in() {
+        let said = |number: &str, born: Option<&str>| Said {
+            number: Some(number.to_owned()),
+            birth_date: born.map(str::to_owned),
+            ..Said::default()
+        };
+        for (born, number, stays) in [
+            ("1970-01-01", "220171201001010108", true),
+            ("1935-06-20", "220171201001010108", false),
+            ("1935-06-20", "220171193506200065", true),
+            ("1935-06-20", "220171201001010109", true),
+        ] {
+            let now = said("220171193506200081", Some(born)).followed_by(&said(number, None));
+            assert!(now == said(number, stays.then_some(born)), "{born} {number}");
+        }
     }
 
     #[test]
