@@ -66,6 +66,7 @@ mod linking;
 mod lists;
 mod model;
 mod province;
+mod shifted;
 mod turning;
 mod years;
 mod zeros;

@@ -44,6 +44,8 @@ pub(super) struct Batch<'a> {
     pub(super) recast: Vec<(PersonNo, String, bool)>,
     /// Numbers that went from one person to another, likewise.
     pub(super) handed: Vec<(String, [PersonNo; 2])>,
+    /// Who gave somebody else's number and gives another such instead, with its hash.
+    reclaimed: FxHashMap<PersonNo, String>,
     pub(super) givers: givers::Givers,
     /// Events, and the names in their lists.
     listed: FxHashSet<(EventId, String)>,
@@ -72,6 +74,7 @@ impl<'a> Batch<'a> {
             pins: BTreeSet::new(),
             recast: Vec::new(),
             handed: Vec::new(),
+            reclaimed: FxHashMap::default(),
             givers: givers::Givers::default(),
             listed: FxHashSet::default(),
             touched: BTreeSet::new(),

@@ -4,6 +4,7 @@ mod award;
 mod back;
 mod brought;
 mod change;
+mod claims;
 mod correct;
 mod nameless;
 mod part;

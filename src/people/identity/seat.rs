@@ -111,6 +111,11 @@ impl Seat {
         self.heard.iter().filter(move |heard| heard.statement.gives(hash))
     }
 
+    /// Whether no record of the person gives another number than this one.
+    pub(super) fn gives_only(&self, hash: &str) -> bool {
+        self.heard.iter().all(|heard| heard.statement.number.is_none() || heard.statement.gives(hash))
+    }
+
     /// The one of these statements that says most.
     pub(super) fn word_with(&self, hash: &str) -> Option<&Arc<Statement>> {
         self.giving(hash).map(|heard| &heard.statement).max_by_key(|statement| (statement.record.filled(), &statement.id))

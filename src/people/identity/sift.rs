@@ -58,7 +58,7 @@ fn pair(batch: &Batch<'_>, one: PersonNo, other: PersonNo) -> (PersonNo, PersonN
 /// Whether no doubt is left. The other side may not be at hand.
 fn are_two(batch: &Batch<'_>, reason: &str, one: PersonNo, other: Option<PersonNo>) -> bool {
     match reason {
-        OTHER_NAME => batch.has_own_number(one),
+        OTHER_NAME => batch.has_own_number(one) || batch.claims_elsewhere(one, other),
         _ => is_about_two(reason) && other.is_some_and(|other| !batch.engine.are_in_doubt(batch.root(one), batch.root(other))),
     }
 }

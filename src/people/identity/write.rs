@@ -19,7 +19,7 @@ use super::{
 use rows::{claims, links, moved, names, numbers, persons, recast, retired, review_row, said, statements};
 use store::{Arg, Error, Rows, Tx};
 
-pub(super) use rows::{golden_rows, retired_row, review_id};
+pub(super) use rows::{explained, golden_rows, retired_row, review_id};
 
 const ADD_PERSONS: &str = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \
      SELECT value ->> 0, 'active', value ->> 1, 1, $2, CAST(value ->> 2 AS BIGINT), \
@@ -84,7 +84,7 @@ const MOVE: [&str; 2] = [
      (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING",
 ];
 /// A record that was corrected and comes to the same question again has changed its number back in between.
-const ADD_REVIEWS: &str = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, \
+pub(super) const ADD_REVIEWS: &str = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, \
      opened_at, closed_at, tenths, fields, model, reference_id, said_id) \
      SELECT value ->> 'id', value ->> 'r', 'open', value ->> 'k', value ->> 'o', value ->> 's', value ->> 'e', value ->> 'v', '', $2, 0, \
      CAST(value ->> 't' AS BIGINT), value ->> 'f', value ->> 'm', value ->> 'ref', value ->> 'i' FROM {rows} WHERE 1 = 1 \

@@ -94,9 +94,14 @@ impl<'a> Batch<'a> {
         let doubt = match (number, self.holder(statement)) {
             (Some(_), Some(holder)) if holder != person => {
                 if self.engine.belief(&statement.record, holder) == Belief::Clash {
-                    return match agrees && !has_number && statement.record.strong(self.engine.judge.number).is_some() {
-                        true => self.claim(asked, statement, [person, holder]),
-                        false => self.doubt(asked, statement, (OTHER_NAME, person, holder)),
+                    let is_strong = statement.record.strong(self.engine.judge.number).is_some();
+                    return match (agrees, has_number) {
+                        (true, false) if is_strong => self.claim(asked, statement, [person, holder]),
+                        // The holder may have it by the same mistake, as in a shifted column: first, which number is the record's?
+                        (true, true) if self.gave_another(asked, statement) => {
+                            self.doubt(asked, statement, (TWO_NUMBERS, person, person))
+                        }
+                        _ => self.doubt(asked, statement, (OTHER_NAME, person, holder)),
                     };
                 }
                 if has_number {
@@ -122,6 +127,12 @@ impl<'a> Batch<'a> {
         }
     }
 
+    /// Whether the record is on file with another number than it gives now.
+    fn gave_another(&self, asked: Word<'_>, statement: &Statement) -> bool {
+        let before = self.by_reference.get(asked.id).and_then(|known| known.statement.as_ref()?.number.as_ref());
+        before.is_some_and(|before| !statement.gives(&before.hash))
+    }
+
     /// The record's news is its person's; the doubt that its number is another's may stay.
     fn accept(&mut self, asked: Word<'a>, statement: &Arc<Statement>, (person, doubts): (PersonNo, &[&'static str])) -> Decision {
         let person = self.root(person);
@@ -141,7 +152,9 @@ impl<'a> Batch<'a> {
 
     /// Who had no number gives one that another holds, and is heard as a new record would be.
     fn claim(&mut self, asked: Word<'a>, statement: &Arc<Statement>, [person, holder]: [PersonNo; 2]) -> Decision {
+        let instead = statement.number.as_ref().filter(|_| self.gave_another(asked, statement));
         let mut decision = self.accept(asked, statement, (person, &[OTHER_NAME]));
+        self.reclaimed.extend(instead.map(|number| (decision.person, number.hash.clone())));
         self.note_questions(asked, statement);
         self.ask_about_number(asked, statement, [person, holder]);
         if self.dispute(asked, statement, person) {

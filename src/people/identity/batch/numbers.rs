@@ -89,6 +89,13 @@ impl<'a> Batch<'a> {
         }
     }
 
+    /// Whether the one number that a person's records give since this batch is not that of `other`, who may not be at hand.
+    pub(in crate::identity) fn claims_elsewhere(&self, person: PersonNo, other: Option<PersonNo>) -> bool {
+        let Some(number) = self.reclaimed.get(&self.root(person)) else { return false };
+        let holder = self.by_number.get(number).map(|holder| self.root(*holder));
+        self.person(person).gives_only(number) && holder != other.map(|other| self.root(other))
+    }
+
     /// Whether a person holds a number, beside which any that its records give of somebody else is a mistake.
     pub(in crate::identity) fn has_own_number(&self, person: PersonNo) -> bool {
         let (seat, person) = (self.person(person), self.root(person));

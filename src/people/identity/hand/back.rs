@@ -31,7 +31,7 @@ impl StoreIndex {
                 better.extend(self.is_better((number, word), [held, claimant], are_two).then_some(&claimant.key));
             }
             if let [claimant] = better[..] {
-                if held.numbers.len() > 1 {
+                if held.numbers.len() > 1 || held.word_with(number).is_none() {
                     part(tx, [claimant, holder]).await.map_err(|error| error.fault())?;
                 }
                 // One at a time: that the holder has another number may have been the reason.
@@ -41,7 +41,7 @@ impl StoreIndex {
         Ok(())
     }
 
-    async fn disputants(&self, tx: &mut Tx, holder: &PersonKey) -> Result<Vec<Arc<Seat>>, Error> {
+    pub(super) async fn disputants(&self, tx: &mut Tx, holder: &PersonKey) -> Result<Vec<Arc<Seat>>, Error> {
         let rows = tx.read(SIDES, &[holder.as_str().into(), OTHER_NAME.into()]).await?;
         load::read(tx, &self.lore, &rows.iter().map(|row| place(row.int(0))).collect::<Vec<_>>()).await
     }
@@ -68,6 +68,5 @@ pub(super) async fn part(tx: &mut Tx, two: [&PersonKey; 2]) -> Result<(), Error>
 
 /// By what somebody claims this number, who claims no other.
 fn sole_claim<'s>(seat: &'s Seat, number: &str) -> Option<&'s Arc<Statement>> {
-    let is_sole = seat.heard.iter().all(|heard| heard.statement.number.is_none() || heard.statement.gives(number));
-    seat.word_with(number).filter(|_| is_sole)
+    seat.word_with(number).filter(|_| seat.gives_only(number))
 }

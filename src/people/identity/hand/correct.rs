@@ -5,12 +5,11 @@
 use super::{Why, undo::UNDONE};
 use crate::identity::{
     StoreIndex,
-    hot::place,
     link::{Record, score::Belief},
-    load,
     lore::Statement,
     remark::OTHER_NAME,
     review::Item,
+    seat::Seat,
 };
 use base::{
     envelope::PersonKey,
@@ -28,8 +27,6 @@ const OWNER: &str = "SELECT person_key FROM source_record WHERE reference_id = $
 pub(super) const WORD: &str = "SELECT sealed FROM statement WHERE said_id = $1";
 const RECORDS: &str = "SELECT s.reference_id, t.said_id, t.sealed, s.remarks FROM source_record s \
      JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1";
-const HOLDER: &str = "SELECT p.seq FROM person_identifier i JOIN person p ON p.person_key = i.person_key \
-     WHERE i.number_hash = $1 AND i.active = 1";
 const SIDES: &str = "UPDATE review_item SET person_key = $2, other_key = $3 WHERE id = $1";
 const RELEASE: &str = "UPDATE person_identifier SET active = 0 WHERE number_hash = $1 AND person_key = $2 AND active = 1";
 
@@ -76,12 +73,15 @@ impl StoreIndex {
         // An earlier correction, or a merge that was taken back, is nobody's word that these are two.
         let reasons = self.reasons_apart(tx, &item.person_key, &item.other_key).await?;
         let despite = despite || reasons.iter().all(|reason| reason == CORRECTED || reason == UNDONE);
-        persons.push(self.accept(tx, item, despite).await?);
+        let owner = self.accept(tx, item, despite).await?;
+        persons.push(owner.clone());
         // The split may have left the earlier number with the record that gave it then.
         self.rebuild(tx, &persons.iter().collect::<Vec<_>>()).await?;
         if let Some(mistake) = own.number() {
             self.release(tx, &persons, mistake).await.map_err(failed)?;
+            Box::pin(self.pass_on(tx, &persons, mistake)).await?;
         }
+        Box::pin(self.ask_holder(tx, &owner, number)).await.map_err(failed)?;
         store::facts::look_again(tx, persons.iter().collect()).await.map_err(failed)
     }
 
@@ -96,13 +96,21 @@ impl StoreIndex {
         tx.read(RECORDS, &[person.as_str().into()]).await?.iter().map(filed).collect()
     }
 
-    /// Somebody of another name may have come with the number since the question was asked.
+    /// Who holds the number under a fitting name; or, while somebody of another name does, the one who waits for it under this name.
     async fn fitting_holder(&self, tx: &mut Tx, number: &str, word: &Statement) -> Result<Option<PersonKey>, Error> {
-        let places: Vec<u32> = tx.read(HOLDER, &[number.into()]).await?.iter().map(|row| place(row.int(0))).collect();
-        let Some(seat) = load::read(tx, &self.lore, &places).await?.pop() else { return Ok(None) };
+        let Some(holder) = self.seat_of_number(tx, number).await? else { return Ok(None) };
+        if self.belief_in(word, &holder) != Belief::Clash {
+            return Ok(Some(holder.key.clone()));
+        }
+        let mut waiting = self.claimants(tx, &holder.key, number).await?;
+        waiting.retain(|seat| self.belief_in(word, seat) == Belief::Sure);
+        Ok(waiting.first().filter(|_| waiting.len() == 1).map(|seat| seat.key.clone()))
+    }
+
+    fn belief_in(&self, word: &Statement, seat: &Seat) -> Belief {
         let mut engine = self.lore.engine();
-        let holder = engine.seat(seat.linked());
-        Ok((engine.belief(&word.record, holder) != Belief::Clash).then(|| seat.key.clone()))
+        let person = engine.seat(seat.linked());
+        engine.belief(&word.record, person)
     }
 
     /// The record, and those without a number that came for its sake.

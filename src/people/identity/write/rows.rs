@@ -9,6 +9,7 @@ use crate::identity::{
     batch::{Batch, is_about_two, tenths},
     golden,
     intent::{Ask, Link},
+    link::score::{Judge, Score},
     lore::{self, Lore},
     remark::{OTHER_NAME, OTHER_REFERENCE_NAME, TWO_NUMBERS},
     seat::Seat,
@@ -136,11 +137,15 @@ pub(super) fn review_row(batch: &Batch<'_>, ask: &Ask<'_>, lore: &Lore) -> Value
         true => Evidence::Match { tenths: bits, model: lore.weights.version.clone() },
         false => Evidence::Number,
     };
-    let fields = score.map_or_else(Vec::new, |score| batch.engine.judge.explain(score));
-    let fields: Value =
-        fields.into_iter().map(|(field, level, bits)| json!({"field": field, "level": level, "tenths": tenths(bits)})).collect();
+    let fields = score.map_or_else(|| json!([]), |score| explained(&batch.engine.judge, score));
     json!({"id": id, "r": ask.reason, "k": person, "o": other, "s": asked.system, "e": asked.event, "v": text(&evidence),
         "t": bits.to_string(), "f": fields.to_string(), "m": lore.weights.version, "ref": asked.id, "i": ask.statement.id})
+}
+
+/// Field, level and tenths of a bit, as a review keeps them.
+pub(in crate::identity) fn explained(judge: &Judge, score: &Score) -> Value {
+    let fields = judge.explain(score).into_iter();
+    fields.map(|(field, level, bits)| json!({"field": field, "level": level, "tenths": tenths(bits)})).collect()
 }
 
 fn text(evidence: &Evidence) -> String {

@@ -1,0 +1,81 @@
+//! Who waits for a number while corrections are answered. After a shifted column each has the number of the next, and the answers
+//! come in any order: whoever finds the true one taken claims it as a new record would, and gets it when it is given up.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::back::part;
+use crate::identity::{
+    Evidence, StoreIndex, batch::tenths, hot::place, load, remark::OTHER_NAME, seat::Seat, shared::OPEN, write,
+};
+use base::{clock, envelope::PersonKey, error::Fault};
+use store::{Arg, Error, Row, Tx};
+
+const HOLDER: &str = "SELECT p.seq FROM person_identifier i JOIN person p ON p.person_key = i.person_key \
+     WHERE i.number_hash = $1 AND i.active = 1";
+const PLACE: &str = "SELECT seq FROM person WHERE person_key = $1";
+/// A record of a person that makes a statement, and the event in which it last began to.
+const SAYER: &str = "SELECT s.reference_id, s.system, COALESCE((SELECT h.event_id FROM said h \
+     WHERE h.reference_id = s.reference_id AND h.said_id = s.said_id ORDER BY h.at DESC LIMIT 1), s.event_id), s.said_id \
+     FROM source_record s WHERE s.person_key = $1 AND s.said_id = $2 ORDER BY s.linked_at LIMIT 1";
+
+impl StoreIndex {
+    /// Who holds a number.
+    pub(super) async fn seat_of_number(&self, tx: &mut Tx, number: &str) -> Result<Option<Arc<Seat>>, Error> {
+        self.seat_by(tx, HOLDER, number).await
+    }
+
+    async fn seat_by(&self, tx: &mut Tx, sql: &'static str, id: &str) -> Result<Option<Arc<Seat>>, Error> {
+        let places: Vec<u32> = tx.read(sql, &[id.into()]).await?.iter().map(|row| place(row.int(0))).collect();
+        Ok(load::read(tx, &self.lore, &places).await?.pop())
+    }
+
+    /// Who has no number, and was asked about for giving this one of a person. The eldest first.
+    pub(super) async fn claimants(&self, tx: &mut Tx, holder: &PersonKey, number: &str) -> Result<Vec<Arc<Seat>>, Error> {
+        let mut sides = self.disputants(tx, holder).await?;
+        sides.retain(|seat| seat.key != *holder && seat.word_with(number).is_some());
+        Ok(sides)
+    }
+
+    /// A number that these persons have given up is its first claimant's, as if they had never had it.
+    pub(super) async fn pass_on(&self, tx: &mut Tx, persons: &[PersonKey], number: &str) -> Result<(), Fault> {
+        let failed = |error: Error| error.fault();
+        if self.seat_of_number(tx, number).await.map_err(failed)?.is_some() {
+            return Ok(());
+        }
+        for former in persons {
+            for claimant in self.claimants(tx, former, number).await.map_err(failed)? {
+                self.rebuild_one(tx, &claimant.key).await?;
+                part(tx, [&claimant.key, former]).await.map_err(failed)?;
+                self.ask_holder(tx, &claimant.key, number).await.map_err(failed)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks about a person who has no number and gives one that another holds, unless that question is open.
+    pub(super) async fn ask_holder(&self, tx: &mut Tx, person: &PersonKey, number: &str) -> Result<(), Error> {
+        let giver = self.seat_by(tx, PLACE, person.as_str()).await?.filter(|seat| seat.numbers.is_empty());
+        let Some((giver, holder)) = giver.zip(self.seat_of_number(tx, number).await?) else { return Ok(()) };
+        let Some(word) = giver.word_with(number) else { return Ok(()) };
+        let open = tx.read(OPEN, &[Arg::rows([person])]).await?;
+        if open.iter().any(|row| [row.str(1), row.str(2), row.str(3)] == [OTHER_NAME, person.as_str(), holder.key.as_str()]) {
+            return Ok(());
+        }
+        let records = tx.read(SAYER, &[person.as_str().into(), word.id.as_str().into()]).await?;
+        let rows: Vec<Value> = records.iter().map(|record| self.claim_row([&*giver, &*holder], number, record)).collect();
+        write::run(tx, write::ADD_REVIEWS, rows, "id", &[clock::millis().into()]).await?;
+        store::facts::look_again(tx, [person, &holder.key].into_iter().collect()).await
+    }
+
+    /// The question as a batch would have put it, for a row of [`SAYER`].
+    fn claim_row(&self, [giver, holder]: [&Seat; 2], number: &str, record: &Row) -> Value {
+        let engine = self.lore.engine();
+        let score = engine.judge.score(&*giver.profile, &*holder.profile, true);
+        let id = write::review_id(&self.lore, &[OTHER_NAME, giver.key.as_str(), holder.key.as_str(), number]);
+        let (evidence, fields) = (json!(Evidence::Number).to_string(), write::explained(&engine.judge, &score).to_string());
+        json!({"id": id, "r": OTHER_NAME, "k": giver.key, "o": holder.key, "s": record.str(1), "e": record.str(2), "v": evidence,
+            "t": tenths(score.bits).to_string(), "f": fields, "m": self.lore.weights.version, "ref": record.str(0), "i": record.str(3)})
+    }
+}
