@@ -84,3 +84,18 @@ async fn who_gives_another_number_is_parted_from_the_holder_of_the_first() {
     assert!(asked.len() == 1 && asked[0].is_claim() && asked[0].other_key == living);
     assert_eq!(desk.index.by_number(&number_of(3)).await.unwrap(), Some(living));
 }
+
+/// It went to who had come first: to a boy who stood under his mother's number.
+#[tokio::test]
+async fn a_freed_number_goes_only_to_the_one_whom_it_fits() {
+    for sex in [None, Some("1")] {
+        let database = Database::sqlite();
+        let desk = database.desk().await;
+        desk.index.resolve(&[row("m", 0, 1), row("m", 3, 3)]).await.unwrap();
+        one(&desk.index, PersonQuery { sex: sex.map(str::to_owned), ..query("b", "1", "李子轩", &number_of(1)) }).await;
+        let mother = one(&desk.index, query("c", "1", NAMES[1], &number_of(1))).await.key;
+        one(&desk.index, row("m", 0, 3)).await;
+        correct_all(&desk).await;
+        assert_eq!(desk.index.by_number(&number_of(1)).await.unwrap(), sex.and(Some(mother)), "{sex:?}");
+    }
+}

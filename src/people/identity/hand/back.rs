@@ -67,6 +67,6 @@ pub(super) async fn part(tx: &mut Tx, two: [&PersonKey; 2]) -> Result<(), Error>
 }
 
 /// By what somebody claims this number, who claims no other.
-fn sole_claim<'s>(seat: &'s Seat, number: &str) -> Option<&'s Arc<Statement>> {
+pub(super) fn sole_claim<'s>(seat: &'s Seat, number: &str) -> Option<&'s Arc<Statement>> {
     seat.word_with(number).filter(|_| seat.gives_only(number))
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::back::part;
+use super::back::{part, sole_claim};
 use crate::identity::{
-    Evidence, StoreIndex, batch::tenths, hot::place, load, remark::OTHER_NAME, seat::Seat, shared::OPEN, write,
+    Evidence, StoreIndex, batch::tenths, hot::place, link::score::Belief, load, remark::OTHER_NAME, seat::Seat, shared::OPEN,
+    write,
 };
 use base::{clock, envelope::PersonKey, error::Fault};
 use store::{Arg, Error, Row, Tx};
@@ -38,20 +39,38 @@ impl StoreIndex {
         Ok(sides)
     }
 
-    /// A number that these persons have given up is its first claimant's, as if they had never had it.
+    /// A number that these persons have given up goes to who waits for it, and the other claimants are asked about anew.
     pub(super) async fn pass_on(&self, tx: &mut Tx, persons: &[PersonKey], number: &str) -> Result<(), Fault> {
         let failed = |error: Error| error.fault();
         if self.seat_of_number(tx, number).await.map_err(failed)?.is_some() {
             return Ok(());
         }
+        let mut waiting = Vec::new();
         for former in persons {
             for claimant in self.claimants(tx, former, number).await.map_err(failed)? {
-                self.rebuild_one(tx, &claimant.key).await?;
-                part(tx, [&claimant.key, former]).await.map_err(failed)?;
-                self.ask_holder(tx, &claimant.key, number).await.map_err(failed)?;
+                waiting.push((former, claimant));
             }
         }
+        let Some(heir) = self.heir(number, &waiting) else { return Ok(()) };
+        self.rebuild_one(tx, &heir).await?;
+        for (former, claimant) in waiting {
+            part(tx, [&claimant.key, former]).await.map_err(failed)?;
+            self.ask_holder(tx, &claimant.key, number).await.map_err(failed)?;
+        }
         Ok(())
+    }
+
+    /// The first who gives no other number and fits this one. Nobody where two names do: a child may have come before its mother.
+    fn heir(&self, number: &str, waiting: &[(&PersonKey, Arc<Seat>)]) -> Option<PersonKey> {
+        let mut engine = self.lore.engine();
+        let mut fitting = Vec::new();
+        for (_, seat) in waiting {
+            let person = engine.seat(seat.linked());
+            let word = sole_claim(seat, number).filter(|word| engine.may_have(&word.record, person));
+            fitting.extend(word.map(|word| (&seat.key, person, word)));
+        }
+        let (&(key, first, _), others) = fitting.split_first()?;
+        others.iter().all(|(.., word)| engine.belief(&word.record, first) == Belief::Sure).then(|| key.clone())
     }
 
     /// Asks about a person who has no number and gives one that another holds, unless that question is open.

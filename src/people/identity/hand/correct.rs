@@ -103,7 +103,7 @@ impl StoreIndex {
             return Ok(Some(holder.key.clone()));
         }
         let mut waiting = self.claimants(tx, &holder.key, number).await?;
-        waiting.retain(|seat| self.belief_in(word, seat) == Belief::Sure);
+        waiting.retain(|seat| seat.gives_only(number) && self.belief_in(word, seat) == Belief::Sure);
         Ok(waiting.first().filter(|_| waiting.len() == 1).map(|seat| seat.key.clone()))
     }
 

@@ -79,6 +79,11 @@ impl Engine {
         goes
     }
 
+    /// Whether nothing that is known of a person speaks against the number of a record.
+    pub fn may_have(&self, number: &Record, person: PersonNo) -> bool {
+        !self.does_not_fit(&number.number_alone(&self.judge.rules), self.people.profile(person))
+    }
+
     /// Whether a person has another number, or another birthday or sex than this one tells.
     fn does_not_fit(&self, number: &Record, person: &Profile) -> bool {
         let score = self.judge.score(number, person, true);
