@@ -83,15 +83,17 @@ const MOVE: [&str; 2] = [
     "INSERT INTO statement_moved (said_id, person_key, turn) SELECT value ->> 'i', value ->> 'old', \
      (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING",
 ];
-/// A record that was corrected and comes to the same question again has changed its number back in between.
+/// A record that was corrected and comes to the same question again has changed its number back in between. So has who was
+/// parted from the holder of a number, and claims it once more.
 pub(super) const ADD_REVIEWS: &str = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, \
      opened_at, closed_at, tenths, fields, model, reference_id, said_id) \
      SELECT value ->> 'id', value ->> 'r', 'open', value ->> 'k', value ->> 'o', value ->> 's', value ->> 'e', value ->> 'v', '', $2, 0, \
      CAST(value ->> 't' AS BIGINT), value ->> 'f', value ->> 'm', value ->> 'ref', value ->> 'i' FROM {rows} WHERE 1 = 1 \
      ON CONFLICT (id) DO UPDATE SET state = 'open', decision = '', note = '', closed_at = 0, opened_at = excluded.opened_at, \
      person_key = excluded.person_key, other_key = excluded.other_key, event_id = excluded.event_id, said_id = excluded.said_id, \
-     division = '?' \
-     WHERE review_item.decision = 'corrected'";
+     system = excluded.system, reference_id = excluded.reference_id, division = '?' \
+     WHERE review_item.decision = 'corrected' \
+     OR review_item.decision = 'parted' AND excluded.reason = 'number-held-by-other-name' AND excluded.fields <> '[]'";
 
 /// Writes a batch, as one decision more. Nothing is committed here.
 pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &Lore) -> Result<(), Error> {

@@ -74,9 +74,12 @@ async fn who_gives_another_number_is_parted_from_the_holder_of_the_first() {
     let living = one(&desk.index, query("b", "1", NAMES[3], &number_of(3))).await.key;
     desk.index.resolve(&[row("m", 0, 1), row("m", 1, 3)]).await.unwrap();
     assert_eq!(open(&desk).await[0].other_key, living);
-    one(&desk.index, row("m", 1, 1)).await;
-    let asked = open(&desk).await;
-    assert!(asked.len() == 1 && asked[0].other_key != living);
+    // A question that has ended so comes again with its number.
+    for gives in [1, 3, 1] {
+        one(&desk.index, row("m", 1, gives)).await;
+        let asked = open(&desk).await;
+        assert_eq!(asked.iter().map(|item| item.other_key == living).collect::<Vec<_>>(), [gives == 3]);
+    }
     // Nor does a correction take a number from whom another source gives it.
     one(&desk.index, row("m", 0, 3)).await;
     correct_all(&desk).await;
