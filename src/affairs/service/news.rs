@@ -154,16 +154,17 @@ const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no
 
 /// A case counts for matters that were open when it was applied for; one that existed before is none of them.
 /// A matter may have a key that was retired since: a request often lacks the number that its case brings.
+/// The kind of a case says which items it answers, whichever system tells it; the system decides only where the kind names none.
 /// One that has ended hears only that the case which was refused is approved after all.
 const CASES: &str = "WITH named AS (SELECT value, value ->> 'p' AS k FROM {rows} \
         UNION ALL SELECT value, r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 'p') \
      INSERT INTO service_case (object_id, matter, system, dataset, case_no, status, said_at, sequence, news, words) \
      SELECT value ->> 'id', m.id, value ->> 'sys', value ->> 'set', value ->> 'no', value ->> 'st', CAST(value ->> 'at' AS BIGINT), \
-     CAST(value ->> 'seq' AS BIGINT), 1, value ->> 'w' FROM named n CROSS JOIN service_matter m WHERE m.person = n.k AND m.system = value ->> 'sys' \
+     CAST(value ->> 'seq' AS BIGINT), 1, value ->> 'w' FROM named n CROSS JOIN service_matter m WHERE m.person = n.k AND m.system <> '' \
      AND (m.ended_at = 0 OR value ->> 'st' IN ('APPROVED', 'IN_BENEFIT') AND EXISTS (SELECT 1 FROM service_case c \
         WHERE c.object_id = value ->> 'id' AND c.matter = m.id AND c.status IN ('REJECTED', 'NOT_ACCEPTED', 'GONE'))) \
      AND m.opened_at < CAST(value ->> 'until' AS BIGINT) \
-     AND (value ->> 'items' = '' OR value ->> 'items' LIKE '%' || m.item || '%') \
+     AND (value ->> 'items' = '' AND m.system = value ->> 'sys' OR value ->> 'items' LIKE '%' || m.item || '%') \
      ON CONFLICT (object_id, matter) DO UPDATE SET status = excluded.status, said_at = excluded.said_at, sequence = excluded.sequence, \
      news = 1";
 
@@ -175,11 +176,13 @@ const GONE: &str = "UPDATE service_case SET status = 'GONE', sequence = CAST(val
      AND EXISTS (SELECT 1 FROM service_matter m WHERE m.id = service_case.matter AND m.ended_at + 0 = 0)";
 
 /// Who asks twice has two cases, and the later fits both matters. The only case of one matter is not a second one of another.
+/// A system and its successor may both tell it: for the later matter only the cases of one system count.
 const ANOTHERS: &str = "DELETE FROM service_case AS c WHERE c.object_id IN (SELECT value ->> 0 FROM {rows}) AND c.status <> 'GONE' \
      AND EXISTS (SELECT 1 FROM service_case o WHERE o.matter = c.matter AND o.object_id <> c.object_id AND o.status <> 'GONE') \
      AND EXISTS (SELECT 1 FROM service_case s CROSS JOIN service_matter m WHERE s.object_id = c.object_id AND s.status <> 'GONE' \
         AND m.id = s.matter AND m.state NOT IN ('JOINED', 'WITHDRAWN', 'NOT_ACCEPTED') AND NOT EXISTS \
-        (SELECT 1 FROM service_case o WHERE o.matter = s.matter AND o.object_id <> s.object_id AND o.status <> 'GONE'))";
+        (SELECT 1 FROM service_case o WHERE o.matter = s.matter AND o.object_id <> s.object_id AND o.status <> 'GONE' \
+        AND (o.system = s.system OR m.opened_at <= (SELECT w.opened_at FROM service_matter w WHERE w.id = c.matter))))";
 
 /// Ends [`UPSERT`] or [`CASES`]: old news changes nothing, and words that nobody has looked at yet stay before the new ones.
 fn with_words(upsert: &str, table: &str) -> String {
@@ -189,9 +192,14 @@ fn with_words(upsert: &str, table: &str) -> String {
     )
 }
 
-/// The items to which an entitlement of a kind is the answer: one system has several. Empty: every item of its system.
+/// The items to which a case or an entitlement of a kind is the answer. Empty: every item of its system.
 fn answered_by(record: &Value) -> &'static str {
-    match record["kind"].as_str().unwrap_or_default() {
+    match record["category"].as_str().or_else(|| record["kind"].as_str()).unwrap_or_default() {
+        "UD" => "01001",
+        "RD" => "01005",
+        "LI" => "01006",
+        "TK" => "01007",
+        "TA" => "01008 01009",
         "SENIOR" if record["amount_month"].as_str().is_some_and(|yuan| yuan.contains(|c| matches!(c, '1'..='9'))) => {
             "01016 01017"
         }

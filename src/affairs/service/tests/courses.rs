@@ -248,3 +248,43 @@ async fn after_a_restore_no_step_is_told_under_the_id_or_sequence_of_a_lost_one(
     assert!(told[1].sequence > told[0].sequence + 1_000_000);
     assert_ne!(told[1].occurrence, told[0].occurrence);
 }
+
+/// A system tells a case of the citizen `p1` that was applied for on a day of July, and the hub looks.
+async fn tell_case(desk: &Desk, (system, category, applied, status): (&str, &str, u8, &str)) {
+    let number = format!("C{applied}");
+    let record = json!({ "case_no": number, "category": category, "apply_date": format!("2017-07-{applied:02}"),
+        "status": status, "applicant_key": "p1" });
+    let event = Event::new(system, format!("{system}/{number}").into(), "assistance-case", record);
+    note(desk, &Event { subject: number, time: clock::rfc3339_of(at(6, 9)), ..event }).await;
+    drive::cases(desk).await.unwrap();
+}
+
+/// A successor's approval answered nothing, and where one system had several kinds, temporary aid was told as the approval of dibao.
+#[tokio::test]
+async fn a_case_answers_the_item_of_its_kind_whichever_system_tells_it() {
+    for (item, system, category, expected) in [
+        ("01001", "new-aid", "UD", "COMPLETED"),
+        ("01009", "new-aid", "TA", "COMPLETED"),
+        ("01001", "urban-dibao", "TA", "DISPATCHED"),
+        ("01002", "new-aid", "UD", "DISPATCHED"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = desk(dir.path()).await;
+        look_at(&desk, ("SQ1", item), &[("ACCEPTED", 3)]).await;
+        tell_case(&desk, (system, category, 3, "APPROVED")).await;
+        assert_eq!(look_at(&desk, ("SQ1", item), &[]).await.state, expected, "{item} {system} {category}");
+    }
+}
+
+#[tokio::test]
+async fn a_second_case_that_two_systems_tell_does_not_answer_for_the_first() {
+    let dir = tempfile::tempdir().unwrap();
+    let (desk, second) = (desk(dir.path()).await, ("SQ2", "01008"));
+    look_at(&desk, AID, &[("ACCEPTED", 3)]).await;
+    look_at(&desk, second, &[("ACCEPTED", 5)]).await;
+    for case in [("temp-aid", "TA", 3, "SUBMITTED"), ("temp-aid", "TA", 5, "SUBMITTED"), ("new-aid", "TA", 5, "REJECTED")] {
+        tell_case(&desk, case).await;
+    }
+    assert_eq!(look_at(&desk, AID, &[]).await.state, "PROCESSING");
+    assert_eq!(look_at(&desk, second, &[]).await.state, "REJECTED");
+}
