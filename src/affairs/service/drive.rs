@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Desk, SYSTEM, due, follow,
     link::{hear_given_up, place},
-    matter::Matter,
+    matter::{BY_PLATFORM, Matter},
     page, partners, persons, request, tell,
     work::{Work, matter},
 };
@@ -146,6 +146,12 @@ const UNREACHED: &str = "SELECT id, opened_at FROM service_matter m WHERE state 
      (SELECT 1 FROM (VALUES (2), (4), (6), (9), (12)) AS digits \
      WHERE m.dept || '/' || substr(m.division, 1, digits.column1) IN (SELECT value ->> 0 FROM {rows})) \
      AND (opened_at, id) > ($2, $3) ORDER BY opened_at, id LIMIT $4";
+/// The same of matters that their platform calls begun. They have no index of their own: `|| ''` makes it read those that are under way,
+/// and not all that ever had no partner.
+const UNDER_WAY: &str = "SELECT id, opened_at FROM service_matter m WHERE state IN ('PROCESSING', 'SUSPENDED') AND ended_at = 0 \
+     AND partner || '' = '' AND body LIKE $2 AND EXISTS (SELECT 1 FROM (VALUES (2), (4), (6), (9), (12)) AS digits \
+     WHERE m.dept || '/' || substr(m.division, 1, digits.column1) IN (SELECT value ->> 0 FROM {rows})) \
+     AND (opened_at, id) > ($3, $4) ORDER BY opened_at, id LIMIT $5";
 
 /// What the clocks say at a time: the subdistrict hears of what is overdue, and an evaluation that never came counts as 5.
 /// Answers how many matters changed.
@@ -195,8 +201,13 @@ async fn change_all(desk: &Desk, rows: &[Row], change: &impl Fn(&mut Matter)) ->
 /// Matters of departments that had no partner file when they were dispatched, and have one now.
 async fn reachable(desk: &Desk) -> Result<usize, Error> {
     let served = Arg::rows(partners::served(&desk.agreements, clock::today()).map(|(_, no, stem)| format!("{no}/{stem}")));
+    let waiting = reach(desk, UNREACHED, std::slice::from_ref(&served)).await;
+    page::sum([waiting, reach(desk, UNDER_WAY, &[served, BY_PLATFORM.into()]).await])
+}
+
+async fn reach(desk: &Desk, sql: &str, args: &[Arg]) -> Result<usize, Error> {
     let after = vec![(1, Arg::Int(i64::MIN)), (0, "".into())];
-    let mut pages = Pages::new(&desk.store, UNREACHED, std::slice::from_ref(&served), after, page::PAGE);
+    let mut pages = Pages::new(&desk.store, sql, args, after, page::PAGE);
     while let Some(rows) = pages.read().await? {
         let worked = page::work_on(&rows, |rows| dispatch(desk, rows)).await;
         pages.note(worked)?;

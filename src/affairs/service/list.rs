@@ -107,8 +107,7 @@ pub async fn list(store: &Store, filter: &Filter) -> Result<Vec<Matter>, Error> 
         filter.stem.as_str().into(),
         flag(filter.overdue).into(),
         flag(filter.stranded).into(),
-        // Under way by the word of its platform alone: neither an officer nor a case works on it. No column has the worker.
-        r#"%"worker":"platform"%"#.into(),
+        super::matter::BY_PLATFORM.into(),
         flag(filter.partners.is_some()).into(),
         filter.limit.into(),
     ];

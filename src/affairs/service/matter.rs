@@ -10,6 +10,8 @@ use base::clock;
 pub const JOINED: &str = "JOINED";
 /// Longest course; what a platform repeats without end must not fill the store.
 pub const LONGEST: usize = 400;
+/// Pattern of a stored matter that is under way by the word of its platform alone. No column has the worker.
+pub(super) const BY_PLATFORM: &str = r#"%"worker":"platform"%"#;
 
 /// One step of the course.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

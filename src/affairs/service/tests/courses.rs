@@ -4,7 +4,11 @@ use serde_json::json;
 
 use super::{at, desk, dispatched, hrss, keys, said};
 use crate::service::{Desk, act::act, drive, follow, link, list, matter::Matter, news, request, telling, work::Work};
-use base::{clock, envelope::Event};
+use base::{
+    clock,
+    envelope::Event,
+    govern::{Agreements, keys::GovernKeys},
+};
 
 /// The platform says states of one request, each on a day of July; then the hub looks at what is news.
 async fn look(desk: &Desk, words: &[(&str, u8)]) -> Matter {
@@ -287,4 +291,21 @@ async fn a_second_case_that_two_systems_tell_does_not_answer_for_the_first() {
     }
     assert_eq!(look_at(&desk, AID, &[]).await.state, "PROCESSING");
     assert_eq!(look_at(&desk, second, &[]).await.state, "REJECTED");
+}
+
+/// It stayed without a department until its platform said something else.
+#[tokio::test]
+async fn a_matter_under_way_reaches_a_department_whose_file_comes_later() {
+    for status in ["PROCESSING", "SUSPENDED"] {
+        let dir = tempfile::tempdir().unwrap();
+        let (desk, folder) = (desk(dir.path()).await, dir.path().join("partners"));
+        std::fs::remove_file(folder.join("dept-hrss.toml")).unwrap();
+        let without = Desk { agreements: Agreements::load(&folder, &GovernKeys::new([7; 32])).unwrap().into(), ..desk.clone() };
+        assert_eq!(look(&without, &[("ACCEPTED", 3), (status, 4)]).await.partner, "");
+        for (desk, changed) in [(&without, 0), (&desk, 1), (&desk, 0)] {
+            assert_eq!(drive::tick(desk, at(5, 9)).await.unwrap(), changed, "{status}");
+        }
+        let matter = list::one(&desk.store, "SQ1").await.unwrap();
+        assert_eq!((matter.state.as_str(), matter.partner.as_str()), (status, "dept-hrss"));
+    }
 }
