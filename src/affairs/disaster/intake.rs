@@ -25,7 +25,7 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
     // Of one report the last word of the batch holds, for its figures and for the lists beside them.
     let mut last: BTreeMap<&str, &Event> = BTreeMap::new();
     for event in reports {
-        let key = event.data.record["report_key"].as_str().unwrap_or(&event.subject);
+        let key = key_of(event);
         if last.get(key).is_none_or(|known| known.sequence <= event.sequence) {
             last.insert(key, event);
         }
@@ -38,11 +38,16 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
         tx.execute(UPSERT, &[Value::Array(rows).to_string().into()]).await?;
     }
     if !gone.is_empty() {
-        let rows: Vec<Value> = gone.into_iter().map(|event| json!([event.subject])).collect();
+        let rows: Vec<Value> = gone.into_iter().map(|event| json!([key_of(event)])).collect();
         let sql = "DELETE FROM disaster_report WHERE report_key IN (SELECT value ->> 0 FROM {rows})";
         tx.execute(sql, &[Value::Array(rows).to_string().into()]).await?;
     }
     Ok(())
+}
+
+/// A system may have keys of its own for its rows, and a deletion may have nothing but the key.
+pub(super) fn key_of(event: &Event) -> &str {
+    event.data.record["report_key"].as_str().unwrap_or(&event.subject)
 }
 
 /// Other figures are another revision also under the same sequence: an officer decides about the revision that was seen.
