@@ -6,6 +6,7 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use time::Date;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -28,7 +29,7 @@ const CHANGED_BEFORE: i64 = 7 * clock::DAY_MS;
 
 /// The task of a running hub.
 pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
-    let (mut next_tick, mut has_news) = (Instant::now(), false);
+    let (mut next_tick, mut has_news, mut reached_on) = (Instant::now(), false, None);
     let mut since = clock::millis() - CHANGED_BEFORE;
     let failed = |error: Error| {
         tracing::warn!(code = %error.fault().code, "community services are looked at again");
@@ -45,7 +46,8 @@ pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
                 Ok(()) => since = now - CHANGED_LATELY,
                 Err(error) => done += failed(error),
             }
-            let changed = tick(&desk, now).await.unwrap_or_else(failed);
+            let mut changed = tick(&desk, now).await.unwrap_or_else(failed);
+            changed += under_way(&desk, &mut reached_on).await.unwrap_or_else(failed);
             (next_tick, has_news) = (Instant::now() + if changed > 0 { Duration::ZERO } else { TICK_EVERY }, false);
             done += changed;
         }
@@ -172,7 +174,7 @@ pub async fn tick(desk: &Desk, now: i64) -> Result<usize, Error> {
         matter.enter("evaluate", "EVALUATED", SYSTEM, now, String::new());
     })
     .await;
-    page::sum([overdue, silent, reachable(desk).await])
+    page::sum([overdue, silent, reach(desk, UNREACHED, &[]).await])
 }
 
 /// Changes the matters of a statement with body, time and id, between two times.
@@ -198,16 +200,27 @@ async fn change_all(desk: &Desk, rows: &[Row], change: &impl Fn(&mut Matter)) ->
     work.save().await
 }
 
-/// Matters of departments that had no partner file when they were dispatched, and have one now.
-async fn reachable(desk: &Desk) -> Result<usize, Error> {
-    let served = Arg::rows(partners::served(&desk.agreements, clock::today()).map(|(_, no, stem)| format!("{no}/{stem}")));
-    let waiting = reach(desk, UNREACHED, std::slice::from_ref(&served)).await;
-    page::sum([waiting, reach(desk, UNDER_WAY, &[served, BY_PLATFORM.into()]).await])
+/// It reads all matters that are under way, so not with every look at the clocks. Who serves a place changes only with the day, or
+/// with the partner files, and then the task begins anew. `reached_on` is the day on which none was left.
+pub(super) async fn under_way(desk: &Desk, reached_on: &mut Option<Date>) -> Result<usize, Error> {
+    let today = Some(clock::today());
+    if *reached_on == today {
+        return Ok(0);
+    }
+    let reached = reach(desk, UNDER_WAY, &[BY_PLATFORM.into()]).await?;
+    if reached == 0 {
+        *reached_on = today;
+    }
+    Ok(reached)
 }
 
-async fn reach(desk: &Desk, sql: &str, args: &[Arg]) -> Result<usize, Error> {
+/// Matters of departments that had no partner file when they were dispatched, and have one now.
+async fn reach(desk: &Desk, sql: &str, more: &[Arg]) -> Result<usize, Error> {
+    let served = Arg::rows(partners::served(&desk.agreements, clock::today()).map(|(_, no, stem)| format!("{no}/{stem}")));
+    let mut args = vec![served];
+    args.extend_from_slice(more);
     let after = vec![(1, Arg::Int(i64::MIN)), (0, "".into())];
-    let mut pages = Pages::new(&desk.store, sql, args, after, page::PAGE);
+    let mut pages = Pages::new(&desk.store, sql, &args, after, page::PAGE);
     while let Some(rows) = pages.read().await? {
         let worked = page::work_on(&rows, |rows| dispatch(desk, rows)).await;
         pages.note(worked)?;

@@ -302,8 +302,14 @@ async fn a_matter_under_way_reaches_a_department_whose_file_comes_later() {
         std::fs::remove_file(folder.join("dept-hrss.toml")).unwrap();
         let without = Desk { agreements: Agreements::load(&folder, &GovernKeys::new([7; 32])).unwrap().into(), ..desk.clone() };
         assert_eq!(look(&without, &[("ACCEPTED", 3), (status, 4)]).await.partner, "");
-        for (desk, changed) in [(&without, 0), (&desk, 1), (&desk, 0)] {
-            assert_eq!(drive::tick(desk, at(5, 9)).await.unwrap(), changed, "{status}");
+        assert_eq!(drive::tick(&desk, at(5, 9)).await.unwrap(), 0, "each look at the clocks read all that are under way");
+        let mut reached_on = None;
+        for desk in [&without, &desk] {
+            assert_eq!(drive::under_way(desk, &mut reached_on).await.unwrap(), 0, "once a day");
+        }
+        reached_on = reached_on.and_then(time::Date::previous_day);
+        for changed in [1, 0] {
+            assert_eq!(drive::under_way(&desk, &mut reached_on).await.unwrap(), changed, "{status}");
         }
         let matter = list::one(&desk.store, "SQ1").await.unwrap();
         assert_eq!((matter.state.as_str(), matter.partner.as_str()), (status, "dept-hrss"));
