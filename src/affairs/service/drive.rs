@@ -149,10 +149,11 @@ const UNREACHED: &str = "SELECT id, opened_at FROM service_matter m WHERE state 
      WHERE m.dept || '/' || substr(m.division, 1, digits.column1) IN (SELECT value ->> 0 FROM {rows})) \
      AND (opened_at, id) > ($2, $3) ORDER BY opened_at, id LIMIT $4";
 /// The same of matters that their platform calls begun. They have no index of their own: `|| ''` makes it read those that are under way,
-/// and not all that ever had no partner.
+/// and not all that ever had no partner. A store of the released version has some whose case was only the second to say so.
 const UNDER_WAY: &str = "SELECT id, opened_at FROM service_matter m WHERE state IN ('PROCESSING', 'SUSPENDED') AND ended_at = 0 \
      AND partner || '' = '' AND body LIKE $2 AND EXISTS (SELECT 1 FROM (VALUES (2), (4), (6), (9), (12)) AS digits \
      WHERE m.dept || '/' || substr(m.division, 1, digits.column1) IN (SELECT value ->> 0 FROM {rows})) \
+     AND NOT EXISTS (SELECT 1 FROM service_case c WHERE c.matter = m.id AND c.status <> 'GONE') \
      AND (opened_at, id) > ($3, $4) ORDER BY opened_at, id LIMIT $5";
 
 /// What the clocks say at a time: the subdistrict hears of what is overdue, and an evaluation that never came counts as 5.

@@ -303,6 +303,11 @@ async fn a_matter_under_way_reaches_a_department_whose_file_comes_later() {
         let without = Desk { agreements: Agreements::load(&folder, &GovernKeys::new([7; 32])).unwrap().into(), ..desk.clone() };
         assert_eq!(look(&without, &[("ACCEPTED", 3), (status, 4)]).await.partner, "");
         assert_eq!(drive::tick(&desk, at(5, 9)).await.unwrap(), 0, "each look at the clocks read all that are under way");
+        let case = "INSERT INTO service_case (object_id, matter, system, dataset, case_no, status, said_at, sequence, news) \
+                    SELECT 'c', id, '', '', '', 'TOWN_REVIEW', 0, 0, 0 FROM service_matter";
+        desk.store.write(case, &[]).await.unwrap();
+        assert_eq!(drive::under_way(&desk, &mut None).await.unwrap(), 0, "the department has entered it long ago");
+        desk.store.write("UPDATE service_case SET status = 'GONE'", &[]).await.unwrap();
         let mut reached_on = None;
         for desk in [&without, &desk] {
             assert_eq!(drive::under_way(desk, &mut reached_on).await.unwrap(), 0, "once a day");
