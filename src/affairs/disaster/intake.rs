@@ -46,7 +46,7 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
 }
 
 /// A system may have keys of its own for its rows, and a deletion may have nothing but the key.
-pub(super) fn key_of(event: &Event) -> &str {
+fn key_of(event: &Event) -> &str {
     event.data.record["report_key"].as_str().unwrap_or(&event.subject)
 }
 

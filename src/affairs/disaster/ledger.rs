@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{NO_REASON, NO_REPORT, intake::key_of};
+use super::{NO_REASON, NO_REPORT};
 use base::{
     clock,
     config::keys::Keys,
@@ -30,8 +30,9 @@ pub struct Ledger {
 }
 
 /// Keeps the lists of reports that passed; a report without lists takes back those it had.
+/// They lie under the key of the event: a deletion may have nothing else, and must never leave them behind.
 pub(super) async fn note(tx: &mut Tx, keys: &Keys, reports: &[&Event]) -> Result<(), Error> {
-    let ids: Vec<Value> = reports.iter().map(|event| json!([key_of(event)])).collect();
+    let ids: Vec<Value> = reports.iter().map(|event| json!([event.subject])).collect();
     let sql = "DELETE FROM disaster_ledger WHERE report_key IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[Value::Array(ids).to_string().into()]).await?;
     // A report may have several lists of one kind, such as one for each village: they are kept as one.
@@ -39,7 +40,7 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, reports: &[&Event]) -> Result
     for event in reports.iter().filter(|event| event.op() != Some(Op::Delete)) {
         for list in event.data.record["ledgers"].as_array().into_iter().flatten() {
             let kind = list["kind"].as_str().unwrap_or_default();
-            lists.entry((key_of(event), kind)).or_default().extend(list["persons"].as_array().into_iter().flatten());
+            lists.entry((event.subject.as_str(), kind)).or_default().extend(list["persons"].as_array().into_iter().flatten());
         }
     }
     let mut rows = Vec::new();
@@ -110,20 +111,23 @@ mod tests {
         assert_eq!(sizes, [("collapsed", 1, 1), ("deaths", 3, 3)]);
     }
 
-    /// They lay under the key of the row, where nobody asks for them, and a deletion left the report standing.
+    /// The deletion of a system with keys of its own left the report standing, though it named it.
     #[tokio::test]
-    async fn a_system_with_keys_of_its_own_has_its_lists_beside_the_report() {
-        let dir = tempfile::tempdir().unwrap();
-        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
-        let record = json!({ "report_key": "r", "ledgers": [{ "kind": "deaths", "persons": [{ "name": "孙立" }] }] });
-        for (op, stands) in [("upsert", true), ("delete", false)] {
-            let event = Event::new("new-reports", op.into(), "disaster-report", record.clone());
-            let event = Event { subject: "17".to_owned(), kind: format!("disaster-report.{op}"), ..event };
-            let mut tx = store.begin().await.unwrap();
-            crate::disaster::note(&mut tx, &keys, [&event].into_iter()).await.unwrap();
-            tx.commit().await.unwrap();
-            let reports = store.read("SELECT report_key FROM disaster_report", &[]).await.unwrap();
-            assert_eq!((reports.len() == 1, read(&store, &keys, "r", false, "").await.is_ok()), (stands, stands), "{op}");
+    async fn every_deletion_takes_the_lists_and_one_that_names_the_report_takes_that() {
+        let whole = json!({ "report_key": "r", "ledgers": [{ "kind": "deaths", "persons": [{ "name": "孙立" }] }] });
+        for (deletion, reports) in [(json!({ "report_key": "r" }), 0), (json!({}), 1)] {
+            let dir = tempfile::tempdir().unwrap();
+            let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+            for (op, record, expected) in [("upsert", whole.clone(), (1, 1)), ("delete", deletion, (reports, 0))] {
+                let event = Event::new("new-reports", op.into(), "disaster-report", record);
+                let event = Event { subject: "17".to_owned(), kind: format!("disaster-report.{op}"), ..event };
+                let mut tx = store.begin().await.unwrap();
+                crate::disaster::note(&mut tx, &keys, [&event].into_iter()).await.unwrap();
+                tx.commit().await.unwrap();
+                let sql = "SELECT (SELECT COUNT(*) FROM disaster_report), (SELECT COUNT(*) FROM disaster_ledger)";
+                let rows = store.read(sql, &[]).await.unwrap();
+                assert_eq!((rows[0].int(0), rows[0].int(1)), expected, "{op}");
+            }
         }
     }
 
