@@ -25,7 +25,7 @@ where
 }
 
 /// What parts have done together. An error means a pause, so that of a bad row waits until the others have nothing to do.
-pub(super) fn sum<const N: usize>(parts: [Result<usize, Error>; N]) -> Result<usize, Error> {
+pub(super) fn sum(parts: [Result<usize, Error>; 3]) -> Result<usize, Error> {
     let done = parts.iter().flatten().sum();
     let counts = |error: &Error| done == 0 || matches!(error, Error::Unreachable(_) | Error::NoRoom(_));
     parts.into_iter().filter_map(Result::err).find(counts).map_or(Ok(done), Err)
