@@ -281,6 +281,9 @@ async fn a_death_wages_and_a_vehicle_ask_for_a_review() {
     world.tell("econ-verify", "asset-query", "car", &["p2"], answer("VEHICLE", "FOUND", "2017-06-01")).await;
     world.tell("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-06-02" })).await;
     assert_eq!(world.open().await, ["review-death ud", "review-vehicle ud", "review-wage ud"]);
+    // It was no vehicle, and the alert stayed: answers about deposits are not kept.
+    world.tell("econ-verify", "asset-query", "car", &["p2"], answer("DEPOSIT", "FOUND", "2017-06-01")).await;
+    assert_eq!(world.open().await, ["review-death ud", "review-wage ud"]);
     // The township has looked.
     urban["history"] = json!([{ "step": "IN_BENEFIT", "at": "2017-07-01T09:00:00+08:00" }]);
     world.tell("urban-dibao", "assistance-case", "ud", &["p1"], urban).await;

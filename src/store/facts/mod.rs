@@ -55,9 +55,6 @@ impl Fact {
     ) -> Option<Self> {
         let fields = fields_of(event.dataset_name())?;
         let record = &event.data.record;
-        if !field::is_kept(event.dataset_name(), record) {
-            return None;
-        }
         let stated = fields.iter().filter_map(|field| Some((*field, field::slim(field, record.get(*field)?))));
         let body: BTreeMap<&str, _> = stated.chain(field::remarked(event)).collect();
         Some(Self {
@@ -68,7 +65,8 @@ impl Fact {
             division: event.division.clone(),
             event_id: event.id.as_str().to_owned(),
             sequence: event.sequence,
-            deleted: event.op() == Some(Op::Delete),
+            // A record that rules do not ask for may be the correction of one that they did.
+            deleted: event.op() == Some(Op::Delete) || !field::is_kept(event.dataset_name(), record),
             body: serde_json::to_vec(&body).unwrap_or_default(),
             known_from: body.get(field::KNOWN_FROM).and_then(|day| day.as_str()).map(str::to_owned),
             links: links(event, persons, hash),
