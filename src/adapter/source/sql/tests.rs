@@ -369,6 +369,35 @@ async fn a_later_change_of_a_child_may_be_the_smaller_text() {
     assert_eq!([first.rows.len(), next.rows.len(), after.rows.len()], [2, 1, 0]);
 }
 
+/// A corrected member stayed wrong in its household; members and items stayed in the county that their family or request had by mistake.
+#[tokio::test]
+async fn the_shipped_adapters_follow_a_correction_in_the_other_table() {
+    let dibao = "CREATE TABLE DB_FAMILY (FAMILY_ID TEXT, MOD_TIME TEXT); \
+                 INSERT INTO DB_FAMILY VALUES ('1', '20170101090000'), ('2', '20170701090000'); \
+                 CREATE TABLE DB_MEMBER (MEMBER_ID TEXT, FAMILY_ID TEXT, MOD_TIME TEXT); \
+                 INSERT INTO DB_MEMBER SELECT FAMILY_ID, FAMILY_ID, MOD_TIME FROM DB_FAMILY";
+    let verify = "CREATE TABLE hd_request (req_no TEXT, updated_at TEXT); \
+                  INSERT INTO hd_request VALUES ('1', '2017-01-01 09:00:00'), ('2', '2017-07-01 09:00:00'); \
+                  CREATE TABLE hd_item (item_id TEXT, req_no TEXT, updated_at TEXT); \
+                  INSERT INTO hd_item SELECT req_no, req_no, updated_at FROM hd_request";
+    for (system, name, make, change) in [
+        ("urban-dibao", "DB_FAMILY", dibao, "UPDATE DB_MEMBER SET MOD_TIME = '20170702090000' WHERE FAMILY_ID = '1'"),
+        ("urban-dibao", "DB_MEMBER", dibao, "UPDATE DB_FAMILY SET MOD_TIME = '20170702090000' WHERE FAMILY_ID = '1'"),
+        ("econ-verify", "hd_item", verify, "UPDATE hd_request SET updated_at = '2017-07-02 09:00:00' WHERE req_no = '1'"),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let (other, mut database) = source_on(folder.path(), make, "text").await;
+        let spec = crate::spec::AdapterSpec::load(&Path::new("../../adapters").join(system)).unwrap();
+        let mut object = ObjectOptions::from(spec.objects.iter().find(|object| object.name == name).unwrap());
+        object.options.remove("load");
+        let mut source = super::SqlSource::new(&spec.slug, &other.connection, &object).unwrap();
+        let first = source.read(&Position::default(), 9).await.unwrap();
+        sqlx::raw_sql(change).execute(&mut database).await.unwrap();
+        let next = source.read(&first.next, 9).await.unwrap();
+        assert_eq!([first.rows.len(), next.rows.len()], [2, 1], "{name}");
+    }
+}
+
 /// SQLite gave the former name as the value of every row: a mark of deletion was none any more.
 #[tokio::test]
 async fn a_column_that_is_renamed_gives_no_row() {
