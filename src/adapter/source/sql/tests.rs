@@ -369,6 +369,19 @@ async fn a_later_change_of_a_child_may_be_the_smaller_text() {
     assert_eq!([first.rows.len(), next.rows.len(), after.rows.len()], [2, 1, 0]);
 }
 
+/// A family that was dated months ahead came by its member, and the end of its aid was old news then.
+#[tokio::test]
+async fn a_child_brings_no_parent_that_pages_leave_out() {
+    let folder = tempfile::tempdir().unwrap();
+    let make = "CREATE TABLE t (ID INTEGER, T TEXT); INSERT INTO t VALUES (1, '20170101090000'), (2, NULL), (3, '20990101090000'); \
+                CREATE TABLE c (ID INTEGER, A TEXT); INSERT INTO c SELECT ID, '20170703090000' FROM t";
+    let (mut source, _database) = source_on(folder.path(), make, "yyyymmddhh24miss").await;
+    let child: toml::Table = "name = 'M'\ntable = 'c'\non = 'ID'".parse().unwrap();
+    source.children = vec![super::Child::new(&child).unwrap()];
+    source.touch = Some(super::Touch::new("c.A", &source.children).unwrap());
+    assert_eq!(source.read(&Position::default(), 9).await.unwrap().rows.len(), 1);
+}
+
 /// A corrected member stayed wrong in its household; members and items stayed in the county that their family or request had by mistake.
 #[tokio::test]
 async fn the_shipped_adapters_follow_a_correction_in_the_other_table() {

@@ -127,9 +127,14 @@ impl SqlSource {
         for child in &self.children {
             child.nest(&self.connection, &mut rows).await?;
         }
+        let tomorrow = self.tomorrow().and_then(|tomorrow| self.kind.units(&tomorrow));
         for data in rows {
             let (mark, key) =
                 (text(&data, &self.watermark), self.key.iter().map(|column| text(&data, column)).collect::<Vec<_>>());
+            // No page shows it either. Beside a time far ahead its next true change would be old news; without one a list would miss it.
+            if mark.is_empty() || (tomorrow.is_some() && self.kind.units(&mark) > tomorrow) {
+                continue;
+            }
             let print = fingerprint(&key.join("\u{1f}"), &data);
             if place.is_news(self.kind, &mark, print) {
                 self.emit(batch, &mark, &key, print, data);
