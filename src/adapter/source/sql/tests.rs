@@ -382,6 +382,26 @@ async fn a_child_brings_no_parent_that_pages_leave_out() {
     assert_eq!(source.read(&Position::default(), 9).await.unwrap().rows.len(), 1);
 }
 
+/// The parents of the latest children came once more and were a gap in the books; those of earlier children never came.
+#[tokio::test]
+async fn a_touch_that_is_added_has_the_table_read_again_and_repeats_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let make = "CREATE TABLE t (ID INTEGER, T TEXT); INSERT INTO t VALUES (1, '20170101090000'), (2, '20170201090000'), (3, '20170701090000'); \
+                CREATE TABLE c (ID INTEGER, A TEXT); INSERT INTO c VALUES (1, '20170703085900'), (2, '20170703090000')";
+    let (mut source, mut database) = source_on(folder.path(), make, "yyyymmddhh24miss").await;
+    let child: toml::Table = "name = 'M'\ntable = 'c'\non = 'ID'".parse().unwrap();
+    source.children = vec![super::Child::new(&child).unwrap()];
+    let mut position = source.read(&Position::default(), 9).await.unwrap().next;
+    (source.touch, source.table) = (Some(super::Touch::new("c.A", &source.children).unwrap()), None);
+    for again in [Some(""), None] {
+        let batch = source.read(&position, 9).await.unwrap();
+        assert_eq!((batch.rows.len(), batch.again.as_deref()), (0, again));
+        position = batch.next;
+    }
+    sqlx::raw_sql("UPDATE c SET A = '20170704090000' WHERE ID = 1").execute(&mut database).await.unwrap();
+    assert_eq!(source.read(&position, 9).await.unwrap().rows.len(), 1);
+}
+
 /// A corrected member stayed wrong in its household; members and items stayed in the county that their family or request had by mistake.
 #[tokio::test]
 async fn the_shipped_adapters_follow_a_correction_in_the_other_table() {

@@ -1,11 +1,10 @@
 //! Child rows that change while their parent does not: they bring it again.
 //!
 //! The child table is polled by its own time of change, with a place of its own inside the position. It begins with the newest
-//! change there is when the parents are read for the first time: what is older comes with them.
+//! change there is when the parents are read for the first time: what is older comes with them. Where they have been read without this
+//! column, the first run of pages only finds its end, and they are read again.
 
 use std::collections::BTreeSet;
-
-use serde_json::Value;
 
 use super::{
     SqlSource,
@@ -64,7 +63,9 @@ impl SqlSource {
         };
         if place.touched.is_null() {
             let newest = self.connection.fetch(query::greatest(table, &touch.column), 1).await?;
-            let begun = Place::begun_at(newest.value().map(str::to_owned));
+            let is_added = !place.checked.is_empty();
+            let mut begun = Place::begun_at(newest.value().filter(|_| !is_added).map(str::to_owned));
+            begun.is_sought = is_added;
             place.touched = begun.by(&self.children[touch.child].table_name, &touch.column).position().0;
         }
         Ok(())
@@ -77,11 +78,6 @@ impl SqlSource {
         };
         let child = &self.children[touch.child];
         let mut seen = Place::from_json(&place.touched).by(&child.table_name, &touch.column);
-        if seen.is_sought {
-            // What the former column has not shown comes with the parents.
-            (place.touched, batch.again) = (Value::Null, Some(String::new()));
-            return self.begin_touched(place).await.map(|()| false);
-        }
         let from = (&seen.cursor, seen.is_in_crowd());
         let on = std::slice::from_ref(&child.on);
         let (mut rows, full) = marks.page(&self.connection, (touch.column.as_str(), false), on, from, None, max).await?;
@@ -100,8 +96,17 @@ impl SqlSource {
             }
         }
         let overlap = self.overlap_of(marks, &touch.column);
+        if seen.is_sought {
+            // These parents may have come before `touch` was set, and would be counted twice: a reading that knows what is news brings them.
+            parents.clear();
+        }
         if full {
             seen.trim(self.kind, overlap);
+        } else if seen.is_sought {
+            seen.rewind(self.kind, overlap);
+            // That reading also covers what this run could not remember.
+            seen.missed(self.kind, 0);
+            (seen.is_sought, batch.again) = (false, Some(String::new()));
         } else {
             seen.rewind(self.kind, overlap);
             // A parent that comes twice is counted once.
