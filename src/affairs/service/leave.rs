@@ -2,7 +2,7 @@
 
 use super::{
     SYSTEM, follow,
-    link::{DERIVED, FIRST, HAND, are_stated, hear, id_of, set},
+    link::{DERIVED, FIRST, HAND, STATED, are_stated, hear, id_of, one_names_other, set},
     matter::Matter,
     request::Request,
     work::Work,
@@ -45,6 +45,25 @@ pub(super) fn part(work: &mut Work<'_>, id: &str) {
     let Some(first) = all.iter().find(|one| one.link == FIRST && is_heard(one)) else { return };
     let is_anothers = |one: &&Request| one.link == DERIVED && !one.person.is_empty() && one.person != first.person;
     let loose = all.iter().copied().filter(is_anothers).filter(|one| !all.iter().any(|other| are_stated(one, other)));
+    for request in loose.cloned().collect::<Vec<_>>() {
+        take_out(work, &request, FIRST, SYSTEM, String::new());
+    }
+}
+
+/// A link that was stated ends when the number is corrected: else the right number would make one matter of two citizens' requests.
+pub(super) fn untie(work: &mut Work<'_>, id: &str) {
+    let matter = work.requests.get(id).and_then(|request| work.matters.get(&request.matter));
+    let Some(matter) = matter.filter(|matter| matter.is_open()) else { return };
+    let all = work.requests_of(&matter.id);
+    if all.iter().all(|one| one.link != FIRST) {
+        return;
+    }
+    // What came along when two matters were joined is called stated too, and is held by its citizen and item.
+    let is_held = |one: &Request, other: &Request| {
+        let is_same = !one.person.is_empty() && one.person == other.person && one.item == other.item;
+        one.object_id != other.object_id && (is_same || one_names_other(one, other))
+    };
+    let loose = all.iter().copied().filter(|one| one.link == STATED && !all.iter().any(|other| is_held(one, other)));
     for request in loose.cloned().collect::<Vec<_>>() {
         take_out(work, &request, FIRST, SYSTEM, String::new());
     }

@@ -19,7 +19,7 @@ use store::Error;
 pub use hand::{hand_over, separate};
 
 pub(super) const FIRST: &str = "first";
-const STATED: &str = "stated";
+pub(super) const STATED: &str = "stated";
 pub(super) const DERIVED: &str = "derived";
 pub(super) const HAND: &str = "hand";
 /// Milliseconds between two requests that may be about one matter, where no promised day says more.
@@ -29,6 +29,7 @@ const TOGETHER: i64 = 30 * clock::DAY_MS;
 pub(super) fn place(work: &mut Work<'_>, id: &str) {
     leave::begin_anew(work, id);
     leave::part(work, id);
+    leave::untie(work, id);
     let Some(request) = work.requests.get(id).cloned() else { return };
     let by = work.platform(&request);
     match stated(work, &request).map(|matter| (matter, STATED)).or_else(|| Some((derived(work, &request)?, DERIVED))) {
@@ -96,10 +97,15 @@ fn stated(work: &Work<'_>, request: &Request) -> Option<String> {
 
 /// A number that is mistyped, or that two platforms give out, names what another citizen asked, of another item or in another county.
 pub(super) fn are_stated(one: &Request, other: &Request) -> bool {
-    let names = |from: &Request, to: &Request| !from.origin_no.is_empty() && from.origin_no == to.request_no;
     let are_two = !one.person.is_empty() && !other.person.is_empty() && one.person != other.person;
     let is_mistaken = || are_two && (one.item != other.item || one.division.get(..6) != other.division.get(..6));
-    one.object_id != other.object_id && (names(one, other) || names(other, one)) && !is_mistaken()
+    one.object_id != other.object_id && one_names_other(one, other) && !is_mistaken()
+}
+
+/// Whether either has the number of the other as its origin.
+pub(super) fn one_names_other(one: &Request, other: &Request) -> bool {
+    let names = |from: &Request, to: &Request| !from.origin_no.is_empty() && from.origin_no == to.request_no;
+    names(one, other) || names(other, one)
 }
 
 /// The oldest matter of the same citizen and item that was open when this was asked, and that the platform has no part in.

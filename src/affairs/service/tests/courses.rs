@@ -320,3 +320,25 @@ async fn a_matter_under_way_reaches_a_department_whose_file_comes_later() {
         assert_eq!((matter.state.as_str(), matter.partner.as_str()), (status, "dept-hrss"));
     }
 }
+
+/// The right number joined its matter with that of the mistyped one, and the department lost the application of one citizen.
+#[tokio::test]
+async fn a_corrected_number_of_origin_leaves_the_matter_that_it_named() {
+    for first in [[("H1", ""), ("H2", ""), ("SQ1", "H2")], [("SQ1", "H2"), ("H2", ""), ("H1", "")]] {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = desk(dir.path()).await;
+        for (day, (number, origin)) in (3..7_u8).zip(first.into_iter().chain([("SQ1", "H1")])) {
+            let record = json!({ "request_no": number, "item_code": "02001", "division_code": "220171001001", "status": "ACCEPTED",
+                "applicant_key": number, "origin_no": origin });
+            let event = Event::new("community-platform", format!("{number}/{day}").into(), "service-request", record);
+            let time = clock::rfc3339_of(at(day, 9));
+            note(&desk, &Event { subject: number.to_owned(), time, sequence: day.into(), ..event }).await;
+            look_at(&desk, (number, "02001"), &[]).await;
+        }
+        let of = async |number: &str| list::one(&desk.store, number).await.unwrap();
+        let (own, right, wrong) = (of("SQ1").await, of("H1").await, of("H2").await);
+        assert_eq!(own.id, right.id, "{first:?}");
+        assert_ne!(own.id, wrong.id, "{first:?}");
+        assert_eq!([own.partner, wrong.partner], ["dept-hrss"; 2], "{first:?}");
+    }
+}
