@@ -43,6 +43,9 @@ fn is_past(matter: &Matter, at: i64) -> bool {
 /// What a platform says, after what it has said of the work since it was last heard.
 pub(super) fn platform(matter: &mut Matter, request: &Request, others: &[&Request], by: &str) {
     let last = request.status.as_str();
+    if takes_back_completion(matter, request, others, by) {
+        matter.reopen(by, request.said_at);
+    }
     // A request that went back, or was given up, has taken back what it said of the work.
     let goes_on = is_work(last) || matches!(last, "COMPLETED" | "REJECTED" | "EVALUATED");
     for (status, said_at) in request::states(&request.words) {
@@ -50,7 +53,7 @@ pub(super) fn platform(matter: &mut Matter, request: &Request, others: &[&Reques
             "SUPPLEMENT" => said_at > matter.sent_back_at(),
             // An evaluation does not say how the work ended.
             "REJECTED" => last == "EVALUATED",
-            "COMPLETED" => last == "EVALUATED" && matter.is_rejected_by(by),
+            "COMPLETED" => last == "EVALUATED" && matter.is_ended_by("REJECTED", by),
             _ => goes_on && is_work(status),
         };
         if counts && !is_past(matter, said_at) {
@@ -60,10 +63,18 @@ pub(super) fn platform(matter: &mut Matter, request: &Request, others: &[&Reques
     platform_word(matter, request, others, by);
 }
 
+/// The platform that alone had called the work done says later that it is still to do. Left unheard, no department would do it.
+fn takes_back_completion(matter: &Matter, request: &Request, others: &[&Request], by: &str) -> bool {
+    let is_done = |state: &str| matches!(state, "COMPLETED" | "EVALUATED");
+    let is_to_do = is_work(&request.status) || matches!(request.status.as_str(), "ACCEPTED" | "DISPATCHED");
+    let is_its_word = is_done(&matter.state) && !matter.is_begun() && matter.is_ended_by("COMPLETED", by);
+    is_to_do && is_its_word && request.said_at > matter.ended_at && !others.iter().any(|one| is_done(&one.status))
+}
+
 /// Who rejected a matter may grant it later, after an objection. Says whether that is what a word does, and clears its way.
 /// Another platform only closes its own request so: some have one word for both ends.
 fn overturn(matter: &mut Matter, by: &str, to: &str, at: i64) -> bool {
-    if to != "COMPLETED" || !matter.is_rejected_by(by) || at <= matter.ended_at {
+    if to != "COMPLETED" || !matter.is_ended_by("REJECTED", by) || at <= matter.ended_at {
         return false;
     }
     matter.ended_at = 0;

@@ -162,16 +162,23 @@ impl Matter {
         }
     }
 
+    /// It was not done after all: it is dispatched again, with the clock that it had.
+    pub(super) fn reopen(&mut self, by: &str, at: i64) {
+        (self.ended_at, self.score, self.auto) = (0, 0, 0);
+        self.worker.clear();
+        self.enter("follow", "ACCEPTED", by, at, String::new());
+    }
+
     /// When it last went back to the citizen; 0 if never.
     pub(super) fn sent_back_at(&self) -> i64 {
         let mut steps = self.course.iter().rev();
         steps.find(|step| step.state == "SUPPLEMENT" && step.act == "follow").map_or(0, |step| step.at)
     }
 
-    /// Whether the work ended with a rejection by this platform or system; the state does not tell once it is evaluated.
-    pub(super) fn is_rejected_by(&self, by: &str) -> bool {
+    /// Whether this platform or system ended the work so, as `COMPLETED` or `REJECTED`; the state does not tell once it is evaluated.
+    pub(super) fn is_ended_by(&self, end: &str, by: &str) -> bool {
         let is_end = |step: &&Step| step.act == "follow" && matches!(step.state.as_str(), "COMPLETED" | "REJECTED");
-        self.state != JOINED && self.course.iter().rfind(is_end).is_some_and(|step| step.state == "REJECTED" && step.by == by)
+        self.state != JOINED && self.course.iter().rfind(is_end).is_some_and(|step| step.state == end && step.by == by)
     }
 
     /// The clock begins.

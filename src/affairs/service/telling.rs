@@ -55,7 +55,8 @@ pub(super) fn of(work: &Work<'_>, before: Option<&Matter>, matter: &Matter, rest
         tellings.push(telling(had, "gone", Said { division: before.division.clone(), ..gone }));
     }
     let by = matter.course.last().map_or("", |step| step.by.as_str());
-    let ended = !matter.is_open() && before.is_some_and(|was| was.ended_at != matter.ended_at) && by != matter.partner;
+    // Also an end that is taken back.
+    let ended = before.is_some_and(|was| was.ended_at != matter.ended_at) && by != matter.partner;
     let corrected =
         matter.is_open() && before.is_some_and(|was| (&was.person, &was.division) != (&matter.person, &matter.division));
     if !matter.partner.is_empty() && (had != matter.partner || ended || corrected) {

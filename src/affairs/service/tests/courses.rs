@@ -342,3 +342,26 @@ async fn a_corrected_number_of_origin_leaves_the_matter_that_it_named() {
         assert_eq!([own.partner, wrong.partner], ["dept-hrss"; 2], "{first:?}");
     }
 }
+
+/// A window had clicked the wrong state: the matter stayed completed, and no department worked on it.
+#[tokio::test]
+async fn a_completion_that_its_platform_takes_back_goes_to_the_department() {
+    for (words, state, told) in [
+        (vec![("COMPLETED", 3), ("ACCEPTED", 4)], "DISPATCHED", 1),
+        (vec![("ACCEPTED", 3), ("EVALUATED", 4), ("PROCESSING", 5)], "PROCESSING", 3),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = desk(dir.path()).await;
+        for word in words.chunks(1) {
+            look(&desk, word).await;
+        }
+        let matter = look(&desk, &[]).await;
+        assert_eq!((matter.state.as_str(), matter.due_on.as_str(), matter.ended_at, matter.score), (state, "2017-07-10", 0, 0));
+        let rows = desk.store.read("SELECT id FROM service_telling WHERE partner = 'dept-hrss'", &[]).await.unwrap();
+        assert_eq!(rows.len(), told, "{words:?}");
+        // What the department has completed stays so.
+        act(&desk, &matter.id, &hrss(), &said(if told == 1 { "take" } else { "progress" }, at(6, 9))).await.unwrap();
+        act(&desk, &matter.id, &hrss(), &said("complete", at(6, 10))).await.unwrap();
+        assert_eq!(look(&desk, &[("PROCESSING", 7)]).await.state, "COMPLETED");
+    }
+}
