@@ -96,6 +96,7 @@ fn shown(fact: &Seen, tie: Tie, unit: &Unit) -> Value {
     if let Value::Object(fields) = &mut body {
         fields.insert("id".to_owned(), json!(fact.object_id));
         fields.insert("system".to_owned(), json!(fact.system));
+        fields.insert("subject".to_owned(), json!(fact.subject));
         fields.insert("division".to_owned(), json!(fact.division));
         fields.insert("own".to_owned(), json!(tie.own));
         fields.insert("member".to_owned(), json!(tie.member));

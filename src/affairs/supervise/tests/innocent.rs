@@ -219,3 +219,18 @@ async fn the_account_of_an_entitlement_speaks_for_its_purpose_and_its_name() {
         assert_eq!(world.open().await, ["R1 his", "R1 own", "R8 own"], "{kind}");
     }
 }
+
+/// The hospital had reversed it and settled anew, and the county still had the alert.
+#[tokio::test]
+async fn a_settlement_with_a_reversal_beside_it_is_under_no_category() {
+    let world = World::new().await;
+    world.tell("s", "assistance-case", "ud", &["p1"], case("UD", "IN_BENEFIT")).await;
+    let mut stay = json!({ "category": "LI", "admit_date": "2017-06-20", "status": "SETTLED" });
+    for subject in ["kept", "reversed"] {
+        world.tell("med-aid", "medical-settlement", subject, &["p1"], stay.clone()).await;
+    }
+    assert_eq!(world.open().await, ["R5 kept", "R5 reversed"]);
+    stay["reverses"] = json!("reversed");
+    world.tell("med-aid", "medical-settlement", "reversed-R", &["p1"], stay).await;
+    assert_eq!(world.open().await, ["R5 kept"]);
+}
