@@ -60,6 +60,11 @@ pub(in crate::identity) async fn rejoin(tx: &mut Tx, split: &str) -> Result<(), 
     for row in tx.read(NOTED, &[split.into()]).await? {
         let Some((new, old)) = row.str(0).split_once(' ') else { continue };
         turn::hold_households(tx).await?;
+        // A system may have put right meanwhile whom its description names.
+        let (gone, stayed) = (tx.read(MEMBERS, &[new.into()]).await?, tx.read(MEMBERS, &[old.into()]).await?);
+        if !gone.iter().any(|one| stayed.iter().any(|other| one.str(1) == other.str(1))) {
+            continue;
+        }
         for sql in REJOIN {
             tx.execute(sql, &[new, old].map(Arg::from)).await?;
         }
@@ -87,4 +92,33 @@ async fn part(tx: &mut Tx, keys: &IdentityKeys, household: &str, sources: &BTree
 
 fn head<'r>(members: &[&'r Row]) -> &'r str {
     members.iter().find(|member| member.str(1) == member.str(2)).or_else(|| members.first()).map_or("", |member| member.str(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A description that named somebody else by then was put into the household of a stranger.
+    #[tokio::test]
+    async fn households_that_share_nobody_stay_two() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = store::Store::scratch(folder.path()).await.unwrap();
+        let mut tx = store.begin().await.unwrap();
+        for sql in [
+            "INSERT INTO household (household_key, division, head_key, changed_at) VALUES ('old', '', 'A', 0), ('new', '', 'B', 0)",
+            "INSERT INTO household_source (source_id, household_key, system, event_id, at) \
+             VALUES ('a', 'old', 'a', '', 0), ('b', 'new', 'b', '', 0)",
+            "INSERT INTO household_member (source_id, person_key, relation) VALUES ('a', 'A', ''), ('b', 'B', '')",
+            "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('B', 'A', 'hand', '', 1)",
+        ] {
+            tx.execute(sql, &[]).await.unwrap();
+        }
+        note_founded(&mut tx, "split", &["new old".to_owned()]).await.unwrap();
+        for (member, expected) in [("C", "new"), ("B", "old")] {
+            tx.execute("UPDATE household_member SET person_key = $1 WHERE source_id = 'b'", &[member.into()]).await.unwrap();
+            rejoin(&mut tx, "split").await.unwrap();
+            let home = tx.read("SELECT household_key FROM household_source WHERE source_id = 'b'", &[]).await.unwrap();
+            assert_eq!(home[0].str(0), expected, "{member}");
+        }
+    }
 }
