@@ -8,7 +8,7 @@ use super::Db;
 use crate::tidy::{code, files, is_test};
 
 /// Tables that grow with days, systems, partners or what people do by hand.
-const SMALL: &str = "_sqlx_migrations aid_site aid_statement astray attempt audit backfill cannot_link console_session console_user control disaster_merge \
+const SMALL: &str = "_sqlx_migrations aid_site astray attempt audit backfill cannot_link console_session console_user control disaster_merge \
      full_load handed_over held hourly identity_key_check identity_late identity_turn latest_past ledger_head ledger_part ledger_root \
      mailbox_head owed partner_endpoint partner_file partner_key position process queue_depth reread restored source_columns source_turn \
      tally tally_past unit_population verification_appeal written_off";
@@ -33,6 +33,7 @@ const WHOLE: &[(&str, &str)] = &[
     ("cli/partner/conformance.rs", "verification_query"),
     ("people/identity/rehearsal.rs", "source_record"),
     // Beginnings of statements, to which a condition is added.
+    ("affairs/settle/desk/clearing.rs", "aid_statement"),
     ("affairs/settle/desk/reverse.rs", "aid_visit"),
     ("web/api/v1/batches.rs", "partner_batch"),
     ("web/api/v1/deliveries.rs", "receipt"),

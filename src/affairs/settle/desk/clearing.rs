@@ -66,6 +66,8 @@ struct Sums {
     waiting_aid: i64,
 }
 
+/// A line that waits for a statement, in the words of the index `settlement_open`.
+const OPEN: &str = "clearing_no = '' AND (adjusts = 1 OR (reverses = '' AND status IN ('SETTLED', 'RECONCILED')))";
 /// Reconciled, in no statement yet.
 const READY: &str = "status = 'RECONCILED' AND recon = 'MATCH'";
 /// The line of a till's sale, while it is in no statement. The loss waits with it: the sale may yet be reversed.
@@ -77,14 +79,14 @@ const ADJUSTED: &str = "CASE WHEN adjusts = 1 THEN aid - COALESCE((SELECT MAX(a.
 /// Of a row of sales, the loss that an earlier statement had and a reversal takes back.
 const RETURNED: &str = "CASE WHEN state = 'returned' THEN loss ELSE 0 END";
 const ISSUED: &str = "SELECT clearing_no, state, institution, county, lines, aid, adjusted, loss FROM aid_statement";
-const NEXT_DAY: &str = "SELECT MIN(settled_on) FROM settlement WHERE settled_on > $1";
 
-/// The days that have lines. No index leads to those that are in no statement, and the lines of years are too many for one question.
+/// The days that have open lines. Where nobody has issued or reconciled for long, they are too many for one question.
 async fn days(store: &Store) -> Result<Vec<String>, store::Error> {
+    let sql = format!("SELECT MIN(settled_on) FROM settlement WHERE settled_on > $1 AND {OPEN}");
     let mut days: Vec<String> = Vec::new();
     loop {
         let after = days.last().cloned().unwrap_or_default();
-        let next = store.read(NEXT_DAY, &[after.into()]).await?.first().and_then(|row| row.optional_text(0));
+        let next = store.read(&sql, &[after.into()]).await?.first().and_then(|row| row.optional_text(0));
         let Some(day) = next else { return Ok(days) };
         days.push(day);
     }
@@ -102,15 +104,15 @@ impl Desk {
     /// When the store fails.
     pub async fn clearing(&self, month: &str) -> Result<Vec<Statement>, Error> {
         let args: [Arg; 2] = [month.into(), month.replace('-', "").into()];
-        let sql = format!("{ISSUED} WHERE month = $1 AND institution <> ''");
+        // The month decides; by the number, the statements of earlier ones are not read.
+        let sql = format!("{ISSUED} WHERE clearing_no >= 'QS' || $2 AND month = $1 AND institution <> ''");
         let mut found: BTreeMap<String, (Statement, Sums)> =
-            self.store.read(&sql, &args[..1]).await?.iter().map(issued).map(|one| (one.0.clearing_no.clone(), one)).collect();
+            self.store.read(&sql, &args).await?.iter().map(issued).map(|one| (one.0.clearing_no.clone(), one)).collect();
         let open = format!(
             "SELECT {}, institution, county, CAST(SUM(CASE WHEN {READY} AND adjusts = 0 THEN 1 ELSE 0 END) AS BIGINT), \
              CAST(SUM(CASE WHEN {READY} AND adjusts = 0 THEN aid ELSE 0 END) AS BIGINT), CAST(SUM({ADJUSTED}) AS BIGINT), \
              CAST(0 AS BIGINT), CAST(SUM(CASE WHEN {READY} THEN 0 ELSE 1 END) AS BIGINT), CAST(SUM(CASE WHEN {READY} THEN 0 ELSE aid END) AS BIGINT) \
-             FROM settlement WHERE settled_on = $3 AND clearing_no = '' AND substr($3, 1, 7) <= $1 \
-             AND (adjusts = 1 OR (reverses = '' AND status IN ('SETTLED', 'RECONCILED'))) GROUP BY institution, county",
+             FROM settlement WHERE settled_on = $3 AND {OPEN} AND substr($3, 1, 7) <= $1 GROUP BY institution, county",
             number("settlement")
         );
         let waits = format!("CASE WHEN EXISTS ({OPEN_LINE} AND NOT ({READY})) THEN loss ELSE 0 END");
@@ -147,16 +149,16 @@ impl Desk {
         let enter = |table: &str, ready: &str| {
             let name = self::number(table);
             let fresh = format!("NOT EXISTS (SELECT 1 FROM aid_statement s WHERE s.clearing_no = {name})");
-            format!("UPDATE {table} SET clearing_no = {name} WHERE clearing_no = '' AND {ready} AND {fresh}")
+            format!("UPDATE {table} SET clearing_no = {name} WHERE {ready} AND {fresh}")
         };
-        let sql = enter(
-            "settlement",
-            &format!("settled_on = $3 AND {READY} AND (reverses = '' OR adjusts = 1) AND substr($3, 1, 7) <= $1"),
-        );
+        let sql = enter("settlement", &format!("settled_on = $3 AND {OPEN} AND {READY} AND substr($3, 1, 7) <= $1"));
         for day in days {
             tx.execute(&sql, &[month.into(), number.as_str().into(), day.into()]).await?;
         }
-        let sql = enter("aid_sale", &format!("loss > 0 AND substr(sold_on, 1, 7) <= $1 AND NOT EXISTS ({OPEN_LINE})"));
+        let sql = enter(
+            "aid_sale",
+            &format!("loss > 0 AND clearing_no = '' AND substr(sold_on, 1, 7) <= $1 AND NOT EXISTS ({OPEN_LINE})"),
+        );
         tx.execute(&sql, &[month.into(), number.as_str().into()]).await?;
         // `substr` decides; the conditions before it are those of the indexes.
         let sql = format!(
@@ -284,5 +286,34 @@ impl Statement {
             waiting_aid: money(sums.waiting_aid),
             ..self
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Draft and issue read the lines of every day since the first.
+    #[tokio::test]
+    async fn lines_that_are_done_with_are_not_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Box::pin(Store::scratch(dir.path())).await.unwrap();
+        let line = "INSERT INTO settlement (settle_no, idem_key, request_hash, institution, visit_no, person, year, category, service, \
+                    division, county, total, aid, personal, deductible, status, reverses, settled_on, settled_at, recon, clearing_no, \
+                    body, adjusts) VALUES ($1, $1, '', '', '', '', 0, '', '', '', '', 0, 0, 0, 0, $2, $3, $1, 0, '', $4, '', $5)";
+        for (day, status, reverses, statement, adjusts) in [
+            ("2017-07-01", "RECONCILED", "", "QS201707", 0_i64),
+            ("2017-07-02", "REVERSED", "", "", 0),
+            ("2017-07-03", "SETTLED", "2017-07-02", "", 0),
+            ("2017-07-04", "SETTLED", "", "", 0),
+            ("2017-07-05", "RECONCILED", "", "", 0),
+            ("2017-07-06", "RECONCILED", "2017-07-01", "", 1),
+        ] {
+            store.write(line, &[day.into(), status.into(), reverses.into(), statement.into(), adjusts.into()]).await.unwrap();
+        }
+        assert_eq!(days(&store).await.unwrap(), ["2017-07-04", "2017-07-05", "2017-07-06"]);
+        let sql = format!("EXPLAIN QUERY PLAN SELECT aid FROM settlement WHERE settled_on = $1 AND {OPEN} AND {READY}");
+        let plan = store.read(&sql, &["2017-07-04".into()]).await.unwrap();
+        assert!(plan.iter().any(|step| step.str(3).contains("settlement_open")));
     }
 }
