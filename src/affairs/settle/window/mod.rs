@@ -18,6 +18,7 @@ use std::{num::NonZeroU32, sync::Arc};
 use moka::sync::Cache;
 use serde_json::{Map, Value};
 use time::Date;
+use tokio::sync::OnceCell;
 
 use super::{
     desk::{Desk, Error, request::text},
@@ -29,6 +30,8 @@ use contract::Contract;
 
 /// Statements of a page, unless fewer are asked for.
 const STATEMENTS: u16 = 500;
+/// Lists for tills in memory, some 25 bytes for each person: room for all counties of a province, since each reads the cases of all.
+const LISTS: u64 = 256;
 
 /// What an institution may ask.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,14 +110,14 @@ pub struct Window {
     bill_days: u16,
     contracts: Cache<String, Arc<Option<Contract>>>,
     /// Lists for tills, by county and day: all pharmacies of a county ask in the same hour, and at midnight caps and claims change.
-    lists: Cache<(String, Date), Arc<Value>>,
+    lists: Cache<(String, Date), Arc<OnceCell<Value>>>,
 }
 
 impl Window {
     /// A bill of one step must first come within `bill_days` of its day; 0 is no limit.
     pub fn new(desk: Desk, bill_days: u16) -> Self {
         let contracts = Cache::builder().max_capacity(20_000).time_to_live(BOUND).build();
-        let lists = Cache::builder().max_capacity(8).time_to_live(BOUND * 10).build();
+        let lists = Cache::builder().max_capacity(LISTS).time_to_live(BOUND * 10).build();
         Self { desk, bill_days, contracts, lists }
     }
 

@@ -35,13 +35,10 @@ impl Window {
         if !contract.pharmacy {
             return Err(Fault::new(NO_CONTRACT, "lists are for the tills of pharmacies").into());
         }
-        let key = (contract.county, today);
-        if let Some(list) = self.lists.get(&key) {
-            return Ok((*list).clone());
-        }
-        let list = Arc::new(self.make_list(&key.0).await?);
-        self.lists.insert(key, Arc::clone(&list));
-        Ok((*list).clone())
+        // Who asks while it is being made waits for it: each would take a connection that hospitals need, for seconds.
+        let kept = self.lists.get_with((contract.county.clone(), today), Arc::default);
+        let list = kept.get_or_try_init(|| Box::pin(self.make_list(&contract.county))).await?;
+        Ok(list.clone())
     }
 
     async fn make_list(&self, county: &str) -> Result<Value, Error> {
@@ -114,7 +111,31 @@ fn short(salt: &str, number: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settle::policy::Policy;
+    use crate::settle::{desk::Desk, policy::Policy, window::contract::Contract};
+
+    /// Pharmacies that asked at once had a list made each, and those of the ninth county at every call.
+    #[tokio::test]
+    async fn the_list_of_a_county_is_made_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Box::pin(store::Store::scratch(dir.path())).await.unwrap();
+        let window = Window::new(Desk::new(store, base::config::keys::Keys::dry_run(), Arc::new(Policy::built_in().unwrap())), 0);
+        let day = clock::today();
+        let mut made = Vec::new();
+        for county in (220_101..220_121).map(|code: u32| code.to_string()) {
+            let record = json!({ "type": "PHARMACY", "division_code": county, "designated": true, "status": "open",
+                "contract_from": "2017-01-01" });
+            window.contracts.insert(county.clone(), Arc::new(Contract::read(&record)));
+            let caller = Caller { institution: county, partner: String::new(), persons_per_day: None };
+            let (one, other) = tokio::join!(Box::pin(window.till_list(&caller)), Box::pin(window.till_list(&caller)));
+            made.push((caller, [one.unwrap(), other.unwrap()]));
+        }
+        window.lists.run_pending_tasks();
+        for (caller, lists) in made {
+            let again = Box::pin(window.till_list(&caller)).await.unwrap();
+            // Each making has a salt of its own, and midnight brings another.
+            assert!(lists.iter().all(|list| *list == again) || clock::today() != day, "{}", caller.institution);
+        }
+    }
 
     /// The list had those whose bills the window refuses.
     #[test]
