@@ -64,11 +64,16 @@ pub(super) fn platform(matter: &mut Matter, request: &Request, others: &[&Reques
 }
 
 /// The platform that alone had called the work done says later that it is still to do. Left unheard, no department would do it.
+/// After a score or the last day it may be rework, which must neither wipe out the score nor make late what was done in time.
+/// `DISPATCHED` is the hub's own word, and may be its echo.
 fn takes_back_completion(matter: &Matter, request: &Request, others: &[&Request], by: &str) -> bool {
-    let is_done = |state: &str| matches!(state, "COMPLETED" | "EVALUATED");
-    let is_to_do = is_work(&request.status) || matches!(request.status.as_str(), "ACCEPTED" | "DISPATCHED");
-    let is_its_word = is_done(&matter.state) && !matter.is_begun() && matter.is_ended_by("COMPLETED", by);
-    is_to_do && is_its_word && request.said_at > matter.ended_at && !others.iter().any(|one| is_done(&one.status))
+    let is_to_do = is_work(&request.status) || request.status == "ACCEPTED";
+    let is_unjudged = matter.state == "COMPLETED" && matter.score == 0;
+    if !is_to_do || !is_unjudged || matter.is_begun() || !matter.is_ended_by("COMPLETED", by) {
+        return false;
+    }
+    let in_time = request.said_at > matter.ended_at && due::day(request.said_at) <= due::day_of(&matter.due_on);
+    in_time && !others.iter().any(|one| matches!(one.status.as_str(), "COMPLETED" | "EVALUATED"))
 }
 
 /// Who rejected a matter may grant it later, after an objection. Says whether that is what a word does, and clears its way.

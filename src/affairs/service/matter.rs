@@ -164,7 +164,7 @@ impl Matter {
 
     /// It was not done after all: it is dispatched again, with the clock that it had.
     pub(super) fn reopen(&mut self, by: &str, at: i64) {
-        (self.ended_at, self.score, self.auto) = (0, 0, 0);
+        self.ended_at = 0;
         self.worker.clear();
         self.enter("follow", "ACCEPTED", by, at, String::new());
     }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{at, desk, dispatched, hrss, keys, said};
+use super::{at, desk, dispatched, hear, hrss, keys, said};
 use crate::service::{Desk, act::act, drive, follow, link, list, matter::Matter, news, request, telling, work::Work};
 use base::{
     clock,
@@ -348,7 +348,7 @@ async fn a_corrected_number_of_origin_leaves_the_matter_that_it_named() {
 async fn a_completion_that_its_platform_takes_back_goes_to_the_department() {
     for (words, state, told) in [
         (vec![("COMPLETED", 3), ("ACCEPTED", 4)], "DISPATCHED", 1),
-        (vec![("ACCEPTED", 3), ("EVALUATED", 4), ("PROCESSING", 5)], "PROCESSING", 3),
+        (vec![("ACCEPTED", 3), ("COMPLETED", 4), ("PROCESSING", 5)], "PROCESSING", 3),
     ] {
         let dir = tempfile::tempdir().unwrap();
         let desk = desk(dir.path()).await;
@@ -363,5 +363,20 @@ async fn a_completion_that_its_platform_takes_back_goes_to_the_department() {
         act(&desk, &matter.id, &hrss(), &said(if told == 1 { "take" } else { "progress" }, at(6, 9))).await.unwrap();
         act(&desk, &matter.id, &hrss(), &said("complete", at(6, 10))).await.unwrap();
         assert_eq!(look(&desk, &[("PROCESSING", 7)]).await.state, "COMPLETED");
+    }
+}
+
+/// Rework wiped out the citizen's 1, or made an office overdue that had been in time; an echo of the dispatch undid the work.
+#[test]
+fn a_completion_that_is_judged_or_past_its_last_day_stays() {
+    for (words, expected) in [
+        (vec![("COMPLETED", 4), ("EVALUATED", 5), ("PROCESSING", 6)], ("EVALUATED", 3, at(4, 9))),
+        (vec![("COMPLETED", 4), ("PROCESSING", 11)], ("COMPLETED", 0, at(4, 9))),
+        (vec![("COMPLETED", 4), ("DISPATCHED", 5)], ("COMPLETED", 0, at(4, 9))),
+        (vec![("COMPLETED", 4), ("PROCESSING", 10)], ("PROCESSING", 0, 0)),
+    ] {
+        let mut matter = dispatched("02001");
+        hear(&mut matter, &words, 1);
+        assert_eq!((matter.state.as_str(), matter.score, matter.ended_at), expected, "{words:?}");
     }
 }
