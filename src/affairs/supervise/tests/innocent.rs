@@ -225,12 +225,18 @@ async fn the_account_of_an_entitlement_speaks_for_its_purpose_and_its_name() {
 async fn a_settlement_with_a_reversal_beside_it_is_under_no_category() {
     let world = World::new().await;
     world.tell("s", "assistance-case", "ud", &["p1"], case("UD", "IN_BENEFIT")).await;
-    let mut stay = json!({ "category": "LI", "admit_date": "2017-06-20", "status": "SETTLED" });
+    let mut stay = json!({ "category": "LI", "admit_date": "2017-06-20", "status": "SETTLED", "aid_pay": "28.00",
+        "settled_at": "2017-06-25T10:00:00+08:00" });
     for subject in ["kept", "reversed"] {
         world.tell("med-aid", "medical-settlement", subject, &["p1"], stay.clone()).await;
     }
     assert_eq!(world.open().await, ["R5 kept", "R5 reversed"]);
     stay["reverses"] = json!("reversed");
-    world.tell("med-aid", "medical-settlement", "reversed-R", &["p1"], stay).await;
-    assert_eq!(world.open().await, ["R5 kept"]);
+    // What was paid after the reversal, or beyond it, is still paid.
+    for (day, aid, open) in [(24, "-28.00", 2), (26, "-8.00", 2), (25, "-28.00", 1)] {
+        stay["settled_at"] = json!(format!("2017-06-{day}T10:00:00+08:00"));
+        stay["aid_pay"] = json!(aid);
+        world.tell("med-aid", "medical-settlement", "reversed-R", &["p1"], stay.clone()).await;
+        assert_eq!(world.open().await, &["R5 kept", "R5 reversed"][..open], "{day} {aid}");
+    }
 }
