@@ -11,6 +11,7 @@ on_both! {
     so_they_do_by_a_split
     a_key_that_a_split_made_comes_back
     case_and_payment_go_with_their_household
+    an_entitlement_goes_with_the_person_of_its_row
 }
 
 async fn as_released(town: &Town) {
@@ -81,4 +82,23 @@ async fn case_and_payment_go_with_their_household(db: Db) {
     as_released(&town).await;
     town.desk.undo(&merged.change, "not the same").await.unwrap();
     town.agrees(&[(&events[0], "b/m:1"), (&events[1], "b/m:1"), (&before[0], "b/m:3")]).await;
+}
+
+/// Only the word of the person had brought news, so her allowance stayed with the other one, in the hub and in the lake.
+async fn an_entitlement_goes_with_the_person_of_its_row(db: Db) {
+    let town = Town::new(db).await;
+    for (at, card) in ["m:0", "m:1"].into_iter().enumerate() {
+        town.say(vec![but(person("b", card, [NUMBERS[at], HOMES[at], ""]), &json!({"_of": card}))]).await;
+    }
+    let merged = town.desk.merge(&town.owner("b/m:0").await, &town.owner("b/m:1").await, "by mistake", false).await.unwrap();
+    let allowances = ["m:0", "m:1"].map(|card| {
+        let record = json!({"_of": card, "entitlement_no": "LN220171000001", "kind": "SENIOR", "person_ref": card,
+            "person_name": "王芳", "division_code": "220171001001", "basis": {"age": 82}, "amount_month": "100.00",
+            "from_month": "201707", "status": "active"});
+        ("b", "welfare-entitlement", record)
+    });
+    let events = town.say(allowances.to_vec()).await;
+    as_released(&town).await;
+    town.desk.undo(&merged.change, "namesakes").await.unwrap();
+    town.agrees(&[(&events[0], "b/m:0"), (&events[1], "b/m:1")]).await;
 }

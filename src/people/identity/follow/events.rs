@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Followed, Turn, Turns, Two};
 use crate::identity::{turn, write};
+use base::envelope::object_of;
 use store::{Arg, Error, Row, Rows, Tx};
 
 const NOTE: &str = "INSERT INTO person_event (person_key, event_id, records) SELECT value ->> 0, value ->> 1, value ->> 2 FROM {rows} \
@@ -16,10 +17,15 @@ const OWNER: &str = "SELECT person_key FROM source_record WHERE reference_id >= 
 const NEWS: &str = "SELECT s.person_key, h.event_id, s.reference_id FROM source_record s CROSS JOIN said h \
      WHERE h.reference_id = s.reference_id AND s.person_key IN ($1, $2)";
 /// All words of the facts that name one of the keys.
-const WORDS: &str = "WITH named AS (SELECT f.object_id, f.event_id, f.system FROM (SELECT value ->> 0 AS k FROM {rows}) g \
+const WORDS: &str = "WITH named AS (SELECT f.object_id, f.event_id, f.system, f.dataset, f.subject \
+        FROM (SELECT value ->> 0 AS k FROM {rows}) g \
         CROSS JOIN fact_link l CROSS JOIN fact f WHERE l.kind = 'person' AND l.value = g.k AND f.object_id = l.object_id) \
-     SELECT object_id, event_id, system FROM named \
-     UNION SELECT n.object_id, p.event_id, n.system FROM named n CROSS JOIN object_past p WHERE p.object_id = n.object_id";
+     SELECT object_id, event_id, system, dataset, subject FROM named \
+     UNION SELECT n.object_id, p.event_id, n.system, n.dataset, n.subject FROM named n CROSS JOIN object_past p \
+     WHERE p.object_id = n.object_id";
+/// The words of other objects, as if they were those of a fact in its system.
+const BESIDE: &str = "SELECT value ->> 0, event_id, value ->> 1 FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 2 \
+     UNION ALL SELECT value ->> 0, event_id, value ->> 1 FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 2";
 /// The households and cases of those facts, each in its system, and when the fact was kept.
 const TIES: &str = "SELECT f.object_id, f.system || '/' || t.kind || '/' || t.value, f.at FROM (SELECT value ->> 0 AS k FROM {rows}) g \
      CROSS JOIN fact_link l CROSS JOIN fact f CROSS JOIN fact_link t WHERE l.kind = 'person' AND l.value = g.k \
@@ -117,14 +123,15 @@ async fn infer(tx: &mut Tx, two: &Two<'_>, events: &[Row], records: &[Row]) -> R
     let (news, words) = (tx.read(NEWS, &two.now.map(Arg::from)).await?, tx.read(WORDS, &two.keys()).await?);
     let by_news = sole(news.iter().map(|row| (row.str(1), two.side(row.str(0)))));
     let by_system = sole(records.iter().map(|row| (row.str(2), two.side(row.str(0)))));
-    let by_object = sole(words.iter().filter_map(|row| Some((row.str(0), *by_news.get(row.str(1))?))));
+    let holders = holders(tx, &words).await?;
+    let by_object = sole(words.iter().chain(&holders).filter_map(|row| Some((row.str(0), *by_news.get(row.str(1))?))));
     let (ties, merge) = (tx.read(TIES, &two.keys()).await?, turn::last_merge(tx, two.now[1]).await?);
     // What was kept while they were two has the right key, also a payment to one under the case of the other.
     let since = if merge.turn == 0 { merge.at } else { i64::MAX };
     let tied = sole(spread(signs(two, [events, records, &news, &words]), &ties).into_iter());
     let going = ties.iter().filter(|tie| tie.int(2) >= since && tied.get(tie.str(0)) == Some(&1));
     let by_tie: BTreeMap<&str, usize> = going.map(|tie| (tie.str(0), 1)).collect();
-    let of_facts = words.iter().filter_map(|row| {
+    let of_facts = words.iter().chain(&holders).filter_map(|row| {
         let side = by_system.get(row.str(2)).or_else(|| by_object.get(row.str(0))).or_else(|| by_tie.get(row.str(0)))?;
         Some((row.str(1), *side))
     });
@@ -132,6 +139,18 @@ async fn infer(tx: &mut Tx, two: &Two<'_>, events: &[Row], records: &[Row]) -> R
     let of_one = sole(events.iter().map(|row| (row.str(1), two.side(row.str(0)))));
     let all = of_facts.chain(by_news).filter(|(event, _)| of_one.contains_key(event));
     Ok(all.map(|(event, side)| (event.to_owned(), side)).collect())
+}
+
+/// The words of the person whom a system keeps under the key of an entitlement. One row says both, and only one of them brings the news.
+/// Keys of other datasets may be the same by chance.
+async fn holders(tx: &mut Tx, words: &[Row]) -> Result<Vec<Row>, Error> {
+    let mut persons = BTreeSet::new();
+    for word in words.iter().filter(|word| word.str(3) == "welfare-entitlement") {
+        let person = object_of(word.str(1), &format!("/systems/{}", word.str(2)), "person/v1", word.str(4));
+        persons.insert((word.text(0), word.str(2), person));
+    }
+    let persons: Rows = persons.into_iter().collect();
+    tx.read(BESIDE, &[persons.into()]).await
 }
 
 /// Objects, and of whom their words brought news. They may be of both where a word names two keys, or where their system has a record
