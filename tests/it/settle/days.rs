@@ -56,6 +56,11 @@ async fn a_line_of_midnight_is_decided_once(db: Db) {
     store.write("UPDATE recon_line SET result = 'SITE_ONLY', hub_aid = 0, site_aid = 60000", &[]).await.unwrap();
     desk.decide(KEY, Right::Hub, "the hospital's clock is fast").await.unwrap();
     assert_eq!([check(&desk, 4, true).await, check(&desk, 3, false).await, open(&desk).await.len()], [0, 0, 0]);
+    // As the released version left what it had decided, by which file came first. The day's file opened it again, unpaid.
+    for left in ["settled_on = '2017-07-04'", "settled_on = '2017-07-03', result = 'SITE_ONLY', hub_aid = 0, site_aid = 60000"] {
+        store.write(&format!("UPDATE recon_line SET {left}"), &[]).await.unwrap();
+        assert_eq!([check(&desk, 3, false).await, check(&desk, 4, true).await, open(&desk).await.len()], [0, 0, 0], "{left}");
+    }
     assert_eq!(desk.issue("2017-07").await.unwrap()[0].payable, "600.00");
 }
 

@@ -113,7 +113,8 @@ impl Desk {
             *hub = Some((aid, row.text(2)));
         }
         let compared: Vec<Compared> = lines.into_iter().map(|(key, (hub, site))| compare(key, hub, site)).collect();
-        let decided = decided(&mut tx, institution, date).await?;
+        let mut decided = decided(&mut tx, institution, date).await?;
+        decided.extend(decided_astray(&mut tx, &compared).await?);
         let elsewhere = elsewhere(&mut tx, &compared).await?;
         let is_decided = |line: &Compared| decided.contains(&known(line)) || elsewhere.get(&line.0.idem_key) == Some(&true);
         let open: Vec<&Compared> = compared.iter().filter(|line| !is_decided(line)).collect();
@@ -131,6 +132,17 @@ async fn decided(tx: &mut Tx, institution: &str, date: &str) -> Result<BTreeSet<
     let sql = "SELECT idem_key, result, hub_aid, site_aid FROM recon_line WHERE institution = $1 AND settled_on = $2 AND state = 'decided'";
     let rows = tx.read(sql, &[institution.into(), date.into()]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.text(1), row.int(2), row.int(3))).collect())
+}
+
+/// Lines that the file lacks, and that were decided as the released version noted them: it let the file of another day write
+/// `SITE_ONLY`, or that day, over the difference. A settlement that came after the decision was never compared, and is not among them.
+async fn decided_astray(tx: &mut Tx, compared: &[Compared]) -> Result<Vec<(String, String, i64, i64)>, Error> {
+    let keys = compared.iter().filter(|(line, ..)| line.result == Outcome::HubOnly).map(|(line, ..)| &line.idem_key);
+    let sql = "SELECT s.idem_key, s.aid FROM {rows} CROSS JOIN settlement s WHERE s.idem_key = value ->> 0 \
+               AND s.recon IN ('MATCH', 'HUB_ONLY') AND (SELECT r.result FROM recon_line r \
+               WHERE r.idem_key = s.idem_key AND r.state = 'decided') IN ('SITE_ONLY', 'HUB_ONLY')";
+    let rows = tx.read(sql, &[store::Arg::rows(keys)]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), Outcome::HubOnly.word().to_owned(), row.int(1), 0)).collect())
 }
 
 /// Lines of the site that the desk has on another day, or as adjustments, and whether they were decided. What differs about
