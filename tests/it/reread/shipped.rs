@@ -5,59 +5,97 @@ use std::{fs, path::Path};
 use base::{
     config::keys::Keys,
     envelope::{Event, Op},
+    govern::example,
 };
 use serde_json::Value;
 use store::{Store, copies::Kept};
 
-use crate::support::hub::{Backends, HubFolder, Plan, total};
+use crate::support::{
+    few,
+    hub::{Backends, HubFolder, Plan, total},
+};
+
+const SYSTEMS: [&str; 3] = ["temp-aid", "econ-verify", "urban-dibao"];
 
 /// A table of the rows of a sample.
-async fn table(url: &str, name: &str, sample: &Path) -> Store {
+async fn table(source: &Store, name: &str, sample: &Path) {
     let sample = fs::read_to_string(sample).unwrap();
     let rows: Vec<Value> = sample.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let columns: Vec<String> = rows[0].as_object().unwrap().keys().map(|key| format!("value ->> '{key}' AS {key}")).collect();
-    let source = Store::open(url).await.unwrap();
     let sql = format!("CREATE TABLE {name} AS SELECT {} FROM {{rows}}", columns.join(", "));
     source.write(&sql, &[Value::from(rows).to_string().into()]).await.unwrap();
-    source
 }
 
-/// What the mailbox has of payments.
-async fn payments(hub: &HubFolder) -> Vec<Event> {
+/// What the mailbox has.
+async fn delivered(hub: &HubFolder) -> Vec<Event> {
     assert!(hub.start(&["serve", "all", "--once"]).wait().await.unwrap().success(), "{}", hub.log_tail());
     let store = Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
     let keys = Keys::load(&hub.data().join("keys.toml")).unwrap();
-    let sent = store.read("SELECT delivery_id FROM partner_sent WHERE dataset = 'assistance-payment'", &[]).await.unwrap();
+    let sent = store.read("SELECT delivery_id FROM partner_sent", &[]).await.unwrap();
     let copies = Kept::Sent.read(&store, &keys, &sent.iter().map(|row| row.str(0)).collect::<Vec<_>>()).await.unwrap();
     copies.values().map(|copy| serde_json::from_slice(copy).unwrap()).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn temporary_aid_that_is_taken_back_is_not_paid() {
-    let dir = tempfile::tempdir().unwrap();
-    let (folder, stub) = (dir.path(), "http://127.0.0.1:9/".to_owned());
-    let mut hub = HubFolder::write(Plan { dir: folder, backends: Backends::Embedded, dibao: folder, stub, rate: 0 });
-    let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters/temp-aid");
+/// A hub of the shipped adapters whose one partner has a mailbox.
+fn hub_in(root: &Path, folder: &Path) -> HubFolder {
+    let stub = "http://127.0.0.1:9/".to_owned();
+    let hub =
+        HubFolder::write(Plan { dir: folder, backends: Backends::Embedded, dibao: &folder.join("legacy.db"), stub, rate: 0 });
     fs::remove_dir_all(folder.join("adapters")).unwrap();
-    fs::create_dir_all(folder.join("adapters/temp-aid")).unwrap();
-    for file in ["adapter.toml", "jz_apply.vrl"] {
-        fs::copy(shipped.join(file), folder.join("adapters/temp-aid").join(file)).unwrap();
+    for system in SYSTEMS {
+        let own = folder.join("adapters").join(system);
+        fs::create_dir_all(&own).unwrap();
+        let files = fs::read_dir(root.join("adapters").join(system)).unwrap().map(|entry| entry.unwrap().path());
+        for file in files.filter(|file| file.is_file()) {
+            fs::copy(&file, own.join(file.file_name().unwrap())).unwrap();
+        }
     }
-    let lake = fs::read_to_string(folder.join("partners/bigdata-platform.toml")).unwrap();
+    few::schemas(&["asset-query", "asset-report"], &root.join("schemas"), &folder.join("schemas"));
+    let lake = example::renewed(&fs::read_to_string(root.join("config/partners/bigdata-platform.toml")).unwrap());
+    let lake = few::agreements(&["person", "assistance-case", "assistance-payment", "asset-report"], &lake);
     fs::write(folder.join("partners/bigdata-platform.toml"), lake.replace("kind = \"lake\"", "kind = \"mailbox\"")).unwrap();
     fs::remove_file(folder.join("partners/stub.toml")).unwrap();
-    let url = format!("sqlite://{}", folder.join("legacy.db").display());
-    let source = table(&url, "jz_apply", &shipped.join("samples/jz_apply.typical.ndjson")).await;
+    hub
+}
+
+/// A payment stayed planned without its approval, a report in force that was not issued any more, a person under another's number.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_corrected_row_does_not_give_is_deleted() {
+    let (dir, root) = (tempfile::tempdir().unwrap(), Path::new(env!("CARGO_MANIFEST_DIR")));
+    let mut hub = hub_in(root, dir.path());
+    let url = format!("sqlite://{}", dir.path().join("legacy.db").display());
+    let source = Store::open(&url).await.unwrap();
+    for (system, name) in SYSTEMS.into_iter().zip(["jz_apply", "hd_request", "DB_MEMBER"]) {
+        table(&source, name, &root.join(format!("adapters/{system}/samples/{}.typical.ndjson", name.to_lowercase()))).await;
+    }
+    for empty in [
+        "CREATE TABLE hd_item (item_id TEXT, req_no TEXT, updated_at TEXT)",
+        "CREATE TABLE DB_FAMILY (FAMILY_ID TEXT, MOD_TIME TEXT)",
+        "CREATE TABLE DB_PAY (PAY_ID TEXT, FAMILY_ID TEXT, MOD_TIME TEXT)",
+    ] {
+        source.write(empty, &[]).await.unwrap();
+    }
     hub.set("TEMP_AID_URL", &url);
+    hub.set("ECON_VERIFY_URL", &url);
 
-    let before = payments(&hub).await;
+    let before = delivered(&hub).await;
     let planned = before.iter().find(|one| one.data.record["status"] == "PLANNED").unwrap();
-    let refuse = "UPDATE jz_apply SET status = '4', updated_at = '2017-06-29 09:00:00' WHERE status = '3'";
-    assert_eq!(source.write(refuse, &[]).await.unwrap(), 1);
-    assert!(hub.run(&["adapter", "reread", "temp-aid", "--deletions"]).await.status.success());
+    for (system, change) in SYSTEMS.into_iter().zip([
+        "UPDATE jz_apply SET status = '4', updated_at = '2017-06-29 09:00:00' WHERE status = '3'",
+        "UPDATE hd_request SET status = '2' WHERE req_no = 'HD2017062000000001'",
+        "UPDATE DB_MEMBER SET ID_CARD = NULL WHERE MEMBER_ID = 'M0000001'",
+    ]) {
+        assert_eq!(source.write(change, &[]).await.unwrap(), 1);
+        assert!(hub.run(&["adapter", "reread", system, "--deletions"]).await.status.success());
+    }
 
-    let after = payments(&hub).await;
-    let deleted: Vec<_> = after.iter().filter(|one| one.op() == Some(Op::Delete)).map(|one| &one.subject).collect();
-    assert_eq!((deleted, after.len()), (vec![&planned.subject], before.len() + 1));
+    let after = delivered(&hub).await;
+    let deletions = after.iter().filter(|one| one.op() == Some(Op::Delete));
+    let mut deleted: Vec<(&str, &str)> = deletions.map(|one| (one.kind.as_str(), one.subject.as_str())).collect();
+    deleted.sort_unstable();
+    let payment = ("assistance-payment.delete", planned.subject.as_str());
+    assert_eq!(deleted, [("asset-report.delete", "HD2017062000000001"), payment, ("person.delete", "M0000001")]);
+    // The fourth is the case that is rejected now.
+    assert_eq!(after.len(), before.len() + 4);
     assert_eq!(total(&hub.books().await, "gap"), 0);
 }

@@ -403,6 +403,7 @@ async fn a_touch_that_is_added_has_the_table_read_again_and_repeats_nothing() {
 }
 
 /// A corrected member stayed wrong in its household; members and items stayed in the county that their family or request had by mistake.
+/// A report kept the sums and the verdict of an item that was corrected.
 #[tokio::test]
 async fn the_shipped_adapters_follow_a_correction_in_the_other_table() {
     let dibao = "CREATE TABLE DB_FAMILY (FAMILY_ID TEXT, MOD_TIME TEXT); \
@@ -417,6 +418,7 @@ async fn the_shipped_adapters_follow_a_correction_in_the_other_table() {
         ("urban-dibao", "DB_FAMILY", dibao, "UPDATE DB_MEMBER SET MOD_TIME = '20170702090000' WHERE FAMILY_ID = '1'"),
         ("urban-dibao", "DB_MEMBER", dibao, "UPDATE DB_FAMILY SET MOD_TIME = '20170702090000' WHERE FAMILY_ID = '1'"),
         ("econ-verify", "hd_item", verify, "UPDATE hd_request SET updated_at = '2017-07-02 09:00:00' WHERE req_no = '1'"),
+        ("econ-verify", "hd_request", verify, "UPDATE hd_item SET updated_at = '2017-07-02 09:00:00' WHERE req_no = '1'"),
     ] {
         let folder = tempfile::tempdir().unwrap();
         let (other, mut database) = source_on(folder.path(), make, "text").await;
