@@ -192,6 +192,29 @@ async fn what_is_submitted_anew_has_a_clock_of_its_own() {
     }
 }
 
+/// After an outage the clock began with a second acceptance, a pause was not added, and the citizen's 1 was lost.
+#[tokio::test]
+async fn words_that_come_together_give_the_clock_and_score_that_they_give_one_by_one() {
+    for (words, expected) in [
+        (vec![("ACCEPTED", 3), ("DISPATCHED", 4), ("ACCEPTED", 5)], ("DISPATCHED", "2017-07-10", 0, 0)),
+        (vec![("SUBMITTED", 2), ("DISPATCHED", 3), ("COMPLETED", 12)], ("COMPLETED", "2017-07-10", at(12, 9), 0)),
+        (vec![("ACCEPTED", 3), ("SUSPENDED", 4), ("DISPATCHED", 11)], ("PROCESSING", "2017-07-17", 0, 0)),
+        (vec![("ACCEPTED", 3), ("COMPLETED", 4), ("EVALUATED", 5), ("PROCESSING", 6)], ("EVALUATED", "2017-07-10", at(4, 9), 1)),
+        (vec![("ACCEPTED", 3), ("WITHDRAWN", 4), ("ACCEPTED", 17)], ("DISPATCHED", "2017-07-24", 0, 0)),
+    ] {
+        for batch in [1, 4] {
+            let dir = tempfile::tempdir().unwrap();
+            let desk = desk(dir.path()).await;
+            for words in words.chunks(batch) {
+                look(&desk, words).await;
+            }
+            let matter = look(&desk, &[]).await;
+            let found = (matter.state.as_str(), matter.due_on.as_str(), matter.ended_at, matter.score);
+            assert_eq!(found, expected, "{words:?} {batch}");
+        }
+    }
+}
+
 /// A citizen who got the aid was told that it was refused, and one who did not that it was approved: under the other case's number.
 #[tokio::test]
 async fn a_second_case_does_not_answer_for_the_first() {
