@@ -49,6 +49,12 @@ fn holds_after(matter: &Matter, request: &Request) -> i64 {
     request::states(&request.words).filter(|word| is_back(word.0)).map(|word| word.1).fold(matter.sent_back_at(), i64::max)
 }
 
+/// Whether the clock stands still on the word of this platform.
+fn is_paused_by(matter: &Matter, by: &str) -> bool {
+    let pause = matter.course.iter().rfind(|step| step.act == "follow" && step.state == "SUSPENDED");
+    matter.state == "SUSPENDED" && pause.is_some_and(|step| step.by == by)
+}
+
 /// What a platform says, after what it has said of clock and score since it was last heard.
 pub(super) fn platform(matter: &mut Matter, request: &Request, others: &[&Request], by: &str) {
     let last = request.status.as_str();
@@ -63,15 +69,19 @@ pub(super) fn platform(matter: &mut Matter, request: &Request, others: &[&Reques
     }
     let goes_on = is_work(last) || matches!(last, "COMPLETED" | "REJECTED" | "EVALUATED");
     for (status, said_at) in request::states(&request.words) {
+        // The first acceptance begins the clock, and the record has the time of the last. Another platform's pause is that one's to end.
+        let starts_clock = said_at > since && (matter.accepted_at == 0 || is_paused_by(matter, by));
         let counts = match status {
             "SUPPLEMENT" => said_at > matter.sent_back_at(),
-            // The first begins the clock, and the record has the time of the last. After a pause they end it.
-            "ACCEPTED" | "DISPATCHED" => said_at > since && (matter.accepted_at == 0 || matter.state == "SUSPENDED"),
+            "ACCEPTED" | "DISPATCHED" => starts_clock,
+            // Work that was taken back since would keep a department from taking the matter or passing it on.
+            "PROCESSING" => goes_on || starts_clock,
+            "SUSPENDED" => goes_on || said_at > since,
             "REJECTED" | "COMPLETED" | "EVALUATED" if hides_score => said_at > since,
             // An evaluation does not say how the work ended.
             "REJECTED" => last == "EVALUATED",
             "COMPLETED" => last == "EVALUATED" && matter.is_ended_by("REJECTED", by),
-            _ => is_work(status) && (goes_on || said_at > since),
+            _ => false,
         };
         if counts && !is_past(matter, said_at) {
             platform_word(matter, &Request { status: status.to_owned(), said_at, ..request.clone() }, others, by);

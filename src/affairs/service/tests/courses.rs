@@ -199,6 +199,8 @@ async fn words_that_come_together_give_the_clock_and_score_that_they_give_one_by
         (vec![("ACCEPTED", 3), ("DISPATCHED", 4), ("ACCEPTED", 5)], ("DISPATCHED", "2017-07-10", 0, 0)),
         (vec![("SUBMITTED", 2), ("DISPATCHED", 3), ("COMPLETED", 12)], ("COMPLETED", "2017-07-10", at(12, 9), 0)),
         (vec![("ACCEPTED", 3), ("SUSPENDED", 4), ("DISPATCHED", 11)], ("PROCESSING", "2017-07-17", 0, 0)),
+        (vec![("ACCEPTED", 3), ("SUSPENDED", 4), ("PROCESSING", 6), ("DISPATCHED", 11)], ("PROCESSING", "2017-07-12", 0, 0)),
+        (vec![("ACCEPTED", 3), ("PROCESSING", 4), ("COMPLETED", 5), ("ACCEPTED", 6)], ("DISPATCHED", "2017-07-10", 0, 0)),
         (vec![("ACCEPTED", 3), ("COMPLETED", 4), ("EVALUATED", 5), ("PROCESSING", 6)], ("EVALUATED", "2017-07-10", at(4, 9), 1)),
         (vec![("ACCEPTED", 3), ("WITHDRAWN", 4), ("ACCEPTED", 17)], ("DISPATCHED", "2017-07-24", 0, 0)),
     ] {
@@ -213,6 +215,18 @@ async fn words_that_come_together_give_the_clock_and_score_that_they_give_one_by
             assert_eq!(found, expected, "{words:?} {batch}");
         }
     }
+}
+
+/// Both had gone on when the hub looked: the acceptance of one cut the other's pause short, and the office was overdue.
+#[test]
+fn an_earlier_acceptance_does_not_end_the_pause_of_another_platform() {
+    let mut matter = dispatched("02001");
+    hear(&mut matter, &[("SUSPENDED", 4)], 1);
+    let hall = request::Request { status: "PROCESSING".to_owned(), said_at: at(11, 9), ..request::Request::default() };
+    let words = [request::word("ACCEPTED", at(5, 9)), request::word("PROCESSING", at(11, 9))].concat();
+    let other = request::Request { object_id: "b".to_owned(), words, ..hall.clone() };
+    follow::platform(&mut matter, &other, &[&hall, &other], "platform-community");
+    assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("PROCESSING", "2017-07-17"));
 }
 
 /// A citizen who got the aid was told that it was refused, and one who did not that it was approved: under the other case's number.
