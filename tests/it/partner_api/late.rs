@@ -233,7 +233,8 @@ async fn slowest(hub: &Hub, first: usize, count: usize) -> u128 {
         times.push(began.elapsed().as_millis());
     }
     times.sort_unstable();
-    times[times.len() * 99 / 100]
+    println!("median {} ms, slowest {} ms", times[count / 2], times[count - 1]);
+    times[count * 99 / 100]
 }
 
 /// `make backfill` sends 100,000 and prints both times.
