@@ -156,8 +156,7 @@ impl Engine {
     }
 
     /// Open alerts on the facts of a batch that no rule finds any more, whoever's facts it is held against. And the objects
-    /// with an open alert about an unused number, which is no rule's. What was found gets its person from all whom its record
-    /// concerns, and not from those who happen to be in the batch.
+    /// with an open alert about an unused number, which is no rule's.
     async fn gone(&self, batch: &Batch, objects: &[String], found: &mut Found) -> Result<(Vec<String>, Rows), Error> {
         let sql = "SELECT id, rule, object_id FROM alert WHERE object_id IN (SELECT value ->> 0 FROM {rows}) \
                    AND COALESCE(state = 'open', FALSE)";
@@ -167,22 +166,15 @@ impl Engine {
         // One that gathers causes may name one that is none any more, such as a namesake's death: a part of the household cannot tell.
         let is_in_doubt = |id: &str| found.alerts.get(id).is_none_or(|alert| causes::gathers(&self.rules, alert));
         let mut over: Vec<_> = open.iter().filter(|row| ours(row.str(1)) && is_in_doubt(row.str(0))).collect();
-        let hit: Vec<String> =
-            over.iter().map(|row| row.text(2)).chain(found.alerts.values().map(|alert| alert.object_id.clone())).collect();
-        if !hit.is_empty() {
+        if !over.is_empty() {
             // It may hold with the facts of somebody who is not in this batch.
-            let all = around(&self.store, &self.keys, &hit).await?;
+            let objects: Vec<String> = over.iter().map(|row| row.text(2)).collect();
+            let all = around(&self.store, &self.keys, &objects).await?;
             let again = self.judge(&all);
             over.retain(|row| !all.shut.contains(row.str(2)));
-            for alert in found.alerts.values_mut() {
-                let Some(whole) = again.alerts.get(&alert.id) else { continue };
-                alert.person_key.clone_from(&whole.person_key);
-                if !causes::gathers(&self.rules, whole) {
-                    alert.evidence.clone_from(&whole.evidence);
-                }
-            }
-            // One that holds names the person and the causes of today from now on.
-            let holding = over.iter().filter_map(|row| again.alerts.get(row.str(0)));
+            // One that holds names the causes of today from now on.
+            let holding =
+                over.iter().filter_map(|row| again.alerts.get(row.str(0))).filter(|alert| causes::gathers(&self.rules, alert));
             found.alerts.extend(holding.map(|alert| (alert.id.clone(), alert.clone())));
             over.retain(|row| {
                 let holds = found.alerts.contains_key(row.str(0)) || again.alerts.contains_key(row.str(0));

@@ -98,9 +98,8 @@ async fn gather_with(
 /// The objects that name each person or somebody who may be the same by the number, under all keys that they had.
 async fn own(store: &Store, persons: &[String]) -> Result<BTreeMap<String, Own>, Error> {
     let sql = "WITH asked AS (SELECT value ->> 0 AS id, value ->> 1 AS k FROM {rows}), \
-               same AS (SELECT id, k, k AS today FROM asked \
-               UNION SELECT a.id, r.old_key, a.k FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.k) \
-               SELECT s.id, s.k, l.object_id, s.today FROM same s CROSS JOIN fact_link l \
+               same AS (SELECT id, k FROM asked UNION SELECT a.id, r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.k) \
+               SELECT s.id, s.k, l.object_id FROM same s CROSS JOIN fact_link l \
                WHERE l.kind = 'person' AND l.value = s.k AND l.gone = 0 ORDER BY l.object_id";
     let (pairs, wanted) = (shared::pairs(store, persons).await?, persons.iter().collect::<BTreeSet<_>>());
     let others = pairs.iter().flat_map(|[one, other]| [(one, other), (other, one)]).filter(|(one, _)| wanted.contains(one));
@@ -110,7 +109,6 @@ async fn own(store: &Store, persons: &[String]) -> Result<BTreeMap<String, Own>,
         let person = own.entry(row.text(0)).or_default();
         person.keys.insert(row.text(1));
         person.objects.push(row.text(2));
-        person.named.extend((row.str(3) == row.str(0)).then(|| row.text(2)));
     }
     Ok(own)
 }

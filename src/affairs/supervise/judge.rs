@@ -31,28 +31,25 @@ pub struct Found {
     pub looked: usize,
     /// How often a condition was run for them.
     pub asked: usize,
-    /// The alerts that were found with somebody whom their record names.
-    named: FxHashSet<String>,
 }
 
-/// Holds the rules against one person's facts. Of several who find an alert it names whom its record names, else the first: persons
-/// come in the order of their keys.
+/// Holds the rules against one person's facts.
 pub(super) fn judge_unit(rules: &[&Rule], batch: &Batch, unit: &Unit, runtime: &mut MapRuntime, found: &mut Found) {
-    let facts: Vec<(&Seen, Tie, Value)> = unit
+    let facts: Vec<(&Seen, Value)> = unit
         .facts
         .iter()
         .map(|(place, tie)| (&batch.facts[*place], *tie))
-        .map(|(fact, tie)| (fact, tie, shown(fact, tie, unit)))
+        .map(|(fact, tie)| (fact, shown(fact, tie, unit)))
         .collect();
     let mut by_dataset: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
-    for (fact, _, seen) in &facts {
+    for (fact, seen) in &facts {
         by_dataset.entry(&fact.dataset).or_default().push(seen);
     }
     let mut input = Input::default();
     for rule in rules {
         // A condition goes over all facts of the person, who may have thousands: it is asked once for records that are alike to it.
         let mut answers: FxHashMap<String, Option<Value>> = FxHashMap::default();
-        for (fact, tie, seen) in facts.iter().filter(|(fact, ..)| fact.dataset == rule.form.of && !fact.deleted) {
+        for (fact, seen) in facts.iter().filter(|(fact, _)| fact.dataset == rule.form.of && !fact.deleted) {
             found.looked += 1;
             let evidence = match answers.entry(rule.seen_of(seen)) {
                 Entry::Occupied(known) => known.into_mut(),
@@ -68,15 +65,9 @@ pub(super) fn judge_unit(rules: &[&Rule], batch: &Batch, unit: &Unit, runtime: &
             };
             if let Some(evidence) = evidence {
                 let alert = alert_of(rule, fact, unit, evidence.clone());
-                let takes_over = tie.named && found.named.insert(alert.id.clone());
                 let first = found.alerts.entry(alert.id.clone()).or_insert(alert);
-                if takes_over {
-                    first.person_key.clone_from(&unit.person);
-                }
                 if rule.form.reopens {
                     causes::join(&mut first.evidence, evidence);
-                } else if takes_over {
-                    first.evidence.clone_from(evidence);
                 }
             }
         }

@@ -32,8 +32,6 @@ pub(super) struct Seen {
 pub(super) struct Tie {
     /// It names the person.
     pub own: bool,
-    /// It names this very person, and not only another who gives the same number.
-    pub named: bool,
     /// It names the person, or is of a household in which the person lives.
     pub member: bool,
 }
@@ -62,8 +60,6 @@ pub(super) type Near = FxHashMap<Link, Vec<String>>;
 pub(super) struct Own {
     pub keys: FxHashSet<String>,
     pub objects: Vec<String>,
-    /// Those of the objects that name this very person.
-    pub named: FxHashSet<String>,
 }
 
 /// One person's facts: first those that name the person, then those beside them.
@@ -87,10 +83,8 @@ pub(super) fn unit(
     let household = |place: usize| facts[place].body["household"].as_str();
     let word = |&(place, own): &(usize, bool)| Some(Word { household: household(place)?, dataset: &facts[place].dataset, own });
     let homes = home::lived_in(order.iter().filter(|(place, _)| !facts[*place].deleted).filter_map(word));
-    let named = &own.named;
     let tie = |&(place, own): &(usize, bool)| {
-        let named = named.contains(&facts[place].object_id);
-        (place, Tie { own, named, member: own || household(place).is_some_and(|one| homes.contains(one)) })
+        (place, Tie { own, member: own || household(place).is_some_and(|one| homes.contains(one)) })
     };
     let left_out = |fact: &&Seen| {
         let away = fact.dataset == "household" && !fact.deleted;
@@ -131,7 +125,7 @@ mod tests {
             is_shut: false,
             body: Value::Null,
         };
-        let (facts, own) = (ids.iter().map(fact).collect::<Vec<_>>(), Own { objects: ids.clone(), ..Own::default() });
+        let (facts, own) = (ids.iter().map(fact).collect::<Vec<_>>(), Own { keys: FxHashSet::default(), objects: ids.clone() });
         let began = Instant::now();
         let unit = unit("p".to_owned(), &own, &facts, &places, &links, &near);
         assert_eq!((unit.facts.len(), unit.left_over), (MOST, ids.len() - MOST));

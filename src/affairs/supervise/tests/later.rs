@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{World, case, payment};
+use super::{World, case};
 use crate::supervise::{
     gather::gather,
     work::{self, Deed, Doing},
@@ -203,26 +203,6 @@ async fn an_alert_names_whom_its_record_names_now() {
         world.tell("s", "assistance-case", "c", &[person], granted).await;
         assert_eq!(world.open().await, ["R7-unfiled c"]);
         assert_eq!(world.texts("SELECT person_key FROM alert").await, [person]);
-    }
-}
-
-/// It named the first who found it in a batch, and so somebody else whenever another had news.
-#[tokio::test]
-async fn an_alert_keeps_its_person_whoever_is_looked_at() {
-    let shared = World::new().await;
-    let mut due = payment("201706", "PAID", "622", "王丽");
-    due["case_no"] = json!("220105UD20160105000007");
-    shared.tell("urban-dibao", "assistance-payment", "due", &["p1"], due).await;
-    shared.tell("fund-payment", "assistance-payment", "line", &["p2"], payment("201706", "PAID", "622", "赵强")).await;
-    assert_eq!(shared.open().await, ["R8 line"]);
-    let closed = bereaved().await;
-    decide(&closed, Deed::Close).await;
-    for world in [shared, closed] {
-        for person in ["p1", "p2", "p3"] {
-            world.tell("s", "welfare-entitlement", person, &[person], json!({ "kind": "SENIOR" })).await;
-            world.open().await;
-            assert_eq!(world.texts("SELECT person_key FROM alert").await, ["p2"], "after news of {person}");
-        }
     }
 }
 
