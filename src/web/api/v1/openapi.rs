@@ -133,7 +133,8 @@ fn parameter(name: &str) -> Value {
         "state" => ("state", json!({ "enum": ["refused", "parked", "waiting"] })),
         "open" => ("open", json!({ "type": "boolean", "description": "also what was refused, is parked or waits" })),
         "version" => {
-            ("version", json!({ "type": "integer", "minimum": 1, "description": "of the report; the newest if it is not given" }))
+            let description = "of the report; the newest if it is not given";
+            ("version", json!({ "type": "integer", "format": "int64", "minimum": 1, "description": description }))
         }
         "place" => ("after", json!({ "type": "string", "description": "as `next_url` has it" })),
         "institution" => ("institution", json!({ "type": "string", "description": "needed where a key speaks for several" })),
@@ -227,6 +228,8 @@ mod tests {
             ("/components/schemas/Event/properties/sequence/anyOf/0/format", Some(json!("int64"))),
             ("/components/schemas/EventPage/properties/next/format", Some(json!("int64"))),
             ("/components/schemas/Sale/properties/seq/format", Some(json!("int64"))),
+            ("/components/schemas/RequestLine/properties/report_version/format", Some(json!("int64"))),
+            ("/components/schemas/Report/properties/version/format", Some(json!("int64"))),
             // It sends a list that nobody has set as an empty one, unless it may be null.
             ("/components/schemas/VerificationRequest/properties/kinds/type", Some(json!(["array", "null"]))),
             // An error with a later code could not be read at all.
