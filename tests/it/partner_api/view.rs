@@ -98,6 +98,7 @@ async fn a_provider_of_vehicles_sees_what_it_owes_and_has_a_query_again() {
         side.get("/v1/requests/HD-1").await["report"]["by_kind"][0]["count"] == 1
     })
     .await;
+    is_listed_by_the_time_of_its_report(&side).await;
     // What lay in the mailbox was handed out after the household had taken its word back.
     assert_eq!(side.signed("DELETE", "/v1/authorisations/SQ-1", "", &[]).send().await.0, 204);
     let left = events().await;
@@ -109,6 +110,18 @@ async fn a_provider_of_vehicles_sees_what_it_owes_and_has_a_query_again() {
     let side = Side { base: format!("http://{}", running.listen.unwrap()).parse().unwrap(), running, ..side };
     assert_eq!(side.signed("GET", "/v1/requests/HD-1", "", &[]).send().await.1["code"], "CH-6640");
     side.running.stop().await;
+}
+
+/// To notice that the report of an old request had been replaced, an office had to go through all its requests.
+async fn is_listed_by_the_time_of_its_report(side: &Side) {
+    let store = &side.running.hub.store;
+    let listed = async || side.get("/v1/requests?reported_from=2017-07-05T01:00:00Z").await["requests"].clone();
+    let at = store.read("SELECT at FROM verification_report", &[]).await.unwrap()[0].int(0);
+    for (issued, number) in [(1_499_216_399_999, Value::Null), (1_499_216_400_000, json!("HD-1")), (at, json!("HD-1"))] {
+        store.write("UPDATE verification_report SET at = $1", &[issued.into()]).await.unwrap();
+        assert_eq!(listed().await[0]["request_no"], number, "{issued}");
+    }
+    assert_eq!(side.signed("GET", "/v1/requests?reported_from=today", "", &[]).send().await.1["pointer"], "/query/reported_from");
 }
 
 /// The event names the province alone, so both routes showed a query whatever division had asked. The request is moved out of the

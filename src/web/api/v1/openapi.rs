@@ -136,6 +136,10 @@ fn parameter(name: &str) -> Value {
             let description = "of the report; the newest if it is not given";
             ("version", json!({ "type": "integer", "format": "int64", "minimum": 1, "description": description }))
         }
+        "reported_from" => {
+            let description = "only requests that are not CLOSED and got their newest report at this moment or later";
+            ("reported_from", json!({ "type": "string", "format": "date-time", "description": description }))
+        }
         "place" => ("after", json!({ "type": "string", "description": "as `next_url` has it" })),
         "institution" => ("institution", json!({ "type": "string", "description": "needed where a key speaks for several" })),
         "division" => ("division", json!({ "type": "string", "pattern": "^[0-9]{2,12}$" })),

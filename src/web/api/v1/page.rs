@@ -196,7 +196,7 @@ pub fn moment(text: &str) -> Option<i64> {
 }
 
 /// The same where nobody has escaped the `+` of `+08:00`, which a query turns into a space.
-fn moment_in_query(text: &str) -> Option<i64> {
+pub(super) fn moment_in_query(text: &str) -> Option<i64> {
     moment(text).or_else(|| text.rsplit_once(' ').and_then(|(time, zone)| moment(&format!("{time}+{zone}"))))
 }
 

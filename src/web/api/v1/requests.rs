@@ -61,16 +61,26 @@ fn told(fault: Fault) -> Problem {
     }
 }
 
-/// `GET /v1/requests`
+/// `GET /v1/requests`. No report is sent to whoever asked: by `reported_from` it learns which are new, however old their requests.
 pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
-    let page = page::page(query.as_deref())?;
-    let sql = "SELECT request_no, state, version, at FROM verification WHERE asked_by = $1 \
-               AND at <= $2 AND (at < $2 OR request_no > $3) AND at >= $4 ORDER BY at DESC, request_no LIMIT $5";
-    let rows = api.hub.store.read(sql, &page.newest_first(caller.partner.as_str())).await?;
+    let (page, reported_from) = page::page_and(query.as_deref(), "reported_from")?;
+    let mut args = page.newest_first(caller.partner.as_str()).to_vec();
+    let sql = if let Some(text) = reported_from {
+        args.push(page::moment_in_query(&text).ok_or_else(|| page::wrong("reported_from"))?.into());
+        // By the state, not by who asked: the closed requests of all years get no report any more, and are not read.
+        "SELECT v.request_no, v.state, v.version, v.at FROM verification v WHERE v.state IN ('OPEN', 'REPORTED') \
+         AND (v.asked_by || '') = $1 AND v.at <= $2 AND (v.at < $2 OR v.request_no > $3) AND v.at >= $4 \
+         AND (SELECT r.at FROM verification_report r WHERE r.request_no = v.request_no AND r.version = v.version) >= $6 \
+         ORDER BY v.at DESC, v.request_no LIMIT $5"
+    } else {
+        "SELECT request_no, state, version, at FROM verification WHERE asked_by = $1 \
+         AND at <= $2 AND (at < $2 OR request_no > $3) AND at >= $4 ORDER BY at DESC, request_no LIMIT $5"
+    };
+    let rows = api.hub.store.read(sql, &args).await?;
     let (rows, next) = page::cut(&rows, page.limit, |last| page::cursor(last.int(3), &last.text(0)));
     let requests: Vec<Value> = rows
         .iter()

@@ -51,7 +51,7 @@ operations! {
     replay_endpoint POST "/v1/endpoints/{id}/replay" true [] "Range" 202 "Replay", "Send again what was delivered in a range of time" "按时间重新发送";
     add_authorisation POST "/v1/authorisations" true [] "Authorisation" 201 "AuthorisationTaken", "Hand in what a household has signed" "提交核对授权";
     revoke_authorisation DELETE "/v1/authorisations/{no}" true [] "" 204 "", "The household takes its authorisation back: what is not sent is not sent any more" "撤销核对授权";
-    list_requests GET "/v1/requests" true ["after", "limit", "from", "to"] "" 200 "RequestList", "The caller's verification requests, the newest first" "核对请求列表";
+    list_requests GET "/v1/requests" true ["after", "limit", "from", "to", "reported_from"] "" 200 "RequestList", "The caller's verification requests, the newest first" "核对请求列表";
     add_request POST "/v1/requests" true [] "VerificationRequest" 202 "RequestTaken", "Ask for the verification of a household under its authorisation" "提交核对请求";
     show_request GET "/v1/requests/{id}" true ["version"] "" 200 "RequestStatus", "State of a request, who did not answer yet, and its newest report" "核对请求状态";
     appeal_request POST "/v1/requests/{id}/appeals" true [] "Appeal" 202 "AppealTaken", "Ask for a second query to one bank; another person at the department decides" "对单家银行反馈提出异议复查";
