@@ -53,7 +53,8 @@ pub fn workdays(severity: &str) -> u32 {
 }
 
 /// Files alerts. One that is known keeps its state; one that had gone is open again. Its last day stays, unless it is graver now, or
-/// less grave.
+/// less grave, or had gone. But it is no new finding if it went while a split of its person stood, the split was taken back, and
+/// the same records show it.
 ///
 /// # Errors
 /// When the store fails.
@@ -95,7 +96,11 @@ pub async fn file(tx: &mut Tx, alerts: &[Alert]) -> Result<(), Error> {
          value ->> 8, value ->> 9, value ->> 10, value ->> 11, CAST(value ->> 12 AS BIGINT), CAST(value ->> 13 AS BIGINT), \
          CAST(value ->> 13 AS BIGINT), '', value ->> 14 FROM {rows} WHERE true \
          ON CONFLICT (id) DO UPDATE SET event_id = excluded.event_id, evidence = excluded.evidence, amount = excluded.amount, \
-         due_on = CASE WHEN alert.severity = excluded.severity AND alert.state <> 'gone' THEN alert.due_on ELSE excluded.due_on END, \
+         due_on = CASE WHEN alert.severity <> excluded.severity THEN excluded.due_on WHEN alert.state <> 'gone' THEN alert.due_on \
+         WHEN alert.event_id = excluded.event_id AND alert.evidence = excluded.evidence AND EXISTS (SELECT 1 FROM identity_event s \
+           CROSS JOIN identity_event u WHERE (s.person_key = alert.person_key OR s.other_key = alert.person_key) \
+           AND s.kind = 'person.split' AND u.id = s.undone AND alert.changed_at BETWEEN s.at AND u.at) \
+         THEN alert.due_on ELSE excluded.due_on END, \
          handed = CASE WHEN substr(alert.division, 1, 6) = substr(excluded.division, 1, 6) THEN alert.handed ELSE '' END, \
          officer = CASE WHEN substr(alert.division, 1, 6) = substr(excluded.division, 1, 6) THEN alert.officer ELSE '' END, \
          severity = excluded.severity, owner = excluded.owner, division = excluded.division, person_key = excluded.person_key, \

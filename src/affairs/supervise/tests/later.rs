@@ -131,6 +131,32 @@ async fn a_death_that_was_a_namesakes_is_no_evidence() {
     assert!(evidence.contains("\"p3\"") && !evidence.contains("\"p2\""), "{evidence}");
 }
 
+/// A split and its undoing gave an overdue alert a new last day.
+#[tokio::test]
+async fn an_alert_that_a_split_ended_has_its_last_day_again_when_the_split_is_taken_back() {
+    let world = World::new().await;
+    world.tell("urban-dibao", "assistance-case", "ud", &["p1"], case("UD", "IN_BENEFIT")).await;
+    dies(&world, "p1").await;
+    assert_eq!(world.open().await, ["review-death ud"]);
+    let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published, undone) \
+               VALUES ('s', 'person.split', 'a', 'b', '', 10, 0, 'u'), ('u', 'person.merged', 'a', 'b', '', 20, 0, '')";
+    world.store.write(sql, &[]).await.unwrap();
+    for (ended, is_kept) in [
+        ("person_key = 'a', changed_at = 15", true),
+        ("person_key = 'b', changed_at = 15", true),
+        ("person_key = 'c', changed_at = 15", false),
+        ("person_key = 'a', changed_at = 5", false),
+        ("person_key = 'a', changed_at = 25", false),
+        ("person_key = 'a', changed_at = 15, evidence = '[]'", false),
+    ] {
+        let sql = format!("UPDATE alert SET state = 'gone', due_on = '2017-01-01', {ended}");
+        world.store.write(&sql, &[]).await.unwrap();
+        world.store.write("UPDATE fact SET due = 1", &[]).await.unwrap();
+        assert_eq!(world.open().await, ["review-death ud"]);
+        assert_eq!(world.texts("SELECT due_on FROM alert").await == ["2017-01-01"], is_kept, "{ended}");
+    }
+}
+
 #[tokio::test]
 async fn a_closed_review_that_does_not_name_all_its_old_causes_stays_closed() {
     let world = bereaved().await;
