@@ -76,7 +76,7 @@ pub async fn step(bus: &dyn Bus, desk: &Desk) -> Result<usize, Error> {
     page::sum([requests(desk).await, cases(desk).await, tell::tell(bus, desk).await])
 }
 
-async fn requests(desk: &Desk) -> Result<usize, Error> {
+pub(super) async fn requests(desk: &Desk) -> Result<usize, Error> {
     page::work_on(&request::fresh(&desk.store).await?, |ids| place_all(desk, ids)).await
 }
 
@@ -84,9 +84,7 @@ async fn place_all(desk: &Desk, ids: &[String]) -> Result<(), Error> {
     let fresh = request::still_fresh(&desk.store, ids).await?;
     let left: Vec<String> = fresh.iter().map(|one| one.object_id.clone()).collect();
     let mut work = Work::about(desk, fresh).await?;
-    for id in &left {
-        place(&mut work, id);
-    }
+    place(&mut work, &left);
     let saved = work.save().await;
     if let (Err(_), [id]) = (&saved, ids) {
         request::put_last(&desk.store, id).await?;

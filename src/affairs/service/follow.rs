@@ -40,52 +40,14 @@ fn is_past(matter: &Matter, at: i64) -> bool {
     matter.course.iter().any(|step| step.act == "follow" && is_work(&step.state) && step.at > at)
 }
 
-/// From when on the words of a request hold: it has taken back what it said before it went back to the citizen, or was given up.
-fn holds_after(matter: &Matter, request: &Request) -> i64 {
-    let is_back = |status: &str| is_given_up(status) || status == "SUPPLEMENT";
-    if is_back(&request.status) || request.status == "SUBMITTED" {
-        return i64::MAX;
-    }
-    request::states(&request.words).filter(|word| is_back(word.0)).map(|word| word.1).fold(matter.sent_back_at(), i64::max)
-}
-
-/// Whether the clock stands still on the word of this platform.
-fn is_paused_by(matter: &Matter, by: &str) -> bool {
-    let pause = matter.course.iter().rfind(|step| step.act == "follow" && step.state == "SUSPENDED");
-    matter.state == "SUSPENDED" && pause.is_some_and(|step| step.by == by)
-}
-
-/// What a platform says, after what it has said of clock and score since it was last heard.
+/// What one version of a request says.
 pub(super) fn platform(matter: &mut Matter, request: &Request, others: &[&Request], by: &str) {
-    let last = request.status.as_str();
-    let since = holds_after(matter, request);
-    // A later word has come before anybody looked at the citizen's score.
-    let hides_score = last != "EVALUATED"
-        && request.score > 0
-        && matter.score == 0
-        && request::states(&request.words).any(|(status, at)| status == "EVALUATED" && at > since);
-    if !hides_score && takes_back_completion(matter, request, others, by) {
-        matter.reopen(by, request.said_at);
+    // Another platform may have told the same pause, or a later one.
+    if request.is_overtaken && is_past(matter, request.said_at) {
+        return;
     }
-    let goes_on = is_work(last) || matches!(last, "COMPLETED" | "REJECTED" | "EVALUATED");
-    for (status, said_at) in request::states(&request.words) {
-        // The first acceptance begins the clock, and the record has the time of the last. Another platform's pause is that one's to end.
-        let starts_clock = said_at > since && (matter.accepted_at == 0 || is_paused_by(matter, by));
-        let counts = match status {
-            "SUPPLEMENT" => said_at > matter.sent_back_at(),
-            "ACCEPTED" | "DISPATCHED" => starts_clock,
-            // Work that was taken back since would keep a department from taking the matter or passing it on.
-            "PROCESSING" => goes_on || starts_clock,
-            "SUSPENDED" => goes_on || said_at > since,
-            "REJECTED" | "COMPLETED" | "EVALUATED" if hides_score => said_at > since,
-            // An evaluation does not say how the work ended.
-            "REJECTED" => last == "EVALUATED",
-            "COMPLETED" => last == "EVALUATED" && matter.is_ended_by("REJECTED", by),
-            _ => false,
-        };
-        if counts && !is_past(matter, said_at) {
-            platform_word(matter, &Request { status: status.to_owned(), said_at, ..request.clone() }, others, by);
-        }
+    if takes_back_completion(matter, request, others, by) {
+        matter.reopen(by, request.said_at);
     }
     platform_word(matter, request, others, by);
 }

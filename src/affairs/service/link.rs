@@ -25,8 +25,36 @@ pub(super) const HAND: &str = "hand";
 /// Milliseconds between two requests that may be about one matter, where no promised day says more.
 const TOGETHER: i64 = 30 * clock::DAY_MS;
 
+/// Goes through the new versions of requests by their times, as if each had been looked at when it came. Departments and platforms
+/// are told only what comes of them all.
+pub(super) fn place(work: &mut Work<'_>, ids: &[String]) {
+    let mut turns: Vec<(i64, Request)> = Vec::new();
+    for last in ids.iter().filter_map(|id| work.requests.get(id)) {
+        // Of one that has a matter the first was heard before. A request keeps its own order, whatever its times say.
+        let mut at = i64::MIN;
+        for version in last.earlier().into_iter().skip(usize::from(!last.matter.is_empty())).chain([last.clone()]) {
+            at = at.max(version.said_at);
+            turns.push((at, version));
+        }
+    }
+    turns.sort_by_key(|turn| turn.0);
+    // Until its turn each stands as it was last heard, also one that waits for a later page.
+    let ahead: Vec<Request> = work.requests.values().filter(|one| !one.earlier_words().is_empty()).cloned().collect();
+    for heard in ahead.iter().filter_map(|one| one.earlier().into_iter().next()) {
+        work.turn_to(heard);
+    }
+    for (_, version) in turns {
+        let id = version.object_id.clone();
+        work.turn_to(version);
+        place_one(work, &id);
+    }
+    for last in ahead {
+        work.turn_to(last);
+    }
+}
+
 /// Finds or opens the matter of a request, and lets it follow what the request says.
-pub(super) fn place(work: &mut Work<'_>, id: &str) {
+fn place_one(work: &mut Work<'_>, id: &str) {
     leave::begin_anew(work, id);
     leave::part(work, id);
     leave::untie(work, id);

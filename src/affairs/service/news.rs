@@ -28,30 +28,35 @@ fn millis(value: &Value) -> i64 {
 /// # Errors
 /// When the store fails.
 pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a Event> + Clone) -> Result<(), Error> {
-    let mut said: BTreeMap<String, Value> = BTreeMap::new();
-    let mut gone: Vec<Value> = Vec::new();
+    let mut requests: BTreeMap<String, Vec<&Event>> = BTreeMap::new();
     for event in events.clone().filter(|event| event.dataset_name() == "service-request") {
-        let object = event.object_id();
-        if event.op() == Some(Op::Delete) {
-            gone.push(json!([object, event.sequence]));
-        } else {
-            let before = said.remove(&object);
-            said.insert(object.clone(), merged(before, row(&object, event)));
-        }
+        requests.entry(event.object_id()).or_default().push(event);
     }
-    if !said.is_empty() {
-        let rows: Vec<Value> = said.into_values().map(|row| sealed(keys, row)).collect();
-        let sql = with_words(UPSERT, "service_request");
-        tx.execute(&sql, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
-    }
-    if !gone.is_empty() {
-        // A platform that takes a request back has withdrawn it.
-        let sql = "UPDATE service_request SET status = 'WITHDRAWN', news = 1, sequence = CAST(value ->> 1 AS BIGINT) \
-                   FROM {rows} WHERE object_id = value ->> 0 AND sequence <= CAST(value ->> 1 AS BIGINT)";
-        tx.execute(sql, &[Value::Array(gone).to_string().into()]).await?;
-    }
+    note_requests(tx, keys, &requests).await?;
     let cases: Vec<&Event> = events.filter(|event| DATASETS.contains(&event.dataset_name())).collect();
     if cases.is_empty() { Ok(()) } else { note_cases(tx, &cases).await }
+}
+
+/// A statement changes a row once, so the second versions of a batch go together after the first, and so on.
+async fn note_requests(tx: &mut Tx, keys: &Keys, requests: &BTreeMap<String, Vec<&Event>>) -> Result<(), Error> {
+    let (now, rounds) = (clock::millis(), requests.values().map(Vec::len).max().unwrap_or(0));
+    for round in 0..rounds {
+        let (mut said, mut gone) = (Vec::new(), Vec::new());
+        for (object, versions) in requests {
+            match versions.get(round) {
+                Some(event) if event.op() == Some(Op::Delete) => gone.push(json!([object, event.sequence])),
+                Some(event) => said.push(row(keys, object, event)),
+                None => {}
+            }
+        }
+        if !said.is_empty() {
+            tx.execute(&UPSERT.replace("{kept}", KEPT), &[Value::Array(said).to_string().into(), now.into()]).await?;
+        }
+        if !gone.is_empty() {
+            tx.execute(&DELETED.replace("{kept}", KEPT), &[Value::Array(gone).to_string().into()]).await?;
+        }
+    }
+    Ok(())
 }
 
 async fn note_cases(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
@@ -70,8 +75,7 @@ async fn note_cases(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
     }
     let mut followed = 0;
     if !last.is_empty() {
-        let sql = with_words(CASES, "service_case");
-        followed = tx.execute(&sql, &[Value::Array(last.into_values().collect()).to_string().into()]).await?;
+        followed = tx.execute(CASES, &[Value::Array(last.into_values().collect()).to_string().into()]).await?;
     }
     let versions = Value::Array(versions.into_values().collect()).to_string();
     tx.execute(GONE, &[versions.as_str().into()]).await?;
@@ -86,15 +90,16 @@ pub fn follows(dataset: &str) -> bool {
     dataset == "service-request" || DATASETS.contains(&dataset)
 }
 
-fn row(object: &str, event: &Event) -> Value {
+fn row(keys: &Keys, object: &str, event: &Event) -> Value {
     let record = &event.data.record;
     let text = |field: &str| record[field].as_str().unwrap_or_default();
     let said_at = millis(&json!(event.time));
     json!({ "id": object, "sys": event.system_name(), "no": text("request_no"), "from": text("origin_no"),
         "p": text("applicant_key"), "i": text("item_code"), "div": text("division_code"), "st": text("status"),
-        "sc": record["score"].as_i64().unwrap_or(0), "at": said_at, "first": said_at, "acc": millis(&record["accepted_at"]),
+        "sc": record["score"].as_i64().unwrap_or(0), "at": said_at, "acc": millis(&record["accepted_at"]),
         "comp": millis(&record["completed_at"]), "seq": event.sequence, "ev": event.id.as_str(),
-        "named": i64::from(!text("applicant_name").is_empty()), "w": word(text("status"), said_at), "rec": record })
+        "named": i64::from(!text("applicant_name").is_empty()), "w": word(text("status"), said_at),
+        "rec": keys.seal(record.to_string().as_bytes()) })
 }
 
 /// Those of two rows, one after the other.
@@ -102,47 +107,30 @@ fn words(before: &Value, now: &Value) -> Value {
     json!([before, now].map(|row| row["w"].as_str().unwrap_or_default()).concat())
 }
 
-/// Of two words of one request in a batch the later holds; what only the earlier says is kept.
-fn merged(before: Option<Value>, mut now: Value) -> Value {
-    let Some(before) = before else { return now };
-    if before["named"].as_i64() > now["named"].as_i64() {
-        (now["named"], now["rec"]) = (before["named"].clone(), before["rec"].clone());
-    }
-    for field in ["acc", "comp", "sc"] {
-        if now[field] == json!(0) {
-            now[field] = before[field].clone();
-        }
-    }
-    // An evaluation must state a completion, and platforms that have none give its own time.
-    if now["st"] == "EVALUATED" && before["comp"] != json!(0) {
-        now["comp"] = before["comp"].clone();
-    }
-    now["w"] = words(&before, &now);
-    if now["from"] == json!("") {
-        now["from"] = before["from"].clone();
-    }
-    now["first"] = json!(now["first"].as_i64().min(before["first"].as_i64()));
-    now
-}
+/// The words of a request with the version that is overwritten, as `Request::earlier` reads them. Those that nobody looks at do not
+/// grow without end.
+const KEPT: &str = "CASE WHEN length(service_request.words) < 16000 THEN service_request.words || service_request.status \
+     || ' ' || service_request.said_at || ' ' || service_request.accepted_at || ' ' || service_request.completed_at \
+     || ' ' || service_request.score || ', ' ELSE '' END";
 
-fn sealed(keys: &Keys, mut row: Value) -> Value {
-    row["rec"] = json!(keys.seal(row["rec"].to_string().as_bytes()));
-    row
-}
+/// A platform that takes a request back has withdrawn it.
+const DELETED: &str = "UPDATE service_request SET status = 'WITHDRAWN', news = 1, sequence = CAST(value ->> 1 AS BIGINT), \
+     words = CASE WHEN status = 'WITHDRAWN' THEN words ELSE {kept} END \
+     FROM {rows} WHERE object_id = value ->> 0 AND sequence <= CAST(value ->> 1 AS BIGINT)";
 
-/// What the bus brings again is no news: its platform would be told twice. Words that nobody looks at do not grow without end.
+/// Old news changes nothing, and what the bus brings again is no news: its platform would be told twice.
 /// What was given up and is submitted anew has not been accepted yet.
 const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no, origin_no, person, item, division, status, score, \
      first_at, said_at, accepted_at, completed_at, sequence, event_id, named, record, matter, link, news, noted_at, words) \
      SELECT value ->> 'id', value ->> 'sys', value ->> 'no', value ->> 'from', value ->> 'p', value ->> 'i', value ->> 'div', value ->> 'st', \
-     CAST(value ->> 'sc' AS BIGINT), CAST(value ->> 'first' AS BIGINT), CAST(value ->> 'at' AS BIGINT), CAST(value ->> 'acc' AS BIGINT), \
+     CAST(value ->> 'sc' AS BIGINT), CAST(value ->> 'at' AS BIGINT), CAST(value ->> 'at' AS BIGINT), CAST(value ->> 'acc' AS BIGINT), \
      CAST(value ->> 'comp' AS BIGINT), CAST(value ->> 'seq' AS BIGINT), value ->> 'ev', CAST(value ->> 'named' AS BIGINT), value ->> 'rec', \
      '', '', 1, $2, value ->> 'w' FROM {rows} WHERE true \
      ON CONFLICT (object_id) DO UPDATE SET person = excluded.person, item = excluded.item, division = excluded.division, \
      status = excluded.status, said_at = excluded.said_at, sequence = excluded.sequence, event_id = excluded.event_id, \
      score = CASE WHEN excluded.score > 0 THEN excluded.score ELSE service_request.score END, \
      accepted_at = CASE WHEN excluded.accepted_at > 0 THEN excluded.accepted_at \
-     WHEN service_request.status IN ('NOT_ACCEPTED', 'WITHDRAWN') AND excluded.words LIKE '%SUBMITTED@%' THEN 0 \
+     WHEN service_request.status IN ('NOT_ACCEPTED', 'WITHDRAWN') AND excluded.status = 'SUBMITTED' THEN 0 \
      ELSE service_request.accepted_at END, \
      completed_at = CASE WHEN excluded.completed_at > 0 AND (excluded.status <> 'EVALUATED' OR service_request.completed_at = 0) \
      THEN excluded.completed_at ELSE service_request.completed_at END, \
@@ -150,12 +138,14 @@ const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no
      record = CASE WHEN excluded.named >= service_request.named THEN excluded.record ELSE service_request.record END, \
      named = CASE WHEN excluded.named >= service_request.named THEN excluded.named ELSE service_request.named END, \
      news = CASE WHEN excluded.event_id = service_request.event_id THEN service_request.news ELSE 1 END, \
-     noted_at = excluded.noted_at";
+     words = CASE WHEN excluded.event_id = service_request.event_id THEN service_request.words ELSE {kept} || excluded.words END, \
+     noted_at = excluded.noted_at WHERE excluded.sequence >= service_request.sequence";
 
 /// A case counts for matters that were open when it was applied for; one that existed before is none of them.
 /// A matter may have a key that was retired since: a request often lacks the number that its case brings.
 /// The kind of a case says which items it answers, whichever system tells it; the system decides only where the kind names none.
 /// One that has ended hears only that the case which was refused is approved after all.
+/// Old news changes nothing, and words that nobody has looked at yet stay before the new ones.
 const CASES: &str = "WITH named AS (SELECT value, value ->> 'p' AS k FROM {rows} \
         UNION ALL SELECT value, r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 'p') \
      INSERT INTO service_case (object_id, matter, system, dataset, case_no, status, said_at, sequence, news, words) \
@@ -166,7 +156,8 @@ const CASES: &str = "WITH named AS (SELECT value, value ->> 'p' AS k FROM {rows}
      AND m.opened_at < CAST(value ->> 'until' AS BIGINT) \
      AND (value ->> 'items' = '' AND m.system = value ->> 'sys' OR value ->> 'items' LIKE '%' || m.item || '%') \
      ON CONFLICT (object_id, matter) DO UPDATE SET status = excluded.status, said_at = excluded.said_at, sequence = excluded.sequence, \
-     news = 1";
+     news = 1, words = CASE WHEN service_case.news = 1 AND length(service_case.words) < 4000 \
+     THEN service_case.words || excluded.words ELSE excluded.words END WHERE excluded.sequence >= service_case.sequence";
 
 /// A case is gone for an open matter when it is deleted, or when [`CASES`] has passed the matter over: it is another citizen's now.
 /// Rows: the case, its sequence, 1 for a deletion, and the time.
@@ -183,14 +174,6 @@ const ANOTHERS: &str = "DELETE FROM service_case AS c WHERE c.object_id IN (SELE
         AND m.id = s.matter AND m.state NOT IN ('JOINED', 'WITHDRAWN', 'NOT_ACCEPTED') AND NOT EXISTS \
         (SELECT 1 FROM service_case o WHERE o.matter = s.matter AND o.object_id <> s.object_id AND o.status <> 'GONE' \
         AND (o.system = s.system OR m.opened_at <= (SELECT w.opened_at FROM service_matter w WHERE w.id = c.matter))))";
-
-/// Ends [`UPSERT`] or [`CASES`]: old news changes nothing, and words that nobody has looked at yet stay before the new ones.
-fn with_words(upsert: &str, table: &str) -> String {
-    format!(
-        "{upsert}, words = CASE WHEN {table}.news = 1 AND length({table}.words) < 4000 \
-         THEN {table}.words || excluded.words ELSE excluded.words END WHERE excluded.sequence >= {table}.sequence"
-    )
-}
 
 /// The items to which a case or an entitlement of a kind is the answer. Empty: every item of its system.
 fn answered_by(record: &Value) -> &'static str {

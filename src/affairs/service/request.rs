@@ -29,8 +29,10 @@ pub(super) struct Request {
     pub matter: String,
     pub link: String,
     pub news: i64,
-    /// The states said since it was last looked at, see [`word`].
+    /// The [`word`] of this version, of which a deletion has none, after those of [`Self::earlier`].
     pub words: String,
+    /// Its platform has said more since.
+    pub is_overtaken: bool,
 }
 
 /// The person is read under today's key and kept under that of its event: a merge may be taken back.
@@ -60,7 +62,26 @@ impl Request {
             link: row.text(16),
             news: row.int(17),
             words: row.text(18),
+            is_overtaken: false,
         }
+    }
+
+    /// The part of its words that is about earlier versions.
+    pub fn earlier_words(&self) -> &str {
+        self.words.rfind(", ").map_or("", |end| &self.words[..end + 2])
+    }
+
+    /// The versions that this one has overwritten, from the one that was last looked at. Of each the store has its word, then
+    /// state, times and score; citizen, item and place are those of today.
+    pub fn earlier(&self) -> Vec<Self> {
+        let version = |words: &str| {
+            let mut parts = words.rsplit(' ');
+            let mut number = || parts.next()?.parse::<i64>().ok();
+            let (score, completed_at, accepted_at, said_at) = (number()?, number()?, number()?, number()?);
+            let (status, words) = (parts.next()?.to_owned(), words.to_owned());
+            Some(Self { status, score, said_at, accepted_at, completed_at, words, is_overtaken: true, ..self.clone() })
+        };
+        self.earlier_words().split_terminator(", ").filter_map(version).collect()
     }
 }
 

@@ -179,12 +179,11 @@ fn platforms_are_believed_until_the_department_speaks() {
     assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("NOT_ACCEPTED", ""));
 }
 
-/// A platform says states, each on a day of July, so many at once.
-fn hear(matter: &mut Matter, words: &[(&str, u8)], batch: usize) {
-    for words in words.chunks(batch) {
-        let (status, day) = words[words.len() - 1];
-        let words: Vec<String> = words.iter().map(|(status, day)| format!("{status}@{} ", at(*day, 9))).collect();
-        let one = Request { said_at: at(day, 9), accepted_at: at(3, 9), words: words.concat(), ..request(status, 9) };
+/// A platform says states, each on a day of July, and each is heard twice.
+fn hear(matter: &mut Matter, words: &[(&str, u8)]) {
+    for &(status, day) in words {
+        let words = request::word(status, at(day, 9));
+        let one = Request { said_at: at(day, 9), accepted_at: at(3, 9), words, ..request(status, 9) };
         for _ in 0..2 {
             follow::platform(matter, &one, &[&one], "platform-hall");
         }
@@ -204,25 +203,23 @@ fn what_a_platform_takes_back_is_followed() {
         (vec![("REJECTED", 4), ("COMPLETED", 6)], ("COMPLETED", "2017-07-10", at(6, 9))),
         (vec![("REJECTED", 4), ("COMPLETED", 6), ("EVALUATED", 7)], ("EVALUATED", "2017-07-10", at(6, 9))),
     ] {
-        for batch in [1, 3] {
-            let mut matter = dispatched("02001");
-            hear(&mut matter, &words, batch);
-            assert_eq!((matter.state.as_str(), matter.due_on.as_str(), matter.ended_at), expected, "{words:?} {batch}");
-        }
+        let mut matter = dispatched("02001");
+        hear(&mut matter, &words);
+        assert_eq!((matter.state.as_str(), matter.due_on.as_str(), matter.ended_at), expected, "{words:?}");
     }
     let mut matter = dispatched("02001");
-    hear(&mut matter, &[("SUSPENDED", 4), ("DISPATCHED", 11)], 1);
+    hear(&mut matter, &[("SUSPENDED", 4), ("DISPATCHED", 11)]);
     assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("PROCESSING", "2017-07-17"));
     // A platform without a word for a rejection closes its request when it is told of one.
     let (mut matter, closed) = (dispatched("02001"), request("COMPLETED", 9));
-    hear(&mut matter, &[("REJECTED", 4)], 1);
+    hear(&mut matter, &[("REJECTED", 4)]);
     follow::platform(&mut matter, &closed, &[&closed], "platform-dongzhan");
     assert_eq!(matter.state, "REJECTED");
     // Of what a department has taken, only the citizen's word counts.
     for (status, state) in [("NOT_ACCEPTED", "PROCESSING"), ("SUPPLEMENT", "PROCESSING"), ("WITHDRAWN", "WITHDRAWN")] {
         let mut matter = dispatched("02001");
         apply(&keys(), &mut matter, &hrss(), &said("take", at(4, 10))).unwrap();
-        hear(&mut matter, &[(status, 5)], 1);
+        hear(&mut matter, &[(status, 5)]);
         assert_eq!(matter.state, state, "{status}");
     }
 }
@@ -328,7 +325,7 @@ async fn news_that_another_process_has_placed_meanwhile_is_not_placed_again() {
     };
     let place = async |read: &[Request]| {
         let mut work = Work::about(&desk, read.to_vec()).await.unwrap();
-        link::place(&mut work, &read[0].object_id);
+        link::place(&mut work, std::slice::from_ref(&read[0].object_id));
         work.save().await
     };
     place(&say("assist-hall", "SL1").await).await.unwrap();
@@ -354,36 +351,9 @@ async fn news_that_another_process_has_placed_meanwhile_is_not_placed_again() {
     assert_eq!(super::list::one(&desk.store, &ids[0]).await.unwrap().state, super::matter::JOINED);
 }
 
-/// Keeps words of one request, each with its status and day of July, so many in a batch. Answers the request.
-async fn noted(words: &[(&str, u8)], batch: usize) -> Request {
-    let dir = tempfile::tempdir().unwrap();
-    let store = store::Store::scratch(dir.path()).await.unwrap();
-    let event = |&(status, day): &(&str, u8)| {
-        let time = clock::rfc3339_of(at(day, 9));
-        let end = matches!(status, "COMPLETED" | "EVALUATED").then_some(&time);
-        let record = serde_json::json!({ "request_no": "SQ1", "status": status, "completed_at": end });
-        let event = Event::new("assist-hall", format!("e{day}").into(), "service-request", record);
-        Event { subject: "SQ1".to_owned(), time, sequence: day.into(), ..event }
-    };
-    let events: Vec<Event> = words.iter().map(event).collect();
-    for events in events.chunks(batch) {
-        let mut tx = store.begin().await.unwrap();
-        news::note(&mut tx, &Keys::dry_run(), events.iter()).await.unwrap();
-        tx.commit().await.unwrap();
-    }
-    request::numbered(&store, "", "SQ1").await.unwrap().remove(0)
-}
-
 /// Only the last word was kept, and the matter was overdue for the days on which it had stood still.
-#[tokio::test]
-async fn a_pause_that_is_over_before_anybody_looks_counts_once() {
-    for batch in [1, 2] {
-        let (mut matter, request) = (dispatched("02001"), noted(&[("SUSPENDED", 4), ("PROCESSING", 11)], batch).await);
-        for _ in 0..2 {
-            follow::platform(&mut matter, &request, &[&request], "platform-hall");
-            assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("PROCESSING", "2017-07-17"), "{batch}");
-        }
-    }
+#[test]
+fn the_pause_of_a_case_that_is_over_before_anybody_looks_counts_once() {
     let (mut matter, keys) = (dispatched("02001"), keys());
     let [system, dataset, case_no, status] = ["urban-dibao", "assistance-case", "C1", "TOWN_REVIEW"].map(str::to_owned);
     let words = format!("SURVEYING@{} TOWN_REVIEW@{} ", at(4, 9), at(11, 9));
@@ -391,17 +361,6 @@ async fn a_pause_that_is_over_before_anybody_looks_counts_once() {
     for _ in 0..2 {
         follow::case(&keys, &mut matter, &case);
         assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("PROCESSING", "2017-07-17"));
-    }
-}
-
-/// Work that was done in time ended on the day of its evaluation.
-#[tokio::test]
-async fn an_evaluation_changes_neither_when_nor_how_the_work_ended() {
-    for (end, batch) in [("COMPLETED", 1), ("COMPLETED", 2), ("REJECTED", 2)] {
-        let (mut matter, request) = (dispatched("02001"), noted(&[(end, 5), ("EVALUATED", 14)], batch).await);
-        follow::platform(&mut matter, &request, &[&request], "platform-hall");
-        assert_eq!((matter.state.as_str(), matter.ended_at), ("EVALUATED", at(5, 9)), "{end} {batch}");
-        assert!(matter.course.iter().any(|step| step.state == end), "{end} {batch}");
     }
 }
 

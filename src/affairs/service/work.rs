@@ -107,6 +107,12 @@ impl<'a> Work<'a> {
         }
     }
 
+    /// Lets a request stand as one of its versions, in the matter in which it is.
+    pub fn turn_to(&mut self, version: Request) {
+        let Some(request) = self.requests.get_mut(&version.object_id) else { return };
+        *request = Request { matter: request.matter.clone(), link: request.link.clone(), ..version };
+    }
+
     /// Puts a request into a matter.
     pub fn bring(&mut self, request: &str, into: &str, link: &str, by: &str) {
         let Some(request) = self.requests.get_mut(request) else { return };

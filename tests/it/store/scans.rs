@@ -55,6 +55,7 @@ fn statements(source: &str) -> Vec<String> {
             text.replace("\\\n", "")
                 .replace("{{rows}}", "{rows}")
                 .replace("{BARE}", store::latest::BARE)
+                .replace("{kept}", "''")
                 .replace("SELECT {COLUMNS}", "SELECT *")
                 .replace("SELECT {columns}", "SELECT *")
         })

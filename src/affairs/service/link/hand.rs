@@ -67,7 +67,7 @@ pub async fn hand_over(desk: &Desk, number: &str, into: &str, by: &str, reason: 
             hear_given_up(&mut work, &request.matter);
         }
         if accepts {
-            hear(&mut work, &Request { matter: into.to_owned(), score: 0, ..now });
+            hear(&mut work, &Request { matter: into.to_owned(), ..now });
         }
         let Some(matter) = work.matters.get_mut(into) else { continue };
         matter.note("hand-over", by, clock::millis(), note);

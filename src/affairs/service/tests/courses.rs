@@ -1,9 +1,10 @@
 //! What becomes of a matter does not depend on when the hub looks, or on who tells it first.
 
+use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::json;
 
 use super::{at, desk, dispatched, hear, hrss, keys, said};
-use crate::service::{Desk, act::act, drive, follow, link, list, matter::Matter, news, request, telling, work::Work};
+use crate::service::{Desk, act::act, drive, follow, link, list, matter::Matter, news, request, telling};
 use base::{
     clock,
     envelope::Event,
@@ -17,26 +18,32 @@ async fn look(desk: &Desk, words: &[(&str, u8)]) -> Matter {
 
 /// The same of any request of the citizen `p1`, by its number and item.
 async fn look_at(desk: &Desk, (number, item): (&str, &str), words: &[(&str, u8)]) -> Matter {
-    for &(status, day) in words {
-        let time = clock::rfc3339_of(at(day, 9));
-        let record = json!({ "request_no": number, "item_code": item, "division_code": "220171001001", "status": status,
-            "applicant_key": "p1",
-            "accepted_at": (status == "ACCEPTED").then_some(&time), "score": (status == "EVALUATED").then_some(1) });
-        let event = Event::new("community-platform", format!("{number}/{day}").into(), "service-request", record);
-        note(desk, &Event { subject: number.to_owned(), time, sequence: day.into(), ..event }).await;
+    for &word in words {
+        note(desk, &version("community-platform", (number, item), "p1", word)).await;
     }
-    let ids = request::fresh(&desk.store).await.unwrap();
-    let mut work = Work::about(desk, request::still_fresh(&desk.store, &ids).await.unwrap()).await.unwrap();
-    for id in &ids {
-        link::place(&mut work, id);
-    }
-    work.save().await.unwrap();
+    drive::requests(desk).await.unwrap();
     list::one(&desk.store, number).await.unwrap()
 }
 
+/// A system says a state of a citizen's request on a day of July, or that it is `deleted`. Scores differ by the day.
+fn version(system: &str, (number, item): (&str, &str), person: &str, (status, day): (&str, u8)) -> Event {
+    let time = clock::rfc3339_of(at(day, 9));
+    let record = json!({ "request_no": number, "item_code": item, "division_code": "220171001001", "status": status,
+        "applicant_key": person, "accepted_at": (status == "ACCEPTED").then_some(&time),
+        "completed_at": matches!(status, "COMPLETED" | "EVALUATED").then_some(&time),
+        "score": (status == "EVALUATED").then_some(1 + day % 3) });
+    let event = Event::new(system, format!("{number}/{day}").into(), "service-request", record);
+    let kind = if status == "deleted" { "service-request.delete" } else { "service-request.upsert" }.to_owned();
+    Event { kind, subject: number.to_owned(), time, sequence: day.into(), ..event }
+}
+
 async fn note(desk: &Desk, event: &Event) {
+    note_all(desk, std::slice::from_ref(event)).await;
+}
+
+async fn note_all(desk: &Desk, events: &[Event]) {
     let mut tx = desk.store.begin().await.unwrap();
-    news::note(&mut tx, &desk.keys, [event].into_iter()).await.unwrap();
+    news::note(&mut tx, &desk.keys, events.iter()).await.unwrap();
     tx.commit().await.unwrap();
 }
 
@@ -179,54 +186,69 @@ async fn a_score_that_is_told_before_the_end_it_judges_holds() {
     }
 }
 
-/// The new matter had the clock of the one that was withdrawn, and was overdue on its first day.
+/// It had the clock of the one that was withdrawn, and was overdue on its first day.
 #[tokio::test]
-async fn what_is_submitted_anew_has_a_clock_of_its_own() {
-    for batch in [1, 2] {
-        let dir = tempfile::tempdir().unwrap();
-        let desk = desk(dir.path()).await;
-        for words in [("ACCEPTED", 3), ("WITHDRAWN", 4)].chunks(1).chain([("SUBMITTED", 17), ("DISPATCHED", 18)].chunks(batch)) {
-            look(&desk, words).await;
-        }
-        assert_eq!(look(&desk, &[]).await.due_on, "2017-07-25", "{batch}");
-    }
+async fn what_is_submitted_anew_has_a_matter_and_a_clock_of_its_own() {
+    let dir = tempfile::tempdir().unwrap();
+    let desk = desk(dir.path()).await;
+    let old = look(&desk, &[("ACCEPTED", 3)]).await.id;
+    assert_eq!(look(&desk, &[("WITHDRAWN", 4), ("SUBMITTED", 17), ("DISPATCHED", 18)]).await.due_on, "2017-07-25");
+    assert_eq!(list::one(&desk.store, &old).await.unwrap().state, "WITHDRAWN");
 }
 
-/// After an outage the clock began with a second acceptance, a pause was not added, and the citizen's 1 was lost.
+/// After an outage the clock began with a second acceptance, a pause was not added, a withdrawal went unseen, and a score was lost.
 #[tokio::test]
-async fn words_that_come_together_give_the_clock_and_score_that_they_give_one_by_one() {
-    for (words, expected) in [
-        (vec![("ACCEPTED", 3), ("DISPATCHED", 4), ("ACCEPTED", 5)], ("DISPATCHED", "2017-07-10", 0, 0)),
-        (vec![("SUBMITTED", 2), ("DISPATCHED", 3), ("COMPLETED", 12)], ("COMPLETED", "2017-07-10", at(12, 9), 0)),
-        (vec![("ACCEPTED", 3), ("SUSPENDED", 4), ("DISPATCHED", 11)], ("PROCESSING", "2017-07-17", 0, 0)),
-        (vec![("ACCEPTED", 3), ("SUSPENDED", 4), ("PROCESSING", 6), ("DISPATCHED", 11)], ("PROCESSING", "2017-07-12", 0, 0)),
-        (vec![("ACCEPTED", 3), ("PROCESSING", 4), ("COMPLETED", 5), ("ACCEPTED", 6)], ("DISPATCHED", "2017-07-10", 0, 0)),
-        (vec![("ACCEPTED", 3), ("COMPLETED", 4), ("EVALUATED", 5), ("PROCESSING", 6)], ("EVALUATED", "2017-07-10", at(4, 9), 1)),
-        (vec![("ACCEPTED", 3), ("WITHDRAWN", 4), ("ACCEPTED", 17)], ("DISPATCHED", "2017-07-24", 0, 0)),
-    ] {
-        for batch in [1, 4] {
-            let dir = tempfile::tempdir().unwrap();
-            let desk = desk(dir.path()).await;
-            for words in words.chunks(batch) {
-                look(&desk, words).await;
+async fn versions_that_come_together_give_what_they_give_one_by_one() {
+    const LONGEST: usize = 6;
+    let mut states = base::cases::machines()["service"].states();
+    states.push("deleted");
+    let mut random = StdRng::seed_from_u64(2017);
+    let mut courses: Vec<Vec<(&str, u8)>> = Vec::new();
+    // What is said before each look. `A` has a look for each version; `B` has some before the first, and the rest before the last.
+    let mut looks: Vec<Vec<Event>> = vec![Vec::new(); LONGEST];
+    for no in 0..100 {
+        let (mut course, mut day, early) = (Vec::new(), 2_u8, random.random_range(0..3_usize));
+        for turn in 0..random.random_range(3..=LONGEST) {
+            day += random.random_range(1..=3_u8);
+            // What was never said cannot be deleted.
+            let word = (states[random.random_range(0..states.len() - usize::from(turn == 0))], day);
+            for (name, before) in [("A", turn), ("B", if turn < early { 0 } else { LONGEST - 1 })] {
+                looks[before].push(version("community-platform", (&format!("{name}{no}"), "02001"), "", word));
             }
-            let matter = look(&desk, &[]).await;
-            let found = (matter.state.as_str(), matter.due_on.as_str(), matter.ended_at, matter.score);
-            assert_eq!(found, expected, "{words:?} {batch}");
+            course.push(word);
         }
+        courses.push(course);
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let desk = desk(dir.path()).await;
+    for events in &looks {
+        note_all(&desk, events).await;
+        while drive::requests(&desk).await.unwrap() > 0 {}
+    }
+    let outcome = async |number: String| {
+        let one = list::one(&desk.store, &number).await.unwrap();
+        // A department is not sent what is over when the hub looks.
+        let partner = one.is_open().then_some(one.partner);
+        (one.state, partner, one.due_on, [one.accepted_at, one.suspended_at, one.escalated_at, one.ended_at, one.score])
+    };
+    for (no, course) in courses.iter().enumerate() {
+        assert_eq!(outcome(format!("A{no}")).await, outcome(format!("B{no}")).await, "{course:?}");
     }
 }
 
 /// Both had gone on when the hub looked: the acceptance of one cut the other's pause short, and the office was overdue.
-#[test]
-fn an_earlier_acceptance_does_not_end_the_pause_of_another_platform() {
-    let mut matter = dispatched("02001");
-    hear(&mut matter, &[("SUSPENDED", 4)], 1);
-    let hall = request::Request { status: "PROCESSING".to_owned(), said_at: at(11, 9), ..request::Request::default() };
-    let words = [request::word("ACCEPTED", at(5, 9)), request::word("PROCESSING", at(11, 9))].concat();
-    let other = request::Request { object_id: "b".to_owned(), words, ..hall.clone() };
-    follow::platform(&mut matter, &other, &[&hall, &other], "platform-community");
-    assert_eq!((matter.state.as_str(), matter.due_on.as_str()), ("PROCESSING", "2017-07-17"));
+#[tokio::test]
+async fn the_versions_of_two_platforms_take_turns() {
+    for (status, last) in [("ACCEPTED", "PROCESSING"), ("SUSPENDED", "WITHDRAWN")] {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = desk(dir.path()).await;
+        let hall = |word: (&str, u8)| version("assist-hall", ("H1", "02001"), "p1", word);
+        note_all(&desk, &[("ACCEPTED", 2), ("SUSPENDED", 4)].map(hall)).await;
+        let id = look(&desk, &[("ACCEPTED", 3)]).await.id;
+        note_all(&desk, &[("PROCESSING", 11), (last, 12)].map(hall)).await;
+        let matter = look(&desk, &[(status, 5), ("PROCESSING", 11), (last, 13)]).await;
+        assert_eq!((matter.id, matter.state.as_str(), matter.due_on.as_str()), (id, last, "2017-07-14"), "{status}");
+    }
 }
 
 /// A citizen who got the aid was told that it was refused, and one who did not that it was approved: under the other case's number.
@@ -413,7 +435,7 @@ fn a_completion_that_is_judged_or_past_its_last_day_stays() {
         (vec![("COMPLETED", 4), ("PROCESSING", 10)], ("PROCESSING", 0, 0)),
     ] {
         let mut matter = dispatched("02001");
-        hear(&mut matter, &words, 1);
+        hear(&mut matter, &words);
         assert_eq!((matter.state.as_str(), matter.score, matter.ended_at), expected, "{words:?}");
     }
 }
