@@ -35,12 +35,13 @@ pub struct Found {
 
 /// Holds the rules against one person's facts.
 pub(super) fn judge_unit(rules: &[&Rule], batch: &Batch, unit: &Unit, runtime: &mut MapRuntime, found: &mut Found) {
-    let facts: Vec<(&Seen, Value)> = unit
+    let mut facts: Vec<(&Seen, Value)> = unit
         .facts
         .iter()
         .map(|(place, tie)| (&batch.facts[*place], *tie))
         .map(|(fact, tie)| (fact, shown(fact, tie, unit)))
         .collect();
+    add_reversals(&mut facts);
     let mut by_dataset: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
     for (fact, seen) in &facts {
         by_dataset.entry(&fact.dataset).or_default().push(seen);
@@ -96,7 +97,6 @@ fn shown(fact: &Seen, tie: Tie, unit: &Unit) -> Value {
     if let Value::Object(fields) = &mut body {
         fields.insert("id".to_owned(), json!(fact.object_id));
         fields.insert("system".to_owned(), json!(fact.system));
-        fields.insert("subject".to_owned(), json!(fact.subject));
         fields.insert("division".to_owned(), json!(fact.division));
         fields.insert("own".to_owned(), json!(tie.own));
         fields.insert("member".to_owned(), json!(tie.member));
@@ -104,6 +104,21 @@ fn shown(fact: &Seen, tie: Tie, unit: &Unit) -> Value {
         fields.insert("deleted".to_owned(), json!(fact.deleted));
     }
     body
+}
+
+/// Gives each settlement those that reverse it. A condition that looked for them would hold each settlement against every other.
+fn add_reversals(facts: &mut [(&Seen, Value)]) {
+    let mut reversals: BTreeMap<(&str, &str), Vec<&Value>> = BTreeMap::new();
+    for fact in facts.iter().map(|pair| pair.0).filter(|fact| !fact.deleted) {
+        if let Some(subject) = fact.body["reverses"].as_str() {
+            reversals.entry((fact.system.as_str(), subject)).or_default().push(&fact.body);
+        }
+    }
+    for (fact, seen) in facts.iter_mut().filter(|(fact, _)| fact.dataset == "medical-settlement") {
+        if let Some(found) = reversals.get(&(fact.system.as_str(), fact.subject.as_str())) {
+            seen["reversals"] = json!(found);
+        }
+    }
 }
 
 /// The facts that a condition names, or those of the rule's datasets where it only says yes.

@@ -231,6 +231,8 @@ async fn a_settlement_with_a_reversal_beside_it_is_under_no_category() {
         world.tell("med-aid", "medical-settlement", subject, &["p1"], stay.clone()).await;
     }
     assert_eq!(world.open().await, ["R5 kept", "R5 reversed"]);
+    // Each was asked about by itself, and held against all others of the patient.
+    assert_eq!(world.engine(Some("R5")).backtest().await.unwrap().asked, 1);
     stay["reverses"] = json!("reversed");
     // What was paid after the reversal, or beyond it, is still paid.
     for (day, aid, open) in [(24, "-28.00", 2), (26, "-8.00", 2), (25, "-28.00", 1)] {
