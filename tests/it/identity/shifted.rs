@@ -100,5 +100,8 @@ async fn a_freed_number_goes_only_to_the_one_whom_it_fits() {
         one(&desk.index, row("m", 0, 3)).await;
         correct_all(&desk).await;
         assert_eq!(desk.index.by_number(&number_of(1)).await.unwrap(), sex.and(Some(mother)), "{sex:?}");
+        // Where neither got it, both stayed in question with who had given it up.
+        let former = one(&desk.index, row("m", 0, 3)).await.key;
+        assert!(open(&desk).await.iter().all(|item| item.other_key != former), "{sex:?}");
     }
 }

@@ -51,8 +51,10 @@ impl StoreIndex {
                 waiting.push((former, claimant));
             }
         }
-        let Some(heir) = self.heir(number, &waiting) else { return Ok(()) };
-        self.rebuild_one(tx, &heir).await?;
+        if let Some(heir) = self.heir(number, &waiting) {
+            self.rebuild_one(tx, &heir).await?;
+        }
+        // Also where nobody gets it: they share no number with its former holder any more.
         for (former, claimant) in waiting {
             part(tx, [&claimant.key, former]).await.map_err(failed)?;
             self.ask_holder(tx, &claimant.key, number).await.map_err(failed)?;
