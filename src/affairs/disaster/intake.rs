@@ -22,16 +22,9 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
     if reports.is_empty() {
         return Ok(());
     }
-    // Of one report the last word of the batch holds, for its figures and for the lists beside them.
-    let mut last: BTreeMap<&str, &Event> = BTreeMap::new();
-    for event in reports {
-        let key = key_of(event);
-        if last.get(key).is_none_or(|known| known.sequence <= event.sequence) {
-            last.insert(key, event);
-        }
-    }
-    let last: Vec<&Event> = last.into_values().collect();
-    ledger::note(tx, keys, &last).await?;
+    // Lists and figures lie under keys that may differ.
+    ledger::note(tx, keys, &last_words(&reports, |event| event.subject.as_str())).await?;
+    let last = last_words(&reports, key_of);
     let (gone, kept): (Vec<&Event>, Vec<&Event>) = last.into_iter().partition(|event| event.op() == Some(Op::Delete));
     if !kept.is_empty() {
         let rows: Vec<Value> = kept.into_iter().map(row).collect();
@@ -43,6 +36,17 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
         tx.execute(sql, &[Value::Array(rows).to_string().into()]).await?;
     }
     Ok(())
+}
+
+/// Under each key the last word of the batch holds.
+fn last_words<'a>(reports: &[&'a Event], key: fn(&Event) -> &str) -> Vec<&'a Event> {
+    let mut last: BTreeMap<&str, &Event> = BTreeMap::new();
+    for &event in reports {
+        if last.get(key(event)).is_none_or(|known| known.sequence <= event.sequence) {
+            last.insert(key(event), event);
+        }
+    }
+    last.into_values().collect()
 }
 
 /// A system may have keys of its own for its rows, and a deletion may have nothing but the key.

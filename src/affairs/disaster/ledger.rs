@@ -118,11 +118,13 @@ mod tests {
         for (deletion, reports) in [(json!({ "report_key": "r" }), 0), (json!({}), 1)] {
             let dir = tempfile::tempdir().unwrap();
             let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+            let mut batch = Vec::new();
             for (op, record, expected) in [("upsert", whole.clone(), (1, 1)), ("delete", deletion, (reports, 0))] {
                 let event = Event::new("new-reports", op.into(), "disaster-report", record);
-                let event = Event { subject: "17".to_owned(), kind: format!("disaster-report.{op}"), ..event };
+                // The report comes once more with its deletion: in one batch the lists stayed.
+                batch.push(Event { subject: "17".to_owned(), kind: format!("disaster-report.{op}"), ..event });
                 let mut tx = store.begin().await.unwrap();
-                crate::disaster::note(&mut tx, &keys, [&event].into_iter()).await.unwrap();
+                crate::disaster::note(&mut tx, &keys, batch.iter()).await.unwrap();
                 tx.commit().await.unwrap();
                 let sql = "SELECT (SELECT COUNT(*) FROM disaster_report), (SELECT COUNT(*) FROM disaster_ledger)";
                 let rows = store.read(sql, &[]).await.unwrap();
