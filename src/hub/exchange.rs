@@ -110,18 +110,30 @@ pub fn at_address(keys: &Keys, partner: &Partner) -> Result<Option<Arc<dyn Provi
 
 /// Runs until cancelled: a lane for each provider, so that a slow one holds up its own queries only, and the house beside them.
 pub async fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken) {
-    let (mut lanes, books) = (JoinSet::new(), hub.books());
+    let (mut lanes, mut folders, books) = (JoinSet::new(), Vec::new(), hub.books());
     for source in books.roll.iter() {
         let provider = providers.get(source.code()).cloned();
         let (hub, code) = (Arc::clone(&hub), source.code().to_owned());
-        lanes.spawn(lasting::run(cancel.clone(), move |cancel| lane(Arc::clone(&hub), code.clone(), provider.clone(), cancel)));
+        let looked = CancellationToken::new();
+        if provider.as_ref().is_some_and(|provider| provider.folder().is_some()) {
+            folders.push(looked.clone());
+        }
+        let begin = move |cancel| lane(Arc::clone(&hub), code.clone(), provider.clone(), looked.clone(), cancel);
+        lanes.spawn(lasting::run(cancel.clone(), begin));
     }
     while !cancel.is_cancelled() {
         let began = Instant::now();
-        if let Err(error) = drive::house(&books, clock::millis()).await {
+        // Nothing ends by its time before the folders are read: what lies there may have come in time, while no hub ran.
+        let is_read = folders.iter().all(CancellationToken::is_cancelled);
+        let reported = if is_read {
+            drive::house(&books, clock::millis()).await.map(drop)
+        } else {
+            report::issue_due(&books).await.map(drop)
+        };
+        if let Err(error) = reported {
             tracing::warn!(code = %error.fault().code, "the reports of the exchange are tried again");
         }
-        if let Err(error) = report::destroy(&books, clock::millis(), hub.config.exchange.detail_days).await {
+        if is_read && let Err(error) = report::destroy(&books, clock::millis(), hub.config.exchange.detail_days).await {
             tracing::warn!(code = %error.fault().code, "details whose time is over are destroyed later");
         }
         // It looks at all that is open: in a night of half a million queries it must not take the store from the lanes.
@@ -130,7 +142,14 @@ pub async fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken)
     while lanes.join_next().await.is_some() {}
 }
 
-async fn lane(hub: Arc<Hub>, code: String, provider: Option<Arc<dyn Provider>>, cancel: CancellationToken) {
+/// `looked` is cancelled by the end of the first pass, however it ends: a folder that fails must not stop all deadlines.
+async fn lane(
+    hub: Arc<Hub>,
+    code: String,
+    provider: Option<Arc<dyn Provider>>,
+    looked: CancellationToken,
+    cancel: CancellationToken,
+) {
     let (books, mailboxes) = (hub.books(), hub.mailboxes());
     if let Some(source) = books.roll.find(&code)
         && let Some(Err(error)) = cancel.run_until_cancelled(Box::pin(mailboxes.name_queries(&code, &source.partner))).await
@@ -138,7 +157,10 @@ async fn lane(hub: Arc<Hub>, code: String, provider: Option<Arc<dyn Provider>>, 
         tracing::warn!(code = %error.fault().code, "queries that an earlier version left in a mailbox are looked for at the next start");
     }
     while !cancel.is_cancelled() {
-        match drive::lane(&books, &hub.agreements, &code, provider.clone(), clock::millis()).await {
+        let looking = looked.clone().drop_guard();
+        let passed = drive::lane(&books, &hub.agreements, &code, provider.clone(), clock::millis()).await;
+        drop(looking);
+        match passed {
             // There may be more.
             Ok(counts) if counts.sent + counts.answered > 0 => {}
             Ok(_) => clock::pause(EVERY, &cancel).await,
@@ -203,10 +225,109 @@ impl Provider for Fetched {
 
 #[cfg(test)]
 mod tests {
-    use base::govern::Agreements;
+    use affairs::exchange::{
+        authorisation,
+        files::{DropBox, line::Form},
+        request,
+    };
+    use base::{
+        config::Config,
+        govern::{Agreements, example},
+    };
+    use serde_json::json;
 
     use super::*;
     use crate::plans::govern_keys;
+
+    /// A folder whose listing takes until the token is cancelled.
+    struct Slow(CancellationToken);
+
+    #[async_trait]
+    impl Provider for Slow {
+        async fn ask(&self, _: &Event) -> Reply {
+            Reply::Acknowledged
+        }
+
+        fn folder(&self) -> Option<&dyn DropBox> {
+            Some(self)
+        }
+    }
+
+    #[async_trait]
+    impl DropBox for Slow {
+        fn form(&self) -> Form {
+            Form::Csv
+        }
+
+        async fn put(&self, _: &str, _: &[u8]) -> Result<(), Fault> {
+            Ok(())
+        }
+
+        async fn list(&self) -> Result<Vec<String>, Fault> {
+            self.0.cancelled().await;
+            Err(Fault::new(NO_BOX, "away"))
+        }
+
+        fn is_at_rest(&self, _: &str) -> bool {
+            true
+        }
+
+        async fn read(&self, _: &str) -> Result<Option<Vec<u8>>, Fault> {
+            Ok(None)
+        }
+
+        async fn remove(&self, _: &str, _: &[u8]) -> Result<(), Fault> {
+            Ok(())
+        }
+
+        fn sign(&self, _: &[u8]) -> String {
+            String::new()
+        }
+
+        fn is_signed(&self, _: &[u8], _: &str) -> bool {
+            true
+        }
+    }
+
+    /// After three weeks without a hub, reports blamed a bank whose answers had lain in its folder since the second day.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn no_query_runs_out_before_the_first_look_into_the_folders() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = Config::load(None, Some(dir.path())).unwrap();
+        let paths = &mut config.paths;
+        for (path, name) in [(&mut paths.adapters, "a"), (&mut paths.partners, "b"), (&mut paths.policies, "c")] {
+            *path = dir.path().join(name);
+            std::fs::create_dir(&*path).unwrap();
+        }
+        config.paths.schemas = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
+        let bank = example::renewed(include_str!("../../config/partners/bank-citic.toml"));
+        std::fs::write(dir.path().join("b/bank-citic.toml"), bank).unwrap();
+        let hub = Box::pin(Hub::open(config, None)).await.unwrap();
+        let (books, number) = (hub.books(), "220171197001010053");
+        let paper = json!({ "no": "SQ1", "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31",
+            "scope": ["DEPOSIT", "WEALTH"], "image_sha256": "ab".repeat(32),
+            "members": [{ "name": "王建国", "id_number": number, "signed": true }] });
+        let asked = json!({ "request_no": "HD1", "authorisation": "SQ1", "purpose": "UD-NEW", "division": "220102000000",
+            "operator": "clerk 1", "as_of": "2017-06-30", "household": "H1", "members": [{ "name": "王建国", "id_number": number }] });
+        authorisation::put(&books, &serde_json::from_value(paper).unwrap()).await.unwrap().unwrap();
+        request::begin(&books, &serde_json::from_value(asked).unwrap(), "operator").await.unwrap();
+        assert_eq!(books.store.write("UPDATE verification_query SET due_at = 1", &[]).await.unwrap(), 1);
+
+        let (listed, cancel) = (CancellationToken::new(), CancellationToken::new());
+        let folder: Arc<dyn Provider> = Arc::new(Slow(listed.clone()));
+        let role = tokio::spawn(run(Arc::clone(&hub), Providers::from([("CITIC".to_owned(), folder)]), cancel.clone()));
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        assert!(report::newest(&books, "HD1").await.unwrap().is_none());
+        listed.cancel();
+        let began = Instant::now();
+        while report::newest(&books, "HD1").await.unwrap().is_none() {
+            assert!(began.elapsed() < Duration::from_secs(60), "a folder that fails stops no deadline");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        cancel.cancel();
+        role.await.unwrap();
+        hub.bus.close().await;
+    }
 
     #[test]
     fn a_folder_serves_no_provider_of_more_than_accounts() {

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, future::join_all, stream};
 use serde_json::{Value, json};
 
 use super::{
@@ -55,12 +55,17 @@ pub struct Counts {
 
 /// One pass at a moment. Providers are asked side by side: a slow one holds up its own queries only.
 pub async fn pass(books: &Books, agreements: &Agreements, providers: &Providers, now: i64) -> Result<Done, Error> {
+    let (mut hearing, mut asking) = (Vec::new(), Vec::new());
+    for source in books.roll.iter() {
+        let Some(provider) = providers.get(source.code()) else { continue };
+        hearing.push(hear(books, source.code(), provider.as_ref(), now));
+        asking.push(ask(books, agreements, source.code(), Arc::clone(provider), now));
+    }
+    // First: what lies in a folder may have come long before its authorisation ran out.
+    let mut results = join_all(hearing).await;
     let mut done = Done { cancelled: due::cancel(books).await?, ..Done::default() };
-    let lanes = books.roll.iter().map(|source| {
-        let provider = providers.get(source.code()).cloned();
-        async move { lane(books, agreements, source.code(), provider, now).await }
-    });
-    for result in futures_util::future::join_all(lanes).await {
+    results.extend(join_all(asking).await);
+    for result in results {
         let counts = result?;
         done.sent += counts.sent;
         done.answered += counts.answered;
@@ -91,14 +96,27 @@ pub async fn lane(
 ) -> Result<Counts, Error> {
     // The hub cannot ask it. Its queries stay as they are: with a fault on them the report would blame the provider.
     let Some(provider) = provider else { return Ok(Counts::default()) };
-    if let Some(folder) = provider.folder() {
-        let taken = files::take::take(books, code, folder, now).await?;
-        let sent =
-            if due::is_paused(books, code).await? { 0 } else { files::send::send(books, agreements, code, folder, now).await? };
-        return Ok(Counts { sent, ..taken });
+    let heard = Box::pin(hear(books, code, provider.as_ref(), now)).await?;
+    let asked = Box::pin(ask(books, agreements, code, provider, now)).await?;
+    Ok(Counts { sent: asked.sent, answered: heard.answered + asked.answered, refused: heard.refused + asked.refused })
+}
+
+/// Takes what lies in the folder of a provider, if it has one.
+async fn hear(books: &Books, code: &str, provider: &dyn Provider, now: i64) -> Result<Counts, Error> {
+    match provider.folder() {
+        Some(folder) => files::take::take(books, code, folder, now).await,
+        None => Ok(Counts::default()),
     }
+}
+
+/// Sends what is due, in a file or by calls.
+async fn ask(books: &Books, agreements: &Agreements, code: &str, provider: Arc<dyn Provider>, now: i64) -> Result<Counts, Error> {
     if due::is_paused(books, code).await? {
         return Ok(Counts::default());
+    }
+    if let Some(folder) = provider.folder() {
+        let sent = files::send::send(books, agreements, code, folder, now).await?;
+        return Ok(Counts { sent, ..Counts::default() });
     }
     // New ones first, and in the order of the index: however many wait, only these are read.
     let condition = "q.state IN ('CREATED', 'SENT') AND q.next_at <= $2 AND q.due_at > $2 ORDER BY q.state, q.next_at LIMIT $3";

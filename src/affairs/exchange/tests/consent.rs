@@ -1,18 +1,22 @@
 //! Nothing leaves but what was signed for, by those who had to, and not revoked.
 
+use std::sync::Arc;
+
 use base::clock;
 use serde_json::json;
 use time::macros::date;
 
 use super::{
     super::{
-        BAD_PURPOSE, EXPIRED, INCOMPLETE, NO_AUTHORISATION, NOT_ANSWERED, OTHER_DIVISION, OUT_OF_SCOPE, REVOKED, Reply, answer,
-        authorisation,
-        drive::pass,
+        BAD_PURPOSE, EXPIRED, INCOMPLETE, NO_AUTHORISATION, NOT_ANSWERED, OTHER_DIVISION, OUT_OF_SCOPE, Provider, REVOKED, Reply,
+        answer, authorisation,
+        drive::{Providers, pass},
         report,
         request::{Begun, begin},
     },
-    Street, WIFE, ask, desk, none, paper, rows,
+    Street, WIFE, ask, desk,
+    folder::{balance, sent},
+    none, paper, rows,
 };
 
 #[tokio::test]
@@ -263,4 +267,19 @@ async fn of_two_authorisations_of_one_number_at_once_one_is_refused() {
     let (first, second) =
         tokio::join!(Box::pin(authorisation::put(&desk.books, &one)), Box::pin(authorisation::put(&desk.books, &other)));
     assert_ne!(first.unwrap().is_ok(), second.unwrap().is_ok());
+}
+
+/// The authorisation ran out while no hub ran: the answer in the folder was refused, and the report said INVALID.
+#[tokio::test]
+async fn an_answer_in_the_folder_is_taken_before_its_authorisation_is_judged() {
+    let desk = desk().await;
+    authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&desk.books, &ask(json!({ "providers": ["CITIC"] })), "operator").await.unwrap();
+    assert_eq!(sent(&desk).await, 1);
+    let folder: Arc<dyn Provider> = Arc::new(balance(&desk, "900000.00").await);
+    desk.books.store.write("UPDATE authorisation SET valid_to = '2017-06-30'", &[]).await.unwrap();
+    let providers = Providers::from([("CITIC".to_owned(), folder)]);
+    let done = pass(&desk.books, &desk.agreements, &providers, clock::millis()).await.unwrap();
+    assert_eq!((done.answered, done.cancelled), (1, 0));
+    assert_eq!(report::newest(&desk.books, "HD1").await.unwrap().unwrap()["result"], "EXCEED");
 }

@@ -43,7 +43,7 @@ thread_local! {
 }
 
 /// A folder with one file.
-struct Lone(String, Vec<u8>);
+pub(super) struct Lone(String, Vec<u8>);
 
 #[async_trait]
 impl DropBox for Lone {
@@ -101,7 +101,7 @@ async fn a_file_that_may_be_old_corrects_nothing() {
 }
 
 /// CITIC's file with a balance for the query of `HD1`.
-async fn balance(desk: &Desk, amount: &str) -> Lone {
+pub(super) async fn balance(desk: &Desk, amount: &str) -> Lone {
     let number = query_no("HD1", &ask(json!({})).members[0], "CITIC");
     let fields = ["D", number.as_str(), "王建国", "01", WIFE, "FOUND", "62280001", "", "", "CNY", amount, "0.00", "", ""];
     word(desk, "HD1", "RSP", &[line::write(Form::Csv, line::ANSWER, &fields).unwrap()]).await
@@ -272,7 +272,7 @@ async fn a_file_in_which_answers_waited_is_refused_once() {
 }
 
 /// One pass sends what is due to CITIC; how many queries left.
-async fn sent(desk: &Desk) -> usize {
+pub(super) async fn sent(desk: &Desk) -> usize {
     send(&desk.books, &desk.agreements, "CITIC", &Lone(String::new(), Vec::new()), clock::millis()).await.unwrap()
 }
 
