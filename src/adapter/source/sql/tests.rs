@@ -228,6 +228,18 @@ async fn source_on(folder: &Path, make: &'static str, format: &str) -> (super::S
     (super::SqlSource::new(&base::envelope::System::from("dibao"), &connection, &object).unwrap(), database)
 }
 
+/// Gives it the rows of a table `c` as children.
+fn with_child(source: &mut super::SqlSource) {
+    let child: toml::Table = "name = 'M'\ntable = 'c'\non = 'ID'".parse().unwrap();
+    source.children = vec![super::Child::new(&child).unwrap()];
+}
+
+/// As after a change of its adapter, by which a column of these children brings their parents.
+fn touched_by(source: &mut super::SqlSource, touch: &str) {
+    with_child(source);
+    (source.touch, source.table) = (Some(super::Touch::new(touch, &source.children).unwrap()), None);
+}
+
 /// An empty statement was sent, and the database was said to be away.
 #[tokio::test]
 async fn a_dialect_that_turns_out_to_know_no_settled_end_is_told() {
@@ -338,11 +350,10 @@ async fn another_touch_has_the_table_read_again_and_is_followed() {
     let make = "CREATE TABLE t (ID INTEGER, T INTEGER); INSERT INTO t VALUES (1, 1), (2, 2); \
                 CREATE TABLE c (ID INTEGER, A INTEGER, B INTEGER); INSERT INTO c VALUES (1, 9000, 1)";
     let (mut source, mut database) = source_on(folder.path(), make, "integer").await;
-    let child: toml::Table = "name = 'M'\ntable = 'c'\non = 'ID'".parse().unwrap();
-    (source.children, source.overlap) = (vec![super::Child::new(&child).unwrap()], 0);
+    source.overlap = 0;
     let mut position = Position::default();
     for (touch, again) in [("c.A", None), ("c.A", None), ("c.B", Some(""))] {
-        (source.touch, source.table) = (Some(super::Touch::new(touch, &source.children).unwrap()), None);
+        touched_by(&mut source, touch);
         let batch = source.read(&position, 9).await.unwrap();
         assert_eq!(batch.again.as_deref(), again, "{touch}");
         position = batch.next;
@@ -359,9 +370,7 @@ async fn a_later_change_of_a_child_may_be_the_smaller_text() {
     let make = "CREATE TABLE t (ID INTEGER, T TEXT); INSERT INTO t VALUES (1, '2017-01-01 09:00:00'), (2, '2017-07-01 09:00:00'); \
                 CREATE TABLE c (ID INTEGER, A TEXT); INSERT INTO c VALUES (2, '2017-07-03T09:00:00')";
     let (mut source, mut database) = source_on(folder.path(), make, "timestamp").await;
-    let child: toml::Table = "name = 'M'\ntable = 'c'\non = 'ID'".parse().unwrap();
-    source.children = vec![super::Child::new(&child).unwrap()];
-    source.touch = Some(super::Touch::new("c.A", &source.children).unwrap());
+    touched_by(&mut source, "c.A");
     let first = source.read(&Position::default(), 9).await.unwrap();
     sqlx::raw_sql("INSERT INTO c VALUES (1, '2017-07-03 10:00:00')").execute(&mut database).await.unwrap();
     let next = source.read(&first.next, 9).await.unwrap();
@@ -376,9 +385,7 @@ async fn a_child_brings_no_parent_that_pages_leave_out() {
     let make = "CREATE TABLE t (ID INTEGER, T TEXT); INSERT INTO t VALUES (1, '20170101090000'), (2, NULL), (3, '20990101090000'); \
                 CREATE TABLE c (ID INTEGER, A TEXT); INSERT INTO c SELECT ID, '20170703090000' FROM t";
     let (mut source, _database) = source_on(folder.path(), make, "yyyymmddhh24miss").await;
-    let child: toml::Table = "name = 'M'\ntable = 'c'\non = 'ID'".parse().unwrap();
-    source.children = vec![super::Child::new(&child).unwrap()];
-    source.touch = Some(super::Touch::new("c.A", &source.children).unwrap());
+    touched_by(&mut source, "c.A");
     assert_eq!(source.read(&Position::default(), 9).await.unwrap().rows.len(), 1);
 }
 
@@ -389,10 +396,9 @@ async fn a_touch_that_is_added_has_the_table_read_again_and_repeats_nothing() {
     let make = "CREATE TABLE t (ID INTEGER, T TEXT); INSERT INTO t VALUES (1, '20170101090000'), (2, '20170201090000'), (3, '20170701090000'); \
                 CREATE TABLE c (ID INTEGER, A TEXT); INSERT INTO c VALUES (1, '20170703085900'), (2, '20170703090000')";
     let (mut source, mut database) = source_on(folder.path(), make, "yyyymmddhh24miss").await;
-    let child: toml::Table = "name = 'M'\ntable = 'c'\non = 'ID'".parse().unwrap();
-    source.children = vec![super::Child::new(&child).unwrap()];
+    with_child(&mut source);
     let mut position = source.read(&Position::default(), 9).await.unwrap().next;
-    (source.touch, source.table) = (Some(super::Touch::new("c.A", &source.children).unwrap()), None);
+    touched_by(&mut source, "c.A");
     for again in [Some(""), None] {
         let batch = source.read(&position, 9).await.unwrap();
         assert_eq!((batch.rows.len(), batch.again.as_deref()), (0, again));
