@@ -78,12 +78,13 @@ impl Book<'_> {
         tx.execute(sql, &[rows.into(), self.system.as_str().into(), self.keys_name(), full.into(), first.into()]).await.map(drop)
     }
 
-    /// The load that must not miss these keys, though it does not read them now. The list that a source is gone through for at this
-    /// time: what comes meanwhile is there, even where the list has passed it. Or that of the file which is read again, if its deletions
+    /// The load that must not miss these keys, though it does not read them now. A list, until its deletions are made: what comes
+    /// meanwhile is there, and no key is too new for it. Or that of the file which is read again, if its deletions
     /// are still to come: it had refused these rows.
     async fn listing(&self, tx: &mut Tx) -> Result<String, Error> {
         let sql = "SELECT id FROM full_load WHERE system = $1 AND keys = $2 \
-             AND (state = 'reading' AND sequence = $3 OR state IN ('ended', 'held', 'deleting') AND behind = 0 AND id = $4) ORDER BY at DESC LIMIT 1";
+             AND (state = 'reading' AND sequence = $3 OR state IN ('ended', 'held', 'deleting') AND behind = 0 AND (sequence = $3 OR id = $4)) \
+             ORDER BY at DESC LIMIT 1";
         let was = self.load.was.as_deref().unwrap_or_default();
         let rows = tx.read(sql, &[self.system.as_str().into(), self.keys_name(), i64::MAX.into(), was.into()]).await?;
         Ok(rows.first().map(|row| row.text(0)).unwrap_or_default())

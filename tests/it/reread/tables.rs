@@ -269,7 +269,18 @@ async fn what_vanished_from_a_table(db: Db) {
     assert_eq!(list().await, "");
     run(&pool, "DELETE FROM pay WHERE \"NO\" <> 'P000001'").await;
     assert_eq!(list().await, "", "three of four are held");
-    assert_eq!(adapter::load::held::count(&place.road.store, "toy").await.unwrap(), 1);
+    let held = adapter::load::held::list(&place.road.store, Some("held"), 9).await.unwrap();
+    assert_eq!(held.len(), 1);
+    // The release deleted all that polls had brought since the list: a new row, and one that was back.
+    for no in ["P000003", "P000007"] {
+        run(&pool, &format!("INSERT INTO pay VALUES ('{no}', '2017-07-04 09:00:00', '7.00', '')")).await;
+    }
+    place.run().await;
+    assert_eq!(place.delivered(), "P000003 P000007");
+    let by = store::control::Actor::unrecorded("test");
+    assert!(adapter::load::held::release(&place.road.store, &held[0], "they have left", by).await.unwrap());
+    place.run().await;
+    assert_eq!(place.delivered(), "-P000004 -P000005");
     assert!(!place.road.books().await.contains("gap"), "{}", place.road.books().await);
 }
 
