@@ -244,6 +244,14 @@ impl Reader {
         replaced
     }
 
+    /// A row that is there and is not read counts as one that is refused: what it became before is not gone.
+    pub(super) fn note_present(&self, object: &str, batch: &Batch, parts: &mut Parts) {
+        let key = self.spec.object(object).map_or(&[][..], |object| &object.key);
+        for data in &batch.present {
+            parts.notes.unmapped(&self.hash, key, data);
+        }
+    }
+
     /// A full list marks all that it has; else only what goes on, and is or repeats the last word, is known from now on.
     fn note(&self, batch: &Batch, parts: &mut Parts, refused: &FxHashSet<usize>, outputs: &[Vec<map::Mapped>]) {
         let full = batch.load.as_ref().is_some_and(|load| load.full.is_some());

@@ -34,10 +34,11 @@ pub(super) fn parts(
     let mut parts: Vec<Box<dyn Source>> = Vec::new();
     if order.deletions {
         // A letter says nothing of what its source has today.
-        return Ok(sources(spec, order, context, since)?
-            .into_iter()
-            .map(|source| Box::new(Listed { source, id: order.id.clone() }) as Box<dyn Source>)
-            .collect());
+        if let Some(mut source) = sources(spec, order, context, since)? {
+            source.begin_list();
+            parts.push(Box::new(Listed { source, id: order.id.clone() }));
+        }
+        return Ok(parts);
     }
     // Programs of files see what stands beside a row, and a letter does not have it; the files are there.
     if spec.kind != SourceKind::File {

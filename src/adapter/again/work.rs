@@ -50,7 +50,8 @@ impl Work {
             return Ok(false);
         }
         record::rows_read(&self.reader.spec.slug, batch.rows.len() + batch.bad.len());
-        let parts = self.reader.read(batch).await?;
+        let mut parts = self.reader.read(batch).await?;
+        self.reader.note_present(&order.object, batch, &mut parts);
         self.forget(order, &parts).await?;
         let going = parts.items.iter().filter(|item| matches!(item.fate, Fate::News | Fate::Late));
         if !self.hand_over.publish(going.map(|item| item.event.clone()).collect()).await? {

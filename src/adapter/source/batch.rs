@@ -6,7 +6,7 @@ use time::OffsetDateTime;
 
 use crate::load::Load;
 use base::{clock, error::Fault};
-use map::Row;
+use map::{Row, data::Data};
 
 /// Where to read on; opaque outside the source that made it. Stored only after every record of the batch is confirmed.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -27,6 +27,8 @@ pub struct BadRow {
 pub struct Batch {
     pub rows: Vec<Row>,
     pub bad: Vec<BadRow>,
+    /// Of a [list](super::Source::begin_list): the key columns of rows that are there and are not read. Their records stay as they are.
+    pub present: Vec<Data>,
     /// Rows of a file that was read to its end that are no records: totals, remarks below a table.
     pub passed_over: u64,
     /// The position after this batch.

@@ -65,6 +65,9 @@ pub trait Source: Send {
         self.read(&Position::default(), max).await
     }
 
+    /// From now on it is read as a list of all that there is: what it neither gives nor calls [present](Batch::present) is deleted.
+    fn begin_list(&mut self) {}
+
     /// The position from which all is read again that changed since a moment, or since a value of the source's own counter.
     /// `known` is where the normal reading stands: it shows how the source writes its times. None if `since` says nothing to it.
     fn since(&self, since: &str, known: &Position) -> Option<Position> {

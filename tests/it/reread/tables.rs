@@ -263,6 +263,8 @@ async fn what_vanished_from_a_table(db: Db) {
         place.delivered()
     };
     assert_eq!(list().await, "");
+    // A row without a watermark was taken for gone: it held these deletions, and their release deleted it too.
+    run(&pool, "UPDATE pay SET \"T\" = NULL WHERE \"NO\" = 'P000004'").await;
     // The newest row of all is among them.
     run(&pool, "DELETE FROM pay WHERE \"NO\" IN ('P000002', 'P000006')").await;
     assert_eq!(list().await, "-P000002 -P000006");

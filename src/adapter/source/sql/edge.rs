@@ -3,13 +3,19 @@
 use serde_json::Value;
 
 use super::{STUCK, SqlSource, children::loosely, place::Place, query, text};
-use crate::source::{BadRow, Batch, window::fingerprint};
+use crate::source::{BadRow, Batch, Error, window::fingerprint};
 use base::error::Fault;
 use map::data::Data;
 
 /// The key of a row as a cursor has it.
 pub(super) fn cursor_key(row: &Data, key: &[String]) -> Vec<String> {
     key.iter().map(|column| row.text(column).unwrap_or(query::NULL).to_owned()).collect()
+}
+
+/// A full page of this table ends where it began.
+pub(super) fn stuck(table: &str) -> Error {
+    let fault = Fault::new(STUCK, "a page of rows does not get past its watermark").in_file(table.to_owned());
+    Error::Refused(fault.hint("the key must be unique and the watermark exact: no binary floats"))
 }
 
 impl SqlSource {

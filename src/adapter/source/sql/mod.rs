@@ -25,6 +25,7 @@ mod dialect;
 mod edge;
 mod emit;
 mod gbk;
+mod list;
 pub mod live;
 mod native;
 mod odbc;
@@ -120,6 +121,8 @@ struct SqlSource {
     children: Vec<Child>,
     touch: Option<Touch>,
     loads: Option<Loads>,
+    /// It is gone through once for a full load, and not polled.
+    is_list: bool,
     connection: Connection,
     /// As the catalogue describes it; looked up at the first read and after a failure.
     table: Option<Table>,
@@ -185,6 +188,7 @@ impl SqlSource {
             children,
             touch,
             loads,
+            is_list: false,
             connection: connection.clone(),
             table: None,
             former: None,

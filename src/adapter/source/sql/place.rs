@@ -32,6 +32,8 @@ struct Stored {
     checked: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     bound: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rest: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Unseen::is_empty")]
     unseen: Unseen,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -57,6 +59,8 @@ pub struct Place {
     pub checked: String,
     /// Where this run of pages ends, if the object has an upper bound.
     pub bound: Option<String>,
+    /// Of a list whose pages have ended: the last key of the rows that they have not shown.
+    pub rest: Option<Vec<String>>,
     /// Where reading of changed children goes on: a position of its own.
     pub touched: Value,
     unseen: Unseen,
@@ -89,6 +93,7 @@ impl Place {
             floor: stored.floor,
             checked: stored.checked,
             bound: stored.bound,
+            rest: stored.rest,
             touched: json["touched"].clone(),
             unseen: stored.unseen,
             window: Window::from_json(&json["window"]),
@@ -153,8 +158,8 @@ impl Place {
             Cursor::After(mark, key) => (Some(mark), Some(key)),
         };
         let (window, alike) = (self.window.to_json(), Some(self.alike).filter(|alike| *alike > 0 && key.is_some()));
-        let Self { last, high, floor, checked, bound, touched, unseen, by, format, is_sought, .. } = self;
-        let stored = Stored { watermark, key, alike, last, high, floor, checked, bound, unseen, by, format, is_sought };
+        let Self { last, high, floor, checked, bound, rest, touched, unseen, by, format, is_sought, .. } = self;
+        let stored = Stored { watermark, key, alike, last, high, floor, checked, bound, rest, unseen, by, format, is_sought };
         let mut json = serde_json::to_value(stored).unwrap_or_default();
         json["window"] = window;
         if !touched.is_null() {

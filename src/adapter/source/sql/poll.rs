@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use time::Duration;
 
 use super::{
-    PAGE, STUCK, SqlSource, TOO_MANY_CHILDREN, Upper,
-    edge::cursor_key,
+    PAGE, SqlSource, TOO_MANY_CHILDREN, Upper,
+    edge::{cursor_key, stuck},
     never_settled,
     place::{self, Place},
     query,
@@ -16,7 +16,7 @@ use crate::{
     load::Loads,
     source::{Batch, Error, Position, Source, watermark::Kind, window::fingerprint},
 };
-use base::{clock, error::Fault};
+use base::clock;
 use map::Row;
 
 /// Pages skipped in one read because all their rows were known.
@@ -89,7 +89,7 @@ impl SqlSource {
     }
 
     /// Sets the bound of a run that begins. False when the table has nothing below any bound.
-    async fn bound(&self, table: &Table, place: &mut Place) -> Result<bool, Error> {
+    pub(super) async fn bound(&self, table: &Table, place: &mut Place) -> Result<bool, Error> {
         let (Some(upper), None) = (self.upper, &place.bound) else { return Ok(true) };
         let query = match upper {
             Upper::Max => query::greatest(table, &self.watermark),
@@ -117,6 +117,10 @@ impl SqlSource {
         }
         let (mut batch, begins) = (Batch::default(), !matches!(place.cursor, query::Cursor::After(..)));
         let read = async {
+            if self.is_list {
+                batch.more = self.list(&table, &mut place, &mut batch, max).await?;
+                return Ok(());
+            }
             self.begin_touched(&mut place).await?;
             if !self.bound(&table, &mut place).await? {
                 return Ok(());
@@ -143,15 +147,17 @@ impl SqlSource {
             place.is_sought = batch.more;
             batch = Batch { more: batch.more, again: (!batch.more).then(String::new), ..Batch::default() };
         }
-        // After the pages: a read that fails drops its place, and each try would go through the whole table again.
-        self.report_unreadable(&table, begins, &mut place, &mut batch).await;
+        if !self.is_list {
+            // After the pages: a read that fails drops its place, and each try would go through the whole table again.
+            self.report_unreadable(&table, begins, &mut place, &mut batch).await;
+        }
         batch.next = place.position();
         batch.load = self.loads.as_ref().map(Loads::changes);
         Ok(batch)
     }
 
     /// One page. The rows not seen before go into the batch; true when more rows wait.
-    async fn page(&mut self, table: &Table, place: &mut Place, batch: &mut Batch, max: usize) -> Result<bool, Error> {
+    pub(super) async fn page(&mut self, table: &Table, place: &mut Place, batch: &mut Batch, max: usize) -> Result<bool, Error> {
         let (watermark, upper) = ((self.watermark.as_str(), self.has_text_times(table)), self.upper(place));
         let from = (&place.cursor, place.is_in_crowd());
         let (mut rows, full) = table.page(&self.connection, watermark, &self.key, from, upper.as_deref(), max + 1).await?;
@@ -176,10 +182,9 @@ impl SqlSource {
             }
         }
         if full && place.cursor == before {
-            let fault = Fault::new(STUCK, "a page of rows does not get past its watermark").in_file(self.name.clone());
-            return Err(Error::Refused(fault.hint("the key must be unique and the watermark exact: no binary floats")));
+            return Err(stuck(&self.name));
         }
-        if full {
+        if full || self.is_list {
             place.trim(self.kind, self.overlap(table));
         } else {
             place.rewind(self.kind, self.overlap(table));
@@ -191,6 +196,10 @@ impl SqlSource {
 
 #[async_trait]
 impl Source for SqlSource {
+    fn begin_list(&mut self) {
+        self.is_list = true;
+    }
+
     fn since(&self, since: &str, known: &Position) -> Option<Position> {
         Place::since(self.kind, since, known)
     }

@@ -102,6 +102,29 @@ fn ordered(
     Query { sql: table.dialect.limited(&table.select(), &from, limit), args: builder.args }
 }
 
+/// The rows that pages from the start up to `end` have not shown, ordered by their key; those `after` one, unless that is empty.
+pub fn rest(
+    table: &Table,
+    (watermark, texts): (&str, bool),
+    key: &[String],
+    end: &Cursor,
+    after: &[String],
+    limit: usize,
+) -> Query {
+    let (mut builder, name) = (Builder::of(table), table.column(watermark));
+    let mut conditions = Vec::new();
+    if let Cursor::After(mark, last) = end {
+        let later = builder.after(table, (watermark, mark.as_str()), (key, last.as_slice()));
+        let unordered = if texts { format!(" OR {name} NOT {ORDERED}") } else { String::new() };
+        conditions.push(format!("({name} IS NULL OR ({later}){unordered})"));
+    }
+    conditions.extend(builder.after_key(table, key, after));
+    let filter = if conditions.is_empty() { String::new() } else { format!(" WHERE {}", conditions.join(" AND ")) };
+    let order: Vec<String> = key.iter().map(|column| table.column(column)).collect();
+    let from = format!("{}{filter} ORDER BY {}", table.relation(), order.join(", "));
+    Query { sql: table.dialect.limited(&table.select(), &from, limit), args: builder.args }
+}
+
 /// Some rows, in no order.
 pub fn some(table: &Table, limit: usize) -> Query {
     Query { sql: table.dialect.limited(&table.select(), &table.relation(), limit), args: Vec::new() }

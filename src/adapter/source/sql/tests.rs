@@ -217,7 +217,7 @@ fn a_date_of_oracle_is_compared_with_whole_seconds() {
 }
 
 /// A source on a table `t` of SQLite that these statements make, and a connection that may write.
-async fn source_on(folder: &Path, make: &'static str, format: &str) -> (super::SqlSource, sqlx::SqliteConnection) {
+pub(super) async fn source_on(folder: &Path, make: &'static str, format: &str) -> (super::SqlSource, sqlx::SqliteConnection) {
     use sqlx::Connection as _;
     let url = format!("sqlite://{}?mode=rwc", folder.join("old.db").display());
     let mut database = sqlx::SqliteConnection::connect(&url).await.unwrap();

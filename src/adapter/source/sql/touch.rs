@@ -136,7 +136,7 @@ impl SqlSource {
         for data in rows {
             let (mark, key) =
                 (text(&data, &self.watermark), self.key.iter().map(|column| text(&data, column)).collect::<Vec<_>>());
-            // No page shows it either. Beside a time far ahead its next true change would be old news; without one a list would miss it.
+            // No page shows it either. Beside a time far ahead its next true change would be old news.
             if mark.is_empty() || (tomorrow.is_some() && self.kind.units(&mark) > tomorrow) {
                 continue;
             }

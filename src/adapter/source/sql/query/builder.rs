@@ -55,6 +55,13 @@ impl Builder {
         format!("{least} AND {}", later(self, table, greater, (column, value), others))
     }
 
+    /// What comes behind the values of a key, any of which may be NULL; none if there are no values.
+    pub(super) fn after_key(&mut self, table: &Table, key: &[String], after: &[String]) -> Option<String> {
+        let ([column, columns @ ..], [value, values @ ..]) = (key, after) else { return None };
+        let behind = self.behind(table, column, value);
+        Some(later(self, table, behind, (column.as_str(), value.as_str()), (columns, values)))
+    }
+
     /// `a = x`, where NULL is a value like others.
     pub(super) fn equal(&mut self, table: &Table, column: &str, value: &str) -> String {
         if value == NULL { format!("{} IS NULL", table.column(column)) } else { self.compare(table, column, "=", value) }

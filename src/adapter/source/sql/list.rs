@@ -1,0 +1,73 @@
+//! The list of a full load: all rows by their watermark, then the keys of those that no page has shown.
+//!
+//! What a list does not have is deleted. A row without a usable watermark is there all the same, and so is one whose change has taken it
+//! beyond the end of the pages. They are asked for last, since a row may become such a one while the list is read.
+
+use super::{
+    SqlSource,
+    edge::{cursor_key, stuck},
+    place::Place,
+    query,
+    table::Table,
+};
+use crate::source::{Batch, Error};
+
+impl SqlSource {
+    /// One page of a list; true when more wait. It neither looks back nor follows children: every row has its turn.
+    pub(super) async fn list(&mut self, table: &Table, place: &mut Place, batch: &mut Batch, max: usize) -> Result<bool, Error> {
+        if place.rest.is_none() && self.bound(table, place).await? && self.page(table, place, batch, max).await? {
+            return Ok(true);
+        }
+        let keys = table.clone().reduce(&self.key, std::slice::from_ref(&self.watermark))?;
+        let (watermark, after) = ((self.watermark.as_str(), self.has_text_times(table)), place.rest.take().unwrap_or_default());
+        let query = query::rest(&keys, watermark, &self.key, &place.cursor, &after, max);
+        let answer = self.connection.fetch(query, keys.columns.len()).await?;
+        let full = answer.rows.len() >= max || !answer.complete;
+        batch.present = keys.rows(answer.rows);
+        let last = batch.present.last().map(|row| cursor_key(row, &self.key)).unwrap_or_default();
+        if full && last == after {
+            return Err(stuck(&self.name));
+        }
+        place.rest = Some(last);
+        Ok(full)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::super::{Upper, tests::source_on, text};
+    use crate::source::{Position, Source};
+
+    /// Such rows were taken for gone: a release deleted their records, and those that changed during the list were not even held.
+    #[tokio::test]
+    async fn a_list_has_every_row_that_is_there() {
+        let make = "CREATE TABLE t (ID INTEGER, T TEXT); \
+                    WITH n(v) AS (VALUES (1), (2), (3), (4), (5), (6)) INSERT INTO t SELECT v, '2017-07-0' || v || ' 09:00:00' FROM n; \
+                    INSERT INTO t VALUES (7, NULL), (8, '2999-01-01 09:00:00'), (9, '07/03/2017'), (NULL, NULL), (NULL, NULL)";
+        for (upper, change, read, present) in [
+            (None, "UPDATE t SET T = NULL WHERE ID = 5", "1,2,3,4,6", ",5,7,8,9"),
+            (Some(Upper::Max), "UPDATE t SET T = '2017-07-09 09:00:00' WHERE ID = 5", "1,2,3,4,6", ",5,7"),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let (mut source, mut database) = source_on(folder.path(), make, "timestamp").await;
+            if upper.is_some() {
+                sqlx::raw_sql("DELETE FROM t WHERE ID > 7").execute(&mut database).await.unwrap();
+            }
+            source.upper = upper;
+            source.begin_list();
+            let (mut position, mut more) = (Position::default(), true);
+            let (mut rows, mut keys) = (BTreeSet::new(), BTreeSet::new());
+            while more {
+                let batch = source.read(&position, 2).await.unwrap();
+                assert!(batch.bad.is_empty(), "nothing holds the deletions");
+                rows.extend(batch.rows.iter().map(|row| text(&row.data, "ID")));
+                keys.extend(batch.present.iter().map(|row| text(row, "ID")));
+                (position, more) = (batch.next, batch.more);
+                sqlx::raw_sql(change).execute(&mut database).await.unwrap();
+            }
+            assert_eq!([rows, keys].map(|ids| ids.into_iter().collect::<Vec<_>>().join(",")), [read, present]);
+        }
+    }
+}
