@@ -4,7 +4,7 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::json;
 
 use super::{at, desk, dispatched, hear, hrss, keys, said};
-use crate::service::{Desk, act::act, drive, follow, link, list, matter::Matter, news, request, telling};
+use crate::service::{Desk, act::act, drive, follow, link, list, matter::Matter, news, request, telling, work::Work};
 use base::{
     clock,
     envelope::Event,
@@ -194,6 +194,24 @@ async fn what_is_submitted_anew_has_a_matter_and_a_clock_of_its_own() {
     let old = look(&desk, &[("ACCEPTED", 3)]).await.id;
     assert_eq!(look(&desk, &[("WITHDRAWN", 4), ("SUBMITTED", 17), ("DISPATCHED", 18)]).await.due_on, "2017-07-25");
     assert_eq!(list::one(&desk.store, &old).await.unwrap().state, "WITHDRAWN");
+}
+
+/// A third version kept the request news, so the slower process could go through the two others once more.
+#[tokio::test]
+async fn versions_that_another_process_has_heard_are_not_heard_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let desk = desk(dir.path()).await;
+    let say = |word: (&str, u8)| version("community-platform", ("SQ1", "02001"), "p1", word);
+    look(&desk, &[("ACCEPTED", 3)]).await;
+    note_all(&desk, &[("COMPLETED", 4), ("ACCEPTED", 5)].map(say)).await;
+    let ids = request::fresh(&desk.store).await.unwrap();
+    let read = request::still_fresh(&desk.store, &ids).await.unwrap();
+    look(&desk, &[]).await;
+    note(&desk, &say(("PROCESSING", 6))).await;
+    let mut work = Work::about(&desk, read).await.unwrap();
+    link::place(&mut work, &ids);
+    assert!(matches!(work.save().await, Err(store::Error::Taken(_))));
+    assert_eq!(look(&desk, &[]).await.state, "PROCESSING");
 }
 
 /// After an outage the clock began with a second acceptance, a pause was not added, a withdrawal went unseen, and a score was lost.
