@@ -50,16 +50,20 @@ pub(super) fn of(work: &Work<'_>, before: Option<&Matter>, matter: &Matter, rest
         partner: partner.to_owned(),
         said: Said { version: restored + said.version, ..said },
     };
-    if let Some(before) = before.filter(|_| !had.is_empty() && had != matter.partner) {
-        let gone = said(matter, "delete", json!({ "request_no": matter.number, "dept": before.dept }));
-        tellings.push(telling(had, "gone", Said { division: before.division.clone(), ..gone }));
-    }
     let by = matter.course.last().map_or("", |step| step.by.as_str());
     // Also an end that is taken back.
     let ended = before.is_some_and(|was| was.ended_at != matter.ended_at) && by != matter.partner;
+    // It has ended and its request is back at once, in a new matter: nothing is left to make a whole record of.
+    let is_empty = ended && work.requests_of(&matter.id).is_empty();
+    if let Some(before) = before.filter(|_| !had.is_empty() && (had != matter.partner || is_empty)) {
+        let gone = said(matter, "delete", json!({ "request_no": matter.number, "dept": before.dept }));
+        tellings.push(telling(had, "gone", Said { division: before.division.clone(), ..gone }));
+    }
     let corrected =
         matter.is_open() && before.is_some_and(|was| (&was.person, &was.division) != (&matter.person, &matter.division));
-    if !matter.partner.is_empty() && (had != matter.partner || ended || corrected) {
+    // It was sent back and accepted anew between two looks: state and department are the same, the last day is not.
+    let has_new_clock = before.is_some_and(|was| was.accepted_at != matter.accepted_at);
+    if !matter.partner.is_empty() && !is_empty && (had != matter.partner || ended || corrected || has_new_clock) {
         tellings.push(telling(&matter.partner, "work", said(matter, "upsert", whole(work, matter)?)));
     }
     // Not by its length: a long course grows no more.
@@ -72,7 +76,7 @@ pub(super) fn of(work: &Work<'_>, before: Option<&Matter>, matter: &Matter, rest
         return Ok(tellings);
     }
     let always = matches!(step.act.as_str(), "progress" | "escalate");
-    let moved = before.is_none_or(|before| before.state != matter.state);
+    let moved = has_new_clock || before.is_none_or(|before| before.state != matter.state);
     let is_news = |one: &&Request| always || one.status != matter.state && (moved || work.brought.contains(&one.object_id));
     for request in work.requests_of(&matter.id).into_iter().filter(is_news) {
         let partner = partners::platform(&work.desk.agreements, &request.system, &request.request_no);

@@ -186,7 +186,15 @@ async fn a_score_that_is_told_before_the_end_it_judges_holds() {
     }
 }
 
-/// It had the clock of the one that was withdrawn, and was overdue on its first day.
+/// The last that a partner is to be told of a matter.
+async fn last_told(desk: &Desk, partner: &str, matter: &str) -> Event {
+    let sql = "SELECT id, body FROM service_telling WHERE partner = $1 AND matter = $2 ORDER BY id DESC";
+    let rows = desk.store.read(sql, &[partner.into(), matter.into()]).await.unwrap();
+    let body = store::sealed::open(&desk.keys, rows[0].str(1)).unwrap();
+    telling::event(rows[0].str(0), &serde_json::from_slice(&body).unwrap())
+}
+
+/// It had the clock of the one that was withdrawn, and was overdue on its first day. Nobody was told of a clock that began anew.
 #[tokio::test]
 async fn what_is_submitted_anew_has_a_matter_and_a_clock_of_its_own() {
     let dir = tempfile::tempdir().unwrap();
@@ -194,6 +202,12 @@ async fn what_is_submitted_anew_has_a_matter_and_a_clock_of_its_own() {
     let old = look(&desk, &[("ACCEPTED", 3)]).await.id;
     assert_eq!(look(&desk, &[("WITHDRAWN", 4), ("SUBMITTED", 17), ("DISPATCHED", 18)]).await.due_on, "2017-07-25");
     assert_eq!(list::one(&desk.store, &old).await.unwrap().state, "WITHDRAWN");
+    assert_eq!(last_told(&desk, "dept-hrss", &old).await.kind, "service-request.delete");
+    let matter = look(&desk, &[("SUPPLEMENT", 19), ("ACCEPTED", 24)]).await;
+    assert_eq!(matter.due_on, "2017-07-31");
+    for partner in ["dept-hrss", "platform-community"] {
+        assert_eq!(last_told(&desk, partner, &matter.id).await.data.record["due_at"], matter.status()["due_at"], "{partner}");
+    }
 }
 
 /// A third version kept the request news, so the slower process could go through the two others once more.
@@ -321,10 +335,8 @@ async fn after_a_restore_no_step_is_told_under_the_id_or_sequence_of_a_lost_one(
         if is_restored {
             store::restored::note(&desk.store).await.unwrap();
         }
-        look(&desk, &[("ACCEPTED", 3)]).await;
-        let rows = desk.store.read("SELECT id, body FROM service_telling ORDER BY id", &[]).await.unwrap();
-        let body = store::sealed::open(&desk.keys, rows[0].str(1)).unwrap();
-        told.push(telling::event(rows[0].str(0), &serde_json::from_slice(&body).unwrap()));
+        let id = look(&desk, &[("ACCEPTED", 3)]).await.id;
+        told.push(last_told(&desk, "platform-community", &id).await);
     }
     assert!(told[1].sequence > told[0].sequence + 1_000_000);
     assert_ne!(told[1].occurrence, told[0].occurrence);
