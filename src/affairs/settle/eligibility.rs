@@ -66,9 +66,9 @@ const RECORDS: &str = "WITH asked AS (SELECT DISTINCT value ->> 0 AS p FROM {row
      FROM wanted e CROSS JOIN fact f WHERE f.object_id = e.o AND f.deleted = 0 AND (e.home = 1 AND f.dataset = 'household' \
      OR e.home = 0 AND f.dataset IN ('assistance-case', 'welfare-entitlement', 'funeral-record')) ORDER BY e.p, f.object_id";
 
-/// The records of assistance of a county.
-const CASES: &str = "SELECT object_id FROM fact WHERE deleted = 0 \
-     AND dataset IN ('assistance-case', 'welfare-entitlement') AND substr(division, 1, 6) = $1";
+/// The records of assistance of a county, in the words of the index `fact_aid`. Ended ones too: their status is sealed.
+const CASES: &str = "SELECT object_id FROM fact WHERE substr(division, 1, 6) = $1 \
+     AND COALESCE(dataset IN ('assistance-case', 'welfare-entitlement'), FALSE) AND deleted = 0";
 
 /// Numbers of all who are named by these records, or live with somebody who is. One that ends in 000 is in the person's profile.
 const RESIDENTS: &str = "WITH cases AS (SELECT DISTINCT value ->> 0 AS o FROM {rows}), \

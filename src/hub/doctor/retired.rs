@@ -14,9 +14,9 @@ pub const RETIRED: Code = Code::new(8279);
 const KNOWN: &str = "SELECT system FROM source_columns UNION SELECT system FROM position UNION SELECT system FROM full_load";
 /// A process with other settings may read a system.
 const TURNS: &str = "SELECT system FROM source_turn WHERE at > $1";
-/// No index has the system, so this reads all records of aid: once, and only when a system is left.
-const AID: &str = "SELECT system, COUNT(*) FROM fact WHERE dataset IN ('assistance-case', 'welfare-entitlement') AND deleted = 0 \
-                   GROUP BY system";
+/// In the words of the index `fact_aid`, all of which is counted: once, and only when a system is left.
+const AID: &str = "SELECT system, COUNT(*) FROM fact \
+     WHERE COALESCE(dataset IN ('assistance-case', 'welfare-entitlement'), FALSE) AND deleted = 0 GROUP BY system";
 const DELETING: &str = "SELECT DISTINCT system, object FROM full_load WHERE state = 'deleting' ORDER BY system, object";
 
 pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Check {

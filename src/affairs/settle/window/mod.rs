@@ -30,7 +30,7 @@ use contract::Contract;
 
 /// Statements of a page, unless fewer are asked for.
 const STATEMENTS: u16 = 500;
-/// Lists for tills in memory, some 25 bytes for each person: room for all counties of a province, since each reads the cases of all.
+/// Lists for tills in memory, some 25 bytes for each person: room for all counties of a province, since each takes seconds to make.
 const LISTS: u64 = 256;
 
 /// What an institution may ask.
