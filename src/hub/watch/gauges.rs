@@ -52,13 +52,8 @@ pub(super) fn agreements(hub: &Hub, warned: &mut Option<Date>) {
 }
 
 pub(super) async fn count_alerts(hub: &Hub) {
-    let Ok(counts) = alert::counts(&hub.store).await else { return };
-    let mut open: BTreeMap<&str, u64> = BTreeMap::new();
-    for (rule, state, count, _) in &counts {
-        let waits = if state == "open" { u64::try_from(*count).unwrap_or_default() } else { 0 };
-        *open.entry(rule).or_default() += waits;
-    }
-    record::alerts_open(open.into_iter());
+    let Ok(counts) = alert::open_by_rule(&hub.store).await else { return };
+    record::alerts_open(counts.iter().map(|(rule, count)| (rule.as_str(), u64::try_from(*count).unwrap_or_default())));
 }
 
 pub(super) async fn count_dead_letters(hub: &Hub) {

@@ -233,6 +233,20 @@ pub async fn counts(store: &Store) -> Result<Vec<(String, String, i64, i64)>, Er
     Ok(rows.iter().map(|row| (row.text(0), row.text(1), row.int(2), row.int(3))).collect())
 }
 
+/// How many alerts each rule has open; 0 for one that had some. It leaps from rule to rule in each state, and reads none that is over.
+///
+/// # Errors
+/// When the store fails.
+pub async fn open_by_rule(store: &Store) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "WITH RECURSIVE had (state, rule) AS (SELECT column1, (SELECT MIN(rule) FROM alert WHERE state = column1) \
+               FROM (VALUES ('open'), ('closed'), ('suppressed'), ('gone')) AS states UNION ALL \
+               SELECT had.state, (SELECT MIN(a.rule) FROM alert a WHERE a.state = had.state AND a.rule > had.rule) \
+               FROM had WHERE had.rule IS NOT NULL) \
+               SELECT r.rule, (SELECT COUNT(*) FROM alert a WHERE a.state = 'open' AND a.rule = r.rule) \
+               FROM (SELECT DISTINCT rule FROM had WHERE rule IS NOT NULL) r ORDER BY r.rule";
+    Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
 /// How many alerts are open in each division.
 ///
 /// # Errors
@@ -240,4 +254,31 @@ pub async fn counts(store: &Store) -> Result<Vec<(String, String, i64, i64)>, Er
 pub async fn by_division(store: &Store) -> Result<std::collections::BTreeMap<String, i64>, Error> {
     let sql = "SELECT division, COUNT(*) FROM alert WHERE state = 'open' GROUP BY division";
     Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_rule_that_had_alerts_is_counted_with_none() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        assert!(open_by_rule(&store).await.unwrap().is_empty());
+        let sql = "INSERT INTO alert (id, rule, severity, owner, state, person_key, dataset, system, subject, division, object_id, \
+                   event_id, evidence, amount, at, changed_at, reason) VALUES ($1, $2, '', '', $3, '', '', '', '', '', '', '', '', 0, 0, 0, '')";
+        for (id, rule, state) in [
+            ("a", "R1", "open"),
+            ("b", "R1", "open"),
+            ("c", "R1", "gone"),
+            ("d", "R2", "gone"),
+            ("e", "R3", "closed"),
+            ("f", "R4", "suppressed"),
+            ("g", "R5", "open"),
+        ] {
+            store.write(sql, &[id.into(), rule.into(), state.into()]).await.unwrap();
+        }
+        let open = [("R1", 2), ("R2", 0), ("R3", 0), ("R4", 0), ("R5", 1)].map(|(rule, count)| (rule.to_owned(), count));
+        assert_eq!(open_by_rule(&store).await.unwrap(), open);
+    }
 }

@@ -157,6 +157,7 @@ async fn what_is_asked_all_day_is_not_looked_for_among_what_is_over() {
         ("affairs/disclosure/store.rs", "to_date >= $3", "(to_date>?)"),
         ("affairs/settle/window/till/sales.rs", "AS numbers", "(after_gap=? AND institution=? AND till=?)"),
         ("pipeline/deliver/mailbox/consent.rs", "state = 'ACKED'", "(state=? AND provider=?)"),
+        ("store/facts/alert.rs", "WITH RECURSIVE had", "(state=? AND rule>?)"),
         ("affairs/settle/eligibility.rs", "substr(division", "fact_aid (<expr>=?)"),
         ("hub/doctor/retired.rs", "GROUP BY system", "INDEX fact_aid"),
     ] {
