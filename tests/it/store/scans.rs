@@ -26,9 +26,9 @@ const WHOLE: &[(&str, &str)] = &[
     ("web/console/pages/checks.rs", "verification"),
     // At a start, in a verification.
     ("people/identity/prepare.rs", "statement_moved"),
-    ("store/latest/compact.rs", "latest"),
-    ("store/ledger/books.rs", "arrival"),
     ("store/ledger/verify.rs", "ledger_checkpoint receipt"),
+    // In a store that has no tally yet.
+    ("store/ledger/books.rs", "arrival"),
     // The store of a trial.
     ("cli/partner/conformance.rs", "verification_query"),
     ("people/identity/rehearsal.rs", "source_record"),
