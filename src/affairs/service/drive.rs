@@ -26,15 +26,11 @@ const TICK_EVERY: Duration = Duration::from_secs(60);
 /// Milliseconds before the last look in which changes of persons are looked for: a request may have been on its way. At a start, a week.
 const CHANGED_LATELY: i64 = 600_000;
 const CHANGED_BEFORE: i64 = 7 * clock::DAY_MS;
-/// So long clocks wait that ran out before the start: what ended their matters in time may still lie with a source or platform.
-const CATCH_UP: Duration = Duration::from_secs(900);
 
 /// The task of a running hub.
 pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
     let (mut next_tick, mut has_news, mut reached_on) = (Instant::now(), false, None);
-    let now = clock::millis();
-    let (mut since, wait) = resume(&desk.store, now).await.unwrap_or((now - CHANGED_BEFORE, Duration::ZERO));
-    let clocks_from = Instant::now() + wait;
+    let mut since = last_ran(&desk.store).await.unwrap_or_else(|_| clock::millis()) - CHANGED_BEFORE;
     let failed = |error: Error| {
         tracing::warn!(code = %error.fault().code, "community services are looked at again");
         0
@@ -50,8 +46,7 @@ pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
                 Ok(()) => since = now - CHANGED_LATELY,
                 Err(error) => done += failed(error),
             }
-            let ticked = if Instant::now() >= clocks_from { tick(&desk, now).await } else { reach(&desk, UNREACHED, &[]).await };
-            let mut changed = ticked.unwrap_or_else(failed);
+            let mut changed = tick(&desk, now).await.unwrap_or_else(failed);
             changed += under_way(&desk, &mut reached_on).await.unwrap_or_else(failed);
             (next_tick, has_news) = (Instant::now() + if changed > 0 { Duration::ZERO } else { TICK_EVERY }, false);
             done += changed;
@@ -62,17 +57,11 @@ pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
     }
 }
 
-/// At a start: since when changes of persons are looked for, and how long the clocks wait. The task may have been away for weeks;
-/// it was last known to run when it sent something.
-pub(super) async fn resume(store: &Store, now: i64) -> Result<(i64, Duration), Error> {
+/// The task may have been away for weeks; it was last known to run when it sent something.
+pub(super) async fn last_ran(store: &Store) -> Result<i64, Error> {
     let sent = store.read("SELECT at FROM service_telling WHERE state = 'sent' ORDER BY at DESC LIMIT 1", &[]).await?;
-    let since = sent.first().map_or(now, |row| row.int(0).min(now)) - CHANGED_BEFORE;
-    for (sql, [from, to]) in [(OVERDUE, overdue_at(now)), (SILENT, silent_at(now))] {
-        if !store.read(sql, &[to, from, "".into(), Arg::Int(1)]).await?.is_empty() {
-            return Ok((since, CATCH_UP));
-        }
-    }
-    Ok((since, Duration::ZERO))
+    let now = clock::millis();
+    Ok(sent.first().map_or(now, |row| row.int(0).min(now)))
 }
 
 /// Whether somebody has said something that is not worked on, or must be told something.
@@ -156,8 +145,6 @@ fn case(row: &Row) -> follow::Case {
     }
 }
 
-const SILENT: &str = "SELECT body, ended_at, id FROM service_matter WHERE state IN ('COMPLETED', 'REJECTED') AND ended_at < $1 \
-     AND (ended_at, id) > ($2, $3) ORDER BY ended_at, id LIMIT $4";
 // Each has an index of just those matters, with the same conditions.
 const OVERDUE: &str = "SELECT body, due_on, id FROM service_matter WHERE ended_at = 0 AND escalated_at = 0 AND due_on <> '' \
      AND state <> 'SUSPENDED' AND due_on < $1 AND (due_on, id) > ($2, $3) ORDER BY due_on, id LIMIT $4";
@@ -180,8 +167,12 @@ const UNDER_WAY: &str = "SELECT id, opened_at FROM service_matter m WHERE state 
 /// # Errors
 /// The store fails.
 pub async fn tick(desk: &Desk, now: i64) -> Result<usize, Error> {
-    let overdue = change(desk, OVERDUE, overdue_at(now), |matter| matter.escalate(now)).await;
-    let silent = change(desk, SILENT, silent_at(now), |matter| {
+    let today = clock::iso_date(due::day(now));
+    let overdue = change(desk, OVERDUE, ["".into(), today.as_str().into()], |matter| matter.escalate(now)).await;
+    let sql = "SELECT body, ended_at, id FROM service_matter WHERE state IN ('COMPLETED', 'REJECTED') AND ended_at < $1 \
+               AND (ended_at, id) > ($2, $3) ORDER BY ended_at, id LIMIT $4";
+    let since = now - due::EVALUATION_DAYS * clock::DAY_MS;
+    let silent = change(desk, sql, [Arg::Int(i64::MIN), since.into()], |matter| {
         // A score stays when a rejection is overturned.
         if matter.score == 0 {
             (matter.score, matter.auto) = (5, 1);
@@ -190,16 +181,6 @@ pub async fn tick(desk: &Desk, now: i64) -> Result<usize, Error> {
     })
     .await;
     page::sum([overdue, silent, reach(desk, UNREACHED, &[]).await])
-}
-
-/// Between which last days a matter is overdue at a time.
-fn overdue_at(now: i64) -> [Arg; 2] {
-    ["".into(), clock::iso_date(due::day(now)).into()]
-}
-
-/// Between which ends a matter has waited long enough for its score at a time.
-fn silent_at(now: i64) -> [Arg; 2] {
-    [Arg::Int(i64::MIN), (now - due::EVALUATION_DAYS * clock::DAY_MS).into()]
 }
 
 /// Changes the matters of a statement with body, time and id, between two times.

@@ -470,20 +470,12 @@ fn a_completion_that_is_judged_or_past_its_last_day_stays() {
     }
 }
 
-/// After three weeks without a hub, a matter whose case had ended in time was escalated before its source was read, and a merge
-/// of the first days was never followed.
+/// After three weeks without a hub, a merge of the first days was never followed.
 #[tokio::test]
-async fn a_start_makes_up_for_the_time_in_which_the_task_did_not_run() {
+async fn a_start_knows_when_the_task_last_ran() {
     let dir = tempfile::tempdir().unwrap();
     let desk = desk(dir.path()).await;
     look(&desk, &[("ACCEPTED", 3)]).await;
     desk.store.write("UPDATE service_telling SET state = 'sent', at = $1", &[at(3, 9).into()]).await.unwrap();
-    for (is_completed, day, clocks_wait) in [(false, 4, false), (false, 25, true), (true, 6, false), (true, 25, true)] {
-        if is_completed {
-            let sql = "UPDATE service_matter SET state = 'COMPLETED', ended_at = $1";
-            desk.store.write(sql, &[at(5, 9).into()]).await.unwrap();
-        }
-        let (since, wait) = drive::resume(&desk.store, at(day, 9)).await.unwrap();
-        assert_eq!((since, !wait.is_zero()), (at(3, 9) - 7 * clock::DAY_MS, clocks_wait), "{is_completed} {day}");
-    }
+    assert_eq!(drive::last_ran(&desk.store).await.unwrap(), at(3, 9));
 }
