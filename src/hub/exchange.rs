@@ -52,6 +52,8 @@ pub fn public_key(keys: &Keys, partner: &str) -> String {
 const EVERY: Duration = Duration::from_secs(1);
 /// Longest pause between two looks at all that is open.
 const LONGEST: Duration = Duration::from_secs(5);
+/// So long at most deadlines wait for the first look into the folders: a server that hangs takes a minute for each file.
+const FIRST_LOOK: Duration = Duration::from_secs(300);
 
 /// A mailbox takes no more queries than this before some are fetched.
 const CAPACITY: u32 = 1_000_000;
@@ -110,6 +112,10 @@ pub fn at_address(keys: &Keys, partner: &Partner) -> Result<Option<Arc<dyn Provi
 
 /// Runs until cancelled: a lane for each provider, so that a slow one holds up its own queries only, and the house beside them.
 pub async fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken) {
+    Box::pin(run_within(hub, providers, FIRST_LOOK, cancel)).await;
+}
+
+async fn run_within(hub: Arc<Hub>, providers: Providers, first_look: Duration, cancel: CancellationToken) {
     let (mut lanes, mut folders, books) = (JoinSet::new(), Vec::new(), hub.books());
     for source in books.roll.iter() {
         let provider = providers.get(source.code()).cloned();
@@ -121,25 +127,35 @@ pub async fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken)
         let begin = move |cancel| lane(Arc::clone(&hub), code.clone(), provider.clone(), looked.clone(), cancel);
         lanes.spawn(lasting::run(cancel.clone(), begin));
     }
+    // Nothing ends by its time before the folders are read: what lies there may have come in time, while no hub ran.
+    let (started, mut has_begun) = (Instant::now(), false);
+    let may_begin = || folders.iter().all(CancellationToken::is_cancelled) || started.elapsed() >= first_look;
     while !cancel.is_cancelled() {
         let began = Instant::now();
-        // Nothing ends by its time before the folders are read: what lies there may have come in time, while no hub ran.
-        let is_read = folders.iter().all(CancellationToken::is_cancelled);
-        let reported = if is_read {
-            drive::house(&books, clock::millis()).await.map(drop)
-        } else {
-            report::issue_due(&books).await.map(drop)
-        };
-        if let Err(error) = reported {
+        has_begun = may_begin();
+        if has_begun {
+            house(&books, hub.config.exchange.detail_days).await;
+        } else if let Err(error) = report::issue_due(&books).await {
             tracing::warn!(code = %error.fault().code, "the reports of the exchange are tried again");
-        }
-        if is_read && let Err(error) = report::destroy(&books, clock::millis(), hub.config.exchange.detail_days).await {
-            tracing::warn!(code = %error.fault().code, "details whose time is over are destroyed later");
         }
         // It looks at all that is open: in a night of half a million queries it must not take the store from the lanes.
         clock::pause((began.elapsed() * 3).clamp(EVERY, LONGEST), &cancel).await;
     }
     while lanes.join_next().await.is_some() {}
+    // `serve --once` may be over before a server has been read, each time.
+    if !has_begun && may_begin() {
+        house(&books, hub.config.exchange.detail_days).await;
+    }
+}
+
+/// Ends what is over: authorisations, deadlines, the time of details.
+async fn house(books: &Books, detail_days: u16) {
+    if let Err(error) = drive::house(books, clock::millis()).await {
+        tracing::warn!(code = %error.fault().code, "the reports of the exchange are tried again");
+    }
+    if let Err(error) = report::destroy(books, clock::millis(), detail_days).await {
+        tracing::warn!(code = %error.fault().code, "details whose time is over are destroyed later");
+    }
 }
 
 /// `looked` is cancelled by the end of the first pass, however it ends: a folder that fails must not stop all deadlines.
@@ -239,8 +255,8 @@ mod tests {
     use super::*;
     use crate::plans::govern_keys;
 
-    /// A folder whose listing takes until the token is cancelled.
-    struct Slow(CancellationToken);
+    /// A folder whose listing cancels the first token, and takes until the second is cancelled.
+    struct Slow(CancellationToken, CancellationToken);
 
     #[async_trait]
     impl Provider for Slow {
@@ -264,7 +280,8 @@ mod tests {
         }
 
         async fn list(&self) -> Result<Vec<String>, Fault> {
-            self.0.cancelled().await;
+            self.0.cancel();
+            self.1.cancelled().await;
             Err(Fault::new(NO_BOX, "away"))
         }
 
@@ -290,6 +307,7 @@ mod tests {
     }
 
     /// After three weeks without a hub, reports blamed a bank whose answers had lain in its folder since the second day.
+    /// Then one that hung held the deadlines of all, and a short run never came to them.
     #[tokio::test(flavor = "multi_thread")]
     async fn no_query_runs_out_before_the_first_look_into_the_folders() {
         let dir = tempfile::tempdir().unwrap();
@@ -311,21 +329,31 @@ mod tests {
             "operator": "clerk 1", "as_of": "2017-06-30", "household": "H1", "members": [{ "name": "王建国", "id_number": number }] });
         authorisation::put(&books, &serde_json::from_value(paper).unwrap()).await.unwrap().unwrap();
         request::begin(&books, &serde_json::from_value(asked).unwrap(), "operator").await.unwrap();
-        assert_eq!(books.store.write("UPDATE verification_query SET due_at = 1", &[]).await.unwrap(), 1);
-
-        let (listed, cancel) = (CancellationToken::new(), CancellationToken::new());
-        let folder: Arc<dyn Provider> = Arc::new(Slow(listed.clone()));
-        let role = tokio::spawn(run(Arc::clone(&hub), Providers::from([("CITIC".to_owned(), folder)]), cancel.clone()));
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        assert!(report::newest(&books, "HD1").await.unwrap().is_none());
-        listed.cancel();
-        let began = Instant::now();
-        while report::newest(&books, "HD1").await.unwrap().is_none() {
-            assert!(began.elapsed() < Duration::from_secs(60), "a folder that fails stops no deadline");
-            tokio::time::sleep(Duration::from_millis(50)).await;
+        let state = async || books.store.read("SELECT state FROM verification_query", &[]).await.unwrap()[0].text(0);
+        for (course, first_look) in [("fails", FIRST_LOOK), ("is stopped", FIRST_LOOK), ("hangs", Duration::ZERO)] {
+            assert_eq!(books.store.write("UPDATE verification_query SET state = 'CREATED', due_at = 1", &[]).await.unwrap(), 1);
+            let (asked, listed, cancel) = (CancellationToken::new(), CancellationToken::new(), CancellationToken::new());
+            let folder: Arc<dyn Provider> = Arc::new(Slow(asked.clone(), listed.clone()));
+            let providers = Providers::from([("CITIC".to_owned(), folder)]);
+            let role = tokio::spawn(run_within(Arc::clone(&hub), providers, first_look, cancel.clone()));
+            asked.cancelled().await;
+            if course != "hangs" {
+                tokio::time::sleep(Duration::from_millis(300)).await;
+                assert_eq!(state().await, "CREATED", "{course}");
+                if course == "is stopped" {
+                    cancel.cancel();
+                }
+                listed.cancel();
+            }
+            let began = Instant::now();
+            while state().await != "EXPIRED" {
+                assert!(began.elapsed() < Duration::from_secs(60), "{course}");
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+            cancel.cancel();
+            listed.cancel();
+            role.await.unwrap();
         }
-        cancel.cancel();
-        role.await.unwrap();
         hub.bus.close().await;
     }
 

@@ -53,7 +53,7 @@ pub struct Counts {
     pub refused: usize,
 }
 
-/// One pass at a moment. Providers are asked side by side: a slow one holds up its own queries only.
+/// One pass at a moment. All folders are read, then all providers asked, each side by side.
 pub async fn pass(books: &Books, agreements: &Agreements, providers: &Providers, now: i64) -> Result<Done, Error> {
     let (mut hearing, mut asking) = (Vec::new(), Vec::new());
     for source in books.roll.iter() {
