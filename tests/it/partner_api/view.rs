@@ -122,6 +122,8 @@ async fn is_listed_by_the_time_of_its_report(side: &Side) {
         assert_eq!(listed().await[0]["request_no"], number, "{issued}");
     }
     assert_eq!(side.signed("GET", "/v1/requests?reported_from=today", "", &[]).send().await.1["pointer"], "/query/reported_from");
+    let refused = side.signed("GET", "/v1/requests?reported=today", "", &[]).send().await.1;
+    assert_eq!(refused["detail"], "unknown parameter; known: after, limit, from, to and reported_from");
 }
 
 /// The event names the province alone, so both routes showed a query whatever division had asked. The request is moved out of the

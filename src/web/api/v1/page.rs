@@ -32,30 +32,28 @@ impl Page {
 
 /// Reads `limit`, `after`, `from` and `to`.
 pub fn page(query: Option<&str>) -> Result<Page, Problem> {
+    page_of(parameters(query), "after, limit, from and to")
+}
+
+/// As [`page`], with one parameter more.
+pub fn page_and(query: Option<&str>, name: &str) -> Result<(Page, Option<String>), Problem> {
+    let (mut own, rest): (Vec<_>, Vec<_>) = parameters(query).into_iter().partition(|(key, _)| key == name);
+    Ok((page_of(rest, &format!("after, limit, from, to and {name}"))?, own.pop().map(|(_, value)| value)))
+}
+
+/// `known` is told to who gives another name.
+fn page_of(given: Vec<(String, String)>, known: &str) -> Result<Page, Problem> {
     let mut page = Page { limit: USUAL, ..Page::default() };
-    for (name, value) in parameters(query) {
+    for (name, value) in given {
         match name.as_str() {
             "limit" => page.limit = limit(&value)?,
             "after" => page.after = Some(place(&value)?),
             "from" => page.from = Some(moment_in_query(&value).ok_or_else(|| wrong("from"))?),
             "to" => page.to = Some(moment_in_query(&value).ok_or_else(|| wrong("to"))?),
-            _ => return Err(unknown("after, limit, from and to")),
+            _ => return Err(unknown(known)),
         }
     }
     Ok(page)
-}
-
-/// As [`page`], with one parameter more.
-pub fn page_and(query: Option<&str>, name: &str) -> Result<(Page, Option<String>), Problem> {
-    let (mut own, mut rest) = (None, url::form_urlencoded::Serializer::new(String::new()));
-    for (key, value) in parameters(query) {
-        if key == name {
-            own = Some(value);
-        } else {
-            rest.append_pair(&key, &value);
-        }
-    }
-    Ok((page(Some(&rest.finish()))?, own))
 }
 
 /// Reads `limit` and `after` of a list inside an answer. Other names are passed over, as its route has always done.
