@@ -32,6 +32,9 @@ SELECT CAST("RV" AS TEXT) FROM "dibao"."T_HJXX" source WHERE source."RV" IS NOT 
 SELECT CAST(COUNT(*) AS TEXT) FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" IS NULL OR source."MOD_TIME" > CAST($1 AS timestamp without time zone);
 -- 2017-07-03 09:00:00
 
+SELECT CAST("ID" AS TEXT), CAST("MOD_TIME" AS TEXT), CAST("JE" AS TEXT), CAST("RV" AS TEXT) FROM "dibao"."T_HJXX" source WHERE (source."MOD_TIME" IS NULL OR (source."MOD_TIME" >= CAST($1 AS timestamp without time zone) AND (source."MOD_TIME" > CAST($2 AS timestamp without time zone) OR (source."MOD_TIME" = CAST($3 AS timestamp without time zone) AND (source."ID" > CAST($4 AS character varying) OR source."ID" IS NULL))))) AND (source."ID" > CAST($5 AS character varying) OR source."ID" IS NULL) ORDER BY source."ID" LIMIT 512;
+-- 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 7 | 7
+
 SELECT CAST("ID" AS TEXT), CAST("MOD_TIME" AS TEXT), CAST("JE" AS TEXT), CAST("RV" AS TEXT) FROM "dibao"."T_HJXX" source WHERE (source."ID" IN (CAST($1 AS character varying), CAST($2 AS character varying))) ORDER BY source."ID" LIMIT 20000;
 -- 7 | 8
 

@@ -24,6 +24,9 @@ SELECT TOP 1 [RV] FROM [dibao].[T_HJXX] source WHERE source.[RV] IS NOT NULL ORD
 SELECT CAST(COUNT(*) AS VARCHAR(20)) FROM [dibao].[T_HJXX] source WHERE source.[MOD_TIME] IS NULL OR source.[MOD_TIME] > CONVERT(datetime, ?, 121);
 -- 2017-07-03 09:00:00
 
+SELECT TOP 512 [ID], CONVERT(VARCHAR(40), [MOD_TIME], 121), CONVERT(VARCHAR(40), [JE], 2), [RV] FROM [dibao].[T_HJXX] source WHERE (source.[MOD_TIME] IS NULL OR (source.[MOD_TIME] >= CONVERT(datetime, ?, 121) AND (source.[MOD_TIME] > CONVERT(datetime, ?, 121) OR (source.[MOD_TIME] = CONVERT(datetime, ?, 121) AND source.[ID] > CONVERT(VARCHAR(4000), ?))))) AND source.[ID] > CONVERT(VARCHAR(4000), ?) ORDER BY source.[ID];
+-- 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 7 | 7
+
 SELECT TOP 20000 [ID], CONVERT(VARCHAR(40), [MOD_TIME], 121), CONVERT(VARCHAR(40), [JE], 2), [RV] FROM [dibao].[T_HJXX] source WHERE (source.[ID] IN (CONVERT(VARCHAR(4000), ?), CONVERT(VARCHAR(4000), ?))) ORDER BY source.[ID];
 -- 7 | 8
 

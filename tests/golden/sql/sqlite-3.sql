@@ -26,6 +26,9 @@ SELECT source."RV" FROM "dibao"."T_HJXX" source WHERE source."RV" IS NOT NULL OR
 SELECT CAST(COUNT(*) AS TEXT) FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" IS NULL OR source."MOD_TIME" > $1;
 -- 2017-07-03 09:00:00
 
+SELECT source."ID", source."MOD_TIME", source."JE", source."RV" FROM "dibao"."T_HJXX" source WHERE (source."MOD_TIME" IS NULL OR (source."MOD_TIME" >= $1 AND (source."MOD_TIME" > $2 OR (source."MOD_TIME" = $3 AND source."ID" > $4)))) AND source."ID" > $5 ORDER BY source."ID" LIMIT 512;
+-- 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 7 | 7
+
 SELECT source."ID", source."MOD_TIME", source."JE", source."RV" FROM "dibao"."T_HJXX" source WHERE (source."ID" IN ($1, $2)) ORDER BY source."ID" LIMIT 20000;
 -- 7 | 8
 

@@ -16,6 +16,9 @@ SELECT "RV" FROM "dibao"."T_HJXX" source WHERE source."RV" IS NOT NULL ORDER BY 
 SELECT CAST(COUNT(*) AS VARCHAR(20)) FROM "dibao"."T_HJXX" source WHERE source."MOD_TIME" IS NULL OR source."MOD_TIME" > CAST(? AS TIMESTAMP);
 -- 2017-07-03 09:00:00
 
+SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source WHERE (source."MOD_TIME" IS NULL OR (source."MOD_TIME" >= CAST(? AS TIMESTAMP) AND (source."MOD_TIME" > CAST(? AS TIMESTAMP) OR (source."MOD_TIME" = CAST(? AS TIMESTAMP) AND (source."ID" > ? OR source."ID" IS NULL))))) AND (source."ID" > ? OR source."ID" IS NULL) ORDER BY source."ID" FETCH FIRST 512 ROWS ONLY;
+-- 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 2017-07-03 09:00:00 | 7 | 7
+
 SELECT "ID", "MOD_TIME", "JE", "RV" FROM "dibao"."T_HJXX" source WHERE (source."ID" IN (?, ?)) ORDER BY source."ID" FETCH FIRST 20000 ROWS ONLY;
 -- 7 | 8
 

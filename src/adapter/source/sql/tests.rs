@@ -49,6 +49,7 @@ fn statements(dialect: Dialect, version: &str, kinds: [&str; 4]) -> Vec<Query> {
     all.push(query::page(&table, ("RV", false), &key, &counted, None, 512));
     all.push(query::greatest(&table, "RV"));
     all.push(query::unreadable(&table, "MOD_TIME", Some(&time), false));
+    all.push(query::rest(&table, ("MOD_TIME", false), &key, &after, &["7".to_owned()], 512));
     all.push(query::children(&table, "ID", &["7".into(), "8".into()], 20_000));
     all.extend(spoken.settled().map(plain));
     if spoken == Dialect::Generic {
