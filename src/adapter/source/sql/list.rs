@@ -4,13 +4,14 @@
 //! beyond the end of the pages. They are asked for last, since a row may become such a one while the list is read.
 
 use super::{
-    SqlSource,
+    SqlSource, UNREADABLE_WATERMARK,
     edge::{cursor_key, stuck},
     place::Place,
     query,
     table::Table,
 };
-use crate::source::{Batch, Error};
+use crate::source::{BadRow, Batch, Error};
+use base::{clock, error::Fault};
 
 impl SqlSource {
     /// One page of a list; true when more wait. It neither looks back nor follows children: every row has its turn.
@@ -18,6 +19,24 @@ impl SqlSource {
         if place.rest.is_none() && self.bound(table, place).await? && self.page(table, place, batch, max).await? {
             return Ok(true);
         }
+        let why = match self.rest(table, place, batch, max).await {
+            Ok(more) => return Ok(more),
+            Err(Error::Unreachable(why) | Error::Refused(why)) => why,
+        };
+        // A database that is away is waited for. In one that answers, each try would go through the whole table and fail again, and no
+        // later reading of the system would begin: the list ends, and a bad row holds its deletions.
+        self.connection.table(&self.name).await?;
+        let message = format!("rows without a usable watermark could not be listed, and count as gone: {}", why.message);
+        let hint = "put an index on the watermark; release no held load before the source system is known to have no such rows";
+        let fault = Fault::new(UNREADABLE_WATERMARK, message).in_file(self.name.clone()).hint(hint);
+        let origin = format!("unlisted/{}", clock::iso_date(clock::today()));
+        batch.bad.push(BadRow { object: self.object.clone(), origin, faults: vec![fault], raw: String::new() });
+        Ok(false)
+    }
+
+    /// The next keys of rows that no page has shown; true when more wait. Not those of all rows: one that was read must lose the records
+    /// that it does not give any more.
+    async fn rest(&self, table: &Table, place: &mut Place, batch: &mut Batch, max: usize) -> Result<bool, Error> {
         let keys = table.clone().reduce(&self.key, std::slice::from_ref(&self.watermark))?;
         let (watermark, after) = ((self.watermark.as_str(), self.has_text_times(table)), place.rest.take().unwrap_or_default());
         let query = query::rest(&keys, watermark, &self.key, &place.cursor, &after, max);
@@ -37,7 +56,7 @@ impl SqlSource {
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::super::{Upper, tests::source_on, text};
+    use super::super::{UNREADABLE_WATERMARK, Upper, tests::source_on, text};
     use crate::source::{Position, Source};
 
     /// Such rows were taken for gone: a release deleted their records, and those that changed during the list were not even held.
@@ -61,7 +80,7 @@ mod tests {
             let (mut rows, mut keys) = (BTreeSet::new(), BTreeSet::new());
             while more {
                 let batch = source.read(&position, 2).await.unwrap();
-                assert!(batch.bad.is_empty(), "nothing holds the deletions");
+                assert!(batch.bad.is_empty(), "they are not counted");
                 rows.extend(batch.rows.iter().map(|row| text(&row.data, "ID")));
                 keys.extend(batch.present.iter().map(|row| text(row, "ID")));
                 (position, more) = (batch.next, batch.more);
@@ -69,5 +88,19 @@ mod tests {
             }
             assert_eq!([rows, keys].map(|ids| ids.into_iter().collect::<Vec<_>>().join(",")), [read, present]);
         }
+    }
+
+    /// The list was tried for ever, and every later reading of its system waited behind it.
+    #[tokio::test]
+    async fn a_list_whose_other_rows_are_not_told_ends_and_is_held() {
+        // The view fails at the row that no page has.
+        let make = "CREATE TABLE u (ID INTEGER, T TEXT); CREATE VIEW t AS SELECT abs(ID) AS ID, T FROM u; \
+                    INSERT INTO u VALUES (1, '2017-07-03 09:00:00'), (-9223372036854775807 - 1, NULL)";
+        let folder = tempfile::tempdir().unwrap();
+        let (mut source, _database) = source_on(folder.path(), make, "timestamp").await;
+        source.begin_list();
+        let batch = source.read(&Position::default(), 2).await.unwrap();
+        assert_eq!((batch.rows.len(), batch.bad.len(), batch.more), (1, 1, false));
+        assert_eq!(batch.bad[0].faults[0].code, UNREADABLE_WATERMARK);
     }
 }
