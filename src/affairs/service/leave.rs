@@ -36,6 +36,7 @@ pub(super) fn begin_anew(work: &mut Work<'_>, id: &str) {
 }
 
 /// A link that was derived from the citizen ends when there are two: one would hear the other's result, and get none.
+/// So it does when an answer is told that is older than the first request, as in a history that is read late.
 pub(super) fn part(work: &mut Work<'_>, id: &str) {
     let matter = work.requests.get(id).and_then(|request| work.matters.get(&request.matter));
     let Some(matter) = matter.filter(|matter| matter.is_open()) else { return };
@@ -43,10 +44,16 @@ pub(super) fn part(work: &mut Work<'_>, id: &str) {
     // A matter that has yet to hear whose it is would draw them back.
     let is_heard = |first: &Request| !first.person.is_empty() && (first.object_id == id || first.person == matter.person);
     let Some(first) = all.iter().find(|one| one.link == FIRST && is_heard(one)) else { return };
-    let is_anothers = |one: &&Request| one.link == DERIVED && !one.person.is_empty() && one.person != first.person;
-    let loose = all.iter().copied().filter(is_anothers).filter(|one| !all.iter().any(|other| are_stated(one, other)));
+    let is_apart = |one: &&Request| {
+        one.link == DERIVED && (!one.person.is_empty() && one.person != first.person || one.is_answered_before(first))
+    };
+    let loose = all.iter().copied().filter(is_apart).filter(|one| !all.iter().any(|other| are_stated(one, other)));
     for request in loose.cloned().collect::<Vec<_>>() {
         take_out(work, &request, FIRST, SYSTEM, String::new());
+        // Left with the day of the one that goes, the matter would be drawn into that one's by its next version.
+        if let Some(at) = work.requests_of(&request.matter).first().map(|left| left.first_at) {
+            work.matters.entry(request.matter).and_modify(|old| old.opened_at = at);
+        }
     }
 }
 

@@ -153,9 +153,14 @@ fn derived(work: &Work<'_>, request: &Request) -> Option<String> {
         let then = (matter.is_open() || done && matter.ended_at >= request.first_at) && is_near(matter, request);
         // An answer is none to what was asked after it.
         let is_later = had.is_some_and(|had| !had.is_open() && had.ended_at < matter.opened_at);
+        let is_asked_anew =
+            || work.requests_of(&matter.id).into_iter().any(|one| one.link == FIRST && request.is_answered_before(one));
         let apart = matter.apart == 1 || matter.state == JOINED || is_later;
         let others = || work.requests_of(&matter.id).into_iter().map(|one| work.platform(one)).collect::<Vec<_>>();
-        same && then && !apart && !others().iter().any(|one| *one == platform || !request.matter.is_empty() && own.contains(one))
+        same && then
+            && !apart
+            && !is_asked_anew()
+            && !others().iter().any(|one| *one == platform || !request.matter.is_empty() && own.contains(one))
     };
     let found = work.matters.values().filter(fits).min_by_key(|matter| (matter.opened_at, matter.id.clone()))?;
     Some(found.id.clone())

@@ -33,6 +33,8 @@ pub(super) struct Request {
     pub words: String,
     /// Its platform has said more since.
     pub is_overtaken: bool,
+    /// Since when its platform calls it answered, by all versions that the store has; 0 if it does not.
+    pub answered_at: i64,
 }
 
 /// The person is read under today's key and kept under that of its event: a merge may be taken back.
@@ -42,7 +44,7 @@ const COLUMNS: &str = "SELECT r.object_id, r.system, r.request_no, r.origin_no, 
 
 impl Request {
     fn of(row: &Row) -> Self {
-        Self {
+        let request = Self {
             object_id: row.text(0),
             system: row.text(1),
             request_no: row.text(2),
@@ -63,7 +65,27 @@ impl Request {
             news: row.int(17),
             words: row.text(18),
             is_overtaken: false,
+            answered_at: 0,
+        };
+        let earlier = request.earlier();
+        let answered_at = earlier.iter().chain([&request]).rev().map_while(Self::answer).min().unwrap_or(0);
+        Self { answered_at, ..request }
+    }
+
+    /// The time of the answer, if this version tells of one.
+    fn answer(&self) -> Option<i64> {
+        match self.status.as_str() {
+            "EVALUATED" if self.completed_at > 0 => Some(self.completed_at),
+            "COMPLETED" | "REJECTED" | "EVALUATED" => Some(self.said_at),
+            _ => None,
         }
+    }
+
+    /// Whether it had its answer before the other was asked: then the citizen has asked anew. One that is known by its end alone
+    /// may have been asked at any time: two platforms close one matter on different days.
+    pub fn is_answered_before(&self, other: &Self) -> bool {
+        let asked_at = if other.answered_at > 0 { other.accepted_at.min(other.first_at) } else { other.first_at };
+        self.answered_at > 0 && self.answered_at < asked_at
     }
 
     /// The part of its words that is about earlier versions.

@@ -1,4 +1,5 @@
 mod courses;
+mod histories;
 
 use std::path::Path;
 

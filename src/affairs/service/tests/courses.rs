@@ -12,7 +12,7 @@ use base::{
 };
 
 /// The platform says states of one request, each on a day of July; then the hub looks at what is news.
-async fn look(desk: &Desk, words: &[(&str, u8)]) -> Matter {
+pub(super) async fn look(desk: &Desk, words: &[(&str, u8)]) -> Matter {
     look_at(desk, ("SQ1", "02001"), words).await
 }
 
@@ -26,7 +26,7 @@ async fn look_at(desk: &Desk, (number, item): (&str, &str), words: &[(&str, u8)]
 }
 
 /// A system says a state of a citizen's request on a day of July, or that it is `deleted`. Scores differ by the day.
-fn version(system: &str, (number, item): (&str, &str), person: &str, (status, day): (&str, u8)) -> Event {
+pub(super) fn version(system: &str, (number, item): (&str, &str), person: &str, (status, day): (&str, u8)) -> Event {
     let time = clock::rfc3339_of(at(day, 9));
     let record = json!({ "request_no": number, "item_code": item, "division_code": "220171001001", "status": status,
         "applicant_key": person, "accepted_at": (status == "ACCEPTED").then_some(&time),
@@ -41,7 +41,7 @@ async fn note(desk: &Desk, event: &Event) {
     note_all(desk, std::slice::from_ref(event)).await;
 }
 
-async fn note_all(desk: &Desk, events: &[Event]) {
+pub(super) async fn note_all(desk: &Desk, events: &[Event]) {
     let mut tx = desk.store.begin().await.unwrap();
     news::note(&mut tx, &desk.keys, events.iter()).await.unwrap();
     tx.commit().await.unwrap();

@@ -1,0 +1,44 @@
+//! The history of one platform is read after what another one has said since.
+
+use super::{
+    courses::{look, note_all, version},
+    desk,
+};
+use crate::service::{list, matter::Matter};
+
+/// The matters of a request of the community platform and of one of a hall, whose states are read later, so many for each look.
+async fn read_late(first: &[(&str, u8)], late: &[(&str, u8)], batch: usize) -> (Matter, Matter) {
+    let dir = tempfile::tempdir().unwrap();
+    let desk = desk(dir.path()).await;
+    let mut matter = look(&desk, first).await;
+    for words in late.chunks(batch) {
+        let events: Vec<_> = words.iter().map(|&word| version("assist-hall", ("H1", "02001"), "p1", word)).collect();
+        note_all(&desk, &events).await;
+        matter = look(&desk, &[]).await;
+    }
+    let other = list::one(&desk.store, "H1").await.unwrap();
+    (matter, other)
+}
+
+/// The rejection of a hall ended what the citizen had asked for anew since.
+#[tokio::test]
+async fn an_earlier_answer_that_is_read_later_ends_no_new_request() {
+    let steps = [("ACCEPTED", 3), ("REJECTED", 5), ("EVALUATED", 22), ("EVALUATED", 23)];
+    for (first, late, batch, expected) in [
+        (vec![("ACCEPTED", 20)], &steps[1..2], 1, ("DISPATCHED", "REJECTED")),
+        (vec![("ACCEPTED", 20)], &steps[..], 1, ("DISPATCHED", "EVALUATED")),
+        // Nor does the old acceptance start its clock.
+        (vec![("SUBMITTED", 20)], &steps[..], 4, ("SUBMITTED", "EVALUATED")),
+        (vec![("ACCEPTED", 20), ("COMPLETED", 21)], &steps[1..2], 1, ("COMPLETED", "REJECTED")),
+    ] {
+        let (new, old) = read_late(&first, late, batch).await;
+        assert_eq!((new.state.as_str(), old.state.as_str()), expected, "{first:?} {late:?}");
+    }
+}
+
+/// The first that is heard of a request need not be the day on which it was asked.
+#[tokio::test]
+async fn what_two_platforms_close_on_different_days_is_one_matter() {
+    let (one, other) = read_late(&[("COMPLETED", 6)], &[("COMPLETED", 5)], 1).await;
+    assert_eq!(one.id, other.id);
+}
