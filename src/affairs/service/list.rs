@@ -93,12 +93,7 @@ pub struct Filter {
 /// # Errors
 /// The store fails.
 pub async fn list(store: &Store, filter: &Filter) -> Result<Vec<Matter>, Error> {
-    let sql = "SELECT body FROM service_matter WHERE ($2 = '' OR dept = $2) AND ($3 = '' AND state <> 'JOINED' OR state = $3 OR $3 = 'open' AND ended_at = 0) \
-               AND substr(division, 1, length($4)) = $4 \
-               AND ($5 = '' OR ended_at = 0 AND (state <> 'SUSPENDED' OR escalated_at > 0) AND due_on <> '' AND due_on < $5) \
-               AND ($6 = '' OR ended_at = 0 AND (partner = '' AND (state IN ('ACCEPTED', 'DISPATCHED') OR body LIKE $7) \
-               OR partner <> '' AND $8 <> '' AND partner NOT IN (SELECT value ->> 0 FROM {rows}))) \
-               ORDER BY CASE WHEN ended_at = 0 THEN 0 ELSE 1 END, due_on, opened_at, id LIMIT $9";
+    let sql = listing(&filter.state);
     let flag = |set: bool| if set { clock::iso_date(clock::today()) } else { String::new() };
     let args: [Arg; 9] = [
         Arg::rows(filter.partners.iter().flatten()),
@@ -111,7 +106,25 @@ pub async fn list(store: &Store, filter: &Filter) -> Result<Vec<Matter>, Error> 
         flag(filter.partners.is_some()).into(),
         filter.limit.into(),
     ];
-    Ok(store.read(sql, &args).await?.iter().filter_map(matter).collect())
+    Ok(store.read(&sql, &args).await?.iter().filter_map(matter).collect())
+}
+
+/// The statement of [`list`].
+fn listing(state: &str) -> String {
+    let (open, order) = if state == "open" {
+        // In the words of the index `service_matter_open`.
+        ("COALESCE(ended_at = 0, FALSE) AND", "")
+    } else {
+        ("", "CASE WHEN ended_at = 0 THEN 0 ELSE 1 END,")
+    };
+    format!(
+        "SELECT body FROM service_matter WHERE {open} ($2 = '' OR dept = $2) \
+         AND ($3 = '' AND state <> 'JOINED' OR state = $3 OR $3 = 'open') AND substr(division, 1, length($4)) = $4 \
+         AND ($5 = '' OR ended_at = 0 AND (state <> 'SUSPENDED' OR escalated_at > 0) AND due_on <> '' AND due_on < $5) \
+         AND ($6 = '' OR ended_at = 0 AND (partner = '' AND (state IN ('ACCEPTED', 'DISPATCHED') OR body LIKE $7) \
+         OR partner <> '' AND $8 <> '' AND partner NOT IN (SELECT value ->> 0 FROM {{rows}}))) \
+         ORDER BY {order} due_on, opened_at, id LIMIT $9"
+    )
 }
 
 /// The matters of a department's partner after a place, oldest first.
@@ -229,4 +242,18 @@ pub fn is_agreed(desk: &Desk, partner: &str, matter: &Matter) -> bool {
 pub fn agreed_result(desk: &Desk, partner: &str, matter: &Matter) -> Result<Option<(Value, DeliveryId)>, Error> {
     let copy = super::telling::agreed(desk, partner, matter, super::telling::result(&desk.keys, matter)?);
     Ok(copy.and_then(|mut copy| Some((copy.event.data.record.get_mut("result")?.take(), copy.delivery))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// They were looked for among those of all years.
+    #[tokio::test]
+    async fn open_matters_are_listed_by_their_index() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let plan = store.read(&format!("EXPLAIN QUERY PLAN {}", listing("open")), &[]).await.unwrap();
+        assert!(plan.iter().any(|step| step.str(3).ends_with("service_matter_open")));
+    }
 }

@@ -104,21 +104,27 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
 /// Some requests of a division, each with how many of its queries there are, are answered, and are over their time without an answer.
 /// Nobody is late with what the hub has never sent.
 async fn households(store: &Store, division: &str, places: Range<usize>) -> Result<Vec<store::Row>, Error> {
+    let sql = page_of(division, &places);
+    store.read(&sql, &[division.into(), clock::millis().into(), NOT_SENT.to_string().into()]).await
+}
+
+/// The statement for them, in the words of the indexes `verification_list` and `verification_county`.
+fn page_of(division: &str, places: &Range<usize>) -> String {
     // What is open first, and of that what has waited longest; then the newest.
     let order = "ORDER BY v.state <> 'OPEN', CASE WHEN v.state = 'OPEN' THEN v.at ELSE -v.at END, v.request_no";
-    let sql = format!(
+    let county = if division.len() < "220101".len() { "" } else { "substr(division, 1, 6) = substr($1, 1, 6) AND" };
+    format!(
         "SELECT v.request_no, v.members, v.division, v.state, v.at, COUNT(q.query_no), \
          CAST(SUM(CASE WHEN q.state = 'ANSWERED' THEN 1 ELSE 0 END) AS BIGINT), \
          CAST(SUM(CASE WHEN q.state = 'EXPIRED' AND q.fault <> $3 \
          OR q.state IN {WAITS} AND q.attempts > 0 AND q.due_at < $2 THEN 1 ELSE 0 END) AS BIGINT) \
          FROM (SELECT request_no, members, division, state, at FROM verification v \
-         WHERE substr(division, 1, length($1)) = $1 {order} LIMIT {} OFFSET {}) v \
+         WHERE {county} COALESCE(substr(division, 1, length($1)) = $1, FALSE) {order} LIMIT {} OFFSET {}) v \
          LEFT JOIN verification_query q ON q.request_no = v.request_no AND {NEWEST} \
          GROUP BY v.request_no, v.members, v.division, v.state, v.at {order}",
         places.len(),
         places.start
-    );
-    store.read(&sql, &[division.into(), clock::millis().into(), NOT_SENT.to_string().into()]).await
+    )
 }
 
 fn state(lang: Lang, state: &str) -> &'static str {
@@ -200,6 +206,17 @@ mod tests {
             store.write(sql, &[now.into(), fault.into(), attempts.into()]).await.unwrap();
             assert_eq!(households(&store, "220102", 0..10).await.unwrap()[0].int(7), late, "{now}");
             assert_eq!(asked(&store, "HD1").await.unwrap()["ABC"].cell(Lang::En).text, shown);
+        }
+    }
+
+    /// Each view sorted the requests of all years.
+    #[tokio::test]
+    async fn a_page_is_read_in_the_order_of_an_index() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        for (division, by) in [("", "verification_list"), ("220102", "verification_county (<expr>=?)")] {
+            let plan = store.read(&format!("EXPLAIN QUERY PLAN {}", page_of(division, &(0..50))), &[]).await.unwrap();
+            assert!(plan.iter().any(|step| step.str(3).ends_with(by)), "{by}");
         }
     }
 }
