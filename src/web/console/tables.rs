@@ -89,6 +89,11 @@ pub(super) struct Asked<'a> {
 }
 
 impl Asked<'_> {
+    /// How far a table of all years is counted: beyond the rows of a file, and further as its pages are turned.
+    pub fn horizon(&self) -> usize {
+        self.page.saturating_mul(ROWS).saturating_add(MOST_FILE + 1)
+    }
+
     /// Which of so many rows are shown; of a file the first ones.
     pub fn places(&self, rows: usize) -> Range<usize> {
         if self.file {
@@ -185,7 +190,7 @@ fn tools(viewer: &Viewer, table: &mut Table, wish: &Wish, many: bool) {
         sorted: wish.column.map(|column| (column, wish.down)),
         before: turn(page.checked_sub(1)),
         after: turn(Some(page + 1).filter(|next| *next < pages)),
-        count: count(lang, rows, page, pages),
+        count: if table.has_more { uncounted(lang, page) } else { count(lang, rows, page, pages) },
         csv: link(&sorted, &down, 0, "csv"),
         xlsx: link(&sorted, &down, 0, "xlsx"),
         search: many,
@@ -207,6 +212,15 @@ fn count(lang: Lang, rows: usize, page: usize, pages: usize) -> String {
         Lang::En if rows > MOST_FILE => format!("{all} rows, page {page} of {pages}; a file has the first {most}"),
         Lang::En if pages > 1 => format!("{all} rows, page {page} of {pages}"),
         Lang::En => format!("{all} rows"),
+    }
+}
+
+/// The same of a table that goes on behind its [horizon](Asked::horizon).
+fn uncounted(lang: Lang, page: usize) -> String {
+    let (most, page) = (thousands_of(MOST_FILE), page + 1);
+    match lang {
+        Lang::Zh => format!("超过 {most} 条，第 {page} 页，导出限前 {most} 条"),
+        Lang::En => format!("More than {most} rows, page {page}; a file has the first {most}"),
     }
 }
 
@@ -250,6 +264,8 @@ mod tests {
         assert_eq!(wish(0).of(1).places(0), 0..0);
         assert_eq!((wish(9).of(1).column, wish(9).of(1).find), (Some(4), "王"));
         assert_eq!((wish(9).of(0), wish(9).of(0).places(120)), (Asked::default(), 0..50), "another table of the page");
+        let far = wish(7_000);
+        assert_eq!(far.of(1).places(far.of(1).horizon()), 350_000..350_050, "every page is within its horizon");
         let file = Wish { file: "csv".to_owned(), ..wish(2) };
         assert_eq!((file.of(1).places(120), file.of(1).places(60_000), file.of(0).places(120)), (0..120, 0..50_000, 0..50));
     }

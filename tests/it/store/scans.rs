@@ -23,7 +23,6 @@ const WHOLE: &[(&str, &str)] = &[
     ("lake/missing.rs", "lake_batch"),
     ("store/facts/alert.rs", "alert"),
     ("web/api/status.rs", "dead"),
-    ("web/console/pages/checks.rs", "verification"),
     // At a start, in a verification.
     ("people/identity/prepare.rs", "statement_moved"),
     ("store/ledger/verify.rs", "ledger_checkpoint receipt"),

@@ -13,7 +13,10 @@ use super::super::{
     words::Lang,
 };
 use affairs::exchange::{NOT_SENT, Subject};
-use base::{clock, domain::text::mask};
+use base::{
+    clock,
+    domain::{division::range, text::mask},
+};
 use store::{Error, Store};
 
 /// Rows that are searched and sorted.
@@ -127,6 +130,15 @@ fn page_of(division: &str, places: &Range<usize>) -> String {
     )
 }
 
+/// How many requests a division has, up to so many.
+async fn counted(store: &Store, division: &str, most: usize) -> Result<usize, Error> {
+    let sql = "SELECT COUNT(*) FROM (SELECT 1 FROM verification WHERE substr(division, 1, 6) BETWEEN substr($1, 1, 6) AND substr($2, 1, 6) \
+               AND COALESCE(division BETWEEN $1 AND $2, FALSE) LIMIT $3) AS counted";
+    let [first, last] = range(division);
+    let rows = store.read(sql, &[first.into(), last.into(), i64::try_from(most).unwrap_or(i64::MAX).into()]).await?;
+    Ok(rows.first().map_or(0, |row| usize::try_from(row.int(0)).unwrap_or_default()))
+}
+
 fn state(lang: Lang, state: &str) -> &'static str {
     match state {
         "OPEN" => lang.t("核对中", "under way"),
@@ -139,9 +151,7 @@ fn state(lang: Lang, state: &str) -> &'static str {
 async fn all(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     let (lang, store) = (viewer.lang, &console.hub.store);
     let asked = viewer.wish.of(0);
-    let sql = "SELECT COUNT(*) FROM verification WHERE substr(division, 1, length($1)) = $1";
-    let count = store.read(sql, &[viewer.division.as_str().into()]).await?.first().map_or(0, |row| row.int(0));
-    let count = usize::try_from(count).unwrap_or_default();
+    let count = counted(store, &viewer.division, asked.horizon()).await?;
     let is_arranged = asked.column.is_some() || !asked.find.is_empty();
     let places = if is_arranged { 0..count.min(MOST) } else { asked.places(count) };
     let rows = households(store, &viewer.division, places).await?;
@@ -169,7 +179,7 @@ async fn all(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     }
     let heads: Vec<&str> = heads.split('|').collect();
     let page = page.table_or(lang.t("每户一行", "A row each"), &heads, rows.iter().map(row).collect(), none);
-    Ok(if is_arranged || asked.file { page } else { page.of(Some(count), &[], finds) })
+    Ok(if is_arranged || asked.file { page } else { page.of(Some(count), &[], finds).or_more(count == asked.horizon()) })
 }
 
 #[cfg(test)]
@@ -189,6 +199,11 @@ mod tests {
         let queries = [("1", "ABC", "EXPIRED", 0_i64), ("2", "ICBC", "EXPIRED", 0), ("3", "ICBC", "ANSWERED", 1)];
         for (number, bank, ended, turn) in queries {
             store.write(sql, &[number.into(), bank.into(), ended.into(), turn.into()]).await.unwrap();
+        }
+        for (division, most, count) in
+            [("", 9, 1), ("2201", 9, 1), ("220102", 9, 1), ("220102001", 9, 0), ("2202", 9, 0), ("", 0, 0)]
+        {
+            assert_eq!(counted(&store, division, most).await.unwrap(), count, "{division}");
         }
         let rows = households(&store, "220102", 0..10).await.unwrap();
         assert_eq!(state(Lang::En, rows[0].str(3)), "reported, details destroyed");

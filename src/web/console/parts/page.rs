@@ -92,6 +92,14 @@ impl Page {
         self
     }
 
+    /// Whether the store has stopped counting the rows of the last table.
+    pub fn or_more(mut self, has_more: bool) -> Self {
+        if let Some(Part::Table(table)) = self.parts.last_mut() {
+            table.has_more = has_more;
+        }
+        self
+    }
+
     /// Says below the last table that it is perhaps not whole, if it has as many rows as were asked of the store.
     pub fn cut_at(self, lang: Lang, most: i64) -> Self {
         let rows = if let Some(Part::Table(table)) = self.parts.last() { table.rows.len() } else { 0 };

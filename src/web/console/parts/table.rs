@@ -15,6 +15,8 @@ pub(in super::super) struct Table {
     pub tools: Option<Box<Tools>>,
     /// Rows of the whole table, where only those of the wanted page were made.
     pub of: Option<usize>,
+    /// It was counted only so far.
+    pub has_more: bool,
     /// The rows are those that were searched for.
     pub found: bool,
     /// Columns by which nobody can sort.
