@@ -12,7 +12,7 @@ use super::{
 use affairs::settle::{
     desk::{BAD_REQUEST, Desk, NOT_FOUND, Request, recon::SiteLine},
     policy::Policy,
-    window::Window,
+    window::{Window, whole},
 };
 use base::{
     config::sqlite,
@@ -124,7 +124,11 @@ async fn one(window: &Window, request: &Value) -> Result<Value, Fault> {
                 Some(Value::String(said)) if said.trim().is_empty() => None,
                 Some(_) => Some(day("reversed_on")?),
             };
-            let twin = desk.reverse(&text("settle_no")?, &text("reason")?, approved, on).await;
+            let (number, reason) = (text("settle_no")?, text("reason")?);
+            if let Some(settlement) = desk.find(&number).await.map_err(|error| error.fault())? {
+                whole(object, &settlement)?;
+            }
+            let twin = desk.reverse(&number, &reason, approved, on).await;
             shown(&twin.map_err(|error| error.fault())?)
         }
         "checkEligibility" => {
@@ -217,6 +221,21 @@ mod tests {
             let request = json!({ "op": "reverse", "settle_no": "JS1", "reason": "wrong", "reversed_on": day });
             assert_eq!(Box::pin(one(&window, &request)).await.unwrap_err().code, code, "{request}");
         }
+    }
+
+    /// A refund of 5 yuan took all 50 back; and the key, by which a hospital may name a settlement, found none.
+    #[tokio::test]
+    async fn a_reversal_is_judged_as_that_of_a_hospital() {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = Box::pin(open(&Global { config: None, data: Some(dir.path().to_owned()) })).await.unwrap();
+        let window = Window::new(desk, 0);
+        let bill = json!({ "op": "settle", "institution": "H1", "visit_no": "V1", "id_number": "220171197001010053", "category": "TK",
+            "service": "pharmacy", "division": "220105", "admit_date": "2017-07-03", "total": 50, "in_scope": 50 });
+        let settled = Box::pin(one(&window, &bill)).await.unwrap();
+        let part = json!({ "op": "reverse", "settle_no": settled["settle_no"], "reason": "refund", "amount": 5 });
+        assert_eq!(Box::pin(one(&window, &part)).await.unwrap_err().code, BAD_REQUEST);
+        let all = json!({ "op": "reverse", "settle_no": settled["idem_key"], "reason": "refund", "amount": 50 });
+        assert_eq!(Box::pin(one(&window, &all)).await.unwrap()["reverses"], settled["settle_no"]);
     }
 
     /// The exit code was 0, and a script took the repair for done.

@@ -60,7 +60,7 @@ impl Desk {
             return Err(fault.expected(format!("a day from {} until today", found.settled_on)).into());
         }
         let mut tx = self.turn(&found.institution).await?;
-        let twin = self.take_back_in(&mut tx, settle_no, reason, right, on.unwrap_or_else(clock::today)).await?;
+        let twin = self.take_back_in(&mut tx, &found.settle_no, reason, right, on.unwrap_or_else(clock::today)).await?;
         tx.commit().await?;
         Ok(twin)
     }

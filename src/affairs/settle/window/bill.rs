@@ -158,7 +158,10 @@ fn is_another(said: &str, patient: &str) -> bool {
 }
 
 /// Who names a part of a settlement does not mean to take all of it back.
-fn whole(given: &Map<String, Value>, settlement: &Settlement) -> Result<(), Fault> {
+///
+/// # Errors
+/// `amount`, `total` or `aid_pay` of a reversal names a part, or is no amount.
+pub fn whole(given: &Map<String, Value>, settlement: &Settlement) -> Result<(), Fault> {
     let figure = |text: &str| text.parse::<Decimal>().unwrap_or_default();
     let (total, shares) = (figure(&settlement.total), [figure(&settlement.aid_pay), figure(&settlement.personal_pay)]);
     for field in ["amount", "total", "aid_pay"] {

@@ -26,6 +26,7 @@ use super::{
 };
 use crate::settle::BAD_DAY;
 use base::{clock, domain::date, error::Fault};
+pub use bill::whole;
 use contract::Contract;
 
 /// Statements of a page, unless fewer are asked for.
