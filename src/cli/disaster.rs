@@ -9,13 +9,13 @@ use std::{
 
 use serde_json::json;
 
-use super::{Global, audit, input, output};
+use super::{Global, audit, control::user, input, output};
 use affairs::disaster::{
     BAD_FIGURES,
-    act::{self, Act},
+    act::{self, Act, Officer, Step},
     figures, ledger,
 };
-use base::error::Fault;
+use base::{config::Config, error::Fault};
 use look::{list, lists, moment, reports, show};
 use store::Store;
 
@@ -118,9 +118,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             }
             lists(&found, format)?;
         }
-        Command::Check(doing) => return all(&store, Act::Check, &doing).await,
-        Command::Return(doing) => return all(&store, Act::Return, &doing).await,
-        Command::Report(doing) => return all(&store, Act::Report, &doing).await,
+        Command::Check(doing) => return all(&config, &store, Act::Check, &doing).await,
+        Command::Return(doing) => return all(&config, &store, Act::Return, &doing).await,
+        Command::Report(doing) => return all(&config, &store, Act::Report, &doing).await,
         Command::Merge { event, into, reason } => {
             if !act::merge(&store, &event, &into, &reason).await? {
                 eprintln!(
@@ -135,14 +135,20 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 }
 
 /// Each report by itself: one that is refused does not stop the others.
-async fn all(store: &Store, act: Act, doing: &Doing) -> anyhow::Result<ExitCode> {
+async fn all(config: &Config, store: &Store, act: Act, doing: &Doing) -> anyhow::Result<ExitCode> {
     let at = moment(doing.at.as_deref())?;
+    let (name, keys) = (user(), audit::keys(config, store).await?);
+    let officer = keys.as_ref().map(|keys| Officer { name: &name, keys, revision: None });
+    let step = Step { act, office: &doing.by, reason: &doing.reason, at, officer };
     let (mut done, mut faults) = (Vec::new(), Vec::new());
     for key in &doing.reports {
-        match act::act(store, key, act, &doing.by, &doing.reason, at).await {
+        match act::take(store, key, &step).await {
             Ok(one) => done.push(one),
             Err(fault) => faults.push(fault),
         }
+    }
+    if !done.is_empty() {
+        audit::warn_without(keys.as_ref());
     }
     if doing.format.is_json() {
         output::json(&json!({ "done": done, "faults": faults }))?;

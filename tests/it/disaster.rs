@@ -396,6 +396,7 @@ async fn figures_that_come_during_a_check_are_not_checked() {
         crate::support::order::waiting(&store, 1).await;
         router.commit().await.unwrap();
     };
-    let (checked, ()) = tokio::join!(disaster::act::act(&store, "r", disaster::act::Act::Check, "220171", "seen", 2), entered);
+    let step = disaster::act::Step { act: disaster::act::Act::Check, office: "220171", reason: "seen", at: 2, officer: None };
+    let (checked, ()) = tokio::join!(disaster::act::take(&store, "r", &step), entered);
     assert_eq!(checked.unwrap_err().code, disaster::ILLEGAL_ACT);
 }

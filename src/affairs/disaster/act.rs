@@ -7,7 +7,7 @@ use super::{
     steps::{above_threshold, answered, lateness, next, possible},
     whole,
 };
-use base::{clock, config::keys::Keys, error::Fault};
+use base::{clock, config::keys::Keys, error::Fault, telemetry::log::blank_numbers};
 use store::{
     Store, Tx,
     ledger::{Entry, Kind, chain},
@@ -15,16 +15,16 @@ use store::{
 
 pub use super::steps::{Act, lies_with};
 
-/// Where decisions of officers with accounts stand.
+/// Where decisions of officers stand.
 const CHAIN: &str = "console";
 
-/// An officer with an account: the step stands under this name in the ledger, and is taken only with what was looked at.
+/// An account of the console, or the user of a command: the step stands under this name in the ledger.
 #[derive(Clone, Copy)]
 pub struct Officer<'a> {
     pub name: &'a str,
     pub keys: &'a Keys,
-    /// The revision of the report that the officer saw.
-    pub revision: i64,
+    /// The revision of the report that a page has shown: the step is taken with no other.
+    pub revision: Option<i64>,
 }
 
 /// A step of an office, and when it was done.
@@ -35,7 +35,7 @@ pub struct Step<'a> {
     pub office: &'a str,
     pub reason: &'a str,
     pub at: i64,
-    /// None on the command line.
+    /// None for a command without the keys of the store.
     pub officer: Option<Officer<'a>>,
 }
 
@@ -48,18 +48,11 @@ pub struct Done {
     pub late: i64,
 }
 
-/// Does it, as the office with this division code.
-///
-/// # Errors
-/// The report is unknown, the office is not the level above, the step is not legal, or the store fails.
-pub async fn act(store: &Store, key: &str, act: Act, office: &str, reason: &str, at: i64) -> Result<Done, Fault> {
-    take(store, key, &Step { act, office, reason, at, officer: None }).await
-}
-
 /// Takes a step.
 ///
 /// # Errors
-/// As [`act`]; or the report is not the one that the officer saw.
+/// The report is unknown or not the one that the officer saw, the office is not the level above, the step is not legal, or the store
+/// fails.
 pub async fn take(store: &Store, key: &str, step: &Step<'_>) -> Result<Done, Fault> {
     let (act, office) = (step.act, whole(step.office));
     if act == Act::Return && step.reason.trim().is_empty() {
@@ -70,7 +63,7 @@ pub async fn take(store: &Store, key: &str, step: &Step<'_>) -> Result<Done, Fau
     let report = found.ok_or_else(|| {
         Fault::new(NO_REPORT, "there is no disaster report of this key").hint("`civilhub disaster reports EVENT` shows them")
     })?;
-    if step.officer.is_some_and(|officer| officer.revision != report.revision) {
+    if step.officer.and_then(|officer| officer.revision).is_some_and(|seen| seen != report.revision) {
         return Err(changed());
     }
     let to = next(&report, act, &office)?;
@@ -98,7 +91,9 @@ fn changed() -> Fault {
 }
 
 async fn keep(tx: &mut Tx, report: &Report, to: &str, office: &str, late: i64, step: &Step<'_>) -> Result<(), store::Error> {
-    let (reason, at) = (step.reason, step.at);
+    // Whoever may see the figures reads it.
+    let blanked = blank_numbers(step.reason.trim());
+    let (reason, at) = (blanked.as_str(), step.at);
     let sql = "UPDATE disaster_report SET status = $2, reason = $3, \
                county_at = CASE WHEN $2 = 'COUNTY_CHECKED' THEN $4 ELSE county_at END, \
                pref_at = CASE WHEN $2 = 'PREF_CHECKED' THEN $4 ELSE pref_at END, \
@@ -130,7 +125,7 @@ async fn keep(tx: &mut Tx, report: &Report, to: &str, office: &str, late: i64, s
         bookdate: clock::iso_date(clock::today()),
         dataset: "disaster-report".to_owned(),
         body: json!({ "decision": format!("disaster-{}", step.act.word()), "by": officer.name, "office": office,
-            "reason": base::telemetry::log::blank_numbers(reason) }),
+            "reason": reason }),
     };
     chain::note(&officer.keys.ledger, tx, CHAIN, &[entry]).await
 }
@@ -141,7 +136,7 @@ pub struct Taken {
     /// `check`, `return` or `report`.
     pub act: String,
     pub office: String,
-    /// Empty for the command line.
+    /// Empty for a command that left no row in the ledger.
     pub officer: String,
     pub reason: String,
     pub at: i64,
@@ -188,7 +183,7 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str) -> Resul
     }
     let sql = "INSERT INTO disaster_merge (event_no, into_event, reason, at) VALUES ($1, $2, $3, $4) \
                ON CONFLICT (event_no) DO UPDATE SET into_event = excluded.into_event, reason = excluded.reason, at = excluded.at";
-    let args = [from.into(), into.into(), reason.trim().into(), clock::millis().into()];
+    let args = [from.into(), into.into(), blank_numbers(reason.trim()).into(), clock::millis().into()];
     tx.execute(sql, &args).await.map_err(|error| error.fault())?;
     tx.commit().await.map_err(|error| error.fault())?;
     Ok(own > 0)

@@ -72,7 +72,8 @@ pub async fn read(store: &Store, keys: &Keys, report: &str, whole: bool, reason:
     }
     if whole {
         let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) VALUES ($1, 0, 'read-ledger', '', $2, $3, 0)";
-        store.write(sql, &[report.into(), reason.trim().into(), clock::millis().into()]).await.map_err(|error| error.fault())?;
+        let reason = base::telemetry::log::blank_numbers(reason.trim());
+        store.write(sql, &[report.into(), reason.into(), clock::millis().into()]).await.map_err(|error| error.fault())?;
     }
     let ledger = |row: &store::Row| {
         let persons: Vec<Value> = store::sealed::json(keys, row.str(2)).map_err(|error| error.fault())?;

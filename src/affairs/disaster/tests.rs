@@ -423,11 +423,11 @@ async fn an_officer_decides_about_what_was_seen_and_it_stands_in_the_ledger() {
         office: COUNTY,
         reason: "数字有误",
         at: one.as_of + 1,
-        officer: Some(Officer { name: "li.wei", keys: &keys, revision }),
+        officer: Some(Officer { name: "li.wei", keys: &keys, revision: Some(revision) }),
     };
     // A check that was dated before the report was never late.
     for at in [one.as_of - 3_600_000, base::clock::millis() + 3_600_000] {
-        let fault = act::act(&store, &one.key, Act::Check, COUNTY, "seen", at).await.unwrap_err();
+        let fault = act::take(&store, &one.key, &Step { at, ..step(Act::Check, 7) }).await.unwrap_err();
         assert_eq!(fault.code, ILLEGAL_ACT);
     }
     let entered_later = Report { submitted_at: one.as_of + 7_200_000, county_at: one.as_of + 7_200_000, ..one.clone() };

@@ -94,7 +94,7 @@ fn newest(reports: &[Report], is_verified: impl Fn(&Report) -> bool) -> Vec<&Rep
 pub struct Sent {
     pub at: i64,
     pub office: String,
-    /// Empty for the command line.
+    /// Empty for a command that left no row in the ledger.
     pub officer: String,
     pub reason: String,
     pub reports: i64,

@@ -13,6 +13,9 @@ use crate::support::{
     tables,
 };
 
+const REPORT: &str = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, \
+     submitted_at, revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
+     VALUES ('r', 'e', '220171001000', 1, 'INITIAL', '010200', 1, 1, 1, 1, 'ENTERED', '{}', '', 0, 0, 0, 0, 0, '')";
 const LIST: &str = "INSERT INTO disaster_ledger (report_key, kind, entries, body) VALUES ('r', 'deaths', 1, $1)";
 const DEAD: &str = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
      code, faults, body, at, note, place, division) \
@@ -61,6 +64,12 @@ async fn the_ledger_names_the_user_and_no_root_covers_a_forged_end() {
     run(0, &["dead", "discard", "--id", "d", "--count", "1", "--reason", "of no use"]);
     let reasons = texts("SELECT body ->> 'reason' FROM ledger WHERE chain = 'operator' ORDER BY seq").await;
     assert_eq!(reasons, ["li: she moved", "li: of no use"]);
+    // The command named nobody, and left the number for everybody who sees the figures.
+    store.write(REPORT, &[]).await.unwrap();
+    run(0, &["disaster", "return", "r", "--by", "220171", "--reason", &format!("{} counts twice", NUMBERS[0])]);
+    assert_eq!(texts("SELECT body ->> 'by' FROM ledger WHERE body ->> 'decision' = 'disaster-return'").await, ["li"]);
+    let kept = texts("SELECT reason FROM disaster_report UNION SELECT reason FROM disaster_act WHERE act = 'return'").await;
+    assert!(kept.len() == 1 && kept[0].ends_with("counts twice") && !kept[0].contains(NUMBERS[0]), "{kept:?}");
 
     assert!(run(0, &["ledger", "root"]).stdout.contains("console"));
     store.write("UPDATE ledger_head SET signature = '00' WHERE chain = 'console'", &[]).await.unwrap();

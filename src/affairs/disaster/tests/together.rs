@@ -83,7 +83,8 @@ async fn a_report_under_a_number_that_was_merged_away_is_not_passed_without_a_re
         store.write(sql, &[event.into(), TOWN.into(), as_of.into(), stated.into()]).await.unwrap();
     }
     act::merge(&store, "a", "b", "one flood").await.unwrap();
-    assert_eq!(act::act(&store, "a", Act::Check, COUNTY, "", 3).await.unwrap_err().code, crate::disaster::OPEN_QUESTIONS);
+    let step = act::Step { act: Act::Check, office: COUNTY, reason: "", at: 3, officer: None };
+    assert_eq!(act::take(&store, "a", &step).await.unwrap_err().code, crate::disaster::OPEN_QUESTIONS);
 }
 
 /// Its daily report of 9:30 was late, and its figures were stale from 9:00 on.
@@ -119,5 +120,6 @@ async fn a_mistyped_year_does_not_stop_a_direct_report() {
     for (key, seq, as_of, stated) in [("a", 1_i64, mistyped, r#"{"A03": 1}"#), ("b", 2, 1, r#"{"A03": 12}"#)] {
         store.write(sql, &[key.into(), TOWN.into(), seq.into(), as_of.into(), stated.into()]).await.unwrap();
     }
-    assert_eq!(act::act(&store, "b", Act::Report, COUNTY, "", 3).await.unwrap().status, "REPORTED");
+    let step = act::Step { act: Act::Report, office: COUNTY, reason: "", at: 3, officer: None };
+    assert_eq!(act::take(&store, "b", &step).await.unwrap().status, "REPORTED");
 }

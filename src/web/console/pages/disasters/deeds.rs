@@ -27,7 +27,7 @@ use affairs::disaster::{
     act::{self, Act, Officer, Step},
     check, course, level,
 };
-use base::{clock, error::Fault, telemetry::log::blank_numbers};
+use base::{clock, error::Fault};
 use hub::role::Right;
 
 /// Reports of one form: more are left for the next.
@@ -148,11 +148,11 @@ async fn work(console: &Console, form: &form::Act, event: &str) -> Result<Option
     if fields.get("confirmed") != "yes" {
         return Ok(Some(confirm(viewer.lang, &scene, deed, &chosen, reason)));
     }
-    let (reason, mut failed) = (blank_numbers(reason), Vec::new());
+    let mut failed = Vec::new();
     let _turn = console.writing.lock().await;
     for (report, revision) in &chosen {
-        let officer = Officer { name: &viewer.name, keys: &console.hub.keys, revision: *revision };
-        let step = Step { act: deed, office: &office, reason: &reason, at: clock::millis(), officer: Some(officer) };
+        let officer = Officer { name: &viewer.name, keys: &console.hub.keys, revision: Some(*revision) };
+        let step = Step { act: deed, office: &office, reason, at: clock::millis(), officer: Some(officer) };
         if let Err(fault) = act::take(&console.hub.store, &report.key, &step).await {
             failed.push((*report, fault));
         }

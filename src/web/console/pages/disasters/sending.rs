@@ -24,7 +24,7 @@ use affairs::disaster::{
     act::{self, Act, Officer, Step},
     upward::{self, Upward},
 };
-use base::{clock, error::Fault, telemetry::log::blank_numbers};
+use base::{clock, error::Fault};
 use hub::role::Right;
 
 /// `POST /console/disasters/{event}/ministry`
@@ -59,10 +59,10 @@ async fn sending(console: &Console, form: &form::Act, event: &str) -> Result<Opt
     if fields.get("confirmed") != "yes" {
         return Ok(Some(confirm(viewer.lang, &scene, &upward, fields)));
     }
-    let (reason, at, mut failed) = (blank_numbers(fields.get("reason")), clock::millis(), Vec::new());
+    let (reason, at, mut failed) = (fields.get("reason"), clock::millis(), Vec::new());
     for report in &upward.ready {
-        let officer = Officer { name: &viewer.name, keys: &console.hub.keys, revision: report.revision };
-        let step = Step { act: Act::Report, office: &office, reason: &reason, at, officer: Some(officer) };
+        let officer = Officer { name: &viewer.name, keys: &console.hub.keys, revision: Some(report.revision) };
+        let step = Step { act: Act::Report, office: &office, reason, at, officer: Some(officer) };
         if let Err(fault) = act::take(&console.hub.store, &report.key, &step).await {
             failed.push((*report, fault));
         }
