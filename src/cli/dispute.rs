@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use serde_json::{Value, json};
 
-use super::{Global, output};
+use super::{Global, control::user, output};
 use affairs::correction::{
     Books, Claim, NO_WORDS, NOT_RECEIVED, What, Who,
     answer::{self, Answer, Done},
@@ -92,7 +92,7 @@ enum Command {
         /// The value is right.
         #[arg(long, requires = "reason")]
         reject: bool,
-        /// Why it is rejected; the partner reads it.
+        /// Why. Of a rejection the partner reads it; else it goes into the ledger.
         #[arg(long)]
         reason: Option<String>,
         /// The office that answers.
@@ -129,7 +129,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let (config, store) = global.store().await?;
     let keys = crate::cli::keys_of(&config, &store).await?;
     store.migrate().await.map_err(|error| error.fault())?;
-    let desk = Desk { config, books: Books { store, keys: keys.clone(), decision: None }, keys };
+    let desk = Desk { config, books: Books { store, keys: keys.clone(), officer: Some(user()) }, keys };
     match args.command {
         Command::Open { delivery, system, dataset, subject, event, field, problem, proposed, format } => {
             let what = match (delivery, system.zip(dataset).zip(subject)) {

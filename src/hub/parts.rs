@@ -22,7 +22,7 @@ impl Hub {
 
     /// What disputes are kept in.
     pub fn disputes(&self) -> correction::Books {
-        correction::Books { store: self.store.clone(), keys: self.keys.clone(), decision: None }
+        correction::Books { store: self.store.clone(), keys: self.keys.clone(), officer: None }
     }
 
     /// What community services work with.

@@ -207,6 +207,13 @@ impl World {
         self.hub.store.read(sql, &[event.into()]).await.unwrap().iter().map(|row| row.text(0)).collect()
     }
 
+    /// What the audit log has of disputes, each with its reason.
+    async fn decisions(&self) -> Vec<String> {
+        let rows = self.hub.store.read("SELECT body FROM ledger WHERE chain = 'console' ORDER BY seq", &[]).await.unwrap();
+        let bodies = rows.iter().map(|row| serde_json::from_str::<Value>(row.str(0)).unwrap());
+        bodies.map(|body| ["decision", "reason"].map(|name| body[name].as_str().unwrap()).concat()).collect()
+    }
+
     /// No value stands in the ledger or beside the sealed texts.
     async fn hides(&self, secrets: &[&str]) {
         for sql in ["SELECT body FROM ledger", "SELECT said || body || reason || fix_said FROM dispute"] {
@@ -348,6 +355,7 @@ async fn only_what_was_received_can_be_disputed_and_a_rejection_has_a_reason() {
     let (_, out, err) = world.program(&["dispute", "show", id, "--plain", "--reason", "desk", "-o", "json"]).await;
     assert!(out.contains("姓名有误"), "{out}{err}");
     assert_eq!(world.kinds(&event).await, ["disputed", "asked", "answered", "closed", "seen"]);
+    assert_eq!(world.decisions().await, ["dispute-reject"]);
     world.hub.store.write("UPDATE dispute SET subject = '13800001111'", &[]).await.unwrap();
     for words in [&["list", "--state", "all"][..], &["show", id][..], &["show", id, "--plain", "--reason", "desk"][..]] {
         let (code, out, err) = world.program(&[&["dispute"][..], words].concat()).await;
@@ -409,6 +417,7 @@ async fn an_officer_disputes_a_fix_comes_first_and_a_receiver_is_given_up() {
     assert_eq!(list::find(&world.hub.store, &id).await.unwrap().state, "closed");
     let said = list::plain(&world.hub.disputes(), &id, "li", "audit").await.unwrap();
     assert_eq!(said["waived_because"], json!({ "county": "left" }));
+    assert_eq!(world.decisions().await, ["dispute-open", "waived"]);
     let seen = world.hub.store.read("SELECT body FROM ledger WHERE kind = 'seen'", &[]).await.unwrap();
     assert!(seen.iter().any(|row| row.str(0).contains(r#""by":"li""#)));
     world.mail(1, 1).await;

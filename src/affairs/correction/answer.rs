@@ -72,7 +72,7 @@ pub async fn answer_seen(
     loop {
         let done = match answer {
             Answer::Rejected => reject(books, dispute, by, reason).await,
-            Answer::Upheld => uphold(books, agreements, dispute, by).await,
+            Answer::Upheld => uphold(books, agreements, dispute, by, reason).await,
         };
         match done {
             Ok(Some(done)) => return Ok(done),
@@ -100,15 +100,15 @@ async fn reject(books: &Books, dispute: &Dispute, by: &str, reason: &str) -> Res
     }
     let body = json!({ "dispute": dispute.id, "outcome": "rejected", "by": by });
     books.note(&mut tx, &[entry(Kind::Answered, dispute.about(), body)]).await?;
-    books.audit(&mut tx, &dispute.id, &dispute.system, &dispute.dataset).await?;
+    books.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "dispute-reject", "").await?;
     tx.commit().await?;
     Ok(Some(Done::Answered))
 }
 
-async fn uphold(books: &Books, agreements: &Agreements, dispute: &Dispute, by: &str) -> Result<Option<Done>, Error> {
+async fn uphold(books: &Books, agreements: &Agreements, dispute: &Dispute, by: &str, why: &str) -> Result<Option<Done>, Error> {
     match newer::look(books, agreements, dispute).await? {
         newer::Look::Changed(news) | newer::Look::Unknown(news) => {
-            Ok(newer::fix(books, agreements, dispute, &news, by).await?.then_some(Done::Answered))
+            Ok(newer::fix(books, agreements, dispute, &news, by, why).await?.then_some(Done::Answered))
         }
         look => {
             let mut tx = books.store.begin().await?;
@@ -117,7 +117,7 @@ async fn uphold(books: &Books, agreements: &Agreements, dispute: &Dispute, by: &
             if fresh > 0 {
                 let body = json!({ "dispute": dispute.id, "outcome": "upheld", "by": by });
                 books.note(&mut tx, &[entry(Kind::Answered, dispute.about(), body)]).await?;
-                books.audit(&mut tx, &dispute.id, &dispute.system, &dispute.dataset).await?;
+                books.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "dispute-uphold", why).await?;
                 tx.commit().await?;
             } else {
                 // Upheld before, which is no news; or answered meanwhile.
@@ -148,5 +148,6 @@ pub async fn waive(books: &Books, id: &str, receiver: &str, reason: &str) -> Res
     }
     let body = json!({ "dispute": id, "decision": "waived", "subscription": receiver });
     books.note(&mut tx, &[entry(Kind::Decided, dispute.about(), body)]).await.map_err(failed)?;
+    books.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "waived", "").await.map_err(failed)?;
     tx.commit().await.map_err(failed)
 }

@@ -1,8 +1,11 @@
 //! Rows of the ledger about disputes, sealed texts, and keyed hashes of values.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash, envelope::unlike_numbers, error::Fault};
+use base::{
+    clock, config::keys::Keys, domain::keyed_hash::KeyedHash, envelope::unlike_numbers, error::Fault,
+    telemetry::log::blank_numbers,
+};
 use store::{
     Error, Store, Tx,
     ledger::{Entry, Kind, chain},
@@ -10,7 +13,7 @@ use store::{
 
 /// The chain of all disputes.
 pub const CHAIN: &str = "correction";
-/// Where decisions of officers with accounts stand.
+/// Where decisions of officers stand.
 const AUDIT: &str = "console";
 /// How often a transaction is tried that met another one.
 pub(super) const TRIES: u32 = 5;
@@ -20,8 +23,8 @@ pub(super) const TRIES: u32 = 5;
 pub struct Books {
     pub store: Store,
     pub keys: Keys,
-    /// What the audit log is to say of the step that is taken, where an officer with an account takes it.
-    pub decision: Option<Value>,
+    /// The account of the console, or the user of a command, whom the audit log is to name: the dispute's own rows know offices only.
+    pub officer: Option<String>,
 }
 
 impl Books {
@@ -30,10 +33,12 @@ impl Books {
         chain::note(&self.keys.ledger, tx, CHAIN, rows).await
     }
 
-    /// Appends the officer's decision about a dispute inside the transaction of its step.
-    pub(super) async fn audit(&self, tx: &mut Tx, dispute: &str, system: &str, dataset: &str) -> Result<(), Error> {
-        let Some(decision) = &self.decision else { return Ok(()) };
-        chain::note(&self.keys.ledger, tx, AUDIT, &[entry(Kind::Decided, (dispute, system, dataset), decision.clone())]).await
+    /// Appends the officer's decision about a dispute inside the transaction of its step. `why` is empty where the words are sealed
+    /// with the dispute: they speak of the values of a person, and the ledger is for ever.
+    pub(super) async fn audit(&self, tx: &mut Tx, about: (&str, &str, &str), decision: &str, why: &str) -> Result<(), Error> {
+        let Some(by) = &self.officer else { return Ok(()) };
+        let body = json!({ "decision": decision, "by": by, "reason": blank_numbers(why) });
+        chain::note(&self.keys.ledger, tx, AUDIT, &[entry(Kind::Decided, about, body)]).await
     }
 
     /// Texts of people at rest.

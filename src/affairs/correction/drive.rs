@@ -59,7 +59,7 @@ pub async fn step(bus: &dyn Bus, books: &Books, agreements: &Agreements) -> Resu
 
 async fn compare_news(books: &Books, agreements: &Agreements, dispute: &Dispute) -> Result<(), Error> {
     match look(books, agreements, dispute).await? {
-        Look::Changed(news) => fix(books, agreements, dispute, &news, "record").await.map(|_| ()),
+        Look::Changed(news) => fix(books, agreements, dispute, &news, "record", "").await.map(|_| ()),
         Look::Unchanged(news) => checked(books, dispute, &news.last, "unchanged").await,
         Look::Unknown(news) => checked(books, dispute, &news.last, "unknown").await,
         Look::Nothing(last) => checked(books, dispute, &last, "").await,

@@ -53,7 +53,14 @@ pub(super) async fn look(books: &Books, agreements: &Agreements, dispute: &Dispu
 }
 
 /// The newest record answers the dispute: from now on everyone who has the wrong value is looked after.
-pub(super) async fn fix(books: &Books, agreements: &Agreements, dispute: &Dispute, news: &News, by: &str) -> Result<bool, Error> {
+pub(super) async fn fix(
+    books: &Books,
+    agreements: &Agreements,
+    dispute: &Dispute,
+    news: &News,
+    by: &str,
+    why: &str,
+) -> Result<bool, Error> {
     let wrong = wrong(books, agreements, dispute, &news.before).await?;
     let receivers: Vec<Value> = wrong.values().map(|(version, to)| receiver(version, to, &news.fix)).collect();
     let mut tx = books.store.begin().await?;
@@ -83,7 +90,7 @@ pub(super) async fn fix(books: &Books, agreements: &Agreements, dispute: &Disput
     let rows =
         [entry(Kind::Answered, dispute.about(), body), entry(Kind::Corrected, (&news.fix.event_id, system, dataset), corrects)];
     books.note(&mut tx, &rows).await?;
-    books.audit(&mut tx, id, system, dataset).await?;
+    books.audit(&mut tx, (id, system, dataset), "dispute-uphold", why).await?;
     tx.commit().await?;
     Ok(true)
 }

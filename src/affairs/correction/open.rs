@@ -232,7 +232,7 @@ async fn write(
     let field = dotted(&claim.pointer);
     let proof: Value = json!({ "dispute": id, "by": who.as_str(), "field": field, "value": said.plain, "due": due });
     books.note(&mut tx, &[entry(Kind::Disputed, (&version.event_id, system, dataset), proof)]).await?;
-    books.audit(&mut tx, id, system, dataset).await?;
+    books.audit(&mut tx, (id, system, dataset), "dispute-open", "").await?;
     tx.commit().await?;
     Ok(true)
 }

@@ -43,7 +43,7 @@ impl World {
             std::fs::write(dir.path().join(format!("{slug}.toml")), text).unwrap();
         }
         let agreements = Agreements::load(dir.path(), &GovernKeys::new(keys.derive("govern"))).unwrap();
-        Self { books: Books { store, keys, decision: None }, agreements, _dir: dir }
+        Self { books: Books { store, keys, officer: None }, agreements, _dir: dir }
     }
 
     /// A word that was passed on to some, and of which some have a copy, with what stands in it.

@@ -6,7 +6,7 @@ use axum::{
     extract::{Path, State},
     response::{IntoResponse, Redirect, Response},
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
     super::{
@@ -26,30 +26,22 @@ use affairs::correction::{
     answer::{self, Answer},
     open,
 };
-use base::{envelope::without_groups, error::Fault, telemetry::log::blank_numbers};
+use base::{envelope::without_groups, error::Fault};
 use hub::role::Right;
 use store::ledger::line;
 
-const UPHOLD: &str = "dispute-uphold";
-
-/// A claim and the reason of a rejection speak of the values of a person, and are sealed with the dispute: the ledger is for ever.
-fn decided(decision: &str, by: &str, reason: &str) -> Value {
-    let reason = if decision == UPHOLD { blank_numbers(reason) } else { String::new() };
-    json!({ "decision": decision, "by": by, "reason": reason })
-}
-
-/// The officer, for the audit log: the dispute's own rows know of its opening only the office.
-fn books_of(console: &Console, act: &Act, decision: &str) -> Result<Books, Fault> {
-    Ok(Books { decision: Some(decided(decision, &act.viewer.name, act.fields.reason()?)), ..books(console) })
+/// With the officer, for the audit log.
+fn books_of(console: &Console, act: &Act) -> Books {
+    Books { officer: Some(act.viewer.name.clone()), ..books(console) }
 }
 
 /// `POST /console/disputes/{id}`
 pub(in super::super::super) async fn reply(State(console): State<Arc<Console>>, Path(id): Path<String>, act: Act) -> Response {
     let done = async {
         act.viewer.need(Right::Decide)?;
-        let (said, decision) = match act.fields.get("answer") {
-            "uphold" => (Answer::Upheld, UPHOLD),
-            "reject" => (Answer::Rejected, "dispute-reject"),
+        let said = match act.fields.get("answer") {
+            "uphold" => Answer::Upheld,
+            "reject" => Answer::Rejected,
             "" => return Err(Fault::new(NOT_THERE, "no answer was chosen")),
             _ => return Err(foreign()),
         };
@@ -58,7 +50,7 @@ pub(in super::super::super) async fn reply(State(console): State<Arc<Console>>, 
         if said == Answer::Rejected && one.promised_at > 0 && act.fields.get("upheld").is_empty() {
             return Err(Fault::new(store::TAKEN, "it has been upheld meanwhile").hint("open the page again"));
         }
-        let books = books_of(&console, &act, decision)?;
+        let books = books_of(&console, &act);
         let _turn = console.writing.lock().await;
         answer::answer_seen(&books, &console.hub.agreements, &one, said, &act.viewer.name, act.fields.reason()?).await.map(drop)
     };
@@ -112,24 +104,11 @@ async fn begun(console: &Console, act: &Act) -> Result<String, Fault> {
     let proposed = act.fields.some("proposed").map(Value::String);
     let claim = Claim { pointer: act.fields.get("field").to_owned(), problem: act.fields.reason()?.to_owned(), proposed };
     let days = console.hub.config.exchange.dispute_workdays;
-    let books = books_of(console, act, "dispute-open")?;
+    let books = books_of(console, act);
     let _turn = console.writing.lock().await;
     let opened = open::open(&books, &console.hub.agreements, &Who::Office, &what, &claim, days).await?;
     if !opened.fresh {
         return Ok(format!("/console/disputes/{}?known=1", opened.id));
     }
     Ok(format!("/console/disputes/{}", opened.id))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_is_sealed_with_a_dispute_is_not_in_the_ledger() {
-        for decision in ["dispute-open", "dispute-reject"] {
-            assert_eq!(decided(decision, "li", "姓名应为王芳"), json!({ "decision": decision, "by": "li", "reason": "" }));
-        }
-        assert_eq!(decided(UPHOLD, "li", "已核对档案")["reason"], "已核对档案");
-    }
 }
