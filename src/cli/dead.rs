@@ -5,7 +5,7 @@ use std::{path::Path, process::ExitCode};
 use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
-use super::{Global, audit, control, output, trace::moment};
+use super::{Global, control, output, trace::moment};
 use base::{config::keys::Keys, error::Fault};
 use pipeline::replay;
 use store::{
@@ -118,7 +118,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             let asked = confirmed(&letters, count)?;
             store.migrate().await.map_err(|error| error.fault())?;
             control::taken_up(&config, &store, &keys).await?;
-            let reason = audit::with_user(&reason);
+            let reason = format!("{}: {reason}", control::user());
             let count = replay::request(&store, keys.ledger, &letters, &reason).await.map_err(|error| error.fault())?;
             tell(count, asked, "are on their way; a running hub sends them, `civilhub dead stop` takes back the rest");
             Ok(ExitCode::SUCCESS)
@@ -127,7 +127,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             let letters = replay::discardable(&store, &which.filter(i64::MAX)).await.map_err(|error| error.fault())?;
             let asked = confirmed(&letters, count)?;
             store.migrate().await.map_err(|error| error.fault())?;
-            let reason = audit::with_user(&reason);
+            let reason = format!("{}: {reason}", control::user());
             let count = replay::discard(&store, keys.ledger, &letters, &reason).await.map_err(|error| error.fault())?;
             tell(count, asked, "are given up");
             Ok(ExitCode::SUCCESS)

@@ -62,8 +62,10 @@ async fn the_ledger_names_the_user_and_no_root_covers_a_forged_end() {
     assert!(done.stderr.contains("warning CH-5029") && !done.stdout.contains("CH-5029"), "{}", done.stderr);
     store.write("DELETE FROM ledger WHERE chain = 'by hand'", &[]).await.unwrap();
     run(0, &["dead", "discard", "--id", "d", "--count", "1", "--reason", "of no use"]);
+    store.write("UPDATE dead SET state = 'parked'", &[]).await.unwrap();
+    run(0, &["dead", "discard", "--id", "d", "--count", "1", "--reason", ""]);
     let reasons = texts("SELECT body ->> 'reason' FROM ledger WHERE chain = 'operator' ORDER BY seq").await;
-    assert_eq!(reasons, ["li: she moved", "li: of no use"]);
+    assert_eq!(reasons, ["li: she moved", "li: of no use", "li: "]);
     // The command named nobody, and left the number for everybody who sees the figures.
     store.write(REPORT, &[]).await.unwrap();
     run(0, &["disaster", "return", "r", "--by", "220171", "--reason", &format!("{} counts twice", NUMBERS[0])]);

@@ -47,6 +47,8 @@ async fn what_was_refused_is_listed_billed_and_sent_again() {
     assert_eq!(digest::sha256_hex(text.as_bytes()), bill["sha256"]);
     receiver.set(Mood::Ok);
     assert_eq!(side.post(&format!("/v1/deliveries/{id}/resend"), json!({}), "r1").await.0, 202);
+    let asked = side.running.hub.store.read("SELECT body FROM ledger WHERE chain = 'operator'", &[]).await.unwrap();
+    assert!(asked.iter().any(|row| row.str(0).contains(&format!("{}: asked for", side.keyid))), "the ledger says who asked");
     eventually(Duration::from_secs(20), "it comes again", async || !receiver.effects().is_empty()).await;
     assert_eq!(receiver.effects()[0].content_type, "application/cloudevents+json; charset=utf-8");
     eventually(Duration::from_secs(5), "and is refused no more", async || {

@@ -91,7 +91,8 @@ pub(super) async fn replay(api: &Api, caller: &Caller, id: &str) -> Result<bool,
             let filter = Filter { id: Some(row.text(0)), subscription: Some(caller.partner.clone()), ..Filter::default() };
             let key = std::sync::Arc::clone(&api.hub.keys.ledger);
             let letters = replay::replayable(&api.hub.store, &filter).await?;
-            return Ok(replay::request(&api.hub.store, key, &letters, "asked for by the partner").await? > 0);
+            let reason = format!("{}: asked for by the partner", super::keys::signed_by(caller));
+            return Ok(replay::request(&api.hub.store, key, &letters, &reason).await? > 0);
         }
         match rows.last() {
             Some(last) if rows.len() as i64 == STEP => after = last.text(0),
