@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
-    UNREADABLE,
-    book::{Books, entry},
+    REVOKED, UNREADABLE,
+    book::{Books, TRIES, entry},
+    due,
 };
 use base::{
     clock,
@@ -169,13 +170,29 @@ fn first(books: &Books, rows: &[Row]) -> Result<Option<Stored>, Error> {
     Ok(Some(Stored { authorisation, revoked: row.int(7) != 0 }))
 }
 
-/// Takes an authorisation back: what is not sent is not sent any more. The ledger says `by` whom. Says whether there was one that stood.
+/// Takes an authorisation back, and its queries with it: until the next pass an answer or an acknowledgement could come in between.
+/// The ledger says `by` whom. Says whether there was one that stood.
 pub async fn revoke(books: &Books, no: &str, by: &str, reason: &str) -> Result<bool, Error> {
+    // A lane may be changing the same queries.
+    for _ in 1..TRIES {
+        if let Ok(stood) = Box::pin(try_revoke(books, no, by, reason)).await {
+            return Ok(stood);
+        }
+    }
+    Box::pin(try_revoke(books, no, by, reason)).await
+}
+
+async fn try_revoke(books: &Books, no: &str, by: &str, reason: &str) -> Result<bool, Error> {
     let mut tx = books.store.begin().await?;
     let sql = "UPDATE authorisation SET revoked_at = $2, reason = $3 WHERE no = $1 AND revoked_at = 0";
     let touched = tx.execute(sql, &[no.into(), clock::millis().into(), blank_numbers(reason).into()]).await?;
     if touched == 1 {
         books.note(&mut tx, vec![entry(Kind::Revoked, no, json!({ "authorisation": no, "by": by }))]).await?;
+        let sql = "SELECT request_no FROM verification WHERE state = 'OPEN' AND authorisation = $1";
+        let open = tx.read(sql, &[no.into()]).await?;
+        for request in open {
+            due::take_back_in(books, &mut tx, &request.text(0), no, REVOKED).await?;
+        }
         tx.commit().await?;
     }
     Ok(touched == 1)

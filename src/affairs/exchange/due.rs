@@ -15,7 +15,7 @@ use base::{
     error::Code,
     govern::Agreements,
 };
-use store::{Arg, Error, Row, control, ledger::Kind, sealed};
+use store::{Arg, Error, Row, Tx, control, ledger::Kind, sealed};
 
 /// `next_at` of a query that nothing has timed: it is new, goes into the next file, or is in one. One that was sent and waits for a call
 /// never has it, and so is found when its bank has changed to files.
@@ -161,12 +161,25 @@ pub async fn cancel(books: &Books) -> Result<usize, Error> {
     Ok(cancelled)
 }
 
+/// [`take_back_in`] a transaction of its own.
+async fn take_back(books: &Books, request_no: &str, authorisation: &str, code: Code) -> Result<usize, Error> {
+    let mut tx = books.store.begin().await?;
+    let touched = take_back_in(books, &mut tx, request_no, authorisation, code).await?;
+    tx.commit().await?;
+    Ok(touched)
+}
+
 /// Takes the queries of one request back: one row in the ledger, whoever comes first. Of one that its provider had acknowledged
 /// only the reminder is taken back: it was asked while the authorisation held. One that still lies in a mailbox is withheld there,
 /// and nobody waits for it; it is marked as `acked`, for its provider may have fetched it and may answer.
-async fn take_back(books: &Books, request_no: &str, authorisation: &str, code: Code) -> Result<usize, Error> {
-    let mut tx = books.store.begin().await?;
-    books.turn(&mut tx).await?;
+pub(super) async fn take_back_in(
+    books: &Books,
+    tx: &mut Tx,
+    request_no: &str,
+    authorisation: &str,
+    code: Code,
+) -> Result<usize, Error> {
+    books.turn(tx).await?;
     let sql = "UPDATE verification_query SET state = 'ACKED' WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT') AND acked = 1";
     tx.execute(sql, &[request_no.into()]).await?;
     let sql = "UPDATE verification_query SET state = 'CANCELLED', fault = $2, acked = CASE state WHEN 'ACKED' THEN 1 ELSE 0 END \
@@ -175,9 +188,8 @@ async fn take_back(books: &Books, request_no: &str, authorisation: &str, code: C
     let touched = tx.execute(sql, &[request_no.into(), code.to_string().into()]).await?;
     if touched > 0 {
         let body = json!({ "authorisation": authorisation, "code": code, "queries": touched });
-        books.note(&mut tx, vec![entry(Kind::Refused, request_no, body)]).await?;
+        books.note(tx, vec![entry(Kind::Refused, request_no, body)]).await?;
     }
-    tx.commit().await?;
     Ok(usize::try_from(touched).unwrap_or_default())
 }
 

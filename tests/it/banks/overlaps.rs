@@ -4,7 +4,7 @@ use affairs::exchange::{
     answer::{self, Taken},
     authorisation,
     book::Books,
-    drive, due, report, request,
+    drive, report, request,
 };
 use base::clock;
 use serde_json::{Value, json};
@@ -28,11 +28,10 @@ async fn a_query_that_is_taken_back_takes_no_answer(books: &Books) {
     let (paper, ask) = household(2);
     authorisation::put(books, &paper).await.unwrap().unwrap();
     request::begin(books, &ask, "operator").await.unwrap();
-    assert!(authorisation::revoke(books, &paper.no, "li", "moved away").await.unwrap());
     let (value, query) = said(books, 2, "1.00").await;
-    let (cancelled, taken) =
-        overlap(&books.store, &query, Box::pin(due::cancel(books)), Box::pin(answer::take(books, "ICBC", &value))).await;
-    assert!(cancelled.unwrap() > 0);
+    let revoke = Box::pin(authorisation::revoke(books, &paper.no, "li", "moved away"));
+    let (stood, taken) = overlap(&books.store, &query, revoke, Box::pin(answer::take(books, "ICBC", &value))).await;
+    assert!(stood.unwrap());
     assert!(matches!(taken.unwrap(), Taken::Refused(_)));
 }
 

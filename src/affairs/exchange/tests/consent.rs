@@ -15,7 +15,7 @@ use super::{
         request::{Begun, begin},
     },
     Street, WIFE, ask, desk,
-    folder::{balance, sent},
+    folder::{balance, say, sent},
     none, paper, rows,
 };
 
@@ -137,8 +137,9 @@ async fn revoked_between_request_and_sending_nothing_leaves() {
     assert_eq!(serde_json::from_str::<serde_json::Value>(noted[0].str(0)).unwrap()["by"], "li");
     assert!(!authorisation::revoke(&desk.books, "SQ1", "li", "again").await.unwrap());
     let street = Street::new(&[]);
-    let done = pass(&desk.books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap();
-    assert_eq!((done.cancelled, street.packets(), rows(&desk.books, "refused").await), (17, 0, 1));
+    assert_eq!(report::status(&desk.books, "HD1").await.unwrap().unwrap()["queries"], json!({ "CANCELLED": 17 }));
+    pass(&desk.books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap();
+    assert_eq!((street.packets(), rows(&desk.books, "refused").await), (0, 1));
     assert_eq!(report::newest(&desk.books, "HD1").await.unwrap().unwrap()["result"], "INVALID");
     assert!(matches!(begin(&desk.books, &ask(json!({ "request_no": "HD2" })), "operator").await.unwrap(),
         Begun::Refused { fault, .. } if fault.code == REVOKED));
@@ -159,9 +160,9 @@ async fn nobody_waits_for_a_query_that_a_mailbox_withholds() {
             format!("INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('bank', 1, $1, {size}, '', 0)");
         books.store.write(&sql, &[query.deliveryid.as_ref().unwrap().as_str().into()]).await.unwrap();
         authorisation::revoke(books, "SQ1", "li", "by a call").await.unwrap();
-        let done = pass(books, &desk.agreements, &providers, clock::millis()).await.unwrap();
+        pass(books, &desk.agreements, &providers, clock::millis()).await.unwrap();
         let first = report::newest(books, "HD1").await.unwrap().map(|report| report["result"].clone());
-        assert_eq!((done.cancelled, first), (cancelled, result));
+        assert_eq!((rows(books, "refused").await, first), (cancelled, result));
         // It had fetched the query before.
         let Reply::Answer(late) = none(&query.data.record) else { panic!() };
         answer::take(books, "ICBC", &late).await.unwrap();
@@ -282,4 +283,26 @@ async fn an_answer_in_the_folder_is_taken_before_its_authorisation_is_judged() {
     let done = pass(&desk.books, &desk.agreements, &providers, clock::millis()).await.unwrap();
     assert_eq!((done.answered, done.cancelled), (1, 0));
     assert_eq!(report::newest(&desk.books, "HD1").await.unwrap().unwrap()["result"], "EXCEED");
+}
+
+/// A hub that ran refused the balance. One that was off at the revocation found it in the folder, and kept it.
+#[tokio::test]
+async fn after_a_revocation_only_what_was_acknowledged_before_takes_an_answer() {
+    for (is_acknowledged, result) in [(false, "INVALID"), (true, "EXCEED")] {
+        let desk = desk().await;
+        authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+        begin(&desk.books, &ask(json!({ "providers": ["CITIC"] })), "operator").await.unwrap();
+        assert_eq!(sent(&desk).await, 1);
+        if is_acknowledged {
+            say(&desk, "HD1", "ACK", &[]).await;
+        }
+        assert!(authorisation::revoke(&desk.books, "SQ1", "li", "by a call").await.unwrap());
+        say(&desk, "HD1", "ACK", &[]).await;
+        let folder: Arc<dyn Provider> = Arc::new(balance(&desk, "900000.00").await);
+        let providers = Providers::from([("CITIC".to_owned(), folder)]);
+        pass(&desk.books, &desk.agreements, &providers, clock::millis()).await.unwrap();
+        let kept = desk.books.store.read("SELECT query_no FROM verification_query WHERE answer <> ''", &[]).await.unwrap();
+        assert_eq!(kept.len(), usize::from(is_acknowledged), "{result}");
+        assert_eq!(report::newest(&desk.books, "HD1").await.unwrap().unwrap()["result"], result);
+    }
 }

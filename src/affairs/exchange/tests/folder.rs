@@ -277,7 +277,7 @@ pub(super) async fn sent(desk: &Desk) -> usize {
 }
 
 /// CITIC says something about the file in which the query of a request is.
-async fn say(desk: &Desk, request: &str, ending: &str, details: &[Vec<u8>]) {
+pub(super) async fn say(desk: &Desk, request: &str, ending: &str, details: &[Vec<u8>]) {
     take(&desk.books, "CITIC", &word(desk, request, ending, details).await, clock::millis()).await.unwrap();
 }
 
