@@ -236,7 +236,7 @@ async fn expire(books: &Books, now: i64) -> Result<usize, Error> {
     let sql = "UPDATE verification_query SET state = CASE WHEN fault IN ($2, $3) THEN 'FAILED' ELSE 'EXPIRED' END, \
                fault = CASE WHEN fault = '' AND (attempts = 0 OR attempts = 1 AND state = 'SENT' AND EXISTS \
                (SELECT 1 FROM verification_file f WHERE f.name = verification_query.file AND f.state IN ('MADE', 'VOID'))) \
-               THEN $4 ELSE fault END \
+               THEN $4 ELSE fault END, acked = CASE state WHEN 'ACKED' THEN 1 ELSE acked END \
                WHERE state IN ('CREATED', 'SENT', 'ACKED') AND due_at <= $1";
     let args = [now.into(), BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into(), NOT_SENT.to_string().into()];
     Ok(usize::try_from(books.store.write(sql, &args).await?).unwrap_or_default())

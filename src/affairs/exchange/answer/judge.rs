@@ -37,8 +37,11 @@ pub(super) async fn known(
     provider: &str,
     values: &[Value],
 ) -> Result<BTreeMap<String, Query>, Error> {
-    // What was taken back from a mailbox may have been fetched while the authorisation held.
-    let sql = "SELECT q.query_no, q.request_no, q.member, CASE WHEN q.state = 'CANCELLED' AND q.acked = 1 THEN 'ACKED' ELSE q.state END, \
+    // What was taken back from a mailbox may have been fetched while the authorisation held. What had ended unacknowledged
+    // before a revocation keeps its state, which a report has told, and takes no answer either.
+    let sql = "SELECT q.query_no, q.request_no, q.member, CASE WHEN q.state = 'CANCELLED' AND q.acked = 1 THEN 'ACKED' \
+               WHEN q.state IN ('EXPIRED', 'FAILED', 'REFUSED') AND q.acked = 0 \
+               AND (SELECT a.revoked_at FROM authorisation a WHERE a.no = v.authorisation) <> 0 THEN 'CANCELLED' ELSE q.state END, \
                q.answer, v.members, v.state, v.kinds, \
                CASE q.as_of WHEN '' THEN v.as_of ELSE q.as_of END, q.fault FROM verification_query q \
                JOIN verification v ON v.request_no = q.request_no \

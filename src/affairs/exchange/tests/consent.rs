@@ -10,7 +10,7 @@ use super::{
     super::{
         BAD_PURPOSE, EXPIRED, INCOMPLETE, NO_AUTHORISATION, NOT_ANSWERED, OTHER_DIVISION, OUT_OF_SCOPE, Provider, REVOKED, Reply,
         answer, authorisation,
-        drive::{Providers, pass},
+        drive::{Providers, house, pass},
         report,
         request::{Begun, begin},
     },
@@ -286,9 +286,12 @@ async fn an_answer_in_the_folder_is_taken_before_its_authorisation_is_judged() {
 }
 
 /// A hub that ran refused the balance. One that was off at the revocation found it in the folder, and kept it.
+/// Both kept it once the deadline had passed.
 #[tokio::test]
 async fn after_a_revocation_only_what_was_acknowledged_before_takes_an_answer() {
-    for (is_acknowledged, result) in [(false, "INVALID"), (true, "EXCEED")] {
+    for (is_acknowledged, days, result) in
+        [(false, 0, "INVALID"), (true, 0, "EXCEED"), (false, 60, "PARTIAL"), (true, 60, "EXCEED")]
+    {
         let desk = desk().await;
         authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
         begin(&desk.books, &ask(json!({ "providers": ["CITIC"] })), "operator").await.unwrap();
@@ -296,6 +299,7 @@ async fn after_a_revocation_only_what_was_acknowledged_before_takes_an_answer() 
         if is_acknowledged {
             say(&desk, "HD1", "ACK", &[]).await;
         }
+        house(&desk.books, clock::millis() + days * clock::DAY_MS).await.unwrap();
         assert!(authorisation::revoke(&desk.books, "SQ1", "li", "by a call").await.unwrap());
         say(&desk, "HD1", "ACK", &[]).await;
         let folder: Arc<dyn Provider> = Arc::new(balance(&desk, "900000.00").await);
