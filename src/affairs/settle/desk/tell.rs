@@ -21,6 +21,7 @@ use base::{
     envelope::{
         ContentHash, Event, EventId, PartitionKey,
         event::{Quality, QualityLevel},
+        id::{digest, unlike_numbers},
     },
 };
 use bus::{Bus, Confirm, Message};
@@ -31,6 +32,8 @@ const SYSTEM: &str = "settlement";
 const PAUSE: Duration = Duration::from_secs(1);
 /// Rows in one go.
 const PAGE: u16 = 512;
+/// Texts that are made of what institutions and the policy file say, and the most characters that the schema takes of each.
+const WIDTHS: [(&str, usize); 4] = [("idem_key", 60), ("visit_no", 30), ("clearing_no", 40), ("policy_version", 40)];
 
 /// What the rows say that have not been told, after a time and number. A twin has the details of what it takes back.
 const UNTOLD: &str = "SELECT s.settle_no, s.idem_key, s.institution, s.visit_no, s.category, s.service, s.status, s.reverses, s.settled_on, \
@@ -100,7 +103,8 @@ fn message(row: &Row, body: &[u8], hash: &KeyedHash) -> Option<Message> {
     let body: Value = serde_json::from_slice(body).ok()?;
     ResidentId::parse(body["person"].as_str()?).ok()?;
     body.get("in_scope")?;
-    let (record, quality) = record(row, &body);
+    let (mut record, mut quality) = record(row, &body);
+    quality.extend(fit(&mut record));
     let (number, institution) = (row.text(0), row.text(2));
     // Keyed: receivers see the id, and could try out the diagnosis that is withheld from them.
     let content = ContentHash::new(hash.hex(ContentHash::of(&record).as_str()));
@@ -140,7 +144,8 @@ fn record(row: &Row, body: &Value) -> (Value, Vec<Quality>) {
     let some = |name: &str| body[name].as_str().filter(|text| !text.is_empty()).map(Value::from);
     let mut record = json!({
         "settle_no": row.text(0), "idem_key": row.text(1), "institution_code": format!("med-aid:{}", row.text(2)), "visit_no": visit,
-        "service": row.text(5), "person_id_number": body["person"], "category": row.text(4), "policy_version": body["policy_version"],
+        "service": row.text(5), "person_id_number": body["person"], "category": row.text(4),
+        "policy_version": some("policy_version").unwrap_or_else(|| "unstated".into()),
         "eligibility_snapshot": some("snapshot").unwrap_or_else(|| "unstated".into()),
         "admit_date": body["admit_date"], "status": status, "settled_at": clock::rfc3339_of(row.int(13)), "offline": visit.starts_with("OFFLINE-"),
         "total": format!("{:.2}", yuan(row.int(10))), "aid_pay": format!("{:.2}", yuan(row.int(11))), "personal_pay": format!("{:.2}", yuan(row.int(12))),
@@ -166,6 +171,25 @@ fn record(row: &Row, body: &Value) -> (Value, Vec<Quality>) {
     (record, quality)
 }
 
+/// The money is paid, so the router must not refuse its record: of a text that the schema does not take the beginning stays, and a
+/// digest of the whole keeps it apart from others.
+fn fit(record: &mut Value) -> Vec<Quality> {
+    let mut quality = Vec::new();
+    for (field, most) in WIDTHS {
+        let Some(text) = record[field].as_str() else { continue };
+        // The code of an institution may have `_`, a key may not.
+        let is_taken = |sign: &char| field != "idem_key" || sign.is_ascii_alphanumeric() || *sign == '-';
+        if text.chars().count() <= most && text.chars().all(|sign| is_taken(&sign)) {
+            continue;
+        }
+        let end = unlike_numbers(&digest([text])[..6]);
+        let beginning: String = text.chars().filter(is_taken).take(most - end.len() - 1).collect();
+        record[field] = format!("{beginning}-{end}").into();
+        quality.push(Quality { rule: "shortened".to_owned(), level: QualityLevel::Warn, field: field.to_owned() });
+    }
+    quality
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -177,5 +201,30 @@ mod tests {
         assert!(key.as_str().len() == 32 && key.as_str().bytes().all(|byte| byte.is_ascii_hexdigit()), "{key}");
         assert_ne!(key, of(b"a", "ZY2"));
         assert_ne!(key, of(b"b", "ZY1"));
+    }
+
+    /// These were paid, and the router refused their records.
+    #[test]
+    fn what_the_schema_does_not_take_is_shortened() {
+        let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
+        let registry = base::schema::SchemaRegistry::load(&folder, Arc::new(|_: &str, _: &str| Some(true))).unwrap();
+        let schema = registry.get("medical-settlement/v1").unwrap();
+        let example = std::fs::read(folder.join("medical-settlement/examples/valid/offline-pharmacy.json")).unwrap();
+        let example: Value = serde_json::from_slice(&example).unwrap();
+        let fitted = |field: &str, text: &str| {
+            let mut record = example.clone();
+            record[field] = text.into();
+            let marks = fit(&mut record).len();
+            assert!(schema.validate(&record).is_empty(), "{record}");
+            (record[field].clone(), marks)
+        };
+        for (field, most) in WIDTHS {
+            let longest = "A".repeat(most);
+            assert_eq!(fitted(field, &longest), (json!(longest), 0));
+            let [one, other] = ["1", "2"].map(|end| fitted(field, &format!("{longest}{end}")));
+            assert!(one.0 != other.0 && one.1 == 1, "{field}");
+        }
+        assert_ne!(fitted("idem_key", "H_1-Z1-1"), fitted("idem_key", "H1_-Z1-1"));
+        assert_eq!(fitted("policy_version", &"版".repeat(41)).1, 1);
     }
 }
