@@ -14,6 +14,8 @@ use base::{cases, clock, config::keys::Keys, error::Fault};
 
 /// Longest text of a reason or decision, in characters.
 const LONGEST: usize = 200;
+/// Longest number of a document that a record takes.
+const LONGEST_NUMBER: usize = 60;
 
 /// Who acts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -213,6 +215,9 @@ fn check(matter: &Matter, said: &Said) -> Result<(), Fault> {
         }
         _ => {}
     }
+    if matches!(said.step.as_str(), "complete" | "reject") {
+        check_result(said)?;
+    }
     let known = items::department(&said.dept);
     let needed = said.step == "dispatch" && matter.dept.is_empty();
     // An officer may overrule a department.
@@ -221,6 +226,19 @@ fn check(matter: &Matter, said: &Said) -> Result<(), Fault> {
     if !said.dept.is_empty() && known.is_none_or(|one| gives_back(&one.no)) || needed && said.dept.is_empty() {
         let fault = Fault::new(NO_DEPARTMENT, "the department is none that can get the matter").at_pointer("/dept");
         return Err(fault.expected("a number from 01 to 11, or a slug, of one that has not given it back"));
+    }
+    Ok(())
+}
+
+/// Platforms are told the result in a record of `service-request`, which takes no longer texts.
+fn check_result(said: &Said) -> Result<(), Fault> {
+    for (text, most, place) in
+        [(&said.decision, LONGEST, "/result/decision"), (&said.document_no, LONGEST_NUMBER, "/result/document_no")]
+    {
+        if text.chars().count() > most {
+            let fault = Fault::new(NO_WORDS, "a text is missing or too long").at_pointer(place);
+            return Err(fault.expected(format!("1 to {most} characters")));
+        }
     }
     Ok(())
 }

@@ -117,6 +117,8 @@ fn steps_need_their_words_and_their_order() {
     let mut code = |said: Said| -> Code { apply(&keys, &mut matter, &hrss(), &said).unwrap_err().code };
     assert_eq!(code(Said { reason: " ".to_owned(), ..said("suspend", 0) }), NO_WORDS);
     assert_eq!(code(Said { decision: "字".repeat(201), ..said("complete", 0) }), NO_WORDS);
+    assert_eq!(code(Said { decision: "字".repeat(201), ..said("reject", 0) }), NO_WORDS);
+    assert_eq!(code(Said { document_no: "字".repeat(61), ..said("complete", 0) }), NO_WORDS);
     assert_eq!(code(said("suspend", at(4, 9))), OVERTAKEN);
     let mut matter = dispatched("02001");
     assert_eq!(apply(&keys, &mut matter, &hrss(), &said("take", at(1, 9))).unwrap_err().code, OVERTAKEN, "before it was asked");
