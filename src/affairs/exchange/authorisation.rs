@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
-    REVOKED, UNREADABLE,
+    PAPERS, REVOKED, UNREADABLE,
     book::{Books, TRIES, entry},
-    due,
+    due, is_paper,
 };
 use base::{
     clock,
@@ -94,6 +94,9 @@ pub fn check(authorisation: &Authorisation) -> Result<(), Fault> {
     }
     if let Some(at) = authorisation.members.iter().position(|member| !name::is_plausible(&member.name)) {
         return wrong(&format!("/members/{at}/name"), "the name of a person, in letters and on one line");
+    }
+    if let Some(at) = authorisation.members.iter().position(|member| !is_paper(&member.id_type)) {
+        return wrong(&format!("/members/{at}/id_type"), PAPERS);
     }
     Ok(())
 }

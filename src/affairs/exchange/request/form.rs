@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::exchange::{
-    Subject, UNREADABLE,
+    PAPERS, Subject, UNREADABLE,
     authorisation::Stored,
+    is_paper,
     roll::{Roll, means},
 };
 use base::{
@@ -88,6 +89,9 @@ impl Request {
         }
         if let Some(at) = self.members.iter().position(|member| !name::is_plausible(&member.name)) {
             return wrong(&format!("/members/{at}/name"), "the name of a person, in letters and on one line");
+        }
+        if let Some(at) = self.members.iter().position(|member| !is_paper(&member.id_type)) {
+            return wrong(&format!("/members/{at}/id_type"), PAPERS);
         }
         // The limit is one per head.
         let clashes = |at: &usize| self.members[..*at].iter().any(|earlier| earlier.clashes(&self.members[*at]));

@@ -181,6 +181,12 @@ async fn a_number_is_one_person() {
     ] {
         assert_eq!(trial.report("CMB", json!({ "members": members }), &[]).await.unwrap_err(), "/members/1/id_number");
     }
+    // Banks were asked with these as they are written.
+    for id_type in ["1", "居民身份证", "ID", ""] {
+        let members = json!({ "members": [person("王建国", id_type, WIFE)] });
+        assert_eq!(authorisation::check(&paper(members.clone())).unwrap_err().place.pointer.unwrap(), "/members/0/id_type");
+        assert_eq!(trial.report("CMB", members, &[]).await.unwrap_err(), "/members/0/id_type");
+    }
     let renamed = json!({ "members": [head, person("王卫东", "01", WIFE)] });
     assert_eq!(trial.report("CMB", renamed, &[json!({ "outcome": "NONE" })]).await.unwrap()["members"], 1, "a former name");
     let old = json!({ "subject": { "name": "王建国", "id_number": OLD }, "answers": [{ "balance": "5" }] });
