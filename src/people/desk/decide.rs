@@ -56,6 +56,7 @@ impl Desk {
         let why = Why { event: decision("split", &[key.as_str()]), despite: false };
         let mut tx = self.begin(reason).await?;
         let parted = self.index.split(&mut tx, key, records, true, &why).await?;
+        Box::pin(self.index.ask_unfound(&mut tx, &[&parted.person_key, &parted.split_key], None)).await?;
         let body = split(&parted, reason);
         self.end(tx, &[entry(why.event, body)]).await?;
         Ok(parted)

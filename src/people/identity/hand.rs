@@ -14,6 +14,7 @@ mod records;
 mod retired;
 mod sides;
 mod undo;
+mod unfound;
 mod unnoted;
 
 pub use change::{Change, NO_CHANGE};

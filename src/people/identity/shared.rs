@@ -1,6 +1,8 @@
 //! Persons who give one number, and of whom a human has yet to say whether they are one. A newborn under its mother's is not among
 //! them: nobody is asked about that.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::remark::OTHER_NAME;
@@ -12,12 +14,23 @@ pub(super) const OPEN: &str = "SELECT r.id, r.reason, r.person_key, r.other_key,
      UNION SELECT r.id, r.reason, r.person_key, r.other_key, r.fields FROM {rows} CROSS JOIN review_item r \
      WHERE r.other_key = value ->> 0 AND COALESCE(r.closed_at = 0, FALSE)";
 
+/// Those of the questions in the rows whose two a human has told apart: it is only asked whose the number is.
+const APART: &str = "SELECT r.id FROM {rows} CROSS JOIN review_item r WHERE r.id = value ->> 0 AND EXISTS (SELECT 1 FROM cannot_link c \
+     WHERE c.one_key IN (r.person_key, r.other_key) AND c.other_key IN (r.person_key, r.other_key) \
+     AND c.lifted_at = 0 AND c.reason IN ('review', 'split'))";
+
 /// The pairs in which these persons are.
 ///
 /// # Errors
 /// The store failed.
 pub async fn pairs(store: &Store, persons: &[String]) -> Result<Vec<[String; 2]>, Error> {
-    let open = store.read(OPEN, &[Arg::rows(persons)]).await?;
+    let mut open = store.read(OPEN, &[Arg::rows(persons)]).await?;
+    open.retain(|question| pair(question).is_some());
+    if !open.is_empty() {
+        let ids: Vec<String> = open.iter().map(|question| question.text(0)).collect();
+        let apart: BTreeSet<String> = store.read(APART, &[Arg::rows(&ids)]).await?.iter().map(|row| row.text(0)).collect();
+        open.retain(|question| !apart.contains(question.str(0)));
+    }
     Ok(open.iter().filter_map(pair).map(|two| two.map(str::to_owned)).collect())
 }
 

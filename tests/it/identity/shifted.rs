@@ -5,6 +5,7 @@ use people::{
     identity::{
         PersonIndex, PersonQuery,
         review::{Answer, Item},
+        shared,
     },
 };
 
@@ -103,5 +104,71 @@ async fn a_freed_number_goes_only_to_the_one_whom_it_fits() {
         // Where neither got it, both stayed in question with who had given it up.
         let former = one(&desk.index, row("m", 0, 3)).await.key;
         assert!(open(&desk).await.iter().all(|item| item.other_key != former), "{sex:?}");
+        if sex.is_none() {
+            // And then nobody was asked. Each has a turn at being the first of the question.
+            let is_theirs = |item: &Item| item.is_claim() && item.person_key != former;
+            for answer in [Answer::Reject, Answer::Correct] {
+                let asked = open(&desk).await.into_iter().find(is_theirs).unwrap();
+                Box::pin(desk.answer(&asked.id, answer, "seen the cards")).await.unwrap();
+                let holder = (answer == Answer::Correct).then_some(asked.person_key);
+                assert_eq!(desk.index.by_number(&number_of(1)).await.unwrap(), holder);
+            }
+            assert!(!open(&desk).await.iter().any(is_theirs));
+        }
     }
+}
+
+/// The one open question about a number that two give.
+async fn claim(desk: &Desk) -> Item {
+    let mut claims: Vec<Item> = open(desk).await.into_iter().filter(Item::is_claim).collect();
+    assert_eq!(claims.len(), 1);
+    claims.remove(0)
+}
+
+/// The new number found another name, and nobody was asked.
+#[tokio::test]
+async fn an_accepted_number_that_another_holds_is_asked_about() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    let known = desk.index.resolve(&[row("m", 0, 0), row("m", 1, 1)]).await.unwrap();
+    one(&desk.index, row("m", 0, 1)).await;
+    Box::pin(desk.answer(&open(&desk).await[0].id, Answer::Accept, "he has had both")).await.unwrap();
+    one(&desk.index, row("h", 0, 0)).await;
+    let asked = claim(&desk).await;
+    assert_eq!([&asked.person_key, &asked.other_key], [&known[0].key, &known[1].key]);
+    Box::pin(desk.answer(&asked.id, Answer::Reject, "two persons")).await.unwrap();
+    assert!(open(&desk).await.is_empty());
+}
+
+/// The part that lost the number was not found by it, and there was no question by which to give it.
+#[tokio::test]
+async fn a_split_asks_whose_the_number_is() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    let key = desk.index.resolve(&[row("m", 0, 0), row("h", 0, 0)]).await.unwrap().remove(0).key;
+    let records = ["a/h:0".to_owned()];
+    let parted = Box::pin(desk.split(&key, &records, "a namesake")).await.unwrap();
+    assert_eq!(claim(&desk).await.person_key, parted.split_key);
+    assert!(shared::pairs(&desk.store, &[key.as_str().to_owned()]).await.unwrap().is_empty(), "one's death is not the other's");
+    Box::pin(desk.undo(&parted.change, "by mistake")).await.unwrap();
+    assert!(open(&desk).await.is_empty());
+    let parted = Box::pin(desk.split(&key, &records, "a namesake after all")).await.unwrap();
+    Box::pin(desk.answer(&claim(&desk).await.id, Answer::Correct, "seen the card")).await.unwrap();
+    assert_eq!(desk.index.by_number(&number_of(0)).await.unwrap(), Some(parted.split_key));
+    assert!(open(&desk).await.is_empty());
+}
+
+/// Who had been told from the first holder was never set beside the second.
+#[tokio::test]
+async fn a_third_giver_is_asked_about_with_the_new_holder() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    one(&desk.index, row("m", 0, 0)).await;
+    let mut givers = Vec::new();
+    for (person, answer) in [(2, Answer::Reject), (3, Answer::Correct)] {
+        givers.push(one(&desk.index, row("m", person, 0)).await.key);
+        Box::pin(desk.answer(&claim(&desk).await.id, answer, "seen the cards")).await.unwrap();
+    }
+    let asked = claim(&desk).await;
+    assert_eq!(givers, [asked.person_key, asked.other_key]);
 }

@@ -14,7 +14,7 @@ use store::{Error, Tx};
 const AWARD: &str = "UPDATE person_identifier SET person_key = $2, awarded = 1 WHERE number_hash = $1 AND active = 1";
 
 impl StoreIndex {
-    /// Gives the number that a question is about from one of its persons to the other, and tells the two apart.
+    /// Gives the number that a question is about from one of its persons, or from nobody, to the other, and tells the two apart.
     pub(in crate::identity) async fn award(&self, tx: &mut Tx, item: &Item, [from, to]: [&PersonKey; 2]) -> Result<(), Fault> {
         let failed = |error: Error| error.fault();
         let ((from, from_seq), (to, to_seq)) = (self.held(tx, from).await?, self.held(tx, to).await?);
@@ -24,8 +24,12 @@ impl StoreIndex {
         let has = |key: &PersonKey| seats.iter().any(|seat| seat.key == *key && seat.numbers.contains(number));
         // That somebody has two numbers is another decision.
         let claims = seats.iter().any(|seat| seat.key == to && seat.numbers.is_empty() && seat.word_with(number).is_some());
-        if !(has(&from) && claims) {
+        let is_free = self.seat_of_number(tx, number).await.map_err(failed)?.is_none();
+        if !(claims && (is_free || has(&from))) {
             return Err(cannot_go());
+        }
+        if is_free {
+            self.rebuild_one(tx, &to).await?;
         }
         self.tell_apart(tx, &from, &to, "review").await?;
         tx.execute(AWARD, &[number.as_str().into(), to.as_str().into()]).await.map_err(failed)?;

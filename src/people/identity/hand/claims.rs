@@ -17,7 +17,7 @@ const HOLDER: &str = "SELECT p.seq FROM person_identifier i JOIN person p ON p.p
      WHERE i.number_hash = $1 AND i.active = 1";
 const PLACE: &str = "SELECT seq FROM person WHERE person_key = $1";
 /// A record of a person that makes a statement, and the event in which it last began to.
-const SAYER: &str = "SELECT s.reference_id, s.system, COALESCE((SELECT h.event_id FROM said h \
+pub(super) const SAYER: &str = "SELECT s.reference_id, s.system, COALESCE((SELECT h.event_id FROM said h \
      WHERE h.reference_id = s.reference_id AND h.said_id = s.said_id ORDER BY h.at DESC LIMIT 1), s.event_id), s.said_id \
      FROM source_record s WHERE s.person_key = $1 AND s.said_id = $2 ORDER BY s.linked_at LIMIT 1";
 
@@ -91,7 +91,7 @@ impl StoreIndex {
     }
 
     /// The question as a batch would have put it, for a row of [`SAYER`].
-    fn claim_row(&self, [giver, holder]: [&Seat; 2], number: &str, record: &Row) -> Value {
+    pub(super) fn claim_row(&self, [giver, holder]: [&Seat; 2], number: &str, record: &Row) -> Value {
         let engine = self.lore.engine();
         let score = engine.judge.score(&*giver.profile, &*holder.profile, true);
         let id = write::review_id(&self.lore, &[OTHER_NAME, giver.key.as_str(), holder.key.as_str(), number]);

@@ -13,6 +13,7 @@ use super::{
     questions,
     retired::redirects,
     sides::NOTED,
+    unfound::unask,
 };
 use crate::identity::{StoreIndex, follow::rejoin, turn};
 use base::{
@@ -82,6 +83,7 @@ impl StoreIndex {
             let sql = "UPDATE identity_event SET undoes = $2 WHERE id = $1";
             tx.execute(sql, &[undone.change.as_str().into(), id.into()]).await.map_err(failed)?;
         }
+        Box::pin(self.ask_unfound(tx, &[&undone.person_key, &undone.other_key], None)).await?;
         Ok(undone)
     }
 
@@ -92,6 +94,7 @@ impl StoreIndex {
         (one, other): (&PersonKey, &PersonKey),
         why: &Why,
     ) -> Result<Undone, Fault> {
+        unask(tx, [one, other], change.at).await.map_err(|error| error.fault())?;
         let merged = self.merge(tx, one, other, &Why { event: why.event.clone(), despite: true }).await?;
         Box::pin(rejoin(tx, &change.id)).await.map_err(|error| error.fault())?;
         let records = tx.read(NOTED, &[merged.change.as_str().into()]).await.map_err(|error| error.fault())?.len();

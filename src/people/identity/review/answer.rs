@@ -93,7 +93,19 @@ impl StoreIndex {
                 store::facts::look_again(tx, two).await.map_err(|error| error.fault())?;
             }
         }
-        close(tx, id, answer, reason).await.map(|()| item)
+        close(tx, id, answer, reason).await?;
+        Box::pin(self.ask_after(tx, &item)).await.map(|()| item)
+    }
+
+    /// Asks what an answer has left open. Only a question that was not weighed is about the word of its record.
+    async fn ask_after(&self, tx: &mut Tx, item: &Item) -> Result<(), Fault> {
+        let mut persons = vec![&item.person_key, &item.other_key];
+        if let Some(parted) = &item.parted {
+            persons.extend([&parted.person_key, &parted.split_key]);
+        }
+        persons.dedup();
+        let judged = item.fields.as_array().is_none_or(Vec::is_empty).then_some(item.said_id.as_str());
+        self.ask_unfound(tx, &persons, judged).await
     }
 
     /// Makes the two one, and believes the record. Answers its person.

@@ -1,0 +1,127 @@
+//! A decision may leave somebody with a number that finds another person, or nobody. No record need ever come to raise that again,
+//! so it is asked at once, unless it has been. Nothing here joins anybody or moves a number.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use super::claims::SAYER;
+use crate::identity::{
+    StoreIndex,
+    number::Class,
+    remark::{OTHER_NAME, TWO_NUMBERS},
+    seat::Seat,
+    shared::OPEN,
+    turn, write,
+};
+use base::{envelope::PersonKey, error::Fault};
+use store::{Arg, Error, Tx};
+
+/// Who is or was in question with a person about a number: on which side, and what a human has said.
+const ASKED: &str = "SELECT COALESCE(d.new_key, q.person_key), 'first', q.decision FROM review_item q \
+     LEFT JOIN person_redirect d ON d.old_key = q.person_key \
+     WHERE q.other_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2 \
+     UNION SELECT COALESCE(d.new_key, q.other_key), 'second', q.decision FROM review_item q \
+     LEFT JOIN person_redirect d ON d.old_key = q.other_key \
+     WHERE q.person_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2";
+const JOINED: &str = "UPDATE review_item SET state = 'closed', decision = 'joined', closed_at = $5 \
+     WHERE person_key IN ($1, $2) AND other_key IN ($1, $2) AND person_key <> other_key AND reason = $3 \
+     AND closed_at = 0 AND opened_at >= $4";
+
+impl StoreIndex {
+    /// Asks about those among these persons and their claimants whom their number does not find. Who has another one counts only
+    /// with the statement `judged`, of which a human has just spoken.
+    ///
+    /// # Errors
+    /// No such person, or the store failed.
+    pub async fn ask_unfound(&self, tx: &mut Tx, persons: &[&PersonKey], judged: Option<&str>) -> Result<(), Fault> {
+        let mut unfound: BTreeMap<String, BTreeMap<i64, Arc<Seat>>> = BTreeMap::new();
+        for person in persons {
+            let (person, _) = self.held(tx, person).await?;
+            for seat in self.disputants(tx, &person).await.map_err(|error| error.fault())? {
+                for number in doubted(&seat, judged) {
+                    unfound.entry(number).or_default().insert(seat.seq, Arc::clone(&seat));
+                }
+            }
+        }
+        for (number, givers) in unfound {
+            let givers: Vec<Arc<Seat>> = givers.into_values().collect();
+            self.ask_givers(tx, &number, &givers).await.map_err(|error| error.fault())?;
+        }
+        Ok(())
+    }
+
+    /// Each beside the holder. Without one beside the eldest, who comes last: only the first of a question can be given the number.
+    async fn ask_givers(&self, tx: &mut Tx, number: &str, givers: &[Arc<Seat>]) -> Result<(), Error> {
+        if let Some(holder) = self.seat_of_number(tx, number).await? {
+            return self.ask_beside(tx, number, givers, &holder).await;
+        }
+        let Some((eldest, others)) = givers.split_first() else { return Ok(()) };
+        self.ask_beside(tx, number, others, eldest).await?;
+        self.ask_beside(tx, number, std::slice::from_ref(eldest), others.first().unwrap_or(eldest)).await
+    }
+
+    async fn ask_beside(&self, tx: &mut Tx, number: &str, givers: &[Arc<Seat>], other: &Seat) -> Result<(), Error> {
+        let asked = asked(tx, number, other).await?;
+        for giver in givers.iter().filter(|giver| !asked.contains(giver.key.as_str())) {
+            let Some(word) = giver.word_with(number) else { continue };
+            let is_alone = giver.key == other.key;
+            if waits(tx, giver, is_alone).await? {
+                continue;
+            }
+            let records = tx.read(SAYER, &[giver.key.as_str().into(), word.id.as_str().into()]).await?;
+            let Some(record) = records.first() else { continue };
+            let (mut row, at) = (self.claim_row([giver.as_ref(), other], number, record), turn::moment(tx).await?);
+            // The same two may have been asked about, and joined, before they were split.
+            row["id"] = write::review_id(&self.lore, &[giver.key.as_str(), other.key.as_str(), number, &at.to_string()]).into();
+            // Not weighed: that would end it with the next record, as of somebody who has a number.
+            if is_alone || !giver.numbers.is_empty() {
+                row["t"] = "0".into();
+                row["f"] = "[]".into();
+            }
+            write::run(tx, write::ADD_REVIEWS, vec![row], "id", &[at.into()]).await?;
+            let two: store::Rows = [&giver.key, &other.key].into_iter().collect();
+            store::facts::look_again(tx, two).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The citizen numbers that a person gives in vain.
+fn doubted(seat: &Seat, judged: Option<&str>) -> Vec<String> {
+    let heard = seat.heard.iter().filter(|heard| heard.doubted);
+    let heard = heard.filter(|heard| seat.numbers.is_empty() || judged == Some(heard.statement.id.as_str()));
+    let numbers = heard.filter_map(|heard| heard.statement.number.as_ref());
+    let numbers = numbers.filter(|number| number.class != Class::Document && !seat.numbers.contains(&number.hash));
+    numbers.map(|number| number.hash.clone()).collect()
+}
+
+/// Whose question with this person is open or answered. That the number is not the first one's does not make it the second one's.
+async fn asked(tx: &mut Tx, number: &str, other: &Seat) -> Result<BTreeSet<String>, Error> {
+    let is_holder = other.numbers.iter().any(|held| held == number);
+    let rows = tx.read(ASKED, &[other.key.as_str().into(), OTHER_NAME.into()]).await?;
+    let standing = rows.iter().filter(|row| match row.str(2) {
+        "" | "corrected" => true,
+        "rejected" => is_holder || row.str(1) == "first",
+        _ => false,
+    });
+    Ok(standing.map(|row| row.text(0)).collect())
+}
+
+/// Whether another answer comes first: a record of who has no number has changed it, or the only giver at hand is in question already.
+async fn waits(tx: &mut Tx, giver: &Seat, is_alone: bool) -> Result<bool, Error> {
+    let open = tx.read(OPEN, &[Arg::rows([&giver.key])]).await?;
+    Ok(open.iter().any(|row| match row.str(1) {
+        TWO_NUMBERS => giver.numbers.is_empty() && row.str(4) == "[]",
+        OTHER_NAME => is_alone,
+        _ => false,
+    }))
+}
+
+/// Ends what was asked about the number of two persons since a split, which is taken back.
+pub(super) async fn unask(tx: &mut Tx, [one, other]: [&PersonKey; 2], since: i64) -> Result<(), Error> {
+    let now = turn::moment(tx).await?;
+    let args = [one.as_str().into(), other.as_str().into(), OTHER_NAME.into(), since.into(), now.into()];
+    tx.execute(JOINED, &args).await.map(|_| ())
+}
