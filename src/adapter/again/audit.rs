@@ -132,8 +132,7 @@ pub async fn nightly(dir: PathBuf, context: SourceContext, shared: Shared) {
         let spec = tokio::task::spawn_blocking(move || AdapterSpec::load(&folder)).await;
         let Ok(Ok(spec)) = spec else { continue };
         let spec = Arc::new(spec);
-        // What vanished is found by a reading that notes all keys.
-        let lists = spec.kind != SourceKind::File && spec.objects.iter().any(|object| load::has_options(&object.options));
+        let lists = has_lists(&spec);
         let paused = shared.orders.is_paused(Subject::Adapter, &slug);
         if spec.kind == SourceKind::HttpPush || paused || !(spec.audited || lists) {
             continue;
@@ -151,21 +150,78 @@ pub async fn nightly(dir: PathBuf, context: SourceContext, shared: Shared) {
             }
         }
         if lists {
-            let asked = Asked { deletions: true, ..Asked::default() };
-            if let Err(fault) = ask(&shared.store, &shared.keys, &spec, &asked, "the hub").await {
-                tracing::warn!(system = %slug, code = %fault.code, "what vanished from the source is looked for tomorrow");
-            }
+            list(&shared.store, &shared.keys, &spec).await;
         }
     }
 }
 
-/// Time until the next look: each system has a minute of its own in the night.
-fn until_next(slug: &str) -> Duration {
+/// Asks for the lists of last night that nobody has asked for. A hub that does not run at that hour would never delete anything.
+/// The audit is not made up for: it changes nothing, and would begin anew with every start.
+pub async fn missed_lists(store: &Store, keys: &Keys, specs: &[Arc<AdapterSpec>]) {
+    for spec in specs.iter().filter(|spec| has_lists(spec)) {
+        match is_list_missed(store, spec.slug.as_str(), clock::millis()).await {
+            Ok(true) => list(store, keys, spec).await,
+            Ok(false) => {}
+            Err(error) => tracing::warn!(system = %spec.slug, %error, "what vanished from the source is looked for later"),
+        }
+    }
+}
+
+/// Not of a system that was first read after its time in the night: that waits for the next one.
+async fn is_list_missed(store: &Store, slug: &str, now: i64) -> Result<bool, Error> {
+    let today = clock::midnight(clock::second_of(now).date()) + i64::try_from(second_of_night(slug)).unwrap_or_default() * 1000;
+    let last = if today <= now { today } else { today - clock::DAY_MS };
+    let sql = "SELECT 1 FROM source_turn WHERE system = $1 AND at > 0 AND since < $2 \
+               AND NOT EXISTS (SELECT 1 FROM reread WHERE system = $1 AND listing = 1 AND asked_at >= $2)";
+    Ok(!store.read(sql, &[slug.into(), last.into()]).await?.is_empty())
+}
+
+fn has_lists(spec: &AdapterSpec) -> bool {
+    !matches!(spec.kind, SourceKind::File | SourceKind::HttpPush)
+        && spec.objects.iter().any(|object| load::has_options(&object.options))
+}
+
+/// What vanished is found by a reading that notes all keys.
+async fn list(store: &Store, keys: &Keys, spec: &AdapterSpec) {
+    let asked = Asked { deletions: true, ..Asked::default() };
+    if let Err(fault) = ask(store, keys, spec, &asked, "the hub").await {
+        tracing::warn!(system = %spec.slug, code = %fault.code, "what vanished from the source is looked for tomorrow");
+    }
+}
+
+/// Each system has a time of its own in the night, in seconds after midnight.
+fn second_of_night(slug: &str) -> u64 {
     use std::hash::{Hash, Hasher};
     let mut hasher = FxHasher::default();
     slug.hash(&mut hasher);
+    FIRST + hasher.finish() % SPREAD
+}
+
+/// Time until the next look.
+fn until_next(slug: &str) -> Duration {
     let (now, day) = (clock::in_china(clock::now()), 86_400);
     let second = u64::from(now.hour()) * 3600 + u64::from(now.minute()) * 60 + u64::from(now.second());
-    let at = FIRST + hasher.finish() % SPREAD;
+    let at = second_of_night(slug);
     Duration::from_secs(if at > second { at - second } else { at + day - second })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A hub that was switched off at night, or ran as a job, never deleted what had left its sources.
+    #[tokio::test]
+    async fn the_list_of_a_night_without_a_hub_is_made_up_for_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let at = |hour: i64| clock::beginning_of("2017-07-03").unwrap() + hour * 3_600_000;
+        let is_missed = async |hour: i64| is_list_missed(&store, "toy", at(hour)).await.unwrap();
+        assert!(!is_missed(8).await, "it was never read");
+        store.write("INSERT INTO source_turn VALUES ('toy', $1, $1, '')", &[at(8).into()]).await.unwrap();
+        assert_eq!([is_missed(17).await, is_missed(24).await, is_missed(32).await], [false, false, true]);
+        let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, \
+                   refused, reason, asked_at, at) VALUES ('r', 'toy', 'PAY', 0, '', '', 0, 1, 'done', 'null', 0, 0, 0, 0, '', $1, $1)";
+        store.write(sql, &[at(32).into()]).await.unwrap();
+        assert_eq!([is_missed(33).await, is_missed(48).await, is_missed(72).await], [false, false, true]);
+    }
 }
