@@ -4,6 +4,7 @@ mod adapters;
 mod deliver;
 mod drain;
 mod http;
+mod once;
 mod receivers;
 mod router;
 
@@ -21,12 +22,13 @@ use adapter::{
     hand_over::Hands,
     spec::Compiled,
 };
-use affairs::{service, settle::desk::tell};
+use affairs::{service, settle::desk::tell, supervise::engine::Engine};
 use base::{
     error::{Fault, Faults},
     telemetry::{label, record},
 };
 use hub::{Hub, agreed, bulk::Bulk, exchange, lasting, renewal, watch::Watch};
+use lake::LakeTarget;
 use store::control::Orders;
 
 /// So long after the order to stop the store is waited for. The chart allows for 30 s, of which the batches may take 25.
@@ -87,6 +89,10 @@ pub struct Running {
     replays: bool,
     /// This process takes matters of community services on.
     serves: bool,
+    /// The lakes that this process writes.
+    lakes: Vec<Arc<LakeTarget>>,
+    /// The supervision, if this process does it.
+    engine: Option<Arc<Engine>>,
     /// What operators ask for.
     orders: Orders,
     hands: Hands,
@@ -119,6 +125,8 @@ impl Running {
             idle: Vec::new(),
             replays: false,
             serves: false,
+            lakes: Vec::new(),
+            engine: None,
             orders,
             hands: Hands::of(hub.config.router.batch),
         };

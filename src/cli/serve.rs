@@ -75,7 +75,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 /// is not ended by one that it does not take.
 async fn once(running: &Running) -> ExitCode {
     tokio::select! {
-        () = running.wait_until_drained() => {}
+        () = Box::pin(running.finish()) => {}
         code = signalled() => return ExitCode::from(code),
     }
     let paused = running.paused().await;

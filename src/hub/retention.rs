@@ -33,19 +33,24 @@ pub fn archive(config: &Config) -> Result<Arc<dyn Files>, Fault> {
 pub async fn run(hub: Arc<Hub>, lakes: Vec<Arc<LakeTarget>>, cancel: CancellationToken) {
     clock::pause(FIRST, &cancel).await;
     while !cancel.is_cancelled() {
-        match keep(&hub, &cancel).await {
-            Ok(0) => {}
-            Ok(rows) => tracing::info!(records = rows, "old rows of the ledger are in the archive"),
-            Err(error) => tracing::warn!(%error, "what is old stays in the store for another hour"),
-        }
-        let mut bytes = None;
-        for lake in &lakes {
-            bytes = Some(bytes.unwrap_or_default() + lake.bytes().await);
-        }
-        if let Err(error) = held::note(&hub.store, bytes).await {
-            tracing::debug!(%error, "how much is held is noted an hour later");
-        }
+        round(&hub, &lakes, &cancel).await;
         clock::pause(EVERY, &cancel).await;
+    }
+}
+
+/// What [`run`] does in one hour; failures are logged.
+pub async fn round(hub: &Hub, lakes: &[Arc<LakeTarget>], cancel: &CancellationToken) {
+    match keep(hub, cancel).await {
+        Ok(0) => {}
+        Ok(rows) => tracing::info!(records = rows, "old rows of the ledger are in the archive"),
+        Err(error) => tracing::warn!(%error, "what is old stays in the store for another hour"),
+    }
+    let mut bytes = None;
+    for lake in lakes {
+        bytes = Some(bytes.unwrap_or_default() + lake.bytes().await);
+    }
+    if let Err(error) = held::note(&hub.store, bytes).await {
+        tracing::debug!(%error, "how much is held is noted an hour later");
     }
 }
 
@@ -91,15 +96,20 @@ pub async fn forget_letters(store: &Store, before: i64) -> Result<(), Error> {
 
 /// Every hour: files of the drop folders that were read or refused long ago are removed.
 pub async fn sweep(hub: Arc<Hub>, cancel: CancellationToken) {
-    let Some(age) = hub.config.retention.files else { return };
     clock::pause(FIRST, &cancel).await;
     while !cancel.is_cancelled() {
-        match forget_files(&hub.store, hub.config.inbox(), (clock::machine() - age).unix_timestamp()).await {
-            Ok(0) => {}
-            Ok(files) => tracing::info!(files, "files that were read long ago are removed"),
-            Err(error) => tracing::warn!(%error, "files that were read long ago could not be removed"),
-        }
+        sweep_once(&hub).await;
         clock::pause(EVERY, &cancel).await;
+    }
+}
+
+/// What [`sweep`] does in one hour; failures are logged.
+pub async fn sweep_once(hub: &Hub) {
+    let Some(age) = hub.config.retention.files else { return };
+    match forget_files(&hub.store, hub.config.inbox(), (clock::machine() - age).unix_timestamp()).await {
+        Ok(0) => {}
+        Ok(files) => tracing::info!(files, "files that were read long ago are removed"),
+        Err(error) => tracing::warn!(%error, "files that were read long ago could not be removed"),
     }
 }
 

@@ -17,11 +17,16 @@ pub async fn run(lakes: Vec<Arc<LakeTarget>>, store: Store, cancel: Cancellation
             () = cancel.cancelled() => return,
             () = tokio::time::sleep(EVERY) => {}
         }
-        for lake in &lakes {
-            lake.keep_up(|| !cancel.is_cancelled(), tell).await;
-        }
-        expiry::forget(&store, clock::millis(), &cancel).await;
+        round(&lakes, &store, &cancel).await;
     }
+}
+
+/// What [`run`] does in one minute; failures are logged.
+pub async fn round(lakes: &[Arc<LakeTarget>], store: &Store, cancel: &CancellationToken) {
+    for lake in lakes {
+        lake.keep_up(|| !cancel.is_cancelled(), tell).await;
+    }
+    expiry::forget(store, clock::millis(), cancel).await;
 }
 
 fn tell(error: lake::Error) {

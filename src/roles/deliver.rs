@@ -33,6 +33,7 @@ impl Running {
                 }
             }
         }
+        self.lakes.clone_from(&lakes);
         let (measured, bulk) = (lakes.clone(), self.bulk.handle.clone());
         self.keep_on(&bulk, move |hub, cancel| retention::run(hub, measured.clone(), cancel));
         self.keep_on(&bulk, move |hub, cancel| upkeep::run(lakes.clone(), hub.store.clone(), cancel));

@@ -36,6 +36,7 @@ impl Running {
         match hub.policies.rules.clone() {
             Ok(rules) => {
                 let engine = Arc::new(supervise::engine::Engine::new(hub.store.clone(), hub.keys.clone(), rules));
+                self.engine = Some(Arc::clone(&engine));
                 self.keep_on(&bulk, move |_, cancel| Arc::clone(&engine).run(cancel));
             }
             // Records flow without supervision; what is due waits in the store.

@@ -40,6 +40,15 @@ pub async fn sum_up(store: &Store, quiet: &[&String]) -> Result<(), Error> {
     tx.commit().await
 }
 
+/// Who is still to get something.
+///
+/// # Errors
+/// The store failed.
+pub async fn receivers(store: &Store) -> Result<Vec<String>, Error> {
+    let rows = store.read("SELECT subscription FROM owed GROUP BY subscription HAVING SUM(messages) > 0", &[]).await?;
+    Ok(rows.iter().map(|row| row.text(0)).collect())
+}
+
 /// Whether more records are open than deliveries are owed: then some were sent by a version that did not count them.
 ///
 /// # Errors

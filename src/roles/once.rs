@@ -1,0 +1,98 @@
+//! The end of a single run. Its queues are empty before the loops that wait for a minute have done anything, and a hub that only runs
+//! as a job has no other time for their work.
+
+use super::{Role, Running};
+use hub::{retention, upkeep};
+use store::{control::Subject, ledger::owed};
+
+impl Running {
+    /// Returns when the hub is [drained](Self::drained), has sent again what its queues have lost, and has done a round of what else
+    /// its roles do. The loops go on beside that round, as those of another process would.
+    pub async fn finish(&self) {
+        self.wait_until_drained().await;
+        if self.role.covers(Role::Router) {
+            self.wait_for_what_is_owed().await;
+        }
+        let hub = &self.hub;
+        if let Some(engine) = &self.engine
+            && let Err(error) = Box::pin(engine.drain()).await
+        {
+            tracing::warn!(%error, "supervision goes on with the next run");
+        }
+        if self.role.covers(Role::Deliver) {
+            Box::pin(upkeep::round(&self.lakes, &hub.store, &self.cancel)).await;
+            Box::pin(retention::round(hub, &self.lakes, &self.cancel)).await;
+        }
+        if self.role.covers(Role::Adapters) {
+            retention::sweep_once(hub).await;
+        }
+    }
+
+    /// The search for it takes its time, and no shorter one will do: it would write off what is young.
+    async fn wait_for_what_is_owed(&self) {
+        while self.owes().await {
+            self.wait_until_drained().await;
+        }
+        let quiet = self.unpaused();
+        if let Err(error) = owed::sum_up(&self.hub.store, &quiet.iter().collect::<Vec<_>>()).await {
+            tracing::debug!(%error, "what receivers are still to get could not be summed up");
+        }
+    }
+
+    /// Whether a receiver that is not paused is still to get something; yes, if the store does not say.
+    async fn owes(&self) -> bool {
+        let Ok(waiting) = owed::receivers(&self.hub.store).await else { return true };
+        self.unpaused().iter().any(|name| waiting.contains(name))
+    }
+
+    fn unpaused(&self) -> Vec<String> {
+        let names = self.hub.agreements.subscriptions().into_iter().map(|partner| partner.as_str().to_owned());
+        names.filter(|name| !self.orders.is_paused(Subject::Partner, name)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::roles::tests::{bank, bare};
+    use affairs::supervise::{engine::Engine, rule::Rule};
+    use hub::Hub;
+
+    /// `serve --once` ended with success before lost deliveries were looked for and rules had looked, and never forgot anything.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_single_run_leaves_nothing_to_the_loops() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = bare(dir.path());
+        std::fs::write(config.paths.partners.join("bank-icbc.toml"), bank()).unwrap();
+        let hub = Hub::open(config, None).await.unwrap();
+        let partner = hub.agreements.subscriptions().remove(0);
+        // It has none of the loops, so what gets done is the work of its end.
+        let mut running = Running::start(&hub, Role::Api).await.unwrap();
+        running.role = Role::All;
+        running.engine = Some(Arc::new(Engine::new(hub.store.clone(), hub.keys.clone(), Vec::<Rule>::new())));
+        let sent = "INSERT INTO owed (subscription, messages) VALUES ($1, 1), ('left', 1)";
+        hub.store.write(sent, &[partner.as_str().into()]).await.unwrap();
+        assert!(running.drained().await && running.owes().await);
+        let delivered = "INSERT INTO owed (subscription, messages) VALUES ($1, -1)";
+        hub.store.write(delivered, &[partner.as_str().into()]).await.unwrap();
+        assert!(!running.owes().await, "nobody waits for a partner that has left");
+        for sql in [
+            "INSERT INTO push_seen (system, object, delivery, digest, at) VALUES ('toy', 'PAY', 'a', '', 1)",
+            "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('a', 'b', '', '', 1)",
+        ] {
+            hub.store.write(sql, &[]).await.unwrap();
+        }
+        Box::pin(running.finish()).await;
+        for (sql, rows) in [
+            ("SELECT at FROM push_seen", 0),
+            ("SELECT at FROM person_redirect WHERE looked = 0", 0),
+            ("SELECT messages FROM owed", 1),
+            ("SELECT bytes FROM held WHERE what = 'store'", 1),
+        ] {
+            assert_eq!(hub.store.read(sql, &[]).await.unwrap().len(), rows, "{sql}");
+        }
+        running.stop().await;
+    }
+}
