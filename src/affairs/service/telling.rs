@@ -117,7 +117,14 @@ fn whole(work: &Work<'_>, matter: &Matter) -> Result<Value, Error> {
 fn answer(keys: &Keys, matter: &Matter, request: &Request) -> Result<Value, Error> {
     let mut record = Map::from_iter([("request_no".to_owned(), json!(request.request_no))]);
     record.extend(result(keys, matter)?.map(|result| ("result".to_owned(), result)));
-    Ok(over(record, matter))
+    let mut record = over(record, matter);
+    // A record needs a department: until an officer names the next, it is the one that gave the matter back.
+    if matter.dept.is_empty()
+        && let Some(last) = matter.returned.iter().rfind(|dept| !dept.is_empty())
+    {
+        record["dept"] = json!(last);
+    }
+    Ok(record)
 }
 
 fn over(mut record: Map<String, Value>, matter: &Matter) -> Value {

@@ -194,6 +194,17 @@ async fn last_told(desk: &Desk, partner: &str, matter: &str) -> Event {
     telling::event(rows[0].str(0), &serde_json::from_slice(&body).unwrap())
 }
 
+/// Its platform was told an empty `dept`, which the schema does not take.
+#[tokio::test]
+async fn a_matter_that_nobody_has_is_told_with_its_last_department() {
+    let dir = tempfile::tempdir().unwrap();
+    let desk = desk(dir.path()).await;
+    let id = look(&desk, &[("ACCEPTED", 3), ("DISPATCHED", 4)]).await.id;
+    assert_eq!(act(&desk, &id, &hrss(), &said("wrong_dept", 0)).await.unwrap().matter.dept, "");
+    let told = last_told(&desk, "platform-community", &id).await.data.record;
+    assert_eq!((&told["status"], &told["dept"]), (&json!("ACCEPTED"), &json!("02")));
+}
+
 /// It had the clock of the one that was withdrawn, and was overdue on its first day. Nobody was told of a clock that began anew.
 #[tokio::test]
 async fn what_is_submitted_anew_has_a_matter_and_a_clock_of_its_own() {
