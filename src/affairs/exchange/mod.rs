@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use base::{
-    domain::{codes::CodeLists, resident_id::ResidentId, text},
+    domain::{codes, resident_id::ResidentId, text},
     envelope::Event,
     error::{Code, Fault},
 };
@@ -131,7 +131,7 @@ const PAPERS: &str = "a code of `id_type`, like 01";
 
 /// Providers are sent the kind of paper as it is written, so a name will not do: they would look for none that they know.
 fn is_paper(id_type: &str) -> bool {
-    CodeLists::embedded().get("id_type").is_none_or(|list| list.find(id_type).is_some_and(|entry| entry.code == id_type))
+    codes::has("id_type", id_type).unwrap_or(true)
 }
 
 /// How a provider received a query.
