@@ -246,7 +246,7 @@ async fn a_receipt_that_the_store_has_forgotten_is_proven_by_the_ledger() {
 #[tokio::test]
 async fn each_step_of_an_officer_is_in_the_audit_log_once() {
     let mut world = World::new().await;
-    world.books.decision = Some(json!({ "by": "li.wei" }));
+    world.books.officer = Some("li.wei".to_owned());
     world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
     let id = world.open("p").await;
     world.open("p").await;
