@@ -7,7 +7,7 @@ use super::{
     steps::{above_threshold, answered, lateness, next, possible},
     whole,
 };
-use base::{clock, config::keys::Keys, error::Fault, telemetry::log::blank_numbers};
+use base::{clock, config::keys::Keys, error::Fault};
 use store::{
     Store, Tx,
     ledger::{Entry, Kind, chain},
@@ -91,8 +91,7 @@ fn changed() -> Fault {
 }
 
 async fn keep(tx: &mut Tx, report: &Report, to: &str, office: &str, late: i64, step: &Step<'_>) -> Result<(), store::Error> {
-    // Whoever may see the figures reads it.
-    let blanked = blank_numbers(step.reason.trim());
+    let blanked = super::reason::kept(step.reason);
     let (reason, at) = (blanked.as_str(), step.at);
     let sql = "UPDATE disaster_report SET status = $2, reason = $3, \
                county_at = CASE WHEN $2 = 'COUNTY_CHECKED' THEN $4 ELSE county_at END, \
@@ -183,7 +182,7 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str) -> Resul
     }
     let sql = "INSERT INTO disaster_merge (event_no, into_event, reason, at) VALUES ($1, $2, $3, $4) \
                ON CONFLICT (event_no) DO UPDATE SET into_event = excluded.into_event, reason = excluded.reason, at = excluded.at";
-    let args = [from.into(), into.into(), blank_numbers(reason.trim()).into(), clock::millis().into()];
+    let args = [from.into(), into.into(), super::reason::kept(reason).into(), clock::millis().into()];
     tx.execute(sql, &args).await.map_err(|error| error.fault())?;
     tx.commit().await.map_err(|error| error.fault())?;
     Ok(own > 0)

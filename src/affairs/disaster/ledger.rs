@@ -72,7 +72,7 @@ pub async fn read(store: &Store, keys: &Keys, report: &str, whole: bool, reason:
     }
     if whole {
         let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) VALUES ($1, 0, 'read-ledger', '', $2, $3, 0)";
-        let reason = base::telemetry::log::blank_numbers(reason.trim());
+        let reason = super::reason::kept(reason);
         store.write(sql, &[report.into(), reason.into(), clock::millis().into()]).await.map_err(|error| error.fault())?;
     }
     let ledger = |row: &store::Row| {

@@ -17,6 +17,7 @@ mod intake;
 pub mod ledger;
 mod places;
 mod population;
+mod reason;
 mod report;
 mod steps;
 mod sums;

@@ -1,0 +1,38 @@
+//! The reason of an office as it is kept: whoever may see the figures reads it.
+
+use base::{domain::codes::CodeLists, telemetry::log::blank_numbers};
+
+/// Without numbers of persons. That of a disaster is as long as those, and stays: it says which event or report is meant.
+pub(super) fn kept(reason: &str) -> String {
+    let (mut out, mut rest) = (String::new(), reason.trim());
+    while let Some(number) = rest.split(|c: char| !c.is_ascii_digit()).find(|digits| is_event_no(digits))
+        && let Some((before, after)) = rest.split_once(number)
+    {
+        out.push_str(&blank_numbers(before));
+        out.push_str(number);
+        rest = after;
+    }
+    out.push_str(&blank_numbers(rest));
+    out
+}
+
+/// Hazard, day, division and serial. No identity number or card begins with the code of a hazard.
+fn is_event_no(digits: &str) -> bool {
+    digits.len() == 22
+        && matches!(&digits[6..8], "19" | "20")
+        && CodeLists::embedded().get("hazard_codes").is_some_and(|list| list.find(&digits[..6]).is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A report that was returned as a double did not say of which.
+    #[test]
+    fn a_reason_keeps_the_number_of_a_disaster_and_none_of_a_person() {
+        let whole = "与0102002017071322017101-220171002000-6重复，见0102002017071322017102，2017-07-13 损失 1,234,567.00 元";
+        assert_eq!(kept(whole), whole);
+        let mixed = " 220171197001010053 in 0102002017071322017101, 13800001111, 2201711970010100531234 ";
+        assert_eq!(kept(mixed), "*** in 0102002017071322017101, ***, ***");
+    }
+}
