@@ -92,7 +92,7 @@ enum Command {
         /// The value is right.
         #[arg(long, requires = "reason")]
         reject: bool,
-        /// Why. Of a rejection the partner reads it; else it goes into the ledger.
+        /// Why. Of a rejection the partner reads it; else it goes into the ledger, which is never erased: name no person or value.
         #[arg(long)]
         reason: Option<String>,
         /// The office that answers.
