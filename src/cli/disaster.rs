@@ -92,7 +92,6 @@ struct Doing {
     /// Division code of the office that does it.
     #[arg(long)]
     by: String,
-    /// Why; goes into the ledger, which is never erased: name no person.
     #[arg(long, default_value = "")]
     reason: String,
     /// When it was done, RFC 3339 with a zone; now without it.

@@ -92,7 +92,7 @@ enum Command {
         /// The value is right.
         #[arg(long, requires = "reason")]
         reject: bool,
-        /// Why. Of a rejection the partner reads it; else it goes into the ledger, which is never erased: name no person or value.
+        /// Why it is rejected; the partner reads it.
         #[arg(long)]
         reason: Option<String>,
         /// The office that answers.
@@ -152,7 +152,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             show(&desk.books, &id, plain.then(|| reason.unwrap_or_default()), format).await
         }
         Command::Answer { id, uphold, reason, by, format, .. } => {
-            let said = if uphold { Answer::Upheld } else { Answer::Rejected };
+            // The reason for upholding would stand in the ledger for ever, and is likely to name the right value.
+            let (said, reason) = if uphold { (Answer::Upheld, None) } else { (Answer::Rejected, reason) };
             answered(&desk, &id, said, &by, &reason.unwrap_or_default(), format).await
         }
         Command::Waive { id, receiver, reason } => {

@@ -117,6 +117,8 @@ async fn keep(tx: &mut Tx, report: &Report, to: &str, office: &str, late: i64, s
     ];
     tx.execute(sql, &args).await?;
     let Some(officer) = step.officer else { return Ok(()) };
+    // A page warns that the ledger is for ever. A script may name the dead, so its reason stays with the report.
+    let reason = if officer.revision.is_some() { reason } else { "" };
     let entry = Entry {
         kind: Kind::Decided,
         event_id: report.key.clone(),

@@ -69,7 +69,8 @@ async fn the_ledger_names_the_user_and_no_root_covers_a_forged_end() {
     // The command named nobody, and left the number for everybody who sees the figures.
     store.write(REPORT, &[]).await.unwrap();
     run(0, &["disaster", "return", "r", "--by", "220171", "--reason", &format!("{} counts twice", NUMBERS[0])]);
-    assert_eq!(texts("SELECT body ->> 'by' FROM ledger WHERE body ->> 'decision' = 'disaster-return'").await, ["li"]);
+    let sql = "SELECT (body ->> 'by') || (body ->> 'reason') FROM ledger WHERE body ->> 'decision' = 'disaster-return'";
+    assert_eq!(texts(sql).await, ["li"]);
     let kept = texts("SELECT reason FROM disaster_report UNION SELECT reason FROM disaster_act WHERE act = 'return'").await;
     assert!(kept.len() == 1 && kept[0].ends_with("counts twice") && !kept[0].contains(NUMBERS[0]), "{kept:?}");
 
