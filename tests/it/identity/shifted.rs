@@ -118,6 +118,18 @@ async fn a_freed_number_goes_only_to_the_one_whom_it_fits() {
     }
 }
 
+/// He was set beside his own record, and a yes gave him his mother's number with no way back.
+#[tokio::test]
+async fn the_only_giver_of_a_freed_number_that_does_not_fit_is_not_offered_it() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    one(&desk.index, row("m", 0, 1)).await;
+    one(&desk.index, PersonQuery { sex: Some("1".to_owned()), ..query("b", "1", "李子轩", &number_of(1)) }).await;
+    one(&desk.index, row("m", 0, 0)).await;
+    correct_all(&desk).await;
+    assert_eq!((desk.index.by_number(&number_of(1)).await.unwrap(), open(&desk).await.len()), (None, 0));
+}
+
 /// The one open question about a number that two give.
 async fn claim(desk: &Desk) -> Item {
     let mut claims: Vec<Item> = open(desk).await.into_iter().filter(Item::is_claim).collect();

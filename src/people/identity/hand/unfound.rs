@@ -53,21 +53,21 @@ impl StoreIndex {
     }
 
     /// Each beside the holder. Without one beside the eldest, who comes last: only the first of a question can be given the number.
+    /// An only giver has been found not to fit it, and would be shown beside nobody but itself.
     async fn ask_givers(&self, tx: &mut Tx, number: &str, givers: &[Arc<Seat>]) -> Result<(), Error> {
         if let Some(holder) = self.seat_of_number(tx, number).await? {
             return self.ask_beside(tx, number, givers, &holder).await;
         }
-        let Some((eldest, others)) = givers.split_first() else { return Ok(()) };
-        self.ask_beside(tx, number, others, eldest).await?;
-        self.ask_beside(tx, number, std::slice::from_ref(eldest), others.first().unwrap_or(eldest)).await
+        let [eldest, second, ..] = givers else { return Ok(()) };
+        self.ask_beside(tx, number, &givers[1..], eldest).await?;
+        self.ask_beside(tx, number, &givers[..1], second).await
     }
 
     async fn ask_beside(&self, tx: &mut Tx, number: &str, givers: &[Arc<Seat>], other: &Seat) -> Result<(), Error> {
         let asked = asked(tx, number, other).await?;
         for giver in givers.iter().filter(|giver| !asked.contains(giver.key.as_str())) {
             let Some(word) = giver.word_with(number) else { continue };
-            let is_alone = giver.key == other.key;
-            if waits(tx, giver, is_alone).await? {
+            if waits(tx, giver).await? {
                 continue;
             }
             let records = tx.read(SAYER, &[giver.key.as_str().into(), word.id.as_str().into()]).await?;
@@ -76,7 +76,7 @@ impl StoreIndex {
             // The same two may have been asked about, and joined, before they were split.
             row["id"] = write::review_id(&self.lore, &[giver.key.as_str(), other.key.as_str(), number, &at.to_string()]).into();
             // Not weighed: that would end it with the next record, as of somebody who has a number.
-            if is_alone || !giver.numbers.is_empty() {
+            if !giver.numbers.is_empty() {
                 row["t"] = "0".into();
                 row["f"] = "[]".into();
             }
@@ -109,14 +109,10 @@ async fn asked(tx: &mut Tx, number: &str, other: &Seat) -> Result<BTreeSet<Strin
     Ok(standing.map(|row| row.text(0)).collect())
 }
 
-/// Whether another answer comes first: a record of who has no number has changed it, or the only giver at hand is in question already.
-async fn waits(tx: &mut Tx, giver: &Seat, is_alone: bool) -> Result<bool, Error> {
+/// Whether another answer comes first: a record of who has no number has changed it.
+async fn waits(tx: &mut Tx, giver: &Seat) -> Result<bool, Error> {
     let open = tx.read(OPEN, &[Arg::rows([&giver.key])]).await?;
-    Ok(open.iter().any(|row| match row.str(1) {
-        TWO_NUMBERS => giver.numbers.is_empty() && row.str(4) == "[]",
-        OTHER_NAME => is_alone,
-        _ => false,
-    }))
+    Ok(giver.numbers.is_empty() && open.iter().any(|row| row.str(1) == TWO_NUMBERS && row.str(4) == "[]"))
 }
 
 /// Ends what was asked about the number of two persons since a split, which is taken back.
