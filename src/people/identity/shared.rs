@@ -14,10 +14,13 @@ pub(super) const OPEN: &str = "SELECT r.id, r.reason, r.person_key, r.other_key,
      UNION SELECT r.id, r.reason, r.person_key, r.other_key, r.fields FROM {rows} CROSS JOIN review_item r \
      WHERE r.other_key = value ->> 0 AND COALESCE(r.closed_at = 0, FALSE)";
 
-/// Those of the questions in the rows whose two a human has told apart: it is only asked whose the number is.
+/// Those of the questions in the rows whose two a human has told apart, under any of their keys: it is only asked whose the number is.
+/// One that is open again since a merge was taken back counts as it did before that merge.
 const APART: &str = "SELECT r.id FROM {rows} CROSS JOIN review_item r WHERE r.id = value ->> 0 AND EXISTS (SELECT 1 FROM cannot_link c \
-     WHERE c.one_key IN (r.person_key, r.other_key) AND c.other_key IN (r.person_key, r.other_key) \
-     AND c.lifted_at = 0 AND c.reason IN ('review', 'split'))";
+     WHERE c.one_key IN (SELECT r.person_key UNION ALL SELECT r.other_key \
+     UNION ALL SELECT d.old_key FROM person_redirect d WHERE d.new_key IN (r.person_key, r.other_key)) \
+     AND COALESCE((SELECT e.new_key FROM person_redirect e WHERE e.old_key = c.other_key), c.other_key) IN (r.person_key, r.other_key) \
+     AND c.lifted_at = 0 AND (c.reason IN ('review', 'split') OR c.reason = 'undone' AND c.at <= r.opened_at))";
 
 /// The pairs in which these persons are.
 ///

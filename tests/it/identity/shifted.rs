@@ -170,6 +170,22 @@ async fn a_split_asks_whose_the_number_is() {
     assert!(open(&desk).await.is_empty());
 }
 
+/// The death that was parted from her counted as hers again: after an `undo`, and once its record had joined its own person.
+#[tokio::test]
+async fn a_question_that_a_parting_raises_joins_no_facts() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    let elder = one(&desk.index, row("m", 1, 1)).await.key;
+    let key = desk.index.resolve(&[row("m", 0, 0), row("h", 0, 0)]).await.unwrap().remove(0).key;
+    let records = ["a/h:0".to_owned()];
+    let parted = Box::pin(desk.split(&key, &records, "a namesake")).await.unwrap();
+    let joined = Box::pin(desk.undo(&parted.change, "by mistake")).await.unwrap();
+    Box::pin(desk.undo(&joined.change, "a namesake after all")).await.unwrap();
+    Box::pin(desk.merge(&elder, &parted.split_key, "the record is his", false)).await.unwrap();
+    assert_eq!(claim(&desk).await.person_key, elder);
+    assert!(shared::pairs(&desk.store, &[key.as_str().to_owned()]).await.unwrap().is_empty());
+}
+
 /// Who had been told from the first holder was never set beside the second.
 #[tokio::test]
 async fn a_third_giver_is_asked_about_with_the_new_holder() {
