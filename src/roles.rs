@@ -17,11 +17,7 @@ use std::{
 use tokio::{runtime::Handle, task::JoinSet, time::timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use adapter::{
-    again::{audit, order},
-    hand_over::Hands,
-    spec::Compiled,
-};
+use adapter::{again::order, hand_over::Hands, spec::Compiled};
 use affairs::{service, settle::desk::tell, supervise::engine::Engine};
 use base::{
     error::{Fault, Faults},
@@ -111,7 +107,6 @@ impl Running {
         if role.covers(Role::Adapters) {
             // Before the first look at orders: a process that stops when all is read would not wait for them.
             order::after_restore(&hub.store, &hub.keys, &hub.adapters).await.map_err(|error| vec![error.fault()])?;
-            Box::pin(audit::missed_lists(&hub.store, &hub.keys, &hub.adapters)).await;
         }
         let (orders, watch) = Orders::of(&hub.store).await.map_err(|error| vec![error.fault()])?;
         let mut running = Self {
@@ -162,7 +157,7 @@ impl Running {
             running.start_probes().await;
         }
         if role.covers(Role::Adapters) {
-            running.start_adapters();
+            Box::pin(running.start_adapters()).await;
         }
         running.keep(move |hub, cancel| Watch::new(&hub, role.name()).sending_to(&partners).run(cancel));
         Ok(running)

@@ -22,7 +22,7 @@ impl Running {
     }
 
     /// An adapter with wrong options or without its variables stops nobody but itself.
-    pub(super) fn start_adapters(&mut self) {
+    pub(super) async fn start_adapters(&mut self) {
         self.keep(retention::sweep);
         let (mut opened, mut unopened) = (Vec::new(), Vec::new());
         for spec in self.hub.adapters.clone() {
@@ -37,6 +37,7 @@ impl Running {
                     let again = Some(Again::new(context(&self.hub)));
                     if !objects.is_empty() {
                         let (dir, shared) = (spec.dir.clone(), self.shared());
+                        Box::pin(audit::missed_list(&spec, &shared)).await;
                         self.keep(move |hub, _| audit::nightly(dir.clone(), context(&hub), shared.clone()));
                     }
                     let (shared, every) = (self.shared(), spec.every);
@@ -67,4 +68,44 @@ pub(super) fn left_out(spec: &AdapterSpec, faults: &[Fault]) {
 
 pub(super) fn context(hub: &Hub) -> SourceContext {
     SourceContext { store: hub.store.clone(), inbox: hub.config.inbox(), env: hub.config.env.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::roles::{Role, tests::bare};
+    use store::control::{self, Subject};
+
+    /// Their orders stayed open, for nobody reads them; and a source was gone through as soon as its pause ended.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn no_list_is_made_up_for_a_source_that_is_paused_or_left_out() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = bare(dir.path());
+        for system in ["temp-aid", "econ-verify"] {
+            let own = config.paths.adapters.join(system);
+            std::fs::create_dir(&own).unwrap();
+            let shipped = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters").join(system)).unwrap();
+            for file in shipped.map(|entry| entry.unwrap().path()).filter(|file| file.is_file()) {
+                std::fs::copy(&file, own.join(file.file_name().unwrap())).unwrap();
+            }
+        }
+        config.env.insert("TEMP_AID_URL".to_owned(), format!("sqlite://{}", dir.path().join("none.db").display()));
+        let hub = Hub::open(config, None).await.unwrap();
+        hub.store.write("INSERT INTO source_turn VALUES ('temp-aid', 1, 1, ''), ('econ-verify', 1, 1, '')", &[]).await.unwrap();
+        let listed = async || -> Vec<String> {
+            let rows = hub.store.read("SELECT DISTINCT system FROM reread WHERE listing = 1", &[]).await.unwrap();
+            rows.iter().map(|row| row.text(0)).collect()
+        };
+        control::pause(&hub.store, &hub.keys.ledger, Subject::Adapter, "temp-aid", ("li", "")).await.unwrap();
+        let running = Box::pin(Running::start(&hub, Role::Adapters)).await.unwrap();
+        assert!(listed().await.is_empty());
+        // Its row stays as it is only while nobody reads it.
+        running.cancel.cancel();
+        control::resume(&hub.store, &hub.keys.ledger, Subject::Adapter, "temp-aid", ("li", "")).await.unwrap();
+        let running = Box::pin(running.renew(&hub)).await.unwrap();
+        assert_eq!(listed().await, ["temp-aid"]);
+        running.stop().await;
+    }
 }

@@ -155,15 +155,17 @@ pub async fn nightly(dir: PathBuf, context: SourceContext, shared: Shared) {
     }
 }
 
-/// Asks for the lists of last night that nobody has asked for. A hub that does not run at that hour would never delete anything.
+/// Asks for the list of last night, if nobody has. A hub that does not run at that hour would never delete anything.
 /// The audit is not made up for: it changes nothing, and would begin anew with every start.
-pub async fn missed_lists(store: &Store, keys: &Keys, specs: &[Arc<AdapterSpec>]) {
-    for spec in specs.iter().filter(|spec| has_lists(spec)) {
-        match is_list_missed(store, spec.slug.as_str(), clock::millis()).await {
-            Ok(true) => list(store, keys, spec).await,
-            Ok(false) => {}
-            Err(error) => tracing::warn!(system = %spec.slug, %error, "what vanished from the source is looked for later"),
-        }
+pub async fn missed_list(spec: &AdapterSpec, shared: &Shared) {
+    let slug = spec.slug.as_str();
+    if !has_lists(spec) || shared.orders.is_paused(Subject::Adapter, slug) {
+        return;
+    }
+    match is_list_missed(&shared.store, slug, clock::millis()).await {
+        Ok(true) => list(&shared.store, &shared.keys, spec).await,
+        Ok(false) => {}
+        Err(error) => tracing::warn!(system = slug, %error, "what vanished from the source is looked for later"),
     }
 }
 
