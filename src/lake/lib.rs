@@ -90,6 +90,8 @@ pub struct LakeTarget {
     options: Arc<LakeOptions>,
     book: Book,
     sweep: Mutex<Due>,
+    /// Held by who keeps it up: two would merge the same files, and one of them in vain.
+    upkeep: Mutex<()>,
 }
 
 impl LakeTarget {
@@ -117,7 +119,7 @@ impl LakeTarget {
         if !faults.is_empty() {
             return Err(Faults(faults).into());
         }
-        Ok(Self { writers, options, book, sweep: Mutex::default() })
+        Ok(Self { writers, options, book, sweep: Mutex::default(), upkeep: Mutex::default() })
     }
 
     async fn writer(root: &Url, schema: &LakeSchema, book: &Book, options: &Arc<LakeOptions>) -> Result<Writer, Error> {
@@ -153,9 +155,10 @@ impl LakeTarget {
         }
     }
 
-    /// Rounds of upkeep while they merge something and it `goes_on`; call it every minute or so, from one task. Every failure is
+    /// Rounds of upkeep while they merge something and it `goes_on`; call it every minute or so. Every failure is
     /// told. A table that has failed waits for the next call: it would fail in every round, perhaps only at its time limit.
     pub async fn keep_up(&self, goes_on: impl Fn() -> bool, mut tell: impl FnMut(Error)) {
+        let _alone = self.upkeep.lock().await;
         let mut failed = Vec::new();
         while goes_on() {
             let (done, failures) = self.round(&mut failed).await;

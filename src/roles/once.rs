@@ -7,7 +7,7 @@ use store::{control::Subject, ledger::owed};
 
 impl Running {
     /// Returns when the hub is [drained](Self::drained), has sent again what its queues have lost, and has done a round of what else
-    /// its roles do. The loops go on beside that round, as those of another process would.
+    /// its roles do. The loops go on beside that round.
     pub async fn finish(&self) {
         self.wait_until_drained().await;
         if self.role.covers(Role::Router) {

@@ -6,6 +6,7 @@ use std::{
 };
 
 use rustc_hash::FxHashSet;
+use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
 pub use super::judge::Found;
@@ -51,11 +52,13 @@ pub struct Engine {
     store: Store,
     keys: Keys,
     rules: Arc<[Rule]>,
+    /// Held for a batch: two tasks would take the same one.
+    batch: Mutex<()>,
 }
 
 impl Engine {
     pub fn new(store: Store, keys: Keys, rules: impl Into<Arc<[Rule]>>) -> Self {
-        Self { store, keys, rules: rules.into() }
+        Self { store, keys, rules: rules.into(), batch: Mutex::default() }
     }
 
     /// Works on what is due until cancelled.
@@ -91,6 +94,7 @@ impl Engine {
 
     /// One batch of changed facts; false when nothing was due.
     async fn step(&self) -> Result<bool, Error> {
+        let _alone = self.batch.lock().await;
         self.follow_merges().await?;
         self.follow_splits().await?;
         let sql = "SELECT object_id, due FROM fact WHERE due > 0 ORDER BY due, object_id LIMIT $1";

@@ -462,6 +462,9 @@ async fn a_condition_is_asked_once_for_records_that_are_alike_to_it() {
 async fn supervision_rests_beside_a_load_and_only_there() {
     let world = World::new().await;
     let engine = world.engine(None);
+    world.tell("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-05-20" })).await;
+    let (one, other) = tokio::join!(Box::pin(engine.turn()), Box::pin(engine.turn()));
+    assert_ne!(one.unwrap().is_zero(), other.unwrap().is_zero(), "of two tasks one does the batch");
     for (queue, messages, rests) in [("records.0", 10_000, false), ("deliver.a-bank", 500_000, false), ("records.1", 1, true)] {
         let sql = "INSERT INTO queue_depth (queue, messages, at) VALUES ($1, $2, 0)";
         world.store.write(sql, &[queue.into(), messages.into()]).await.unwrap();

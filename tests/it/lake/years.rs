@@ -131,6 +131,18 @@ async fn upkeep_goes_on_beside_a_broken_table_and_tells_of_each() {
     assert!(told.len() == 2 && told[0].contains("`assistance-payment`") && told[1].contains("`person`"), "{told:?}");
 }
 
+/// The end of a single run and the loop beside it merged the same files: one failed, and its file lay there for a month.
+#[tokio::test]
+async fn two_who_keep_a_lake_up_take_turns() {
+    let bench = Bench::new();
+    let target = bench.open(LakeOptions { small_files: 1, ..LakeOptions::default() }).await;
+    target.deliver(&people(0..1)).await;
+    target.deliver(&people(1..2)).await;
+    let keep_up = || Box::pin(target.keep_up(|| true, drop));
+    tokio::join!(keep_up(), keep_up());
+    assert_eq!(bench.parquet_files("person"), 3, "two and what they were merged into");
+}
+
 /// Of two versions with one sequence, the one that was written while the clock was ahead stayed the latest.
 #[tokio::test]
 async fn rows_are_taken_in_order_when_the_clock_goes_back() {
