@@ -26,6 +26,10 @@ impl Running {
         if self.role.covers(Role::Adapters) {
             retention::sweep_once(hub).await;
         }
+        // That may have taken minutes, in which sources were read.
+        if !self.drained().await {
+            self.wait_until_drained().await;
+        }
     }
 
     /// The search for it takes its time, and no shorter one will do: it would write off what is young.
@@ -53,7 +57,10 @@ impl Running {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
+    use std::{
+        sync::{Arc, atomic::AtomicBool},
+        time::Duration,
+    };
 
     use super::*;
     use crate::roles::tests::{bank, bare};
@@ -84,7 +91,24 @@ mod tests {
         ] {
             hub.store.write(sql, &[]).await.unwrap();
         }
-        Box::pin(running.finish()).await;
+        // Work that comes in the midst of the round.
+        running.idle.push(("toy".to_owned(), Arc::new(AtomicBool::new(true))));
+        let comes = "CREATE TRIGGER comes AFTER DELETE ON push_seen BEGIN INSERT INTO reread (id, system, object, turn, since, file, \
+                     deliver, listing, state, position, seen, sent, mended, refused, reason, asked_at, at) \
+                     VALUES ('r', 'toy', 'PAY', 0, '', '', 0, 0, 'open', 'null', 0, 0, 0, 0, '', 0, 0); END";
+        hub.store.write(comes, &[]).await.unwrap();
+        let finishing = async {
+            Box::pin(running.finish()).await;
+            assert!(running.drained().await, "it has ended with work in hand");
+        };
+        let reading = async {
+            while hub.store.read("SELECT bytes FROM held", &[]).await.unwrap().is_empty() {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+            tokio::time::sleep(Duration::from_millis(300)).await;
+            assert_eq!(hub.store.write("UPDATE reread SET state = 'done'", &[]).await.unwrap(), 1);
+        };
+        tokio::join!(Box::pin(finishing), Box::pin(reading));
         for (sql, rows) in [
             ("SELECT at FROM push_seen", 0),
             ("SELECT at FROM person_redirect WHERE looked = 0", 0),
