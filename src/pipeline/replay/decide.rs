@@ -30,12 +30,12 @@ const THESE: &str = "id IN (SELECT value ->> 0 FROM {rows})";
 
 /// The letters that fit and can be replayed, the oldest first. Whoever confirms their number decides about these and no later ones.
 pub async fn replayable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
-    oldest_first(store, &format!("{} AND {REPLAYABLE}", Filter::WHERE), &filter.args()).await
+    oldest_first(store, &format!("{} AND {REPLAYABLE}", filter.condition()), &filter.args()).await
 }
 
 /// The same for letters that can be given up.
 pub async fn discardable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
-    oldest_first(store, &format!("{} AND {OPEN}", Filter::WHERE), &filter.args()).await
+    oldest_first(store, &format!("{} AND {OPEN}", filter.condition()), &filter.args()).await
 }
 
 /// Marks [`replayable`] letters for replay and writes the reason into the ledger. Returns how many still waited for a decision.

@@ -40,9 +40,15 @@ pub struct Filter {
 
 impl Filter {
     /// The condition over parameters `$1`..`$8`; an empty parameter does not restrict.
-    pub const WHERE: &str = "($1 = '' OR id = $1) AND ($2 = '' OR state = $2) AND ($3 = '' OR system = $3) \
-                                    AND ($4 = '' OR subscription = $4) AND ($5 = '' OR code = $5) AND ($6 = '' OR stage = $6) \
-                                    AND ($7 = '' OR dataset = $7) AND ($8 = '' OR substr(division, 1, length($8)) = $8)";
+    pub fn condition(&self) -> String {
+        // Behind an `OR` the key is of no use to a plan that is made for any value, as all of SQLite are.
+        let id = if self.id.as_deref().is_none_or(str::is_empty) { "$1 = ''" } else { "id = $1" };
+        format!(
+            "{id} AND ($2 = '' OR state = $2) AND ($3 = '' OR system = $3) AND ($4 = '' OR subscription = $4) \
+             AND ($5 = '' OR code = $5) AND ($6 = '' OR stage = $6) AND ($7 = '' OR dataset = $7) \
+             AND ($8 = '' OR substr(division, 1, length($8)) = $8)"
+        )
+    }
 
     pub fn args(&self) -> Vec<crate::Arg> {
         [&self.id, &self.state, &self.system, &self.subscription, &self.code, &self.stage, &self.dataset, &self.division]
@@ -56,7 +62,7 @@ impl Filter {
 pub async fn list(store: &Store, filter: &Filter) -> Result<Vec<Summary>, Error> {
     let sql = format!(
         "SELECT id, state, stage, subscription, event_id, system, bookdate, dataset, code, faults, at FROM dead WHERE {} ORDER BY at, id LIMIT $9",
-        Filter::WHERE
+        filter.condition()
     );
     let mut args = filter.args();
     args.push(filter.limit.into());
@@ -100,7 +106,7 @@ pub async fn groups(store: &Store, division: &str, limit: i64) -> Result<Vec<Gro
 
 /// How many letters fit and meet a further condition in SQL.
 pub async fn count(store: &Store, filter: &Filter, condition: &str) -> Result<i64, Error> {
-    let sql = format!("SELECT COUNT(*) FROM dead WHERE {} AND {condition}", Filter::WHERE);
+    let sql = format!("SELECT COUNT(*) FROM dead WHERE {} AND {condition}", filter.condition());
     Ok(store.read(&sql, &filter.args()).await?.first().map_or(0, |row| row.int(0)))
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use store::{Backend, Row, Store};
+use store::{Backend, Row, Store, dead::Filter};
 
 use super::Db;
 use crate::tidy::{code, files, is_test};
@@ -164,4 +164,7 @@ async fn what_is_asked_all_day_is_not_looked_for_among_what_is_over() {
         let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await.unwrap();
         assert!(plan.iter().any(|step| step.str(3).ends_with(by)), "{sql}");
     }
+    let one = Filter { id: Some("d7".to_owned()), ..Filter::default() };
+    let plan = store.read(&format!("EXPLAIN QUERY PLAN SELECT faults FROM dead WHERE {}", one.condition()), &[]).await.unwrap();
+    assert!(plan.iter().any(|step| step.str(3).ends_with("(id=?)")), "one dead letter was looked for among all");
 }
