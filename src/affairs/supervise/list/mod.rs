@@ -57,8 +57,8 @@ impl Choice {
         Self { state: "open".to_owned(), division: division.to_owned(), ..Self::default() }
     }
 
-    /// The condition, and the values of its parameters; `$1` is for rows. Who reads in the order of an index looks at each division as
-    /// it comes; who counts goes to the division by an index of its own.
+    /// The condition, and the values of its parameters; `$1` is for rows. Who counts, or asks within one county, may go to the
+    /// division by an index of its own; who reads more in the order of an index looks at each division as it comes.
     fn condition(&self, counts: bool) -> (String, Vec<Arg>) {
         let mut args = vec![Arg::from("[]")];
         let mut add = |text: &str| {
@@ -74,16 +74,18 @@ impl Choice {
         }
         let digits = &self.division;
         // What is handed to a township comes from its own county.
-        if digits.len() > "220101".len() {
-            let mark = add(digits);
-            let is = |column: &str| format!("substr(alert.{column}, 1, length({mark})) = {mark}");
-            all.push(format!("({} OR alert.handed <> '' AND {})", is("division"), is("handed")));
-        } else if counts && !digits.is_empty() {
-            let [first, last] = division::range(digits).map(|code| add(&code));
+        let county = digits.get(.."220101".len());
+        if county.is_some() || (counts && !digits.is_empty()) {
+            let [first, last] = division::range(county.unwrap_or(digits.as_str())).map(|code| add(&code));
             all.push(format!("alert.division >= {first} AND alert.division <= {last}"));
         } else if !digits.is_empty() {
             let mark = add(digits);
             all.push(format!("substr(alert.division, 1, length({mark})) = {mark}"));
+        }
+        if digits.len() > "220101".len() {
+            let mark = add(digits);
+            let is = |column: &str| format!("substr(alert.{column}, 1, length({mark})) = {mark}");
+            all.push(format!("({} OR alert.handed <> '' AND {})", is("division"), is("handed")));
         }
         for length in [2, 4].into_iter().filter(|length| self.is_own_work && *length < digits.len()) {
             let (above, mark) = (add(&format!("{digits:0<12.length$}")), add(digits));

@@ -109,3 +109,15 @@ async fn the_work_of_an_office_is_without_that_of_those_above() {
         }
     }
 }
+
+/// Each page of a township, and each sorted one of a county, went through the alerts of the province.
+#[tokio::test]
+async fn an_office_within_a_county_looks_at_the_alerts_of_that_county() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::scratch(folder.path()).await.unwrap();
+    for (division, counts) in [("220101", false), ("220101001", false), ("220101001", true)] {
+        let (condition, args) = Choice::open(division).condition(counts);
+        let plan = store.read(&format!("EXPLAIN QUERY PLAN SELECT id FROM alert WHERE {condition}"), &args).await.unwrap();
+        assert!(plan.iter().any(|step| step.str(3).ends_with("(state=? AND division>? AND division<?)")), "{condition}");
+    }
+}
