@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use store::{Backend, Row, Store, dead::Filter};
+use store::{Arg, Backend, Row, Store, dead::Filter};
 
 use super::Db;
 use crate::tidy::{code, files, is_test};
@@ -167,4 +167,23 @@ async fn what_is_asked_all_day_is_not_looked_for_among_what_is_over() {
     let one = Filter { id: Some("d7".to_owned()), ..Filter::default() };
     let plan = store.read(&format!("EXPLAIN QUERY PLAN SELECT faults FROM dead WHERE {}", one.condition()), &[]).await.unwrap();
     assert!(plan.iter().any(|step| step.str(3).ends_with("(id=?)")), "one dead letter was looked for among all");
+}
+
+/// The first page went through all that the partner had acknowledged. Here a look at cursor 1 overflows.
+#[tokio::test]
+async fn a_mailbox_is_read_from_behind_what_was_acknowledged() {
+    let db = Db::new(Backend::Sqlite).await;
+    let store = db.open().await;
+    store.write("INSERT INTO mailbox_head (partner, cursor, acknowledged) VALUES ('bank', 3, 1)", &[]).await.unwrap();
+    let rows = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) \
+                VALUES ('bank', 1, 'a', 0, '', 1), ('bank', 2, 'b', 1, 'x', 1), ('bank', 3, 'c', 1, 'x', 1)";
+    store.write(rows, &[]).await.unwrap();
+    for (file, more) in [("pipeline/deliver/mailbox/page.rs", vec![9]), ("web/api/v1/aside.rs", vec![0, 9, 9])] {
+        let sql = statement(file, "size > 0").replace("size > 0", &format!("abs(cursor - 2 - {}) > 0", i64::MAX));
+        for (after, first) in [(0, 2), (2, 3)] {
+            let mut args = vec![Arg::from("bank"), Arg::Int(after)];
+            args.extend(more.iter().copied().map(Arg::Int));
+            assert_eq!(store.read(&sql, &args).await.unwrap()[0].int(0), first, "{file}");
+        }
+    }
 }

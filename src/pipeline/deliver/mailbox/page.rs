@@ -22,8 +22,10 @@ impl Mailboxes {
     /// Deliveries after a cursor, oldest first: at most `limit`, and at most a few megabytes.
     pub async fn read(&self, partner: &str, after: i64, limit: u32) -> Result<Page, Error> {
         // Sizes first: bodies may be large, and only those that are sent shall be in memory.
-        let sizes = "SELECT cursor, size, delivery_id FROM mailbox WHERE partner = $1 AND cursor > $2 AND size > 0 \
-                     AND cursor > (SELECT acknowledged FROM mailbox_head WHERE partner = $1) ORDER BY cursor LIMIT $3";
+        // One lower bound: of two, SQLite begins at the first and goes through all that was acknowledged.
+        let sizes = "SELECT cursor, size, delivery_id FROM mailbox WHERE partner = $1 AND size > 0 AND cursor > \
+                     (SELECT CASE WHEN acknowledged > $2 THEN acknowledged ELSE $2 END FROM mailbox_head WHERE partner = $1) \
+                     ORDER BY cursor LIMIT $3";
         let sizes = self.store.read(sizes, &[partner.into(), after.into(), (i64::from(limit) + 1).into()]).await?;
         let (mut taken, mut bytes) = (0, 0);
         for row in sizes.iter().take(limit as usize) {

@@ -60,7 +60,9 @@ async fn letters(api: &Api, caller: &Caller, state: &str, page: &page::Page) -> 
 /// What lies in the mailbox and is not acknowledged; of what is still in the hub's queue only how much it is.
 async fn waiting(api: &Api, caller: &Caller, page: &page::Page) -> Result<Value, Problem> {
     let after = page.after.as_ref().map_or(0, |(cursor, _)| *cursor);
-    let sql = "SELECT cursor, delivery_id, at FROM mailbox WHERE partner = $1 AND size > 0 AND cursor > $2 \
+    // It begins behind what was acknowledged, whose rows stay for a time.
+    let sql = "SELECT cursor, delivery_id, at FROM mailbox WHERE partner = $1 AND size > 0 AND cursor > \
+               (SELECT CASE WHEN acknowledged > $2 THEN acknowledged ELSE $2 END FROM mailbox_head WHERE partner = $1) \
                AND at >= $3 AND at < $4 ORDER BY cursor LIMIT $5";
     let args = [
         caller.partner.as_str().into(),
