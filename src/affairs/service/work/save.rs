@@ -38,12 +38,11 @@ const PLACE: &str =
 /// Something newer may have been said of a request since it was read: then it stays news. A deletion changes only the status.
 /// It was read before its matters, so their versions do not tell whether another process has placed it in between.
 /// Of the versions that were heard only the last stays among its words; if the others are gone, another process has heard them.
-/// `|| ''`: not by the index of matters, in which all new requests stand under none.
+/// `COALESCE`: by its key alone, for all new requests have the same news and no matter.
 const HEARD: &str = "UPDATE service_request SET matter = value ->> 1, link = value ->> 2, \
      news = CASE WHEN event_id = value ->> 3 AND status = value ->> 4 THEN 0 ELSE news END, \
-     words = substr(words, length(value ->> 6) + 1) FROM {rows} \
-     WHERE object_id = value ->> 0 AND news + 0 = 1 AND matter || '' = value ->> 5 \
-     AND substr(words, 1, length(value ->> 6)) = value ->> 6";
+     words = substr(words, length(value ->> 6) + 1) FROM {rows} WHERE object_id = value ->> 0 \
+     AND COALESCE(news = 1 AND matter = value ->> 5 AND substr(words, 1, length(value ->> 6)) = value ->> 6, FALSE)";
 /// What names the applicant is given up when the matter is over, unless news may need it. `+ 0`: not by the index of news.
 const FORGET: &str =
     "UPDATE service_request SET named = 0, record = '' FROM {rows} WHERE object_id = value ->> 0 AND news + 0 = 0";
