@@ -143,14 +143,15 @@ async fn caller(desk: Desk, load: Load, run_no: String, next: Arc<AtomicU64>, pa
         let due = Duration::from_micros(number.saturating_sub(pace.before) * 1_000_000 / load.rate.max(1));
         tokio::time::sleep(due.saturating_sub(pace.started.elapsed())).await;
         let request = request(number, load.persons, &run_no)?;
-        let began = Instant::now();
-        times.capped += u64::from(desk.quote(&request).await?.capped);
-        times.quotes.push(began.elapsed());
         let known = if load.resumed { desk.query(&request.idem_key()).await? } else { None };
-        times.settlements += u64::from(known.is_none());
-        let settlement = match known {
-            Some(known) => known,
-            None => settle(&desk, &request, number, &mut times).await?,
+        let settlement = if let Some(known) = known {
+            known
+        } else {
+            let began = Instant::now();
+            times.capped += u64::from(desk.quote(&request).await?.capped);
+            times.quotes.push(began.elapsed());
+            times.settlements += 1;
+            settle(&desk, &request, number, &mut times).await?
         };
         if number % 20 == 7 {
             desk.reverse(&settlement.settle_no, "bench", false, None).await?;
