@@ -828,7 +828,7 @@ class Suite:
         page.keyboard.type(number)
         page.keyboard.press("Enter")
         page.get_by_role("region", name="结果").get_by_role("link", name="查看").first.wait_for()
-        assert page.url == self.hub.address + "/console/records", "what is looked for stands in no address"
+        assert number not in page.url.removeprefix(self.hub.address), "what is looked for stands in no address"
         tab_to("查看")
         page.keyboard.press("Enter")
         page.wait_for_url("**/console/records/*")
