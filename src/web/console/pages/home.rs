@@ -124,7 +124,8 @@ async fn works(console: &Console, viewer: &Viewer, alerts: &Alerts, disputed: &[
         Lang::En => format!("{} {en}", thousands(number)),
     };
     let banks = super::checks::silent(&console.hub.store, &viewer.division).await?;
-    let left = disputed.iter().map(|one| one.workdays_left()).min();
+    // Only of the soonest: workdays are counted day by day.
+    let left = disputed.iter().min_by_key(|one| one.due_on.as_str()).map(Dispute::workdays_left);
     let work = |name: &str, number: i64, page: &str, lines: Vec<(&'static str, String)>| Work {
         name: name.to_owned(),
         number: thousands(number),
