@@ -24,7 +24,9 @@ pub(super) fn begin_anew(work: &mut Work<'_>, id: &str) {
         return;
     }
     let heir = others.first().copied().cloned();
-    let first_day = request.first_at;
+    // Of one that was back before only its matter knows the first day, unless it has taken in another request's.
+    let was_shared = matter.course.iter().any(|step| step.act == "link");
+    let first_day = if was_shared { request.first_at } else { request.first_at.min(matter.opened_at) };
     let request = if is_corrected { request } else { Request { first_at: asked_at(&request, matter), ..request } };
     work.requests.insert(id.to_owned(), request.clone());
     let new = take_out(work, &request, FIRST, SYSTEM, String::new());

@@ -135,6 +135,20 @@ async fn a_request_that_is_back_follows_the_case_of_its_first_day() {
     }
 }
 
+/// Its third matter began with the day of the second, and the approval of its case answered nothing.
+#[tokio::test]
+async fn a_request_that_is_back_twice_follows_the_case_of_its_first_day() {
+    let words = [("SUBMITTED", 1), ("NOT_ACCEPTED", 2), ("SUBMITTED", 3), ("NOT_ACCEPTED", 4), ("ACCEPTED", 5)];
+    let events = words.map(|word| version("assist-hall", ("H1", "01008"), "p1", word));
+    for batch in [1, events.len()] {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = desk(dir.path()).await;
+        assert_eq!(read(&desk, &events, batch, "H1").await.opened_at, at(1, 9), "{batch}");
+        tell_case(&desk, ("temp-aid", "TA", 1, "APPROVED")).await;
+        assert_eq!(list::one(&desk.store, "H1").await.unwrap().state, "COMPLETED", "{batch}");
+    }
+}
+
 /// Its whole matter was joined to the withdrawn one that it named.
 #[tokio::test]
 async fn a_withdrawal_takes_no_accepted_request_into_the_matter_of_its_origin() {
