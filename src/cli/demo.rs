@@ -46,7 +46,7 @@ pub(super) struct Args {
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let mut config = trial::config_with_partners(global, "data/demo").await?;
-    private::by_default(&config.hub.data, config.lake_url().as_ref());
+    private::by_default(&config.hub.data, &hub::doctor::of_lake(&config).unwrap_or_default());
     // Before anything is written: a second demo would put its own bank into the first one's partner files.
     let _lock = lock(&config.hub.data)?;
     let log = config.hub.data.join("demo.log");

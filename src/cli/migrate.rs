@@ -54,7 +54,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             eprintln!("warning: {fault}");
         }
         // The first command of a new hub finds no folder.
-        private::by_default(&config.hub.data, config.lake_url().as_ref());
+        private::by_default(&config.hub.data, &hub::doctor::of_lake(&config).unwrap_or_default());
         private::keep(&config.hub.data, &config.inbox()).map_err(|error| private::unusable(&config.hub.data, &error))?;
     }
     let store = Store::open(&url).await.map_err(|error| error.fault())?;

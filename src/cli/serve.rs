@@ -22,7 +22,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     // Before the start, which may take minutes.
     let hangup = (!args.once).then(Hangup::listen);
     let config = global.config()?;
-    private::by_default(&config.hub.data, config.lake_url().as_ref());
+    private::by_default(&config.hub.data, &hub::doctor::of_lake(&config).unwrap_or_default());
     telemetry::log::init(&config.log)?;
     if let Some(fault) = private::by_root(&config.hub.data) {
         tracing::warn!(reason = %fault, "the hub runs as root");

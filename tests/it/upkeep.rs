@@ -97,6 +97,21 @@ async fn nobody_else_reads_what_a_hub_writes() {
     assert_eq!(mode(&hub.data().join("lake")), 0o700);
 }
 
+/// Under `file://` its readers could open nothing that the hub wrote.
+#[test]
+fn a_lake_is_shared_by_the_rights_of_its_folder_also_as_an_address() {
+    let dir = tempfile::tempdir().unwrap();
+    let (data, lake) = (dir.path().join("data"), dir.path().join("lake"));
+    fs::create_dir(&lake).unwrap();
+    fs::set_permissions(&lake, fs::Permissions::from_mode(0o750)).unwrap();
+    let mut command = program::command(&["--data", data.to_str().unwrap(), "migrate"]);
+    let done = command.env("CIVILHUB__LAKE__URL", format!("file://{}", lake.display())).output().unwrap();
+    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    // A process has one mask for all its files, so the store shows it. The data folder keeps the group out.
+    let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+    assert_eq!((mode(&data.join("hub.db")), mode(&data)), (0o640, 0o700));
+}
+
 #[test]
 fn a_hub_begins_in_an_empty_folder() {
     let dir = tempfile::tempdir().unwrap();

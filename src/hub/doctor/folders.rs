@@ -60,7 +60,7 @@ pub(super) fn checks(config: &Config, pre: bool) -> Vec<Check> {
 }
 
 /// The folder of the lake, written as a path or as `file://`; none if it is on a server.
-pub(super) fn of_lake(config: &Config) -> Option<PathBuf> {
+pub fn of_lake(config: &Config) -> Option<PathBuf> {
     let root = config.lake_url();
     if !root.contains("://") {
         return Some(PathBuf::from(root));
