@@ -250,7 +250,7 @@ exchange:
   # -- Memory and CPU.
   resources:
     requests: {cpu: 100m, memory: 128Mi}
-    limits: {memory: 256Mi}
+    limits: {memory: 512Mi}
   # -- Annotations of the pod.
   podAnnotations: {}
   # -- Labels of nodes.
@@ -270,7 +270,7 @@ api:
   # -- Memory and CPU.
   resources:
     requests: {cpu: 100m, memory: 128Mi}
-    limits: {memory: 256Mi}
+    limits: {memory: 512Mi}
   autoscaling:
     # -- `none` or `hpa` (CPU).
     kind: none

@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 
 import yaml
-from render import CHART, SOURCES, metric_names, metrics_in, of_kind, one, render
+from render import CHART, ROLES, SOURCES, container, metric_names, metrics_in, of_kind, one, render
 
 RULES = yaml.safe_load((CHART / "files/civilhub.rules.yaml").read_text())
 ALERTS = [rule for group in RULES["groups"] for rule in group["rules"] if "alert" in rule]
@@ -92,6 +92,15 @@ class Metrics(unittest.TestCase):
             self.assertTrue(anchor, rule["alert"])
             if page.startswith("docs/"):
                 self.assertIn(anchor, anchors(SOURCES / page), rule["alert"])
+
+    def test_the_alert_of_memory_lies_below_the_limit_of_every_role(self):
+        """The limit of api and exchange was 256 MiB, and the alert began at 400."""
+        rule = next(rule for rule in ALERTS if rule["alert"] == "CivilhubMemory")
+        begins = int(re.search(r"> (\d+) \* 1024 \* 1024$", rule["expr"])[1])
+        manifests = render("minimal")
+        for role in ROLES:
+            limit = container(manifests, role)["resources"]["limits"]["memory"]
+            self.assertGreater(int(limit.removesuffix("Mi")), begins, role)
 
     def test_the_rules_are_mounted_whole(self):
         rule = one(render("operator", ["serviceMonitor.enabled=false"]), "PrometheusRule", "hub-civilhub")
