@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use affairs::{correction, registers, service};
-use base::{config::BusKind, domain::keyed_hash::KeyedHash, error::Fault};
+use base::{config::BusKind, domain::keyed_hash::KeyedHash, error::Fault, telemetry::label::Label};
 use bus::{Depth, Queue, Topology};
 use lake::{LakeOptions, LakeTarget};
 use people::identity::StoreIndex;
@@ -14,10 +14,10 @@ use crate::Hub;
 
 impl Hub {
     /// What labels of metrics may say.
-    pub fn slugs(&self) -> impl Iterator<Item = String> + '_ {
-        let systems = self.adapters.iter().map(|spec| spec.slug.as_str().to_owned());
-        let receivers = self.agreements.subscriptions().into_iter().map(|subscription| subscription.as_str().to_owned());
-        systems.chain(receivers).chain(self.queues().iter().map(Queue::name).collect::<Vec<_>>())
+    pub fn slugs(&self) -> impl Iterator<Item = (Label, String)> + '_ {
+        let systems = self.adapters.iter().map(|spec| (Label::System, spec.slug.as_str().to_owned()));
+        let receivers = self.agreements.subscriptions().into_iter().map(|one| (Label::Subscription, one.as_str().to_owned()));
+        systems.chain(receivers).chain(self.queues().iter().map(|queue| (Label::Queue, queue.name())).collect::<Vec<_>>())
     }
 
     /// What disputes are kept in.

@@ -4,7 +4,7 @@
 //! `other`, so that neither personal data nor an endless number of series can get in.
 
 use std::{
-    collections::BTreeSet,
+    collections::BTreeMap,
     sync::{PoisonError, RwLock},
 };
 
@@ -61,27 +61,37 @@ impl Label {
 /// Shown for a slug that the configuration does not name.
 pub const OTHER: &str = "other";
 
-/// Slugs of systems, subscriptions and queues that may be shown.
-static KNOWN: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
+/// Slugs of systems, subscriptions and queues that may be shown, and which of these each is: a system may be a partner too.
+static KNOWN: RwLock<BTreeMap<String, Vec<Label>>> = RwLock::new(BTreeMap::new());
 
 /// Makes slugs of the configuration known; called once when a hub starts.
-pub fn know(slugs: impl IntoIterator<Item = String>) {
-    KNOWN.write().unwrap_or_else(PoisonError::into_inner).extend(slugs);
+pub fn know(slugs: impl IntoIterator<Item = (Label, String)>) {
+    let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
+    for (label, slug) in slugs {
+        let labels = known.entry(slug).or_default();
+        if !labels.contains(&label) {
+            labels.push(label);
+        }
+    }
 }
 
 /// The configuration names these no more: nobody will set their gauges again.
-pub fn forget(slugs: impl IntoIterator<Item = String>) {
+pub fn forget(slugs: impl IntoIterator<Item = (Label, String)>) {
     let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
-    for slug in slugs {
-        known.remove(&slug);
+    for (label, slug) in slugs {
+        if let Some(labels) = known.get_mut(&slug) {
+            labels.retain(|one| *one != label);
+        }
     }
+    known.retain(|_, labels| !labels.is_empty());
 }
 
 /// Whether a label as it is shown names a slug that was forgotten.
 pub(super) fn is_forgotten(name: &str, text: &str) -> bool {
-    [Label::System, Label::Subscription, Label::Queue].iter().any(|label| label.name() == name)
+    let is_named = |labels: &[Label]| labels.iter().any(|label| label.name() == name);
+    is_named(&[Label::System, Label::Subscription, Label::Queue])
         && text != OTHER
-        && !KNOWN.read().unwrap_or_else(PoisonError::into_inner).contains(text)
+        && !KNOWN.read().unwrap_or_else(PoisonError::into_inner).get(text).is_some_and(|labels| is_named(labels))
 }
 
 /// One label with its value. Made from words of the program or from known slugs, never from data.
@@ -123,7 +133,7 @@ impl Value {
     }
 
     fn slug(label: Label, slug: &str) -> Self {
-        let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner).contains(slug);
+        let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner).contains_key(slug);
         Self { label, text: if known { slug } else { OTHER }.to_owned() }
     }
 }
@@ -134,9 +144,19 @@ mod tests {
 
     #[test]
     fn only_known_slugs_are_shown() {
-        know(["label-test".to_owned()]);
+        know([(Label::System, "label-test".to_owned())]);
         assert_eq!(Value::system(&System::from("label-test")).text, "label-test");
         assert_eq!(Value::system(&System::from("220171197001010053")).text, OTHER);
         assert_eq!(Value::queue("deliver.nobody").text, OTHER);
+    }
+
+    /// `econ-verify` is both: when its partner file was gone, its gauges stayed, and their alerts.
+    #[test]
+    fn a_partner_is_forgotten_though_a_system_has_its_slug() {
+        let both = |label: Label| (label, "both-test".to_owned());
+        know([Label::System, Label::Subscription].map(both));
+        forget([both(Label::Subscription)]);
+        assert!(is_forgotten("subscription", "both-test"));
+        assert!(!is_forgotten("system", "both-test"));
     }
 }

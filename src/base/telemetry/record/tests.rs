@@ -41,7 +41,8 @@ fn everything(system: &System, subscription: &SubscriptionId) {
 
 #[test]
 fn every_metric_is_shown_with_exactly_its_labels() {
-    label::know(["record-test", "record-bank", "deliver.record-bank"].map(str::to_owned));
+    let slugs = [(Label::System, "record-test"), (Label::Subscription, "record-bank"), (Label::Queue, "deliver.record-bank")];
+    label::know(slugs.map(|(label, slug)| (label, slug.to_owned())));
     everything(&System::from("record-test"), &SubscriptionId::from("record-bank"));
     let text = text().unwrap();
     for metric in Metric::ALL {
@@ -76,7 +77,7 @@ fn names(line: &str) -> BTreeSet<&str> {
 /// The first burst must be a growth.
 #[test]
 fn counters_are_there_before_anything_is_counted() {
-    label::know(["begin-test", "begin-bank"].map(str::to_owned));
+    label::know([(Label::System, "begin-test".to_owned()), (Label::Subscription, "begin-bank".to_owned())]);
     begin([System::from("begin-test")].iter(), &[SubscriptionId::from("begin-bank")]);
     let text = text().unwrap();
     for line in [
@@ -100,7 +101,7 @@ fn a_source_that_calls_itself_by_a_number_makes_no_series() {
 
 #[test]
 fn the_gauges_of_who_is_gone_are_gone() {
-    let slugs = ["gone-test"].map(str::to_owned);
+    let slugs = [(Label::System, "gone-test".to_owned())];
     label::know(slugs.clone());
     records_missing(&System::from("gone-test"), 3);
     assert!(text().unwrap().contains("gone-test"));
