@@ -5,6 +5,7 @@ mod deliver;
 mod drain;
 mod http;
 mod once;
+mod outage;
 mod receivers;
 mod router;
 
@@ -207,19 +208,25 @@ impl Running {
     /// all as it was.
     ///
     /// # Errors
-    /// None of them could be started.
+    /// None of them could be started, or the store is away: the next start reads the files as they are.
     pub async fn renew(mut self, hub: &Arc<Hub>) -> Result<Self, Vec<Fault>> {
-        self.halt().await;
+        if Box::pin(outage::is_gone(&hub.store)).await {
+            Box::pin(self.lie_still()).await;
+            return Ok(self);
+        }
+        // Side by side: both wait for a broker that is away, and probes find nobody meanwhile.
+        let ((), declared) = tokio::join!(self.halt(), outage::declare(hub));
+        declared?;
         let (before, role, bulk) = (Arc::clone(&self.hub), self.role, Arc::clone(&self.bulk));
         let (places, certificates) = ((self.listen, self.secured), self.certificates.take());
         drop(self);
-        hub.bus.declare(&hub.topology()).await.map_err(|error| vec![error.fault()])?;
         let mut started = Box::pin(Self::start_on(&at(hub, places), role, Arc::clone(&bulk), certificates.clone())).await;
         if let Err(faults) = &started
+            && !outage::is_of_store(faults)
             && let Some(alone) = renewal::with_partners_alone(&before, hub).await
         {
             tracing::error!(error = %Faults(faults.clone()), "the changes do not start; the partner files are tried alone");
-            alone.bus.declare(&alone.topology()).await.map_err(|error| vec![error.fault()])?;
+            outage::declare(&alone).await?;
             started = Box::pin(Self::start_on(&at(&alone, places), role, Arc::clone(&bulk), certificates.clone())).await;
         }
         match started {
@@ -227,6 +234,8 @@ impl Running {
                 label::forget(before.slugs().filter(|slug| running.hub.slugs().all(|now| now != *slug)));
                 Ok(running)
             }
+            // Were it back for the next try, the agreements that were ended would hold for good.
+            Err(faults) if outage::is_of_store(&faults) => Err(faults),
             Err(faults) => {
                 tracing::error!(error = %Faults(faults), "the changed adapters and partners do not start; the hub goes on with those it had");
                 Box::pin(Self::start_on(&at(&before, places), role, bulk, certificates)).await

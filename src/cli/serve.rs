@@ -50,7 +50,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
                 }
                 changed = renewal.next(&running.hub) => changed,
             };
-            running = running.renew(&changed).await.map_err(Faults)?;
+            running = Box::pin(running.renew(&changed)).await.map_err(Faults)?;
             if !Arc::ptr_eq(&running.hub.agreements, &changed.agreements) {
                 // They have not started, and the log says what has instead.
                 continue;

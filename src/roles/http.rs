@@ -51,6 +51,14 @@ impl Running {
         }
     }
 
+    /// Probes, and 503 for all else: who is told 404 does not come again.
+    pub(super) async fn start_unavailable(&mut self) {
+        let later = || async { axum::http::StatusCode::SERVICE_UNAVAILABLE };
+        if let Err(error) = self.listen(web::probes(Arc::clone(&self.hub)).fallback(later)).await {
+            tracing::warn!(%error, "no probes and metrics until the next start");
+        }
+    }
+
     /// The interface with TLS, if there is an address for it.
     async fn secure(&mut self, app: axum::Router) -> Result<(), Fault> {
         let files = &self.hub.config.tls;

@@ -1,0 +1,144 @@
+//! A renewal while store or broker is away. Nothing works without the store, so the process ends and is started again. Settlements
+//! need no broker and no process starts without one, so it goes on.
+
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use super::{Running, at};
+use base::{config::BusKind, error::Fault};
+use hub::Hub;
+use store::{Backend, Store};
+
+impl Running {
+    /// Ends the roles, and not the process: beside a store that [is gone](is_gone) it may hold the only copy of the latest changes.
+    pub(super) async fn lie_still(&mut self) {
+        tracing::error!(code = %store::UNREACHABLE, "the store takes nothing: no role runs until the hub is started again");
+        self.halt().await;
+        (self.cancel, self.tasks) = (CancellationToken::new(), JoinSet::new());
+        self.hub = at(&self.hub, (self.listen, self.secured));
+        self.start_unavailable().await;
+    }
+}
+
+/// Whether a file of SQLite was taken away, which lasts until the next start.
+pub(super) async fn is_gone(store: &Store) -> bool {
+    store.backend() == Backend::Sqlite
+        && matches!(store.read("SELECT 1", &[]).await, Err(store::Error::Unreachable(why)) if why == store::GONE)
+}
+
+/// Whether a start has failed for want of the store, which says nothing against what was to start.
+pub(super) fn is_of_store(faults: &[Fault]) -> bool {
+    faults.iter().any(|fault| fault.code == store::UNREACHABLE)
+}
+
+/// Declares the queues. A broker that is away is no fault: its bus has noted them, and declares them when it connects again.
+pub(super) async fn declare(hub: &Hub) -> Result<(), Vec<Fault>> {
+    match hub.bus.declare(&hub.topology()).await {
+        Err(error @ bus::Error::Unreachable(_)) if hub.config.bus.kind == BusKind::Rabbitmq => {
+            tracing::warn!(%error, "new queues are declared when the broker is back");
+            Ok(())
+        }
+        done => done.map_err(|error| vec![error.fault()]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, net::SocketAddr, sync::Arc};
+
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+    use crate::roles::{Role, tests::bare};
+    use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology};
+
+    async fn status(address: SocketAddr, path: &str) -> String {
+        let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
+        stream
+            .write_all(format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").as_bytes())
+            .await
+            .unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).await.unwrap();
+        answer.split(' ').nth(1).unwrap().to_owned()
+    }
+
+    fn copy(hub: &Hub) -> Hub {
+        hub.with(hub.config.clone(), Arc::clone(&hub.registry), Arc::clone(&hub.agreements), Vec::new())
+    }
+
+    /// A store that was back for the last try left the hub with the agreements that it had. Here only the changed hub lacks it.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_store_that_is_away_brings_no_former_agreements_back() {
+        let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let hub = Box::pin(Hub::open(bare(dir.path()), None)).await.unwrap();
+        let running = Box::pin(Running::start(&hub, Role::Api)).await.unwrap();
+        let mut changed = copy(&hub);
+        changed.store = Box::pin(Store::scratch(other.path())).await.unwrap();
+        Box::pin(changed.store.close()).await;
+        let changed = Arc::new(changed);
+        let faults = Box::pin(running.renew(&changed)).await.err().unwrap();
+        assert_eq!(faults[0].code, store::UNREACHABLE);
+        hub.bus.close().await;
+    }
+
+    /// The process ended without closing the store.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_change_does_not_end_the_process_whose_log_was_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let hub = Box::pin(Hub::open(bare(dir.path()), None)).await.unwrap();
+        let running = Box::pin(Running::start(&hub, Role::Api)).await.unwrap();
+        let address = running.listen.unwrap();
+        Box::pin(hub.store.write("CREATE TABLE one (n BIGINT)", &[])).await.unwrap();
+        fs::remove_file(dir.path().join("hub.db-wal")).unwrap();
+        assert!(Box::pin(hub.store.write("INSERT INTO one VALUES (1)", &[])).await.is_err());
+        let running = Box::pin(running.renew(&hub)).await.unwrap();
+        for (path, expected) in [("/livez", "200"), ("/readyz", "503"), ("/v1/status", "503")] {
+            assert_eq!(status(address, path).await, expected, "{path}");
+        }
+        Box::pin(running.stop()).await;
+    }
+
+    struct Away;
+
+    fn unreachable() -> bus::Error {
+        bus::Error::Unreachable("connection refused".to_owned())
+    }
+
+    #[async_trait::async_trait]
+    impl Bus for Away {
+        async fn declare(&self, _: &Topology) -> Result<(), bus::Error> {
+            Err(unreachable())
+        }
+
+        async fn publish(&self, batch: Vec<Message>) -> Vec<Confirm> {
+            vec![Confirm::Nacked; batch.len()]
+        }
+
+        async fn consume(&self, _: &Queue, _: u16) -> Result<Box<dyn Consumer>, bus::Error> {
+            Err(unreachable())
+        }
+
+        async fn depth(&self, _: &Queue) -> Result<Depth, bus::Error> {
+            Err(unreachable())
+        }
+
+        async fn close(&self) {}
+    }
+
+    /// The process ended, and with it the settlements, which need no broker.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_change_does_not_wait_for_the_broker() {
+        let dir = tempfile::tempdir().unwrap();
+        let hub = Box::pin(Hub::open(bare(dir.path()), None)).await.unwrap();
+        let running = Box::pin(Running::start(&hub, Role::Api)).await.unwrap();
+        let mut changed = copy(&hub);
+        changed.bus = Arc::new(Away);
+        changed.config.bus.kind = BusKind::Rabbitmq;
+        let changed = Arc::new(changed);
+        let running = Box::pin(running.renew(&changed)).await.unwrap();
+        assert_eq!(running.hub.config.bus.kind, BusKind::Rabbitmq);
+        Box::pin(running.stop()).await;
+        hub.bus.close().await;
+    }
+}
