@@ -24,6 +24,7 @@ use crate::{
     },
 };
 use base::error::Fault;
+use map::data::no_facts;
 
 /// One operation of a service.
 pub(super) struct Service {
@@ -120,7 +121,9 @@ impl Service {
                 Err(bad) => (fingerprint(&String::from_utf8_lossy(&bad.raw), &serde_json::Value::Null), Err(bad.faults)),
             }
         };
-        Page::Rows(document.rows.into_iter().map(row).collect(), Next::Numbered { total })
+        let facts =
+            document.rows.iter().map(|row| row.as_ref().map_or_else(|_| no_facts(), |row| Arc::clone(&row.meta))).collect();
+        Page::WithFacts(document.rows.into_iter().map(row).collect(), facts, Next::Numbered { total })
     }
 }
 

@@ -12,7 +12,7 @@ use crate::{
     },
 };
 use base::clock;
-use map::{Row, data::no_facts};
+use map::Row;
 
 impl<P: Pages> Sweep<P> {
     fn row(&self, item: Item) -> Row {
@@ -23,7 +23,7 @@ impl<P: Pages> Sweep<P> {
             file: self.plan.shown.clone(),
             number: 0,
             data: item.data.into(),
-            meta: no_facts(),
+            meta: item.facts,
         }
     }
 

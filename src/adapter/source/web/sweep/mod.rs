@@ -30,7 +30,7 @@ use base::{
     clock,
     error::{Code, Fault},
 };
-use map::Row;
+use map::{Row, data::Facts};
 
 mod ask;
 mod changed;
@@ -147,6 +147,8 @@ struct Item {
     seen: Instant,
     print: u64,
     data: Value,
+    /// No part of `print`: totals and times of an answer change while its rows do not.
+    facts: Facts,
 }
 
 impl<P: Pages> Sweep<P> {
@@ -238,7 +240,8 @@ impl<P: Pages> Source for Sweep<P> {
         let (place, mut pass) = (Place::default(), Pass::default());
         let first = self.first_of(&place);
         match self.pages.page(self.plan.start.as_deref(), &first).await? {
-            Page::Rows(rows, _) => self.sort_in(&mut pass, rows),
+            Page::Rows(rows, _) => self.sort_in(&mut pass, rows, &[]),
+            Page::WithFacts(rows, facts, _) => self.sort_in(&mut pass, rows, &facts),
             Page::Spoiled(faults) => self.spoil(&mut pass, &first, faults),
             Page::Beyond | Page::Expired => {}
         }

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use crate::source::Error;
 use base::error::Fault;
+use map::data::Facts;
 
 /// Which page is asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub type PageRow = (u64, Result<Value, Vec<Fault>>);
 /// What a page turned out to be.
 pub enum Page {
     Rows(Vec<PageRow>, Next),
+    /// The same with the facts beside each row, in the order of the rows.
+    WithFacts(Vec<PageRow>, Vec<Facts>, Next),
     /// There is no such page: it lies beyond the last one.
     Beyond,
     /// It cannot be read at all.

@@ -1,6 +1,10 @@
 //! One pass over the pages of a run: which page comes next, and what its rows are.
 
-use std::{collections::BTreeSet, sync::atomic::Ordering, time::Instant};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+    time::Instant,
+};
 
 use serde_json::Value;
 
@@ -17,7 +21,7 @@ use base::{
     clock,
     error::{Code, Fault},
 };
-use map::data::weight;
+use map::data::{Facts, no_facts, weight};
 
 /// Pages of one run, which is sorted in memory.
 const PAGES_OF_A_RUN: u64 = 20;
@@ -43,8 +47,7 @@ impl Pass {
 impl<P: Pages> Sweep<P> {
     pub(super) async fn pass(&self, place: &Place) -> Result<Pass, Error> {
         let mut pass = Pass::default();
-        let (mut seen, mut spoiled_before, mut asked) = (BTreeSet::new(), false, 0);
-        let mut end = End::default();
+        let (mut seen, mut spoiled_before, mut asked, mut end) = (BTreeSet::new(), false, 0, End::default());
         let mut mark = self.first_of(place);
         // The next run begins with the last page of this one, and knows by its rows that the server is there.
         while asked < PAGES_OF_A_RUN || end.empty {
@@ -56,8 +59,9 @@ impl<P: Pages> Sweep<P> {
                 }
                 page => page?,
             };
-            let (rows, next) = match page {
-                Page::Rows(rows, next) => (rows, next),
+            let (rows, facts, next) = match page {
+                Page::Rows(rows, next) => (rows, Vec::new(), next),
+                Page::WithFacts(rows, facts, next) => (rows, facts, next),
                 Page::Beyond => {
                     (pass.next, pass.has_blank) = (None, true);
                     break;
@@ -86,7 +90,7 @@ impl<P: Pages> Sweep<P> {
             pass.next = self.next(&mark, rows.len() as u64, next, &mut end);
             pass.pages += u64::from(!rows.is_empty());
             pass.has_blank |= rows.is_empty();
-            self.sort_in(&mut pass, rows);
+            self.sort_in(&mut pass, rows, &facts);
             let Some(next) = pass.next.clone().filter(|_| pass.bytes <= RUN_BYTES) else { break };
             if let Mark::Cursor(Some(cursor)) = &next
                 && (!seen.insert(cursor.clone()) || next == mark)
@@ -143,13 +147,14 @@ impl<P: Pages> Sweep<P> {
         }
     }
 
-    pub(super) fn sort_in(&self, pass: &mut Pass, rows: Vec<PageRow>) {
+    pub(super) fn sort_in(&self, pass: &mut Pass, rows: Vec<PageRow>, facts: &[Facts]) {
         let (seen, edge) = (Instant::now(), rows.len().saturating_sub(EDGE));
         pass.edge.clear();
+        pass.bytes += facts.chunk_by(Arc::ptr_eq).filter_map(<[Facts]>::first).map(|shared| weight(shared)).sum::<usize>();
         for (at, (print, row)) in rows.into_iter().enumerate() {
             let read = row.and_then(|data| {
                 pass.bytes += weight(&data);
-                self.item(data, seen).map_err(|fault| {
+                self.item(data, facts.get(at).map_or_else(no_facts, Arc::clone), seen).map_err(|fault| {
                     let fault = fault.at_row(at as u64 + 1);
                     vec![match &self.plan.pointer {
                         Some(pointer) => fault.at_pointer(format!("{pointer}/{at}")),
@@ -194,7 +199,7 @@ impl<P: Pages> Sweep<P> {
         pass.bad.insert(fingerprint(&origin, &Value::Null), bad);
     }
 
-    fn item(&self, data: Value, seen: Instant) -> Result<Item, Fault> {
+    fn item(&self, data: Value, facts: Facts, seen: Instant) -> Result<Item, Fault> {
         let shape = |what: &str| Fault::new(jsonfile::SHAPE, what.to_owned());
         if !data.is_object() {
             return Err(shape("the row is not an object"));
@@ -207,7 +212,7 @@ impl<P: Pages> Sweep<P> {
         }
         let key = parts.join("\u{1f}");
         let print = fingerprint(&key, &data);
-        Ok(Item { units: self.plan.units(&updated), updated, key, seen, print, data })
+        Ok(Item { units: self.plan.units(&updated), updated, key, seen, print, data, facts })
     }
 }
 

@@ -161,7 +161,7 @@ fn key_and_time_may_have_attributes() {
     let typed = |text: &str| json!({ "@type": "xsd:string", "#text": text });
     let row = |no: serde_json::Value| (0, Ok(json!({ "no": no, "at": typed("2017-07-03 09:00:00") })));
     let mut pass = Pass::default();
-    sweep(false, busy(0, 0..0, false)).sort_in(&mut pass, vec![row(typed("7")), row(json!({ "@type": "xsd:string" }))]);
+    sweep(false, busy(0, 0..0, false)).sort_in(&mut pass, vec![row(typed("7")), row(json!({ "@type": "xsd:string" }))], &[]);
     let read: Vec<_> = pass.rows.values().map(|item| (item.key.as_str(), item.units.is_some())).collect();
     assert_eq!((read, pass.bad.len()), (vec![("7", true)], 1));
 }
@@ -225,5 +225,31 @@ async fn a_short_page_is_the_last_where_the_adapter_says_so() {
         }
         sweep.plan.ends_short = true;
         assert_eq!(poll(&mut sweep, &mut Position::default()).await, (rows, true), "{length} {total}");
+    }
+}
+
+/// One page of two rows, each under a head of its own.
+struct Headed;
+
+#[async_trait]
+impl Pages for Headed {
+    async fn page(&self, _: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        if *mark != Mark::Number(1) {
+            return Ok(Page::Beyond);
+        }
+        let rows = (1..=2_u64).map(|no| (no, Ok(json!({ "no": no, "at": "2017-07-03 09:00:00" })))).collect();
+        let facts = (1..=2_u64).map(|no| std::sync::Arc::new(json!({ "header": { "of": no } }))).collect();
+        Ok(Page::WithFacts(rows, facts, Next::Numbered { total: None }))
+    }
+}
+
+/// Samples of SOAP had `%header`, and in what was really polled it was null.
+#[tokio::test]
+async fn rows_keep_the_facts_of_their_page() {
+    let polled = sweep(false, Headed).read(&Position::default(), 10).await.unwrap();
+    let shown = sweep(false, Headed).glance(10).await.unwrap();
+    for batch in [polled, shown] {
+        assert_eq!(batch.rows.len(), 2);
+        assert!(batch.rows.iter().all(|row| row.meta["header"]["of"] == row.data["no"]));
     }
 }
