@@ -215,7 +215,7 @@ impl HandOver {
                     }
                 }
                 Err(faults) => {
-                    mapped.letters.push(self.letter("map", row, faults, &bookdate));
+                    mapped.letters.push(self.letter(row, faults, now, &bookdate));
                     mapped.refused.push(number);
                 }
             }
@@ -224,9 +224,16 @@ impl HandOver {
         mapped
     }
 
-    pub(super) fn letter(&self, stage: &str, row: &Row, faults: Vec<Fault>, bookdate: &str) -> Letter {
+    /// A row that its program has refused with its clock at `now`. A file is read again itself, any other row out of this letter.
+    pub(super) fn letter(&self, row: &Row, faults: Vec<Fault>, now: OffsetDateTime, bookdate: &str) -> Letter {
         let bad = BadRow { object: row.object.clone(), origin: row.origin.clone(), faults, raw: String::new() };
-        Letter { body: row.data.to_string().into_bytes(), stage: stage.to_owned(), ..self.bad_letter(&bad, bookdate) }
+        let body = if self.spec.kind == SourceKind::File {
+            row.data.to_string().into_bytes()
+        } else {
+            let reads_clock = self.spec.object(&row.object).is_some_and(|object| object.mapper.reads_clock());
+            refused::body_of(row, reads_clock.then(|| clock::millis_of(now)))
+        };
+        Letter { body, stage: "map".to_owned(), ..self.bad_letter(&bad, bookdate) }
     }
 
     /// A row that gave no event: its id comes from its place, so that reading it again files it once.

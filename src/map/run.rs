@@ -180,8 +180,9 @@ impl Mapper {
         facts.insert("object".into(), row.object.as_str().into());
         facts.insert("file".into(), row.file.as_str().into());
         facts.insert("row".into(), number);
-        facts.insert("read_at".into(), runtime.read_at.clone());
-        facts.insert("today".into(), runtime.today.clone());
+        // A row that comes out of its dead letter brings the clock of its first reading.
+        facts.entry("read_at".into()).or_insert_with(|| runtime.read_at.clone());
+        facts.entry("today".into()).or_insert_with(|| runtime.today.clone());
         Some(Beside {
             context: Arc::clone(&self.context),
             facts: Arc::clone(&row.meta),

@@ -170,6 +170,14 @@ fn facts_beside_the_row() {
 }
 
 #[test]
+fn a_row_may_bring_its_own_clock() {
+    let text = r#". = {"dataset": "person", "op": "event", "key": "k", "division": "220105000000", "occurred_at": %read_at, "record": {"x": [%read_at, %today]}}"#;
+    let (read_at, today) = ("2016-01-02T03:04:05+08:00", "2016-01-02");
+    let row = Row { meta: json!({ "read_at": read_at, "today": today }).into(), ..row(json!({})) };
+    assert_eq!(compile(text).run(&mut runtime(), &row).unwrap()[0].record["x"], json!([read_at, today]));
+}
+
+#[test]
 fn a_refused_value_has_its_place_and_no_content() {
     let mut data = person_row();
     data["SFZH"] = json!("220171197001010054");

@@ -3,13 +3,14 @@
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use crate::{
-    refused::OF_LETTER,
-    source::{Batch, Error, Position, Source, UNREACHABLE},
+    refused::{OF_LETTER, take_beside},
+    source::{Batch, Error, FirstRead, Position, Source, UNREACHABLE},
 };
-use base::{config::keys::Keys, envelope::System, error::Fault};
-use map::{Row, data::no_facts};
+use base::{clock, config::keys::Keys, envelope::System, error::Fault};
+use map::Row;
 use store::Store;
 
 /// The letters of one object.
@@ -33,7 +34,7 @@ struct Place {
 impl Source for Letters {
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let mut last: Place = serde_json::from_value(position.0.clone()).unwrap_or_default();
-        let sql = "SELECT id, place, body, faults FROM dead WHERE system = $1 AND dataset = $2 AND stage = 'map' AND state = 'rejected' AND at >= $3 \
+        let sql = "SELECT id, place, body, faults, at FROM dead WHERE system = $1 AND dataset = $2 AND stage = 'map' AND state = 'rejected' AND at >= $3 \
                    AND (place, id) > ($4, $5) ORDER BY place, id LIMIT $6";
         let args = [
             self.system.as_str().into(),
@@ -62,10 +63,13 @@ impl Source for Letters {
 }
 
 impl Letters {
-    /// The row as it came; none if the letter has less than that.
+    /// The row as it came, with its header and the clock of that time; none if the letter has less than that.
     fn row(&self, letter: &store::Row) -> Result<Option<Row>, store::Error> {
         let body = store::sealed::open(&self.keys, letter.str(2))?;
-        let Ok(data) = serde_json::from_slice::<serde_json::Value>(&body) else { return Ok(None) };
+        let Ok(mut data) = serde_json::from_slice::<serde_json::Value>(&body) else { return Ok(None) };
+        let (header, at) = take_beside(&mut data);
+        let then = FirstRead { at: at.unwrap_or_else(|| letter.int(4)), is_overtaken: true }.clock();
+        let facts = json!({ "header": header, "read_at": clock::rfc3339(then), "today": clock::iso_date(then.date()) });
         let faults: Vec<Fault> = serde_json::from_str(&letter.text(3)).unwrap_or_default();
         Ok(Some(Row {
             object: self.object.clone(),
@@ -73,7 +77,7 @@ impl Letters {
             file: faults.into_iter().find_map(|fault| fault.place.file).unwrap_or_else(|| self.object.clone()),
             number: 0,
             data: data.into(),
-            meta: no_facts(),
+            meta: facts.into(),
         }))
     }
 }
@@ -96,5 +100,32 @@ mod tests {
         assert!(matches!(held, Err(Error::Unreachable(fault)) if fault.code == store::sealed::SEALED));
         letters.keys = newer;
         assert_eq!(letters.read(&Position::default(), 10).await.unwrap().rows.len(), 1);
+    }
+
+    /// A deletion that the head of its message told came out as an upsert, and dated today it undid all that was pushed since.
+    #[tokio::test]
+    async fn a_row_has_the_header_and_the_clock_that_it_had() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let row = Row {
+            object: "PAY".to_owned(),
+            origin: String::new(),
+            file: String::new(),
+            number: 0,
+            data: json!({ "NO": "1" }).into(),
+            meta: json!({ "header": { "annex": "x".repeat(20_000), "op": "delete" } }).into(),
+        };
+        let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
+                   code, faults, body, at, note, place) \
+                   VALUES ($1, 'rejected', 'map', '', '', '', '', 'toy', '', 'PAY', '', '[]', $2, 1499130000000, '', 1)";
+        for (id, body) in [("a", crate::refused::body_of(&row, Some(1_499_043_600_000))), ("b", br#"{"NO":"1"}"#.to_vec())] {
+            store.write(sql, &[id.into(), keys.seal(&body).into()]).await.unwrap();
+        }
+        let mut letters = Letters { store, keys, system: "toy".into(), object: "PAY".to_owned(), since: 0 };
+        let rows = letters.read(&Position::default(), 10).await.unwrap().rows;
+        assert!(rows.iter().all(|read| read.data == row.data));
+        let header = json!({ "annex": { "too_long": true }, "op": "delete" });
+        assert_eq!(*rows[0].meta, json!({ "header": header, "read_at": "2017-07-03T09:00:00+08:00", "today": "2017-07-03" }));
+        assert_eq!(rows[1].meta["today"], "2017-07-04", "a letter that has no clock has the time when it was filed");
     }
 }

@@ -40,7 +40,7 @@ pub(super) fn parts(
         }
         return Ok(parts);
     }
-    // Programs of files see what stands beside a row, and a letter does not have it; the files are there.
+    // The letter of a row of a file lacks what stands beside it; the files are there.
     if spec.kind != SourceKind::File {
         parts.push(Box::new(Letters {
             store: shared.store.clone(),

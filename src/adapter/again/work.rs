@@ -146,7 +146,7 @@ impl Work {
     fn letters(&self, batch: &Batch, parts: &Parts) -> Vec<Letter> {
         let today = clock::iso_date(clock::today());
         let refused = parts.refused.iter();
-        let mapped = refused.map(|(row, faults)| self.hand_over.letter("map", &batch.rows[*row], faults.clone(), &today));
+        let mapped = refused.map(|(row, faults)| self.hand_over.letter(&batch.rows[*row], faults.clone(), clock::now(), &today));
         mapped.chain(batch.bad.iter().map(|bad| self.hand_over.bad_letter(bad, &today))).collect()
     }
 }
