@@ -13,7 +13,7 @@ use serde_json::{Map, Value as Json};
 use time::macros::datetime;
 
 use super::{
-    decode::beside::COMPANIONS,
+    decode::{beside::COMPANIONS, xml},
     source::BadRow,
     spec::{AdapterSpec, ObjectSpec},
 };
@@ -172,7 +172,7 @@ fn compare(spec: &AdapterSpec, object: &ObjectSpec, file: &Path, actual: &[Json]
         Err(_) if accept => vec![Difference { line: 0, expected: None, actual: None }],
         Err(error) => return unreadable(format!("the expected file could not be read: {error}; `--accept` writes it")),
     };
-    if differences.is_empty() {
+    if differences.is_empty() || old.is_ok_and(|text| agrees_but_for_other_lists(spec, object, &text, actual)) {
         return Outcome::Same;
     }
     if !accept {
@@ -183,6 +183,13 @@ fn compare(spec: &AdapterSpec, object: &ObjectSpec, file: &Path, actual: &[Json]
         Ok(()) => Outcome::Accepted,
         Err(error) => unreadable(format!("the expected file could not be written: {error}")),
     }
+}
+
+/// Expected files of released versions have no line for a document of XML that has another list in the place of its rows.
+fn agrees_but_for_other_lists(spec: &AdapterSpec, object: &ObjectSpec, text: &str, actual: &[Json]) -> bool {
+    let told = fault_line(&Fault::new(xml::PATH, "").at_row(1));
+    let rest: Vec<Json> = actual.iter().filter(|line| **line != told).cloned().collect();
+    differences(spec, object, text, &rest).is_ok_and(|found| found.is_empty())
 }
 
 /// Lines that differ, or the number of a line that is not JSON.
@@ -370,6 +377,18 @@ mod tests {
             };
             let line = lines(&spec, &spec.objects[0], vec![row], Vec::new())[0].to_string();
             assert!(line.contains(expected), "{line}");
+        }
+    }
+
+    #[test]
+    fn an_expected_file_need_not_tell_of_a_list_of_another_name() {
+        let (_root, dir) = adapter(&[("ry.a.xml", ""), ("ry.a.expected.ndjson", "")]);
+        for (code, passes) in [(xml::PATH, true), (xml::SYNTAX, false)] {
+            let refuse = |_: &AdapterSpec, _: &ObjectSpec, _: &Path| -> Result<(Vec<Row>, Vec<BadRow>), Vec<Fault>> {
+                let faults = vec![Fault::new(code, "x").at_row(1)];
+                Ok((Vec::new(), vec![BadRow { object: "RY".into(), origin: String::new(), faults, raw: String::new() }]))
+            };
+            assert_eq!(run_golden(&dir, &refuse, false).unwrap()[0].passed(), passes);
         }
     }
 }

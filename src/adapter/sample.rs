@@ -6,7 +6,11 @@ use super::{
     decode::{self, Format, Input, RowReader, beside::InFolder},
     glob::matches,
     load,
-    source::{BadRow, ObjectOptions, file::files_of, http_push, soap},
+    source::{
+        BadRow, ObjectOptions,
+        file::{files_of, tell_siblings},
+        http_push, soap,
+    },
     spec::{AdapterSpec, ObjectSpec, SourceKind},
 };
 use base::error::{Code, Fault};
@@ -146,6 +150,7 @@ fn format_of(spec: &AdapterSpec, object: &ObjectSpec, path: &Path) -> Result<Arc
         let mut options = object.options.clone();
         load::strip(&mut options);
         options.insert("key".to_owned(), object.key.clone().into());
+        tell_siblings(&mut options, spec.objects.iter().map(|other| &other.options));
         return Ok(files_of(&options)?.format);
     }
     if spec.kind == SourceKind::HttpPush && is(path, "xml") {
@@ -163,5 +168,33 @@ fn open(path: &Path, name: &str) -> Result<Box<dyn Input>, Vec<Fault>> {
     match File::open(path) {
         Ok(file) => Ok(Box::new(std::io::BufReader::new(InFolder::new(file, path.to_owned())))),
         Err(error) => Err(vec![Fault::new(INPUT_UNREADABLE, format!("cannot open the file: {}", error.kind())).in_file(name)]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    /// A damaged row of another object had the whole file refused, and a renamed list passed for an empty one. The hub did neither.
+    #[test]
+    fn a_file_of_xml_is_read_as_in_the_drop_folder() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("s");
+        fs::create_dir(&dir).unwrap();
+        let mut text = "[system]\nslug = 's'\nname = '名'\nowner = 'o'\n[source]\nkind = 'file'\n".to_owned();
+        for name in ["a", "b"] {
+            text += "[[object]]\nkey = ['no']\ndatasets = ['person']\nformat = 'xml'\nfiles = '*.xml'\n";
+            text += &format!("name = '{name}'\nrows = 'l/{name}'\n");
+            fs::write(dir.join(format!("{name}.vrl")), ". = []").unwrap();
+        }
+        fs::write(dir.join("adapter.toml"), text).unwrap();
+        let (spec, file) = (AdapterSpec::load(&dir).unwrap(), dir.join("x.xml"));
+        for (rows, expected) in [("<b><no>&nbsp;</no></b><a><no>2</no></a>", (1, 0)), ("<c no='1'/><c no='2'/>", (0, 1))] {
+            fs::write(&file, format!("<l>{rows}</l>")).unwrap();
+            let (good, bad) = rows_of(&spec, &spec.objects[0], &file).unwrap();
+            assert_eq!((good.len(), bad.len()), expected, "{rows}");
+        }
     }
 }

@@ -76,10 +76,7 @@ fn folders(
     let mut made = each(objects, |object| {
         let mut table = object.own();
         table.insert("key".to_owned(), object.key.clone().into());
-        if table.get("format").and_then(toml::Value::as_str) == Some("xml") {
-            let rows: Vec<&str> = objects.iter().filter_map(|other| other.options.get("rows")?.as_str()).collect();
-            table.insert(decode::xml::SIBLINGS.to_owned(), rows.into());
-        }
+        tell_siblings(&mut table, objects.iter().map(|other| &other.options));
         let loads = Loads::take(&object.name, &mut table);
         let (loads, Files { globs, format }) = match (loads, files_of(&table)) {
             (Ok(loads), Ok(files)) => (loads, files),
@@ -127,6 +124,14 @@ fn folders(
     })?;
     acquaint(&mut made, objects);
     Ok(made)
+}
+
+/// Adds to the options of an object of XML the `rows` of `all` objects of its system.
+pub fn tell_siblings<'a>(table: &mut toml::Table, all: impl Iterator<Item = &'a toml::Table>) {
+    if table.get("format").and_then(toml::Value::as_str) == Some("xml") {
+        let rows: Vec<&str> = all.filter_map(|other| other.get("rows")?.as_str()).collect();
+        table.insert(decode::xml::SIBLINGS.to_owned(), rows.into());
+    }
 }
 
 /// Tells the objects of a system of one another: they share a folder.
