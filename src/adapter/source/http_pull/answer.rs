@@ -122,7 +122,7 @@ pub fn rows_of(object: &ObjectOptions, bytes: &[u8]) -> Result<Vec<Result<Value,
     load::strip(&mut table);
     let endpoint: Endpoint = options::read(&table)?;
     match endpoint.read(200, Some(bytes.to_vec()), true) {
-        Verdict::Done(Page::Rows(rows, _)) => Ok(rows.into_iter().map(|(_, row)| row).collect()),
+        Verdict::Done(Page::Rows(rows, _) | Page::WithFacts(rows, ..)) => Ok(rows.into_iter().map(|(_, row)| row).collect()),
         Verdict::Done(Page::Spoiled(faults)) => Err(faults),
         Verdict::Done(Page::Expired | Page::Beyond) => Ok(Vec::new()),
         Verdict::Lasting(fault) | Verdict::Passing(fault) => Err(vec![fault]),
