@@ -25,7 +25,7 @@ use map::data::{Facts, no_facts, weight};
 
 /// Pages of one run, which is sorted in memory.
 const PAGES_OF_A_RUN: u64 = 20;
-/// Bytes of one pass over a run.
+/// Bytes of one pass over a run. It has two pages all the same: the next run begins with the last of them.
 const RUN_BYTES: usize = 32 << 20;
 /// Rows by which the next run knows that it goes on where this one ended: some of them may change meanwhile.
 const EDGE: usize = 16;
@@ -91,7 +91,7 @@ impl<P: Pages> Sweep<P> {
             pass.pages += u64::from(!rows.is_empty());
             pass.has_blank |= rows.is_empty();
             self.sort_in(&mut pass, rows, &facts);
-            let Some(next) = pass.next.clone().filter(|_| pass.bytes <= RUN_BYTES) else { break };
+            let Some(next) = pass.next.clone().filter(|_| pass.bytes <= RUN_BYTES || asked == 1) else { break };
             if let Mark::Cursor(Some(cursor)) = &next
                 && (!seen.insert(cursor.clone()) || next == mark)
             {

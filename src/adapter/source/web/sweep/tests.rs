@@ -253,3 +253,23 @@ async fn rows_keep_the_facts_of_their_page() {
         assert!(batch.rows.iter().all(|row| row.meta["header"]["of"] == row.data["no"]));
     }
 }
+
+/// Pages without end, each heavier than a run may be.
+struct Heavy;
+
+#[async_trait]
+impl Pages for Heavy {
+    async fn page(&self, _: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        let page = if let Mark::Number(page) = mark { *page } else { 0 };
+        let rows = (page * 2..page * 2 + 2).map(|no| (no, Ok(json!({ "no": no, "at": "2017-07-03 09:00:00" })))).collect();
+        let facts = std::sync::Arc::new(json!({ "header": { "annex": "x".repeat(33 << 20) } }));
+        Ok(Page::WithFacts(rows, vec![facts; 2], Next::Numbered { total: None }))
+    }
+}
+
+/// The run ended with its first page, and the next one began with the same, for ever.
+#[tokio::test]
+async fn a_heavy_page_is_left_behind() {
+    let batch = sweep(false, Heavy).read(&Position::default(), 10).await.unwrap();
+    assert_eq!(batch.next.0["page"], 2);
+}
