@@ -227,11 +227,12 @@ impl HandOver {
     /// A row that its program has refused with its clock at `now`. A file is read again itself, any other row out of this letter.
     pub(super) fn letter(&self, row: &Row, faults: Vec<Fault>, now: OffsetDateTime, bookdate: &str) -> Letter {
         let bad = BadRow { object: row.object.clone(), origin: row.origin.clone(), faults, raw: String::new() };
-        let body = if self.spec.kind == SourceKind::File {
-            row.data.to_string().into_bytes()
-        } else {
-            let reads_clock = self.spec.object(&row.object).is_some_and(|object| object.mapper.reads_clock());
-            refused::body_of(row, reads_clock.then(|| clock::millis_of(now)))
+        let body = match self.spec.object(&row.object) {
+            Some(object) if self.spec.kind != SourceKind::File => {
+                let then = object.mapper.reads_clock().then(|| clock::millis_of(now));
+                refused::body_of(row, object.mapper.header_of(row), then)
+            }
+            _ => row.data.to_string().into_bytes(),
         };
         Letter { body, stage: "map".to_owned(), ..self.bad_letter(&bad, bookdate) }
     }

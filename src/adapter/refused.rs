@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 
 use base::envelope::{Occurrence, System};
-use map::{Row, data::weight};
+use map::Row;
 use store::{
     Error, Tx,
     dead::replayed::{self, Closed, Why},
@@ -17,14 +17,14 @@ pub const OF_LETTER: &str = "letter/";
 
 /// The member of a letter's body that has what its program saw beside the row.
 const BESIDE: &str = "civilhub.beside";
-/// So much of a header is kept with each of its rows, of which a delivery has a thousand.
-const HEADER_BYTES: usize = 16 << 10;
 
-/// The body of the letter of a row that is read again out of it: the row with its header, and with the clock of its program in
-/// milliseconds since 1970 where that counts.
-pub(crate) fn body_of(row: &Row, clock: Option<i64>) -> Vec<u8> {
+/// The body of the letter of a row that is read again out of it: the row with what its program reads of the header, and with the
+/// clock in milliseconds since 1970 where that counts.
+pub(crate) fn body_of(row: &Row, header: Map<String, Value>, clock: Option<i64>) -> Vec<u8> {
     let mut beside = Map::new();
-    beside.extend(row.meta.get("header").and_then(Value::as_object).map(|header| ("header".to_owned(), bounded(header))));
+    if !header.is_empty() {
+        beside.insert("header".to_owned(), Value::Object(header));
+    }
     beside.extend(clock.map(|clock| ("clock".to_owned(), Value::from(clock))));
     let mut body = Value::clone(&row.data);
     if let Some(members) = body.as_object_mut().filter(|_| !beside.is_empty()) {
@@ -37,18 +37,6 @@ pub(crate) fn body_of(row: &Row, clock: Option<i64>) -> Vec<u8> {
 pub(crate) fn take_beside(body: &mut Value) -> (Option<Value>, Option<i64>) {
     let beside = body.as_object_mut().and_then(|members| members.remove(BESIDE)).unwrap_or_default();
     (beside.get("header").cloned(), beside.get("clock").and_then(Value::as_i64))
-}
-
-/// The shortest texts first; the others are marked as the decoder marks them.
-fn bounded(header: &Map<String, Value>) -> Value {
-    let mut facts: Vec<(&String, &Value)> = header.iter().collect();
-    facts.sort_by_key(|(_, text)| weight(text));
-    let (mut kept, mut bytes) = (Map::new(), 0);
-    for (name, text) in facts {
-        bytes += weight(text);
-        kept.insert(name.clone(), if bytes <= HEADER_BYTES { text.clone() } else { json!({ "too_long": true }) });
-    }
-    Value::Object(kept)
 }
 
 /// Id of the letter of a row: from its place, so that reading it again files it once.

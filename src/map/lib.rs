@@ -127,6 +127,20 @@ impl Mapper {
         Some(members)
     }
 
+    /// Names in `%header` that the program reads; none when it may read the whole of it.
+    pub fn header_read(&self) -> Option<BTreeSet<String>> {
+        let queries = self.program.info().target_queries.iter().filter(|path| path.prefix == vrl::path::PathPrefix::Metadata);
+        let mut names = BTreeSet::new();
+        for query in queries {
+            match query.path.segments.as_slice() {
+                [OwnedSegment::Field(first), ..] if first.as_str() != "header" => {}
+                [_, OwnedSegment::Field(name), ..] => drop(names.insert(name.to_string())),
+                _ => return None,
+            }
+        }
+        Some(names)
+    }
+
     /// The system whose rows this program maps.
     pub fn system(&self) -> System {
         System::from(self.context.system.as_str())

@@ -69,7 +69,10 @@ impl Letters {
         let Ok(mut data) = serde_json::from_slice::<serde_json::Value>(&body) else { return Ok(None) };
         let (header, at) = take_beside(&mut data);
         let then = FirstRead { at: at.unwrap_or_else(|| letter.int(4)), is_overtaken: true }.clock();
-        let facts = json!({ "header": header, "read_at": clock::rfc3339(then), "today": clock::iso_date(then.date()) });
+        let mut facts = json!({ "read_at": clock::rfc3339(then), "today": clock::iso_date(then.date()) });
+        if let Some(header) = header {
+            facts["header"] = header;
+        }
         let faults: Vec<Fault> = serde_json::from_str(&letter.text(3)).unwrap_or_default();
         Ok(Some(Row {
             object: self.object.clone(),
@@ -113,18 +116,19 @@ mod tests {
             file: String::new(),
             number: 0,
             data: json!({ "NO": "1" }).into(),
-            meta: json!({ "header": { "annex": "x".repeat(20_000), "op": "delete" } }).into(),
+            meta: map::data::no_facts(),
         };
+        let header = json!({ "op": "delete" });
+        let kept = crate::refused::body_of(&row, header.as_object().unwrap().clone(), Some(1_499_043_600_000));
         let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
                    code, faults, body, at, note, place) \
                    VALUES ($1, 'rejected', 'map', '', '', '', '', 'toy', '', 'PAY', '', '[]', $2, 1499130000000, '', 1)";
-        for (id, body) in [("a", crate::refused::body_of(&row, Some(1_499_043_600_000))), ("b", br#"{"NO":"1"}"#.to_vec())] {
+        for (id, body) in [("a", kept), ("b", br#"{"NO":"1"}"#.to_vec())] {
             store.write(sql, &[id.into(), keys.seal(&body).into()]).await.unwrap();
         }
         let mut letters = Letters { store, keys, system: "toy".into(), object: "PAY".to_owned(), since: 0 };
         let rows = letters.read(&Position::default(), 10).await.unwrap().rows;
         assert!(rows.iter().all(|read| read.data == row.data));
-        let header = json!({ "annex": { "too_long": true }, "op": "delete" });
         assert_eq!(*rows[0].meta, json!({ "header": header, "read_at": "2017-07-03T09:00:00+08:00", "today": "2017-07-03" }));
         assert_eq!(rows[1].meta["today"], "2017-07-04", "a letter that has no clock has the time when it was filed");
     }

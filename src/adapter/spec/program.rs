@@ -3,6 +3,8 @@
 
 use std::sync::{Arc, OnceLock};
 
+use serde_json::{Map, Value};
+
 use base::error::Fault;
 use map::{MapContext, MapRuntime, Mapped, Mapper, Row};
 
@@ -65,8 +67,44 @@ impl Program {
         self.0.text.contains("%today") || self.0.text.contains("%read_at")
     }
 
+    /// What it names of the header of a row. The rest may be the login of the sender, or columns of other people's rows.
+    pub(crate) fn header_of(&self, row: &Row) -> Map<String, Value> {
+        let Some(header) = row.meta.get("header").and_then(Value::as_object) else { return Map::new() };
+        let read = self.mapper().ok().and_then(Mapper::header_read);
+        let is_named = |name: &str| read.as_ref().map_or_else(|| self.0.text.contains(name), |read| read.contains(name));
+        header.iter().filter(|(name, _)| is_named(name.as_str())).map(|(name, text)| (name.clone(), text.clone())).collect()
+    }
+
     /// What the compiler found suspicious, such as results that nobody uses.
     pub fn warnings(&self) -> &[Fault] {
         self.mapper().map_or(&[], Mapper::warnings)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// A password of WS-Security would lie in the dead letter of each row, for all who may unmask.
+    #[test]
+    fn of_a_header_only_what_is_named_is_kept() {
+        let row = Row {
+            object: "PAY".to_owned(),
+            origin: String::new(),
+            file: String::new(),
+            number: 0,
+            data: json!({}).into(),
+            meta: json!({ "header": { "Password": "secret", "op": "delete" } }).into(),
+        };
+        for (text, expected) in [
+            ("# Password\n. = [%header.op]", json!({ "op": "delete" })),
+            ("head = %header\n. = [head.op]", json!({ "op": "delete" })),
+            (". = [%today, .op]", json!({})),
+        ] {
+            let program = Program::new(text.to_owned(), "pay.vrl".to_owned(), MapContext::default(), Compiled::AtOnce).unwrap();
+            assert_eq!(Value::Object(program.header_of(&row)), expected, "{text}");
+        }
     }
 }
