@@ -135,7 +135,8 @@ async fn counts(store: &Store) -> Vec<(&'static str, String)> {
     {
         entries.push(("books.json", pretty(&json!(lines))));
     }
-    let dead = "SELECT code, stage, state, system, dataset, subscription, COUNT(*), MIN(at), MAX(at) FROM dead GROUP BY code, stage, state, system, dataset, subscription";
+    let dead = "SELECT code, stage, state, system, dataset, subscription, COUNT(*), MIN(at), MAX(at) FROM dead \
+                GROUP BY code, stage, state, system, dataset, subscription ORDER BY 1, 2, 3, 4, 5, 6";
     if let Ok(rows) = store.read(dead, &[]).await {
         let row = |row: &store::Row| {
             json!({ "code": row.text(0), "stage": row.text(1), "state": row.text(2), "system": row.text(3), "dataset": row.text(4),
@@ -143,7 +144,7 @@ async fn counts(store: &Store) -> Vec<(&'static str, String)> {
         };
         entries.push(("dead.json", pretty(&rows.iter().map(row).collect())));
     }
-    if let Ok(rows) = store.read("SELECT queue, messages, at, settled, oldest_at FROM queue_depth", &[]).await {
+    if let Ok(rows) = store.read("SELECT queue, messages, at, settled, oldest_at FROM queue_depth ORDER BY queue", &[]).await {
         let row = |row: &store::Row| json!({ "queue": row.text(0), "messages": row.int(1), "at": row.int(2), "settled": row.int(3), "oldest_at": row.int(4) });
         entries.push(("queues.json", pretty(&rows.iter().map(row).collect())));
     }

@@ -69,6 +69,7 @@ on_both! {
     writers_at_once_lose_no_count
     errors_name_no_values
     any_text_comes_back
+    kinds_of_failures_that_are_as_many_have_one_order
     the_tally_is_the_count_of_all_records
     texts_of_every_sort_of_table_are_sealed_anew
 }
@@ -104,6 +105,21 @@ async fn race(db: Db) {
     let store = db.open().await;
     store.migrate().await.unwrap();
     assert_eq!(count(&store, "SELECT COUNT(*) FROM arrival").await, 0);
+}
+
+/// PostgreSQL gave them in any order, and so a list that was cut had other kinds than on SQLite.
+async fn kinds_of_failures_that_are_as_many_have_one_order(db: Db) {
+    let store = db.open().await;
+    let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
+               code, faults, body, at, note, place) SELECT value ->> 0, 'parked', 'deliver', value ->> 1, '', '', '', '', '', '', \
+               'CH-5303', '[]', '', 0, '', 1 FROM {rows}";
+    let receivers = "a b c d e f g h i z z".split(' ');
+    let letters = receivers.enumerate().map(|(id, receiver)| json!([id.to_string(), receiver]));
+    store.write(sql, &[rows(letters)]).await.unwrap();
+    for (limit, expected) in [(200, "zabcdefghi"), (4, "zabc")] {
+        let groups = store::dead::groups(&store, "", limit).await.unwrap();
+        assert_eq!(groups.iter().map(|group| group.subscription.as_str()).collect::<String>(), expected);
+    }
 }
 
 async fn a_batch_is_one_parameter(db: Db) {

@@ -16,7 +16,7 @@ const KNOWN: &str = "SELECT system FROM source_columns UNION SELECT system FROM 
 const TURNS: &str = "SELECT system FROM source_turn WHERE at > $1";
 /// In the words of the index `fact_aid`, all of which is counted: once, and only when a system is left.
 const AID: &str = "SELECT system, COUNT(*) FROM fact \
-     WHERE COALESCE(dataset IN ('assistance-case', 'welfare-entitlement'), FALSE) AND deleted = 0 GROUP BY system";
+     WHERE COALESCE(dataset IN ('assistance-case', 'welfare-entitlement'), FALSE) AND deleted = 0 GROUP BY system ORDER BY system";
 const DELETING: &str = "SELECT DISTINCT system, object FROM full_load WHERE state = 'deleting' ORDER BY system, object";
 
 pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Check {

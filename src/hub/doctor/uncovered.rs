@@ -11,7 +11,7 @@ pub const UNCOVERED: Code = Code::new(8286);
 
 /// Only routers give the code; without the stage an index alone answers.
 const PARKED: &str = "SELECT dataset, COUNT(*) FROM dead WHERE state = 'parked' AND code = $1 \
-     AND dataset IN ('assistance-case', 'household', 'welfare-entitlement', 'funeral-record') GROUP BY dataset";
+     AND dataset IN ('assistance-case', 'household', 'welfare-entitlement', 'funeral-record') GROUP BY dataset ORDER BY dataset";
 
 /// With a time of its own: it goes through all that is parked, which must not cost another finding.
 pub(super) fn check(config: &Config) -> Check {

@@ -89,7 +89,8 @@ pub struct Group {
 pub async fn groups(store: &Store, division: &str, limit: i64) -> Result<Vec<Group>, Error> {
     let sql = "SELECT state, system, stage, subscription, dataset, code, COUNT(*), CAST(MIN(at) AS BIGINT), CAST(MAX(at) AS BIGINT) FROM dead \
                WHERE state IN ('parked', 'rejected', 'replaying', 'underway') AND ($1 = '' OR substr(division, 1, length($1)) = $1) \
-               GROUP BY state, system, stage, subscription, dataset, code ORDER BY 7 DESC, system, code, state LIMIT $2";
+               GROUP BY state, system, stage, subscription, dataset, code \
+               ORDER BY 7 DESC, system, code, state, stage, subscription, dataset LIMIT $2";
     let group = |row: &Row| Group {
         state: row.text(0),
         system: row.text(1),

@@ -41,7 +41,7 @@ pub async fn steps(store: &Store, event: &str) -> Result<Vec<Step>, Error> {
         let (proof, detail) = (line.proof(), line.said());
         steps.push(Step { at: line.at, what: line.kind, proof, system: line.system, dataset: line.dataset, detail });
     }
-    let sql = "SELECT at, state, id, stage, subscription, system, dataset, faults FROM dead WHERE event_id = $1 ORDER BY at";
+    let sql = "SELECT at, state, id, stage, subscription, system, dataset, faults FROM dead WHERE event_id = $1 ORDER BY at, id";
     for row in store.read(sql, &[event.into()]).await? {
         let faults: Value = serde_json::from_str(&row.text(7)).unwrap_or(Value::Null);
         steps.push(Step {

@@ -57,7 +57,7 @@ async fn facts(store: &Store, keys: &str) -> Result<Vec<Row>, store::Error> {
                ROW_NUMBER() OVER (PARTITION BY dataset ORDER BY at DESC, object_id) AS nth FROM \
                (SELECT DISTINCT f.object_id, f.dataset, f.system, f.event_id, f.body, f.at, f.division FROM fact_link l \
                JOIN fact f ON f.object_id = l.object_id WHERE l.kind = 'person' AND l.gone = 0 AND f.deleted = 0 \
-               AND l.value IN (SELECT value ->> 0 FROM {rows})) AS own) AS ranked ORDER BY nth, at DESC LIMIT $2";
+               AND l.value IN (SELECT value ->> 0 FROM {rows})) AS own) AS ranked ORDER BY nth, at DESC, object_id LIMIT $2";
     let mut facts = store.read(sql, &[keys.into(), MOST.into()]).await?;
     facts.sort_by_key(|fact| std::cmp::Reverse(fact.int(5)));
     Ok(facts)
@@ -198,5 +198,20 @@ mod tests {
             .unwrap();
         let shown: Vec<i64> = facts(&store, r#"[["her"]]"#).await.unwrap().iter().map(|fact| fact.int(5)).collect();
         assert_eq!(shown, (542 - MOST..541).rev().chain([0]).collect::<Vec<_>>());
+    }
+
+    /// The facts of one batch have one time, and each database gave them in an order of its own.
+    #[tokio::test]
+    async fn facts_of_one_moment_have_one_order() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let kept = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+                    SELECT value ->> 0, value ->> 1, '', '', '', '', 1, '', 1, 0, 0 FROM {rows}";
+        let rows = Arg::rows([("a", "household"), ("b", "assistance-case"), ("c", "assistance-payment")]);
+        store.write(kept, &[rows]).await.unwrap();
+        let named = "INSERT INTO fact_link (object_id, kind, value) SELECT object_id, 'person', 'her' FROM fact";
+        store.write(named, &[]).await.unwrap();
+        let shown: String = facts(&store, r#"[["her"]]"#).await.unwrap().iter().map(|fact| fact.text(0)).collect();
+        assert_eq!(shown, "abc");
     }
 }
