@@ -355,6 +355,33 @@ mod tests {
         ]);
     }
 
+    /// Without its signs `**村` was a village, and `1**号` the first house of the street.
+    #[test]
+    fn what_a_mask_hides_is_no_home() {
+        for rest in [
+            "大岭镇**村",
+            "大岭镇XX村3组",
+            "大岭镇****3组",
+            "正阳街道无",
+            "正阳街道**社区",
+            "某某路8号",
+            "**小区3栋",
+            "大岭镇街里",
+        ] {
+            let text = format!("榆树市{rest}");
+            assert_levels(&[(text.as_str(), text.as_str(), "district")]);
+        }
+        assert_levels(&[
+            ("南关区人民大街1**号", "南关区人民大街1号", "place"),
+            ("榆树市双井村**屯3组", "榆树市双井村3组", "door"),
+            ("榆树市双井村**屯12号", "榆树市双井村5组", "district"),
+            ("南关区**路8号阳光小区3栋501", "南关区阳光小区3栋501", "door"),
+            ("南关区**路8号阳光小区3栋501", "南关区**路8号阳光小区3栋501", "equal"),
+            ("榆树市****双井村3组", "榆树市双井村3组", "equal"),
+            ("南关区阳光小区3*2*501", "南关区阳光小区3-2-501", "equal"),
+        ]);
+    }
+
     /// Area codes and extensions were dropped, so that strangers had one telephone.
     #[test]
     fn a_part_that_both_say_tells_telephones_apart() {

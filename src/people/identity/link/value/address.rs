@@ -54,7 +54,7 @@ impl Address {
         let (rest, stages) = without_stages(&rest);
         let (names, numbers) = rest.split_at(rest.find(|c: char| c.is_ascii_alphanumeric()).unwrap_or(rest.len()));
         let mut parts = site::parts(names, county.is_some());
-        let numbers = if site::says_nothing(numbers) { "" } else { numbers };
+        let numbers = if site::says_nothing(numbers) || site::is_hidden(numbers) { "" } else { numbers };
         // Not before a house, which would become one of the part before.
         while numbers.is_empty() && parts.last().is_some_and(|last| site::says_nothing(last)) {
             parts.pop();
@@ -73,7 +73,11 @@ impl Address {
         let [city, district] = [city, district].map(|name| name.map_or(0, |name| short(hash(name))));
         let town = site::town(&parts, numbers);
         let inside = Inside::of(parts.last().copied().unwrap_or_default(), numbers, stages).within(&rest);
-        Some(Self { full, site: Site::of(&parts, numbers), also: Site::beside(&parts, numbers), district, city, town, inside })
+        let (site, also) = (Site::of(&parts, numbers), Site::beside(&parts, numbers));
+        // Where a mask hides one name of a home, the other is its only one.
+        let is_masked = parts.last().is_some_and(|last| site::is_hidden(last));
+        let (site, also) = if is_masked { (also, Site::default()) } else { (site, also) };
+        Some(Self { full, site, also, district, city, town, inside })
     }
 
     /// Whether it lies in the county that gave a resident's number out.

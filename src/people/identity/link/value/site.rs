@@ -22,9 +22,9 @@ const LOCAL: [&str; 11] = ["街道", "大街", "大路", "大道", "胡同", "�
 /// What stands for a part that is not known, and what a mask leaves of one: 不详, XX村, the 路号 of `**路**号`. Of two that begin alike,
 /// the longer first.
 #[rustfmt::skip]
-const UNSAID: [&str; 44] = [
+const UNSAID: [&str; 48] = [
     "不详", "未知", "不明", "暂无", "没有", "未填写", "未填", "其他", "其它", "同上", "待查", "无", "某", "X", "NULL", "NONE", "NAN",
-    "具体", "详细", "固定", "地址", "住址", "住所", "居所", "门牌",
+    "具体", "详细", "固定", "地址", "住址", "住所", "居所", "门牌", "街里", "镇直", "镇内", "居民",
     "街道", "社区", "小区", "大街", "胡同", "单元", "镇", "乡", "村", "屯", "路", "街", "巷", "组", "社", "号楼", "号", "栋", "室",
 ];
 /// Parts of real names that have only such words: 水乡村 and 双河镇社区 are cut behind 乡 and 镇.
@@ -42,7 +42,7 @@ pub struct Site {
 impl Site {
     /// The last of the `parts`, and the house that the `numbers` behind them begin with.
     pub(super) fn of(parts: &[&str], numbers: &str) -> Self {
-        let Some((last, _)) = last_named(parts, numbers) else { return Self::default() };
+        let Some((last, _)) = last_named(parts, numbers).filter(|(last, _)| !is_hidden(last)) else { return Self::default() };
         let is_ward = is_ward(numbers);
         // Before a ward 光明街 is 光明街道.
         let bare = last.strip_suffix(if is_ward { "道" } else { "小区" });
@@ -71,7 +71,7 @@ impl Site {
         // A hamlet counts its own houses: its village tells it from another of that name, and has no such door.
         let of_village = || Self { place: Self::of(around, "").place, ..Self::of(parts, numbers) };
         let is_in_village = lies_in(&['村']) && parts.last().is_some_and(|last| last.ends_with('屯'));
-        Self::of_estate(numbers).or_else(|| is_in_village.then(of_village)).unwrap_or_default()
+        Self::of_estate(numbers).or_else(|| is_in_village.then(of_village).filter(|it| it.door != 0)).unwrap_or_default()
     }
 
     fn of_estate(numbers: &str) -> Option<Self> {
@@ -125,6 +125,11 @@ pub(super) fn says_nothing(mut text: &str) -> bool {
     text.is_empty()
 }
 
+/// Whether a mask stands for the name of a part, or in the first number: 某路, 1某号.
+pub(super) fn is_hidden(text: &str) -> bool {
+    counted(text).starts_with('某')
+}
+
 pub(super) fn runs(numbers: &str) -> impl Iterator<Item = &str> {
     numbers.split(|c: char| !c.is_ascii_alphanumeric()).filter(|run| !run.is_empty())
 }
@@ -163,7 +168,9 @@ pub(super) fn is_of_street(part: &str, numbers: &str) -> bool {
 
 /// What ends the name of a street or estate, and is none by itself: 民康路东, 民康路甲, 民康路南段.
 fn is_side(rest: &str) -> bool {
-    !rest.is_empty() && !rest.ends_with(DISTRICTS) && rest.strip_suffix('段').unwrap_or(rest).chars().nth(1).is_none()
+    !matches!(rest, "" | "无" | "某")
+        && !rest.ends_with(DISTRICTS)
+        && rest.strip_suffix('段').unwrap_or(rest).chars().nth(1).is_none()
 }
 
 /// 绿园区 is one, though it ends as an estate does.

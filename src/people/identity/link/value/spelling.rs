@@ -1,5 +1,7 @@
 //! One spelling of an address for the many that clerks have.
 
+use std::borrow::Cow;
+
 use super::{characters, half_width, sieve::Sieve};
 use base::domain::text::is_ideograph;
 
@@ -24,11 +26,17 @@ const SHORTER: [(char, &[&str], &str); 9] = [
 ];
 /// Peoples after whom townships are called.
 const PEOPLES: [&str; 5] = ["朝鲜族", "蒙古族", "锡伯族", "满族", "回族"];
+/// What follows a mask that hides a whole name or number: `**村`, `1XX号`.
+#[rustfmt::skip]
+const MASKED: [&str; 22] = [
+    "镇", "乡", "村", "屯", "路", "街", "巷", "大街", "大路", "大道", "胡同", "小区", "花园", "家园",
+    "组", "社", "队", "委", "号", "栋", "幢", "楼",
+];
 
 /// Letters, digits and simplified characters, with counts in digits and each word in its short form.
 pub(super) fn standard(text: &str) -> String {
     // No step brings in a character that a later one looks for.
-    let (plain, signs) = plain(text);
+    let (plain, signs) = plain(&with_masks_spelt(text));
     let mut text = shortened(plain, &signs);
     if signs.passes('族') {
         text = without_peoples(text);
@@ -37,6 +45,22 @@ pub(super) fn standard(text: &str) -> String {
         text = numerals(text);
     }
     if signs.passes('第') { without_ordinals(text) } else { text }
+}
+
+/// 某村 for `**村` and `XX村`: without its signs it would be a name, and `1**号` a house. Between digits a sign only keeps them apart.
+fn with_masks_spelt(text: &str) -> Cow<'_, str> {
+    let is_mask = |c: char| matches!(c, '*' | '＊' | '×' | 'X' | 'x' | 'Ｘ' | 'ｘ');
+    let is_digit = |c: char| half_width(c).is_ascii_digit();
+    let (mut out, mut rest) = (String::new(), text);
+    while let Some(start) = rest.find(is_mask) {
+        let (before, masked) = rest.split_at(start);
+        rest = masked.trim_start_matches(is_mask);
+        let hides =
+            MASKED.iter().any(|kind| rest.starts_with(*kind)) || (rest.starts_with(is_digit) && !before.ends_with(is_digit));
+        out.push_str(before);
+        out.push_str(if hides { "某" } else { &masked[..masked.len() - rest.len()] });
+    }
+    if out.is_empty() { Cow::Borrowed(text) } else { Cow::Owned(out + rest) }
 }
 
 /// A dash behind a number keeps it apart from the next, as does any sign behind a short one; between names it says nothing.
