@@ -382,6 +382,34 @@ mod tests {
         ]);
     }
 
+    /// 2社区 was a group of houses, and the estate behind it was not read.
+    #[test]
+    fn a_number_in_a_name_is_no_house() {
+        assert_levels(&[
+            ("榆树市大岭镇2社区阳光小区3栋", "榆树市大岭镇2社区海棠小区3栋", "district"),
+            ("榆树市大岭镇2社区阳光小区3栋", "榆树市阳光小区3栋", "door"),
+            ("榆树市大岭镇第一社会福利院3栋301", "榆树市大岭镇1社3号", "district"),
+            ("榆树市第一社会福利院3栋301", "榆树市第1社会福利院3栋301", "equal"),
+            ("长岭县太平镇8家子村3组", "长岭县太平镇八家子村3组", "equal"),
+            ("前郭县红旗农场10分场3队", "前郭县红旗农场十分场3队", "equal"),
+            ("前郭县红旗农场21分场3队", "前郭县红旗农场二十一分场3队", "equal"),
+        ]);
+    }
+
+    /// Only the last name was compared, so that all 家属楼 of a county were one house.
+    #[test]
+    fn a_name_that_every_place_has() {
+        assert_levels(&[
+            ("榆树市民康路家属楼3栋", "榆树市岳阳街家属楼3栋", "district"),
+            ("榆树市民康路家属楼3栋", "榆树市正阳街道民康路家属楼3号楼", "door"),
+            ("榆树市阳光小区高层3栋501", "榆树市海棠小区高层3栋501", "district"),
+            ("榆树市东安社区平房3号", "榆树市西安社区平房3号", "district"),
+            ("榆树市双井村前街12号", "榆树市前进村前街12号", "district"),
+            ("榆树市双井村前街12号", "榆树市大岭镇双井村前街12号", "door"),
+            ("榆树市正阳街道东安委5组", "榆树市培英街道东安委5组", "district"),
+        ]);
+    }
+
     /// Area codes and extensions were dropped, so that strangers had one telephone.
     #[test]
     fn a_part_that_both_say_tells_telephones_apart() {

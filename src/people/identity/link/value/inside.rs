@@ -96,7 +96,7 @@ impl Inside {
             let signs = Sieve::of(address);
             COLLECTIVE.iter().any(|word| word.starts_with(|c| signs.passes(c)) && address.contains(*word))
         };
-        // The house of a group is no room: 3组12号敬老院, and 第一社会福利院3栋, which is spelt 1社 here.
+        // The house of a group is no room: 3组12号敬老院.
         let is_whole_house = self.of_group == Some(true) && self.counts[1] == 0 && !address.contains('室');
         if (self.room == 0 || is_whole_house) && (is_collective() || is_office()) {
             self.marks |= SHARED;

@@ -17,6 +17,12 @@ const ESTATES: [&str; 7] = ["社区", "小区", "园区", "校区", "院区", "�
 const CALLED_AFTER: [&str; 3] = ["社区", "小区", "街道"];
 /// Words that are no name when nothing else is left: 开发区大街, 都市花园.
 const KINDS: [&str; 9] = ["路", "街", "大街", "大路", "大道", "村", "花园", "家园", "小区"];
+/// What any street, estate or community has, so that it is a name only together with theirs: 民康路家属楼, 阳光小区高层.
+#[rustfmt::skip]
+const COMMON: [&str; 22] = [
+    "家属楼", "家属院", "住宅楼", "居民楼", "综合楼", "平房", "高层", "多层", "车库",
+    "附近", "对面", "交汇", "交汇处", "交叉口", "东侧", "西侧", "南侧", "北侧", "东门", "西门", "南门", "北门",
+];
 /// What a town, village or street ends in, the longer first. Estates are called after any county: 龙山花园小区.
 const LOCAL: [&str; 11] = ["街道", "大街", "大路", "大道", "胡同", "镇", "乡", "村", "屯", "路", "街"];
 /// What stands for a part that is not known, and what a mask leaves of one: 不详, XX村, the 路号 of `**路**号`. Of two that begin alike,
@@ -68,10 +74,9 @@ impl Site {
         if is_hamlet || (is_ward(numbers) && lies_in(&['街', '道', '镇', '乡'])) {
             return Self::of(around, numbers);
         }
-        // A hamlet counts its own houses: its village tells it from another of that name, and has no such door.
+        // A hamlet or street counts its own houses: its village tells it from another of that name, and has no such door.
         let of_village = || Self { place: Self::of(around, "").place, ..Self::of(parts, numbers) };
-        let is_in_village = lies_in(&['村']) && parts.last().is_some_and(|last| last.ends_with('屯'));
-        Self::of_estate(numbers).or_else(|| is_in_village.then(of_village).filter(|it| it.door != 0)).unwrap_or_default()
+        Self::of_estate(numbers).or_else(|| lies_in(&['村']).then(of_village).filter(|it| it.door != 0)).unwrap_or_default()
     }
 
     fn of_estate(numbers: &str) -> Option<Self> {
@@ -84,8 +89,8 @@ impl Site {
 /// The town around the place; 0 if there is none. Many a township has become a town, and a county may stand before it without its 县.
 pub(super) fn town(parts: &[&str], numbers: &str) -> u16 {
     let Some((last, before)) = last_named(parts, numbers) else { return 0 };
-    // A street may run through several subdistricts, a village or community lies in one.
-    let lies_in_one = last.ends_with(['村', '屯']) || last.ends_with("社区");
+    // A street may run through several subdistricts, a village, ward or community lies in one.
+    let lies_in_one = last.ends_with(['村', '屯', '委']) || last.ends_with("社区");
     let subdistrict = || before.iter().rev().find_map(|part| part.strip_suffix("街道")).filter(|_| lies_in_one);
     let town = before.iter().rev().find(|part| part.ends_with(['镇', '乡'])).map(|town| town.trim_end_matches(['镇', '乡']));
     town.or_else(subdistrict).map_or(0, |town| short(hash(place::behind_county(town))))
@@ -170,7 +175,7 @@ pub(super) fn is_of_street(part: &str, numbers: &str) -> bool {
 fn is_side(rest: &str) -> bool {
     !matches!(rest, "" | "无" | "某")
         && !rest.ends_with(DISTRICTS)
-        && rest.strip_suffix('段').unwrap_or(rest).chars().nth(1).is_none()
+        && (rest.strip_suffix('段').unwrap_or(rest).chars().nth(1).is_none() || COMMON.contains(&rest))
 }
 
 /// 绿园区 is one, though it ends as an estate does.
@@ -213,7 +218,7 @@ pub(super) fn parts(names: &str, mut is_in_jilin: bool) -> SmallVec<[&str; 8]> {
             '州' if before != '治' && place::is_street(rest) => false,
             '道' => matches!(before, '街' | '大'),
             '旗' => length >= 3,
-            '区' => before != '小' || !is_side(rest),
+            '区' => !matches!(before, '小' | '社') || !is_side(rest),
             _ => true,
         };
         if is_known || (length >= 2 && ends && !goes_on(c, rest)) {

@@ -11,6 +11,8 @@ pub(super) const DIGITS: [char; 11] = ['零', '一', '二', '三', '四', '五',
 const COUNTED: &str = "号栋幢楼座单室组社队委";
 /// So a name goes on that only begins like a count: 八号镇, 十二号村, 五一社区.
 const NAMED: &str = "区镇乡村屯街路社";
+/// Behind a number these make a name of it, however it is written: 2社区, 第一社会福利院, 8家子村.
+const NUMBERED: [&str; 8] = ["社区", "社会", "分场", "家子", "棵树", "道街", "道沟", "马路"];
 /// Words as offices write them and as people do, the longer first; by a character that all of a kind have, since most addresses have none.
 const SHORTER: [(char, &[&str], &str); 9] = [
     ('组', &["村民小组", "居民小组", "村民组", "居民组", "小组"], "组"),
@@ -44,7 +46,7 @@ pub(super) fn standard(text: &str) -> String {
     if DIGITS.into_iter().any(|digit| signs.passes(digit)) {
         text = numerals(text);
     }
-    if signs.passes('第') { without_ordinals(text) } else { text }
+    with_numbered_name(if signs.passes('第') { without_ordinals(text) } else { text })
 }
 
 /// 某村 for `**村` and `XX村`: without its signs it would be a name, and `1**号` a house. Between digits a sign only keeps them apart.
@@ -135,6 +137,19 @@ fn without_ordinals(mut text: String) -> String {
     for at in ordinals {
         text.remove(at);
     }
+    text
+}
+
+/// 二社区 for 2社区: at the first digit the names of an address end, and its house begins.
+fn with_numbered_name(mut text: String) -> String {
+    let is_digit = |c: char| c.is_ascii_digit();
+    let is_name = |end: &usize| NUMBERED.iter().any(|word| text[*end..].starts_with(*word));
+    let Some(end) = text.match_indices(is_digit).map(|(at, _)| at + 1).find(is_name) else { return text };
+    let start = text[..end].trim_end_matches(is_digit).len();
+    let Ok(count @ 1..=99) = text[start..end].parse::<usize>() else { return text };
+    let places = [(count >= 20, count / 10), (count >= 10, 10), (!count.is_multiple_of(10), count % 10)];
+    let name: String = places.into_iter().filter(|(is_said, _)| *is_said).map(|(_, digit)| DIGITS[digit]).collect();
+    text.replace_range(start..end, &name);
     text
 }
 
