@@ -29,18 +29,19 @@ impl Judge {
     }
 
     /// Whether neither birthday nor number tells, and all that the two have of a home in common is a care home or a collective household.
-    /// Strangers of one name live there, and give the telephone of the house.
+    /// Strangers of one name live there, and give the telephone of the house. So it is with a whole street, but there a telephone is a family's.
     pub(in super::super) fn are_only_housed_together(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
         let Some(home) = self.rules.of_kind(Kind::Address) else { return false };
+        let is_of_many = |value: &Value| is_collective(value) || (is_wide(value) && !self.is_within(score, Kind::Phone, 0));
         let is_own_home = |left: &Value, right: &Value| {
-            !is_collective(left)
-                && !is_collective(right)
+            !is_of_many(left)
+                && !is_of_many(right)
                 && self.compare(Kind::Address, left, right).is_some_and(|level| level <= PLACE)
         };
         self.level(score, Kind::Date).is_none()
             && !self.has_number_for_it(score)
             && self.is_within(score, Kind::Address, PLACE)
-            && one.each(home).chain(other.each(home)).any(is_collective)
+            && one.each(home).chain(other.each(home)).any(is_of_many)
             && !one.each(home).any(|left| other.each(home).any(|right| is_own_home(left, right)))
     }
 
@@ -76,6 +77,10 @@ impl Judge {
 
 fn is_collective(value: &Value) -> bool {
     matches!(value, Value::Address(it) if it.inside.is_collective())
+}
+
+fn is_wide(value: &Value) -> bool {
+    matches!(value, Value::Address(it) if it.inside.is_wide())
 }
 
 /// What a field of the household says against a link, of the `least` that makes a namesake. Rules may give any number for that.
@@ -115,6 +120,8 @@ mod tests {
             "榆树市健康路1号人民医院",
             "榆树市民康路88号正阳街道办事处",
             "榆树市大岭镇人民政府",
+            "榆树市民康路12号康养中心",
+            "朝阳区前进大街2699号吉林大学",
         ] {
             for pair in [[of("", "", home, phone); 2], [of(number, born, home, ""), of("", "", home, "")]] {
                 assert!(!check(&pair, &["0", "1"]).engine.questions.is_empty(), "{home}");
@@ -127,6 +134,20 @@ mod tests {
         check(&[of("", "", "南关区民康路18号幸福养老院3楼301室", ""); 2], &["0", "0"]);
         check(&[of("", "", "榆树市大岭镇第一社会福利院3栋301", ""); 2], &["0", "0"]);
         check(&[of("", "", "榆树市医院路18号", ""); 2], &["0", "0"]);
+    }
+
+    /// A name and a street made two who lived in it one.
+    #[test]
+    fn a_street_without_a_house_needs_more_than_a_name() {
+        let of = |born, home, phone| ["汪秀英", "", born, "女", home, phone];
+        let house = "南关区人民大街12号";
+        for (one, other) in
+            [("南关区人民大街XX号", "南关区人民大街XX号"), ("南关区人民大街", house), ("前郭县红旗农场", "前郭县红旗农场")]
+        {
+            check(&[of("", one, ""), of("", other, "")], &["0", "1"]);
+            check(&[of("1982-03-15", one, ""), of("1982-03-15", other, "")], &["0", "0"]);
+            check(&[of("", one, "14005802577"), of("", other, "14005802577")], &["0", "0"]);
+        }
     }
 
     /// A model that was fitted to a file gave them bits enough for a question.

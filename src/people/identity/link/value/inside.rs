@@ -15,14 +15,21 @@ const STAGES: [char; 2] = ['期', '区'];
 /// No estate has more quarters: 二七区 is a district.
 const MOST_QUARTERS: u32 = 20;
 /// Where strangers are registered together.
-const COLLECTIVE: [&str; 10] =
-    ["集体户", "福利院", "福利中心", "敬老院", "养老院", "护理院", "光荣院", "老年公寓", "养老中心", "救助站"];
+#[rustfmt::skip]
+const COLLECTIVE: [&str; 21] = [
+    "集体户", "公共户", "集体宿舍", "学生宿舍", "人才市场", "看守所", "救助站", "救助管理站",
+    "福利院", "福利中心", "敬老院", "养老院", "护理院", "光荣院", "老年公寓", "养老中心", "幸福院", "养护院", "颐养院", "托老所", "康养中心",
+];
 /// Whose address clerks write for those whose own they do not know. It ends so: 医院路 and 政府街 have homes. 办事处 is spelt 街道 here.
-const OFFICES: [&str; 8] = ["医院", "卫生院", "服务中心", "街道", "政府", "民政局", "派出所", "村部"];
+const OFFICES: [&str; 11] = ["医院", "卫生院", "服务中心", "街道", "政府", "民政局", "派出所", "村部", "大学", "学院", "学校"];
+/// Thousands live at a place that ends so.
+const LARGE: [&str; 6] = ["路", "街", "大道", "附近", "农场", "林业局"];
 /// Words say which of the counts is the building and which the stairway.
 const NAMED: u8 = 1;
 /// One of [`COLLECTIVE`] or [`OFFICES`], and no room in it.
 const SHARED: u8 = 2;
+/// One of [`LARGE`], and no house in it.
+const WIDE: u8 = 4;
 
 /// Hashes, 0 for what is not said.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -32,7 +39,7 @@ pub struct Inside {
     /// Building and stairway (单元); or the first two numbers, where words do not say which is which. In the house of a group,
     /// stairway and room.
     counts: [u16; 2],
-    /// [`NAMED`] and [`SHARED`]. A byte more would make every value of every record eight longer.
+    /// [`NAMED`], [`SHARED`] and [`WIDE`]. A byte more would make every value of every record eight longer.
     marks: u8,
     /// Whether the first number counts groups of houses or houses; nothing, where the words do not say.
     of_group: Option<bool>,
@@ -71,6 +78,8 @@ impl Inside {
         }
         let of_group = is_house(numbers).then_some(false);
         let (counts, marks) = if are_named { (named, NAMED) } else { (in_order, 0) };
+        let is_wide = numbers.is_empty() && LARGE.iter().any(|end| part.ends_with(*end));
+        let marks = if is_wide { marks | WIDE } else { marks };
         Self { stages, counts, marks, of_group, room: room.map_or(0, count) }
     }
 
@@ -107,6 +116,11 @@ impl Inside {
     /// Whether it is a care home, an office or a collective household as a whole.
     pub fn is_collective(self) -> bool {
         self.marks & SHARED != 0
+    }
+
+    /// Whether it is a street, a state farm or a forest bureau as a whole.
+    pub fn is_wide(self) -> bool {
+        self.marks & WIDE != 0
     }
 
     /// Whether a part that both say is another.
