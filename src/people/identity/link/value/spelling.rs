@@ -53,16 +53,23 @@ pub(super) fn standard(text: &str) -> String {
 fn with_masks_spelt(text: &str) -> Cow<'_, str> {
     let is_mask = |c: char| matches!(c, '*' | '＊' | '×' | 'X' | 'x' | 'Ｘ' | 'ｘ');
     let is_digit = |c: char| half_width(c).is_ascii_digit();
+    let is_name = |c: char| is_ideograph(c) && !DIGITS.contains(&c) && !COUNTED.contains(c);
     let (mut out, mut rest) = (String::new(), text);
     while let Some(start) = rest.find(is_mask) {
         let (before, masked) = rest.split_at(start);
         rest = masked.trim_start_matches(is_mask);
+        // An estate is known without the number of its street: 人民大街1**号阳光小区3栋.
+        if let Some(estate) = rest.strip_prefix('号').filter(|behind| behind.starts_with(is_name)) {
+            out.push_str(before.trim_end_matches(is_digit));
+            rest = estate;
+            continue;
+        }
         let hides =
             MASKED.iter().any(|kind| rest.starts_with(*kind)) || (rest.starts_with(is_digit) && !before.ends_with(is_digit));
         out.push_str(before);
         out.push_str(if hides { "某" } else { &masked[..masked.len() - rest.len()] });
     }
-    if out.is_empty() { Cow::Borrowed(text) } else { Cow::Owned(out + rest) }
+    if rest.len() == text.len() { Cow::Borrowed(text) } else { Cow::Owned(out + rest) }
 }
 
 /// A dash behind a number keeps it apart from the next, as does any sign behind a short one; between names it says nothing.
