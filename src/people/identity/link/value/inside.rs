@@ -83,7 +83,7 @@ impl Inside {
         Self { stages, counts, marks, of_group, room: room.map_or(0, count) }
     }
 
-    /// The house of a group may be a block of flats, as in 1组团3栋2单元501 and 2社区3栋501.
+    /// The house of a group may be a block of flats, as in 1组团3栋2单元501.
     fn in_group(numbers: &str, stages: [u8; 2]) -> Self {
         let house = Self { stages, of_group: Some(true), room: runs(numbers).nth(1).map_or(0, count), ..Self::default() };
         // Behind 3组12号 further digits are a telephone or a date.

@@ -76,7 +76,8 @@ impl Site {
         }
         // A hamlet or street counts its own houses: its village tells it from another of that name, and has no such door.
         let of_village = || Self { place: Self::of(around, "").place, ..Self::of(parts, numbers) };
-        Self::of_estate(numbers).or_else(|| lies_in(&['村']).then(of_village).filter(|it| it.door != 0)).unwrap_or_default()
+        let is_in_village = lies_in(&['村']) && parts.last().is_some_and(|last| last.ends_with(['屯', '街']));
+        Self::of_estate(numbers).or_else(|| is_in_village.then(of_village).filter(|it| it.door != 0)).unwrap_or_default()
     }
 
     fn of_estate(numbers: &str) -> Option<Self> {
