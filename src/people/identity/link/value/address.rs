@@ -245,7 +245,7 @@ mod tests {
                 assert_eq!(parts(read(&format!("{known}{rest}"))), parts(read(known)), "{known}{rest}");
             }
         }
-        for real in ["无名村", "水乡村", "北正镇村", "双河镇社区", "大街社区"] {
+        for real in ["无名村", "水乡村", "北正镇村", "双河镇社区", "大街社区", "马鞍镇街里村"] {
             assert_ne!(read(&format!("榆树市{real}")).site.place, 0, "{real}");
         }
         assert_ne!(read("南关区民康路某小区3栋").site, read("南关区民康路3号").site);

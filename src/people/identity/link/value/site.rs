@@ -34,7 +34,7 @@ const UNSAID: [&str; 48] = [
     "街道", "社区", "小区", "大街", "胡同", "单元", "镇", "乡", "村", "屯", "路", "街", "巷", "组", "社", "号楼", "号", "栋", "室",
 ];
 /// Parts of real names that have only such words: 水乡村 and 双河镇社区 are cut behind 乡 and 镇.
-const REAL: [&str; 3] = ["村", "社区", "大街社区"];
+const REAL: [&str; 4] = ["村", "社区", "大街社区", "街里村"];
 
 /// Hashes, 0 for what is not said.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
