@@ -1,7 +1,7 @@
 //! Keys that were changed: everything that the old ones sealed is sealed anew, and what they signed is signed anew.
 //!
-//! No list says where sealed texts lie, which somebody would forget to add to: every text of every table is looked at, and only one
-//! that the old key opens is written. So it can end anywhere and begin again, beside a hub that goes on.
+//! No list says where sealed texts lie, which somebody would forget to add to: every text of every table is looked at, and every
+//! string in one that is JSON; only what the old key opens is written. So it can end anywhere and begin again, beside a hub that goes on.
 
 mod tables;
 
@@ -42,6 +42,18 @@ pub async fn reseal(store: &Store, keys: &Keys, purposes: &[&str], tell: &(dyn F
     Ok(all)
 }
 
+/// A text that the keys before have sealed, or JSON with such strings, under the keys of now; none if it has nothing of theirs.
+///
+/// Whoever reads such JSON and writes it back passes it through here: it may have been sealed anew in between.
+pub fn sealed_anew(keys: &Keys, text: &str, purposes: &[&str]) -> Option<String> {
+    if keys.before.is_none() || !text.starts_with(['{', '[']) {
+        return keys.reseal(text, purposes);
+    }
+    // Base64 needs no escapes, so a sealed string is all that stands between two quotes. The rest stays as it was written.
+    let parts: Vec<String> = text.split('"').map(|part| keys.reseal(part, purposes).unwrap_or_else(|| part.to_owned())).collect();
+    Some(parts.join("\"")).filter(|anew| anew != text)
+}
+
 /// Goes through a table. Where a row that is changed meanwhile may get another key or place, and be passed over, it does so until no
 /// old text is found.
 async fn whole(store: &Store, table: &Table, keys: &Keys, purposes: &[&str]) -> Result<u64, Error> {
@@ -52,7 +64,7 @@ async fn whole(store: &Store, table: &Table, keys: &Keys, purposes: &[&str]) -> 
         loop {
             let (rows, next) = page(store, table, last.as_deref()).await?;
             let Some(next) = next else { break };
-            let written = rewrite(store, table, &rows, |text| keys.reseal(text, purposes)).await?;
+            let written = rewrite(store, table, &rows, |text| sealed_anew(keys, text, purposes)).await?;
             is_clean &= written.is_none();
             count += written.unwrap_or_default();
             last = Some(next);

@@ -419,3 +419,33 @@ async fn a_result_comes_with_the_id_that_opens_it() {
     let (place, sealed) = (format!("{id}/result.document_no"), result["document_no"].as_str().unwrap());
     assert_eq!(base::govern::keys::decrypt(&govern.data_key(partner), &place, sealed).as_deref(), Some("D-1"));
 }
+
+/// Result and notes lie inside the text of their matter. They kept the old seals, and the old key was thrown away.
+#[tokio::test]
+async fn results_and_notes_outlast_a_change_of_keys() {
+    let dir = tempfile::tempdir().unwrap();
+    let old = desk(dir.path()).await;
+    let mut work = Work::of(&old, &[]).await.unwrap();
+    for id in ["resting", "busy"] {
+        let mut matter = Matter::new(id.to_owned(), id, "02001", ("220171001001", id), at(3, 9));
+        matter.result = old.keys.seal(br#"{"decision":"yes"}"#);
+        matter.note("progress", "an \"office\"", at(4, 9), old.keys.seal(b"why"));
+        work.matters.insert(id.to_owned(), matter);
+    }
+    work.save().await.unwrap();
+    let both = Desk { keys: old.keys.next().unwrap(), ..old.clone() };
+    let reseal = async || Box::pin(store::reseal::reseal(&both.store, &both.keys, &[], &|_, _| {})).await.unwrap();
+    // Read before the change, and written after it.
+    let mut work = Work::of(&both, &["busy"]).await.unwrap();
+    assert_eq!(reseal().await, 2);
+    work.matters.get_mut("busy").unwrap().score = 4;
+    work.save().await.unwrap();
+    let new = Desk { keys: Keys { before: None, ..both.keys.clone() }, ..both.clone() };
+    for id in ["resting", "busy"] {
+        let matter = super::list::one(&new.store, id).await.unwrap();
+        assert_eq!(super::list::result(&new, &matter).unwrap().unwrap()["decision"], "yes", "{id}");
+        let step = &matter.course[0];
+        assert_eq!((step.by.as_str(), new.keys.open(&step.note)), ("an \"office\"", Some(b"why".to_vec())), "{id}");
+    }
+    assert_eq!(reseal().await, 0);
+}

@@ -11,10 +11,11 @@ use crate::service::{
     partners,
     telling::{self, Telling},
 };
-use base::clock;
+use base::{clock, config::keys::Keys};
 use store::{
     Arg, Cells, Error, Rows, Tx,
     facts::alert::{self, Alert},
+    reseal::sealed_anew,
 };
 
 /// The rule that an overdue matter breaks.
@@ -50,12 +51,15 @@ const FORGET: &str =
 /// A score may be told before the end that it judges: it is heard again when that is known.
 const JUDGED: &str = "UPDATE service_request SET news = 1 FROM {rows} WHERE object_id = value ->> 0";
 
-/// The columns of a matter, and the matter itself as one text.
-fn row(one: &Matter) -> impl Cells {
+/// The columns of a matter, and the matter itself as one text. A change of keys leaves the version as it is: result and notes that
+/// were read before it must not bring the old seals back.
+fn row(keys: &Keys, one: &Matter) -> impl Cells {
+    let body = serde_json::to_string(one).unwrap_or_default();
+    let body = sealed_anew(keys, &body, &[]).unwrap_or(body);
     (
         (&one.id, one.version, &one.item, &one.dept, &one.division, &one.person),
         (&one.system, &one.state, &one.partner, &one.claim, one.opened_at, one.ended_at),
-        (&one.yellow_on, &one.due_on, one.escalated_at, one.score, one.auto, serde_json::to_string(one).unwrap_or_default()),
+        (&one.yellow_on, &one.due_on, one.escalated_at, one.score, one.auto, body),
     )
 }
 
@@ -98,7 +102,7 @@ impl Work<'_> {
         }
         let mut tx = self.desk.store.begin().await?;
         if !changed.is_empty() {
-            let rows = Arg::rows(changed.iter().map(row));
+            let rows = Arg::rows(changed.iter().map(|one| row(&self.desk.keys, one)));
             if tx.execute(SAVE, &[rows]).await? != changed.len() as u64 {
                 return Err(Error::Taken("another process has changed a matter".to_owned()));
             }
