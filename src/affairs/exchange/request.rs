@@ -12,7 +12,7 @@ use super::{
     due::UNTIMED,
     roll::{Source, means},
 };
-use base::{clock, domain::workday::add_workdays, error::Fault, govern::partner::Within};
+use base::{clock, domain::workday::add_workdays, error::Fault, govern::partner::Within, telemetry::log::blank_numbers};
 use store::{Arg, Error, Row, ledger::Kind};
 
 pub use form::Request;
@@ -87,8 +87,8 @@ async fn try_begin(books: &Books, request: &Request, by: &str) -> Result<Begun, 
         }
         return Ok(Begun::Known { request_no });
     }
-    let who = json!({ "authorisation": request.authorisation, "purpose": request.purpose, "operator": request.operator,
-        "division": request.division, "by": by });
+    let who = json!({ "authorisation": request.authorisation, "purpose": request.purpose, "division": request.division,
+        "operator": blank_numbers(&request.operator), "by": by });
     let state = if verdict.is_ok() { "OPEN" } else { "REFUSED" };
     insert(books, &mut tx, request, &request_no, by, state, &content).await?;
     let begun = match verdict {
@@ -150,7 +150,7 @@ async fn insert(
         request.authorisation.as_str().into(),
         request.purpose.as_str().into(),
         request.division.as_str().into(),
-        request.operator.as_str().into(),
+        blank_numbers(&request.operator).into(),
         by.into(),
         request.as_of.as_str().into(),
         json!({ "kinds": request.kinds, "content": content }).to_string().into(),

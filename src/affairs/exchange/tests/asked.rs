@@ -178,3 +178,17 @@ async fn a_conflict_refuses_the_first_try_only() {
     let states: Vec<String> = desk.books.store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
     assert_eq!(states, ["REFUSED", "ACKED"]);
 }
+
+/// An office that names its clerks by their identity numbers had these in the ledger for ever, also of a request that was refused.
+#[tokio::test]
+async fn the_number_of_whoever_asks_is_not_kept() {
+    let desk = desk().await;
+    authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+    for (number, signed) in [("HD1", "SQ1"), ("HD2", "SQ2")] {
+        let request = ask(json!({ "request_no": number, "authorisation": signed, "operator": "li 220171199008210137" }));
+        begin(&desk.books, &request, "operator").await.unwrap();
+    }
+    let sql = "SELECT operator FROM verification UNION ALL SELECT body FROM ledger WHERE kind IN ('asked', 'refused')";
+    let kept: Vec<String> = desk.books.store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
+    assert!(kept.len() == 4 && kept.iter().all(|text| text.contains("li ***")), "{kept:?}");
+}
