@@ -116,7 +116,7 @@ fn resolve(reference: &BytesRef<'_>) -> Result<char, Fault> {
 /// The fault of a `&` that begins no reference.
 pub fn bare_ampersand() -> Fault {
     let fault = Fault::new(ENTITY, "a bare `&` stands in the text").expected("`&amp;`");
-    fault.hint("the sender must write it so; the other rows are read")
+    fault.hint("the sender must write it so")
 }
 
 fn unknown_entity() -> Fault {
