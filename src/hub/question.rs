@@ -102,7 +102,15 @@ impl Hub {
                 Some(key) => (self.of_person(persons, &key, dataset).await?, Some(key)),
                 None => (BTreeSet::new(), None),
             },
-            None => (self.of_number(asked.number.as_deref().unwrap_or_default(), dataset).await?, None),
+            None => {
+                let number = asked.number.as_deref().unwrap_or_default();
+                let mut objects = self.of_number(number, dataset).await?;
+                // A pasted number brings blanks along, and the key of a source may have some of its own.
+                if number.trim() != number {
+                    objects.extend(self.of_number(number.trim(), dataset).await?);
+                }
+                (objects, None)
+            }
         };
         let after = asked.after.clone().unwrap_or_default();
         let mut rest = latest::kept(&self.store, &objects).await?;
