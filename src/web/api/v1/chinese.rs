@@ -131,14 +131,76 @@ const OF_AID: &[(&str, &str)] = &[
     ("quantity and price do not make the amount{}", "数量乘单价与金额不符"),
 ];
 
+/// What is expected of a field of an authorisation, a request or a question.
+const OF_ASKING: &[(&str, &str)] = &[
+    ("1 to 200 characters on one line", "应为 1 至 200 个字符，不换行"),
+    ("1 to 40 letters, digits, hyphens", "应为 1 至 40 个字母、数字或连字符"),
+    ("1 to 50 persons with name and number", "应为 1 至 50 人，各有姓名和证件号码"),
+    ("1 to 500", "应为 1 至 500"),
+    ("a code of `id_type`, like 01", "应为 `id_type` 的代码，如 01"),
+    ("a day like 2017-07-03, not in the future", "日期格式如 2017-07-03，不得晚于今天"),
+    ("a division code of 12 digits", "应为 12 位行政区划代码"),
+    ("a number of 1 to 40 characters", "编号应为 1 至 40 个字符"),
+    ("amounts like 1000.00, by kind", "按种类填写金额，格式如 1000.00"),
+    ("an amount like 480.00", "金额格式如 480.00"),
+    ("codes of providers, like ICBC", "应为信息提供单位的代码，如 ICBC"),
+    ("each person once, with a number of their own", "每人只列一次，证件号码各不相同"),
+    ("either `person` with `name` and `id_number`, {}", "`person`（含 `name` 和 `id_number`）与 `number` 二选一"),
+    ("every member of the household", "应列出全部家庭成员"),
+    ("kinds of query, like DEPOSIT", "应为查询种类，如 DEPOSIT"),
+    ("the SHA-256 of the signed image, {}", "应为授权书影像的 SHA-256，64 位十六进制数字"),
+    ("the name of a person, in letters and on one line", "应为由文字组成的姓名，不换行"),
+    ("the person who has signed the authorisation", "应为签署授权书的人员"),
+    ("two days like 2017-07-03, {}", "日期格式如 2017-07-03，截止日期不得早于签署日期"),
+    ("who asks, 1 to 60 characters", "应为经办人，1 至 60 个字符"),
+];
+
+/// What is expected of a field of a provider's answer. The first that fits holds.
+const OF_ANSWERS: &[(&str, &str)] = &[
+    ("ANSWERED, or the outcome PARTIAL", "应为 ANSWERED，或将 outcome 填为 PARTIAL"),
+    ("FOUND, NONE, MISMATCH or PARTIAL", "应为 FOUND、NONE、MISMATCH 或 PARTIAL"),
+    ("a code or name of `{}` {}", "应为 `{}` 的代码或名称 {}"),
+    ("a day like {}", "日期格式如 {}"),
+    ("a list", "应为数组"),
+    ("an amount in yuan, 0.00 if there is nothing", "应填写金额（元），没有则填 0.00"),
+    ("an amount like {}", "金额格式如 {}"),
+    ("an amount of 0.00 or more", "金额不得为负数"),
+    ("at most {} accounts", "至多 {} 个账户"),
+    ("both totals together as the accounts have it", "两项合计之和应与各账户之和相符"),
+    ("date and amount", "应有 date 和 amount"),
+    ("each current account once", "每个活期账户只列一次"),
+    ("no more than the accounts have", "合计不得大于各账户之和"),
+    ("nothing beside {}", "outcome 为 {} 时不得列出账户或其他财产"),
+    ("one object", "应为对象"),
+    ("one of {}", "应为以下之一：{}"),
+    ("one text", "应为文本，带引号"),
+    ("only what was owned on the day of the query", "只列查询基准日已拥有的财产"),
+    ("only {}", "可用字段：{}"),
+    ("the balance, 0.00 if there is none", "应填写余额，没有则填 0.00"),
+    ("the day of the query", "应为查询基准日"),
+    ("the name of the query", "应为查询中的姓名"),
+    ("the number of a query to you", "应为发给贵方的查询的编号"),
+    ("the number of the query", "应为查询中的号码"),
+    ("true or false", "应为 true 或 false"),
+    ("what it is", "应填写财产名称"),
+    ("what was found", "应列出查到的账户或其他财产"),
+];
+
 /// A detail in Chinese; `else_` where only the English one tells more.
 pub fn detail(english: &str, else_: &str) -> String {
     // A fault of the hub's own parts begins with its code.
     let coded = english.strip_prefix("CH-").and_then(|rest| Some((rest.get(..4)?, title(rest.get(..4)?)?)));
     if let Some((digits, title)) = coded {
-        return format!("{title}（CH-{digits}）");
+        let expected = english.strip_prefix("CH-6711").and_then(|rest| rest.split_once("; expected "));
+        let expected = expected.and_then(|(_, expected)| among(OF_ANSWERS, expected));
+        let expected = expected.map(|expected| format!("：{expected}")).unwrap_or_default();
+        return format!("{title}（CH-{digits}）{expected}");
     }
-    DETAILS.iter().chain(OF_AID).find_map(|(form, chinese)| filled(form, chinese, english)).unwrap_or_else(|| else_.to_owned())
+    [DETAILS, OF_AID, OF_ASKING].into_iter().find_map(|forms| among(forms, english)).unwrap_or_else(|| else_.to_owned())
+}
+
+fn among(forms: &[(&str, &str)], english: &str) -> Option<String> {
+    forms.iter().find_map(|(form, chinese)| filled(form, chinese, english))
 }
 
 /// The Chinese form with what stands in the places of the English one.
@@ -172,6 +234,21 @@ mod tests {
             assert_eq!(detail(english, "内容无效"), chinese);
         }
         assert!(detail("CH-6703: the household has revoked the authorisation", "").ends_with("（CH-6703）"));
+    }
+
+    /// In Chinese it was told only that the field or the answer cannot be used.
+    #[test]
+    fn what_is_expected_of_a_request_or_an_answer_is_told() {
+        assert_eq!(detail("a day like 2017-07-03, not in the future", "?"), "日期格式如 2017-07-03，不得晚于今天");
+        for (expected, end) in [
+            ("an amount like 1200.50", "（CH-6711）：金额格式如 1200.50"),
+            ("only kind, name", "：可用字段：kind, name"),
+            ("only what was owned on the day of the query", "：只列查询基准日已拥有的财产"),
+            ("something else", "（CH-6711）"),
+        ] {
+            let told = detail(&format!("CH-6711: the answer is not understood; expected {expected}"), "?");
+            assert!(told.ends_with(end), "{told}");
+        }
     }
 
     #[test]
