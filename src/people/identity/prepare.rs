@@ -24,15 +24,18 @@ const RECORDS: &str = "SELECT MAX(reference_id), COUNT(*) \
 const STATEMENTS: &str = "SELECT s.reference_id, t.sealed, p.seq FROM source_record s \
      JOIN statement t ON t.said_id = s.said_id JOIN person p ON p.person_key = s.person_key \
      WHERE s.reference_id > $1 ORDER BY s.reference_id LIMIT $2";
-/// What turned out to be somebody else's, by whose it was.
-const MOVED: &str = "SELECT m.said_id || m.person_key, t.sealed, p.seq FROM statement_moved m JOIN statement t ON t.said_id = m.said_id \
-     JOIN person p ON p.person_key = m.person_key WHERE m.said_id || m.person_key > $1 ORDER BY 1 LIMIT $2";
+/// What turned out to be somebody else's, by whose it was. Both tables have the bound: PostgreSQL may merge them, and would begin
+/// each page at the first row of one that has none.
+const MOVED: &str = "SELECT m.said_id, t.sealed, p.seq, m.person_key FROM statement_moved m JOIN statement t ON t.said_id = m.said_id \
+     JOIN person p ON p.person_key = m.person_key WHERE (m.said_id, m.person_key) > ($1, $2) AND t.said_id >= $1 \
+     ORDER BY m.said_id, m.person_key LIMIT $3";
 const NUMBERS: &str = "SELECT i.number_hash, p.seq, i.class FROM person_identifier i \
      JOIN person p ON p.person_key = i.person_key WHERE i.active = 1 AND i.number_hash > $1 ORDER BY i.number_hash LIMIT $2";
 const HOLDERS: &str = "SELECT i.number_hash, p.seq FROM {rows} CROSS JOIN person_identifier i CROSS JOIN person p \
      WHERE i.number_hash = value ->> 0 AND i.active = 1 AND p.person_key = i.person_key";
+/// With the bound twice, as in [`MOVED`].
 const REDIRECTS: &str = "SELECT r.old_key, o.seq, n.seq FROM person_redirect r JOIN person o ON o.person_key = r.old_key \
-     JOIN person n ON n.person_key = r.new_key WHERE r.old_key > $1 ORDER BY r.old_key LIMIT $2";
+     JOIN person n ON n.person_key = r.new_key WHERE r.old_key > $1 AND o.person_key > $1 ORDER BY r.old_key LIMIT $2";
 const NAMES: &str =
     "SELECT CAST(n.hash AS TEXT), n.records, n.hash FROM name_count n WHERE n.hash > CAST($1 AS BIGINT) ORDER BY n.hash LIMIT $2";
 /// Before every hash of a name.
@@ -132,13 +135,7 @@ async fn build(store: &Store, lore: &Lore, tell: &(dyn Fn(u64, u64) + Send + Syn
         Ok(())
     })
     .await?;
-    pages(store, MOVED, "", |rows| {
-        rows.iter().try_for_each(|row| {
-            hot.put(&lore.found(&row.text(1))?, place(row.int(2)));
-            Ok(())
-        })
-    })
-    .await?;
+    moved(store, lore, &mut hot).await?;
     let is_strong = |row: &Row| row.text(2) == Class::Strong.as_str();
     pages(store, NUMBERS, "", |rows| each(rows, |row| hot.hold(&row.text(0), place(row.int(1)), is_strong(row)))).await?;
     pages(store, REDIRECTS, "", |rows| each(rows, |row| hot.redirect(place(row.int(1)), place(row.int(2))))).await?;
@@ -150,6 +147,19 @@ async fn build(store: &Store, lore: &Lore, tell: &(dyn Fn(u64, u64) + Send + Syn
     hot.apart = apart(&store.read(APART, &[]).await?);
     hot.turn = Some(turn);
     Ok(hot)
+}
+
+/// Files the statements that were moved. Their key has two columns.
+async fn moved(store: &Store, lore: &Lore, hot: &mut Hot) -> Result<(), Error> {
+    let (mut said, mut person) = (String::new(), String::new());
+    loop {
+        let rows = store.read(MOVED, &[Arg::Text(said), Arg::Text(person), Arg::Int(PAGE)]).await?;
+        let Some(last) = rows.last() else { return Ok(()) };
+        (said, person) = (last.text(0), last.text(3));
+        for row in &rows {
+            hot.put(&lore.found(&row.text(1))?, place(row.int(2)));
+        }
+    }
 }
 
 /// No more of it than who holds the numbers of some queries, and whom humans have told apart.

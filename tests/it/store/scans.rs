@@ -25,8 +25,7 @@ const WHOLE: &[(&str, &str)] = &[
     ("lake/missing.rs", "lake_batch"),
     ("store/facts/alert.rs", "alert"),
     ("web/api/status.rs", "dead"),
-    // At a start, in a verification.
-    ("people/identity/prepare.rs", "statement_moved"),
+    // In a verification.
     ("store/ledger/verify.rs", "ledger_checkpoint receipt"),
     // In a store that has no tally yet.
     ("store/ledger/books.rs", "arrival"),
