@@ -9,7 +9,7 @@ mod search;
 mod tests;
 
 pub use order::Order;
-pub use search::{Found, MOST_FOUND};
+pub use search::{Found, MOST_FOUND, tasks};
 
 /// What a list of alerts has: those in a state, of a rule, and of a division or handed to it; empty for all.
 #[derive(Debug, Clone, Default)]

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, ops::Range};
 
 use super::{Choice, Column};
 use crate::supervise::task::{COLUMNS, Task};
-use store::{Error, Store};
+use store::{Arg, Error, Store};
 
 /// By what a list is sorted.
 #[derive(Debug, Clone, Copy)]
@@ -37,22 +37,40 @@ impl Choice {
         places: Range<usize>,
         of: Option<(Column, &[&str])>,
     ) -> Result<Vec<Task>, Error> {
+        let (sql, args) = self.statement(by, down, places, of);
+        Ok(store.read(&sql, &args).await?.iter().map(Task::of).collect())
+    }
+
+    /// What [`Self::read`] asks, and the values of its parameters.
+    pub(super) fn statement(
+        &self,
+        by: [&str; 3],
+        down: bool,
+        places: Range<usize>,
+        of: Option<(Column, &[&str])>,
+    ) -> (String, Vec<Arg>) {
         let (mut condition, mut args) = self.condition(false);
+        let mut by = by.to_vec();
         if let Some((column, names)) = of {
             let marks = names.iter().map(|name| {
                 args.push((*name).into());
                 format!("${}", args.len())
             });
             let marks: Vec<String> = marks.collect();
-            // No plain column: the store would go by the name and sort all of its rows, where the order has an index of its own.
             let is = if let [mark] = marks.as_slice() { format!("= {mark}") } else { format!("IN ({})", marks.join(", ")) };
-            condition.push_str(&format!(" AND alert.{} || '' {is}", column.name()));
+            if column == Column::Division {
+                // Its index has the alerts of each division in this order.
+                condition.push_str(&format!(" AND alert.division {is}"));
+                by.insert(0, column.name());
+            } else {
+                // No plain column: the store would go by the name and sort all of its rows, where the order has an index of its own.
+                condition.push_str(&format!(" AND alert.{} || '' {is}", column.name()));
+            }
         }
-        let order = by.map(|name| format!("{name} {}", if down { "DESC" } else { "ASC" })).join(", ");
+        let order = by.iter().map(|name| format!("{name} {}", if down { "DESC" } else { "ASC" })).collect::<Vec<_>>().join(", ");
         let number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
         let (many, from) = (number(places.len()), number(places.start));
-        let sql = format!("SELECT {COLUMNS} FROM alert WHERE {condition} ORDER BY {order} LIMIT {many} OFFSET {from}");
-        Ok(store.read(&sql, &args).await?.iter().map(Task::of).collect())
+        (format!("SELECT {COLUMNS} FROM alert WHERE {condition} ORDER BY {order} LIMIT {many} OFFSET {from}"), args)
     }
 
     /// Names that are whole on the page are read together, the first and the last by themselves.

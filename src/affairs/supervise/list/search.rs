@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::Choice;
 use crate::supervise::task::{COLUMNS, Task};
 use base::domain::division;
-use store::{Error, Store};
+use store::{Arg, Backend, Error, Store};
 
 /// Alerts that a search finds at most.
 pub const MOST_FOUND: usize = 1_000;
@@ -25,24 +25,63 @@ pub struct Found {
 }
 
 impl Choice {
-    /// Those in which a word was found, by their last day; at most [`MOST_FOUND`]. Each place where it may stand is looked up by an
-    /// index of its own, and gives no more than that.
+    /// The ids of those in which a word was found, by their last day; at most [`MOST_FOUND`]. Each place where it may stand is looked
+    /// up by an index of its own, and gives no more than that.
     ///
     /// # Errors
     /// The store failed.
-    pub async fn found(&self, store: &Store, found: &Found) -> Result<Vec<Task>, Error> {
+    pub async fn found(&self, store: &Store, found: &Found) -> Result<Vec<String>, Error> {
+        let Some((sql, args)) = self.search(store.backend(), found) else { return Ok(Vec::new()) };
+        Ok(store.read(&sql, &args).await?.iter().map(|row| row.text(0)).collect())
+    }
+
+    /// What [`Self::found`] asks, and the values of its parameters; none for a word that stands nowhere.
+    pub(super) fn search(&self, backend: Backend, found: &Found) -> Option<(String, Vec<Arg>)> {
         let (condition, mut args) = self.condition(false);
-        let places = found.places(&condition);
+        let (state, _) = Self { state: self.state.clone(), ..Self::default() }.condition(false);
+        // SQLite would rather read all of an index that has the id. PostgreSQL would sort all that fit, and for a division either
+        // would open the rows of all others.
+        let by_rule = backend == Backend::Sqlite && self.division.is_empty();
+        let places = found.places(&condition, &state, by_rule);
         if places.is_empty() {
-            return Ok(Vec::new());
+            return None;
         }
         args[0] = Value::Array(found.rows()).to_string().into();
-        let sql = format!(
-            "SELECT {COLUMNS} FROM alert WHERE id IN ({}) ORDER BY due_on, at, id LIMIT {MOST_FOUND}",
-            places.join(" UNION ")
-        );
-        Ok(store.read(&sql, &args).await?.iter().map(Task::of).collect())
+        let places = places.join(" UNION ");
+        Some((format!("SELECT id FROM alert WHERE id IN ({places}) ORDER BY due_on, at, id LIMIT {MOST_FOUND}"), args))
     }
+}
+
+/// The alerts of some ids, by their last day.
+///
+/// # Errors
+/// The store failed.
+pub async fn tasks(store: &Store, ids: &[String]) -> Result<Vec<Task>, Error> {
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
+    let sql = format!("SELECT {COLUMNS} FROM alert WHERE id IN (SELECT value ->> 0 FROM {{rows}}) ORDER BY due_on, at, id");
+    let ids = Arg::rows(ids.iter().map(String::as_str));
+    Ok(store.read(&sql, &[ids]).await?.iter().map(Task::of).collect())
+}
+
+/// The rules that have alerts in a state, each by one step in an index.
+fn rules(state: &str) -> String {
+    format!(
+        "WITH RECURSIVE had (rule) AS (SELECT MIN(alert.rule) FROM alert WHERE {state} UNION ALL \
+         SELECT (SELECT MIN(alert.rule) FROM alert WHERE {state} AND alert.rule > had.rule) FROM had WHERE had.rule IS NOT NULL) \
+         SELECT rule FROM had"
+    )
+}
+
+/// The same of the divisions within the places of a word. Joined to their ranges, PostgreSQL reads all alerts once for each place.
+fn divisions(state: &str) -> String {
+    let first = format!("(SELECT MIN(alert.division) FROM alert WHERE {state} AND alert.division");
+    format!(
+        "WITH RECURSIVE had (division, last) AS (SELECT {first} >= value ->> 1), value ->> 2 FROM {{rows}} \
+         WHERE value ->> 0 = 'division' UNION ALL SELECT {first} > had.division), had.last FROM had WHERE had.division <= had.last) \
+         SELECT division FROM had WHERE division <= last"
+    )
 }
 
 impl Found {
@@ -63,29 +102,26 @@ impl Found {
         (!self.due.is_empty()).then(|| Some([rest("0000-00-00")?, rest("9999-99-99")?])).flatten()
     }
 
-    /// A statement for each place where the word may stand.
-    fn places(&self, condition: &str) -> Vec<String> {
-        let select = |from: &str, is: &str| {
-            format!(
-                "SELECT id FROM (SELECT alert.id AS id FROM {from}alert WHERE {condition} AND {is} LIMIT {MOST_FOUND}) AS found"
-            )
+    /// A statement for each place where the word may stand. `state` is that part of the condition; `by_rule` leads the store to the
+    /// index of rules and their severities.
+    fn places(&self, condition: &str, state: &str, by_rule: bool) -> Vec<String> {
+        let select = |is: &str| {
+            format!("SELECT id FROM (SELECT alert.id AS id FROM alert WHERE {condition} AND {is} LIMIT {MOST_FOUND}) AS found")
         };
         let of = |name: &str| format!("alert.{name} IN (SELECT value ->> 1 FROM {{rows}} WHERE value ->> 0 = '{name}')");
-        let mut places = Vec::new();
-        for (name, values) in [("rule", &self.rules), ("severity", &self.severities)] {
-            if !values.is_empty() {
-                places.push(select("", &of(name)));
-            }
+        let (mut rule, mut severity) = (of("rule"), of("severity"));
+        if by_rule {
+            rule.push_str(" ORDER BY alert.rule");
+            severity = format!("alert.rule IN ({}) AND {severity} ORDER BY alert.rule", rules(state));
         }
-        if !self.officers.is_empty() {
-            places.push(select("", &format!("alert.officer <> '' AND {}", of("officer"))));
-        }
-        if !self.divisions.is_empty() {
-            let from = "(SELECT value ->> 1 AS first, value ->> 2 AS last FROM {rows} WHERE value ->> 0 = 'division') AS place CROSS JOIN ";
-            places.push(select(from, "alert.division >= place.first AND alert.division <= place.last"));
-        }
-        places.extend(self.day_or_money().into_iter().map(|is| select("", &is)));
-        places
+        let named = [
+            (&self.rules, rule),
+            (&self.severities, severity),
+            (&self.officers, format!("alert.officer <> '' AND {}", of("officer"))),
+            (&self.divisions, format!("alert.division IN ({})", divisions(state))),
+        ];
+        let named = named.into_iter().filter(|(values, _)| !values.is_empty()).map(|(_, is)| is);
+        named.chain(self.day_or_money()).map(|is| select(&is)).collect()
     }
 
     /// Conditions with figures alone.

@@ -75,14 +75,18 @@ async fn a_word_is_found_where_it_stands() {
     let (_folder, store) = sixty().await;
     let count = async |found: Found| {
         let choice = Choice::open("22");
-        let tasks = choice.found(&store, &found).await.unwrap();
-        tasks.len()
+        let all = choice.found(&store, &found).await.unwrap();
+        assert_eq!(Choice::open("").found(&store, &found).await.unwrap(), all);
+        assert_eq!(ids(&super::tasks(&store, &all).await.unwrap()), all);
+        all.len()
     };
     let texts = |text: &str| vec![text.to_owned()];
     assert_eq!(count(Found::default()).await, 0, "found nowhere");
     assert_eq!(count(Found { rules: texts("R1"), ..Found::default() }).await, 30);
     assert_eq!(count(Found { rules: texts("R1"), severities: texts("high"), ..Found::default() }).await, 40);
     assert_eq!(count(Found { divisions: texts("220101"), ..Found::default() }).await, 12);
+    assert_eq!(count(Found { divisions: ["2201", "220102", "2202"].map(str::to_owned).to_vec(), ..Found::default() }).await, 60);
+    assert_eq!(count(Found { divisions: texts("220101001"), ..Found::default() }).await, 0);
     assert_eq!(count(Found { officers: texts("li.wei"), ..Found::default() }).await, 7);
     assert_eq!(count(Found { due: "2017-07-14".to_owned(), ..Found::default() }).await, 6);
     assert_eq!(count(Found { amount: Some((400, 500)), ..Found::default() }).await, 12);
@@ -131,4 +135,25 @@ async fn the_sums_of_a_division_are_in_its_index() {
     let sql = format!("EXPLAIN QUERY PLAN SELECT SUM(amount) FROM alert WHERE {condition} GROUP BY state, rule, severity");
     let plan = store.read(&sql, &args).await.unwrap();
     assert!(plan.iter().any(|step| step.str(3).contains("COVERING INDEX alert_place")));
+}
+
+/// Places with few alerts, and a rule or severity with few, were looked for among all alerts of the state.
+#[tokio::test]
+async fn what_is_rare_is_found_by_its_index() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::scratch(folder.path()).await.unwrap();
+    let (choice, places) = (Choice::open(""), ["220101000000", "220102000000"]);
+    let sorted = |places: &[&str]| choice.statement(["due_on", "at", "id"], false, 0..50, Some((Column::Division, places)));
+    let word = |found: Found| choice.search(store.backend(), &found).unwrap();
+    let texts = |text: &str| vec![text.to_owned()];
+    for ((sql, args), by) in [
+        (sorted(&places), "(state=? AND division=?)"),
+        (sorted(&places[..1]), "(state=? AND division=?)"),
+        (word(Found { divisions: texts("2201"), ..Found::default() }), "(state=? AND division=?)"),
+        (word(Found { rules: texts("R1"), ..Found::default() }), "(state=? AND rule=?)"),
+        (word(Found { severities: texts("low"), ..Found::default() }), "(state=? AND rule=? AND severity=?)"),
+    ] {
+        let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &args).await.unwrap();
+        assert!(plan.iter().any(|step| step.str(3).ends_with(by)), "{sql}");
+    }
 }

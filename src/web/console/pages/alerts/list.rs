@@ -107,7 +107,7 @@ async fn all(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
         );
     let finds = lang.t("可按级别、预警、行政区划、金额、期限、经办人筛选", "by all columns but the person");
     page = page.of(count, STILL, finds);
-    if count.is_none() && tasks.len() == MOST_FOUND {
+    if !viewer.wish.of(0).find.is_empty() && count.unwrap_or(tasks.len()) == MOST_FOUND {
         page = page.note(
             "",
             lang.t(

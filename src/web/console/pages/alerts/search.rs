@@ -12,7 +12,7 @@ use crate::console::{
 use affairs::{
     disaster::stem,
     supervise::{
-        list::{Choice, Column, Found, Order},
+        list::{self, Choice, Column, Found, Order},
         work::Task,
     },
 };
@@ -21,7 +21,7 @@ use base::domain::{division, money, text::is_blank};
 /// The graver, the further in front.
 const SEVERITIES: [&str; 3] = ["high", "medium", "low"];
 
-/// The alerts of the page that is wanted, and how many there are in all; or all in which a word was found.
+/// The alerts of the page that is wanted, and how many there are in all; or all in which a word was found, if they are yet to be sorted.
 pub(super) async fn chosen(
     console: &Console,
     viewer: &Viewer,
@@ -29,7 +29,12 @@ pub(super) async fn chosen(
 ) -> Result<(Vec<Task>, Option<usize>), store::Error> {
     let (lang, store, asked) = (viewer.lang, &console.hub.store, viewer.wish.of(0));
     if !asked.find.is_empty() {
-        return Ok((choice.found(store, &found(console, lang, asked.find).await?).await?, None));
+        let ids = choice.found(store, &found(console, lang, asked.find).await?).await?;
+        if asked.column.is_some() {
+            return Ok((list::tasks(store, &ids).await?, None));
+        }
+        let page = ids.get(asked.places(ids.len())).unwrap_or_default();
+        return Ok((list::tasks(store, page).await?, Some(ids.len())));
     }
     let sums = console.sums(choice).await?;
     let all = sums.iter().map(|sum| sum.alerts).sum::<i64>();
