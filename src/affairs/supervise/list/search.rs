@@ -37,7 +37,9 @@ impl Choice {
 
     /// What [`Self::found`] asks, and the values of its parameters; none for a word that stands nowhere.
     pub(super) fn search(&self, backend: Backend, found: &Found) -> Option<(String, Vec<Arg>)> {
+        let found = found.within(&self.division);
         let (condition, mut args) = self.condition(false);
+        // `$2` is the state in both.
         let (state, _) = Self { state: self.state.clone(), ..Self::default() }.condition(false);
         // SQLite would rather read all of an index that has the id. PostgreSQL would sort all that fit, and for a division either
         // would open the rows of all others.
@@ -85,6 +87,15 @@ fn divisions(state: &str) -> String {
 }
 
 impl Found {
+    /// With no more of its places than lies in a division, or in the county of a township, from which alerts are handed to it. Every
+    /// division of a place that has alerts costs a step, whether the list may show them or not.
+    fn within(&self, division: &str) -> Self {
+        let scope = division.get(.."220101".len()).unwrap_or(division);
+        let shared = self.divisions.iter().filter(|place| place.starts_with(scope) || scope.starts_with(place.as_str()));
+        let divisions = shared.map(|place| if place.len() < scope.len() { scope.to_owned() } else { place.clone() }).collect();
+        Self { divisions, ..self.clone() }
+    }
+
     /// All values, each with what it is.
     fn rows(&self) -> Vec<Value> {
         let texts = [("rule", &self.rules), ("severity", &self.severities), ("officer", &self.officers)];

@@ -157,3 +157,19 @@ async fn what_is_rare_is_found_by_its_index() {
         assert!(plan.iter().any(|step| step.str(3).ends_with(by)), "{sql}");
     }
 }
+
+/// A word with places all over the province shows an office its own alerts, and costs it the divisions of its county.
+#[tokio::test]
+async fn a_word_is_looked_for_within_the_division() {
+    let (_folder, store) = sixty().await;
+    store.write("UPDATE alert SET handed = '220101001' WHERE id = '42'", &[]).await.unwrap();
+    let places = Found { divisions: ["2201", "220102", "2202"].map(str::to_owned).to_vec(), ..Found::default() };
+    let rules = Found { rules: ["R1", "R2", "R3"].map(str::to_owned).to_vec(), ..Found::default() };
+    for (division, count) in [("", 60), ("2201", 60), ("2202", 0), ("2203", 0), ("220101", 12), ("220101001", 1)] {
+        for found in [&places, &rules] {
+            assert_eq!(Choice::open(division).found(&store, found).await.unwrap().len(), count, "{division} {found:?}");
+        }
+    }
+    let (_, args) = Choice::open("220101001").search(store.backend(), &places).unwrap();
+    assert!(matches!(&args[0], Arg::Text(rows) if rows == r#"[["division","220101000000","220101999999"]]"#), "{args:?}");
+}
