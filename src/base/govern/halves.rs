@@ -8,9 +8,9 @@ use super::{agreement::Agreement, form::Form, partner::Partner};
 /// One sentence for each hidden number that other fields give away. All agreements of a partner count: it can join what it receives.
 pub fn warnings(partner: &Partner) -> Vec<String> {
     let birth = partner.agreements.iter().find_map(|agreement| Some((agreement, birth_date(agreement)?)));
+    let certificate = partner.agreements.iter().find_map(|agreement| Some((agreement, disability_no(agreement)?)));
     let mut found = Vec::new();
     for agreement in &partner.agreements {
-        let certificate = plain(agreement, |field| field.ends_with("disability_no")).map(|field| (agreement, field));
         for (field, form) in &agreement.fields {
             let is_number = field.ends_with("id_number");
             let by = match form {
@@ -32,7 +32,7 @@ pub fn warnings(partner: &Partner) -> Vec<String> {
 /// A field that may hold a birth date. So do the case numbers of extreme-poverty support, and the allowance for the old begins in a
 /// month of birth, which leaves some three days that fit the check digit.
 fn birth_date(agreement: &Agreement) -> Option<&str> {
-    plain(agreement, |field| {
+    readable(agreement, |field| {
         field.ends_with("birth_date")
             || matches!(
                 (agreement.dataset.as_str(), field),
@@ -41,10 +41,15 @@ fn birth_date(agreement: &Agreement) -> Option<&str> {
     })
 }
 
-fn plain(agreement: &Agreement, is_meant: impl Fn(&str) -> bool) -> Option<&str> {
+fn disability_no(agreement: &Agreement) -> Option<&str> {
+    readable(agreement, |field| field.ends_with("disability_no"))
+}
+
+/// A field whose value the partner gets whole: it opens an encrypted one with its data key.
+fn readable(agreement: &Agreement, is_meant: impl Fn(&str) -> bool) -> Option<&str> {
     agreement
         .fields
         .iter()
-        .find(|(field, form)| **form == Form::Plain && is_meant(field.as_str()))
+        .find(|(field, form)| matches!(**form, Form::Plain | Form::Encrypted) && is_meant(field.as_str()))
         .map(|(field, _)| field.as_str())
 }

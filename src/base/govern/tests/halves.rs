@@ -31,3 +31,20 @@ fn a_hidden_number_beside_what_gives_it_away_is_warned_of() {
     let apart = warnings_of(&[("assistance-payment", "payee_id_number = 'masked'"), ("person", "birth_date = 'plain'")]);
     assert_eq!(apart, ["bank: agreement `a0` has `payee_id_number` masked, but `birth_date` of `a1` gives away what that hides"]);
 }
+
+/// Who followed the advice to take another form, and took `encrypted`, was rid of the warning alone.
+#[test]
+fn a_field_that_the_partner_can_open_gives_the_number_away_too() {
+    for fields in ["id_number = 'masked', birth_date = 'encrypted'", "id_number = 'hashed', disability_no = 'encrypted'"] {
+        assert_eq!(warnings_of(&[("person", fields)]).len(), 1, "{fields}");
+    }
+    assert!(warnings_of(&[("person", "id_number = 'encrypted', disability_no = 'encrypted'")]).is_empty());
+}
+
+/// Only a birth date was looked for in the other agreements.
+#[test]
+fn a_disability_certificate_of_another_agreement_gives_the_number_away_too() {
+    let apart = warnings_of(&[("assistance-payment", "payee_id_number = 'masked'"), ("person", "disability_no = 'plain'")]);
+    assert_eq!(apart.len(), 1);
+    assert!(apart[0].contains("`disability_no` of `a1`"), "{apart:?}");
+}
