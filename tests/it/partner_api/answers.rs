@@ -18,6 +18,11 @@ async fn one_answer_for_each_idempotency_key() {
     assert_eq!((status, &value["code"]), (422, &json!("CH-6631")));
     let (status, value, _) = side.signed("POST", "/v1/batches", &manifest.to_string(), &[]).send().await;
     assert_eq!((status, &value["code"]), (400, &json!("CH-6630")));
+    // Its body cannot be tried against the store. What an earlier version has put there is known, from here on.
+    let plain = [base::sha::framed(&[], ["/v1/batches"]), manifest.to_string().into_bytes()].concat();
+    let (sql, plain) = ("UPDATE api_answer SET request = $1 WHERE request <> $1", hex::encode(base::sha::sha256(&plain)));
+    assert_eq!(side.running.hub.store.write(sql, &[plain.into()]).await.unwrap(), 1);
+    assert_eq!(side.post("/v1/batches", manifest.clone(), "b1").await, first);
     // One that is under way.
     let sql = "UPDATE api_answer SET state = 'open', at = $1";
     side.running.hub.store.write(sql, &[clock::millis().into()]).await.unwrap();

@@ -46,7 +46,21 @@ impl Asked {
 
     /// The same request again makes the same thing. The key alone would not do: it is free again long before the thing is gone.
     pub fn id(&self, prefix: &str) -> String {
-        format!("{prefix}_{}", id::unlike_numbers(&id::digest([prefix, &self.partner, &self.key, &self.request])[..12]))
+        self.id_by(prefix, &self.request)
+    }
+
+    /// The same for a request that names a person, who must not be found by trying against the id.
+    pub fn keyed_id(&self, api: &Api, prefix: &str) -> String {
+        self.id_by(prefix, &self.stored_request(api))
+    }
+
+    fn id_by(&self, prefix: &str, request: &str) -> String {
+        format!("{prefix}_{}", id::unlike_numbers(&id::digest([prefix, &self.partner, &self.key, request])[..12]))
+    }
+
+    /// The content as the store has it. Keyed: a body may be little more than an identity number.
+    fn stored_request(&self, api: &Api) -> String {
+        KeyedHash::new(&api.hub.keys.derive("api-request")).hex(&self.request)
     }
 
     /// The key as the store has it: a partner may make its keys of identity numbers.
@@ -105,12 +119,20 @@ pub async fn begin(api: &Api, asked: &Asked) -> Result<Option<Kept>, Problem> {
                    AND NOT EXISTS (SELECT 1 FROM api_answer WHERE partner = $1 AND idempotency_key = $2)";
         tx.execute(sql, &[asked.partner.as_str().into(), key.as_str().into(), asked.key.as_str().into()]).await?;
     }
-    let args =
-        [asked.partner.as_str().into(), key.as_str().into(), asked.request.as_str().into(), now.into(), (now - ABANDONED).into()];
+    // An earlier version kept the hash without a key.
+    let (request, former) = (asked.stored_request(api), asked.request.as_str());
+    let args = [
+        asked.partner.as_str().into(),
+        key.as_str().into(),
+        request.as_str().into(),
+        now.into(),
+        (now - ABANDONED).into(),
+        former.into(),
+    ];
     // Takes the key if it is free, or if the same request was left lying.
     let sql = "INSERT INTO api_answer (partner, idempotency_key, request, state, status, body, at) VALUES ($1, $2, $3, 'open', 0, '', $4) \
                ON CONFLICT (partner, idempotency_key) DO UPDATE SET at = excluded.at \
-               WHERE api_answer.state = 'open' AND api_answer.at < $5 AND api_answer.request = excluded.request";
+               WHERE api_answer.state = 'open' AND api_answer.at < $5 AND api_answer.request IN (excluded.request, $6)";
     let taken = tx.execute(sql, &args).await? == 1;
     let sql = "SELECT request, state, status, body FROM api_answer WHERE partner = $1 AND idempotency_key = $2";
     let rows = tx.read(sql, &args[..2]).await?;
@@ -119,7 +141,7 @@ pub async fn begin(api: &Api, asked: &Asked) -> Result<Option<Kept>, Problem> {
         return Ok(None);
     }
     let Some(row) = rows.first() else { return Err(IN_FLIGHT.into()) };
-    if row.text(0) != asked.request {
+    if row.text(0) != request && row.text(0) != former {
         return Err(OTHER_REQUEST.into());
     }
     if row.text(1) == "open" {

@@ -27,7 +27,7 @@ pub async fn ask(
 ) -> Result<Response, Problem> {
     let asked: Question = body(&bytes)?;
     let persons = api.persons.as_ref().ok_or_else(|| Problem::from(UNAVAILABLE))?;
-    let id = request.id("qu");
+    let id = request.keyed_id(&api, "qu");
     let answer = api.hub.answer(persons, caller.slug(), &dataset, &id, &asked).await.map_err(refused)?;
     let records = records(&api, &caller, &answer);
     let body = json!({ "question": id, "dataset": dataset, "agreement": answer.agreement, "purpose": answer.purpose,
