@@ -156,14 +156,14 @@ async fn reopen(books: &Books, tx: &mut Tx, row: &Row) -> Result<Result<usize, F
     }
     let Some(source) = books.roll.find(&provider) else { return Ok(Err(none("this provider answers no more"))) };
     let due = request::due(source.answers.within, clock::today(), clock::millis());
-    // With the day that is asked about: a restored store gives a turn out again, and files of answers name no day.
-    let asked = format!("{provider}/{turn}/{}", clock::iso_date(clock::today()));
+    let as_of = clock::iso_date(clock::today());
+    let asked = request::asked_again(&provider, turn, &as_of);
     let queries: Vec<Value> = subjects
         .iter()
         .enumerate()
-        .map(|(member, subject)| json!([request::query_no(&request_no, subject, &asked), member, provider, due]))
+        .map(|(member, subject)| json!([request::query_no(&books.keys, &request_no, subject, &asked), member, provider, due]))
         .collect();
-    request::insert_queries(tx, &request_no, turn, &queries).await?;
+    request::insert_queries(tx, &request_no, (turn, &as_of), &queries).await?;
     let sql = "UPDATE verification SET state = 'OPEN', appealed = 1 WHERE request_no = $1";
     tx.execute(sql, &[request_no.into()]).await?;
     Ok(Ok(queries.len()))

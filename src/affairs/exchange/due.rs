@@ -8,9 +8,11 @@ use super::{
     Subject,
     authorisation::{self, Refusal, Stored, Wanted},
     book::{Books, entry},
+    request,
 };
 use base::{
     clock,
+    config::keys::Keys,
     envelope::{ContentHash, Event, EventId, PartitionKey, System},
     error::Code,
     govern::Agreements,
@@ -76,8 +78,8 @@ pub async fn ready(
     // The few are chosen first: requests are long, and a bank may have a hundred thousand queries waiting.
     let sql = format!(
         "SELECT q.query_no, q.member, q.attempts, v.members, CASE q.as_of WHEN '' THEN v.as_of ELSE q.as_of END, v.division, \
-         v.authorisation, v.kinds, v.request_no, q.due_at \
-         FROM (SELECT q.query_no, q.member, q.attempts, q.request_no, q.as_of, q.due_at FROM verification_query q WHERE q.provider = $1 AND {condition}) AS q \
+         v.authorisation, v.kinds, v.request_no, q.due_at, q.turn \
+         FROM (SELECT q.query_no, q.member, q.attempts, q.request_no, q.as_of, q.due_at, q.turn FROM verification_query q WHERE q.provider = $1 AND {condition}) AS q \
          JOIN verification v ON v.request_no = q.request_no ORDER BY q.query_no"
     );
     let mut args = vec![Arg::from(provider)];
@@ -95,7 +97,10 @@ pub async fn ready(
         let number = row.text(0);
         let partner = books.roll.find(provider).map_or(provider, |source| source.partner.as_str());
         let due_at = Some(clock::rfc3339_of(row.int(9))).filter(|at| !at.is_empty());
-        let facts = Facts { number: &number, provider, partner, as_of: &row.text(4), division: &row.text(5), due_at };
+        let (as_of, turn) = (row.text(4), row.int(10));
+        let asked = if turn == 0 { provider.to_owned() } else { request::asked_again(provider, turn, &as_of) };
+        let keys = (number == request::query_no(&books.keys, row.str(8), subject, &asked)).then_some(&books.keys);
+        let facts = Facts { number: &number, provider, partner, as_of: &as_of, division: &row.text(5), due_at, keys };
         let event = cut(agreements, &facts, subject);
         ready.queries.push(Query { number, attempts: row.int(2), event });
     }
@@ -201,12 +206,19 @@ struct Facts<'a> {
     as_of: &'a str,
     division: &'a str,
     due_at: Option<String>,
+    /// None for a query that data format 1 has numbered: its provider may have it, and knows a repeat by its ids.
+    keys: Option<&'a Keys>,
 }
 
 /// The query as the provider may see it, cut by its agreement; its attributes say nothing of household or benefit.
 fn cut(agreements: &Agreements, facts: &Facts<'_>, subject: &Subject) -> Option<Event> {
     let record = json!({ "query_no": facts.number, "provider": facts.provider, "subject": subject, "as_of": facts.as_of });
-    let content = ContentHash::of(&record);
+    let plain = ContentHash::of(&record);
+    // Keyed: the id of the delivery follows from it and outlives the person, whose name and number could be tried against it.
+    let content = match facts.keys {
+        Some(keys) => ContentHash::new(request::keyed(keys, &["event", plain.as_str()])),
+        None => plain,
+    };
     let id = EventId::derive(&System::from("exchange"), "query", facts.number, &content, 1);
     let event = Event {
         partitionkey: PartitionKey::from(facts.number),

@@ -1,6 +1,7 @@
 //! A request to verify a household: judged, then fanned out into one query per person and provider.
 
 mod form;
+mod numbers;
 
 use serde_json::{Value, json};
 use time::{Date, OffsetDateTime};
@@ -16,7 +17,8 @@ use base::{clock, domain::workday::add_workdays, error::Fault, govern::partner::
 use store::{Arg, Error, Row, ledger::Kind};
 
 pub use form::Request;
-pub(super) use form::hashed;
+pub use numbers::query_no;
+pub(super) use numbers::{asked_again, hashed, keyed};
 
 /// The hour at which a day of answers ends.
 const CLOSING: &str = "17:00:00+08:00";
@@ -32,18 +34,13 @@ pub enum Begun {
     Refused { request_no: String, fault: Fault },
 }
 
-/// Number of the query about one person to one provider: the same for every repeat of the request.
-pub fn query_no(request_no: &str, subject: &Subject, provider: &str) -> String {
-    format!("Q-{}", hashed(&[request_no, &subject.id_type, &subject.id_number, provider]))
-}
-
 /// Judges a request and opens it. `by` is who handed it in: a partner or `operator`.
 pub async fn begin(books: &Books, request: &Request, by: &str) -> Result<Begun, Fault> {
     if let Err(fault) = request.check(&books.roll) {
         // It may have been opened under other rules. Its sender would believe that nobody is asked.
-        let request_no = request.number();
+        let request_no = numbers::number(books, request).await.map_err(|error| error.fault())?;
         let rows = books.store.read(KNOWN, &[request_no.as_str().into()]).await.map_err(|error| error.fault())?;
-        let is_known = rows.first().is_some_and(|row| is_repeat(row, request, by));
+        let is_known = rows.first().is_some_and(|row| is_repeat(books, row, request, by));
         return if is_known { Ok(Begun::Known { request_no }) } else { Err(fault) };
     }
     let mut tries = 1;
@@ -57,7 +54,7 @@ pub async fn begin(books: &Books, request: &Request, by: &str) -> Result<Begun, 
 }
 
 async fn try_begin(books: &Books, request: &Request, by: &str) -> Result<Begun, Error> {
-    let request_no = request.number();
+    let request_no = numbers::number(books, request).await?;
     let subjects = request.subjects();
     let stored = authorisation::get(books, &request.authorisation).await?;
     let sources = books.roll.asked(&request.kinds, &request.providers);
@@ -77,11 +74,11 @@ async fn try_begin(books: &Books, request: &Request, by: &str) -> Result<Begun, 
         Err(Refusal(BAD_PURPOSE, "assets are verified for no such purpose"))
     };
     let mut tx = books.store.begin().await?;
-    let content = books_hash(request);
+    let content = numbers::content(&books.keys, request);
     if let Some(row) = tx.read(KNOWN, &[request_no.as_str().into()]).await?.first()
         && row.text(0) != "REFUSED"
     {
-        if !is_repeat(row, request, by) {
+        if !is_repeat(books, row, request, by) {
             let fault = Fault::new(OTHER_REQUEST, "a request of this number is known with another content");
             return Ok(Begun::Refused { request_no, fault });
         }
@@ -99,7 +96,7 @@ async fn try_begin(books: &Books, request: &Request, by: &str) -> Result<Begun, 
             Begun::Refused { request_no, fault: Fault::new(code, text) }
         }
         Ok(()) => {
-            let queries = fan_out(&mut tx, &sources, &request_no, &subjects).await?;
+            let queries = fan_out(books, &mut tx, &sources, &request_no, &subjects).await?;
             let mut body = who;
             body["queries"] = queries.into();
             books.note(&mut tx, vec![entry(Kind::Asked, &request_no, body)]).await?;
@@ -113,14 +110,11 @@ async fn try_begin(books: &Books, request: &Request, by: &str) -> Result<Begun, 
 const KNOWN: &str = "SELECT state, asked_by, kinds FROM verification WHERE request_no = $1";
 
 /// Whether the request of this row of [`KNOWN`] was opened with the same content, for the same sender.
-fn is_repeat(row: &Row, request: &Request, by: &str) -> bool {
+fn is_repeat(books: &Books, row: &Row, request: &Request, by: &str) -> bool {
     let known: Value = serde_json::from_str(&row.text(2)).unwrap_or_default();
-    row.text(0) != "REFUSED" && known["content"] == books_hash(request) && row.text(1) == by
-}
-
-/// Tells one content of a request from another.
-fn books_hash(request: &Request) -> String {
-    hashed(&[&json!(request).to_string()])
+    let is_same =
+        known["content"] == numbers::content(&books.keys, request) || known["content"] == numbers::former_content(request);
+    row.text(0) != "REFUSED" && is_same && row.text(1) == by
 }
 
 async fn insert(
@@ -162,25 +156,35 @@ async fn insert(
     if tx.execute(sql, &args).await? == 1 { Ok(()) } else { Err(Error::Taken("the same request was quicker".to_owned())) }
 }
 
-async fn fan_out(tx: &mut store::Tx, sources: &[&Source], request_no: &str, subjects: &[Subject]) -> Result<usize, Error> {
+async fn fan_out(
+    books: &Books,
+    tx: &mut store::Tx,
+    sources: &[&Source],
+    request_no: &str,
+    subjects: &[Subject],
+) -> Result<usize, Error> {
     let (today, now) = (clock::today(), clock::millis());
     let mut rows = Vec::new();
     for source in sources {
         let (code, due) = (source.code(), due(source.answers.within, today, now));
         for (member, subject) in subjects.iter().enumerate() {
-            rows.push(json!([query_no(request_no, subject, code), member, code, due]));
+            rows.push(json!([query_no(&books.keys, request_no, subject, code), member, code, due]));
         }
     }
-    insert_queries(tx, request_no, 0, &rows).await?;
+    insert_queries(tx, request_no, (0, ""), &rows).await?;
     Ok(rows.len())
 }
 
-/// Queries as `[number, place of the member, provider, due]`; `turn` is 0 unless an appeal has them asked again, about today.
-pub(super) async fn insert_queries(tx: &mut store::Tx, request_no: &str, turn: i64, rows: &[Value]) -> Result<(), Error> {
+/// Queries as `[number, place of the member, provider, due]`; `turn` is 0 and `as_of` empty unless an appeal has them asked again.
+pub(super) async fn insert_queries(
+    tx: &mut store::Tx,
+    request_no: &str,
+    (turn, as_of): (i64, &str),
+    rows: &[Value],
+) -> Result<(), Error> {
     let sql = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, next_at, attempts, sent_at, answered_at, turn, as_of) \
                SELECT value ->> 0, $2, CAST(value ->> 1 AS BIGINT), value ->> 2, 'CREATED', '', '', '', CAST(value ->> 3 AS BIGINT), CAST($5 AS BIGINT), 0, 0, 0, CAST($3 AS BIGINT), $4 \
                FROM {rows} WHERE true ON CONFLICT DO NOTHING";
-    let as_of = if turn == 0 { String::new() } else { clock::iso_date(clock::today()) };
     tx.execute(
         sql,
         &[Value::Array(rows.to_vec()).to_string().into(), request_no.into(), turn.into(), as_of.into(), UNTIMED.into()],

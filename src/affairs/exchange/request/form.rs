@@ -1,9 +1,8 @@
-//! A request as it is handed in: its number, its persons, and whether it can be used.
+//! A request as it is handed in: its persons, and whether it can be used.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use crate::exchange::{
     NUMBERS, PAPERS, Subject, UNREADABLE,
@@ -14,7 +13,6 @@ use crate::exchange::{
 use base::{
     clock,
     domain::{codes::CodeLists, money, name},
-    envelope::id::{digest, unlike_numbers},
     error::Fault,
 };
 
@@ -54,24 +52,13 @@ fn usual_kinds() -> Vec<String> {
     vec!["DEPOSIT".to_owned(), "WEALTH".to_owned()]
 }
 
-/// An id that follows from these texts.
-pub(in crate::exchange) fn hashed(parts: &[&str]) -> String {
-    unlike_numbers(&digest(parts)[..12])
-}
-
 impl Request {
-    /// Its number.
-    pub fn number(&self) -> String {
-        self.request_no.clone().unwrap_or_else(|| format!("HD-{}", hashed(&[&json!(self).to_string()])))
-    }
-
     pub(super) fn check(&self, roll: &Roll) -> Result<(), Fault> {
         let wrong = |pointer: &str, expected: &str| {
             Err(Fault::new(UNREADABLE, "the request cannot be used").at_pointer(pointer).expected(expected))
         };
-        let number = self.number();
         let plain = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
-        if number.is_empty() || number.len() > 40 || !plain(&number) {
+        if self.request_no.as_deref().is_some_and(|number| number.is_empty() || number.len() > 40 || !plain(number)) {
             return wrong("/request_no", "1 to 40 letters, digits, hyphens");
         }
         if self.division.len() != 12 || !self.division.bytes().all(|byte| byte.is_ascii_digit()) {

@@ -92,7 +92,7 @@ async fn a_refused_correction_shows_until_the_provider_answers_again() {
     begin(books, &ask(json!({ "providers": ["CMB"] })), "operator").await.unwrap();
     let subject = Subject::resident("王建国", WIFE);
     let said = |balance: &str, hour: u8| {
-        json!({ "query_no": request::query_no("HD1", &subject, "CMB"), "subject": subject, "outcome": "FOUND",
+        json!({ "query_no": request::query_no(&books.keys, "HD1", &subject, "CMB"), "subject": subject, "outcome": "FOUND",
             "answered_at": format!("2017-07-03T{hour:02}:00:00"), "answers": [{ "balance": balance }] })
     };
     let shown = async || report::status(books, "HD1").await.unwrap().unwrap()["providers"].clone();
@@ -173,7 +173,7 @@ async fn an_answer_about_somebody_else_is_refused_and_no_bank_answers_for_anothe
 /// Whoever is asked for, the answer is that of the first person, under that one's number.
 fn always_the_first(_: &Value) -> Reply {
     let subject = Subject { name: "王建国".to_owned(), id_type: "01".to_owned(), id_number: WIFE.to_owned() };
-    let number = request::query_no("HD1", &subject, "CMB");
+    let number = request::query_no(&base::config::keys::Keys::dry_run(), "HD1", &subject, "CMB");
     Reply::Answer(json!({ "query_no": number, "subject": subject, "outcome": "NONE" }))
 }
 

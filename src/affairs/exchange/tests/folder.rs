@@ -89,7 +89,7 @@ async fn a_file_that_may_be_old_corrects_nothing() {
     authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
     begin(&desk.books, &request, "operator").await.unwrap();
     pass(&desk.books, &desk.agreements, &Street::new(&[]).providers(), clock::millis()).await.unwrap();
-    let number = query_no("HD1", &request.members[0], "CITIC");
+    let number = query_no(&desk.books.keys, "HD1", &request.members[0], "CITIC");
     let name = Name { bank: "CITIC".to_owned(), day: "20170703".to_owned(), seq: 1 };
     for (ending, balance, expected) in [("rsp", "1.00", (0, 1)), ("RSP", "1.00", (1, 0)), ("rsp", "2.00", (1, 0))] {
         let fields = ["D", number.as_str(), "王建国", "01", WIFE, "FOUND", "62280001", "", "", "CNY", balance, "0.00", "", ""];
@@ -102,7 +102,7 @@ async fn a_file_that_may_be_old_corrects_nothing() {
 
 /// CITIC's file with a balance for the query of `HD1`.
 pub(super) async fn balance(desk: &Desk, amount: &str) -> Lone {
-    let number = query_no("HD1", &ask(json!({})).members[0], "CITIC");
+    let number = query_no(&desk.books.keys, "HD1", &ask(json!({})).members[0], "CITIC");
     let fields = ["D", number.as_str(), "王建国", "01", WIFE, "FOUND", "62280001", "", "", "CNY", amount, "0.00", "", ""];
     word(desk, "HD1", "RSP", &[line::write(Form::Csv, line::ANSWER, &fields).unwrap()]).await
 }
@@ -117,7 +117,7 @@ async fn taken(desk: &Desk, folder: &Lone) -> (usize, usize) {
 #[tokio::test]
 async fn an_answer_is_not_taken_without_an_account_that_has_lost_its_number() {
     let desk = before_the_reminder().await;
-    let number = query_no("HD1", &ask(json!({})).members[0], "CITIC");
+    let number = query_no(&desk.books.keys, "HD1", &ask(json!({})).members[0], "CITIC");
     let detail = |query: &str, person: &str, amount: &str| {
         let fields = ["D", query, "王建国", "01", person, "FOUND", "62280001", "", "", "CNY", amount, "0.00", "", ""];
         line::write(Form::Csv, line::ANSWER, &fields).unwrap()
@@ -130,7 +130,7 @@ async fn an_answer_is_not_taken_without_an_account_that_has_lost_its_number() {
     );
     begin(&desk.books, &second, "operator").await.unwrap();
     assert_eq!(states(&desk).await.len(), 2);
-    let hers = query_no("HD2", &second.members[0], "CITIC");
+    let hers = query_no(&desk.books.keys, "HD2", &second.members[0], "CITIC");
     for (query, person, expected) in [
         ("", "", (0, 2)),
         ("Q-0", WIFE, (0, 2)),
@@ -149,7 +149,7 @@ async fn an_answer_is_not_taken_without_an_account_that_has_lost_its_number() {
 async fn why_a_closed_request_takes_no_answer_fits_a_line() {
     let desk = before_the_reminder().await;
     desk.books.store.write("UPDATE verification SET state = 'CLOSED'", &[]).await.unwrap();
-    let number = query_no("HD1", &ask(json!({})).members[0], "CITIC");
+    let number = query_no(&desk.books.keys, "HD1", &ask(json!({})).members[0], "CITIC");
     let fields: Vec<String> = format!("D,{number},王建国,01,{WIFE},NONE,,,,,,,,").split(',').map(str::to_owned).collect();
     let name = Name { bank: "CITIC".to_owned(), day: "20170703".to_owned(), seq: 1 };
     let seen = Seen { books: &desk.books, bank: "CITIC", name: &name, file: "", digest: String::new() };

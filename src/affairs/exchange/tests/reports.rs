@@ -143,7 +143,10 @@ async fn the_number_of_a_second_query_is_of_its_day() {
     let id = appeal::ask(&desk.books, "HD1", "JLBANK", appeal::Word { by: "li", reason: "closed" }).await.unwrap();
     appeal::decide(&desk.books, &id, "wang", true).await.unwrap();
     let second = desk.books.store.read("SELECT query_no, as_of FROM verification_query WHERE turn = 1", &[]).await.unwrap();
-    assert_eq!(second[0].text(0), query_no("HD1", &asked.members[0], &format!("JLBANK/1/{}", second[0].text(1))));
+    assert_eq!(
+        second[0].text(0),
+        query_no(&desk.books.keys, "HD1", &asked.members[0], &format!("JLBANK/1/{}", second[0].text(1)))
+    );
 }
 
 /// A report that was issued between two reads stood beside `OPEN` and `report_version` 0.

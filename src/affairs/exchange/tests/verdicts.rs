@@ -38,7 +38,8 @@ impl Trial {
         begin(books, &ask(change), "operator").await.map_err(|fault| fault.place.pointer.unwrap())?;
         let subject = Subject::resident("王建国", WIFE);
         for more in answers {
-            let mut value = json!({ "query_no": query_no(&number, &subject, provider), "subject": subject, "outcome": "FOUND" });
+            let query = query_no(&books.keys, &number, &subject, provider);
+            let mut value = json!({ "query_no": query, "subject": subject, "outcome": "FOUND" });
             value.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
             if let Taken::Refused(fault) = answer::take(books, provider, &value).await.unwrap() {
                 return Err(fault.place.pointer.unwrap());
