@@ -251,6 +251,8 @@ async fn a_gap_in_the_books_of_the_last_days_is_told() {
     let told: Vec<&Value> = findings.iter().filter(|finding| finding["status"] != "ok").collect();
     assert!(told.len() == 1 && told[0]["code"] == "CH-8277" && text.contains("6 records of `funeral`"), "{text}");
     assert!(text.contains("books write-off"), "{text}");
+    // For `settlement` its only advice was a command that ends with CH-1011.
+    assert!(text.contains("records without a source"), "{text}");
     assert!(text.contains("`message-ttl` or `expires`"), "{text}");
     // What waited on the bus of a hub that was killed was called lost.
     site.sql("DELETE FROM process; INSERT INTO process VALUES ('a', 'all', 'host', 1, '0', '[]', '{}', '{}', 0, 1, 1, 0, '')");

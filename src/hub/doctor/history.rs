@@ -108,7 +108,7 @@ fn lost(line: &Line) -> Finding {
     let Line { gap, system, date, .. } = line;
     let message = format!("the books of {date} have a gap: {gap} records of `{system}` were read and are on no queue");
     let hint = format!(
-        "`civilhub adapter reread {system}`, and when all is back `civilhub books write-off`; look for a purged queue, or a policy of the broker with `message-ttl` or `expires`"
+        "`civilhub adapter reread {system}` if it has an adapter (docs/books.md has the records without a source), and when all is back `civilhub books write-off`; look for a purged queue, or a policy of the broker with `message-ttl` or `expires`"
     );
     Finding::warn(Sources, GAP, message, hint)
 }
