@@ -1,6 +1,10 @@
 //! [`Linger`]: how long a receiver's batch waits for more deliveries.
 
-use std::{num::NonZeroU32, time::Duration};
+use std::{
+    num::NonZeroU32,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter, clock::Clock};
 use tokio_util::sync::CancellationToken;
@@ -11,6 +15,9 @@ use bus::{Consumer, Error, Received, gather::Gather};
 const WAIT: Duration = Duration::from_millis(500);
 /// Longest time that a batch gathers deliveries: it is a part of the time for which a broker leaves them with their consumer.
 const LONGEST: Duration = Duration::from_secs(1200);
+/// Longest wait of the batch after a lost one: a broker whose `consumer_timeout` is shorter than the wait would take it back
+/// each time.
+const AGAIN: Duration = Duration::from_secs(1);
 /// A batch of so many is worth its call at any time; so many within one wait are a load.
 const WORTH: usize = 256;
 
@@ -19,12 +26,15 @@ pub struct Linger {
     first: Duration,
     /// How often a small batch may go, and the longest wait for that.
     small: Option<(DefaultDirectRateLimiter, Duration)>,
+    /// The consumer broke while the last batch gathered. `redelivered` does not tell that: after a crash the embedded bus flags
+    /// thousands of new messages so.
+    lost: AtomicBool,
 }
 
 impl Linger {
     /// Each as long as the other.
     pub fn fixed(time: Duration) -> Self {
-        Self { first: time.min(LONGEST), small: None }
+        Self { first: time.min(LONGEST), small: None, lost: AtomicBool::new(false) }
     }
 
     /// For a receiver that keeps something of every call: `quick` small batches go after `time`, and beyond them one in `every`.
@@ -46,8 +56,14 @@ impl Linger {
         consumer: &mut dyn Consumer,
         cancel: &CancellationToken,
     ) -> Result<Vec<Received>, Error> {
-        let gather = Gather { max: size, enough: size, wait: WAIT, linger: self.first };
-        let (mut batch, mut before) = (gather.next(consumer, cancel).await?, 0);
+        let linger = if self.lost.load(Ordering::Relaxed) { self.first.min(AGAIN) } else { self.first };
+        let gather = Gather { max: size, enough: size, wait: WAIT, linger };
+        let gathered = gather.next(consumer, cancel).await;
+        // What was taken back may be a while in coming again.
+        if !gathered.as_ref().is_ok_and(Vec::is_empty) {
+            self.lost.store(gathered.is_err(), Ordering::Relaxed);
+        }
+        let (mut batch, mut before) = (gathered?, 0);
         let Some((turns, _)) = &self.small else { return Ok(batch) };
         while batch.len() - before >= WORTH {
             before = batch.len();
@@ -89,7 +105,41 @@ mod tests {
         }
     }
 
+    /// One flagged message, and then none; it is taken back from who would wait for more than so long.
+    struct Impatient(Option<Received>, Duration);
+
+    #[async_trait::async_trait]
+    impl Consumer for Impatient {
+        async fn next(&mut self, _: usize, wait: Duration) -> Result<Vec<Received>, Error> {
+            if let Some(message) = self.0.take() {
+                return Ok(vec![message]);
+            }
+            if wait > self.1 {
+                return Err(Error::Unreachable("timed out".to_owned()));
+            }
+            tokio::time::sleep(wait).await;
+            Ok(Vec::new())
+        }
+
+        async fn settle(&mut self, _: &[(Tag, Settle)]) -> Result<(), Error> {
+            Ok(())
+        }
+    }
+
     const SIZE: usize = 4_096;
+
+    /// A receiver that waits longer than the broker's `consumer_timeout` never got a batch that was not full.
+    #[tokio::test]
+    async fn only_the_batch_after_a_lost_one_is_quick() {
+        let (linger, cancel) = (Linger::fixed(LONGEST), CancellationToken::new());
+        let message = Received { tag: Tag(0), id: String::new(), body: Vec::new().into(), redelivered: true };
+        let mut sizes = Vec::new();
+        for comes in [true, false, true, true] {
+            let mut consumer = Impatient(comes.then(|| message.clone()), AGAIN);
+            sizes.push(linger.batch(SIZE, &mut consumer, &cancel).await.ok().map(|batch| batch.len()));
+        }
+        assert_eq!(sizes, [None, Some(0), Some(1), None]);
+    }
 
     fn two_quick(every: Duration) -> Linger {
         Linger::sparing(Duration::ZERO, 2, every)
