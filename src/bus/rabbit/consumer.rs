@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -22,7 +22,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{live::limited, own::OwnChannel};
+use super::{
+    live::{explain, limited},
+    own::OwnChannel,
+};
 use crate::{Consumer, Error, Received, Settle, Tag};
 
 /// One answer holds no more after this many bytes of bodies: what is made of a batch must fit into one statement.
@@ -34,6 +37,8 @@ pub(super) struct RabbitConsumer {
     arriving: mpsc::Receiver<Received>,
     /// Set when the channel is gone: what is buffered then belongs to others already.
     gone: CancellationToken,
+    /// The words with which the broker closed it, as at its `consumer_timeout`.
+    why: Arc<OnceLock<String>>,
     /// Handed out and not settled, with the message, because a requeued one is handed out again from here.
     held: BTreeMap<u64, Received>,
     /// Requeued. The broker would put them behind what it has sent ahead, so they wait here and stay ours.
@@ -51,13 +56,15 @@ impl RabbitConsumer {
         let deliveries = limited(*call_limit, consuming).await?;
         let (sender, arriving) = mpsc::channel(usize::from(prefetch));
         let gone = CancellationToken::new();
-        tokio::spawn(read_ahead(deliveries, sender, gone.clone(), Arc::clone(&unsettled)));
-        Ok(Self { own, arriving, gone, held: BTreeMap::new(), returned: BTreeSet::new(), unsettled })
+        let why = Arc::new(OnceLock::new());
+        tokio::spawn(read_ahead(deliveries, sender, gone.clone(), Arc::clone(&why), Arc::clone(&unsettled)));
+        Ok(Self { own, arriving, gone, why, held: BTreeMap::new(), returned: BTreeSet::new(), unsettled })
     }
 
     fn check(&self) -> Result<(), Error> {
         if self.gone.is_cancelled() || !self.own.channel.status().connected() {
-            return Err(Error::Unreachable("the channel of this consumer is closed".to_owned()));
+            let why = self.why.get().map(|words| format!(": {words}")).unwrap_or_default();
+            return Err(Error::Unreachable(format!("the channel of this consumer is closed{why}")));
         }
         Ok(())
     }
@@ -82,11 +89,21 @@ async fn read_ahead(
     mut deliveries: lapin::Consumer,
     sender: mpsc::Sender<Received>,
     gone: CancellationToken,
+    why: Arc<OnceLock<String>>,
     unsettled: Arc<AtomicU64>,
 ) {
     // An error or the end: the channel was closed, or the queue deleted. Whoever dropped the receiver is about to close
     // the channel: going on until then matters, because lapin cancels a consumer that is dropped before.
-    while let Some(Ok(delivery)) = deliveries.next().await {
+    while let Some(next) = deliveries.next().await {
+        let delivery = match next {
+            Ok(delivery) => delivery,
+            Err(error) => {
+                if let Error::Refused(words) = explain(&error) {
+                    let _ = why.set(words);
+                }
+                break;
+            }
+        };
         unsettled.fetch_add(1, Ordering::Relaxed);
         let _ = sender.send(received(delivery)).await;
     }

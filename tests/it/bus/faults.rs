@@ -117,6 +117,8 @@ async fn traffic_outlasts_an_alarm_a_kill_and_a_freeze() {
     Box::pin(a_memory_alarm_stops_publishers_and_no_one_else(&broker)).await;
     Box::pin(a_killed_broker_comes_back_with_everything(&broker)).await;
     Box::pin(a_frozen_broker_holds_nobody_for_ever(&broker)).await;
+    // Last: it leaves the broker impatient.
+    Box::pin(a_consumer_that_held_a_message_too_long_is_told_so(&broker)).await;
 }
 
 async fn a_killed_broker_comes_back_with_everything(broker: &Broker) {
@@ -250,4 +252,21 @@ async fn wrong_credentials_are_refused_without_showing_them() {
     assert!(!error.fault().to_string().contains("s3cr3t"));
     let error = RabbitBus::connect(options("amqp//guest:s3cr3t")).await.err().unwrap();
     assert!(matches!(&error, bus::Error::Refused(_)) && !error.to_string().contains("s3cr3t"), "{error}");
+}
+
+/// The log said only that the bus was not reachable.
+async fn a_consumer_that_held_a_message_too_long_is_told_so(broker: &Broker) {
+    let short = "application:set_env(rabbit, consumer_timeout, 2000), application:set_env(rabbit, channel_tick_interval, 500).";
+    broker.ctl(&["eval", short]).await;
+    let bus = connect(broker).await;
+    bus.declare(&topology()).await.unwrap();
+    publish_all(bus.as_ref(), deliveries(0..1)).await;
+    let mut consumer = bus.consume(&lake_queue(), 10).await.unwrap();
+    let (began, mut said) = (Instant::now(), String::new());
+    while !said.contains("timed out") {
+        assert!(began.elapsed() < RECOVERY, "the broker's words were not told: {said}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        said = consumer.next(10, Duration::ZERO).await.err().map(|error| error.to_string()).unwrap_or_default();
+    }
+    bus.close().await;
 }
