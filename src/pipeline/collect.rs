@@ -20,7 +20,7 @@ use store::{
     ledger::{arrival, owed},
 };
 
-/// The broker gave the message up after too many deliveries without an answer.
+/// The broker gave the message up: it was handed out too often, waited too long, or made room in a full queue.
 pub const GIVEN_UP: Code = Code::new(5305);
 
 const BATCH: Gather = Gather { max: 100, enough: 100, wait: Duration::from_secs(2), linger: Duration::ZERO };
@@ -64,8 +64,10 @@ async fn set_aside(store: &Store, keys: &Keys, batch: &[Received]) -> Result<(),
         let event = attributes_of(&received.body).unwrap_or_else(|| stand_in(&received.body));
         let subscription = event.subscription.as_ref().map_or("", |subscription| subscription.as_str()).to_owned();
         let stage = if subscription.is_empty() { "route" } else { "deliver" };
-        let fault = Fault::new(GIVEN_UP, "the broker gave the message up after too many deliveries without an answer")
-            .hint("look for the reason in the log; `civilhub dead replay` sends it again");
+        let message = "the broker gave the message up: too many deliveries without an answer, or a limit of its queue";
+        let hint = "take `message-ttl`, `max-length` and `delivery-limit` out of the broker's policies, or see the log; \
+                    then `civilhub dead replay`";
+        let fault = Fault::new(GIVEN_UP, message).hint(hint);
         let letter = Letter::of_event(&event, stage, &subscription, State::Parked, vec![fault], &received.body);
         given_up.push((event, letter));
     }
