@@ -10,7 +10,12 @@ use base::{
     config::keys::Keys,
     envelope::{Event, EventId, Occurrence},
 };
-use store::{Arg, Error, Pages, Store, dead::json_ids, latest::BARE, ledger::line};
+use store::{
+    Arg, Error, Pages, Store,
+    dead::json_ids,
+    latest::{self, BARE},
+    ledger::line,
+};
 
 /// Letters that are read at once.
 const LETTERS: i64 = 5_000;
@@ -186,6 +191,7 @@ impl Heard {
 
     /// What this reading said itself may not have come to the router yet.
     fn word(&mut self, object: String, word: Word) {
+        let word = Word { said: latest::said(&word.said).to_owned(), ..word };
         let newer = |before: &Word| word.sequence > before.sequence || (word.sequence == before.sequence && word.own);
         if !word.said.is_empty() && self.words.get(&object).is_none_or(newer) {
             self.words.insert(object, word);

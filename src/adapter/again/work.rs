@@ -20,6 +20,7 @@ use store::{
         self, Letter, json_ids,
         replayed::{self, Closed, Why},
     },
+    latest::ONCE_MORE,
     ledger::{Entry, Kind, handed_over},
 };
 
@@ -96,14 +97,15 @@ impl Work {
         done
     }
 
-    /// What is to be delivered although it has not changed: the router forgets that it has heard it.
+    /// What is to be delivered although it has not changed: the router does not know it again.
     async fn forget(&self, order: &Order, parts: &Parts) -> Result<(), Error> {
         let going = parts.items.iter().filter(|item| order.deliver && item.fate == Fate::News);
-        let rows: Vec<Value> = going.map(|item| json!([item.object, item.event.said()])).collect();
+        let rows: Vec<Value> = going.map(|item| json!([item.object, item.event.said(), ONCE_MORE])).collect();
         if rows.is_empty() {
             return Ok(());
         }
-        let sql = "UPDATE fence SET said = '' FROM {rows} WHERE fence.object_id = value ->> 0 AND fence.said = value ->> 1";
+        let sql = "UPDATE fence SET said = fence.said || (value ->> 2) FROM {rows} \
+                   WHERE fence.object_id = value ->> 0 AND fence.said = value ->> 1";
         self.reader.store.write(sql, &[Value::Array(rows).to_string().into()]).await.map(drop)
     }
 

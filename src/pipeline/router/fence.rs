@@ -165,7 +165,7 @@ impl Known {
 
     /// Whether nothing else was said of its object since: a repeat goes to nobody.
     fn is_last(&self, Item { event, object, .. }: &Item) -> bool {
-        self.said.get(object).is_some_and(|word| word.said == event.said() && !event.moves_from(word.area))
+        self.said.get(object).is_some_and(|word| latest::said(&word.said) == event.said() && !event.moves_from(word.area))
     }
 
     /// The fate, and whether the object had said something before.
@@ -269,6 +269,18 @@ mod tests {
         items[3].fate = Fate::Rejected(Vec::new());
         fence(&mut items, &mut Known::default());
         assert_eq!(items.iter().map(|item| letter(&item.fate)).collect::<String>(), "osp?p");
+    }
+
+    /// A back-fill passed by what `reread --deliver` had asked for and never brought, and was `done`.
+    #[test]
+    fn a_word_that_is_to_go_once_more_is_still_the_last() {
+        let mut items = [item(1, (0, 1, 1, false)), item(2, (0, 1, 1, false)), item(3, (0, 1, 1, false))];
+        items[0].event.backfill = Some("bank".to_owned());
+        let mut known = Known::default();
+        let said = items[0].event.said() + latest::ONCE_MORE;
+        known.said.insert(items[0].object.clone(), Word { sequence: 1, said, area: items[0].event.area(), turn: 0 });
+        fence(&mut items, &mut known);
+        assert_eq!(items.iter().map(|item| letter(&item.fate)).collect::<String>(), "ood");
     }
 
     /// Every honest application had alerts where its system knows fewer states than the table.

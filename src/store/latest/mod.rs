@@ -36,6 +36,15 @@ pub fn keeps(event: &Event) -> bool {
     event.op() != Some(Op::Delete) && !ELSEWHERE.contains(&event.dataset_name())
 }
 
+/// Behind what the fence has of a word that is to be delivered once more: the router takes its repeat for news. That repeat may be lost
+/// or given up, so the word itself stays readable.
+pub const ONCE_MORE: &str = " once more";
+
+/// What an object said last, of the text in the fence.
+pub fn said(in_fence: &str) -> &str {
+    in_fence.strip_suffix(ONCE_MORE).unwrap_or(in_fence)
+}
+
 /// Where the latest version of a record lies.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {

@@ -19,6 +19,7 @@ on_both! {
     a_later_file_that_is_not_read_behind_it_holds
     what_an_older_store_does_not_know
     unchanged_records_are_delivered_when_asked_for
+    unchanged_records_that_were_lost_on_their_way_can_be_asked_for_again
     a_reading_that_is_killed_goes_on
     a_look_counts_a_dead_letter_once
 }
@@ -181,6 +182,22 @@ async fn unchanged_records_are_delivered_when_asked_for(db: Db) {
         assert_eq!(place.delivered(), "P000001 P000002");
     }
     assert_eq!(place.road.books().await, "6 received, 6 delivered");
+}
+
+/// The hub had forgotten what they said, and no later reading sent them.
+async fn unchanged_records_that_were_lost_on_their_way_can_be_asked_for_again(db: Db) {
+    let place = Place::new(db, FILES).await;
+    fs::create_dir_all(place.inbox()).unwrap();
+    fs::write(place.inbox().join("a.csv"), csv(&ROWS[..2])).unwrap();
+    place.run().await;
+    assert_eq!(place.delivered(), "P000001 P000002");
+    place.ask(Asked { deliver: true, ..Asked::default() }).await.unwrap();
+    place.lose().await;
+    for (deliver, expected) in [(false, ""), (true, "P000001 P000002")] {
+        place.ask(Asked { deliver, ..Asked::default() }).await.unwrap();
+        place.run().await;
+        assert_eq!(place.delivered(), expected);
+    }
 }
 
 /// It dies after the bus has what is news and before that is counted; the router is done by the time it begins again.
