@@ -119,6 +119,7 @@ impl Heard {
                 }
             }
         }
+        heard.set_aside_again(store, questions).await?;
         if !rejected.is_empty() {
             let objects: FxHashSet<&str> = questions.iter().map(|one| one.object).collect();
             heard.rejections(store, keys, &rejected, &objects).await?;
@@ -135,6 +136,23 @@ impl Heard {
         let lines = line::received(store, objects.keys()).await?;
         heard.moments(store, &objects, lines).await?;
         Ok(heard)
+    }
+
+    /// A replay takes the first occurrence of a record out of `arrival`. One that was parked once more, and perhaps given up, has
+    /// arrived all the same.
+    async fn set_aside_again(&mut self, store: &Store, questions: &[Question<'_>]) -> Result<(), Error> {
+        let unheard: Vec<&str> =
+            questions.iter().filter(|one| !self.has_arrived(one.first)).map(|one| one.event.id.as_str()).collect();
+        if unheard.is_empty() {
+            return Ok(());
+        }
+        let sql = "SELECT event_id, occurrence, state FROM dead WHERE event_id IN (SELECT value ->> 0 FROM {rows}) \
+                   AND COALESCE(stage = 'route', FALSE)";
+        let letters = store.read(sql, &[json_ids(unheard.into_iter()).into()]).await?;
+        let aside = letters.iter().filter(|row| !matches!(row.str(2), "replayed" | "rejected"));
+        let aside: FxHashSet<&str> = aside.map(|row| row.str(0)).collect();
+        self.arrived.extend(letters.iter().filter(|row| aside.contains(row.str(0))).map(|row| row.text(1)));
+        Ok(())
     }
 
     /// The last word, if a record says something else of the same moment.
@@ -269,6 +287,23 @@ impl Heard {
 mod tests {
     use super::*;
     use base::envelope::event::stand_in;
+
+    /// Replayed too early and then discarded, it was missed by the audit and delivered by the next reading.
+    #[tokio::test]
+    async fn a_record_that_was_given_up_after_a_replay_has_arrived() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let event = stand_in(b"");
+        let object = event.object_id();
+        let asked = ["first", "elsewhere"].map(|first| Question { first, event: &event, object: &object, is_out_of_turn: false });
+        let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
+                   faults, body, at, note, place) VALUES ($1, $2, 'route', '', '', $3, $1, '', '', '', '', '', '', 1, '', 1)";
+        for (occurrence, state, has_arrived) in [("first", "replayed", false), ("replay", "discarded", true)] {
+            store.write(sql, &[occurrence.into(), state.into(), event.id.as_str().into()]).await.unwrap();
+            let heard = Heard::look_up(&store, &keys, "reading", &asked, std::iter::empty()).await.unwrap();
+            assert_eq!((heard.has_arrived("first"), heard.has_arrived("elsewhere")), (has_arrived, false), "{state}");
+        }
+    }
 
     /// A record behind the first 5,000 of its batch was not known as rejected: no reading took its place.
     #[tokio::test]
