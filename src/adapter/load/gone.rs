@@ -40,10 +40,12 @@ pub(crate) async fn keep(
 }
 
 /// Forgets those that a router has counted, and those whose key is back: sent late, a deletion would undo that. A key that an older
-/// file has brought when it was read again is not back.
+/// file has brought when it was read again is not back. Of one that was replayed only its letter shows that it was counted.
 pub(crate) async fn sweep(store: &Store, system: &str) -> Result<(), Error> {
     let over = "SELECT g.occurrence FROM load_gone g WHERE g.system = $1 AND g.occurrence > $2 \
                 AND (EXISTS (SELECT 1 FROM arrival a WHERE a.occurrence = g.occurrence AND a.state <> 'early') \
+                OR EXISTS (SELECT 1 FROM dead d WHERE d.occurrence = g.occurrence \
+                AND COALESCE(d.stage = 'route' AND d.state = 'replayed', FALSE)) \
                 OR EXISTS (SELECT 1 FROM load_key k WHERE k.system = g.system AND k.keys = g.keys AND k.id = g.id \
                 AND (k.load_id <> '' OR k.sequence >= g.sequence))) ORDER BY g.occurrence LIMIT $3";
     let mut after = String::new();
@@ -67,4 +69,27 @@ pub(crate) async fn kept(
     let rows = store.read(sql, &[system.into(), after.into(), BATCH.into()]).await?;
     let open = |sealed: &str| secrets.open(sealed).and_then(|plain| serde_json::from_slice::<Event>(&plain).ok());
     Ok(rows.iter().map(|row| (row.text(0), open(row.str(1)))).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Replayed before the next poll, it stayed, and the next reading sent it: also one that had been discarded since.
+    #[tokio::test]
+    async fn a_deletion_that_was_replayed_has_been_counted() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        for sql in [
+            "INSERT INTO load_gone (occurrence, system, keys, id, sequence, sealed) \
+             VALUES ('lost', 'toy', '', 'a', 1, ''), ('parked', 'toy', '', 'b', 1, '')",
+            "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
+             faults, body, at, note, place) VALUES ('d', 'replayed', 'route', '', '', '', 'parked', '', '', '', '', '', '', 1, '', 1)",
+        ] {
+            store.write(sql, &[]).await.unwrap();
+        }
+        sweep(&store, "toy").await.unwrap();
+        let left = kept(&store, &Keys::dry_run(), "toy", "").await.unwrap();
+        assert_eq!(left.iter().map(|one| one.0.as_str()).collect::<Vec<_>>(), ["lost"]);
+    }
 }
