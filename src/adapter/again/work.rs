@@ -53,7 +53,7 @@ impl Work {
         record::rows_read(&self.reader.spec.slug, batch.rows.len() + batch.bad.len());
         let mut parts = self.reader.read(batch).await?;
         self.reader.note_present(&order.object, batch, &mut parts);
-        self.forget(order, &parts).await?;
+        self.mark(order, &parts).await?;
         let going = parts.items.iter().filter(|item| matches!(item.fate, Fate::News | Fate::Late));
         if !self.hand_over.publish(going.map(|item| item.event.clone()).collect()).await? {
             return Ok(false);
@@ -97,8 +97,8 @@ impl Work {
         done
     }
 
-    /// What is to be delivered although it has not changed: the router does not know it again.
-    async fn forget(&self, order: &Order, parts: &Parts) -> Result<(), Error> {
+    /// Marks the last word of what is to be delivered although it has not changed: the router takes its repeat for news.
+    async fn mark(&self, order: &Order, parts: &Parts) -> Result<(), Error> {
         let going = parts.items.iter().filter(|item| order.deliver && item.fate == Fate::News);
         let rows: Vec<Value> = going.map(|item| json!([item.object, item.event.said(), ONCE_MORE])).collect();
         if rows.is_empty() {
