@@ -5,7 +5,7 @@ use std::{process::ExitCode, sync::Arc};
 use super::{Global, hangup::Hangup, output};
 use crate::roles::{Role, Running};
 use base::{error::Faults, private, telemetry};
-use hub::{Hub, renewal::Renewal};
+use hub::{Hub, renewal::Renewal, witness};
 use store::control::Subject;
 
 #[derive(clap::Args)]
@@ -32,7 +32,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let _leak = leak();
     let mut renewal = Renewal::of(&config);
     let hub = Hub::open_with(config, global.config.as_deref(), args.role.compiles()).await.map_err(Faults)?;
+    Box::pin(witness::at_start(&hub.store, &hub.config.hub.data)).await.map_err(|error| Faults(vec![error.fault()]))?;
     let mut running = Running::start(&hub, args.role).await.map_err(Faults)?;
+    let looking = tokio::spawn(witness::keep(hub.store.clone(), hub.config.hub.data.clone()));
     if let Some(listen) = running.listen {
         tracing::info!(%listen, "the hub is ready");
     }
@@ -66,6 +68,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Box::pin(once(&running)).await
     };
     tracing::info!("the hub is stopping");
+    looking.abort();
     running.stop().await;
     telemetry::export::flush().await;
     Ok(code)
@@ -78,6 +81,8 @@ async fn once(running: &Running) -> ExitCode {
         left = Box::pin(running.finish()) => left,
         code = signalled() => return ExitCode::from(code),
     };
+    // To note how far the store has come: a short run ends before its next look.
+    let _ = Box::pin(witness::has_gone_back(&running.hub.store, &running.hub.config.hub.data)).await;
     for fault in &left {
         tracing::error!(code = %fault.code, reason = %fault, "the run ends with work undone");
     }

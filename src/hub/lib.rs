@@ -39,6 +39,7 @@ pub mod tls;
 pub mod upkeep;
 mod validity;
 pub mod watch;
+pub mod witness;
 
 pub use digest::{KEYS, plans as digests};
 pub use open::{Hub, own_keys, person_index};

@@ -260,6 +260,23 @@ async fn a_copy_of_the_store_is_restored_and_what_came_since_is_read_again() {
     machine.arrives(whole).await;
 }
 
+/// The first released version had no `civilhub restored`. Without it the files since the copy were never read, and the books balanced.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_is_put_back_without_the_command_is_taken_as_restored() {
+    let machine = with_first_record().await;
+    machine.follow(&format!("systemctl stop civilhub\n{}", job("backup.md", "backup")), &[]);
+    machine.put("adapters/funeral/samples/hh.170704-quirks.dbf", "var/lib/civilhub/data/inbox/funeral/HH201708.DBF");
+    let once = || machine.follow("civilhub serve --once", &[]);
+    assert!(!once().contains("CH-8008"));
+    let whole = machine.books();
+    assert!(whole[0] >= 8, "{whole:?}");
+    machine.follow("rm -f data/hub.db-wal data/hub.db-shm\ncp /var/backups/hub.db data/hub.db", &[]);
+    let told = once();
+    assert!(told.contains("CH-8008") && told.contains("What to repeat"), "{told}");
+    assert_eq!(machine.books(), whole);
+    assert!(!once().contains("CH-8008"), "not at each start");
+}
+
 /// The store of the first released version, in the place where the service has its own.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hub_of_the_first_version_is_upgraded_and_moves_to_postgresql() {
