@@ -6,6 +6,7 @@ use deltalake_core::{
     DeltaTableBuilder, DeltaTableError, kernel::StructField, logstore::commit_uri_from_version, protocol::SaveMode,
     table::config::TableProperty,
 };
+use futures_util::TryStreamExt as _;
 use url::Url;
 
 use super::Table;
@@ -14,7 +15,7 @@ use crate::{
     columns::{Columns, INGEST_DATE},
     disk::Disk,
     durable::Durable,
-    error::{Error, INCOMPATIBLE},
+    error::{Error, INCOMPATIBLE, UNREACHABLE},
     file::STATS_COLUMNS,
 };
 use base::error::{Fault, Faults};
@@ -29,7 +30,7 @@ impl Table {
     /// Opens the table of a dataset; creates it when missing, adds columns that it lacks.
     ///
     /// # Errors
-    /// [`INCOMPATIBLE`] for every column that has another type; what the storage says.
+    /// [`INCOMPATIBLE`] for every column that has another type; [`UNREACHABLE`] for files without a log; what the storage says.
     pub(crate) async fn open(dataset: &str, url: Url, columns: &Columns, options: &LakeOptions) -> Result<Self, Error> {
         let durable = Durable::of(&url);
         let mut builder = DeltaTableBuilder::from_url(url.clone()).map_err(|error| Error::table(dataset, error))?;
@@ -40,6 +41,7 @@ impl Table {
             builder.with_storage_options(options.storage.clone()).build().map_err(|error| Error::table(dataset, error))?;
         let mut table = Self { dataset: dataset.to_owned(), delta, durable, limit: options.time_limit };
         if !table.exists().await? {
+            table.refuse_files_without_log().await?;
             table.create(columns, options).await?;
         }
         table.refresh().await?;
@@ -50,6 +52,28 @@ impl Table {
 
     async fn exists(&self) -> Result<bool, Error> {
         self.limited(self.delta.verify_deltatable_existence()).await?.map_err(|error| self.error(error))
+    }
+
+    /// A new log would not name them, and the next sweep would remove them: the only copy of earlier versions and deletions.
+    async fn refuse_files_without_log(&self) -> Result<(), Error> {
+        // The log last: another process may have made the table meanwhile, and written to it.
+        if !self.has_files().await? || self.exists().await? {
+            return Ok(());
+        }
+        let fault = Fault::new(UNREACHABLE, format!("the table of `{}` has files of rows and no log", self.dataset));
+        let hint =
+            "put its `_delta_log` back from a backup; without one, move the folder of the table out of the lake and keep it";
+        Err(Faults(vec![fault.in_file(self.delta.table_url().path()).hint(hint)]).into())
+    }
+
+    async fn has_files(&self) -> Result<bool, Error> {
+        let mut files = self.delta.object_store().list(None);
+        while let Some(file) = self.limited(files.try_next()).await?.map_err(|error| Error::reason(&self.dataset, error))? {
+            if file.location.extension() == Some("parquet") {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     async fn create(&mut self, columns: &Columns, options: &LakeOptions) -> Result<(), Error> {

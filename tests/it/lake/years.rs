@@ -252,6 +252,21 @@ async fn a_log_that_is_cut_off_at_its_gap_is_noted_as_lost() {
     assert_eq!(lake::missing(&bench.store().await).await.unwrap()[0].rows, 3);
 }
 
+/// A new log was begun beside the files, and the first sweep removed all that were older than a month.
+#[tokio::test]
+async fn files_that_have_lost_their_log_get_no_new_one() {
+    let bench = Bench::new();
+    bench.open(LakeOptions::default()).await.deliver(&people(0..3)).await;
+    let log = bench.root().join("person/_delta_log");
+    fs::remove_dir_all(&log).unwrap();
+    let opened = LakeTarget::open(&bench.place().0, bench.store().await, &schemas(), LakeOptions::default()).await;
+    let fault = opened.err().unwrap().fault();
+    assert!(fault.code == lake::UNREACHABLE && fault.message.contains("no log") && !log.exists(), "{fault}");
+    fs::rename(bench.root().join("person"), bench.folder.path().join("kept")).unwrap();
+    assert_eq!(delivered(&bench.open(LakeOptions::default()).await.deliver(&people(3..4)).await), 1);
+    assert_eq!(lake::missing(&bench.store().await).await.unwrap()[0].rows, 3);
+}
+
 /// A table as version 0.1.0 made it, and one whose owner wanted something else.
 #[tokio::test]
 async fn tables_that_exist_remember_as_long_as_new_ones() {
