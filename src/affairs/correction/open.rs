@@ -53,6 +53,10 @@ impl Object {
         };
         Ok(Self { source: source.to_owned(), dataschema: dataschema.to_owned(), subject: subject.to_owned(), id, event })
     }
+
+    fn dataset(&self) -> &str {
+        self.dataschema.split('/').next().unwrap_or_default()
+    }
 }
 
 /// Opens a dispute; `workdays` is the time of the owner.
@@ -104,7 +108,7 @@ async fn meant(
         None => words.into_iter().next_back(),
     };
     let version = version.ok_or_else(not_received)?;
-    received(books, agreements, who, &version, claim).await?;
+    received(books, agreements, who, (object.dataset(), &version), claim).await?;
     Ok((object, version))
 }
 
@@ -161,7 +165,13 @@ async fn find(books: &Books, who: &Who, what: &What) -> Result<Object, Fault> {
 }
 
 /// A partner disputes what it has; an officer what somebody has.
-async fn received(books: &Books, agreements: &Agreements, who: &Who, version: &Version, claim: &Claim) -> Result<(), Fault> {
+async fn received(
+    books: &Books,
+    agreements: &Agreements,
+    who: &Who,
+    (dataset, version): (&str, &Version),
+    claim: &Claim,
+) -> Result<(), Fault> {
     let to: Vec<&To> = match who {
         Who::Partner(slug) => version.to(slug).into_iter().collect(),
         Who::Office => version.to.iter().collect(),
@@ -176,7 +186,10 @@ async fn received(books: &Books, agreements: &Agreements, who: &Who, version: &V
     // The copy knows best; without one the agreement does.
     let has = |to: &&To| match copies.get(&to.delivery()) {
         Some(copy) => copy.data.record.pointer(&claim.pointer).is_some_and(|value| !value.is_object() && !value.is_array()),
-        None => compare::form(agreements, to, &claim.pointer).is_some(),
+        None => {
+            let terms = compare::terms(agreements, &to.subscription, &to.agreement, dataset, &to.purpose);
+            terms.iter().any(|one| one.fields.contains_key(&dotted(&claim.pointer)))
+        }
     };
     if to.iter().any(has) {
         return Ok(());
@@ -204,7 +217,7 @@ async fn write(
     let now = clock::millis();
     let due = clock::iso_date(workday::add_workdays(clock::today(), u32::from(workdays)));
     let system = object.source.strip_prefix("/systems/").unwrap_or(&object.source);
-    let dataset = object.dataschema.split('/').next().unwrap_or_default();
+    let dataset = object.dataset();
     let body = json!({ "problem": claim.problem, "proposed": claim.proposed });
     let mut tx = books.store.begin().await?;
     let sql = "INSERT INTO dispute (id, opened_by, system, dataset, dataschema, subject, object_id, event_id, pointer, state, outcome, said, body, \
@@ -235,4 +248,37 @@ async fn write(
     books.audit(&mut tx, (id, system, dataset), "dispute-open", "").await?;
     tx.commit().await?;
     Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use base::{config::keys::Keys, govern::keys::GovernKeys};
+    use store::Store;
+
+    /// After a renewal under another id the partner was told that it had not received what it held.
+    #[tokio::test]
+    async fn what_came_under_a_former_id_of_the_agreement_can_be_disputed() {
+        let dir = tempfile::tempdir().unwrap();
+        let text = "slug = 'p'\nname = 'x'\n[transport]\nkind = 'mailbox'\n[[agreement]]\nid = 'renewed'\ndataset = 'person'\n\
+                    purpose = 'test'\nlegal_basis = 'x'\nvalid_from = '2017-07-01'\nvalid_to = '2099-12-31'\ndivisions = ['22']\n\
+                    fields = { name = 'plain' }\n";
+        std::fs::write(dir.path().join("p.toml"), text).unwrap();
+        let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32])).unwrap();
+        let books = Books { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run(), officer: None };
+        let who = Who::Partner("p".to_owned());
+        for (dataset, purpose, pointer, refusal) in [
+            ("person", "test", "/name", None),
+            ("person", "test", "/sex", Some(NO_FIELD)),
+            ("person", "other", "/name", Some(NO_FIELD)),
+            ("household", "test", "/name", Some(NO_FIELD)),
+        ] {
+            let [subscription, agreement, purpose, occurrence] = ["p", "former", purpose, "o"].map(str::to_owned);
+            let mut version = Version::default();
+            version.to.push(To { subscription, agreement, purpose, occurrence, is_proven: true });
+            let claim = Claim { pointer: pointer.to_owned(), problem: "x".to_owned(), proposed: None };
+            let found = received(&books, &agreements, &who, (dataset, &version), &claim).await;
+            assert_eq!(found.err().map(|fault| fault.code), refusal, "{dataset} {pointer}");
+        }
+    }
 }

@@ -6,6 +6,7 @@ use serde_json::{Map, Value, json};
 use super::{
     Books, NO_DISPUTE,
     book::entry,
+    compare,
     list::{self, COLUMNS, Dispute, Receiver},
     versions::{self, To, Version},
 };
@@ -114,7 +115,7 @@ fn withdrawal(agreements: &Agreements, dispute: &Dispute, to: &Receiver, wrong: 
     );
     let occurrence = Occurrence::derive(&id, "correction");
     let delivery = DeliveryId::derive(&occurrence, &receiver);
-    let mut record = key(agreements, to, wrong);
+    let mut record = key(agreements, &dispute.dataset, to, wrong);
     agreements.carry_over(&to.subscription, &mut record, &to.wrong_delivery, delivery.as_str());
     // Times are those of the answer, so that the same withdrawal is the same bytes.
     let at = clock::second_of(dispute.answered_at);
@@ -137,8 +138,9 @@ fn withdrawal(agreements: &Agreements, dispute: &Dispute, to: &Receiver, wrong: 
 }
 
 /// The key fields of the agreement, as the receiver has them; nothing without its copy, the subject names the record.
-fn key(agreements: &Agreements, to: &Receiver, wrong: Option<&Event>) -> Value {
-    let fields = agreements.deleted_with(&to.subscription, &to.agreement);
+fn key(agreements: &Agreements, dataset: &str, to: &Receiver, wrong: Option<&Event>) -> Value {
+    let terms = compare::terms(agreements, &to.subscription, &to.agreement, dataset, &to.purpose);
+    let fields: Vec<String> = terms.iter().flat_map(|one| agreements.deleted_with(&to.subscription, &one.id)).collect();
     let had = wrong.and_then(|wrong| wrong.data.record.as_object());
     let kept = had.into_iter().flatten().filter(|(name, _)| fields.contains(name));
     Value::Object(kept.map(|(name, value)| (name.clone(), value.clone())).collect::<Map<_, _>>())
@@ -215,5 +217,18 @@ mod tests {
         assert_eq!(open("cards", &record["cards"][0]).as_deref(), Some("C1"));
         assert_eq!(record["sex"], "1");
         assert_eq!(copy.to_bytes(), again.to_bytes());
+    }
+
+    /// After a renewal under another id a withdrawal had no key field.
+    #[test]
+    fn the_key_fields_outlive_the_id_of_the_agreement() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("e.toml"), PARTNER).unwrap();
+        let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32])).unwrap();
+        let mut wrong = stand_in(b"");
+        wrong.data.record = json!({ "sex": "1", "name": "张伟" });
+        let [subscription, agreement, purpose] = ["e", "former", "test"].map(str::to_owned);
+        let to = Receiver { subscription, agreement, purpose, ..Receiver::default() };
+        assert_eq!(key(&agreements, "person", &to, Some(&wrong)), json!({ "sex": "1" }));
     }
 }
