@@ -124,8 +124,10 @@ impl Sender {
         if let Some(portion) = pace.unrouted.take() {
             return Box::pin(self.follow(portion, pace)).await;
         }
+        let lapse = order.lapse(&self.agreements, clock::today());
         if let Some((since, sent)) = &pace.under_way {
-            if !self.are_through(sent).await? {
+            // A paused partner takes nothing, and after a renewal the lapse could not be seen any more.
+            if lapse.is_none() && !self.are_through(sent).await? {
                 return Ok(waiting(*since));
             }
             pace.through(since.elapsed());
@@ -144,7 +146,7 @@ impl Sender {
             return Ok(Step::Idle);
         }
         // It would pass records by and be done, and the partner drop what did not come.
-        if let Some(reason) = order.lapse(&self.agreements, clock::today()) {
+        if let Some(reason) = lapse {
             tracing::warn!(partner = %order.partner, reason, "a back-fill is stopped before its end");
             return self.end(&order, "stopped").await;
         }
@@ -331,6 +333,23 @@ mod tests {
         ] {
             begun(&sender, id, asked, 1).await;
             Box::pin(sender.turn(&mut BTreeMap::new())).await.unwrap();
+            assert_eq!(state(&sender, id).await, expected, "{id}");
+        }
+        sender.bus.close().await;
+    }
+
+    /// It went on after a late renewal, and was done without the records that had changed in between.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn an_order_that_waits_for_its_partner_is_stopped_too() {
+        let dir = tempfile::tempdir().unwrap();
+        let (sender, sent) = (sender(dir.path()).await, Occurrence::derive(&"e1".into(), "late"));
+        let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'backfill', '', 'dispatched', 1, 0)";
+        sender.store.write(sql, &[sent.as_str().into()]).await.unwrap();
+        for (id, day, expected) in [("run out", "2001-12-31", "stopped"), ("in force", "2002-01-01", "open")] {
+            begun(&sender, id, ["office", "", day], 1).await;
+            let mut paces = BTreeMap::from([(id.to_owned(), Pace::default())]);
+            paces.get_mut(id).unwrap().under_way = Some((Instant::now(), vec![sent.clone()]));
+            Box::pin(sender.turn(&mut paces)).await.unwrap();
             assert_eq!(state(&sender, id).await, expected, "{id}");
         }
         sender.bus.close().await;
