@@ -90,7 +90,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Some(id) => output::say!(
             "{id}: a running hub sends `{slug}` what is known, behind what is new; `civilhub partner backfill {slug} --status` tells how far it is"
         ),
-        None => output::say!("the same is under way already; nothing was added"),
+        None => output::say!(
+            "the same is under way already; nothing was added. It does not go back: if an agreement has changed since it began, \
+             say `civilhub partner backfill {slug} --stop` and ask again"
+        ),
     }
     Ok(ExitCode::SUCCESS)
 }
