@@ -18,7 +18,7 @@ use base::{
     envelope::{Event, Op},
     govern::{
         Agreements,
-        agreement::Agreement,
+        agreement::{Agreement, When},
         form::{Form, may_be_made_in},
     },
 };
@@ -81,13 +81,14 @@ pub(super) fn form(agreements: &Agreements, to: &To, pointer: &str) -> Option<Fo
 }
 
 /// The agreement under which a record went to a partner. If the file has none of that id any more, as after a renewal under
-/// another one, those of the same dataset and purpose stand for it.
+/// another one, those of the same dataset and purpose stand for it. The right to ask about one case does not: it may show more.
 pub(super) fn terms<'a>(agreements: &'a Agreements, slug: &str, id: &str, dataset: &str, purpose: &str) -> Vec<&'a Agreement> {
     let Some(partner) = agreements.partner(slug) else { return Vec::new() };
-    match partner.agreements.iter().find(|one| one.id == id) {
-        Some(own) => vec![own],
-        None => partner.agreements.iter().filter(|one| one.dataset == dataset && one.purpose == purpose).collect(),
+    if let Some(own) = partner.agreements.iter().find(|one| one.id == id) {
+        return vec![own];
     }
+    let recorded = partner.agreements.iter().filter(|one| one.when == When::Recorded);
+    recorded.filter(|one| one.dataset == dataset && one.purpose == purpose).collect()
 }
 
 /// Whether a receiver has the field: its copy knows best, without one its agreement does, without that one it may have.

@@ -262,7 +262,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let text = "slug = 'p'\nname = 'x'\n[transport]\nkind = 'mailbox'\n[[agreement]]\nid = 'renewed'\ndataset = 'person'\n\
                     purpose = 'test'\nlegal_basis = 'x'\nvalid_from = '2017-07-01'\nvalid_to = '2099-12-31'\ndivisions = ['22']\n\
-                    fields = { name = 'plain' }\n";
+                    fields = { name = 'plain' }\n[[agreement]]\nid = 'asks'\ndataset = 'person'\nwhen = 'requested'\n\
+                    purpose = 'test'\nlegal_basis = 'x'\nvalid_from = '2017-07-01'\nvalid_to = '2099-12-31'\ndivisions = ['22']\n\
+                    fields = { sex = 'plain' }\n";
         std::fs::write(dir.path().join("p.toml"), text).unwrap();
         let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32])).unwrap();
         let books = Books { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run(), officer: None };
