@@ -1,6 +1,7 @@
 //! One-stop settlement as hospitals and pharmacies see it: over HTTP, in JSON and in SOAP, on both stores.
 
 mod habits;
+mod lost;
 pub(crate) mod side;
 pub(crate) mod tills;
 

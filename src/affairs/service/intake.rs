@@ -2,15 +2,15 @@
 
 use serde_json::json;
 
-use base::{clock, envelope::Event};
+use base::{clock, config::keys::Keys, envelope::Event};
 use bus::{Bus, Confirm, Message};
 use store::{Error, Store, ledger::handed_over};
 
-/// Publishes a request and counts it. The same event again is counted and routed once.
+/// Publishes a request, counts it and keeps it for the router. The same event again is counted and routed once.
 ///
 /// # Errors
 /// The bus has not confirmed it, or the store fails: the caller hands it in again.
-pub async fn hand_in(bus: &dyn Bus, store: &Store, event: &Event) -> Result<(), Error> {
+pub async fn hand_in(bus: &dyn Bus, store: &Store, keys: &Keys, event: &Event) -> Result<(), Error> {
     if bus.publish(vec![Message::record(event)]).await != [Confirm::Stored] {
         return Err(Error::Unreachable("the bus has not confirmed the request".to_owned()));
     }
@@ -18,7 +18,7 @@ pub async fn hand_in(bus: &dyn Bus, store: &Store, event: &Event) -> Result<(), 
     let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, $2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
     let fresh = tx.execute(sql, &[json!([[event.occurrence]]).to_string().into(), clock::millis().into()]).await?;
     if fresh > 0 {
-        handed_over::add(&mut tx, event.system().as_str(), &event.bookdate, (1, 0)).await?;
+        handed_over::keep(&mut tx, keys, std::slice::from_ref(event)).await?;
     }
     tx.commit().await
 }

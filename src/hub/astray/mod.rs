@@ -1,12 +1,13 @@
 //! Deliveries that no queue has: somebody purged it, the bus was lost, or came back from an older copy. Nobody would send them again, and
 //! the books would call them in flight for ever. The store knows how many each receiver is still to get; what its queue lacks of them is
-//! looked for in the ledger and sent again.
+//! looked for in the ledger and sent again. The same looks show which records without a source were lost before the router.
 
 mod missed;
 mod noted;
 mod resend;
 mod search;
 mod uncounted;
+mod unrouted;
 mod way;
 
 use std::{
@@ -25,6 +26,7 @@ pub use resend::LOST;
 use self::noted::Noted;
 use crate::Hub;
 use base::clock;
+use bus::Queue;
 use store::{Error, Row, Store, ledger::owed};
 
 const EVERY: Duration = Duration::from_secs(2);
@@ -75,12 +77,16 @@ impl Steps {
 }
 
 async fn step(hub: &Hub, window: &mut Window, noted: &mut Noted, cancel: &CancellationToken) -> Result<(), Error> {
+    Box::pin(unrouted::sweep(&hub.store)).await?;
     let receivers = hub.agreements.subscriptions();
-    window.look(&Look::take(&hub.store, noted, receivers.iter().map(|receiver| receiver.as_str())).await?);
+    let partitions: Vec<String> = Queue::records(hub.config.bus.partitions).map(|queue| queue.name()).collect();
+    window.look(&Look::take(&hub.store, noted, &partitions, receivers.iter().map(|receiver| receiver.as_str())).await?);
     if window.looks < LOOKS {
         return Ok(());
     }
+    let front = window.front.unwrap_or_default();
     let (mut missing, quiet, open) = window.end();
+    Box::pin(unrouted::again(hub.bus.as_ref(), &hub.store, &hub.keys, front, cancel)).await?;
     owed::sum_up(&hub.store, &quiet.iter().flatten().collect::<Vec<_>>()).await?;
     let (heads, now) = (window.before.as_ref().map(|look| look.heads.clone()).unwrap_or_default(), clock::millis());
     // Who is so far behind loses nothing by waiting, and each search would go through all that waits for it.
@@ -122,12 +128,19 @@ struct Look {
     heads: BTreeMap<String, i64>,
     /// Records on their way to the router.
     records: i64,
+    /// No queue of the router has a record from before this moment, by the clock of this process; 0 if one was never looked at.
+    front: i64,
     /// Records with a delivery under way, by the books.
     open: i64,
 }
 
 impl Look {
-    async fn take(store: &Store, noted: &mut Noted, receivers: impl Iterator<Item = &str>) -> Result<Self, Error> {
+    async fn take(
+        store: &Store,
+        noted: &mut Noted,
+        partitions: &[String],
+        receivers: impl Iterator<Item = &str>,
+    ) -> Result<Self, Error> {
         let sql = "SELECT 'owed', subscription, CAST(SUM(messages) AS BIGINT), CAST(0 AS BIGINT) FROM owed GROUP BY subscription \
                    UNION ALL SELECT 'queue', queue, messages, at FROM queue_depth \
                    UNION ALL SELECT 'head', queue, at - COALESCE(oldest_at, 0), at FROM queue_depth WHERE messages > 0 \
@@ -135,8 +148,14 @@ impl Look {
         let rows = store.read(sql, &[]).await?;
         let (mut look, mut all, now) = (Self::default(), BTreeMap::new(), clock::millis());
         let mut age = |row: &Row| noted.age(row.str(1), row.int(3), Instant::now());
+        let mut fronts: BTreeMap<String, i64> = BTreeMap::new();
         for row in rows {
             let (name, number) = (row.text(1), row.int(2));
+            if partitions.contains(&name) {
+                let waited = if row.str(0) == "head" { number } else { 0 };
+                let front = fronts.entry(name.clone()).or_insert(now);
+                *front = (*front).min(now - age(&row) - waited);
+            }
             match (row.text(0).as_str(), name.strip_prefix("deliver.")) {
                 ("owed", _) => drop(all.insert(name, number)),
                 ("head", receiver) => look.heads.extend(receiver.map(|receiver| (receiver.to_owned(), now - age(&row) - number))),
@@ -146,6 +165,7 @@ impl Look {
                 _ => look.records += number,
             }
         }
+        look.front = partitions.iter().map(|name| fronts.get(name).copied().unwrap_or_default()).min().unwrap_or_default();
         look.owed = receivers.map(|receiver| (receiver.to_owned(), all.get(receiver).copied().unwrap_or_default())).collect();
         if look.owed.keys().any(|receiver| !look.queued.contains_key(receiver)) {
             return Err(Error::Unreachable("not every queue has been looked at".to_owned()));
@@ -167,6 +187,8 @@ struct Window {
     busy: BTreeSet<String>,
     /// Fewest records that were open.
     open: Option<i64>,
+    /// The earliest front of the router's queues.
+    front: Option<i64>,
 }
 
 impl Window {
@@ -190,6 +212,7 @@ impl Window {
             self.routing |= look.records > 0;
             self.busy.extend(look.queued.iter().filter(|(_, messages)| **messages > 0).map(|(receiver, _)| receiver.clone()));
             self.open = Some(self.open.map_or(look.open, |open| open.min(look.open)));
+            self.front = Some(self.front.map_or(look.front, |front| front.min(look.front)));
             self.looks += 1;
         }
         self.before = Some(look.clone());
@@ -256,6 +279,26 @@ mod tests {
         assert_eq!((window.looks, window.before.is_some()), (0, true));
         window.look(&look(3, 1));
         assert_eq!(window.end(), (BTreeMap::from([("bank".to_owned(), 2)]), Some(BTreeSet::new()), 3));
+    }
+
+    /// Behind a backlog nothing is taken for lost. A partition that the hub no longer has holds nothing back.
+    #[tokio::test]
+    async fn the_front_is_the_oldest_record_that_waited_in_any_look() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO queue_depth (queue, messages, at, settled, oldest_at) \
+                   VALUES ('records.0', 0, 900000, 0, 900000), ('records.1', 5, 900000, 0, 600000), ('records.9', 5, 900000, 0, 1)";
+        store.write(sql, &[]).await.unwrap();
+        let mut window = Window::default();
+        for (names, minutes) in [(["records.0"; 2], 0), (["records.0", "records.1"], 5), (["records.0"; 2], 0)] {
+            let (partitions, mut noted) = (names.map(str::to_owned), Noted::default());
+            let look = Look::take(&store, &mut noted, &partitions, std::iter::empty()).await.unwrap();
+            assert_eq!((clock::millis() - look.front) / 60_000, minutes);
+            window.look(&look);
+        }
+        assert_eq!((clock::millis() - window.front.unwrap()) / 60_000, 5);
+        let (unseen, mut noted) = (["records.2".to_owned()], Noted::default());
+        assert_eq!(Look::take(&store, &mut noted, &unseen, std::iter::empty()).await.unwrap().front, 0);
     }
 
     /// One partner that was away kept the letters of all others from going again.

@@ -4,11 +4,7 @@
 //! A row is told when `told` says what it is now. Ids, sequence and day of the books are derived from the row: after a crash
 //! the same events are published again and known by their ids.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -63,12 +59,12 @@ pub async fn tell(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<usize, Er
         return Ok(0);
     }
     let hash = KeyedHash::new(&keys.hmac);
-    let (sent, messages): (BTreeSet<String>, Vec<Message>) =
-        rows.iter().zip(&bodies).filter_map(|(row, body)| Some((row.text(0), message(row, body, &hash)?))).unzip();
+    let events: Vec<Event> = rows.iter().zip(&bodies).filter_map(|(row, body)| event(row, body, &hash)).collect();
+    let messages: Vec<Message> = events.iter().map(Message::record).collect();
     if bus.publish(messages).await.iter().any(|confirm| *confirm != Confirm::Stored) {
         return Err(Error::Unreachable("the bus has not confirmed the settlements".to_owned()));
     }
-    mark(store, &rows, &sent).await?;
+    mark(store, keys, &rows, events).await?;
     Ok(rows.len())
 }
 
@@ -82,24 +78,21 @@ async fn untold(store: &Store, keys: &Keys) -> Result<Vec<(Vec<u8>, Row)>, Error
     }
 }
 
-/// Marks rows as told, and counts as handed over those that were sent and that nobody marked before.
-async fn mark(store: &Store, rows: &[Row], sent: &BTreeSet<String>) -> Result<(), Error> {
+/// Marks rows as told, and counts and keeps as handed over those that were sent and that nobody marked before.
+async fn mark(store: &Store, keys: &Keys, rows: &[Row], mut sent: Vec<Event>) -> Result<(), Error> {
     let told: Vec<Value> = rows.iter().map(|row| json!([row.text(0), format!("{}/{}", row.text(6), row.text(9))])).collect();
     let mut tx = store.begin().await?;
     let sql = "UPDATE settlement SET told = r.state FROM (SELECT value ->> 0 AS no, value ->> 1 AS state FROM {rows}) AS r \
-               WHERE settlement.settle_no = r.no AND settlement.told <> r.state RETURNING settled_on, settle_no";
-    let mut days: BTreeMap<String, i64> = BTreeMap::new();
-    for row in tx.read(sql, &[Value::Array(told).to_string().into()]).await?.iter().filter(|row| sent.contains(&row.text(1))) {
-        *days.entry(row.text(0)).or_default() += 1;
-    }
-    for (day, records) in &days {
-        handed_over::add(&mut tx, SYSTEM, day, (*records, 0)).await?;
-    }
+               WHERE settlement.settle_no = r.no AND settlement.told <> r.state RETURNING settle_no";
+    let marked = tx.read(sql, &[Value::Array(told).to_string().into()]).await?;
+    let marked: BTreeSet<String> = marked.iter().map(|row| row.text(0)).collect();
+    sent.retain(|event| marked.contains(&event.subject));
+    handed_over::keep(&mut tx, keys, &sent).await?;
     tx.commit().await
 }
 
 /// The row as an event; none for rows of tests and of older versions, which lack what a record needs.
-fn message(row: &Row, body: &[u8], hash: &KeyedHash) -> Option<Message> {
+fn event(row: &Row, body: &[u8], hash: &KeyedHash) -> Option<Event> {
     let body: Value = serde_json::from_slice(body).ok()?;
     ResidentId::parse(body["person"].as_str()?).ok()?;
     body.get("in_scope")?;
@@ -123,7 +116,7 @@ fn message(row: &Row, body: &[u8], hash: &KeyedHash) -> Option<Message> {
         ..Event::new(SYSTEM, id, "medical-settlement", record)
     };
     event.data.quality = quality;
-    Some(Message::record(&event))
+    Some(event)
 }
 
 /// The same for all settlements of a visit. Keyed: every receiver sees it, also one whose agreement hides hospital or visit.

@@ -36,7 +36,7 @@ pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>
     let mut asked: Map<String, Value> = body(&bytes)?;
     in_standard_form(&mut asked);
     let event = event(&api, &caller, asked)?;
-    intake::hand_in(api.hub.bus.as_ref(), &api.hub.store, &event).await?;
+    intake::hand_in(api.hub.bus.as_ref(), &api.hub.store, &api.hub.keys, &event).await?;
     let answer = json!({ "request_no": event.data.record["request_no"], "state": "TAKEN", "event": event.id });
     Ok((StatusCode::ACCEPTED, Json(answer)).into_response())
 }
