@@ -152,7 +152,8 @@ impl Look {
         for row in rows {
             let (name, number) = (row.text(1), row.int(2));
             if partitions.contains(&name) {
-                let waited = if row.str(0) == "head" { number } else { 0 };
+                // The age of a head is derived, and too young by some seconds and a small part of itself.
+                let waited = if row.str(0) == "head" { number + number / 100 + STALE_MS } else { 0 };
                 let front = fronts.entry(name.clone()).or_insert(now);
                 *front = (*front).min(now - age(&row) - waited);
             }
@@ -296,7 +297,8 @@ mod tests {
             assert_eq!((clock::millis() - look.front) / 60_000, minutes);
             window.look(&look);
         }
-        assert_eq!((clock::millis() - window.front.unwrap()) / 60_000, 5);
+        let behind = clock::millis() - window.front.unwrap();
+        assert!(behind >= 310_000, "a head is noted after it came, and would itself be taken for lost");
         let (unseen, mut noted) = (["records.2".to_owned()], Noted::default());
         assert_eq!(Look::take(&store, &mut noted, &unseen, std::iter::empty()).await.unwrap().front, 0);
     }
