@@ -77,7 +77,6 @@ impl Steps {
 }
 
 async fn step(hub: &Hub, window: &mut Window, noted: &mut Noted, cancel: &CancellationToken) -> Result<(), Error> {
-    Box::pin(unrouted::sweep(&hub.store)).await?;
     let receivers = hub.agreements.subscriptions();
     let partitions: Vec<String> = Queue::records(hub.config.bus.partitions).map(|queue| queue.name()).collect();
     window.look(&Look::take(&hub.store, noted, &partitions, receivers.iter().map(|receiver| receiver.as_str())).await?);
@@ -86,6 +85,7 @@ async fn step(hub: &Hub, window: &mut Window, noted: &mut Noted, cancel: &Cancel
     }
     let front = window.front.unwrap_or_default();
     let (mut missing, quiet, open) = window.end();
+    Box::pin(unrouted::sweep(&hub.store)).await?;
     Box::pin(unrouted::again(hub.bus.as_ref(), &hub.store, &hub.keys, front, cancel)).await?;
     owed::sum_up(&hub.store, &quiet.iter().flatten().collect::<Vec<_>>()).await?;
     let (heads, now) = (window.before.as_ref().map(|look| look.heads.clone()).unwrap_or_default(), clock::millis());
