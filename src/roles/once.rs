@@ -4,8 +4,11 @@
 use std::sync::atomic::Ordering;
 
 use super::{Role, Running};
-use base::error::{Code, Fault};
-use hub::{retention, upkeep};
+use base::{
+    clock,
+    error::{Code, Fault},
+};
+use hub::{astray, retention, upkeep};
 use store::{
     control::{Orders, Subject},
     ledger::owed,
@@ -64,8 +67,8 @@ impl Running {
 
     /// The search for it takes its time, and no shorter one will do: it would write off what is young.
     async fn wait_for_what_is_owed(&self) -> Option<Fault> {
-        let before = self.failed_searches.load(Ordering::Relaxed);
-        while self.owes().await {
+        let (before, drained_at) = (self.failed_searches.load(Ordering::Relaxed), clock::millis());
+        while self.owes(drained_at).await {
             if self.failed_searches.load(Ordering::Relaxed) >= before + SEARCHES {
                 let fault = Fault::new(LEFT_UNDONE, "deliveries are in no queue, and the search for them keeps failing");
                 return Some(fault.hint("the warnings before this one say why; the next run searches again"));
@@ -79,8 +82,10 @@ impl Running {
         None
     }
 
-    /// Whether a receiver that is not paused is still to get something; yes, if the store does not say.
-    async fn owes(&self) -> bool {
+    /// Whether a router is still to get a record without a source from before a moment, or a receiver that is not paused anything;
+    /// yes, if the store does not say.
+    async fn owes(&self, before: i64) -> bool {
+        let Ok(false) = astray::has_unrouted(&self.hub.store, before).await else { return true };
         let Ok(waiting) = owed::receivers(&self.hub.store).await else { return true };
         self.unpaused().iter().any(|name| waiting.contains(name))
     }
@@ -118,10 +123,15 @@ mod tests {
         running.engine = Some(Arc::new(Engine::new(hub.store.clone(), hub.keys.clone(), Vec::<Rule>::new())));
         let sent = "INSERT INTO owed (subscription, messages) VALUES ($1, 1), ('left', 1)";
         hub.store.write(sent, &[partner.as_str().into()]).await.unwrap();
-        assert!(running.drained().await && running.owes().await);
+        assert!(running.drained().await && running.owes(0).await);
         let delivered = "INSERT INTO owed (subscription, messages) VALUES ($1, -1)";
         hub.store.write(delivered, &[partner.as_str().into()]).await.unwrap();
-        assert!(!running.owes().await, "nobody waits for a partner that has left");
+        assert!(!running.owes(0).await, "nobody waits for a partner that has left");
+        hub.store.write("INSERT INTO unrouted (occurrence, place, at, sealed) VALUES ('o', 1, 1, '')", &[]).await.unwrap();
+        assert!(running.owes(2).await, "a settlement is in no queue");
+        let counted =
+            "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ('o', 's', '', 'duplicate', 0, 0)";
+        hub.store.write(counted, &[]).await.unwrap();
         for sql in [
             "INSERT INTO push_seen (system, object, delivery, digest, at) VALUES ('toy', 'PAY', 'a', '', 1)",
             "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('a', 'b', '', '', 1)",
@@ -150,6 +160,7 @@ mod tests {
             ("SELECT at FROM push_seen", 0),
             ("SELECT at FROM person_redirect WHERE looked = 0", 0),
             ("SELECT messages FROM owed", 1),
+            ("SELECT at FROM unrouted", 0),
             ("SELECT bytes FROM held WHERE what = 'store'", 1),
         ] {
             assert_eq!(hub.store.read(sql, &[]).await.unwrap().len(), rows, "{sql}");

@@ -22,6 +22,7 @@ use std::{
 use tokio_util::sync::CancellationToken;
 
 pub use resend::LOST;
+pub use unrouted::has_unrouted;
 
 use self::noted::Noted;
 use crate::Hub;

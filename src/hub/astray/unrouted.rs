@@ -38,6 +38,15 @@ pub(super) async fn sweep(store: &Store) -> Result<(), Error> {
     }
 }
 
+/// Whether a record that the bus had before a moment is neither counted by a router nor was tried again since.
+///
+/// # Errors
+/// The store failed.
+pub async fn has_unrouted(store: &Store, before: i64) -> Result<bool, Error> {
+    Box::pin(sweep(store)).await?;
+    Ok(!store.read("SELECT at FROM unrouted WHERE at < $1 LIMIT 1", &[before.into()]).await?.is_empty())
+}
+
 async fn forget(store: &Store, occurrences: Vec<String>) -> Result<(), Error> {
     if !occurrences.is_empty() {
         store
@@ -195,7 +204,9 @@ mod tests {
         tx.commit().await.unwrap();
         let damage = "UPDATE unrouted SET sealed = 'damaged' WHERE occurrence = $1";
         site.store.write(damage, &[events[4].occurrence.as_str().into()]).await.unwrap();
+        assert!(has_unrouted(&site.store, 1_001).await.unwrap());
         assert_eq!(site.after(1_001).await, [events[5].to_bytes(), events[6].to_bytes()]);
+        assert!(!has_unrouted(&site.store, 1_001).await.unwrap(), "a single run would wait for ever");
         assert_eq!(site.number("SELECT COUNT(*) FROM unrouted").await, 3);
     }
 
