@@ -198,3 +198,25 @@ pub(super) async fn a_doubt_ends_when_records_show_that_the_name_changed(databas
     assert!(index.reviews(Some("open"), None, 10).await.unwrap().is_empty());
     assert!(one(&index, renamed()).await.remarks.is_empty());
 }
+
+/// It was filed under the stranger's key, and the next record joined the two whom the reviewer had told apart.
+#[tokio::test]
+async fn a_rejection_goes_back_with_the_key_that_was_asked_about() {
+    for is_undone in [true, false] {
+        let database = Database::sqlite();
+        let (desk, router) = (database.desk().await, database.index().await);
+        let stranger = said("a", "9", ["李秀英", "", "1971-05-06", "2", "四平市铁西区英雄大路9号", PHONES[2]]);
+        let all = [wang("1", NUMBERS[1], HOME, PHONES[0]), stranger, wang("2", "", AWAY, PHONES[1])];
+        let known = router.resolve(&all).await.unwrap();
+        let merged = Box::pin(desk.merge(&known[1].key, &known[2].key, "by mistake", false)).await.unwrap();
+        let asked = desk.index.reviews(Some("open"), None, 10).await.unwrap();
+        Box::pin(desk.answer(&asked[0].id, Answer::Reject, "two cards were shown")).await.unwrap();
+        if is_undone {
+            Box::pin(desk.undo(&merged.change, "strangers")).await.unwrap();
+        } else {
+            Box::pin(desk.split(&merged.person_key, &["a/2".to_owned()], "strangers")).await.unwrap();
+        }
+        one(&router, wang("4", NUMBERS[1], AWAY, PHONES[1])).await;
+        assert_eq!(persons(&database).await, ["14", "2", "9"], "{is_undone}");
+    }
+}

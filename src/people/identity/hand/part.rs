@@ -98,6 +98,7 @@ impl StoreIndex {
         let cut = Cut { key: &key, new: &new, moved: &moved, stay: &stay, redirects: &redirects };
         let change = self.cut(tx, &cut, why).await.map_err(failed)?;
         let merge = turn::last_merge(tx, new.as_str()).await.map_err(failed)?;
+        Box::pin(self.deny_again(tx, &merge.id, &key, &new)).await?;
         questions::side_again(tx, &merge.id, key.as_str(), new.as_str()).await.map_err(failed)?;
         questions::follow(tx, key.as_str(), new.as_str()).await.map_err(failed)?;
         self.tell_apart(tx, &key, &new, "split").await?;

@@ -1,6 +1,8 @@
 //! Questions about persons who are parted: each has its own two sides again.
 
 use super::change::Change;
+use crate::identity::StoreIndex;
+use base::{envelope::PersonKey, error::Fault};
 use store::{Arg, Error, Tx};
 
 const PERSON: &str = "UPDATE review_item SET person_key = $2 WHERE id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind = 'person')";
@@ -29,6 +31,29 @@ const RAISED: &str = "UPDATE review_item SET person_key = CASE WHEN person_key =
      WHERE id IN (SELECT id FROM review_item WHERE person_key = $1 UNION SELECT id FROM review_item WHERE other_key = $1) \
      AND closed_at = 0 AND $2 NOT IN (person_key, other_key) \
      AND reference_id IN (SELECT s.reference_id FROM source_record s WHERE s.person_key = $2)";
+
+/// The opposite sides of the questions that a merge took from a key, and that a human has answered without joining the two.
+const DENIED: &str = "SELECT CASE WHEN m.kind = 'person' THEN q.other_key ELSE q.person_key END FROM identity_moved m \
+     CROSS JOIN review_item q WHERE m.change = $1 AND m.kind IN ('person', 'other') AND q.id = m.id \
+     AND q.decision IN ('rejected', 'corrected')";
+
+impl StoreIndex {
+    /// A key that comes back is told apart from those about whom its questions were rejected while it was retired: the answers were
+    /// filed under the key that is kept. That one stays told apart too, for the human saw the records of both.
+    pub(super) async fn deny_again(&self, tx: &mut Tx, merge: &str, kept: &PersonKey, revived: &PersonKey) -> Result<(), Fault> {
+        let rows = tx.read(DENIED, &[merge.into()]).await.map_err(|error| error.fault())?;
+        for row in rows {
+            let (other, _) = self.held(tx, &PersonKey::from(row.text(0))).await?;
+            if other == *kept || other == *revived {
+                continue;
+            }
+            if self.reasons_apart(tx, kept, &other).await?.iter().any(|reason| reason == "review") {
+                self.tell_apart(tx, revived, &other, "review").await?;
+            }
+        }
+        Ok(())
+    }
+}
 
 /// A key that a split brings back has the sides of open questions again that its merge took from it.
 ///

@@ -116,6 +116,7 @@ impl StoreIndex {
         self.revive(tx, old.as_str()).await.map_err(failed)?;
         let cut = Cut { key: &key, new: &old, moved: &moved, stay: &stay, redirects: &redirects };
         let done = self.cut(tx, &cut, why).await.map_err(failed)?;
+        Box::pin(self.deny_again(tx, &change.id, &key, &old)).await?;
         questions::open_again(tx, change).await.map_err(failed)?;
         questions::follow(tx, key.as_str(), old.as_str()).await.map_err(failed)?;
         self.tell_apart(tx, &key, &old, UNDONE).await?;
