@@ -126,13 +126,23 @@ impl StoreIndex {
 
     /// Why two persons are told apart; nothing if they are not.
     async fn reasons_apart(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<Vec<String>, Fault> {
-        let sql = format!("SELECT reason FROM cannot_link WHERE {}", pair());
+        let sql = format!("SELECT reason FROM cannot_link WHERE lifted_at = 0 AND {}", pair());
         let rows = tx.read(&sql, &[one.as_str().into(), other.as_str().into()]).await;
         rows.map(|rows| rows.iter().map(|row| row.text(0)).collect()).map_err(|error| error.fault())
     }
 
+    /// Why a human had told two persons apart, before a merge at this time overruled it.
+    async fn overruled(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey, at: i64) -> Result<Option<String>, Fault> {
+        let sql = format!(
+            "SELECT reason FROM cannot_link WHERE lifted_at BETWEEN 1 AND $3 AND reason IN ('review', 'split') AND {}",
+            pair()
+        );
+        let rows = tx.read(&sql, &[one.as_str().into(), other.as_str().into(), at.into()]).await;
+        rows.map(|rows| rows.first().map(|row| row.text(0))).map_err(|error| error.fault())
+    }
+
     async fn lift(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Fault> {
-        let sql = format!("UPDATE cannot_link SET lifted_at = $3 WHERE {}", pair());
+        let sql = format!("UPDATE cannot_link SET lifted_at = $3 WHERE lifted_at = 0 AND {}", pair());
         let args = [one.as_str().into(), other.as_str().into(), clock::millis().into()];
         tx.execute(&sql, &args).await.map(|_| ()).map_err(|error| error.fault())
     }
@@ -150,11 +160,9 @@ async fn pin(tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Faul
     Ok(())
 }
 
-/// Two persons told apart under any of their keys.
+/// Two persons under any of their keys.
 fn pair() -> String {
-    format!(
-        "lifted_at = 0 AND ((one_key IN {NAMES} AND other_key IN {OTHER_NAMES}) OR (one_key IN {OTHER_NAMES} AND other_key IN {NAMES}))"
-    )
+    format!("((one_key IN {NAMES} AND other_key IN {OTHER_NAMES}) OR (one_key IN {OTHER_NAMES} AND other_key IN {NAMES}))")
 }
 
 /// The fault for a key that was never given out. What was typed may be the number of a citizen.

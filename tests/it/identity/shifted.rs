@@ -225,3 +225,17 @@ async fn a_number_is_offered_only_to_who_can_get_it() {
         assert_eq!(desk.index.review(&id).await.unwrap().number_may_go, !has_own);
     }
 }
+
+/// The death that was split off counted as hers again, and the question could be accepted without `--despite`.
+#[tokio::test]
+async fn a_split_holds_again_when_the_merge_that_overruled_it_is_taken_back() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    let key = desk.index.resolve(&[row("m", 0, 0), row("h", 0, 0)]).await.unwrap().remove(0).key;
+    let parted = Box::pin(desk.split(&key, &["a/h:0".to_owned()], "a namesake")).await.unwrap();
+    let merged = Box::pin(desk.merge(&key, &parted.split_key, "by mistake", true)).await.unwrap();
+    Box::pin(desk.undo(&merged.change, "a namesake after all")).await.unwrap();
+    assert!(shared::pairs(&desk.store, &[key.as_str().to_owned()]).await.unwrap().is_empty());
+    let fault = Box::pin(desk.answer(&claim(&desk).await.id, Answer::Accept, "one number")).await.unwrap_err();
+    assert_eq!(fault.code.to_string(), "CH-5005");
+}

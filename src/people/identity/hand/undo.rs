@@ -119,7 +119,8 @@ impl StoreIndex {
         Box::pin(self.deny_again(tx, &change.id, &key, &old)).await?;
         questions::open_again(tx, change).await.map_err(failed)?;
         questions::follow(tx, key.as_str(), old.as_str()).await.map_err(failed)?;
-        self.tell_apart(tx, &key, &old, UNDONE).await?;
+        let overruled = Box::pin(self.overruled(tx, &key, &old, change.at)).await?;
+        self.tell_apart(tx, &key, &old, overruled.as_deref().unwrap_or(UNDONE)).await?;
         self.rebuild(tx, &[&key, &old]).await?;
         // After the rebuild, unlike a split: a number that both give is again with who had it before the merge.
         give_back(tx, &numbers, &old).await.map_err(failed)?;
