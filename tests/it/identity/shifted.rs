@@ -239,3 +239,21 @@ async fn a_split_holds_again_when_the_merge_that_overruled_it_is_taken_back() {
     let fault = Box::pin(desk.answer(&claim(&desk).await.id, Answer::Accept, "one number")).await.unwrap_err();
     assert_eq!(fault.code.to_string(), "CH-5005");
 }
+
+/// Where nobody had the new number it made no merge. Its question stayed closed, and both numbers found the person.
+#[tokio::test]
+async fn a_correction_that_is_only_a_split_is_taken_back_whole() {
+    let database = Database::sqlite();
+    let (desk, router) = (database.desk().await, database.index().await);
+    let key = router.resolve(&[row("m", 0, 0), row("h", 0, 0)]).await.unwrap().remove(0).key;
+    one(&router, row("h", 0, 1)).await;
+    let id = open(&desk).await.remove(0).id;
+    let done = Box::pin(desk.answer(&id, Answer::Correct, "by mistake")).await.unwrap();
+    Box::pin(desk.undo(&done.parted.unwrap().change, "it was another card")).await.unwrap();
+    assert_eq!(desk.index.by_number(&number_of(1)).await.unwrap(), None);
+    let asked = open(&desk).await;
+    assert_eq!((asked.len(), &asked[0].id, &asked[0].person_key), (1, &id, &key));
+    Box::pin(desk.answer(&id, Answer::Accept, "he has had both")).await.unwrap();
+    assert_eq!(desk.index.by_number(&number_of(1)).await.unwrap(), Some(key));
+    invariants(&desk.store).await;
+}

@@ -2,7 +2,7 @@
 //!
 //! It was most often somebody's: the record leaves that person by a split and finds its own by a merge, and each can be taken back.
 
-use super::{Why, undo::UNDONE};
+use super::{Change, Why, questions::unsay, undo::UNDONE};
 use crate::identity::{
     StoreIndex,
     link::{Record, score::Belief},
@@ -29,6 +29,11 @@ const RECORDS: &str = "SELECT s.reference_id, t.said_id, t.sealed, s.remarks FRO
      JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1";
 const SIDES: &str = "UPDATE review_item SET person_key = $2, other_key = $3 WHERE id = $1";
 const RELEASE: &str = "UPDATE person_identifier SET active = 0 WHERE number_hash = $1 AND person_key = $2 AND active = 1";
+/// The correction that made a split and no merge, as long as its record says what was asked about.
+const REOPEN: &str = "UPDATE review_item SET state = 'open', decision = '', note = '', closed_at = 0, person_key = $5, other_key = $5 \
+     WHERE person_key IN ($1, $2) AND other_key = person_key AND decision = 'corrected' AND event_id = $3 AND closed_at >= $4 \
+     AND EXISTS (SELECT 1 FROM source_record s WHERE s.reference_id = review_item.reference_id \
+     AND s.said_id = review_item.said_id AND s.person_key = $5) RETURNING reference_id, said_id";
 
 /// A record and what it says today.
 struct Filed {
@@ -83,6 +88,27 @@ impl StoreIndex {
         }
         Box::pin(self.ask_holder(tx, &owner, number)).await.map_err(failed)?;
         store::facts::look_again(tx, persons.iter().collect()).await.map_err(failed)
+    }
+
+    /// Takes back the rest of a correction whose split is taken back. Else the new number would be `person`'s, as if accepted.
+    pub(super) async fn uncorrect(&self, tx: &mut Tx, split: &Change, person: &PersonKey) -> Result<(), Fault> {
+        let args = [
+            Arg::from(split.person_key.as_str()),
+            Arg::from(split.other_key.as_str()),
+            Arg::from(split.event_id.as_str()),
+            Arg::Int(split.at),
+            Arg::from(person.as_str()),
+        ];
+        let reopened = tx.read(REOPEN, &args).await.map_err(failed)?;
+        for row in reopened {
+            unsay(tx, row.str(0), row.str(1), split.at).await.map_err(failed)?;
+            self.rebuild_one(tx, person).await?;
+            let word = self.lore.open(row.str(1), &one(tx, WORD, row.str(1)).await?).map_err(failed)?;
+            if let Some(number) = &word.number {
+                self.release(tx, std::slice::from_ref(person), &number.hash).await.map_err(failed)?;
+            }
+        }
+        Ok(())
     }
 
     async fn words(&self, tx: &mut Tx, person: &PersonKey) -> Result<Vec<Filed>, Error> {

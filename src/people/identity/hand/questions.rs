@@ -87,14 +87,19 @@ pub(super) async fn open_again(tx: &mut Tx, change: &Change) -> Result<(), Error
     tx.execute(PERSON, &back).await?;
     tx.execute(OTHER, &back).await?;
     tx.execute(CURRENT, &back[..1]).await?;
-    let when = [id, at.clone()];
+    let when = [id, at];
     tx.execute(JOINED, &when).await?;
     for row in tx.read(OPEN, &when[..1]).await? {
-        let word = [row.text(0).into(), row.text(1).into(), at.clone()];
-        tx.execute(SAID, &word).await?;
-        tx.execute(UNSAID, &word).await?;
+        unsay(tx, row.str(0), row.str(1), change.at).await?;
     }
     Ok(())
+}
+
+/// A record says again what it did before an answer, given at this time, made a word count.
+pub(super) async fn unsay(tx: &mut Tx, record: &str, word: &str, at: i64) -> Result<(), Error> {
+    let args = [Arg::from(record), Arg::from(word), Arg::Int(at)];
+    tx.execute(SAID, &args).await?;
+    tx.execute(UNSAID, &args).await.map(|_| ())
 }
 
 #[cfg(test)]

@@ -96,6 +96,7 @@ impl StoreIndex {
     ) -> Result<Undone, Fault> {
         unask(tx, [one, other], change.at).await.map_err(|error| error.fault())?;
         let merged = self.merge(tx, one, other, &Why { event: why.event.clone(), despite: true }).await?;
+        Box::pin(self.uncorrect(tx, change, &merged.person_key)).await?;
         Box::pin(rejoin(tx, &change.id)).await.map_err(|error| error.fault())?;
         let records = tx.read(NOTED, &[merged.change.as_str().into()]).await.map_err(|error| error.fault())?.len();
         let (undone, kind) = (change.id.clone(), change.kind.clone());
