@@ -257,3 +257,19 @@ async fn a_correction_that_is_only_a_split_is_taken_back_whole() {
     assert_eq!(desk.index.by_number(&number_of(1)).await.unwrap(), Some(key));
     invariants(&desk.store).await;
 }
+
+/// The question about the two names stayed open, though the record's new number counted no more.
+#[tokio::test]
+async fn a_correction_that_is_taken_back_claims_nobodys_number() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    desk.index.resolve(&[row("m", 0, 0), row("h", 0, 0), row("m", 1, 1)]).await.unwrap();
+    one(&desk.index, row("h", 0, 1)).await;
+    let id = open(&desk).await.remove(0).id;
+    for _ in 0..2 {
+        let done = Box::pin(desk.answer(&id, Answer::Correct, "by mistake")).await.unwrap();
+        claim(&desk).await;
+        Box::pin(desk.undo(&done.parted.unwrap().change, "it was another card")).await.unwrap();
+        assert_eq!(open(&desk).await.iter().map(|item| item.id.as_str()).collect::<Vec<_>>(), [id.as_str()]);
+    }
+}

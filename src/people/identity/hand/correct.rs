@@ -12,6 +12,7 @@ use crate::identity::{
     seat::Seat,
 };
 use base::{
+    clock,
     envelope::PersonKey,
     error::{Code, Fault},
 };
@@ -34,6 +35,9 @@ const REOPEN: &str = "UPDATE review_item SET state = 'open', decision = '', note
      WHERE person_key IN ($1, $2) AND other_key = person_key AND decision = 'corrected' AND event_id = $3 AND closed_at >= $4 \
      AND EXISTS (SELECT 1 FROM source_record s WHERE s.reference_id = review_item.reference_id \
      AND s.said_id = review_item.said_id AND s.person_key = $5) RETURNING reference_id, said_id";
+/// The question that it raised where another name holds the new number. While that is open, the death of one counts for the other.
+const UNCLAIM: &str = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $5 \
+     WHERE person_key = $1 AND reference_id = $2 AND said_id = $3 AND reason = $4 AND closed_at = 0 RETURNING other_key";
 
 /// A record and what it says today.
 struct Filed {
@@ -107,6 +111,11 @@ impl StoreIndex {
             if let Some(number) = &word.number {
                 self.release(tx, std::slice::from_ref(person), &number.hash).await.map_err(failed)?;
             }
+            let claim =
+                [person.as_str().into(), row.text(0).into(), row.text(1).into(), OTHER_NAME.into(), Arg::Int(clock::millis())];
+            let holders = tx.read(UNCLAIM, &claim).await.map_err(failed)?;
+            let persons: store::Rows = holders.iter().map(|holder| holder.str(0)).chain([person.as_str()]).collect();
+            store::facts::look_again(tx, persons).await.map_err(failed)?;
         }
         Ok(())
     }
