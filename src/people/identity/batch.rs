@@ -47,6 +47,8 @@ pub(super) struct Batch<'a> {
     /// Who gave somebody else's number and gives another such instead, with its hash.
     reclaimed: FxHashMap<PersonNo, String>,
     pub(super) givers: givers::Givers,
+    /// Ids of the questions about new numbers of these records that a human has rejected.
+    pub(super) rejected: FxHashSet<String>,
     /// Events, and the names in their lists.
     listed: FxHashSet<(EventId, String)>,
     /// Persons of the store that something is written to.
@@ -76,6 +78,7 @@ impl<'a> Batch<'a> {
             handed: Vec::new(),
             reclaimed: FxHashMap::default(),
             givers: givers::Givers::default(),
+            rejected: FxHashSet::default(),
             listed: FxHashSet::default(),
             touched: BTreeSet::new(),
             last,

@@ -39,6 +39,7 @@ const MOST: usize = 8;
 const ONE_BIRTHDAY: u32 = 3;
 
 const GIVERS: &str = "SELECT g.number_hash, g.surname FROM {rows} CROSS JOIN number_giver g WHERE g.number_hash = value ->> 0";
+const REJECTED: &str = "SELECT r.id FROM {rows} CROSS JOIN review_item r WHERE r.id = value ->> 0 AND r.decision = 'rejected'";
 
 /// Brings everybody into a batch who may be meant by its queries.
 pub(super) async fn load<'a>(
@@ -81,7 +82,20 @@ pub(super) async fn load<'a>(
     batch.count_names(asked.iter().map(|(_, statement)| &**statement), &hot.names);
     batch.note_lists(asked.iter().map(|(asked, _)| *asked));
     givers(tx, &mut batch, &statements).await?;
+    rejected(tx, &mut batch, asked).await?;
     Ok(batch)
+}
+
+/// Which of the new numbers of records on file a human has rejected.
+async fn rejected(tx: &mut Tx, batch: &mut Batch<'_>, asked: &[(&Standard, Arc<Statement>)]) -> Result<(), Error> {
+    let mut ids = BTreeSet::new();
+    for (asked, _) in asked {
+        ids.extend(asked.ids().into_iter().filter_map(|record| batch.renumbering(asked, record)));
+    }
+    if !ids.is_empty() {
+        batch.rejected = tx.read(REJECTED, &[Arg::rows(&ids)]).await?.iter().map(|row| row.text(0)).collect();
+    }
+    Ok(())
 }
 
 /// Who else has given the numbers that are not their givers' own.

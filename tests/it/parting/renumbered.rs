@@ -25,6 +25,7 @@ on_both! {
     a_claim_leaves_the_namesake_whose_number_was_entered
     a_wrong_number_is_free_for_its_owner
     a_correction_overrules_no_human_unasked
+    a_rejected_number_gives_the_namesake_nothing
     a_stored_number_of_the_unknown_day_has_no_claim
     a_number_is_corrected_back_after_other_news
     a_record_without_a_number_goes_with_whom_it_fits
@@ -86,6 +87,26 @@ async fn a_correction_overrules_no_human_unasked(db: Db) {
     assert_eq!(town.desk.answer(&id, Answer::Correct, "saw the card").await.unwrap_err().code, TOLD_APART);
     Box::pin(town.desk.answer_despite(&id, Answer::Correct, "saw both cards", true)).await.unwrap();
     assert_eq!(town.owner("a/m:1").await, town.owner("b/m:1").await);
+}
+
+/// Every later version went to her, and nobody was asked again. She may come after the answer.
+async fn a_rejected_number_gives_the_namesake_nothing(db: Db) {
+    let town = Town::new(db).await;
+    let says = |system, number, phone| vec![person(system, "m:1", [number, HOMES[1], phone])];
+    town.say(says("b", NUMBERS[1], "")).await;
+    for (namesake, number, is_known) in [("a", NUMBERS[0], true), ("c", "220171201001010140", false)] {
+        let hers = || vec![person(namesake, "m:1", [number, HOMES[0], ""])];
+        if is_known {
+            town.say(hers()).await;
+        }
+        town.say(says("b", number, "")).await;
+        Box::pin(town.desk.answer(&asked(&town).await[0].id, Answer::Reject, "a slip")).await.unwrap();
+        town.say(hers()).await;
+        let later = town.say(says("b", number, PHONES[1])).await;
+        town.agrees(&[(&later[0], "b/m:1")]).await;
+        assert_ne!(town.desk.index.by_number(number).await.unwrap(), Some(town.owner("b/m:1").await));
+        assert!(asked(&town).await.is_empty());
+    }
 }
 
 /// An earlier version kept it as its first giver's, and whoever came to a hospital under it had her claim.

@@ -11,6 +11,8 @@ use crate::identity::{
     lore::Statement,
     remark::{OTHER_NAME, OTHER_REFERENCE_NAME, TWO_NUMBERS},
     seat::Heard,
+    standard::Standard,
+    write::review_id,
 };
 
 impl<'a> Batch<'a> {
@@ -105,7 +107,9 @@ impl<'a> Batch<'a> {
                     };
                 }
                 if has_number {
-                    return self.doubt(asked, statement, (TWO_NUMBERS, holder, person));
+                    // Nobody is asked twice, and a number that a human has called a mistake gives the namesake nothing.
+                    let is_mistake = self.renumbering(asked.standard, asked.id).is_some_and(|id| self.rejected.contains(&id));
+                    return self.doubt(asked, statement, (TWO_NUMBERS, if is_mistake { person } else { holder }, person));
                 }
                 if !agrees || !self.engine.may_be_one(person, holder) {
                     return self.doubt(asked, statement, (OTHER_REFERENCE_NAME, holder, person));
@@ -125,6 +129,13 @@ impl<'a> Batch<'a> {
             // A name may change; whether it did is for the number to say.
             None => Decision { person, evidence: Evidence::Reference, created: false, remarks: Vec::new() },
         }
+    }
+
+    /// The id of the question that a record on file raises by a number which its person does not hold.
+    pub(in crate::identity) fn renumbering(&self, asked: &Standard, record: &str) -> Option<String> {
+        let (number, seat) = (asked.evidence()?, self.person(self.by_reference.get(record)?.person));
+        let is_news = !seat.numbers.contains(&number.hash);
+        is_news.then(|| review_id(self.lore, &[TWO_NUMBERS, record, seat.key.as_str(), number.hash.as_str()]))
     }
 
     /// Whether the record is on file with another number than it gives now.

@@ -126,7 +126,7 @@ pub(super) fn review_row(batch: &Batch<'_>, ask: &Ask<'_>, lore: &Lore) -> Value
         true => [ask.reason, person.min(other).as_str(), person.max(other).as_str(), ""],
         // Of all who share a reference a human hears once.
         false if ask.reason == OTHER_REFERENCE_NAME && person != other => [ask.reason, &ask.asked.reference_id, "", ""],
-        // Each record that changes its number may be another person's.
+        // Each record that changes its number may be another person's. `Batch::renumbering` finds the answer by this id.
         false if ask.reason == TWO_NUMBERS && ask.score.is_none() => [ask.reason, ask.asked.id, other.as_str(), hash],
         false => [ask.reason, person.as_str(), other.as_str(), hash],
     };
