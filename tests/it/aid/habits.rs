@@ -187,6 +187,20 @@ async fn a_bill_may_be_late_but_not_of_any_day(db: Db) {
     assert_eq!(register("M1", "outpatient_chronic", "2017-07-03", "v4").await.1["repeated"], true);
     let bill = json!({ "visit_no": "M1", "total": "60.00", "in_scope": "60.00" });
     assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill, "s").await.0, 201);
+
+    // Taken back and cancelled to put its category right, it was too old to be registered anew.
+    let reverse = format!("/v1/aid/settlements/{FIRST}-M1-1/reverse");
+    assert_eq!(side.post(FIRST, &reverse, json!({ "reason": "wrong category" }), "r").await.0, 201);
+    assert_eq!(side.post(FIRST, "/v1/aid/visits/M1/cancel", json!({}), "c").await.0, 200);
+    let other = json!({ "visit_no": "M1", "id_number": number(1), "service": "outpatient_chronic", "admit_date": "2017-07-03" });
+    assert_eq!(side.post(FIRST, "/v1/aid/visits", other, "v5").await.1["code"], "CH-7208");
+    assert_eq!(register("M1", "outpatient_chronic", "2017-07-04", "v6").await.1["code"], "CH-7208");
+    assert_eq!(register("M1", "outpatient_chronic", "2017-07-03", "v7").await.0, 201);
+    let bill = json!({ "visit_no": "M1", "seq": 2, "total": "60.00", "in_scope": "60.00" });
+    assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill, "s2").await.0, 201);
+    // A stay has no limit, and lends none to an outpatient.
+    assert_eq!(side.post(FIRST, "/v1/aid/visits/Z1/cancel", json!({}), "c2").await.0, 200);
+    assert_eq!(register("Z1", "outpatient_chronic", "2017-07-03", "v8").await.1["code"], "CH-7208");
     side.running.stop().await;
 }
 

@@ -10,6 +10,7 @@ use crate::settle::{
         Error,
         request::{bad, day, text},
     },
+    eligibility::standard,
 };
 use base::{
     clock,
@@ -70,7 +71,7 @@ impl Window {
             return Err(Fault::new(BAD_DAY, "the admission lies in the future").at_pointer("/admit_date").into());
         }
         if !service.starts_with("inpatient") {
-            self.in_time(caller, &visit_no, admitted).await?;
+            self.in_time(caller, given, &visit_no, &service, admitted).await?;
         }
         if (service == "pharmacy") != contract.pharmacy {
             return Err(bad("service", "`pharmacy` for a pharmacy, any other for a hospital").into());
@@ -100,9 +101,23 @@ impl Window {
         self.keep(caller, visit).await
     }
 
-    /// A visit that is known came in time, however long ago that is: the same again gets the same answer.
-    async fn in_time(&self, caller: &Caller, visit_no: &str, admitted: Date) -> Result<(), Error> {
-        if !self.is_too_old(admitted) || self.visit(caller, visit_no).await?.is_some_and(|visit| visit.state != "CANCELLED") {
+    /// A visit that is known came in time, however long ago that is: the same again gets the same answer. So did one that is cancelled
+    /// and registered anew to put its category or county right; but its number opens no other patient, service or day.
+    async fn in_time(
+        &self,
+        caller: &Caller,
+        given: &Map<String, Value>,
+        visit_no: &str,
+        service: &str,
+        admitted: Date,
+    ) -> Result<(), Error> {
+        if !self.is_too_old(admitted) {
+            return Ok(());
+        }
+        let number = given.get("id_number").and_then(Value::as_str).and_then(|number| standard(number.trim()).ok());
+        let is_same =
+            |visit: &Visit| number.as_ref() == Some(&visit.number) && visit.service == service && visit.admitted == admitted;
+        if self.visit(caller, visit_no).await?.is_some_and(|visit| visit.state != "CANCELLED" || is_same(&visit)) {
             return Ok(());
         }
         let fault = Fault::new(BAD_DAY, "the day of the bill is too long ago").at_pointer("/admit_date");
