@@ -23,8 +23,8 @@ pub(super) fn join(evidence: &mut Value, more: &Value) {
 }
 
 /// Holds what was found against the stored alerts and completes its evidence; the closed alerts that have a new cause.
-pub(super) async fn follow(store: &Store, rules: &[Rule], batch: &Batch, found: &mut Found) -> Result<Rows, Error> {
-    let (ids, mut reopened) = (reopening(rules, found), Rows::default());
+pub(super) async fn follow(store: &Store, rules: &[Rule], batch: &Batch, found: &mut Found) -> Result<Vec<String>, Error> {
+    let (ids, mut reopened) = (reopening(rules, found), Vec::new());
     if ids.is_empty() {
         return Ok(reopened);
     }
@@ -36,7 +36,7 @@ pub(super) async fn follow(store: &Store, rules: &[Rule], batch: &Batch, found: 
         match row.str(1) {
             "gone" => {}
             "closed" if each(&alert.evidence).any(is_news) => {
-                reopened.push(row.str(0));
+                reopened.push(row.text(0));
                 join(&mut alert.evidence, &before);
             }
             // It goes on naming what was answered.

@@ -108,7 +108,7 @@ impl Engine {
         let batch = around(&self.store, &self.keys, &objects).await?;
         let mut found = self.judge(&batch);
         let reopened = causes::follow(&self.store, &self.rules, &batch, &mut found).await?;
-        let (gone, unfound) = self.gone(&batch, &objects, &mut found).await?;
+        let (gone, unfound) = self.gone(&batch, &objects, &reopened, &mut found).await?;
         // What cannot be judged goes to the end of the line, and stops only itself.
         let now = clock::millis();
         let done = Arg::rows(due.iter().map(|(object, at)| (object, at, if batch.shut.contains(object) { now } else { 0 })));
@@ -118,7 +118,7 @@ impl Engine {
             tracing::warn!(code = %fault.code, object = rule.as_str(), "a rule fails: `civilhub supervise backtest` tells where");
         }
         let mut tx = self.store.begin().await?;
-        alert::outdate(&mut tx, reopened).await?;
+        alert::outdate(&mut tx, reopened.iter().collect()).await?;
         alert::file(&mut tx, &found.alerts.into_values().collect::<Vec<_>>()).await?;
         alert::gone(&mut tx, &gone).await?;
         alert::end_unfound(&mut tx, unfound).await?;
@@ -160,12 +160,19 @@ impl Engine {
     }
 
     /// Open alerts on the facts of a batch that no rule finds any more, whoever's facts it is held against. And the objects
-    /// with an open alert about an unused number, which is no rule's.
-    async fn gone(&self, batch: &Batch, objects: &[String], found: &mut Found) -> Result<(Vec<String>, Rows), Error> {
-        let sql = "SELECT id, rule, object_id FROM alert WHERE object_id IN (SELECT value ->> 0 FROM {rows}) \
-                   AND COALESCE(state = 'open', FALSE)";
+    /// with an open alert about an unused number, which is no rule's. Those that this batch opens again count as open.
+    async fn gone(
+        &self,
+        batch: &Batch,
+        objects: &[String],
+        reopened: &[String],
+        found: &mut Found,
+    ) -> Result<(Vec<String>, Rows), Error> {
+        let sql = "SELECT id, rule, object_id, state FROM alert WHERE object_id IN (SELECT value ->> 0 FROM {rows}) \
+                   AND COALESCE(state IN ('open', 'closed'), FALSE)";
         let looked = batch.facts.iter().map(|fact| &fact.object_id).chain(objects);
-        let open = self.store.read(sql, &[Arg::rows(looked)]).await?;
+        let mut open = self.store.read(sql, &[Arg::rows(looked)]).await?;
+        open.retain(|row| row.str(3) == "open" || reopened.iter().any(|id| id == row.str(0)));
         let ours = |rule: &str| self.rules.iter().any(|known| known.form.id == rule) && !found.failed.contains_key(rule);
         // One that gathers causes may name one that is none any more, such as a namesake's death: a part of the household cannot tell.
         let is_in_doubt = |id: &str| found.alerts.get(id).is_none_or(|alert| causes::gathers(&self.rules, alert));

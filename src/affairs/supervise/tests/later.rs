@@ -120,6 +120,21 @@ async fn a_death_that_was_a_mistake_is_no_evidence() {
     assert!(evidence.contains("\"p3\"") && !evidence.contains("\"p2\""), "{evidence}");
 }
 
+/// A death that was taken back while the alert was closed stood among the causes when another one opened it again.
+#[tokio::test]
+async fn a_review_that_is_opened_again_names_only_causes_that_hold() {
+    for (person, record) in [("p2", json!({ "op": "delete" })), ("namesake", json!({ "died_on": "2017-06-02" }))] {
+        let world = bereaved().await;
+        decide(&world, Deed::Close).await;
+        world.tell("funeral", "funeral-record", "p2", &[person], record).await;
+        assert!(world.open().await.is_empty());
+        dies(&world, "p4").await;
+        assert_eq!(world.open().await, ["review-death ud"]);
+        let evidence = &world.texts("SELECT evidence FROM alert").await[0];
+        assert_eq!(["\"p2\"", "\"p3\"", "\"p4\""].map(|cause| evidence.contains(cause)), [false, true, true], "{evidence}");
+    }
+}
+
 /// After a split the household's alert went on naming it beside the death that was its own.
 #[tokio::test]
 async fn a_death_that_was_a_namesakes_is_no_evidence() {
