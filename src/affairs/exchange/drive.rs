@@ -216,11 +216,14 @@ async fn settle(books: &Books, code: &str, replies: Vec<(Query, Reply)>, now: i6
         answer::stray(books, code, &stray).await?;
     }
     if !moves.is_empty() {
+        // The code of a refused answer outlasts a reminder: without it the report would tell of a provider that was silent.
         let sql = "UPDATE verification_query SET state = CASE WHEN r.state = '' THEN verification_query.state ELSE r.state END, \
-                   fault = r.fault, next_at = r.next_at FROM (SELECT value ->> 0 AS number, value ->> 1 AS state, value ->> 2 AS fault, \
+                   fault = CASE WHEN verification_query.fault IN ($2, $3) THEN verification_query.fault ELSE r.fault END, \
+                   next_at = r.next_at FROM (SELECT value ->> 0 AS number, value ->> 1 AS state, value ->> 2 AS fault, \
                    CAST(value ->> 3 AS BIGINT) AS next_at FROM {rows}) AS r WHERE query_no = r.number \
                    AND (verification_query.state || '') IN ('CREATED', 'SENT')";
-        books.store.write(sql, &[Value::Array(moves).to_string().into()]).await?;
+        let args = [Value::Array(moves).to_string().into(), BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into()];
+        books.store.write(sql, &args).await?;
     }
     Ok(counts)
 }

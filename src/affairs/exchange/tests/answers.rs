@@ -9,7 +9,7 @@ use super::{
         answer::{self, Taken},
         authorisation,
         drive::pass,
-        report,
+        owed, report,
         request::{self, begin},
     },
     Street, WIFE, ask, away, desk, found, none, paper, rows,
@@ -142,6 +142,26 @@ async fn an_answer_that_is_not_understood_leaves_its_query_open() {
     assert_eq!((&report["result"], &report["total"]), (&json!("PARTIAL"), &json!("1200.50")));
     let missing = json!([{ "provider": "ABC", "queries": [{ "member": 0, "state": "FAILED", "code": "CH-6711" }] }]);
     assert_eq!(report["coverage"]["missing"], missing);
+}
+
+/// The reminder took the code away, and the report told of a bank that had been silent.
+#[tokio::test]
+async fn a_refused_answer_is_still_named_after_a_reminder() {
+    let desk = desk().await;
+    authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+    begin(&desk.books, &ask(json!({ "providers": ["ABC"] })), "operator").await.unwrap();
+    let (first, now) = (Street::new(&[("ABC", misspelt)]), clock::millis());
+    pass(&desk.books, &desk.agreements, &first.providers(), now).await.unwrap();
+    let mut tx = desk.books.store.begin().await.unwrap();
+    owed::remind(&mut tx, "HD1", now + 1_800_000).await.unwrap();
+    tx.commit().await.unwrap();
+    let reminded = Street::new(&[("ABC", |_| Reply::Acknowledged)]);
+    for later in [1_800_000, 3 * 3_600_000] {
+        pass(&desk.books, &desk.agreements, &reminded.providers(), now + later).await.unwrap();
+    }
+    assert_eq!(reminded.packets(), 1);
+    let report = report::newest(&desk.books, "HD1").await.unwrap().unwrap();
+    assert_eq!(report["coverage"]["missing"][0]["queries"], json!([{ "member": 0, "state": "FAILED", "code": "CH-6711" }]));
 }
 
 fn somebody_else(query: &Value) -> Reply {
