@@ -40,6 +40,11 @@ const ONE_BIRTHDAY: u32 = 3;
 
 const GIVERS: &str = "SELECT g.number_hash, g.surname FROM {rows} CROSS JOIN number_giver g WHERE g.number_hash = value ->> 0";
 const REJECTED: &str = "SELECT r.id FROM {rows} CROSS JOIN review_item r WHERE r.id = value ->> 0 AND r.decision = 'rejected'";
+/// What records said in the rejected questions about their new numbers: the released version gave those other ids. A row has today's
+/// id, the hash of the number, the person and the record.
+const REJECTED_WORDS: &str = "SELECT value ->> 0, value ->> 1, s.said_id, s.sealed FROM {rows} CROSS JOIN review_item r \
+     CROSS JOIN statement s WHERE r.other_key = value ->> 2 AND s.said_id = r.said_id AND COALESCE(r.reference_id = value ->> 3 \
+     AND r.reason = 'two-valid-numbers' AND r.fields = '[]' AND r.decision = 'rejected', FALSE)";
 
 /// Brings everybody into a batch who may be meant by its queries.
 pub(super) async fn load<'a>(
@@ -82,18 +87,31 @@ pub(super) async fn load<'a>(
     batch.count_names(asked.iter().map(|(_, statement)| &**statement), &hot.names);
     batch.note_lists(asked.iter().map(|(asked, _)| *asked));
     givers(tx, &mut batch, &statements).await?;
-    rejected(tx, &mut batch, asked).await?;
+    rejected(tx, lore, &mut batch, asked).await?;
     Ok(batch)
 }
 
 /// Which of the new numbers of records on file a human has rejected.
-async fn rejected(tx: &mut Tx, batch: &mut Batch<'_>, asked: &[(&Standard, Arc<Statement>)]) -> Result<(), Error> {
-    let mut ids = BTreeSet::new();
+async fn rejected(tx: &mut Tx, lore: &Lore, batch: &mut Batch<'_>, asked: &[(&Standard, Arc<Statement>)]) -> Result<(), Error> {
+    let mut news = BTreeMap::new();
     for (asked, _) in asked {
-        ids.extend(asked.ids().into_iter().filter_map(|record| batch.renumbering(asked, record)));
+        let Some(number) = asked.evidence() else { continue };
+        for record in asked.ids() {
+            if let Some((id, known)) = batch.renumbering(asked, record).zip(batch.by_reference.get(record)) {
+                news.insert(id, (number.hash.as_str(), batch.person(known.person).key.clone(), record));
+            }
+        }
     }
-    if !ids.is_empty() {
-        batch.rejected = tx.read(REJECTED, &[Arg::rows(&ids)]).await?.iter().map(|row| row.text(0)).collect();
+    if news.is_empty() {
+        return Ok(());
+    }
+    let ids = Arg::rows(news.keys());
+    let words = Arg::rows(news.iter().map(|(id, (number, person, record))| (id.as_str(), *number, person.as_str(), *record)));
+    batch.rejected = tx.read(REJECTED, &[ids]).await?.iter().map(|row| row.text(0)).collect();
+    for row in tx.read(REJECTED_WORDS, &[words]).await? {
+        if lore.open(row.str(2), row.str(3))?.gives(row.str(1)) {
+            batch.rejected.insert(row.text(0));
+        }
     }
     Ok(())
 }

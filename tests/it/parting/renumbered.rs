@@ -26,6 +26,7 @@ on_both! {
     a_wrong_number_is_free_for_its_owner
     a_correction_overrules_no_human_unasked
     a_rejected_number_gives_the_namesake_nothing
+    a_rejection_under_an_id_of_the_released_version_holds
     a_stored_number_of_the_unknown_day_has_no_claim
     a_number_is_corrected_back_after_other_news
     a_record_without_a_number_goes_with_whom_it_fits
@@ -107,6 +108,21 @@ async fn a_rejected_number_gives_the_namesake_nothing(db: Db) {
         assert_ne!(town.desk.index.by_number(number).await.unwrap(), Some(town.owner("b/m:1").await));
         assert!(asked(&town).await.is_empty());
     }
+}
+
+/// The answer was looked for by today's id alone, and later versions of the record went to the namesake.
+async fn a_rejection_under_an_id_of_the_released_version_holds(db: Db) {
+    let (town, former) = (Town::new(db).await, "ab".repeat(16));
+    let says = |number, phone| vec![person("b", "m:1", [number, HOMES[1], phone])];
+    town.say(says(NUMBERS[1], "")).await;
+    town.say(vec![person("a", "m:1", [NUMBERS[0], HOMES[0], ""])]).await;
+    town.say(says(NUMBERS[0], "")).await;
+    let id = asked(&town).await.remove(0).id;
+    town.desk.store.write("UPDATE review_item SET id = $2 WHERE id = $1", &[id.into(), former.as_str().into()]).await.unwrap();
+    Box::pin(town.desk.answer(&former, Answer::Reject, "a slip")).await.unwrap();
+    let later = town.say(says(NUMBERS[0], PHONES[1])).await;
+    town.agrees(&[(&later[0], "b/m:1")]).await;
+    assert_eq!(asked(&town).await.len(), 1, "once more: the released version had no answer `correct`");
 }
 
 /// An earlier version kept it as its first giver's, and whoever came to a hospital under it had her claim.
