@@ -13,6 +13,7 @@ use store::{Arg, Error, Slices};
 
 mod ahead;
 mod delete;
+mod lists;
 mod parts;
 
 use delete::delete;
@@ -92,15 +93,16 @@ async fn ended(hand_over: &HandOver, object: &str) -> Result<Vec<Ended>, Error> 
 
 /// Compares a load with what was known. Gives it back when its deletions may be made.
 async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<Option<Ended>, Error> {
+    let Some(load) = lists::whole(hand_over, object, load).await? else { return Ok(None) };
     let is_undated = load.sequence == i64::MIN;
     let (sequence, occurred_at) = match load.sequence {
         i64::MIN => {
-            let time = time_without_rows(&load.day, newest_key(hand_over, load).await?, clock::millis());
+            let time = time_without_rows(&load.day, newest_key(hand_over, &load).await?, clock::millis());
             (time, clock::rfc3339_of(time))
         }
         known => (known, load.occurred_at.clone()),
     };
-    let mut load = Ended { sequence, occurred_at, ..load.clone() };
+    let mut load = Ended { sequence, occurred_at, ..load };
     load.unread = load.unread.max(parts::unread(hand_over, &load).await?);
     if !ahead::tell(hand_over, object, &load).await? {
         return Ok(None);

@@ -155,6 +155,25 @@ async fn what_was_passed_over_is_found(db: Db) {
     assert_eq!(place.look().await.missing, 0, "an older version beside the last one");
 }
 
+/// The list of the first table deleted the records of the second, which was still to be read.
+#[tokio::test(flavor = "multi_thread")]
+async fn tables_that_share_their_keys_are_one_list() {
+    let (_dir, pool, mut place) = over_a_table(&ROWS[..4]).await;
+    run(&pool, "CREATE TABLE former AS SELECT * FROM pay WHERE \"NO\" = 'P000001'").await;
+    run(&pool, "DELETE FROM pay WHERE \"NO\" = 'P000001'").await;
+    place.source.push_str("\nload = 'full'\nkey = ['NO']\ndatasets = ['allowance']\n[[object]]\nname = 'FORMER'");
+    place.source.push_str("\nprogram = 'pay.vrl'\ntable = 'former'\nwatermark = 'T'\nload = 'full'\nkeys = 'PAY'");
+    place.program(MENDED);
+    place.run().await;
+    assert_eq!(place.delivered(), "P000001 P000002 P000003 P000004");
+    run(&pool, "DELETE FROM pay WHERE \"NO\" = 'P000002'").await;
+    for (object, deleted) in [(Some("PAY"), ""), (None, "-P000002")] {
+        place.ask(Asked { object: object.map(str::to_owned), deletions: true, ..Asked::default() }).await.unwrap();
+        place.run().await;
+        assert_eq!(place.delivered(), deleted, "{object:?}");
+    }
+}
+
 /// A deletion that a restore had taken back stayed, and the audit called the table complete.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_row_that_is_older_than_its_own_deletion_is_told() {
