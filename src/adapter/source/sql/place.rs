@@ -79,7 +79,9 @@ impl Place {
     }
 
     pub fn from_json(json: &Value) -> Self {
-        let Ok(stored) = Stored::deserialize(json) else { return Self::default() };
+        // `high` without its row is of a polled interface that the object was before: above every counter, no poll would look back.
+        let own = Stored::deserialize(json).ok().filter(|stored| stored.high.is_none() || stored.last.is_some());
+        let Some(stored) = own else { return Self::default() };
         let cursor = match (stored.watermark, stored.key) {
             (None, _) => Cursor::Start,
             (Some(mark), None) => Cursor::From(mark),
@@ -456,6 +458,16 @@ mod tests {
             place.measure(kind);
             assert_eq!(matches!(place.cursor, Cursor::After(..)), goes_on, "{mark} {high}");
         }
+    }
+
+    /// Rows that were committed late were passed over for good.
+    #[test]
+    fn a_table_that_was_an_interface_looks_back() {
+        let former = serde_json::json!({"newest": "2017-07-03 09:00:00", "high": 1_499_043_600_000_i64});
+        let mut place = Place::from_json(&former);
+        place.step(Kind::Integer, "5000", &["1".to_owned()], 1);
+        place.rewind(Kind::Integer, 1000);
+        assert_eq!(place.cursor, Cursor::From("4000".to_owned()));
     }
 
     /// With the next change, the poll went back to the second of a mass update and gave all that it had forgotten again.
