@@ -80,8 +80,8 @@ impl Place {
 
     pub fn from_json(json: &Value) -> Self {
         // `high` without its row is of a polled interface that the object was before: above every counter, no poll would look back.
-        let own = Stored::deserialize(json).ok().filter(|stored| stored.high.is_none() || stored.last.is_some());
-        let Some(stored) = own else { return Self::default() };
+        let is_own = |stored: &Stored| stored.high.is_none() || stored.last.is_some() || stored.watermark.is_some();
+        let Some(stored) = Stored::deserialize(json).ok().filter(is_own) else { return Self::default() };
         let cursor = match (stored.watermark, stored.key) {
             (None, _) => Cursor::Start,
             (Some(mark), None) => Cursor::From(mark),
@@ -90,8 +90,8 @@ impl Place {
         Self {
             cursor,
             alike: stored.alike.unwrap_or_default(),
+            high: stored.high.filter(|_| stored.last.is_some()),
             last: stored.last,
-            high: stored.high,
             floor: stored.floor,
             checked: stored.checked,
             bound: stored.bound,
@@ -460,14 +460,18 @@ mod tests {
         }
     }
 
-    /// Rows that were committed late were passed over for good.
+    /// Rows that were committed late were passed over for good. What was read meanwhile would be counted twice from the start.
     #[test]
     fn a_table_that_was_an_interface_looks_back() {
         let former = serde_json::json!({"newest": "2017-07-03 09:00:00", "high": 1_499_043_600_000_i64});
-        let mut place = Place::from_json(&former);
-        place.step(Kind::Integer, "5000", &["1".to_owned()], 1);
-        place.rewind(Kind::Integer, 1000);
-        assert_eq!(place.cursor, Cursor::From("4000".to_owned()));
+        let polled = serde_json::json!({"watermark": "4999", "key": ["1"], "last": null, "high": 1_499_043_600_000_i64});
+        for (stored, cursor) in [(former, Cursor::Start), (polled, Cursor::After("4999".to_owned(), vec!["1".to_owned()]))] {
+            let mut place = Place::from_json(&stored);
+            assert_eq!(place.cursor, cursor);
+            place.step(Kind::Integer, "5000", &["1".to_owned()], 1);
+            place.rewind(Kind::Integer, 1000);
+            assert_eq!(place.cursor, Cursor::From("4000".to_owned()));
+        }
     }
 
     /// With the next change, the poll went back to the second of a mass update and gave all that it had forgotten again.
