@@ -173,7 +173,8 @@ async fn count(hand_over: &HandOver, load: &Ended) -> Result<(i64, i64), Error> 
     Ok((known, vanished))
 }
 
-/// Stores the decision; older loads of the same keys that are still held have lost their meaning.
+/// Stores the decision; older loads of the same keys that are still held have lost their meaning, and so have those of the other
+/// objects of its list.
 async fn settle(
     hand_over: &HandOver,
     object: &str,
@@ -200,8 +201,13 @@ async fn settle(
     tx.execute(sql, &args).await?;
     let older =
         "UPDATE full_load SET state = 'superseded' WHERE system = $1 AND keys = $2 AND id <> $3 AND state IN ('held', 'reading')";
+    let same: [Arg; 3] = [system.into(), load.keys.as_str().into(), load.id.as_str().into()];
     if !load.is_late {
-        tx.execute(older, &[system.into(), load.keys.as_str().into(), load.id.as_str().into()]).await?;
+        tx.execute(older, &same).await?;
+    }
+    if load.sequence == i64::MAX {
+        let others = "UPDATE full_load SET state = 'superseded' WHERE system = $1 AND keys = $2 AND id = $3 AND state = 'ended'";
+        tx.execute(others, &same).await?;
     }
     tx.commit().await
 }

@@ -71,6 +71,11 @@ pub(super) fn objects(spec: &AdapterSpec, asked: &Asked) -> Result<Vec<String>, 
     }
     match &asked.object {
         None => Ok(all),
+        // Objects that share their keys are one list, of which a part deletes nothing.
+        Some(object) if asked.deletions && all.contains(object) => {
+            let keys = |name: &str| spec.object(name).and_then(|object| load::keys_of(name, &object.options));
+            Ok(all.iter().filter(|name| keys(name.as_str()) == keys(object.as_str())).cloned().collect())
+        }
         Some(object) if all.contains(object) => Ok(vec![object.clone()]),
         Some(object) if spec.objects.iter().any(|known| known.name == *object) => {
             let fault = wrong(format!("what vanished from `{object}` cannot be found by reading it again"));

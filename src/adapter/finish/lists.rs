@@ -1,7 +1,7 @@
 //! Tables or polled objects that share their keys, such as open cases and their archive. None has all rows: together they are one list.
 
 use super::Ended;
-use crate::{hand_over::HandOver, load::Loads};
+use crate::{hand_over::HandOver, load::keys_of};
 use store::{Arg, Error};
 
 /// A load as it is to be decided: a list with the unread rows and the lowest limit of all objects that share its keys. None until its
@@ -14,8 +14,7 @@ pub(super) async fn whole(hand_over: &HandOver, object: &str, load: &Ended) -> R
     let sql = "SELECT unread, max_drop FROM full_load WHERE system = $1 AND object = $2 AND id = $3 AND keys = $4 \
                AND state NOT IN ('reading', 'superseded')";
     for other in &hand_over.spec.objects {
-        let loads = Loads::take(&other.name, &mut other.options.clone()).ok().flatten();
-        if other.name == object || loads.is_none_or(|loads| loads.keys != load.keys) {
+        if other.name == object || keys_of(&other.name, &other.options).is_none_or(|keys| keys != load.keys) {
             continue;
         }
         let args: [Arg; 4] =

@@ -42,6 +42,11 @@ pub fn has_options(object: &toml::Table) -> bool {
     OPTIONS.iter().any(|name| object.contains_key(*name))
 }
 
+/// The name under which an object keeps its keys, if it has loads.
+pub(crate) fn keys_of(object: &str, options: &toml::Table) -> Option<String> {
+    Loads::take(object, &mut options.clone()).ok().flatten().map(|loads| loads.keys)
+}
+
 /// Takes the options out of a table whose other owners would not know them.
 pub fn strip(object: &mut toml::Table) {
     for name in OPTIONS {

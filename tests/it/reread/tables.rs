@@ -167,11 +167,19 @@ async fn tables_that_share_their_keys_are_one_list() {
     place.run().await;
     assert_eq!(place.delivered(), "P000001 P000002 P000003 P000004");
     run(&pool, "DELETE FROM pay WHERE \"NO\" = 'P000002'").await;
-    for (object, deleted) in [(Some("PAY"), ""), (None, "-P000002")] {
-        place.ask(Asked { object: object.map(str::to_owned), deletions: true, ..Asked::default() }).await.unwrap();
-        place.run().await;
-        assert_eq!(place.delivered(), deleted, "{object:?}");
-    }
+    let asked = Asked { object: Some("PAY".to_owned()), deletions: true, ..Asked::default() };
+    place.ask(asked.clone()).await.unwrap();
+    place.road.store.write("UPDATE reread SET state = 'stopped' WHERE object = 'FORMER'", &[]).await.unwrap();
+    place.run().await;
+    assert_eq!(place.delivered(), "", "the reading has ended between the tables");
+    place.ask(asked.clone()).await.unwrap();
+    place.run().await;
+    assert_eq!(place.delivered(), "-P000002", "who names one table means its list");
+    run(&pool, "DELETE FROM pay").await;
+    place.ask(asked).await.unwrap();
+    place.run().await;
+    assert_eq!(place.delivered(), "");
+    assert_eq!(adapter::load::held::count(&place.road.store, "toy").await.unwrap(), 1, "one list, one decision");
 }
 
 /// A deletion that a restore had taken back stayed, and the audit called the table complete.
