@@ -133,6 +133,12 @@ impl Book {
         Ok(rows.first().map_or((0, false), |row| (row.int(0), row.int(1) == NO_VERSION)))
     }
 
+    /// Whether any batch of an application id is noted as missing. It goes through all that the book has of it.
+    pub(super) async fn has_missing(&self, app_id: &str) -> Result<bool, Error> {
+        let sql = "SELECT txn_version FROM lake_batch WHERE app_id = $1 AND version = $2 ORDER BY txn_version DESC LIMIT 1";
+        Ok(!self.0.read(sql, &[app_id.into(), NO_VERSION.into()]).await?.is_empty())
+    }
+
     /// Notes the batches after `found` up to `done` as missing; how many are new. Those that were missing and end with `found`
     /// are back. The last batch is the first to be missing and the last to be back: so after an interruption [`Book::last_done`]
     /// calls for the rest, whichever table is there by then.

@@ -58,7 +58,7 @@ impl<'a> Round<'a> {
             }
         }
         if self.sweeps {
-            let swept = async { sweep::sweep(&fresh(writer).await?, self.options.checkpoint_every).await }.await;
+            let swept = swept(writer, self.options.checkpoint_every).await;
             let Some(swept) = self.noted(swept) else { return };
             self.done.removed += swept.removed;
             writer.lock().await.history = swept.history;
@@ -81,6 +81,28 @@ async fn fresh(writer: &Mutex<Writer>) -> Result<Table, Error> {
     let mut writer = writer.lock().await;
     writer.table.refresh().await?;
     Ok(writer.table.clone())
+}
+
+/// Files that the log does not name stay while the table lacks rows: they may be the only copy of them.
+async fn swept(writer: &Mutex<Writer>, checkpoint_every: u64) -> Result<sweep::Swept, Error> {
+    let (book, app_id) = {
+        let writer = writer.lock().await;
+        (writer.book.clone(), writer.app_id.clone())
+    };
+    // The book first: what is committed meanwhile is not missing.
+    let (done, _) = book.last_done(&app_id).await?;
+    let table = anew(writer).await?;
+    let is_whole = table.transaction(&app_id).await? >= done && !book.has_missing(&app_id).await?;
+    sweep::sweep(&table, checkpoint_every, is_whole).await
+}
+
+/// The table as its log alone has it. A state that was carried forward may stand on another log, such as one that lay under the share
+/// before that was mounted, and then lacks files that the table needs.
+async fn anew(writer: &Mutex<Writer>) -> Result<Table, Error> {
+    let mut table = fresh(writer).await?;
+    table.delta.state = None;
+    table.refresh().await?;
+    Ok(table)
 }
 
 /// When the next sweep is due, in milliseconds since 1970. The first round has one: a process may never become older than their distance.

@@ -15,9 +15,9 @@ pub(super) struct Swept {
 }
 
 /// Removes files that no version within the retention refers to (left by a crash before its commit, or replaced by a merge), entries
-/// of the log that are past it, and checkpoints that lie too close.
-pub(super) async fn sweep(table: &Table, checkpoint_every: u64) -> Result<Swept, Error> {
-    let vacuum = table.delta.clone().vacuum().with_mode(VacuumMode::Full);
+/// of the log that are past it, and checkpoints that lie too close. Of a table that is not whole no file goes that its log never named.
+pub(super) async fn sweep(table: &Table, checkpoint_every: u64, is_whole: bool) -> Result<Swept, Error> {
+    let vacuum = table.delta.clone().vacuum().with_mode(if is_whole { VacuumMode::Full } else { VacuumMode::Lite });
     let (_, metrics) = table.patiently(vacuum.into_future()).await?.map_err(|error| table.error(error))?;
     let removed = metrics.files_deleted.len();
     if removed > 0 {

@@ -267,6 +267,44 @@ async fn files_that_have_lost_their_log_get_no_new_one() {
     assert_eq!(lake::missing(&bench.store().await).await.unwrap()[0].rows, 3);
 }
 
+/// Every round removes all that may go.
+fn sweeping() -> LakeOptions {
+    LakeOptions { file_retention: Duration::ZERO, sweep_every: Duration::ZERO, ..LakeOptions::default() }
+}
+
+/// With a log from an older backup the sweep removed the files since, while the doctor still told of their rows.
+#[tokio::test]
+async fn the_files_of_lost_rows_stay() {
+    let bench = Bench::new();
+    let first = bench.open(sweeping()).await;
+    for range in [0..1, 1..3] {
+        first.deliver(&people(range)).await;
+    }
+    fs::remove_file(bench.root().join("person/_delta_log/00000000000000000002.json")).unwrap();
+    let next = bench.open(sweeping()).await;
+    assert_eq!(delivered(&next.deliver(&people(3..4)).await), 1);
+    tokio::time::sleep(Duration::from_millis(1_100)).await;
+    assert_eq!((next.maintain().await.unwrap().removed, bench.parquet_files("person")), (0, 3));
+}
+
+/// The hub had begun a table under a share that was mounted late, and its sweep took the first files of the real one for nobody's.
+#[tokio::test]
+async fn a_table_that_takes_the_place_of_another_keeps_its_files() {
+    let (bench, share) = (Bench::new(), Bench::new());
+    let real = share.open(sweeping()).await;
+    for range in [0..1, 1..3] {
+        real.deliver(&people(range)).await;
+    }
+    let target = bench.open(sweeping()).await;
+    target.deliver(&people(3..4)).await;
+    fs::rename(bench.root().join("person"), bench.folder.path().join("under")).unwrap();
+    fs::rename(share.root().join("person"), bench.root().join("person")).unwrap();
+    tokio::time::sleep(Duration::from_millis(1_100)).await;
+    // The state of the writer may be of no use until the next start.
+    let _ = target.maintain().await;
+    assert_eq!(bench.parquet_files("person"), 2);
+}
+
 /// A table as version 0.1.0 made it, and one whose owner wanted something else.
 #[tokio::test]
 async fn tables_that_exist_remember_as_long_as_new_ones() {
