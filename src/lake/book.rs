@@ -133,10 +133,19 @@ impl Book {
         Ok(rows.first().map_or((0, false), |row| (row.int(0), row.int(1) == NO_VERSION)))
     }
 
-    /// Whether any batch of an application id is noted as missing. It goes through all that the book has of it.
-    pub(super) async fn has_missing(&self, app_id: &str) -> Result<bool, Error> {
-        let sql = "SELECT txn_version FROM lake_batch WHERE app_id = $1 AND version = $2 ORDER BY txn_version DESC LIMIT 1";
-        Ok(!self.0.read(sql, &[app_id.into(), NO_VERSION.into()]).await?.is_empty())
+    /// When batches up to `done` were lost, those that are noted as missing and those after `found`: from the last batch before
+    /// them (0 if it is forgotten) to the last of them, in milliseconds since 1970. It goes through all batches of the application id.
+    pub(super) async fn lost(&self, app_id: &str, found: i64, done: i64) -> Result<Option<(i64, i64)>, Error> {
+        let sql = "SELECT COUNT(*), COALESCE(MIN(txn_version), 0), COALESCE(MAX(batch_id), 0) FROM lake_batch \
+                   WHERE app_id = $1 AND txn_version <= $2 AND (txn_version > $3 OR version = $4)";
+        let rows = self.0.read(sql, &[app_id.into(), done.into(), found.into(), NO_VERSION.into()]).await?;
+        let Some((first, last)) = rows.first().filter(|row| row.int(0) > 0).map(|row| (row.int(1), row.int(2))) else {
+            return Ok(None);
+        };
+        let sql = "SELECT batch_id FROM lake_batch WHERE app_id = $1 AND txn_version < $2 AND version <> $3 \
+                   ORDER BY txn_version DESC LIMIT 1";
+        let before = self.number(sql, app_id, first, NO_VERSION).await?.unwrap_or(0);
+        Ok(Some((before >> RANDOM_BITS, last >> RANDOM_BITS)))
     }
 
     /// Notes the batches after `found` up to `done` as missing; how many are new. Those that were missing and end with `found`

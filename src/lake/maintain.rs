@@ -83,26 +83,21 @@ async fn fresh(writer: &Mutex<Writer>) -> Result<Table, Error> {
     Ok(writer.table.clone())
 }
 
-/// Files that the log does not name stay while the table lacks rows: they may be the only copy of them.
+/// Sweeps a table by its log alone, and spares the days of rows that it lacks: files that the log does not name may be their only copy.
 async fn swept(writer: &Mutex<Writer>, checkpoint_every: u64) -> Result<sweep::Swept, Error> {
-    let (book, app_id) = {
+    let (mut table, book, app_id) = {
         let writer = writer.lock().await;
-        (writer.book.clone(), writer.app_id.clone())
+        (writer.table.clone(), writer.book.clone(), writer.app_id.clone())
     };
     // The book first: what is committed meanwhile is not missing.
     let (done, _) = book.last_done(&app_id).await?;
-    let table = anew(writer).await?;
-    let is_whole = table.transaction(&app_id).await? >= done && !book.has_missing(&app_id).await?;
-    sweep::sweep(&table, checkpoint_every, is_whole).await
-}
-
-/// The table as its log alone has it. A state that was carried forward may stand on another log, such as one that lay under the share
-/// before that was mounted, and then lacks files that the table needs.
-async fn anew(writer: &Mutex<Writer>) -> Result<Table, Error> {
-    let mut table = fresh(writer).await?;
-    table.delta.state = None;
-    table.refresh().await?;
-    Ok(table)
+    // A state that was carried forward may stand on another log, such as one that lay under a share before that was mounted.
+    table.read_anew().await?;
+    let found = table.transaction(&app_id).await?;
+    let lost = book.lost(&app_id, found, done).await?;
+    // Merges of the week before may be lost too, and a batch that is noted before midnight may be written after it.
+    let spared = lost.map(|(from, to)| clock::day_of((from - small::WEEK_MS).max(0))..=clock::day_of(to + clock::DAY_MS));
+    sweep::sweep(&table, checkpoint_every, spared).await
 }
 
 /// When the next sweep is due, in milliseconds since 1970. The first round has one: a process may never become older than their distance.

@@ -13,7 +13,7 @@ use base::clock;
 /// The most files that one merge takes: bounds its time and its commit.
 const FILES_AT_ONCE: usize = 1_024;
 /// So long after its day a partition is made one file. Those of all earlier years at once would need their room twice.
-const WEEK_MS: i64 = 7 * clock::DAY_MS;
+pub(super) const WEEK_MS: i64 = 7 * clock::DAY_MS;
 
 /// The partitions with something to merge, the fullest first.
 pub(super) fn due(table: &Table, options: &LakeOptions) -> Vec<String> {

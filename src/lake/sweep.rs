@@ -1,8 +1,10 @@
 //! Removing what no reader needs any more, and counting what stays beside the rows.
 
+use std::ops::RangeInclusive;
+
 use deltalake_core::{checkpoints, operations::vacuum::VacuumMode};
 use futures_util::TryStreamExt as _;
-use object_store::{Error as StorageError, ObjectStoreExt as _};
+use object_store::{Error as StorageError, ObjectStoreExt as _, path::Path};
 
 use super::{checkpoint, entry, error::Error, table::Table};
 
@@ -15,11 +17,15 @@ pub(super) struct Swept {
 }
 
 /// Removes files that no version within the retention refers to (left by a crash before its commit, or replaced by a merge), entries
-/// of the log that are past it, and checkpoints that lie too close. Of a table that is not whole no file goes that its log never named.
-pub(super) async fn sweep(table: &Table, checkpoint_every: u64, is_whole: bool) -> Result<Swept, Error> {
-    let vacuum = table.delta.clone().vacuum().with_mode(if is_whole { VacuumMode::Full } else { VacuumMode::Lite });
+/// of the log that are past it, and checkpoints that lie too close. All files of the `spared` days stay.
+pub(super) async fn sweep(table: &Table, checkpoint_every: u64, spared: Option<RangeInclusive<String>>) -> Result<Swept, Error> {
+    // `VacuumMode::Lite` would leave most replaced files for good: a checkpoint forgets them as soon as they are due.
+    let vacuum = table.delta.clone().vacuum().with_mode(VacuumMode::Full).with_dry_run(spared.is_some());
     let (_, metrics) = table.patiently(vacuum.into_future()).await?.map_err(|error| table.error(error))?;
-    let removed = metrics.files_deleted.len();
+    let removed = match spared {
+        Some(days) => remove_but(table, &metrics.files_deleted, &days).await?,
+        None => metrics.files_deleted.len(),
+    };
     if removed > 0 {
         tracing::info!(dataset = %table.dataset, files = removed, "unreferenced files removed");
     }
@@ -36,6 +42,24 @@ pub(super) async fn sweep(table: &Table, checkpoint_every: u64, is_whole: bool) 
         }
     }
     Ok(Swept { removed, history: (i64::try_from(bytes).unwrap_or(i64::MAX) - table.bytes()).max(0) })
+}
+
+/// Removes those of the files that lie in the folder of another day; how many.
+async fn remove_but(table: &Table, files: &[String], days: &RangeInclusive<String>) -> Result<usize, Error> {
+    let (store, mut removed) = (table.delta.object_store(), 0);
+    for file in files {
+        let day = file.split(['=', '/']).nth(1).map(str::to_owned);
+        if day.is_none_or(|day| days.contains(&day)) {
+            continue;
+        }
+        let path = Path::parse(file).map_err(|error| Error::reason(&table.dataset, error))?;
+        match table.limited(store.delete(&path)).await? {
+            Ok(()) => removed += 1,
+            Err(StorageError::NotFound { .. }) => {}
+            Err(error) => return Err(Error::reason(&table.dataset, error)),
+        }
+    }
+    Ok(removed)
 }
 
 /// What lies in the folder of a table.

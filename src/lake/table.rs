@@ -47,6 +47,16 @@ impl Table {
         Ok(())
     }
 
+    /// Reads the state from the log alone, as a reader would.
+    pub(super) async fn read_anew(&mut self) -> Result<(), Error> {
+        let mut delta = self.delta.clone();
+        delta.state = None;
+        let read = self.patiently(delta.update_state()).await?;
+        read.map_err(|error| self.error(error))?;
+        self.delta = delta;
+        Ok(())
+    }
+
     /// The state, read again when an earlier step left none.
     async fn loaded(&mut self) -> Result<(), Error> {
         if self.delta.state.is_none() { self.refresh().await } else { Ok(()) }

@@ -283,8 +283,16 @@ async fn the_files_of_lost_rows_stay() {
     fs::remove_file(bench.root().join("person/_delta_log/00000000000000000002.json")).unwrap();
     let next = bench.open(sweeping()).await;
     assert_eq!(delivered(&next.deliver(&people(3..4)).await), 1);
-    tokio::time::sleep(Duration::from_millis(1_100)).await;
-    assert_eq!((next.maintain().await.unwrap().removed, bench.parquet_files("person")), (0, 3));
+    // Replaced files of other days, which a checkpoint has forgotten.
+    for day in ["2017-07-03", "2999-01-01"] {
+        let folder = bench.root().join(format!("person/ingest_date={day}"));
+        fs::create_dir(&folder).unwrap();
+        fs::write(folder.join("part-a.zstd.parquet"), "rows").unwrap();
+    }
+    assert_eq!((next.maintain().await.unwrap().removed, bench.parquet_files("person")), (2, 3));
+    // After ninety days.
+    bench.store().await.write("DELETE FROM lake_batch", &[]).await.unwrap();
+    assert_eq!((next.maintain().await.unwrap().removed, bench.parquet_files("person")), (1, 2));
 }
 
 /// The hub had begun a table under a share that was mounted late, and its sweep took the first files of the real one for nobody's.
@@ -299,7 +307,6 @@ async fn a_table_that_takes_the_place_of_another_keeps_its_files() {
     target.deliver(&people(3..4)).await;
     fs::rename(bench.root().join("person"), bench.folder.path().join("under")).unwrap();
     fs::rename(share.root().join("person"), bench.root().join("person")).unwrap();
-    tokio::time::sleep(Duration::from_millis(1_100)).await;
     // The state of the writer may be of no use until the next start.
     let _ = target.maintain().await;
     assert_eq!(bench.parquet_files("person"), 2);
