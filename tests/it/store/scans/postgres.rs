@@ -48,12 +48,12 @@ const LARGE: &str = "DO $$ DECLARE one regclass; shared name; BEGIN
 END $$";
 
 /// The tables that a statement goes through from end to end: by themselves, or by an index without its first column, unless that has
-/// only some rows. NULL of a statement that is not understood.
+/// only some rows. NULL of a statement that is not understood, as parts of statements are; an error of one that only SQLite lets pass.
 const READ_WHOLE: &str = r#"CREATE FUNCTION read_whole(sql text) RETURNS text LANGUAGE plpgsql AS $$ DECLARE plan jsonb; nulls text; BEGIN
     IF EXISTS (SELECT 1 FROM pg_prepared_statements WHERE name = 'asked') THEN DEALLOCATE asked; END IF;
     BEGIN
         EXECUTE 'PREPARE asked AS ' || regexp_replace(sql, 'LIMIT [$][0-9]+', 'LIMIT 100', 'g');
-    EXCEPTION WHEN OTHERS THEN RETURN NULL;
+    EXCEPTION WHEN duplicate_alias OR ambiguous_column OR grouping_error THEN RAISE; WHEN OTHERS THEN RETURN NULL;
     END;
     SELECT '(' || string_agg('NULL', ', ') || ')' INTO nulls FROM pg_prepared_statements, unnest(parameter_types) WHERE name = 'asked';
     EXECUTE 'EXPLAIN (FORMAT JSON) EXECUTE asked' || COALESCE(nulls, '') INTO plan;
@@ -83,7 +83,8 @@ async fn no_statement_reads_all_of_a_table_that_grows() {
     let (mut planned, mut wrong) = (0, Vec::new());
     for (file, sql) in all_statements() {
         let unfolded = sql.replace("{rows}", "jsonb_array_elements(CAST($1 AS jsonb)) AS t(value)");
-        let answer = tx.read("SELECT read_whole($1)", &[unfolded.into()]).await.unwrap();
+        let answer = tx.read("SELECT read_whole($1)", &[unfolded.into()]).await;
+        let answer = answer.unwrap_or_else(|error| panic!("{file}: {error}: {sql}"));
         let Some(tables) = answer[0].optional_str(0) else { continue };
         planned += 1;
         for table in tables.split_whitespace() {
