@@ -220,3 +220,18 @@ async fn a_rejection_goes_back_with_the_key_that_was_asked_about() {
         assert_eq!(persons(&database).await, ["14", "2", "9"], "{is_undone}");
     }
 }
+
+/// Her events went to the cousin whose number her record had gained, also after the reviewer had said once more that they are two.
+#[tokio::test]
+async fn the_number_of_somebody_told_apart_takes_no_events() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    let both = [wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", "", HOME, PHONES[0])];
+    let key = desk.index.resolve(&both).await.unwrap().remove(0).key;
+    let hers = Box::pin(desk.split(&key, &["a/2".to_owned()], "a cousin")).await.unwrap().split_key;
+    assert_eq!(one(&desk.index, wang("2", NUMBERS[1], HOME, PHONES[0])).await.key, hers);
+    let asked = desk.index.reviews(Some("open"), None, 10).await.unwrap();
+    assert_eq!((&asked[0].person_key, &asked[0].other_key), (&key, &hers));
+    Box::pin(desk.answer(&asked[0].id, Answer::Reject, "two cards were shown")).await.unwrap();
+    assert_eq!(one(&desk.index, wang("2", NUMBERS[1], HOME, PHONES[1])).await.key, hers);
+}

@@ -112,7 +112,10 @@ impl<'a> Batch<'a> {
                     return self.doubt(asked, statement, (TWO_NUMBERS, if is_mistake { person } else { holder }, person));
                 }
                 if !agrees || !self.engine.may_be_one(person, holder) {
-                    return self.doubt(asked, statement, (OTHER_REFERENCE_NAME, holder, person));
+                    let decision = self.doubt(asked, statement, (OTHER_REFERENCE_NAME, holder, person));
+                    // A number overrules no human. Under the holder's name alone it is the holder's record, whoever has the reference.
+                    let is_apart = agrees && self.engine.are_told_apart(person, holder);
+                    return if is_apart { Decision { person, evidence: Evidence::Reference, ..decision } } else { decision };
                 }
                 self.engine.merge(holder, person);
                 None
