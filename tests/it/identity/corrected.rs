@@ -110,6 +110,31 @@ async fn no_record_takes_a_number_that_a_human_has_given() {
     assert_eq!(desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(hers));
 }
 
+/// It was given while he was merged into a stranger. Afterwards more systems took it back, and the undo asked the question again.
+#[tokio::test]
+async fn a_number_that_was_given_during_a_merge_stays_given() {
+    for is_undone in [true, false] {
+        let database = Database::sqlite();
+        let desk = database.desk().await;
+        let stranger = one(&desk.index, said("a", "9", ["李秀英", "", "", "", "", ""])).await.key;
+        one(&desk.index, daughter(NUMBERS[0])).await;
+        let his = one(&desk.index, father("2")).await.key;
+        let merged = Box::pin(desk.merge(&stranger, &his, "by mistake", false)).await.unwrap();
+        let id = desk.index.reviews(Some("open"), None, 10).await.unwrap().remove(0).id;
+        Box::pin(desk.answer(&id, Answer::Correct, "seen the cards")).await.unwrap();
+        if is_undone {
+            Box::pin(desk.undo(&merged.change, "strangers")).await.unwrap();
+        } else {
+            Box::pin(desk.split(&stranger, &["a/2".to_owned()], "strangers")).await.unwrap();
+        }
+        assert_eq!(count(&desk.store, "review_item WHERE decision = 'corrected'").await, 1, "{is_undone}");
+        for system in ["b", "c"] {
+            one(&desk.index, of(system, daughter(NUMBERS[0]))).await;
+        }
+        assert_eq!(desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(his), "{is_undone}");
+    }
+}
+
 #[tokio::test]
 async fn a_number_that_has_gone_over_is_not_given_again() {
     let database = Database::sqlite();

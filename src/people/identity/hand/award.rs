@@ -13,8 +13,22 @@ use base::{envelope::PersonKey, error::Fault};
 use store::{Error, Row, Store, Tx};
 
 const AWARD: &str = "UPDATE person_identifier SET person_key = $2, awarded = 1 WHERE number_hash = $1 AND active = 1";
+const AWARDED: &str =
+    "SELECT number_hash FROM person_identifier WHERE person_key = $1 AND COALESCE(active = 1 AND awarded = 1, FALSE)";
+const STILL: &str =
+    "UPDATE person_identifier SET awarded = 1 WHERE number_hash = $1 AND active = 1 AND COALESCE(person_key = $2, FALSE)";
 
 impl StoreIndex {
+    /// Derives the two parts of a person. A number that a human gave to the whole is given to the part whose records take it along.
+    pub(super) async fn rebuild_parts(&self, tx: &mut Tx, kept: &PersonKey, new: &PersonKey) -> Result<(), Fault> {
+        let awarded = tx.read(AWARDED, &[kept.as_str().into()]).await.map_err(|error| error.fault())?;
+        self.rebuild(tx, &[kept, new]).await?;
+        for number in awarded {
+            tx.execute(STILL, &[number.text(0).into(), new.as_str().into()]).await.map_err(|error| error.fault())?;
+        }
+        Ok(())
+    }
+
     /// Gives the number that a question is about from one of its persons, or from nobody, to the other, and tells the two apart.
     pub(in crate::identity) async fn award(&self, tx: &mut Tx, item: &Item, [from, to]: [&PersonKey; 2]) -> Result<(), Fault> {
         let failed = |error: Error| error.fault();

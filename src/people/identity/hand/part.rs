@@ -104,7 +104,7 @@ impl StoreIndex {
         self.tell_apart(tx, &key, &new, "split").await?;
         // Before the rebuild, which returns to the kept key every number that its records give.
         give_back(tx, &numbers, &new).await.map_err(failed)?;
-        self.rebuild(tx, &[&key, &new]).await?;
+        Box::pin(self.rebuild_parts(tx, &key, &new)).await?;
         Ok(Parted { person_key: key, split_key: new, revived: revived.is_some(), records: moved.len(), change })
     }
 

@@ -15,8 +15,10 @@ const CURRENT: &str = "UPDATE review_item SET \
 /// What the merge answered by itself is answered by taking it back.
 const JOINED: &str = "UPDATE review_item SET decision = 'rejected' WHERE decision = 'joined' AND closed_at = $2 \
      AND id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind <> 'record')";
+/// Not a question that was answered by giving a number to one of two: that joined nobody, and stands.
 const OPEN: &str = "UPDATE review_item SET state = 'open', decision = '', note = '', closed_at = 0 \
-     WHERE decision IN ('accepted', 'corrected') AND person_key <> other_key \
+     WHERE (decision = 'accepted' OR decision = 'corrected' AND reason <> 'number-held-by-other-name') \
+     AND person_key <> other_key \
      AND id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind <> 'record') RETURNING reference_id, said_id";
 /// What a record said before the answer made another word count.
 const SAID: &str = "UPDATE source_record SET said_id = COALESCE((SELECT h.said_id FROM said h \

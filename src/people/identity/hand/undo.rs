@@ -122,7 +122,7 @@ impl StoreIndex {
         questions::follow(tx, key.as_str(), old.as_str()).await.map_err(failed)?;
         let overruled = Box::pin(self.overruled(tx, &key, &old, change.at)).await?;
         self.tell_apart(tx, &key, &old, overruled.as_deref().unwrap_or(UNDONE)).await?;
-        self.rebuild(tx, &[&key, &old]).await?;
+        Box::pin(self.rebuild_parts(tx, &key, &old)).await?;
         // After the rebuild, unlike a split: a number that both give is again with who had it before the merge.
         give_back(tx, &numbers, &old).await.map_err(failed)?;
         // Each alone: together, the first would get every number that both give.
