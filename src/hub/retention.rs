@@ -79,15 +79,18 @@ fn before(age: Duration) -> i64 {
 }
 
 /// One go, for letters that were settled before a moment; where that was not noted, filed. Of a row that was given up the books must go on
-/// knowing, and a delivery would be taken for one that its queue has lost; what they said goes.
+/// knowing, and a delivery would be taken for one that its queue has lost; what they said goes. A record that was replayed and
+/// set aside again keeps both letters: nothing else tells a reading of its source that it has arrived, and was perhaps given up.
 ///
 /// # Errors
 /// The store failed.
 pub async fn forget_letters(store: &Store, before: i64) -> Result<(), Error> {
     let gone = "DELETE FROM dead WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
-                AND (state = 'replayed' OR state = 'discarded' AND stage NOT IN ('decode', 'map', 'deliver')) LIMIT 1000)";
+                AND (state = 'replayed' OR state = 'discarded' AND stage NOT IN ('decode', 'map', 'deliver')) \
+                AND NOT EXISTS (SELECT 1 FROM dead o WHERE o.event_id = dead.event_id AND COALESCE(dead.stage = 'route' \
+                AND o.stage = 'route' AND (o.state = 'replayed') <> (dead.state = 'replayed'), FALSE)) LIMIT 1000)";
     let emptied = "UPDATE dead SET body = '' WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
-                   AND state = 'discarded' AND body <> '' LIMIT 1000)";
+                   AND state IN ('discarded', 'replayed') AND body <> '' LIMIT 1000)";
     for sql in [gone, emptied] {
         while store.write(sql, &[before.into()]).await? > 0 {}
     }

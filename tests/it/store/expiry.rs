@@ -27,6 +27,7 @@ on_both! {
     files_that_a_partner_has_fetched_go_but_for_the_last
     a_refused_file_goes_when_its_letter_is_closed
     the_time_of_a_letter_begins_when_it_is_settled
+    a_record_that_was_set_aside_again_keeps_its_letters
     a_row_that_is_refused_again_has_its_body_again
 }
 
@@ -128,6 +129,28 @@ async fn the_time_of_a_letter_begins_when_it_is_settled(db: Db) {
         forget_letters(&store, before).await.unwrap();
         assert_eq!(count(&store, "SELECT COUNT(*) FROM dead WHERE body <> ''").await, left);
     }
+}
+
+/// Its replay had taken the first arrival away. Without its letters the audit missed it, and the next reading delivered it.
+async fn a_record_that_was_set_aside_again_keeps_its_letters(db: Db) {
+    let store = db.open().await;
+    let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
+               faults, body, at, note, place, settled_at) \
+               SELECT value ->> 0, value ->> 2, value ->> 3, '', '', value ->> 1, '', 'tekun', '', '', '', '[]', 'x', 1, '', 0, 1 FROM {rows}";
+    let letters = [
+        ("a1", "given up", "replayed", "route"),
+        ("a2", "given up", "discarded", "route"),
+        ("b1", "waiting", "replayed", "route"),
+        ("b2", "waiting", "parked", "route"),
+        ("c1", "routed", "replayed", "route"),
+        ("c2", "routed", "replayed", "route"),
+        ("c3", "routed", "discarded", "deliver"),
+        ("d1", "never replayed", "discarded", "route"),
+    ];
+    store.write(sql, &[Arg::rows(letters)]).await.unwrap();
+    forget_letters(&store, NOW).await.unwrap();
+    let left = store.read("SELECT id || body FROM dead ORDER BY id", &[]).await.unwrap();
+    assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["a1", "a2", "b1", "b2x", "c3"]);
 }
 
 /// It was open again and empty: `dead show` had nothing to show.
