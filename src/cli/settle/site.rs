@@ -59,12 +59,29 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
                 let fault = Fault::new(NOT_CONNECTED, format!("`{partner}` is no partner that may settle"));
                 return Err(fault.expected("hospitals, pharmacies or a partner whose file has `may = [\"settlement\"]`").into());
             }
+            // Asked first: an error after the secret is stored would call for another one.
+            let others = keys_elsewhere(&sites, &institution, &partner).await?;
             connect(&sites, &institution, &partner, &network, public.as_deref(), show).await?;
+            for (holder, serial) in others {
+                output::remark(format_args!(
+                    "the key {holder}/{serial} stays good; `civilhub partner key retire {holder} {serial}` ends it"
+                ));
+            }
         }
         Command::List(format) => list(&sites, format).await?,
         Command::End { institution } => return end(&sites, &institution).await,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Holder and serial of the keys without an end that an institution has under other partners. No change of keys ends them: it may
+/// be meant to have both.
+async fn keys_elsewhere(sites: &Sites, institution: &str, partner: &str) -> Result<Vec<(String, i64)>, Fault> {
+    let sql = "SELECT partner, serial FROM partner_key \
+               WHERE substr(partner, length(partner) - length($1) + 1) = $1 AND partner <> $2 AND valid_to = 0 ORDER BY partner";
+    let args = [format!(":{institution}").into(), format!("{partner}:{institution}").into()];
+    let rows = sites.store.read(sql, &args).await.map_err(|error| error.fault())?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
 /// Fails without a reader, as [`output::json`] does not. In one piece: a reader may leave after the line that it wants.
@@ -165,6 +182,20 @@ mod tests {
         let decisions: Vec<Value> =
             rows.iter().map(|row| serde_json::from_str::<Value>(row.str(0)).unwrap()["decision"].take()).collect();
         assert_eq!(decisions, ["key-add", "site-connect", "key-retire", "site-end"]);
+    }
+
+    /// A key that was given under the wrong partner went on settling, and nothing led to it.
+    #[tokio::test]
+    async fn keys_under_other_partners_are_named_and_stay_good() {
+        let dir = tempfile::tempdir().unwrap();
+        let sites = Sites { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run() };
+        let public = algorithm::generate(Algorithm::Ed25519).unwrap().1.write();
+        for (institution, partner) in [("XH1", "pharmacies"), ("H1", "pharmacies"), ("H1", "hospitals")] {
+            connect(&sites, institution, partner, &[], Some(&public), |_| Ok(())).await.unwrap();
+        }
+        assert_eq!(keys_elsewhere(&sites, "H1", "hospitals").await.unwrap(), [("pharmacies:H1".to_owned(), 1)]);
+        keys::retire(&sites.store, "pharmacies:H1", 1, Actor::new("li", &sites.keys)).await.unwrap();
+        assert!(keys_elsewhere(&sites, "H1", "hospitals").await.unwrap().is_empty());
     }
 
     /// Keys stayed good after a `connect` that failed, and under an earlier partner; no command could end them.
