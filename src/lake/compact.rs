@@ -5,6 +5,7 @@ use std::{collections::HashSet, sync::Arc};
 use deltalake_core::{
     arrow::datatypes::{Schema, SchemaRef},
     kernel::{Action, LogicalFileView, Transaction},
+    logstore::object_store::path::Path,
 };
 use tokio::sync::Mutex;
 
@@ -60,7 +61,7 @@ pub(super) async fn compact(writer: &Mutex<Writer>, ingest_date: &str, target_by
     }
     table.flush(&path).await?;
     let add = Action::Add(stats.action(&path, bytes, ingest_date, false));
-    commit(writer, &files, add, target_bytes).await?;
+    commit(writer, &files, &path, add, target_bytes).await?;
     let done = Compacted { dataset: table.dataset, ingest_date: ingest_date.to_owned(), files: files.len(), rows };
     tracing::info!(dataset = %done.dataset, day = %done.ingest_date, files = done.files, rows = done.rows, "small files merged");
     Ok(Some(done))
@@ -68,7 +69,13 @@ pub(super) async fn compact(writer: &Mutex<Writer>, ingest_date: &str, target_by
 
 /// Swaps the files, if all of them are still there. All civilhub writers share the application id of merges: should two
 /// merge at once, the second finds its sources gone.
-async fn commit(writer: &Mutex<Writer>, files: &[LogicalFileView], add: Action, target_bytes: u64) -> Result<(), Error> {
+async fn commit(
+    writer: &Mutex<Writer>,
+    files: &[LogicalFileView],
+    merged: &Path,
+    add: Action,
+    target_bytes: u64,
+) -> Result<(), Error> {
     let mut actions: Vec<Action> = files.iter().map(|file| Action::Remove(file.remove_action(false))).collect();
     actions.push(add);
     let mut writer = writer.lock().await;
@@ -82,6 +89,7 @@ async fn commit(writer: &Mutex<Writer>, files: &[LogicalFileView], add: Action, 
             break;
         }
         let transaction = Transaction::new(&app_id, table.transaction(&app_id).await? + 1);
+        table.confirm(merged).await?;
         if table.rewrite(actions.clone(), target_bytes, transaction).await?.is_some() {
             return Ok(());
         }

@@ -79,6 +79,7 @@ impl<'a> Round<'a> {
 /// The table as it is now; deliveries go on beside whoever has it.
 async fn fresh(writer: &Mutex<Writer>) -> Result<Table, Error> {
     let mut writer = writer.lock().await;
+    writer.follow().await?;
     writer.table.refresh().await?;
     Ok(writer.table.clone())
 }

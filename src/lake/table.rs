@@ -7,13 +7,17 @@ mod open;
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use deltalake_core::{
     DeltaTable, DeltaTableError,
     kernel::{
         Action, Transaction,
         transaction::{CommitBuilder, CommitProperties, TransactionError},
     },
-    logstore::{commit_uri_from_version, object_store::path::Path},
+    logstore::{
+        commit_uri_from_version,
+        object_store::{Error as StorageError, ObjectStoreExt as _, path::Path},
+    },
     protocol::{DeltaOperation, SaveMode},
 };
 
@@ -28,6 +32,9 @@ pub(super) struct Table {
     pub dataset: String,
     pub delta: DeltaTable,
     durable: Durable,
+    /// Version and text of the last commit that was read from a folder, by which its log is known: the library would carry the state
+    /// forward on any other. Device and inode do not tell: on some shares they change, and a new folder gets those of a removed one.
+    end: Option<(u64, Bytes)>,
     limit: Duration,
 }
 
@@ -43,6 +50,7 @@ impl Table {
         let mut delta = self.delta.clone();
         let read = self.limited(delta.update_state()).await?;
         read.map_err(|error| self.error(error))?;
+        self.note_end(delta.version()).await?;
         self.delta = delta;
         Ok(())
     }
@@ -55,6 +63,46 @@ impl Table {
         read.map_err(|error| self.error(error))?;
         self.delta = delta;
         Ok(())
+    }
+
+    /// Whether the log at its path goes on from what was read. A share that is mounted or unmounted puts another there.
+    pub(super) async fn is_in_place(&self) -> Result<bool, Error> {
+        let Some((version, text)) = &self.end else { return Ok(true) };
+        Ok(self.entry(*version).await?.as_ref() == Some(text))
+    }
+
+    /// Refuses to commit a new file unless it and the log are both still in place: a copy of the table may have only the log.
+    pub(super) async fn confirm(&self, file: &Path) -> Result<(), Error> {
+        if self.end.is_none() {
+            return Ok(());
+        }
+        let store = self.delta.object_store();
+        self.limited(store.head(file)).await?.map_err(|error| Error::reason(&self.dataset, error))?;
+        self.refuse_other_log().await
+    }
+
+    async fn note_end(&mut self, version: Option<u64>) -> Result<(), Error> {
+        let Some(version) = version.filter(|_| self.delta.table_url().scheme() == "file") else { return Ok(()) };
+        let text = self.entry(version).await?;
+        // Afterwards: so both are of one log.
+        self.refuse_other_log().await?;
+        self.end = text.map(|text| (version, text));
+        Ok(())
+    }
+
+    async fn refuse_other_log(&self) -> Result<(), Error> {
+        if self.is_in_place().await? { Ok(()) } else { Err(Error::reason(&self.dataset, "another log has taken its place")) }
+    }
+
+    /// The text of a commit; none if it is missing.
+    async fn entry(&self, version: u64) -> Result<Option<Bytes>, Error> {
+        let (store, path) = (self.delta.object_store(), commit_uri_from_version(Some(version)));
+        let read = async { store.get(&path).await?.bytes().await };
+        match self.limited(read).await? {
+            Ok(text) => Ok(Some(text)),
+            Err(StorageError::NotFound { .. }) => Ok(None),
+            Err(error) => Err(Error::reason(&self.dataset, error)),
+        }
     }
 
     /// The state, read again when an earlier step left none.
@@ -137,6 +185,7 @@ impl Table {
         self.delta.state = None;
         let done = self.limited(committed.into_future()).await?.map_err(|error| self.error(error))?;
         self.delta.state = Some(done.snapshot);
+        self.note_end(Some(version)).await?;
         Ok(Ok(version))
     }
 

@@ -13,6 +13,7 @@ use deltalake_core::{
     kernel::{Action, Transaction},
     logstore::object_store::{ObjectStoreExt as _, path::Path},
 };
+use futures_util::FutureExt as _;
 use tokio::sync::OwnedMutexGuard;
 
 use super::{
@@ -72,6 +73,19 @@ impl Writer {
         self.known_at = self.table.version();
         self.taken_by = self.taken_by.max(taken_by);
         Ok(())
+    }
+
+    /// Goes on with the table that is there, if another has taken the place of its own, and notes what that one lacks.
+    pub(super) async fn follow(&mut self) -> Result<(), Error> {
+        if self.table.is_in_place().await? {
+            return Ok(());
+        }
+        // Boxed: it is large and rare, and would be a part of the future of every batch.
+        let table = self.table.reopen(&self.columns, &self.options).boxed().await?;
+        self.table = table;
+        self.known_at = None;
+        tracing::warn!(dataset = %self.table.dataset, "the log of a table is not the one that was read, and is read anew");
+        self.look(&self.app_id.clone()).await.map(drop)
     }
 
     /// The last transaction number that the table has now. Batches that are done and beyond it are noted as missing, and only
@@ -193,6 +207,11 @@ impl Writer {
             }
         };
         self.reached(Step::FileWritten)?;
+        if let Err(error) = self.table.confirm(&path).await {
+            // Left open it would be looked for in the other table, which may be past its number.
+            self.book.forget(&batch).await?;
+            return Err(error);
+        }
         let mut stats = Stats::default();
         stats.add(&encoded.rows);
         let add = Action::Add(stats.action(&path, bytes, &ingest_date, true));
@@ -224,6 +243,7 @@ impl Writer {
 /// Writes one batch; one outcome per delivery id. The part that changes anything runs in a task of its own: a caller
 /// that stops waiting does not stop it half-way.
 pub(super) async fn write(mut writer: OwnedMutexGuard<Writer>, batch: &[&Delivery]) -> Result<HashMap<String, Outcome>, Error> {
+    writer.follow().await?;
     for _ in 0..ATTEMPTS {
         let known = writer.known(batch).await?;
         writer.reached(Step::LookedUp)?;

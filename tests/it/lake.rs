@@ -29,6 +29,7 @@ use crate::support::postgres::Postgres;
 
 mod objects;
 mod readers;
+mod shares;
 mod years;
 
 /// A lake and a store in one folder, or a lake elsewhere.

@@ -39,7 +39,7 @@ impl Table {
         }
         let delta =
             builder.with_storage_options(options.storage.clone()).build().map_err(|error| Error::table(dataset, error))?;
-        let mut table = Self { dataset: dataset.to_owned(), delta, durable, limit: options.time_limit };
+        let mut table = Self { dataset: dataset.to_owned(), delta, durable, end: None, limit: options.time_limit };
         if !table.exists().await? {
             table.refuse_files_without_log().await?;
             table.create(columns, options).await?;
@@ -48,6 +48,16 @@ impl Table {
         table.widen(columns).await?;
         table.retain(options).await?;
         Ok(table)
+    }
+
+    /// Opens the table that has taken the place of this one. None is made: an empty folder may be the mount point of a share.
+    pub(crate) async fn reopen(&self, columns: &Columns, options: &LakeOptions) -> Result<Self, Error> {
+        if !self.exists().await? {
+            let reason =
+                "its log is gone: mount its share or put it back; where its folder was removed, a restart begins it anew";
+            return Err(Error::reason(&self.dataset, reason));
+        }
+        Self::open(&self.dataset, self.delta.table_url().clone(), columns, options).await
     }
 
     async fn exists(&self) -> Result<bool, Error> {

@@ -307,9 +307,47 @@ async fn a_table_that_takes_the_place_of_another_keeps_its_files() {
     target.deliver(&people(3..4)).await;
     fs::rename(bench.root().join("person"), bench.folder.path().join("under")).unwrap();
     fs::rename(share.root().join("person"), bench.root().join("person")).unwrap();
-    // The state of the writer may be of no use until the next start.
-    let _ = target.maintain().await;
+    target.maintain().await.unwrap();
     assert_eq!(bench.parquet_files("person"), 2);
+}
+
+/// With logs of one length the writer went on as if nothing had happened: the rows under the mount point were never missed, and
+/// those of the share stayed noted as missing.
+#[tokio::test]
+async fn rows_under_a_share_that_was_mounted_late_are_noted_as_lost() {
+    for is_upkeep_first in [false, true] {
+        let bench = Bench::new();
+        let (store, share) = (bench.store().await, bench.folder.path().join("share"));
+        bench.open(LakeOptions::default()).await.deliver(&people(0..1)).await;
+        fs::rename(bench.root(), &share).unwrap();
+        let target = bench.open(LakeOptions { small_files: 1, ..LakeOptions::default() }).await;
+        target.deliver(&people(1..3)).await;
+        fs::rename(bench.root(), bench.folder.path().join("under")).unwrap();
+        fs::rename(&share, bench.root()).unwrap();
+        if is_upkeep_first {
+            target.maintain().await.unwrap();
+            assert_eq!(lake::missing(&store).await.unwrap()[0].rows, 2, "without a delivery");
+        }
+        assert_eq!(delivered(&target.deliver(&people(3..4)).await), 1);
+        assert_eq!(lake::missing(&store).await.unwrap()[0].rows, 2);
+        assert_eq!((target.maintain().await.unwrap().compacted[0].rows, bench.counts().await["person"]), (2, 2));
+    }
+}
+
+/// A table that was begun on the bare mount point would take rows, and the share would hide them.
+#[tokio::test]
+async fn nothing_is_written_where_a_share_has_gone() {
+    let bench = Bench::new();
+    let (target, share) = (bench.open(LakeOptions::default()).await, bench.folder.path().join("share"));
+    target.deliver(&people(0..1)).await;
+    fs::rename(bench.root(), &share).unwrap();
+    fs::create_dir(bench.root()).unwrap();
+    assert_eq!(delivered(&target.deliver(&people(1..2)).await), 0);
+    assert!(target.maintain().await.is_err());
+    fs::remove_dir(bench.root()).unwrap();
+    fs::rename(&share, bench.root()).unwrap();
+    assert_eq!((delivered(&target.deliver(&people(1..2)).await), bench.counts().await["person"]), (1, 2));
+    assert!(lake::missing(&bench.store().await).await.unwrap().is_empty());
 }
 
 /// A table as version 0.1.0 made it, and one whose owner wanted something else.
