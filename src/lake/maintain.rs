@@ -86,9 +86,11 @@ async fn fresh(writer: &Mutex<Writer>) -> Result<Table, Error> {
 
 /// Sweeps a table by its log alone, and spares the days of rows that it lacks: files that the log does not name may be their only copy.
 async fn swept(writer: &Mutex<Writer>, checkpoint_every: u64) -> Result<sweep::Swept, Error> {
-    let (mut table, book, app_id) = {
+    // The writer moves on to this round's checkpoint: the sweep may remove the entries of the log that its state stood on.
+    let mut table = fresh(writer).await?;
+    let (book, app_id) = {
         let writer = writer.lock().await;
-        (writer.table.clone(), writer.book.clone(), writer.app_id.clone())
+        (writer.book.clone(), writer.app_id.clone())
     };
     // The book first: what is committed meanwhile is not missing.
     let (done, _) = book.last_done(&app_id).await?;
