@@ -27,7 +27,7 @@ const HELD: &[Case] = &[
     ["affairs/exchange/answer/write.rs", "appealed = 1", "verification", "state=OPEN", ""],
     ["affairs/settle/window/till/intake.rs", "UPDATE aid_year", "aid_year", "service=pharmacy", ""],
     ["affairs/settle/window/till/list.rs", "FROM aid_year", "aid_year", "service=pharmacy", "2026"],
-    ["affairs/supervise/engine.rs", "object_id FROM alert", "alert", "state=open", ""],
+    ["affairs/supervise/engine.rs", "object_id, state FROM alert", "alert", "state=open", ""],
     ["affairs/supervise/gather.rs", "f.due > 0", "fact fact_link", "due=1", "99"],
     ["hub/astray/missed.rs", "FROM dead", "dead", "stage=deliver", ""],
     ["people/identity/shared.rs", "closed_at = 0", "review_item", "closed_at=0", ""],
