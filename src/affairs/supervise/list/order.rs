@@ -15,6 +15,9 @@ pub enum Order<'a> {
     Names(Column, &'a [(String, i64)]),
 }
 
+/// A column, the values that it may have, and how many alerts have them.
+type Among<'a> = (Column, &'a [&'a str], usize);
+
 impl Choice {
     /// Those at some places of the list.
     ///
@@ -28,30 +31,24 @@ impl Choice {
         }
     }
 
-    /// Rows in an order that an index has. `of` are the values that a column may have.
+    /// Rows in an order that an index has.
     async fn read(
         &self,
         store: &Store,
         by: [&str; 3],
         down: bool,
         places: Range<usize>,
-        of: Option<(Column, &[&str])>,
+        of: Option<Among<'_>>,
     ) -> Result<Vec<Task>, Error> {
         let (sql, args) = self.statement(by, down, places, of);
         Ok(store.read(&sql, &args).await?.iter().map(Task::of).collect())
     }
 
     /// What [`Self::read`] asks, and the values of its parameters.
-    pub(super) fn statement(
-        &self,
-        by: [&str; 3],
-        down: bool,
-        places: Range<usize>,
-        of: Option<(Column, &[&str])>,
-    ) -> (String, Vec<Arg>) {
+    pub(super) fn statement(&self, by: [&str; 3], down: bool, places: Range<usize>, of: Option<Among<'_>>) -> (String, Vec<Arg>) {
         let (mut condition, mut args) = self.condition(false);
         let mut by = by.to_vec();
-        if let Some((column, names)) = of {
+        if let Some((column, names, count)) = of {
             let marks = names.iter().map(|name| {
                 args.push((*name).into());
                 format!("${}", args.len())
@@ -62,6 +59,11 @@ impl Choice {
                 // Its index has the alerts of each division in this order.
                 condition.push_str(&format!(" AND alert.division {is}"));
                 by.insert(0, column.name());
+            } else if column == Column::Rule && count <= RARE && self.division.is_empty() {
+                // The order leads the store to the index of rules; the limit leaves room for a count that is behind. Not for an
+                // office: what is rare there may be frequent in the others, whose rows would all be opened.
+                let rare = format!("{condition} AND alert.rule {is} ORDER BY alert.rule, alert.severity LIMIT {}", 10 * RARE);
+                condition = format!("id IN (SELECT id FROM (SELECT alert.id AS id FROM alert WHERE {rare}) AS rare)");
             } else {
                 // No plain column: the store would go by the name and sort all of its rows, where the order has an index of its own.
                 condition.push_str(&format!(" AND alert.{} || '' {is}", column.name()));
@@ -93,13 +95,13 @@ impl Choice {
             if from == begins && to == ends {
                 whole.push(name.as_str());
             } else if from < to {
-                let of = Some((column, &[name.as_str()][..]));
+                let of = Some((column, &[name.as_str()][..], ends - begins));
                 tasks.extend(self.read(store, by, down, from - begins..to - begins, of).await?);
             }
             begins = ends;
         }
         for some in whole.chunks(MOST_NAMES) {
-            tasks.extend(self.read(store, by, down, 0..places.len(), Some((column, some))).await?);
+            tasks.extend(self.read(store, by, down, 0..places.len(), Some((column, some, places.len()))).await?);
         }
         let place: BTreeMap<&str, usize> = order.iter().enumerate().map(|(place, (name, _))| (name.as_str(), place)).collect();
         let place = |task: &Task| place.get(value(task, column)).copied().unwrap_or_default();
@@ -113,6 +115,8 @@ impl Choice {
 
 /// Values of one condition: a statement has a limited number of parameters.
 const MOST_NAMES: usize = 500;
+/// So many alerts are sorted sooner than they are found among all others.
+const RARE: usize = 2_000;
 
 pub(super) fn value(task: &Task, column: Column) -> &str {
     match column {

@@ -143,12 +143,14 @@ async fn what_is_rare_is_found_by_its_index() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
     let (choice, places) = (Choice::open(""), ["220101000000", "220102000000"]);
-    let sorted = |places: &[&str]| choice.statement(["due_on", "at", "id"], false, 0..50, Some((Column::Division, places)));
+    let sorted = |column, names: &[&str]| choice.statement(["due_on", "at", "id"], false, 0..50, Some((column, names, 50)));
     let word = |found: Found| choice.search(store.backend(), &found).unwrap();
     let texts = |text: &str| vec![text.to_owned()];
     for ((sql, args), by) in [
-        (sorted(&places), "(state=? AND division=?)"),
-        (sorted(&places[..1]), "(state=? AND division=?)"),
+        (sorted(Column::Division, &places), "(state=? AND division=?)"),
+        (sorted(Column::Division, &places[..1]), "(state=? AND division=?)"),
+        (sorted(Column::Rule, &["R1", "R2"]), "(state=? AND rule=?)"),
+        (sorted(Column::Rule, &["R1"]), "(state=? AND rule=?)"),
         (word(Found { divisions: texts("2201"), ..Found::default() }), "(state=? AND division=?)"),
         (word(Found { rules: texts("R1"), ..Found::default() }), "(state=? AND rule=?)"),
         (word(Found { severities: texts("low"), ..Found::default() }), "(state=? AND rule=? AND severity=?)"),
