@@ -99,11 +99,12 @@ async fn hand_over(hub: &Hub, row: &Found, bytes: &[u8], cancel: &CancellationTo
     if !publish_records(hub.bus.as_ref(), &hub.store, &hub.keys, messages, cancel).await? {
         return Ok(false);
     }
+    Box::pin(handed_over::keep_ahead(&hub.store, &hub.keys, &events, row.int(4))).await?;
     let mut tx = hub.store.begin().await?;
     let sql = "UPDATE partner_batch SET state = 'handed over', body = '' WHERE id = $1 AND COALESCE(state = 'accepted', FALSE)";
     // Of two processes one counts.
     if tx.execute(sql, &[row.text(0).into()]).await? == 1 {
-        handed_over::keep(&mut tx, &hub.keys, &events).await?;
+        handed_over::add(&mut tx, &row.text(1), &day, (i64::try_from(events.len()).unwrap_or_default(), 0)).await?;
         tx.commit().await?;
         tell_unplaced(hub, &row.text(1), &row.text(2), &events);
     }

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Error, Rows, Tx};
+use crate::{Error, Rows, Store, Tx};
 use base::{clock, config::keys::Keys, envelope::Event};
 
 /// Messages of one statement.
 const PAGE: usize = 512;
+const KEEP: &str = "INSERT INTO unrouted (occurrence, place, at, sealed) \
+                    SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, value ->> 2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
 
 /// Adds records and refused rows to a day of the books.
 pub async fn add(tx: &mut Tx, system: &str, day: &str, (records, refused): (i64, i64)) -> Result<(), Error> {
@@ -25,21 +27,73 @@ pub async fn add(tx: &mut Tx, system: &str, day: &str, (records, refused): (i64,
 /// The store failed.
 pub async fn keep(tx: &mut Tx, keys: &Keys, events: &[Event]) -> Result<(), Error> {
     let now = clock::millis();
-    let mut place = now.saturating_mul(1_000_000);
+    for rows in pages(keys, events, now) {
+        tx.execute(KEEP, &[rows.into(), now.into()]).await?;
+    }
     let mut days: BTreeMap<(&str, &str), i64> = BTreeMap::new();
-    for page in events.chunks(PAGE) {
-        let mut rows = Rows::default();
-        for event in page {
-            place = place.saturating_add(1);
-            rows.push((&event.occurrence, place, keys.seal(&event.to_bytes())));
-            *days.entry((event.system_name(), event.bookdate.as_str())).or_default() += 1;
-        }
-        let sql = "INSERT INTO unrouted (occurrence, place, at, sealed) \
-                   SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, value ->> 2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
-        tx.execute(sql, &[rows.into(), now.into()]).await?;
+    for event in events {
+        *days.entry((event.system_name(), event.bookdate.as_str())).or_default() += 1;
     }
     for ((system, day), records) in days {
         add(tx, system, day, (records, 0)).await?;
     }
     Ok(())
+}
+
+/// Keeps the messages of a file that was taken at `taken`, a page a transaction, for a caller who counts them afterwards with [`add`]:
+/// a file has tens of thousands of rows, and on SQLite hospitals wait for the transaction that runs. Every try gives a row the same place.
+///
+/// # Errors
+/// The store failed.
+pub async fn keep_ahead(store: &Store, keys: &Keys, events: &[Event], taken: i64) -> Result<(), Error> {
+    for rows in pages(keys, events, taken) {
+        store.write(KEEP, &[rows.into(), clock::millis().into()]).await?;
+    }
+    Ok(())
+}
+
+/// The rows of [`KEEP`], sealed when their page is due. Their places follow the time `at`.
+fn pages(keys: &Keys, events: &[Event], at: i64) -> impl Iterator<Item = Rows> {
+    let mut place = at.saturating_mul(1_000_000);
+    events.chunks(PAGE).map(move |page| {
+        let mut rows = Rows::default();
+        for event in page {
+            place = place.saturating_add(1);
+            rows.push((&event.occurrence, place, keys.seal(&event.to_bytes())));
+        }
+        rows
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use base::envelope::{ContentHash, EventId};
+    use serde_json::json;
+
+    use super::*;
+
+    /// All rows of a file were kept in one transaction, for which settlements waited for seconds.
+    #[tokio::test]
+    async fn a_batch_is_kept_page_by_page_and_a_second_try_adds_the_rest_in_order() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let event = |number: i64| {
+            let record = json!({ "number": number });
+            let id = EventId::derive(&"hall".into(), "person", "P1", &ContentHash::of(&record), number);
+            Event::new("hall", id, "person", record)
+        };
+        let events: Vec<Event> = (0..600).map(event).collect();
+        let kept = async || -> Vec<Vec<u8>> {
+            let rows = store.read("SELECT sealed FROM unrouted ORDER BY place", &[]).await.unwrap();
+            rows.iter().map(|row| keys.open(row.str(0)).unwrap()).collect()
+        };
+        let refusal =
+            "CREATE TRIGGER refusal BEFORE INSERT ON unrouted WHEN new.place = 1000600 BEGIN SELECT RAISE(ABORT, 'no'); END";
+        store.write(refusal, &[]).await.unwrap();
+        assert!(keep_ahead(&store, &keys, &events, 1).await.is_err());
+        assert_eq!(kept().await.len(), PAGE);
+        store.write("DROP TRIGGER refusal", &[]).await.unwrap();
+        keep_ahead(&store, &keys, &events, 1).await.unwrap();
+        assert_eq!(kept().await, events.iter().map(Event::to_bytes).collect::<Vec<_>>());
+    }
 }
