@@ -25,12 +25,15 @@ pub async fn forget(store: &Store, now: i64, cancel: &CancellationToken) {
         // By the clock that judges signatures.
         ("api_nonce", "expires_at", clock::machine().unix_timestamp() * 1000),
         ("api_answer", "at", now - ANSWERS),
-        ("partner_file_item", "at", now - REPEATS),
         // Older deliveries that are pushed again the fence recognises by their content.
         ("push_seen", "at", now - REPEATS),
     ] {
         done.push(in_steps(store, &oldest(table, time, ""), &[before.into()], cancel).await);
     }
+    // They keep a delivery in its one file, however long that waits to be put.
+    let put = "NOT EXISTS (SELECT 1 FROM partner_file f WHERE f.name = partner_file_item.name \
+               AND (f.state = 'MADE' OR f.at >= $1)) AND";
+    done.push(in_steps(store, &oldest("partner_file_item", "at", put), &[(now - REPEATS).into()], cancel).await);
     // An open one is ended by who sends it. One that failed may have waited for a month, and its partner is still to read that.
     for (only, kept) in [("state = 'sent' AND", COPIES), ("state IN ('lost', 'refused') AND", 2 * REPEATS)] {
         done.push(in_steps(store, &oldest("partner_resend", "at", only), &[(now - kept).into()], cancel).await);

@@ -142,8 +142,10 @@ impl Folder {
                 continue;
             }
             self.files.put(&format!("{}.REQ", row.text(0)), &bytes).await?;
-            let sql = "UPDATE partner_file SET state = 'PUT', tries = tries + 1 WHERE name = $1 AND state = 'MADE'";
-            self.hub.store.write(sql, &[row.text(0).into()]).await.map_err(|error| error.fault())?;
+            // The days in which its partner may ask for it again begin now, not when the folder went away.
+            let sql = "UPDATE partner_file SET state = 'PUT', tries = tries + 1, \
+                       at = CASE WHEN tries = 0 THEN CAST($2 AS BIGINT) ELSE at END WHERE name = $1 AND state = 'MADE'";
+            self.hub.store.write(sql, &[row.text(0).into(), clock::millis().into()]).await.map_err(|error| error.fault())?;
         }
         Ok(())
     }

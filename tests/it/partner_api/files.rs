@@ -107,6 +107,32 @@ async fn a_file_that_could_not_be_put_does_not_outlive_its_agreement() {
     assert!(matches!(&files[..], [file] if file.contains("220171UD2017070100000001") && !file.contains("480.00")), "{files:?}");
 }
 
+/// After thirty days its deliveries went into a second file, and the first waited for ever. After seven, its bytes went as soon as
+/// it was put, and no `.ERR` brought it again.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_days_of_a_file_begin_when_it_is_put() {
+    let folder = tempfile::tempdir().unwrap();
+    let side = side(Algorithm::Ed25519, &blocked(folder.path())).await;
+    let store = &side.running.hub.store;
+    let found = async |sql: &str| store.read(sql, &[]).await.unwrap().len();
+    let cancel = tokio_util::sync::CancellationToken::new();
+    side.publish("220171UD2017070100000001").await;
+    eventually(Duration::from_secs(30), "the file is made", async || found("SELECT name FROM partner_file").await == 1).await;
+    for table in ["partner_file", "partner_file_item"] {
+        store.write(&format!("UPDATE {table} SET at = at - $1"), &[(31 * clock::DAY_MS).into()]).await.unwrap();
+    }
+    hub::expiry::forget(store, clock::millis(), &cancel).await;
+    std::fs::remove_file(folder.path().join("out")).unwrap();
+    let is_put = async || found("SELECT name FROM partner_file WHERE state = 'PUT'").await == 1;
+    eventually(Duration::from_secs(30), "it is put", is_put).await;
+    for (days, left) in [(0, 1), (31, 0)] {
+        hub::expiry::forget(store, clock::millis() + days * clock::DAY_MS, &cancel).await;
+        assert_eq!(found("SELECT name FROM partner_file WHERE body <> ''").await, left);
+        assert_eq!(found("SELECT name FROM partner_file_item").await, left);
+    }
+    side.running.stop().await;
+}
+
 /// Its deliveries waited for ever, and all behind them.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_file_stops_only_itself() {
