@@ -98,7 +98,8 @@ fn in_one_place(one: &Address, other: &Address, near: bool) -> Option<Level> {
         // Two houses of one street or village are two homes.
         () => (left.door == right.door && !one.inside.differs(other.inside)).then_some(1),
     };
-    if one.also.place == 0 || other.also.place == 0 {
+    // Only second names of one kind can contradict: a village says nothing against an estate.
+    if one.also.place == 0 || other.also.place == 0 || one.has_estate() != other.has_estate() {
         return [meet(one.site, other.site), meet(one.also, other.site), meet(one.site, other.also)].into_iter().flatten().min();
     }
     // Many a village has a 王家屯. The very room shows that an estate is only spelt otherwise.
@@ -412,6 +413,18 @@ mod tests {
             ("榆树市双井村阳光小区3栋501", "榆树市民康路12号阳光小区3栋501", "door"),
             ("榆树市双井村民康路12号", "榆树市双井村民康路12号阳光小区3栋", "door"),
             ("榆树市正阳街道东安委5组", "榆树市培英街道东安委5组", "district"),
+        ]);
+    }
+
+    /// The village of one address was compared with the estate of the other, and one house was two.
+    #[test]
+    fn a_village_says_nothing_against_an_estate() {
+        assert_levels(&[
+            ("榆树市双井村中心街12号", "榆树市双井村中心街12号阳光小区3栋", "door"),
+            ("榆树市双井村中心街12号3栋", "榆树市中心街12号阳光小区3栋", "door"),
+            ("榆树市双井村中心街12号4栋", "榆树市中心街12号阳光小区3栋", "district"),
+            ("榆树市中心街12号海棠小区3栋", "榆树市中心街12号阳光小区3栋", "district"),
+            ("榆树市双井村东屯12号", "榆树市前进村东屯", "district"),
         ]);
     }
 

@@ -80,6 +80,11 @@ impl Address {
         Some(Self { full, site, also, district, city, town, inside })
     }
 
+    /// Whether the second name is an estate behind the house number. A village around a house has no door but that house's.
+    pub fn has_estate(&self) -> bool {
+        self.also.place != 0 && self.inside.is_of_house() && self.also.door != self.site.door
+    }
+
     /// Whether it lies in the county that gave a resident's number out.
     pub fn is_origin_of(&self, number: &Number) -> bool {
         let county = number.text().get(..6).filter(|_| number.form == 0).and_then(division::find);

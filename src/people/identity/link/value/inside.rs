@@ -123,6 +123,11 @@ impl Inside {
         self.marks & WIDE != 0
     }
 
+    /// Whether the words say that the first number is a house's.
+    pub(super) fn is_of_house(self) -> bool {
+        self.of_group == Some(false)
+    }
+
     /// Whether a part that both say is another.
     pub fn differs(self, other: Self) -> bool {
         let (left, right) = (self.counts, other.counts);
