@@ -20,6 +20,7 @@ mod map;
 mod markdown;
 mod monitor;
 mod oidc;
+mod orders;
 mod partners;
 mod password;
 mod payload;
@@ -94,9 +95,9 @@ pub fn routes(hub: Arc<Hub>) -> Router {
         .route("/console/accounts", get(accounts::list).post(accounts::change))
         .route("/console/ledger", get(registers::ledger).post(registers::check))
         .route("/console/adapters", get(plans::adapters))
-        .route("/console/adapters/{slug}", get(plans::adapter))
+        .route("/console/adapters/{slug}", get(plans::adapter).post(orders::of_system))
         .route("/console/partners", get(partners::list))
-        .route("/console/partners/{slug}", get(partners::sheet::one))
+        .route("/console/partners/{slug}", get(partners::sheet::one).post(orders::of_receiver))
         .route("/console/catalogue", get(plans::catalogue))
         .route("/console/doctor", get(doctor::doctor).post(doctor::examine))
         .route("/console/", get(|| async { Redirect::to("/console") }))

@@ -18,6 +18,7 @@ use super::{
     },
     lineage, markdown,
     monitor::name,
+    orders,
 };
 use adapter::spec::{AdapterSpec, SourceKind};
 use base::error::Fault;
@@ -26,6 +27,7 @@ use kit::{
     coverage, docs,
     infer::{self, Drift, Known},
 };
+use store::control::Subject;
 
 /// What is read from the folders once: coverage in percent, fields that are not mapped, known columns, pages of the catalogue.
 #[derive(Clone, Default)]
@@ -92,14 +94,14 @@ async fn systems(console: &Arc<Console>, lang: Lang) -> Result<Page, Fault> {
 /// `GET /console/adapters/{slug}`: how it is, its drift, and the lineage of every field.
 pub(in super::super) async fn adapter(State(console): State<Arc<Console>>, viewer: Viewer, Path(slug): Path<String>) -> Response {
     let page = match console.hub.adapters.iter().find(|spec| spec.slug.as_str() == slug) {
-        Some(spec) => system(&console, viewer.lang, spec).await,
+        Some(spec) => system(&console, &viewer, spec).await,
         None => Err(not_there()),
     };
     show(&viewer, page)
 }
 
-async fn system(console: &Arc<Console>, lang: Lang, spec: &AdapterSpec) -> Result<Page, Fault> {
-    let (texts, slug) = (texts(console).await, spec.slug.as_str());
+async fn system(console: &Arc<Console>, viewer: &Viewer, spec: &AdapterSpec) -> Result<Page, Fault> {
+    let (texts, slug, lang) = (texts(console).await, spec.slug.as_str(), viewer.lang);
     let glance = console.glance().await.map_err(|error| error.fault())?;
     let line = glance.screen.systems.iter().find(|line| line.system == slug).cloned().unwrap_or_default();
     let judged = health::system(lang, spec, &line, glance.turns.get(slug));
@@ -120,6 +122,9 @@ async fn system(console: &Arc<Console>, lang: Lang, spec: &AdapterSpec) -> Resul
             (lang.t("主管处室", "Owner"), names::office(lang, &spec.owner).into()),
         ],
     );
+    let is_read = !matches!(spec.kind, SourceKind::HttpPush);
+    let forms = orders::forms(&console.hub.store, viewer, Subject::Adapter, slug, is_read).await?;
+    page = forms.into_iter().fold(page, Page::with);
     let drifts =
         infer::of_sources(&console.hub.store, &console.hub.adapters, &texts.known).await?.remove(slug).unwrap_or_default();
     let row = |(object, drift): &(String, Drift)| {

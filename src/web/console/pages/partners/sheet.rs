@@ -14,6 +14,7 @@ use crate::{
         Console,
         desk::not_there,
         faults, health, names,
+        pages::orders,
         session::Viewer,
         view::{Cell, Health, Page, moment, show, span, thousands},
         words::Lang,
@@ -28,18 +29,19 @@ use base::{
     },
 };
 use hub::doctor::{Finding, certificates};
+use store::control::Subject;
 
 /// `GET /console/partners/{slug}`
 pub(in crate::console) async fn one(State(console): State<Arc<Console>>, viewer: Viewer, Path(slug): Path<String>) -> Response {
     let page = match console.hub.agreements.partner(&slug) {
-        Some(partner) => sheet(&console, viewer.lang, partner).await,
+        Some(partner) => sheet(&console, &viewer, partner).await,
         None => Err(not_there()),
     };
     show(&viewer, page)
 }
 
-async fn sheet(console: &Console, lang: Lang, partner: &Partner) -> Result<Page, Fault> {
-    let failed = |error: store::Error| error.fault();
+async fn sheet(console: &Console, viewer: &Viewer, partner: &Partner) -> Result<Page, Fault> {
+    let (lang, failed) = (viewer.lang, |error: store::Error| error.fault());
     let glance = console.glance().await.map_err(failed)?;
     let found = keys::of(&console.hub.store, &partner.slug).await.map_err(failed)?;
     let judged = health::receiver(lang, partner, &glance);
@@ -63,6 +65,8 @@ async fn sheet(console: &Console, lang: Lang, partner: &Partner) -> Result<Page,
             (lang.t("最久等待", "Oldest"), queue.map_or_else(|| "–".into(), |line| span(lang, line.oldest_seconds).into())),
         ],
     );
+    let forms = orders::forms(&console.hub.store, viewer, Subject::Partner, &partner.slug, false).await?;
+    page = forms.into_iter().fold(page, Page::with);
     page = quota(console, lang, page, partner).await.map_err(failed)?;
     page = key_table(lang, page, &found);
     page = certificate_table(console, lang, page, partner).await;

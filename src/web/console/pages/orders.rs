@@ -1,0 +1,172 @@
+//! What an operator asks of a system or a receiver: to pause, to go on, to be read at once.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{Path, State},
+    response::Response,
+};
+
+use crate::console::{
+    Console, FORBIDDEN,
+    desk::not_there,
+    form::{Act, foreign},
+    session::Viewer,
+    view::{self, Form, Input, Page, Part, show},
+};
+use base::{config::keys::Keys, error::Fault};
+use hub::role::Right;
+use store::{
+    Store,
+    control::{self, Subject},
+};
+
+/// A system or a receiver serves every division, so only an operator of the province stops it.
+fn allowed(viewer: &Viewer) -> Result<(), Fault> {
+    viewer.need(Right::Replay)?;
+    if viewer.division.is_empty() { Ok(()) } else { Err(Fault::new(FORBIDDEN, "this is the work of an account of the province")) }
+}
+
+fn address(subject: Subject, slug: &str) -> String {
+    format!("/console/{}s/{slug}", subject.as_str())
+}
+
+/// What the viewer may ask for now. `is_read` tells a system that the hub reads from one that sends.
+pub(super) async fn forms(
+    store: &Store,
+    viewer: &Viewer,
+    subject: Subject,
+    slug: &str,
+    is_read: bool,
+) -> Result<Vec<Part>, Fault> {
+    if allowed(viewer).is_err() {
+        return Ok(Vec::new());
+    }
+    let lang = viewer.lang;
+    let form = |label: &str, inputs: Vec<Input>| Form::post(label, address(subject, slug), inputs, label);
+    let with_reason = |deed: &str| vec![Input::hidden("deed", deed), Input::reason(lang)];
+    let (pause, resume) = match subject {
+        Subject::Adapter => (lang.t("暂停接收", "Pause"), lang.t("恢复接收", "Resume")),
+        Subject::Partner => (lang.t("暂停推送", "Pause"), lang.t("恢复推送", "Resume")),
+    };
+    if control::is_paused(store, subject, slug).await.map_err(|error| error.fault())? {
+        return Ok(vec![form(resume, with_reason("resume"))]);
+    }
+    let mut parts = vec![form(pause, with_reason("pause"))];
+    if is_read {
+        parts.push(form(lang.t("立即读取", "Read now"), vec![Input::hidden("deed", "read")]));
+    }
+    Ok(parts)
+}
+
+/// `POST /console/adapters/{slug}`
+pub(super) async fn of_system(State(console): State<Arc<Console>>, Path(slug): Path<String>, act: Act) -> Response {
+    if !console.hub.adapters.iter().any(|spec| spec.slug.as_str() == slug) {
+        return view::fault(&act.viewer, &not_there());
+    }
+    let title = console.system(act.viewer.lang, &slug);
+    answer(&console, &act, Subject::Adapter, &slug, &title).await
+}
+
+/// `POST /console/partners/{slug}`
+pub(super) async fn of_receiver(State(console): State<Arc<Console>>, Path(slug): Path<String>, act: Act) -> Response {
+    if console.hub.agreements.partner(&slug).is_none() {
+        return view::fault(&act.viewer, &not_there());
+    }
+    let title = console.receiver(act.viewer.lang, &slug);
+    answer(&console, &act, Subject::Partner, &slug, &title).await
+}
+
+/// A page of its own: that of the system or receiver is counted every two seconds, and would still show what was before.
+async fn answer(console: &Console, act: &Act, subject: Subject, slug: &str, title: &str) -> Response {
+    let done = obey(&console.hub.store, &console.hub.keys, act, subject, slug).await;
+    let back = Part::Link { text: act.viewer.lang.t("返回", "Back").to_owned(), href: address(subject, slug) };
+    show(&act.viewer, done.map(|text| Page::new(title).note("", text).with(back)))
+}
+
+/// Does what the form asks for; what came of it, in words.
+async fn obey(store: &Store, keys: &Keys, act: &Act, subject: Subject, slug: &str) -> Result<&'static str, Fault> {
+    allowed(&act.viewer)?;
+    let (lang, who, failed) = (act.viewer.lang, act.viewer.name.as_str(), |error: store::Error| error.fault());
+    Ok(match act.fields.get("deed") {
+        "pause" => {
+            let by = (who, act.fields.reason()?);
+            let is_new = Box::pin(control::pause(store, &keys.ledger, subject, slug, by)).await.map_err(failed)?;
+            match (is_new, subject) {
+                (false, _) => lang.t("此前已暂停，本次未作任何操作。", "It was paused already."),
+                (true, Subject::Adapter) => {
+                    lang.t("已暂停，数秒内生效，数据不会丢失。", "Paused within seconds. Nothing is lost.")
+                }
+                (true, Subject::Partner) => lang.t(
+                    "已暂停，数秒内生效。待推送的数据排队等待；核对查询的答复期限照常计算。",
+                    "Paused within seconds. Deliveries wait, and queries of a verification until their time runs out.",
+                ),
+            }
+        }
+        "resume" => {
+            let by = (who, act.fields.reason()?);
+            let was_paused = Box::pin(control::resume(store, &keys.ledger, subject, slug, by)).await.map_err(failed)?;
+            if was_paused {
+                lang.t("已恢复，数秒内生效。", "It goes on within seconds.")
+            } else {
+                lang.t("当前没有暂停，本次未作任何操作。", "It was not paused.")
+            }
+        }
+        "read" if subject == Subject::Adapter => {
+            control::read_now(store, slug).await.map_err(failed)?;
+            lang.t("已通知立即读取；已暂停或未接入的系统不会读取。", "It is read now, unless it is paused or not connected.")
+        }
+        _ => return Err(foreign()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::console::{NO_REASON, Role, form::Fields};
+
+    fn act(role: Role, division: &str, form: &str) -> Act {
+        let nobody = Viewer::nobody(&axum::http::Request::new(()).into_parts().0);
+        let viewer = Viewer { name: "li.wei".to_owned(), role, division: division.to_owned(), ..nobody };
+        Act { viewer, fields: Fields::parse(form.as_bytes()) }
+    }
+
+    async fn offered(store: &Store, viewer: &Viewer) -> Vec<String> {
+        let parts = forms(store, viewer, Subject::Adapter, "funeral", true).await.unwrap();
+        parts.into_iter().filter_map(|part| if let Part::Form(form) = part { Some(form.caption) } else { None }).collect()
+    }
+
+    /// The page showed a pause, and only the command line could begin or end one.
+    #[tokio::test]
+    async fn an_operator_pauses_resumes_and_has_a_system_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let pause = act(Role::Operator, "", "deed=pause&reason=机房搬迁");
+        assert_eq!(offered(&store, &pause.viewer).await, ["暂停接收", "立即读取"]);
+        obey(&store, &keys, &pause, Subject::Adapter, "funeral").await.unwrap();
+        let asked = control::look(&store).await.unwrap();
+        assert_eq!(asked.paused[&(Subject::Adapter, "funeral".to_owned())].who, "li.wei");
+        assert_eq!(offered(&store, &pause.viewer).await, ["恢复接收"]);
+        for form in ["deed=resume&reason=搬迁完毕", "deed=read"] {
+            obey(&store, &keys, &act(Role::Operator, "", form), Subject::Adapter, "funeral").await.unwrap();
+        }
+        let (orders, _watch) = control::Orders::of(&store).await.unwrap();
+        assert!(!orders.is_paused(Subject::Adapter, "funeral") && orders.turn("funeral") > 0);
+    }
+
+    #[tokio::test]
+    async fn a_pause_needs_an_operator_of_the_province_and_a_reason() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        for (role, division, form, code) in [
+            (Role::Reviewer, "", "deed=pause&reason=恢复备份", FORBIDDEN),
+            (Role::Operator, "220104", "deed=pause&reason=恢复备份", FORBIDDEN),
+            (Role::Operator, "", "deed=pause", NO_REASON),
+        ] {
+            let refused = act(role, division, form);
+            assert_eq!(obey(&store, &keys, &refused, Subject::Partner, "finance").await.unwrap_err().code, code);
+            assert_eq!(offered(&store, &refused.viewer).await.is_empty(), code == FORBIDDEN);
+        }
+        assert!(control::look(&store).await.unwrap().paused.is_empty());
+    }
+}
