@@ -39,6 +39,7 @@ fn shown(console: &Console, table: &str, head: &str, text: &str) -> String {
     let dataset = |name: &str| console.dataset(Lang::Zh, name.split('/').next().unwrap_or_default());
     match head {
         "canonical field" => field(console, text),
+        "dataset" if table == "dataset" => with_version(&dataset(text), text),
         "dataset" | "datasets" => each(text, dataset),
         "source" if table == "system" => kind(text).to_owned(),
         "transport" => kind(text).to_owned(),
@@ -50,6 +51,11 @@ fn shown(console: &Console, table: &str, head: &str, text: &str) -> String {
         "translated by" => (if text.is_empty() { "" } else { "按代码表转换" }).to_owned(),
         _ => text.to_owned(),
     }
+}
+
+/// The catalogue has a row for each version of a dataset; `id` is like `funeral-record/v2`.
+fn with_version(name: &str, id: &str) -> String {
+    id.rsplit_once("/v").map_or_else(|| name.to_owned(), |(_, version)| format!("{name}（第 {version} 版）"))
 }
 
 /// How data comes and goes.
@@ -124,6 +130,13 @@ mod tests {
     #[test]
     fn every_transport_has_its_word() {
         assert_eq!(["lake", "webhook", "mailbox", "files"].map(kind), ["大数据平台", "接口推送", "对方领取", "文件"]);
+    }
+
+    /// Three rows were called the same, and two of them had no source.
+    #[test]
+    fn versions_of_a_dataset_are_told_apart() {
+        assert_eq!(with_version("婚姻登记", "marriage-registration/v3"), "婚姻登记（第 3 版）");
+        assert_eq!(with_version("志愿服务", "volunteer-service"), "志愿服务");
     }
 
     /// A field that nothing reads was said to be used, so the Chinese page did not tell which one is lost.
