@@ -760,6 +760,8 @@ class Suite:
         page = self.login("ops")
         self.go(page, "/partners/bank-icbc")
         assert "证件号码（原文）" in page.get_by_role("region", name="共享协议").inner_text()
+        self.go(page, "/alerts?division=220104")
+        assert page.get_by_role("heading", name="按预警类型").count() == 0, "the sums of the province stood under a county's name"
         self.go(page, "")
         assert page.locator("main a[href='/console/reviews']").count() == 0, "an operator may not go there"
         flows = page.get_by_role("region", name="数据接收与共享")

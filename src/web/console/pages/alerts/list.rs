@@ -116,7 +116,8 @@ async fn all(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
             ),
         );
     }
-    if !viewer.division.is_empty() {
+    // The sums are those of the province.
+    if !division.is_empty() {
         return Ok(page);
     }
     let heads = [lang.t("预警", "rule"), lang.t("状态", "state"), lang.t("数量", "alerts"), lang.t("金额（元）", "yuan")];
