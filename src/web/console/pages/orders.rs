@@ -31,6 +31,13 @@ fn address(subject: Subject, slug: &str) -> String {
     format!("/console/{}s/{slug}", subject.as_str())
 }
 
+/// Whether the last turn of a system failed, or it was left out. A turn that is asked for ends the wait after a refused login, so each
+/// click would be one more try with a wrong password. By the store, as another process may read it; the glance is seconds old.
+async fn is_failing(store: &Store, slug: &str) -> Result<bool, Fault> {
+    let sql = "SELECT system FROM source_turn WHERE system = $1 AND reason <> ''";
+    Ok(!store.read(sql, &[slug.into()]).await.map_err(|error| error.fault())?.is_empty())
+}
+
 /// What the viewer may ask for now. `is_read` tells a system that the hub reads from one that sends.
 pub(super) async fn forms(
     store: &Store,
@@ -52,8 +59,9 @@ pub(super) async fn forms(
     if control::is_paused(store, subject, slug).await.map_err(|error| error.fault())? {
         return Ok(vec![form(resume, with_reason("resume"))]);
     }
+    let may_read = is_read && !is_failing(store, slug).await?;
     let mut parts = vec![form(pause, with_reason("pause"))];
-    if is_read {
+    if may_read {
         parts.push(form(lang.t("立即读取", "Read now"), vec![Input::hidden("deed", "read")]));
     }
     Ok(parts)
@@ -113,6 +121,13 @@ async fn obey(store: &Store, keys: &Keys, act: &Act, subject: Subject, slug: &st
             }
         }
         "read" if subject == Subject::Adapter => {
+            if is_failing(store, slug).await? {
+                return Ok(lang.t(
+                    "该系统上次读取失败或尚未接入，为免来源账号被锁定，本次未作任何操作。读取失败的系统会自动重试。",
+                    "Nothing was done, so as not to have an account locked: its last turn failed, or it is not connected. \
+                     One that fails is tried again by itself.",
+                ));
+            }
             control::read_now(store, slug).await.map_err(failed)?;
             lang.t("已通知立即读取；已暂停或未接入的系统不会读取。", "It is read now, unless it is paused or not connected.")
         }
@@ -152,6 +167,22 @@ mod tests {
         }
         let (orders, _watch) = control::Orders::of(&store).await.unwrap();
         assert!(!orders.is_paused(Subject::Adapter, "funeral") && orders.turn("funeral") > 0);
+    }
+
+    /// Each click ended the wait after a refused login, and a few of them had the account of the source locked.
+    #[tokio::test]
+    async fn a_system_that_fails_is_not_read_at_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let read = act(Role::Operator, "", "deed=read");
+        store.write("INSERT INTO source_turn (system, at, since, reason) VALUES ('funeral', 1, 1, '')", &[]).await.unwrap();
+        for (reason, is_asked) in [("hh: CH-2078", false), ("", true)] {
+            store.write("UPDATE source_turn SET reason = $1", &[reason.into()]).await.unwrap();
+            assert_eq!(offered(&store, &read.viewer).await.iter().any(|form| form == "立即读取"), is_asked);
+            obey(&store, &keys, &read, Subject::Adapter, "funeral").await.unwrap();
+            let (orders, _watch) = control::Orders::of(&store).await.unwrap();
+            assert_eq!(orders.turn("funeral") > 0, is_asked, "{reason}");
+        }
     }
 
     #[tokio::test]
