@@ -38,6 +38,8 @@ pub(super) async fn run(global: &Global, format: output::Format) -> anyhow::Resu
                 // No faults: who checks files away from the hub has stand-ins for its secrets.
                 warnings.extend(doctor::misspelt(&config).iter().map(ToString::to_string));
                 warnings.extend(doctor::misleading(&config).iter().map(ToString::to_string));
+                let moot = doctor::moot(&config, &plans.adapters, plans.agreements.partners());
+                warnings.extend(moot.iter().map(ToString::to_string));
                 let rules = rule::load(&config.paths.rules).unwrap_or_default();
                 warnings.extend(rules.iter().filter_map(rule::Rule::unknown_amount).map(|fault| fault.to_string()));
                 let mut doors = doors(&plans);

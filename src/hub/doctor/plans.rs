@@ -6,8 +6,9 @@ use std::{path::Path, sync::Arc};
 use time::Date;
 
 use super::{
-    Category::{Adapters, Agreements, Schemas},
+    Category::{Adapters, Agreements, Configuration, Schemas},
     Finding, Status,
+    moot::moot,
     unmet::{NEVER_MET, unmet},
     withheld::withheld,
 };
@@ -63,6 +64,8 @@ pub(super) fn read(config: &Config, file: Option<&Path>) -> Plans {
         plans.findings.extend(wrong.map(|fault| Finding::fault(Adapters, &fault)));
         partners(config, &registry, &mut plans);
     }
+    let without_effect = moot(config, &plans.adapters, &plans.partners);
+    plans.findings.extend(without_effect.iter().map(|fault| Finding::doubt(Configuration, fault)));
     plans
 }
 

@@ -1,0 +1,212 @@
+//! Settings that another setting leaves without effect, where whoever wrote them believes something false about where records
+//! go or what guards them. No faults: hubs run with such files. What fails in plain sight, or only tunes, is not told.
+
+use std::sync::Arc;
+
+use crate::exchange::is_folder;
+use adapter::{source::secrets, spec::AdapterSpec};
+use base::{
+    config::{BusKind, Config},
+    error::{Code, Fault},
+    govern::{
+        agreement::When,
+        partner::{Partner, QueryEndpoint, Transport},
+    },
+};
+
+/// A setting has no effect because of another.
+pub const NO_EFFECT: Code = Code::new(8267);
+
+/// A warning for each such setting of the hub, its adapters and its partners. No value is quoted: it may hold a password.
+pub fn moot(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Vec<Fault> {
+    let mut found = of_hub(config);
+    found.extend(adapters.iter().filter_map(|spec| of_adapter(config, spec)));
+    for partner in partners {
+        found.extend(of_partner(partner).into_iter().map(|fault| fault.in_file(format!("{}.toml", partner.slug))));
+    }
+    found
+}
+
+fn told(what: &str, why: &str, hint: &str) -> Fault {
+    Fault::new(NO_EFFECT, format!("{what} has no effect: {why}")).hint(format!("{hint}, or take it out"))
+}
+
+/// Of rules that say whether they apply, the setting, what holds instead, and the cure.
+fn that_apply(rules: &[(bool, &str, &str, &str)]) -> Vec<Fault> {
+    rules.iter().filter(|(applies, ..)| *applies).map(|(_, what, why, hint)| told(what, why, hint)).collect()
+}
+
+fn of_hub(config: &Config) -> Vec<Fault> {
+    let (bus, tls, retention) = (&config.bus, &config.tls, &config.retention);
+    let is_embedded = bus.kind == BusKind::Embedded;
+    // Not `partners_only`: the pods of the chart share one file, and those of one role alone have the address.
+    let has_files = [&tls.certificate, &tls.key, &tls.client_ca].iter().any(|file| !file.as_os_str().is_empty());
+    let mut found = that_apply(&[
+        (is_embedded && !bus.url.is_empty(), "`bus.url`", "the hub runs on the embedded bus", "set `bus.kind` to `rabbitmq`"),
+        (has_files && tls.listen.is_empty(), "`[tls]`", "the hub speaks plain HTTP only", "set `tls.listen`"),
+        (
+            retention.receipts.is_some() && retention.ledger.is_none(),
+            "`retention.receipts`",
+            "receipts stay until the ledger goes to the archive, which it never does",
+            "set `retention.ledger`",
+        ),
+    ]);
+    found.extend(unchecked("`bus.url`", &bus.url).filter(|_| !is_embedded));
+    found.extend(unchecked("`store.url`", &config.store.url));
+    found
+}
+
+/// The other options of a source are refused where they are of no use, or the source does not let the hub in.
+fn of_adapter(config: &Config, spec: &AdapterSpec) -> Option<Fault> {
+    let mut source = spec.source.clone();
+    source.retain(|name, _| name == "url");
+    let source = secrets::resolve(&source, &config.env).ok()?;
+    let fault = unchecked("`url`", source.get("url")?.as_str()?)?;
+    Some(fault.in_file(spec.dir.join("adapter.toml").display().to_string()))
+}
+
+/// A certificate file in an address that does not use it. Unlike `psql`, the client checks no server under `sslmode=require`.
+fn unchecked(setting: &str, url: &str) -> Option<Fault> {
+    // By hand: an address with several servers is no URL.
+    let (scheme, parameters) = (url.split_once("://")?.0, url.split_once('?')?.1);
+    let value = |names: &[&str]| {
+        let (_, found) = parameters.rsplit('&').filter_map(|pair| pair.split_once('=')).find(|(name, _)| names.contains(name))?;
+        Some(found.to_lowercase())
+    };
+    let mode = value(&["sslmode", "ssl-mode"]);
+    let (mode, cure) = match scheme {
+        "amqp" => {
+            let why = "password and records travel without TLS";
+            let fault = told(&format!("a certificate file in {setting}"), why, "write `amqps://` and its port");
+            return value(&["cacertfile", "certfile"]).map(|_| fault);
+        }
+        "postgres" | "postgresql" => (mode.or_else(|| std::env::var("PGSSLMODE").ok()), "set `sslmode=verify-full`"),
+        "mysql" | "mariadb" => (mode, "set `ssl-mode=VERIFY_IDENTITY`"),
+        _ => return None,
+    };
+    let names_authority = value(&["sslrootcert", "ssl-root-cert", "ssl-ca", "sslca"]).is_some();
+    let is_checked = mode.is_some_and(|mode| mode.starts_with("verify"));
+    let why = "the certificate of the server is not checked";
+    (names_authority && !is_checked).then(|| told(&format!("the authority in {setting}"), why, cure))
+}
+
+fn of_partner(partner: &Partner) -> Vec<Fault> {
+    let query = partner.query.as_ref().filter(|query| !query.url.is_empty());
+    let is_off_sftp = |endpoint: &QueryEndpoint| endpoint.sftp.is_some() && !endpoint.url.starts_with("sftp:");
+    let files_are_off_sftp = matches!(&partner.transport, Transport::Files(files) if is_off_sftp(&files.folder));
+    let has_own = partner.agreements.iter().any(|agreement| agreement.own.is_some());
+    let mut found = that_apply(&[
+        (
+            !partner.codes.is_empty() && !has_own && partner.may.is_empty(),
+            "`codes`",
+            "the partner gets records whatever their code",
+            "name the field with the code as `own` in its agreements",
+        ),
+        (
+            partner.persons_per_day.is_some() && !partner.may("settlement"),
+            "`persons_per_day`",
+            "it limits the calls of settlement only",
+            "limit questions by `questions_per_day` of the agreement",
+        ),
+        (query.is_some() && partner.answers.is_none(), "`[query]`", "no verification asks this partner", "add `[provider]`"),
+        (
+            query.is_some_and(|query| query.public_key.is_some() && !is_folder(query)),
+            "`public_key` of `[query]`",
+            "it is for files, and the answer to a call is taken without a signature",
+            "name a folder as `url`",
+        ),
+        (query.is_some_and(is_off_sftp), "`host_key` of `[query]`", "`url` is no SFTP folder", "write `sftp://`"),
+        (files_are_off_sftp, "`host_key` of `[transport]`", "files go into a folder of this machine", "write `sftp://`"),
+    ]);
+    for agreement in partner.agreements.iter().filter(|agreement| agreement.authorisation && agreement.when == When::Recorded) {
+        let what = format!("`authorisation` of agreement `{}`", agreement.id);
+        found.push(told(&what, "its records go out whether or not the person has signed", "set `when` to `requested`"));
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, path::Path, time::Duration};
+
+    use super::*;
+    use base::govern::{Agreements, keys::GovernKeys};
+
+    fn settings(found: &[Fault]) -> Vec<&str> {
+        found.iter().map(|fault| fault.message.split_once(" has no effect").unwrap().0).collect()
+    }
+
+    /// Who had named a broker and a certificate ran on the embedded bus and without TLS, and `check` said "good".
+    #[test]
+    fn settings_of_the_hub_are_told_until_their_switch_is_on() {
+        let mut config = Config::load(None, None).unwrap();
+        config.tls.partners_only = true;
+        assert!(of_hub(&config).is_empty());
+        config.bus.url = "amqp://u:geheim@a/v".to_owned();
+        config.tls.client_ca = "partners.pem".into();
+        config.retention.receipts = Some(Duration::from_secs(86_400));
+        let found = moot(&config, &[], &[]);
+        assert_eq!(settings(&found), ["`bus.url`", "`[tls]`", "`retention.receipts`"]);
+        assert!(!format!("{found:?}").contains("geheim"));
+        config.bus.kind = BusKind::Rabbitmq;
+        config.tls.listen = "127.0.0.1:8443".to_owned();
+        config.retention.ledger = config.retention.receipts;
+        assert!(of_hub(&config).is_empty());
+    }
+
+    #[test]
+    fn an_authority_that_checks_nothing_is_told() {
+        for (url, is_told) in [
+            ("amqp://u:geheim@a:5672,b:5672/v?heartbeat=5&cacertfile=/ca.pem", true),
+            ("amqps://u:geheim@a/v?cacertfile=/ca.pem", false),
+            ("amqp://u:geheim@a/v?heartbeat=5", false),
+            ("postgres://u:geheim@a,b/hub?sslmode=require&sslrootcert=/ca.pem", true),
+            ("postgres://u:geheim@a/hub?sslmode=verify-full&sslrootcert=/ca.pem", false),
+            ("postgres://u:geheim@a/hub?sslmode=require", false),
+            ("mysql://u:geheim@a/b?ssl-ca=/ca.pem", true),
+            ("mysql://u:geheim@a/b?ssl-mode=VERIFY_IDENTITY&ssl-ca=/ca.pem", false),
+            ("sqlite:///hub.db?mode=rw", false),
+        ] {
+            let found = unchecked("`url`", url);
+            assert!(found.is_some() == is_told && !format!("{found:?}").contains("geheim"), "{url}: {found:?}");
+        }
+    }
+
+    #[test]
+    fn the_address_of_a_source_is_judged_with_its_variable() {
+        let mut config = Config::load(None, None).unwrap();
+        let mut spec = AdapterSpec::load(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/funeral")).unwrap();
+        spec.source.insert("url".to_owned(), "${MOOT_URL}".into());
+        assert!(of_adapter(&config, &spec).is_none());
+        config.env.insert("MOOT_URL".to_owned(), "mysql://u@a/b?ssl-ca=/ca.pem".to_owned());
+        assert_eq!(settings(&moot(&config, &[Arc::new(spec)], &[])), ["the authority in `url`"]);
+    }
+
+    /// With `authorisation = true` every record went out, signed for or not.
+    #[test]
+    fn settings_of_a_partner_that_guard_nothing_are_told() {
+        let (dir, mailbox) = (tempfile::tempdir().unwrap(), "kind = 'mailbox'");
+        let folder = |url: &str| format!("kind = 'file'\nurl = '{url}'\nkey_file = 'k'\nhost_key = 'h'");
+        let (disk, server) = (folder("file:///out"), folder("sftp://u@a/out"));
+        let called = "[query]\nurl = 'https://a/q'\npublic_key = 'p'\nkey_file = 'k'\nhost_key = 'h'";
+        for (top, transport, terms, expected) in [
+            ("", mailbox, "authorisation = true", vec!["`authorisation` of agreement `a`"]),
+            ("", mailbox, "authorisation = true\nwhen = 'requested'", vec![]),
+            ("codes = ['1']\npersons_per_day = 5", mailbox, "", vec!["`codes`", "`persons_per_day`"]),
+            ("codes = ['1']\npersons_per_day = 5\nmay = ['settlement']", mailbox, "", vec![]),
+            ("codes = ['1']", mailbox, "own = 'name'", vec![]),
+            (called, mailbox, "", vec!["`[query]`", "`public_key` of `[query]`", "`host_key` of `[query]`"]),
+            ("", disk.as_str(), "", vec!["`host_key` of `[transport]`"]),
+            ("", server.as_str(), "", vec![]),
+        ] {
+            let text = format!(
+                "slug = 'bank'\nname = 'Bank'\n{top}\n[transport]\n{transport}\n[[agreement]]\nid = 'a'\ndataset = 'person'\n\
+                 purpose = 'p'\nlegal_basis = 'law'\nvalid_from = '2017-01-01'\nvalid_to = '2017-12-31'\ndivisions = ['22']\n\
+                 {terms}\n[agreement.fields]\nname = 'plain'\n"
+            );
+            fs::write(dir.path().join("bank.toml"), &text).unwrap();
+            let read = Agreements::load(dir.path(), &GovernKeys::new([1; 32])).unwrap();
+            assert_eq!(settings(&of_partner(&read.partners()[0])), expected, "{text}");
+        }
+    }
+}
