@@ -28,7 +28,7 @@ pub fn moot(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]
 }
 
 fn told(what: &str, why: &str, hint: &str) -> Fault {
-    Fault::new(NO_EFFECT, format!("{what} has no effect: {why}")).hint(format!("{hint}, or take it out"))
+    Fault::new(NO_EFFECT, format!("{what} has no effect: {why}")).hint(format!("{hint}, or take out what has no effect"))
 }
 
 /// Of rules that say whether they apply, the setting, what holds instead, and the cure.
@@ -47,7 +47,7 @@ fn of_hub(config: &Config) -> Vec<Fault> {
         (
             retention.receipts.is_some() && retention.ledger.is_none(),
             "`retention.receipts`",
-            "receipts stay until the ledger goes to the archive, which it never does",
+            "no further rows of the ledger go to the archive, so their receipts stay",
             "set `retention.ledger`",
         ),
     ]);
@@ -71,7 +71,7 @@ fn unchecked(setting: &str, url: &str) -> Option<Fault> {
     let (scheme, parameters) = (url.split_once("://")?.0, url.split_once('?')?.1);
     let value = |names: &[&str]| {
         let (_, found) = parameters.rsplit('&').filter_map(|pair| pair.split_once('=')).find(|(name, _)| names.contains(name))?;
-        Some(found.to_lowercase())
+        Some(found.to_owned())
     };
     let mode = value(&["sslmode", "ssl-mode"]);
     let (mode, cure) = match scheme {
@@ -85,7 +85,7 @@ fn unchecked(setting: &str, url: &str) -> Option<Fault> {
         _ => return None,
     };
     let names_authority = value(&["sslrootcert", "ssl-root-cert", "ssl-ca", "sslca"]).is_some();
-    let is_checked = mode.is_some_and(|mode| mode.starts_with("verify"));
+    let is_checked = mode.is_some_and(|mode| mode.to_lowercase().starts_with("verify"));
     let why = "the certificate of the server is not checked";
     (names_authority && !is_checked).then(|| told(&format!("the authority in {setting}"), why, cure))
 }
@@ -99,7 +99,7 @@ fn of_partner(partner: &Partner) -> Vec<Fault> {
         (
             !partner.codes.is_empty() && !has_own && partner.may.is_empty(),
             "`codes`",
-            "the partner gets records whatever their code",
+            "no agreement holds a record back by them",
             "name the field with the code as `own` in its agreements",
         ),
         (
@@ -120,7 +120,11 @@ fn of_partner(partner: &Partner) -> Vec<Fault> {
     ]);
     for agreement in partner.agreements.iter().filter(|agreement| agreement.authorisation && agreement.when == When::Recorded) {
         let what = format!("`authorisation` of agreement `{}`", agreement.id);
-        found.push(told(&what, "its records go out whether or not the person has signed", "set `when` to `requested`"));
+        found.push(told(
+            &what,
+            "its records go out whether or not the person has signed",
+            "set `when` to `requested`, which ends its deliveries",
+        ));
     }
     found
 }
