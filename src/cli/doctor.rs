@@ -18,7 +18,8 @@ pub(super) struct Args {
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let mut findings = doctor::examine(global.config.as_deref(), global.data.as_deref(), args.pre).await;
-    if !args.pre {
+    // A store that is away would be waited for once more.
+    if !args.pre && !findings.iter().any(|finding| finding.code == doctor::STORE_AWAY) {
         findings.extend(drifts(global).await);
     }
     if args.format.is_json() {

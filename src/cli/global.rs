@@ -1,6 +1,6 @@
 //! The options of every command, and what commands open by them: configuration, store, keys and desk.
 
-use std::path::PathBuf;
+use std::{io::IsTerminal, path::PathBuf, time::Duration};
 
 use super::output;
 use base::{
@@ -10,6 +10,9 @@ use base::{
 use hub::person_index;
 use people::desk::Desk;
 use store::Store;
+
+/// How long a command waits for the store without a word.
+const QUIET: Duration = Duration::from_secs(3);
 
 /// Options of every command.
 #[derive(clap::Args, Clone)]
@@ -47,8 +50,25 @@ impl Global {
             return Err(fault.into());
         }
         let archive = hub::retention::archive(&config)?;
-        let store = Store::open_with(&url, config.store.connections).await.map_err(|error| error.fault())?.with_archive(archive);
+        let opening = Box::pin(Store::open_with(&url, config.store.connections));
+        let store = telling_if_slow(opening, QUIET, say_waiting).await.map_err(|error| error.fault())?.with_archive(archive);
         Ok((config, store))
+    }
+}
+
+/// Work that takes longer than `quiet` is told of, and goes on: a server that restarts or is slow is worth waiting for.
+async fn telling_if_slow<T>(mut work: impl Future<Output = T> + Unpin, quiet: Duration, tell: impl FnOnce()) -> T {
+    if let Ok(done) = tokio::time::timeout(quiet, &mut work).await {
+        return done;
+    }
+    tell();
+    work.await
+}
+
+/// To a person only: scripts read faults there.
+fn say_waiting() {
+    if std::io::stderr().is_terminal() {
+        eprintln!("waiting for the store; `civilhub doctor` tells whether it can be reached");
     }
 }
 
@@ -68,5 +88,21 @@ impl Global {
         let index = person_index(&config, &store, &keys)?;
         index.check_keys().await.map_err(|error| error.fault())?;
         Ok(Desk { store, index, keys })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// With the database away, `books` and `top` were silent for 30 s.
+    #[tokio::test]
+    async fn slow_work_is_told_of_and_not_given_up() {
+        let (answer, answered) = tokio::sync::oneshot::channel();
+        let late = telling_if_slow(answered, Duration::from_millis(1), move || answer.send(7).unwrap());
+        assert_eq!(late.await, Ok(7));
+        let mut is_told = false;
+        telling_if_slow(std::future::ready(()), QUIET, || is_told = true).await;
+        assert!(!is_told);
     }
 }

@@ -45,6 +45,7 @@ use base::{clock, config::Config, domain::workday, error::Code};
 
 pub use advice::{title, what_to_do};
 pub use clocks::Reading;
+pub use database::UNREACHABLE as STORE_AWAY;
 pub use finding::{Category, Finding, IN_ORDER, Status};
 pub use folders::of_lake;
 pub use history::has_run;
