@@ -1,4 +1,4 @@
-//! `civilhub disaster list|view|reports|ledger|check|return|report|merge|figures`
+//! `civilhub disaster list|view|reports|ledger|check|return|report|merge|separate|figures`
 
 mod look;
 
@@ -75,6 +75,14 @@ enum Command {
         #[arg(long)]
         reason: String,
     },
+    /// Take a merge back: the reports of the event count for itself again.
+    Separate {
+        /// Number of the event that was merged into another.
+        event: String,
+        /// Why they are two; it is kept.
+        #[arg(long)]
+        reason: String,
+    },
     /// Keep figures that other agencies published, each with its source and time.
     Figures {
         /// Number of the event; without it made of the file's hazard, day and first division.
@@ -128,6 +136,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
                 );
             }
             output::say!("the reports of the first event count for the second");
+        }
+        Command::Separate { event, reason } => {
+            let into = act::separate(&store, &event, &reason).await?;
+            output::say!("the reports of the event no longer count for {into}");
         }
         Command::Figures { event, input } => keep(&store, event.as_deref(), &input).await?,
     }

@@ -1,4 +1,4 @@
-//! What offices do with a report: check it, return it, report it to the ministry; and that two events are one.
+//! What offices do with a report: check it, return it, report it to the ministry; and that two events are one, or not.
 
 use serde_json::json;
 
@@ -186,7 +186,8 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str) -> Resul
     let (reports, chained, own) = rows.first().map_or((0, 0, 0), |row| (row.int(0), row.int(1), row.int(2)));
     if reports == 0 || from == into || chained > 0 {
         let fault = Fault::new(NO_EVENT, "these two events cannot be merged");
-        return Err(fault.expected("two events, the first with reports, neither of them merged the other way before"));
+        let fault = fault.expected("two events, the first with reports, neither of them merged the other way before");
+        return Err(fault.hint("`civilhub disaster separate` takes a merge back"));
     }
     let sql = "INSERT INTO disaster_merge (event_no, into_event, reason, at) VALUES ($1, $2, $3, $4) \
                ON CONFLICT (event_no) DO UPDATE SET into_event = excluded.into_event, reason = excluded.reason, at = excluded.at";
@@ -194,4 +195,32 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str) -> Resul
     tx.execute(sql, &args).await.map_err(|error| error.fault())?;
     tx.commit().await.map_err(|error| error.fault())?;
     Ok(own > 0)
+}
+
+/// Takes back the merge of an event: its reports count for itself again. Nothing was summed in the store, so nothing else changes.
+/// Answers the event for which they counted.
+///
+/// # Errors
+/// No reason, the event is not merged into another, or the store fails.
+pub async fn separate(store: &Store, event_no: &str, reason: &str) -> Result<String, Fault> {
+    if reason.trim().is_empty() {
+        return Err(Fault::new(NO_REASON, "a merge is taken back with a reason only").hint("say with --reason why they are two"));
+    }
+    let mut tx = store.begin().await.map_err(|error| error.fault())?;
+    tx.take_turn("disaster merge").await.map_err(|error| error.fault())?;
+    let sql = "SELECT into_event FROM disaster_merge WHERE event_no = $1";
+    let rows = tx.read(sql, &[event_no.into()]).await.map_err(|error| error.fault())?;
+    let into = rows.first().map(|row| row.text(0)).ok_or_else(|| {
+        Fault::new(NO_EVENT, "this event is not merged into another").hint("`civilhub disaster list` shows which are")
+    })?;
+    // The journal keeps both decisions, under the number of the event: they explain the sums that were told in between.
+    let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) \
+               SELECT event_no, 0, 'merge', '', into_event || ' ' || reason, at, 0 FROM disaster_merge WHERE event_no = $1";
+    tx.execute(sql, &[event_no.into()]).await.map_err(|error| error.fault())?;
+    let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) VALUES ($1, 0, 'separate', '', $2, $3, 0)";
+    let args = [event_no.into(), super::reason::kept(reason).into(), clock::millis().into()];
+    tx.execute(sql, &args).await.map_err(|error| error.fault())?;
+    tx.execute("DELETE FROM disaster_merge WHERE event_no = $1", &[event_no.into()]).await.map_err(|error| error.fault())?;
+    tx.commit().await.map_err(|error| error.fault())?;
+    Ok(into)
 }

@@ -87,6 +87,31 @@ async fn a_report_under_a_number_that_was_merged_away_is_not_passed_without_a_re
     assert_eq!(act::take(&store, "a", &step).await.unwrap_err().code, crate::disaster::OPEN_QUESTIONS);
 }
 
+/// The dead of one disaster took the place of those of another for good, and a merge in the wrong direction stayed.
+#[tokio::test]
+async fn a_wrong_merge_is_taken_back() {
+    use crate::disaster::{NO_EVENT, NO_REASON, counts_for, load, view::roll_up};
+    let folder = tempfile::tempdir().unwrap();
+    let store = Store::scratch(folder.path()).await.unwrap();
+    let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
+               revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
+               VALUES ($1, $1, $2, 1, 'INITIAL', '010200', 0, $3, $3, 1, 'ENTERED', $4, '', 0, 0, 0, 0, 0, '')";
+    for (event, as_of, stated) in [("b", 1_i64, r#"{"A03": 12}"#), ("a", 2, r#"{"A03": 3}"#)] {
+        store.write(sql, &[event.into(), TOWN.into(), as_of.into(), stated.into()]).await.unwrap();
+    }
+    let dead = |reports: &[Report]| roll_up("b", reports, "220000000000", 3).totals["A03"].as_i64();
+    act::merge(&store, "a", "b", "one flood").await.unwrap();
+    assert_eq!(dead(&load(&store, "b", "").await.unwrap()), Some(3));
+    assert_eq!(act::separate(&store, "a", " ").await.unwrap_err().code, NO_REASON);
+    assert_eq!(act::separate(&store, "b", "two").await.unwrap_err().code, NO_EVENT);
+    assert_eq!(act::separate(&store, "a", "two").await.unwrap(), "b");
+    assert_eq!(dead(&load(&store, "b", "").await.unwrap()), Some(12));
+    assert_eq!(counts_for(&store, "a").await.unwrap(), "a");
+    let journal = store.read("SELECT act || ': ' || reason FROM disaster_act ORDER BY act", &[]).await.unwrap();
+    assert_eq!(journal.iter().map(|row| row.str(0)).collect::<Vec<_>>(), ["merge: b one flood", "separate: two"]);
+    assert!(act::merge(&store, "b", "a", "the other way").await.unwrap());
+}
+
 /// Its daily report of 9:30 was late, and its figures were stale from 9:00 on.
 #[test]
 fn what_a_prefecture_typed_goes_by_its_own_clock() {
