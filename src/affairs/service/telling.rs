@@ -104,8 +104,13 @@ fn said(matter: &Matter, op: &str, record: Value) -> Said {
 fn whole(work: &Work<'_>, matter: &Matter) -> Result<Value, Error> {
     let mut record = Map::new();
     for request in work.requests_of(&matter.id) {
-        let said = serde_json::from_slice::<Map<_, _>>(&store::sealed::open(&work.desk.keys, &request.record)?);
-        for (name, value) in said.unwrap_or_default() {
+        let said = serde_json::from_slice::<Map<String, Value>>(&store::sealed::open(&work.desk.keys, &request.record)?);
+        let mut said = said.unwrap_or_default();
+        // The record has the key of its day: since a merge that is retired, since a split it may be a namesake's.
+        if !said.is_empty() && !request.person.is_empty() {
+            said.insert("applicant_key".to_owned(), json!(request.person));
+        }
+        for (name, value) in said {
             record.entry(name).or_insert(value);
         }
     }

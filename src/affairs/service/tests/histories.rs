@@ -1,7 +1,7 @@
 //! The history of one platform is read after what another one has said since.
 
 use super::{
-    courses::{look, note_all, version},
+    courses::{last_told, look, note_all, version},
     desk,
 };
 use crate::service::{list, matter::Matter};
@@ -57,5 +57,21 @@ async fn a_number_of_two_systems_is_told_apart_by_the_system() {
     for (name, person) in [("community-platform/SQ1", "p1"), ("assist-hall/SQ1", "p2"), ("SQ2", "p3")] {
         assert_eq!(list::meant(&desk.store, name).await.unwrap().person, person, "{name}");
         assert!(list::one(&desk.store, name).await.is_err(), "a partner finds nothing by {name}");
+    }
+}
+
+/// The matter was sent again because its applicant had changed, with the key of the namesake.
+#[tokio::test]
+async fn a_department_gets_the_key_that_the_applicant_has_today() {
+    let merge = "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('p1', 'p2', '', '', 0)";
+    for change in ["UPDATE service_request SET person = 'p2'", merge] {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = desk(dir.path()).await;
+        look(&desk, &[("ACCEPTED", 3)]).await;
+        for sql in [change, "UPDATE service_request SET news = 1"] {
+            desk.store.write(sql, &[]).await.unwrap();
+        }
+        let matter = look(&desk, &[]).await;
+        assert_eq!(last_told(&desk, "dept-hrss", &matter.id).await.data.record["applicant_key"], "p2", "{change}");
     }
 }
