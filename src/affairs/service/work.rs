@@ -35,6 +35,8 @@ pub(super) struct Work<'a> {
     pub touched: BTreeSet<String>,
     /// Those that came into another matter: their platforms hear how far it is.
     pub brought: BTreeSet<String>,
+    /// Those whose record was given up, and is there again.
+    pub recalled: BTreeSet<String>,
     /// A step came without its time: the work may have ended long before it was told.
     pub is_undated: bool,
 }
@@ -72,8 +74,8 @@ impl<'a> Work<'a> {
         let heard = fresh.iter().map(|one| (one.object_id.clone(), one.matter.clone())).collect();
         requests.extend(fresh.into_iter().map(|one| (one.object_id.clone(), one)));
         let matters: BTreeMap<String, Matter> = matters.into_iter().map(|one| (one.id.clone(), one)).collect();
-        let (touched, brought) = Default::default();
-        Ok(Self { desk, before: matters.clone(), matters, requests, heard, touched, brought, is_undated: false })
+        let (touched, brought, recalled) = Default::default();
+        Ok(Self { desk, before: matters.clone(), matters, requests, heard, touched, brought, recalled, is_undated: false })
     }
 
     /// The requests of one matter, the oldest first.

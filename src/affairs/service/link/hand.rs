@@ -10,7 +10,7 @@ use crate::service::{
     work::Work,
 };
 use base::{clock, error::Fault};
-use store::Error;
+use store::{Error, latest};
 
 /// The request of this number, `SYSTEM/NUMBER` where several systems have it.
 async fn request_of(desk: &Desk, name: &str) -> Result<Request, Fault> {
@@ -74,6 +74,19 @@ pub async fn hand_over(desk: &Desk, number: &str, into: &str, by: &str, reason: 
     Err(busy())
 }
 
+/// What names the applicant is given up when a matter is over, and the department of the new one needs it. It is taken from the
+/// latest version of the request, if that has a name.
+async fn recall(work: &mut Work<'_>, id: &str) -> Result<(), Error> {
+    let desk = work.desk;
+    let Some(request) = work.requests.get_mut(id).filter(|one| one.record.is_empty()) else { return Ok(()) };
+    let last = latest::readable(&desk.store, &desk.keys, std::slice::from_ref(&request.object_id)).await?.pop();
+    if let Some(event) = last.filter(|event| event.data.record["applicant_name"].is_string()) {
+        request.record = desk.keys.seal(event.data.record.to_string().as_bytes());
+        work.recalled.insert(id.to_owned());
+    }
+    Ok(())
+}
+
 /// Takes a request out of a matter that is not its own, into one of its own. Answers that one.
 ///
 /// # Errors
@@ -88,6 +101,7 @@ pub async fn separate(desk: &Desk, number: &str, by: &str, reason: &str) -> Resu
             let fault = Fault::new(NO_LINK, "the request is the only one of its matter");
             return Err(fault.hint("`civilhub service show` lists the requests of a matter"));
         }
+        recall(&mut work, &request.object_id).await.map_err(|error| error.fault())?;
         let (now, note) = (unmoved(&work, &request)?, desk.keys.seal(reason.as_bytes()));
         let id = leave::take_out(&mut work, &now, HAND, by, note);
         match work.save().await {

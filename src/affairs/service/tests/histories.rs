@@ -75,3 +75,29 @@ async fn a_department_gets_the_key_that_the_applicant_has_today() {
         assert_eq!(last_told(&desk, "dept-hrss", &matter.id).await.data.record["applicant_key"], "p2", "{change}");
     }
 }
+
+/// The applicant was given up with the old matter: the department got the new one without a name or a number.
+#[tokio::test]
+async fn a_request_that_leaves_an_evaluated_matter_reaches_its_department_with_its_applicant() {
+    let dir = tempfile::tempdir().unwrap();
+    let desk = desk(dir.path()).await;
+    look(&desk, &[("ACCEPTED", 3)]).await;
+    note_all(&desk, &[version("assist-hall", ("H1", "02001"), "p1", ("ACCEPTED", 4))]).await;
+    look(&desk, &[]).await;
+    assert_eq!(look(&desk, &[("COMPLETED", 5), ("EVALUATED", 6)]).await.state, "EVALUATED");
+    let mut anew = version("assist-hall", ("H1", "02001"), "p1", ("ACCEPTED", 20));
+    anew.data.record["applicant_name"] = "王建国".into();
+    note_all(&desk, std::slice::from_ref(&anew)).await;
+    look(&desk, &[]).await;
+    let named = "SELECT request_no FROM service_request WHERE named = 1 AND record <> ''";
+    assert!(desk.store.read(named, &[]).await.unwrap().is_empty());
+    // As the router keeps it.
+    let (mut tx, body) = (desk.store.begin().await.unwrap(), anew.to_bytes());
+    let places = store::latest::Packer::new(0).keep(&mut tx, &desk.keys, &[body.as_slice()]).await.unwrap();
+    tx.commit().await.unwrap();
+    let sql = "INSERT INTO fence (object_id, sequence, said, event_id, pack, slot) VALUES ($1, 20, '', '', $2, $3)";
+    desk.store.write(sql, &[anew.object_id().into(), places[0].pack.into(), places[0].slot.into()]).await.unwrap();
+    let own = crate::service::link::separate(&desk, "H1", "office", "asked anew").await.unwrap();
+    assert_eq!(last_told(&desk, "dept-hrss", &own.id).await.data.record["applicant_name"], "王建国");
+    assert_eq!(desk.store.read(named, &[]).await.unwrap().len(), 1, "the next department needs it too");
+}

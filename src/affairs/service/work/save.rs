@@ -48,6 +48,9 @@ const HEARD: &str = "UPDATE service_request SET matter = value ->> 1, link = val
 /// What names the applicant is given up when the matter is over, unless news may need it. `+ 0`: not by the index of news.
 const FORGET: &str =
     "UPDATE service_request SET named = 0, record = '' FROM {rows} WHERE object_id = value ->> 0 AND news + 0 = 0";
+/// Unless a version has brought a name meanwhile.
+const RECALL: &str =
+    "UPDATE service_request SET named = 1, record = value ->> 1 FROM {rows} WHERE object_id = value ->> 0 AND named + 0 = 0";
 /// A score may be told before the end that it judges: it is heard again when that is known.
 const JUDGED: &str = "UPDATE service_request SET news = 1 FROM {rows} WHERE object_id = value ->> 0";
 
@@ -137,7 +140,9 @@ impl Work<'_> {
         if !heard.is_empty() && tx.execute(HEARD, &[heard.into()]).await? != self.heard.len() as u64 {
             return Err(Error::Taken("another process has placed a request".to_owned()));
         }
-        for (sql, rows) in [(PLACE, placed), (FORGET, forgotten), (JUDGED, self.judged(changed))] {
+        let recalled: Rows =
+            self.recalled.iter().filter_map(|id| self.requests.get(id)).map(|one| (&one.object_id, &one.record)).collect();
+        for (sql, rows) in [(PLACE, placed), (RECALL, recalled), (FORGET, forgotten), (JUDGED, self.judged(changed))] {
             if !rows.is_empty() {
                 tx.execute(sql, &[rows.into()]).await?;
             }
