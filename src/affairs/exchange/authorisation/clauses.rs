@@ -6,12 +6,20 @@ use super::{Authorisation, Member, Stored};
 use crate::exchange::{EXPIRED, INCOMPLETE, NO_AUTHORISATION, OTHER_DIVISION, OUT_OF_SCOPE, REVOKED, Subject, roll::means};
 use base::{
     clock,
-    domain::{codes::CodeLists, date::cn_date, division::stem, resident_id::ResidentId},
+    domain::{
+        codes::CodeLists,
+        date::cn_date,
+        division::stem,
+        resident_id::ResidentId,
+        unnamed::{Unnamed, nameless},
+    },
     error::Code,
 };
 
 /// From this age on a person signs for itself.
 const ADULT: i32 = 18;
+/// What says that there is no guardian, beside the words that stand for no name anywhere.
+const NO_GUARDIAN: [&str; 4] = ["0", "否", "无监护人", "不适用"];
 
 /// Why a query may not be asked: one code, and the text for people.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,9 +95,15 @@ fn is_outgrown(authorisation: &Authorisation, wanted: &Wanted<'_>) -> bool {
 
 /// An adult has signed itself; for anybody else a guardian has.
 fn is_signed(member: &Member, today: Date) -> bool {
-    let guardian = member.guardian.as_deref().is_some_and(|name| !name.trim().is_empty());
+    let guardian = member.guardian.as_deref().is_some_and(is_guardian);
     // An adult who cannot act has a guardian.
     guardian || member.signed && !is_child(member, today)
+}
+
+/// Forms have `无` or a stroke in this column for whoever has no guardian. `母亲` and `同上` mean somebody, though they are no names.
+fn is_guardian(written: &str) -> bool {
+    let word = written.trim_matches(|sign: char| !sign.is_alphanumeric());
+    word == "同上" || !(NO_GUARDIAN.contains(&word) || nameless(word) == Some(Unnamed::Unknown))
 }
 
 /// Of unknown age counts as adult.

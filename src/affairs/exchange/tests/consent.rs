@@ -65,6 +65,26 @@ async fn a_guardian_signs_for_a_child() {
     assert!(matches!(begin(&desk.books, &ask(json!({})), "operator").await.unwrap(), Begun::Open { queries: 17, .. }));
 }
 
+/// Any text counted as a guardian's signature, and banks were asked about an adult who had not signed.
+#[test]
+fn a_word_for_nobody_is_no_guardian() {
+    let holds = |signed: bool, guardian: &str| {
+        let member = json!({ "name": "王建国", "id_number": WIFE, "signed": signed, "guardian": guardian });
+        let stored = authorisation::Stored { authorisation: paper(json!({ "members": [member] })), revoked: false };
+        let request = ask(json!({ "members": [{ "name": "王建国", "id_number": WIFE }] }));
+        let (kinds, today) = (&stored.authorisation.scope, date!(2020 - 03 - 04));
+        let wanted = authorisation::Wanted { division: "220102000000", kinds, subjects: &request.members, today };
+        authorisation::judge(Some(&stored), &wanted).map_err(|refusal| refusal.0)
+    };
+    for nobody in ["", " ", "无", "（无）", "无（已成年）", "无监护人", "/", "——", "0", "NULL", "#N/A", "本人", "待确认"]
+    {
+        assert_eq!((holds(false, nobody), holds(true, nobody)), (Err(INCOMPLETE), Ok(())), "{nobody}");
+    }
+    for somebody in ["李红", "（母）李红", "李红（母）", "母亲", "同上", "长春市儿童福利院"] {
+        assert_eq!(holds(false, somebody), Ok(()), "{somebody}");
+    }
+}
+
 #[test]
 fn an_authorisation_holds_on_its_first_and_on_its_last_day() {
     let stored = authorisation::Stored { authorisation: paper(json!({ "valid_to": "2017-12-31" })), revoked: false };
