@@ -178,6 +178,8 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
     if is_month(field) && has_months {
         return spoken.max(by_month(field, column));
     }
+    // What differs in each row numbers the record, not its batch, unless the heading says so.
+    let numbers_rows = name.ends_with("_no") && field.required && (name != "batch_no" || spoken > 0);
     let form = match (&field.kind, &column.sort) {
         (Kind::Code(list), Sort::Code(found)) if list == found => 8,
         (Kind::Code(list), Sort::Integer | Sort::Text | Sort::Key) if spoken > 0 && knows(list, column) => 0,
@@ -186,7 +188,7 @@ fn score(schema: &DatasetSchema, field: &Field, column: &Column) -> i32 {
         (Kind::Date, Sort::Date | Sort::Time) | (Kind::DateTime, Sort::Time | Sort::Date) => 2,
         (Kind::String, Sort::Division) if name.ends_with("division") || name.ends_with("division_code") => 6,
         (Kind::String, Sort::Mobile) if name.contains("mobile") || name.contains("phone") => 7,
-        (Kind::String, Sort::Key) if name.ends_with("_no") && field.required && !column.is_line_number() => 5,
+        (Kind::String, Sort::Key) if numbers_rows && !column.is_line_number() => 5,
         (Kind::String, Sort::Text) if column.hints(ADDRESS) && name.contains("address") => 8,
         (Kind::String, Sort::Text | Sort::Key | Sort::Integer | Sort::Name | Sort::BankCard | Sort::Month | Sort::Uscc) => 0,
         _ => return 0,

@@ -126,6 +126,16 @@ fn a_count_of_lines_fills_no_field_unless_it_has_its_name() {
     }
 }
 
+/// It became the number of the batch, which refused every row, while the draft said that no column fits `payment_no`.
+#[test]
+fn the_key_of_a_payment_is_its_number() {
+    for (heading, field, other) in [("流水号", "payment_no", "batch_no"), ("批次号", "batch_no", "payment_no")] {
+        let list = format!("{heading},姓名,金额\nFF001,郭建军,500.00\nFF002,何秀兰,600.00\n");
+        let (program, _) = draft(list, "assistance-payment").unwrap();
+        assert!(program.contains(&format!("record.{field} = ")) && !program.contains(&format!("record.{other} = ")), "{program}");
+    }
+}
+
 /// Deleted persons were delivered as current ones, and 523 yuan as 52,300.
 #[test]
 fn a_mark_of_deletion_and_amounts_that_may_be_fen_are_told() {
