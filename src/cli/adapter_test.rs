@@ -45,7 +45,9 @@ pub(super) fn run(global: &Global, dir: &Path, args: &Args) -> anyhow::Result<Ex
             Err(faults) => rows.push(json!({ "system": system, "object": "", "case": "", "passed": false, "faults": faults })),
         }
         if let Ok(spec) = &loaded {
-            checks.extend(checked(spec, &registry, args.which.is_all()).iter().map(|check| check_row(&system, check)));
+            // An adapter without any case fails, and must say why.
+            let counts_cases = args.which.is_all() || rows.is_empty();
+            checks.extend(checked(spec, &registry, counts_cases).iter().map(|check| check_row(&system, check)));
         }
     }
     let failed = rows.iter().chain(&checks).filter(|row| row["passed"] == false).count();
@@ -96,9 +98,9 @@ fn differ(place: &str, expected: &Value, found: &Value, lines: &mut Vec<String>)
 }
 
 /// The checks that are made from the samples.
-fn checked(spec: &AdapterSpec, registry: &SchemaRegistry, all: bool) -> Vec<Check> {
+fn checked(spec: &AdapterSpec, registry: &SchemaRegistry, counts_cases: bool) -> Vec<Check> {
     let mut checks = proof::prove(spec, registry);
-    if all {
+    if counts_cases {
         checks.push(proof::enough(spec));
     }
     checks

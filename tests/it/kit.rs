@@ -45,6 +45,15 @@ fn the_adapters_of_a_folder_are_covered_clean_and_proven() {
     }
 }
 
+/// The program's own adapters are such: it said "0 failed" and nothing else, with the exit code 1.
+#[test]
+fn an_adapter_without_samples_says_why_it_fails() {
+    let dir = room_of(&["funeral"]);
+    fs::remove_dir_all(dir.path().join("adapters/funeral/samples")).unwrap();
+    let (code, said) = run_in(dir.path(), &["adapter", "test", "funeral"]);
+    assert!(code == Some(1) && said.contains("CH-3557") && said.contains("1 failed"), "{said}");
+}
+
 #[test]
 fn docs_have_lineage_and_catalogue() {
     let dir = room_of(&["funeral", "urban-dibao"]);
