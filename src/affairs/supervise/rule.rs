@@ -10,6 +10,8 @@ use base::error::Fault;
 use map::{Input, MapContext, MapRuntime, Mapper};
 use store::facts::fields_of;
 
+const DATASETS: &str = "docs/supervision.md lists the datasets and their fields";
+
 /// The rules as they are delivered; a folder takes their place.
 const BUILT_IN: [(&str, &str); 15] = [
     ("R1.toml", include_str!("../../../config/rules/R1.toml")),
@@ -109,7 +111,7 @@ impl Rule {
         let unknown = std::iter::once(&form.of).chain(&form.evidence).find(|dataset| fields_of(dataset).is_none());
         if let Some(dataset) = unknown {
             let fault = Fault::new(BAD_RULE, format!("no facts are kept of `{dataset}`")).in_file(file);
-            return Err(vec![fault.hint("docs/supervision.md lists the datasets and their fields")]);
+            return Err(vec![fault.hint(DATASETS)]);
         }
         let rule = Self { form, file: file.to_owned(), condition: OnceLock::new() };
         if BUILT_IN.iter().all(|(_, delivered)| *delivered != text) {
@@ -118,8 +120,19 @@ impl Rule {
         Ok(rule)
     }
 
-    /// Why its alerts would have no amount. A warning only: the rule finds its cases all the same.
-    pub fn unknown_amount(&self) -> Option<Fault> {
+    /// Names in the rule of which nothing is kept. Warnings only: it runs all the same.
+    pub fn warnings(&self) -> Vec<Fault> {
+        // A rule as it is delivered is good, and is not compiled for this.
+        let read = self.condition.get().and_then(|compiled| compiled.as_ref().ok()?.reads_of.as_ref());
+        let unknown = read.into_iter().flatten().filter(|dataset| fields_of(dataset).is_none()).map(|dataset| {
+            let message = format!("no facts are kept of `{dataset}`: the condition never sees any");
+            Fault::new(BAD_RULE, message).in_file(self.file.as_str()).hint(DATASETS)
+        });
+        self.unknown_amount().into_iter().chain(unknown).collect()
+    }
+
+    /// Why its alerts would have no amount.
+    fn unknown_amount(&self) -> Option<Fault> {
         let fields = fields_of(&self.form.of)?;
         let name = self.form.amount.as_deref().filter(|name| !name.is_empty() && !fields.contains(name))?;
         let message = format!("`amount` names `{name}`, which is not kept of `{}`: the alerts count no money", self.form.of);
@@ -222,7 +235,7 @@ mod tests {
             let rule = Rule::parse(text, file).unwrap();
             assert!(rule.condition.get().is_none(), "{file}");
             rule.condition().unwrap();
-            assert!(rule.unknown_amount().is_none(), "{file}");
+            assert!(rule.warnings().is_empty(), "{file}");
         }
         let changed = Rule::parse(&format!("{}\n", BUILT_IN[0].1), "R1.toml").unwrap();
         assert!(changed.condition.get().is_some());
@@ -239,6 +252,15 @@ mod tests {
     #[test]
     fn a_misspelt_amount_loads_and_is_named() {
         let rule = Rule::parse(&BUILT_IN[0].1.replace(r#"amount = "amount""#, r#"amount = "amont""#), "R1.toml").unwrap();
-        assert!(rule.unknown_amount().unwrap().message.contains("`amont`"));
+        assert!(rule.warnings()[0].message.contains("`amont`"));
+    }
+
+    /// The rule found nobody, and a backtest said no more than that.
+    #[test]
+    fn a_misspelt_dataset_loads_and_is_named() {
+        let rule = Rule::parse(&BUILT_IN[0].1.replace(r#".facts."funeral-record""#, ".facts.funeral_record"), "R1.toml").unwrap();
+        let warnings = rule.warnings();
+        assert_eq!(warnings.len(), 1);
+        assert!(warnings[0].message.contains("`funeral_record`"));
     }
 }
