@@ -109,10 +109,15 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         }
         Command::Backtest { rule, format } => return backtest(global, &rule, format).await,
         Command::Alerts { rule, state, division, limit, format } => {
-            let (_, store) = global.store().await?;
+            let (config, store) = global.store().await?;
             let division = division.map(|code| base::domain::division::stem(&code).to_owned());
             let filter = Filter { rule, state, division, limit };
             let alerts = alert::list(&store, &filter).await.map_err(|error| error.fault())?;
+            if alerts.is_empty()
+                && let Some(unknown) = filter.rule.as_deref().and_then(|id| unknown_rule(&config.paths.rules, id))
+            {
+                output::warn_unknown(&unknown);
+            }
             output::if_limited(alerts.len(), limit);
             if format.is_json() { output::json(&alerts)? } else { output::say!("{}", table(&alerts)) }
         }
@@ -121,6 +126,12 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Retire { rule, reason } => Box::pin(retire(global, &rule, reason.trim())).await?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// A misspelt rule must not pass for one that has found nothing. Of files that cannot be read nothing is said.
+fn unknown_rule(folder: &std::path::Path, id: &str) -> Option<Fault> {
+    let is_known = id.is_empty() || removed::OWN.contains(&id) || rule::load(folder).ok()?.iter().any(|rule| rule.form.id == id);
+    (!is_known).then(|| Fault::new(BAD_RULE, "no rule has this id").hint("`civilhub supervise list` shows the rules"))
 }
 
 async fn engine(global: &Global, rules: Vec<Rule>) -> anyhow::Result<(Store, Engine)> {
@@ -287,5 +298,13 @@ mod tests {
         let alerts = ["13800001111", "P17"].map(|subject| Alert { subject: subject.to_owned(), ..Alert::default() });
         let shown = table(&alerts).to_string();
         assert!(shown.contains("***") && shown.contains("P17") && !shown.contains("1380"), "{shown}");
+    }
+
+    /// `alerts --rule r1` showed an empty table while R1 had open alerts.
+    #[test]
+    fn a_misspelt_rule_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let is_unknown = |id: &str| unknown_rule(&dir.path().join("rules"), id).is_some();
+        assert_eq!(["r1", "R1", "illegal-step", ""].map(is_unknown), [true, false, false, false]);
     }
 }
