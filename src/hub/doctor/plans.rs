@@ -23,6 +23,8 @@ use base::{
 };
 use bus::Queue;
 
+/// No partner has an agreement.
+pub const NO_AGREEMENTS: Code = Code::new(8280);
 /// There is no schema in the folder.
 pub const NO_SCHEMAS: Code = Code::new(8281);
 /// There is no adapter in the folder.
@@ -157,7 +159,7 @@ fn partners(config: &Config, registry: &SchemaRegistry, plans: &mut Plans) {
         plans.findings.extend(validity(partner, clock::today()));
     }
     if plans.findings.len() == before {
-        plans.findings.push(Finding::ok(Agreements, in_force(&plans.partners, clock::today())));
+        plans.findings.push(summary(&plans.partners, clock::today()));
     }
     let hint = "make the number `hashed`, or take the other field out or give it another form";
     let halves = plans.partners.iter().flat_map(halves::warnings);
@@ -167,6 +169,15 @@ fn partners(config: &Config, registry: &SchemaRegistry, plans: &mut Plans) {
     plans.findings.extend(never.map(|message| Finding::warn(Agreements, NEVER_MET, message, hint)));
     let objects = plans.partners.iter().flat_map(|partner| withheld(partner, registry));
     plans.findings.extend(objects.map(|fault| Finding::doubt(Agreements, &fault)));
+}
+
+/// A hub may be installed before its first partner, so that is only a warning.
+fn summary(partners: &[Partner], today: Date) -> Finding {
+    if partners.iter().all(|partner| partner.agreements.is_empty()) {
+        let hint = "check `paths.partners` and what is mounted there; `civilhub init` writes examples";
+        return Finding::warn(Agreements, NO_AGREEMENTS, "no partner has an agreement: every record is set aside", hint);
+    }
+    Finding::ok(Agreements, in_force(partners, today))
 }
 
 /// One that has not begun, or that another has followed, is no fault; nor is it in force.
@@ -255,5 +266,13 @@ mod tests {
         let read = govern::Agreements::load(dir.path(), &GovernKeys::new([1; 32])).unwrap();
         assert!(in_force(read.partners(), date!(2016 - 12 - 31)).ends_with("0 of them in force"));
         assert!(in_force(read.partners(), date!(2017 - 01 - 01)).ends_with("all in force"));
+        assert_eq!(summary(read.partners(), date!(2017 - 01 - 01)).status, Status::Ok);
+    }
+
+    /// An empty folder of partners was in order: "0 partners have 0 agreements, all in force".
+    #[test]
+    fn a_hub_without_any_agreement_is_warned() {
+        let finding = summary(&[], date!(2017 - 01 - 01));
+        assert_eq!((finding.code, finding.status), (NO_AGREEMENTS, Status::Warn));
     }
 }
