@@ -93,7 +93,9 @@ fn links<'a>(event: &Event, persons: impl IntoIterator<Item = &'a String>, hash:
     links.extend(text("certificate_no").map(|number| ("certificate", short(number))));
     links.extend(text("case_no").map(|case| ("case", short(case))));
     links.extend(record["case_nos"].as_array().into_iter().flatten().filter_map(Value::as_str).map(|case| ("case", short(case))));
-    links.extend(text("account_no").map(|account| ("account", hash.hex(account))));
+    // A payment must name an account, so zeros or strokes stand where there is none.
+    let account_no = text("account_no").filter(|account| account.contains(|c: char| !matches!(c, '0' | '-')));
+    links.extend(account_no.map(|account| ("account", hash.hex(account))));
     links.extend(
         text("account_ref").and_then(|account| account.strip_prefix("account:")).map(|hash| ("account", hash.to_owned())),
     );

@@ -59,6 +59,19 @@ async fn a_funeral_benefit_a_cut_name_a_new_code_and_a_neighbours_fraud_accuse_n
     assert_eq!(world.open().await, ["R1 UD", "R10 05", "R10 office", "R8 longer", "R9 220102", "R9 220521"]);
 }
 
+/// Strangers who were paid without an account shared one: R8 held their names against one another.
+#[tokio::test]
+async fn zeros_are_no_account() {
+    let world = World::new().await;
+    for account in ["000000", "------", "620000"] {
+        let grant = super::grant("UD", "201706", account, "王丽");
+        world.tell("s", "assistance-payment", &format!("grant-{account}"), &[format!("p{account}").as_str()], grant).await;
+        let line = payment("201706", "PAID", account, "李刚");
+        world.tell("bank", "assistance-payment", account, &[format!("a{account}").as_str()], line).await;
+    }
+    assert_eq!(world.open().await, ["R8 620000"]);
+}
+
 /// R5 hit what the window of the hospital had granted.
 #[tokio::test]
 async fn a_stay_counts_from_the_first_month_of_a_case_and_not_from_its_first_payment() {
