@@ -30,6 +30,13 @@ impl Row {
         self.0.get(column)
     }
 
+    /// Text that was selected as a BLOB of SQLite, with escapes if it is no UTF-8; empty when NULL.
+    #[track_caller]
+    pub(crate) fn escaped(&self, column: usize) -> String {
+        let bytes = self.0.get::<Option<&[u8]>, _>(column).unwrap_or_default();
+        str::from_utf8(bytes).map_or_else(|_| bytes.escape_ascii().to_string(), str::to_owned)
+    }
+
     /// Number of a BIGINT column; 0 when NULL.
     #[track_caller]
     pub fn int(&self, column: usize) -> i64 {

@@ -1,7 +1,7 @@
 //! A chain as the store has it, page by page. A page is measured by the numbers of its lines, for a row of the table may be a pack.
 
 use super::{line::Line, packed::unpacked};
-use crate::{Error, Store};
+use crate::{Backend, Error, Row, Store};
 
 /// Lines of a page, but for the rest of a pack.
 pub const LINES: i64 = 2_000;
@@ -21,12 +21,28 @@ pub async fn chains(store: &Store) -> Result<Vec<String>, Error> {
 
 /// Rows of the table: the next one behind a line, and those that end within so many lines of it.
 pub(super) async fn rows(store: &Store, chain: &str, seq: i64, lines: i64) -> Result<Vec<Line>, Error> {
-    let columns = Line::COLUMNS;
+    let is_sqlite = store.backend() == Backend::Sqlite;
+    let columns = if is_sqlite { unchecked_columns() } else { Line::COLUMNS.to_owned() };
     let sql = format!(
         "SELECT {columns} FROM ledger WHERE chain = $1 AND seq > $2 \
          AND seq < (SELECT MIN(seq) FROM ledger WHERE chain = $1 AND seq > $2) + $3 ORDER BY seq"
     );
-    Ok(store.read(&sql, &[chain.into(), seq.into(), lines.into()]).await?.iter().map(Line::of).collect())
+    let rows = store.read(&sql, &[chain.into(), seq.into(), lines.into()]).await?;
+    Ok(rows.iter().map(|row| if is_sqlite { unchecked(row) } else { Line::of(row) }).collect())
+}
+
+/// SQLite keeps any bytes in any column, and one row that cannot be decoded would fail its page. Read so, it only misses its hash.
+/// A value of another type must miss it even with the same bytes: no search finds such a row.
+fn unchecked_columns() -> String {
+    let texts = ["kind", "event_id", "system", "bookdate", "dataset", "body", "hash"];
+    let texts = texts.map(|name| format!("CASE typeof({name}) WHEN 'text' THEN CAST({name} AS BLOB) ELSE x'ff' END"));
+    format!("chain, seq, CASE typeof(at) WHEN 'integer' THEN at ELSE -1 END, {}", texts.join(", "))
+}
+
+/// The line of a row of [`unchecked_columns`].
+fn unchecked(row: &Row) -> Line {
+    let [kind, event_id, system, bookdate, dataset, body, hash] = [3, 4, 5, 6, 7, 8, 9].map(|column| row.escaped(column));
+    Line { chain: row.text(0), seq: row.int(1), at: row.int(2), kind, event_id, system, bookdate, dataset, body, hash }
 }
 
 /// About so many lines behind one, in their order; none at the end.
@@ -89,4 +105,33 @@ pub async fn first_since(store: &Store, chain: &str, moment: i64) -> Result<i64,
         }
     }
     Ok(low)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One flipped bit ended a verification with "run `civilhub migrate`", and it named no place at all.
+    #[tokio::test]
+    async fn a_row_that_cannot_be_decoded_is_read_as_a_changed_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
+                   VALUES ('router.0', $1, 7, 'received', 'e', '', '2017-07-03', '低保', '{}', 'h')";
+        for seq in 1..=4_i64 {
+            store.write(sql, &[seq.into()]).await.unwrap();
+        }
+        let whole: Vec<Line> = before(&store, "router.0", 5, LINES).await.unwrap().into_iter().rev().collect();
+        assert_eq!(behind(&store, "router.0", 0, LINES).await.unwrap(), whole);
+        for sql in [
+            "UPDATE ledger SET body = CAST(x'7bfd' AS TEXT) WHERE seq = 1",
+            "UPDATE ledger SET event_id = CAST(event_id AS BLOB) WHERE seq = 2",
+            "UPDATE ledger SET at = '7h' WHERE seq = 3",
+        ] {
+            store.write(sql, &[]).await.unwrap();
+        }
+        let read = behind(&store, "router.0", 0, LINES).await.unwrap();
+        let same: Vec<bool> = read.iter().zip(&whole).map(|(read, whole)| read == whole).collect();
+        assert_eq!(same, [false, false, false, true]);
+    }
 }
