@@ -33,7 +33,7 @@ enum Command {
     },
     /// Print where all chains end now, signed, as a line of JSON to be kept elsewhere. Exit code 1 if one is left out for a wrong signature.
     Root,
-    /// Print all rows as NDJSON. Exit code 1 if a file of the archive cannot be read or was changed.
+    /// Print all rows as NDJSON. Exit code 1 if a row is too damaged for that, or a file of the archive cannot be read or was changed.
     Export {
         /// Only this day, yyyy-mm-dd.
         #[arg(long, value_parser = output::day)]
@@ -103,15 +103,42 @@ async fn export(store: &store::Store, date: Option<&str>) -> anyhow::Result<Exit
             is_faulty |= !faults.is_empty();
             output::report(&faults);
             faults.clear();
-            lines.iter().filter(|line| wanted(line)).try_for_each(print)?;
+            for line in lines.iter().filter(|line| wanted(line)) {
+                if print(line).is_err() {
+                    output::report(&[left_out(line)]);
+                    is_faulty = true;
+                }
+            }
             after = last;
         }
     }
     Ok(output::findings(is_faulty))
 }
 
+fn left_out(line: &Line) -> Fault {
+    let fault = Fault::new(verify::BROKEN, "the row is left out: its body is no JSON").in_file(&line.chain);
+    fault.at_row(line.seq.unsigned_abs()).hint("compare with a backup of the store")
+}
+
 pub(super) fn print(line: &Line) -> anyhow::Result<()> {
     output::say!("{}", line.text()?);
     output::end_if_unread(false);
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The export ended there with "expected value at line 1 column 1", without the later rows and chains.
+    #[tokio::test]
+    async fn an_export_goes_on_behind_a_damaged_row() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = store::Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
+                   VALUES ('router.0', 1, 1, 'received', 'e', '', '2017-07-03', '', 'gone', '')";
+        store.write(sql, &[]).await.unwrap();
+        assert_eq!(export(&store, None).await.unwrap(), output::findings(true));
+        assert_eq!(export(&store, Some("2017-07-04")).await.unwrap(), ExitCode::SUCCESS);
+    }
 }
