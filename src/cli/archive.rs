@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, process::ExitCode};
 
 use super::{Global, ledger::print, output, trace::moment};
-use base::{clock, envelope::PersonKey};
+use base::{clock, envelope::PersonKey, error::Fault};
 use people::identity::all_keys;
 use store::{
     Store,
@@ -69,6 +69,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     };
     if let Some(person) = person {
         let lines = of_person(&store, person.as_str()).await.map_err(|error| error.fault())?;
+        if lines.is_empty() {
+            let fault = Fault::new(output::NOT_FOUND, "the ledger has nothing under this key of a person");
+            output::warn_unknown(&fault.hint("keys stand in deliveries, and `civilhub trace` shows them"));
+        }
         let archived =
             |line: &line::Line| parts.iter().any(|part| part.chain == line.chain && (part.first..=part.last).contains(&line.seq));
         let mut found = lines.iter().filter(|line| archived(line) && wanted(line));

@@ -330,6 +330,9 @@ fn the_ledger_verifies_and_its_export_leads_to_a_trace() {
     assert!(missing.status.code() == Some(1) && err(&missing).contains("CH-1004"));
     let day = civilhub(&["ledger", "export", "--date", "2001-01-01", "--data", data]);
     assert!(day.status.success() && day.stdout.is_empty());
+    // A number in the place of a key looked as if nothing of that person had been delivered.
+    let nobody = civilhub(&["archive", "search", "--person", "220171197001010053", "--data", data]);
+    assert!(nobody.status.success() && nobody.stdout.is_empty() && err(&nobody).contains("warning CH-1004"));
 }
 
 #[test]
