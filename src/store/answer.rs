@@ -1,6 +1,6 @@
 //! [`Row`]: what a statement answers.
 
-use sqlx::{Row as _, any::AnyRow};
+use sqlx::{Any, Decode, Row as _, Type, any::AnyRow};
 
 /// One row of an answer.
 pub struct Row(pub(super) AnyRow);
@@ -30,11 +30,9 @@ impl Row {
         self.0.get(column)
     }
 
-    /// Text that was selected as a BLOB of SQLite, with escapes if it is no UTF-8; empty when NULL.
-    #[track_caller]
-    pub(crate) fn escaped(&self, column: usize) -> String {
-        let bytes = self.0.get::<Option<&[u8]>, _>(column).unwrap_or_default();
-        str::from_utf8(bytes).map_or_else(|_| bytes.escape_ascii().to_string(), str::to_owned)
+    /// For who must outlive damaged data: none when NULL or of another type.
+    pub(crate) fn checked<'r, T: Decode<'r, Any> + Type<Any>>(&'r self, column: usize) -> Option<T> {
+        self.0.try_get(column).ok()
     }
 
     /// Number of a BIGINT column; 0 when NULL.

@@ -4,8 +4,11 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{Kind, archive, chain::row_hash, near};
+use super::{Kind, archive, chain::row_hash, near, packed};
 use crate::{Arg, Error, Row, Store};
+
+/// The `kind` of a line that stands for a row which cannot be decoded. No writer has it, so it fits no hash and is no pack.
+const UNREADABLE: &str = "unreadable";
 
 /// A row of a chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +44,35 @@ impl Line {
             body: row.text(8),
             hash: row.text(9),
         }
+    }
+
+    /// The same of a row that may be damaged, whose texts are read as the statement gives them.
+    pub(super) fn checked<'r>(row: &'r Row, read: impl Fn(usize) -> Option<&'r str>) -> Option<Self> {
+        let text = |column: usize| read(column).map(str::to_owned);
+        Some(Self {
+            chain: row.checked::<String>(0)?,
+            seq: row.checked::<i64>(1)?,
+            at: row.checked::<i64>(2)?,
+            kind: text(3)?,
+            event_id: text(4)?,
+            system: text(5)?,
+            bookdate: text(6)?,
+            dataset: text(7)?,
+            body: text(8)?,
+            hash: text(9)?,
+        })
+    }
+
+    /// In the place of a row that cannot be decoded. With its hash the next row can still be judged.
+    pub(super) fn unreadable(chain: &str, seq: i64, hash: &str) -> Self {
+        let [chain, kind, event_id, system, bookdate, dataset, body, hash] =
+            [chain, UNREADABLE, "", "", "", "", "", hash].map(str::to_owned);
+        Self { chain, seq, at: 0, kind, event_id, system, bookdate, dataset, body, hash }
+    }
+
+    /// Whether it stands for a row that cannot be decoded, or for a pack that does not open: nobody knows what they said, or of which day.
+    pub fn is_unreadable(&self) -> bool {
+        self.kind == UNREADABLE || self.kind == packed::KIND
     }
 
     pub fn is(&self, kind: Kind) -> bool {

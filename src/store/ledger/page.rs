@@ -21,28 +21,37 @@ pub async fn chains(store: &Store) -> Result<Vec<String>, Error> {
 
 /// Rows of the table: the next one behind a line, and those that end within so many lines of it.
 pub(super) async fn rows(store: &Store, chain: &str, seq: i64, lines: i64) -> Result<Vec<Line>, Error> {
-    let is_sqlite = store.backend() == Backend::Sqlite;
-    let columns = if is_sqlite { unchecked_columns() } else { Line::COLUMNS.to_owned() };
-    let sql = format!(
-        "SELECT {columns} FROM ledger WHERE chain = $1 AND seq > $2 \
-         AND seq < (SELECT MIN(seq) FROM ledger WHERE chain = $1 AND seq > $2) + $3 ORDER BY seq"
-    );
-    let rows = store.read(&sql, &[chain.into(), seq.into(), lines.into()]).await?;
-    Ok(rows.iter().map(|row| if is_sqlite { unchecked(row) } else { Line::of(row) }).collect())
+    let sql = |columns: &str| {
+        format!(
+            "SELECT {columns} FROM ledger WHERE chain = $1 AND seq > $2 \
+             AND seq < (SELECT MIN(seq) FROM ledger WHERE chain = $1 AND seq > $2) + $3 ORDER BY seq"
+        )
+    };
+    let args = [chain.into(), seq.into(), lines.into()];
+    let whole: Option<Vec<Line>> = match store.read(&sql(Line::COLUMNS), &args).await {
+        Ok(rows) => rows.iter().map(|row| Line::checked(row, |column| row.checked::<&str>(column))).collect(),
+        // SQLite keeps any bytes in any column, and one text that is no UTF-8 fails the statement.
+        Err(Error::Failed(_)) if store.backend() == Backend::Sqlite => None,
+        Err(error) => return Err(error),
+    };
+    match whole {
+        Some(lines) => Ok(lines),
+        // The slower way. Only the bytes of a row speak against it, never a failure: this fails too, or gives whole rows as they are.
+        None => Ok(store.read(&sql(&columns_as_bytes()), &args).await?.iter().map(|row| of_bytes(chain, row)).collect()),
+    }
 }
 
-/// SQLite keeps any bytes in any column, and one row that cannot be decoded would fail its page. Read so, it only misses its hash.
-/// A value of another type must miss it even with the same bytes: no search finds such a row.
-fn unchecked_columns() -> String {
+/// [`Line::COLUMNS`] of SQLite with the texts as bytes. A value of another type is NULL even with the right bytes: no search finds it.
+fn columns_as_bytes() -> String {
     let texts = ["kind", "event_id", "system", "bookdate", "dataset", "body", "hash"];
-    let texts = texts.map(|name| format!("CASE typeof({name}) WHEN 'text' THEN CAST({name} AS BLOB) ELSE x'ff' END"));
-    format!("chain, seq, CASE typeof(at) WHEN 'integer' THEN at ELSE -1 END, {}", texts.join(", "))
+    let texts = texts.map(|name| format!("CASE typeof({name}) WHEN 'text' THEN CAST({name} AS BLOB) END"));
+    format!("chain, seq, CASE typeof(at) WHEN 'integer' THEN at END, {}", texts.join(", "))
 }
 
-/// The line of a row of [`unchecked_columns`].
-fn unchecked(row: &Row) -> Line {
-    let [kind, event_id, system, bookdate, dataset, body, hash] = [3, 4, 5, 6, 7, 8, 9].map(|column| row.escaped(column));
-    Line { chain: row.text(0), seq: row.int(1), at: row.int(2), kind, event_id, system, bookdate, dataset, body, hash }
+/// The line of a row of [`columns_as_bytes`].
+fn of_bytes(chain: &str, row: &Row) -> Line {
+    let text = |column: usize| row.checked::<&[u8]>(column).and_then(|bytes| str::from_utf8(bytes).ok());
+    Line::checked(row, text).unwrap_or_else(|| Line::unreadable(chain, row.int(1), text(9).unwrap_or_default()))
 }
 
 /// About so many lines behind one, in their order; none at the end.
@@ -113,7 +122,7 @@ mod tests {
 
     /// One flipped bit ended a verification with "run `civilhub migrate`", and it named no place at all.
     #[tokio::test]
-    async fn a_row_that_cannot_be_decoded_is_read_as_a_changed_one() {
+    async fn a_row_that_cannot_be_decoded_is_read_as_such() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
@@ -123,15 +132,20 @@ mod tests {
         }
         let whole: Vec<Line> = before(&store, "router.0", 5, LINES).await.unwrap().into_iter().rev().collect();
         assert_eq!(behind(&store, "router.0", 0, LINES).await.unwrap(), whole);
-        for sql in [
-            "UPDATE ledger SET body = CAST(x'7bfd' AS TEXT) WHERE seq = 1",
-            "UPDATE ledger SET event_id = CAST(event_id AS BLOB) WHERE seq = 2",
-            "UPDATE ledger SET at = '7h' WHERE seq = 3",
+        // Values of other types come first: they do not fail the statement.
+        for (change, unreadable) in [
+            ("at = '7h' WHERE seq = 1", 1_usize),
+            ("event_id = CAST(event_id AS BLOB) WHERE seq = 2", 2),
+            ("body = CAST(x'7bfd' AS TEXT) WHERE seq = 3", 3),
         ] {
-            store.write(sql, &[]).await.unwrap();
+            store.write(&format!("UPDATE ledger SET {change}"), &[]).await.unwrap();
+            let mut expected = whole.clone();
+            for line in &mut expected[..unreadable] {
+                *line = Line::unreadable("router.0", line.seq, "h");
+            }
+            assert_eq!(behind(&store, "router.0", 0, LINES).await.unwrap(), expected, "{change}");
         }
-        let read = behind(&store, "router.0", 0, LINES).await.unwrap();
-        let same: Vec<bool> = read.iter().zip(&whole).map(|(read, whole)| read == whole).collect();
-        assert_eq!(same, [false, false, false, true]);
+        store.write("DROP TABLE ledger", &[]).await.unwrap();
+        assert!(matches!(behind(&store, "router.0", 0, LINES).await, Err(Error::Failed(_))), "a failure is no broken row");
     }
 }

@@ -154,3 +154,20 @@ async fn a_part_of_the_archive_ends_with_a_pack() {
     assert_eq!((ends, page::first_since(&store, CHAIN, 0).await.unwrap()), (vec![99_968], 99_969));
     assert_eq!((count(&store, "ledger").await, count(&store, "ledger_near").await), (1, 1));
 }
+
+/// No hash covers these columns of a pack, but whoever asks for one of its events fails at them.
+#[tokio::test]
+async fn a_pack_that_cannot_be_decoded_is_named_and_stays_in_the_store() {
+    let (db, folder) = (Db::new(store::Backend::Sqlite).await, tempfile::tempdir().unwrap());
+    let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
+    write(&store, &[384]).await;
+    let (keys, before, cancel) = (crate::ledger::keys(), clock::millis() + 40 * clock::DAY_MS, CancellationToken::new());
+    for damage in ["x''", "CAST(x'fd' AS TEXT)"] {
+        store.write(&format!("UPDATE ledger SET system = {damage} WHERE seq = 256"), &[]).await.unwrap();
+        assert_eq!(found(&verified(&store).await), ["CH-8101 deliver.bank:129"], "{damage}");
+        assert_eq!(close(&store, &keys, before, &cancel).await.unwrap(), 0, "{damage}");
+        assert_eq!(count(&store, "ledger").await, 3, "{damage}");
+    }
+    store.write("UPDATE ledger SET system = '' WHERE seq = 256", &[]).await.unwrap();
+    assert_eq!(close(&store, &keys, before, &cancel).await.unwrap(), 384);
+}
