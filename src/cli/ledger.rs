@@ -103,8 +103,8 @@ async fn export(store: &store::Store, date: Option<&str>) -> anyhow::Result<Exit
             is_faulty |= !faults.is_empty();
             output::report(&faults);
             faults.clear();
-            for line in lines.iter().filter(|line| wanted(line)) {
-                if print(line).is_err() {
+            for line in &lines {
+                if line.is_unreadable() || (wanted(line) && print(line).is_err()) {
                     output::report(&[left_out(line)]);
                     is_faulty = true;
                 }
@@ -116,7 +116,7 @@ async fn export(store: &store::Store, date: Option<&str>) -> anyhow::Result<Exit
 }
 
 fn left_out(line: &Line) -> Fault {
-    let fault = Fault::new(verify::BROKEN, "the row is left out: its body is no JSON").in_file(&line.chain);
+    let fault = Fault::new(verify::BROKEN, "the rows that end here cannot be read and are left out").in_file(&line.chain);
     fault.at_row(line.seq.unsigned_abs()).hint("compare with a backup of the store")
 }
 
@@ -140,5 +140,12 @@ mod tests {
         store.write(sql, &[]).await.unwrap();
         assert_eq!(export(&store, None).await.unwrap(), output::findings(true));
         assert_eq!(export(&store, Some("2017-07-04")).await.unwrap(), ExitCode::SUCCESS);
+        // These may be of any day.
+        for change in ["kind = 'pack', body = '{}'", "kind = 'received', bookdate = CAST(x'fd' AS TEXT)"] {
+            store.write(&format!("UPDATE ledger SET {change}"), &[]).await.unwrap();
+            for date in [None, Some("2017-07-04")] {
+                assert_eq!(export(&store, date).await.unwrap(), output::findings(true), "{change}");
+            }
+        }
     }
 }
