@@ -70,7 +70,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     if let Some(person) = person {
         let lines = of_person(&store, person.as_str()).await.map_err(|error| error.fault())?;
         if lines.is_empty() {
-            let fault = Fault::new(output::NOT_FOUND, "the ledger has nothing under this key of a person");
+            let fault = Fault::new(output::NOT_FOUND, "the ledger has no record under this key of a person");
             output::warn_unknown(&fault.hint("keys stand in deliveries, and `civilhub trace` shows them"));
         }
         let archived =
