@@ -11,6 +11,8 @@ if [ -z "$program" ]; then
   cargo build --release --locked --bin civilhub
   program=${CARGO_TARGET_DIR:-target}/release/civilhub
 fi
+# It is also run in another folder.
+program=$(realpath "$program")
 version=$("$program" --version | cut -d' ' -f2)
 # Times of files are that of the commit, so that the same sources give the same package.
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
