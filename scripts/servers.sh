@@ -2,7 +2,7 @@
 # RabbitMQ, PostgreSQL and MariaDB for the tests, in a folder of their own.
 # Usage: servers.sh up      starts all and prints the variables to export: eval "$(scripts/servers.sh up)"
 #        servers.sh env     prints them again
-#        servers.sh down    stops all and removes the folder
+#        servers.sh down    stops all and removes their files, and the folder if it holds nothing else
 # The folder is CIVILHUB_SERVERS, or civilhub-servers-<user> among the temporary files.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -12,15 +12,17 @@ down() {
   [ -d "$base/rabbit" ] && "$here/rabbit.sh" down "$base/rabbit"
   [ -d "$base/postgres" ] && "$here/postgres.sh" remove "$base/postgres"
   [ -d "$base/mariadb" ] && "$here/mariadb.sh" down "$base/mariadb"
-  rm -rf "$base"
+  rm -rf "$base"/{rabbit,mariadb}
+  rm -f "$base"/{postgres.url,mariadb.url,env}
+  [ ! -d "$base" ] || rmdir --ignore-fail-on-non-empty "$base"
 }
 
 case "${1:-}" in
   up)
     if [ -f "$base/env" ]; then cat "$base/env"; exit; fi
     trap 'down' ERR INT TERM
-    mkdir -p "$base"
-    chmod 711 "$base"
+    mkdir -p -m 711 "$base"
+    chmod go+x "$base" # the databases may run as other users
     # The one takes the other's waiting time.
     "$here/install.sh" rabbitmq-server postgresql mariadb-server
     # The suite leaves hundreds of databases behind, and autovacuum would visit each of them every minute. Long forms live to need it.

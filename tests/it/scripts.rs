@@ -3,7 +3,7 @@
 use base::config::keys::Keys;
 use store::Store;
 
-use crate::support::{program::expect, tables};
+use crate::support::{program::expect, script_with, tables};
 
 /// Arguments, exit code, and what standard error has. `DIR` is the folder of the hub, and `''` an empty argument.
 const CASES: &[(&str, i32, &str)] = &[
@@ -75,4 +75,17 @@ async fn what_the_hub_does_not_know_is_told() {
         let is_told = if told.is_empty() { !done.stderr.contains("warning CH-1011") } else { done.stderr.contains(told) };
         assert!(is_told, "{line}: {}", done.stderr);
     }
+}
+
+/// It removed the folder of `CIVILHUB_SERVERS` with whatever else was in it.
+#[tokio::test]
+async fn the_servers_take_only_their_own_files_with_them() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir(dir.path().join("rabbit")).unwrap();
+    for name in ["env", "mine"] {
+        std::fs::write(dir.path().join(name), "").unwrap();
+    }
+    script_with("servers.sh", &["down"], &[("CIVILHUB_SERVERS", dir.path().to_str().unwrap())]).await;
+    let left: Vec<_> = std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    assert_eq!(left, ["mine"]);
 }
