@@ -7,6 +7,8 @@
 # CIVILHUB_CHART_TOOLS  folder of the tools
 # CIVILHUB_CHECKOV=1    a look with checkov as well (installs 290 MB)
 set -euo pipefail
+# Or a function in $(…) would go on after a failure, and mark as ready what it has not fetched.
+shopt -s inherit_errexit
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 tools=${CIVILHUB_CHART_TOOLS:-${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/civilhub-chart}
 chart=charts/civilhub
