@@ -11,6 +11,7 @@ use base::{
         date::cn_date,
         division::stem,
         resident_id::ResidentId,
+        text::compact_upper,
         unnamed::{Unnamed, nameless},
     },
     error::Code,
@@ -18,8 +19,8 @@ use base::{
 
 /// From this age on a person signs for itself.
 const ADULT: i32 = 18;
-/// What says that there is no guardian, beside the words that stand for no name anywhere.
-const NO_GUARDIAN: [&str; 4] = ["0", "否", "无监护人", "不适用"];
+/// What says that there is no guardian, beside the words that stand for no name anywhere. In capitals.
+const NO_GUARDIAN: [&str; 8] = ["否", "无监护人", "没有监护人", "不适用", "N", "NO", "F", "FALSE"];
 
 /// Why a query may not be asked: one code, and the text for people.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -103,7 +104,9 @@ fn is_signed(member: &Member, today: Date) -> bool {
 /// Forms have `无` or a stroke in this column for whoever has no guardian. `母亲` and `同上` mean somebody, though they are no names.
 fn is_guardian(written: &str) -> bool {
     let word = written.trim_matches(|sign: char| !sign.is_alphanumeric());
-    word == "同上" || !(NO_GUARDIAN.contains(&word) || nameless(word) == Some(Unnamed::Unknown))
+    let plain = compact_upper(word, 16);
+    let is_no = plain.chars().all(|sign| matches!(sign, '0' | '.')) || NO_GUARDIAN.contains(&plain.as_str());
+    word == "同上" || !(is_no || nameless(word) == Some(Unnamed::Unknown))
 }
 
 /// Of unknown age counts as adult.

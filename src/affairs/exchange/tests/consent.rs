@@ -80,7 +80,11 @@ fn a_word_for_nobody_is_no_guardian() {
     {
         assert_eq!((holds(false, nobody), holds(true, nobody)), (Err(INCOMPLETE), Ok(())), "{nobody}");
     }
-    for somebody in ["李红", "（母）李红", "李红（母）", "母亲", "同上", "长春市儿童福利院"] {
+    // Each of these counted as the signature of a guardian.
+    for no in ["N", "n", "Ｎ", "No", "false", "False", "F", "０", "00", "0.0", "没有监护人"] {
+        assert_eq!((holds(false, no), holds(true, no)), (Err(INCOMPLETE), Ok(())), "{no}");
+    }
+    for somebody in ["李红", "Nora", "（母）李红", "李红（母）", "母亲", "同上", "长春市儿童福利院"] {
         assert_eq!(holds(false, somebody), Ok(()), "{somebody}");
     }
 }
