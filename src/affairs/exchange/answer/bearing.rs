@@ -11,7 +11,7 @@ use super::{
 };
 use base::{
     clock,
-    domain::{codes::CodeLists, date, workday::is_workday},
+    domain::{codes::CodeLists, date, text::compact_upper, workday::is_workday},
     error::Fault,
 };
 
@@ -24,7 +24,9 @@ const SUMMED: [&str; 2] = ["SECURITY", "INSURANCE"];
 /// States of a query that say that nobody has looked.
 const UNDONE: [&str; 4] = ["REFUSED", "FAILED", "EXPIRED", "CANCELLED"];
 /// The same in the words of banks' own systems.
-const BROKEN: [&str; 10] = ["ERROR", "FAIL", "FAILURE", "TIMEOUT", "REJECTED", "错误", "异常", "超时", "失败", "查询失败"];
+const BROKEN: [&str; 10] = ["ERROR", "FAIL", "FAILED", "FAILURE", "TIMEOUT", "REJECTED", "错误", "异常", "超时", "失败"];
+/// What may stand before such a word. Not just anything: 无异常 and `NO_ERROR` say the opposite.
+const WHAT: [&str; 10] = ["", "SYSTEM", "QUERY", "REQUEST", "系统", "查询", "请求", "处理", "交易", "连接"];
 /// Fewest digits of a whole account number.
 const WHOLE: usize = 10;
 
@@ -41,7 +43,8 @@ fn is_undone(status: &Value) -> bool {
     match status {
         Value::String(said) => {
             let known = CodeLists::embedded().get("query_status").and_then(|list| list.find(said.trim()));
-            BROKEN.iter().any(|word| word.eq_ignore_ascii_case(said.trim()))
+            let plain = compact_upper(said, 32).replace(['_', '-'], "");
+            WHAT.iter().filter_map(|what| plain.strip_prefix(*what)).any(|word| BROKEN.contains(&word))
                 || known.is_some_and(|state| UNDONE.contains(&state.code.as_str()))
         }
         Value::Array(list) => list.iter().any(is_undone),

@@ -279,7 +279,10 @@ mod tests {
     fn a_failed_search_and_an_account_that_comes_twice_are_refused() {
         let refused = |change: Value| read(&answer(change)).err().and_then(|fault| fault.place.pointer);
         let said = |outcome: &str, status: &str| refused(json!({ "outcome": outcome, "status": status, "answers": [] }));
-        for status in ["FAILED", "error", "TIMEOUT", "查询失败"] {
+        for status in ["无异常", "NO_ERROR", "查询成功"] {
+            assert_eq!(said("NONE", status), None, "{status}");
+        }
+        for status in ["FAILED", "error", "TIMEOUT", "查询失败", "TIME_OUT", "System Error", "系统异常", "查询超时"] {
             assert_eq!(said("NONE", status).as_deref(), Some("/status"), "{status}");
         }
         assert_eq!([said("NONE", "ANSWERED"), said("NONE", "0000"), said("PARTIAL", "FAILED")], [None, None, None]);
