@@ -8,7 +8,7 @@ use super::BAD_REQUEST;
 use crate::settle::{BAD_DAY, BAD_DIVISION, MISSING, amounts::Amounts, eligibility::standard};
 use base::{
     clock,
-    domain::{date, division, keyed_hash::KeyedHash},
+    domain::{date, division, keyed_hash::KeyedHash, text::compact_upper},
     error::Fault,
 };
 use store::Arg;
@@ -72,7 +72,7 @@ impl Request {
             division: normal,
             admit_date,
             settled_on,
-            offline: object.get("offline") == Some(&Value::Bool(true)),
+            offline: flag(object, "offline")?,
             registered: false,
             amounts: amounts?,
             details: Map::new(),
@@ -146,6 +146,20 @@ pub(in crate::settle) fn ordinal(object: &Map<String, Value>, field: &str) -> Re
     number.filter(|number| (1..1_000_000).contains(number)).ok_or_else(|| bad(field, "a whole number from 1"))
 }
 
+/// Yes or no, as exports write it; no where it is missing.
+fn flag(object: &Map<String, Value>, field: &str) -> Result<bool, Fault> {
+    let said = match object.get(field) {
+        None | Some(Value::Null) => String::new(),
+        Some(Value::String(said)) => compact_upper(said, 8),
+        Some(other) => compact_upper(&other.to_string(), 8),
+    };
+    match said.as_str() {
+        "1" | "TRUE" | "Y" | "是" => Ok(true),
+        "" | "0" | "FALSE" | "N" | "否" => Ok(false),
+        _ => Err(bad(field, "true or false")),
+    }
+}
+
 /// A text that must be there.
 pub(in crate::settle) fn text(object: &Map<String, Value>, field: &str) -> Result<String, Fault> {
     match object.get(field) {
@@ -164,4 +178,27 @@ pub(in crate::settle) fn day(object: &Map<String, Value>, field: &str) -> Result
 
 pub(in crate::settle) fn bad(field: &str, expected: &str) -> Fault {
     Fault::new(BAD_REQUEST, "a field has a wrong form").at_pointer(format!("/{field}")).expected(expected.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// All but `true` was no, and the limit of a sale without a line did not hold.
+    #[test]
+    fn offline_is_read_in_any_spelling_or_refused() {
+        let offline = |said: &Value| {
+            let bill = json!({ "institution": "220171P00001", "visit_no": "V1", "id_number": "220171197001010053", "category": "DB",
+                "service": "pharmacy", "division": "220171", "admit_date": "2017-07-01", "total": "50", "in_scope": "50",
+                "basic_pay": "0", "offline": said });
+            Request::read(bill.as_object().unwrap()).ok().map(|request| request.offline)
+        };
+        for yes in [json!(true), json!("True"), json!(1), json!("1"), json!("是")] {
+            assert_eq!(offline(&yes), Some(true), "{yes}");
+        }
+        for no in [json!(false), json!("false"), json!(0), json!(""), Value::Null] {
+            assert_eq!(offline(&no), Some(false), "{no}");
+        }
+        assert_eq!(offline(&json!("脱机")), None);
+    }
 }
