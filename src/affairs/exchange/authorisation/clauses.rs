@@ -104,7 +104,7 @@ fn is_signed(member: &Member, today: Date) -> bool {
 /// Forms have `无` or a stroke in this column for whoever has no guardian. `母亲` and `同上` mean somebody, though they are no names.
 fn is_guardian(written: &str) -> bool {
     let word = written.trim_matches(|sign: char| !sign.is_alphanumeric());
-    let plain = compact_upper(word, 16);
+    let plain = compact_upper(word, word.len());
     let is_no = plain.chars().all(|sign| matches!(sign, '0' | '.')) || NO_GUARDIAN.contains(&plain.as_str());
     word == "同上" || !(is_no || nameless(word) == Some(Unnamed::Unknown))
 }

@@ -84,7 +84,10 @@ fn a_word_for_nobody_is_no_guardian() {
     for no in ["N", "n", "Ｎ", "No", "false", "False", "F", "０", "00", "0.0", "没有监护人"] {
         assert_eq!((holds(false, no), holds(true, no)), (Err(INCOMPLETE), Ok(())), "{no}");
     }
-    for somebody in ["李红", "Nora", "（母）李红", "李红（母）", "母亲", "同上", "长春市儿童福利院"] {
+    for somebody in ["Nora", "No Min", "000000000000000000 李红"] {
+        assert_eq!(holds(false, somebody), Ok(()), "{somebody}");
+    }
+    for somebody in ["李红", "（母）李红", "李红（母）", "母亲", "同上", "长春市儿童福利院"] {
         assert_eq!(holds(false, somebody), Ok(()), "{somebody}");
     }
 }
