@@ -46,10 +46,12 @@ impl Request {
     pub fn read(object: &Map<String, Value>) -> Result<Self, Fault> {
         let mut input = object.get("input").and_then(Value::as_object).unwrap_or(object).clone();
         input.retain(|name, _| !name.ends_with("_ytd"));
-        Self::read_with(object, Amounts::read(&input, if object.contains_key("input") { "/input" } else { "" }, false))
+        let amounts = Amounts::read(&input, if object.contains_key("input") { "/input" } else { "" }, false);
+        let request = Self::read_with(object, amounts)?;
+        Ok(Self { offline: flag(object, "offline")?, ..request })
     }
 
-    /// A request whose amounts were read apart; their fault comes last.
+    /// A request whose amounts were read apart; their fault comes last. `offline` is passed over.
     pub(in crate::settle) fn read_with(object: &Map<String, Value>, amounts: Result<Amounts, Fault>) -> Result<Self, Fault> {
         let admit_date = day(object, "admit_date")?;
         let settled_on = if object.contains_key("settled_on") { day(object, "settled_on")? } else { clock::today() };
@@ -72,7 +74,7 @@ impl Request {
             division: normal,
             admit_date,
             settled_on,
-            offline: flag(object, "offline")?,
+            offline: false,
             registered: false,
             amounts: amounts?,
             details: Map::new(),
@@ -154,8 +156,8 @@ fn flag(object: &Map<String, Value>, field: &str) -> Result<bool, Fault> {
         Some(other) => compact_upper(&other.to_string(), 8),
     };
     match said.as_str() {
-        "1" | "TRUE" | "Y" | "是" => Ok(true),
-        "" | "0" | "FALSE" | "N" | "否" => Ok(false),
+        "1" | "1.0" | "TRUE" | "T" | "YES" | "Y" | "是" => Ok(true),
+        "" | "0" | "0.0" | "FALSE" | "F" | "NO" | "N" | "否" => Ok(false),
         _ => Err(bad(field, "true or false")),
     }
 }
@@ -193,10 +195,10 @@ mod tests {
                 "basic_pay": "0", "offline": said });
             Request::read(bill.as_object().unwrap()).ok().map(|request| request.offline)
         };
-        for yes in [json!(true), json!("True"), json!(1), json!("1"), json!("是")] {
+        for yes in [json!(true), json!("True"), json!(1), json!("1"), json!("yes"), json!("是")] {
             assert_eq!(offline(&yes), Some(true), "{yes}");
         }
-        for no in [json!(false), json!("false"), json!(0), json!(""), Value::Null] {
+        for no in [json!(false), json!("false"), json!(0), json!(0.0), json!("no"), json!(""), Value::Null] {
             assert_eq!(offline(&no), Some(false), "{no}");
         }
         assert_eq!(offline(&json!("脱机")), None);

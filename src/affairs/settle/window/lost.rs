@@ -255,6 +255,7 @@ mod tests {
         let beside = json!({ "input": { "total": 1000, "in_scope": 1000 }, "basic_pay": 500 });
         assert_eq!(enter(known(beside)).await, Err(NOT_AS_PRESETTLED));
         let first = enter(known(json!({ "offline": true }))).await.unwrap();
+        assert!(enter(known(json!({ "offline": "2" }))).await.unwrap().repeated, "the window takes any `offline`");
         assert_eq!(enter(known(json!({ "id_number": "220171197001019015" }))).await, Err(ADMITTED));
 
         let hospital = Caller { institution: "H1".to_owned(), partner: String::new(), persons_per_day: None };
