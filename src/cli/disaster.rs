@@ -17,7 +17,7 @@ use affairs::disaster::{
 };
 use base::{config::Config, error::Fault};
 use look::{list, lists, moment, reports, show};
-use store::Store;
+use store::{Store, control::Actor};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -130,7 +130,11 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Return(doing) => return all(&config, &store, Act::Return, &doing).await,
         Command::Report(doing) => return all(&config, &store, Act::Report, &doing).await,
         Command::Merge { event, into, reason } => {
-            if !act::merge(&store, &event, &into, &reason).await? {
+            let (who, keys) = (user(), audit::keys(&config, &store).await?);
+            let by = Actor { name: &who, keys: keys.as_ref() };
+            let has_reports = Box::pin(act::merge(&store, &event, &into, &reason, by)).await?;
+            audit::warn_without(by.keys);
+            if !has_reports {
                 eprintln!(
                     "nothing was reported under the second number; if it is mistyped, merge the first again into the right one"
                 );
@@ -138,10 +142,13 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             output::say!("the reports of the first event count for the second");
         }
         Command::Separate { event, reason } => {
-            let into = act::separate(&store, &event, &reason).await?;
+            let (who, keys) = (user(), audit::keys(&config, &store).await?);
+            let by = Actor { name: &who, keys: keys.as_ref() };
+            let into = Box::pin(act::separate(&store, &event, &reason, by)).await?;
+            audit::warn_without(by.keys);
             output::say!("the reports of the event no longer count for {into}");
         }
-        Command::Figures { event, input } => keep(&store, event.as_deref(), &input).await?,
+        Command::Figures { event, input } => Box::pin(keep(&config, &store, event.as_deref(), &input)).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -172,12 +179,15 @@ async fn all(config: &Config, store: &Store, act: Act, doing: &Doing) -> anyhow:
     Ok(output::findings(!faults.is_empty()))
 }
 
-async fn keep(store: &Store, event: Option<&str>, file: &Path) -> anyhow::Result<()> {
+async fn keep(config: &Config, store: &Store, event: Option<&str>, file: &Path) -> anyhow::Result<()> {
     let text = input::text(file).map_err(|error| {
         Fault::new(BAD_FIGURES, format!("the file cannot be read: {error}")).in_file(file.display().to_string())
     })?;
     let (event, published) = figures::read(&text, event).map_err(|fault| fault.in_file(file.display().to_string()))?;
-    figures::keep(store, &event, &published).await.map_err(|error| error.fault())?;
+    let (who, keys) = (user(), audit::keys(config, store).await?);
+    let by = Actor { name: &who, keys: keys.as_ref() };
+    figures::keep(store, &event, &published, by).await.map_err(|error| error.fault())?;
+    audit::warn_without(by.keys);
     output::say!("{} reports of other agencies are kept for {event}", published.len());
     Ok(())
 }

@@ -10,6 +10,7 @@ use super::{
 use base::{clock, config::keys::Keys, error::Fault};
 use store::{
     Store, Tx,
+    control::Actor,
     ledger::{Entry, Kind, chain},
 };
 
@@ -17,6 +18,9 @@ pub use super::steps::{Act, lies_with};
 
 /// Where decisions of officers stand.
 const CHAIN: &str = "console";
+/// A merge that ends goes to the journal, under the number of the event: it explains the sums that were told meanwhile.
+const FORMER_MERGE: &str = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) \
+     SELECT event_no, 0, 'merge', '', into_event || ' ' || reason, at, 0 FROM disaster_merge WHERE event_no = $1";
 
 /// An account of the console, or the user of a command: the step stands under this name in the ledger.
 #[derive(Clone, Copy)]
@@ -172,7 +176,7 @@ pub async fn taken(store: &Store, key: &str) -> Result<Vec<Taken>, store::Error>
 ///
 /// # Errors
 /// No reason, an event merged into itself or into one that is merged away, or the store fails.
-pub async fn merge(store: &Store, from: &str, into: &str, reason: &str) -> Result<bool, Fault> {
+pub async fn merge(store: &Store, from: &str, into: &str, reason: &str, by: Actor<'_>) -> Result<bool, Fault> {
     if reason.trim().is_empty() {
         return Err(Fault::new(NO_REASON, "events are merged with a reason only").hint("say with --reason why they are one"));
     }
@@ -189,10 +193,12 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str) -> Resul
         let fault = fault.expected("two events, the first with reports, neither of them merged the other way before");
         return Err(fault.hint("`civilhub disaster separate` takes a merge back"));
     }
+    tx.execute(FORMER_MERGE, &[from.into()]).await.map_err(|error| error.fault())?;
     let sql = "INSERT INTO disaster_merge (event_no, into_event, reason, at) VALUES ($1, $2, $3, $4) \
                ON CONFLICT (event_no) DO UPDATE SET into_event = excluded.into_event, reason = excluded.reason, at = excluded.at";
     let args = [from.into(), into.into(), super::reason::kept(reason).into(), clock::millis().into()];
     tx.execute(sql, &args).await.map_err(|error| error.fault())?;
+    decided(&mut tx, by, "disaster-merge", &[from, into]).await.map_err(|error| error.fault())?;
     tx.commit().await.map_err(|error| error.fault())?;
     Ok(own > 0)
 }
@@ -202,7 +208,7 @@ pub async fn merge(store: &Store, from: &str, into: &str, reason: &str) -> Resul
 ///
 /// # Errors
 /// No reason, the event is not merged into another, or the store fails.
-pub async fn separate(store: &Store, event_no: &str, reason: &str) -> Result<String, Fault> {
+pub async fn separate(store: &Store, event_no: &str, reason: &str, by: Actor<'_>) -> Result<String, Fault> {
     if reason.trim().is_empty() {
         return Err(Fault::new(NO_REASON, "a merge is taken back with a reason only").hint("say with --reason why they are two"));
     }
@@ -213,14 +219,20 @@ pub async fn separate(store: &Store, event_no: &str, reason: &str) -> Result<Str
     let into = rows.first().map(|row| row.text(0)).ok_or_else(|| {
         Fault::new(NO_EVENT, "this event is not merged into another").hint("`civilhub disaster list` shows which are")
     })?;
-    // The journal keeps both decisions, under the number of the event: they explain the sums that were told in between.
-    let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) \
-               SELECT event_no, 0, 'merge', '', into_event || ' ' || reason, at, 0 FROM disaster_merge WHERE event_no = $1";
-    tx.execute(sql, &[event_no.into()]).await.map_err(|error| error.fault())?;
+    tx.execute(FORMER_MERGE, &[event_no.into()]).await.map_err(|error| error.fault())?;
     let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) VALUES ($1, 0, 'separate', '', $2, $3, 0)";
     let args = [event_no.into(), super::reason::kept(reason).into(), clock::millis().into()];
     tx.execute(sql, &args).await.map_err(|error| error.fault())?;
     tx.execute("DELETE FROM disaster_merge WHERE event_no = $1", &[event_no.into()]).await.map_err(|error| error.fault())?;
+    decided(&mut tx, by, "disaster-separate", &[event_no, into.as_str()]).await.map_err(|error| error.fault())?;
     tx.commit().await.map_err(|error| error.fault())?;
     Ok(into)
+}
+
+/// Says in the ledger who has changed the figures of events. They were typed, and the ledger is for ever: what is no number of an event
+/// is left out, and so is the reason, which may name the dead.
+pub(super) async fn decided(tx: &mut Tx, by: Actor<'_>, decision: &str, events: &[&str]) -> Result<(), store::Error> {
+    let is_number = |event: &str| event.len() == 22 && event.bytes().all(|digit| digit.is_ascii_digit());
+    let of = events.iter().map(|&event| if is_number(event) { event } else { "***" }).collect::<Vec<_>>().join(" ");
+    by.decided(tx, "", json!({ "decision": decision, "of": of })).await
 }

@@ -6,9 +6,9 @@ use rust_decimal::Decimal;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::{BAD_FIGURES, report};
+use super::{BAD_FIGURES, act, report};
 use base::{clock, error::Fault};
-use store::{Error, Store};
+use store::{Error, Store, control::Actor};
 
 /// Names that agencies use, by indicator.
 const NAMES: [(&str, &str); 10] = [
@@ -82,7 +82,7 @@ fn published(report: &Map<String, Value>) -> Option<Published> {
 ///
 /// # Errors
 /// When the store fails.
-pub async fn keep(store: &Store, event_no: &str, all: &[Published]) -> Result<(), Error> {
+pub async fn keep(store: &Store, event_no: &str, all: &[Published], by: Actor<'_>) -> Result<(), Error> {
     let sql = "INSERT INTO disaster_figure (event_no, source, as_of, figures, at) VALUES ($1, $2, $3, $4, $5) \
                ON CONFLICT (event_no, source, as_of) DO UPDATE SET figures = excluded.figures, at = excluded.at";
     let mut tx = store.begin().await?;
@@ -97,6 +97,7 @@ pub async fn keep(store: &Store, event_no: &str, all: &[Published]) -> Result<()
         ];
         tx.execute(sql, &args).await?;
     }
+    act::decided(&mut tx, by, "disaster-figures", &[event_no]).await?;
     tx.commit().await
 }
 

@@ -14,7 +14,7 @@ use base::{
     config::keys::Keys,
     envelope::{Event, EventId},
 };
-use store::Store;
+use store::{Store, control::Actor};
 
 mod together;
 
@@ -398,13 +398,18 @@ async fn the_dead_of_two_events_that_are_one_make_a_direct_report() {
     store.write("INSERT INTO disaster_merge (event_no, into_event, reason, at) VALUES ('a', 'b', '', 0)", &[]).await.unwrap();
     assert_eq!(act::take(&store, "a", &step).await.unwrap().status, "REPORTED");
     let (_, published) = figures::read(include_str!("../../../tests/fixtures/scenario_flood_2017.json"), None).unwrap();
-    figures::keep(&store, "a", &published).await.unwrap();
+    figures::keep(&store, "a", &published, Actor::unrecorded("")).await.unwrap();
     assert_eq!(figures::of(&store, "b", i64::MAX).await.unwrap().len(), 2, "what others published goes along");
-    assert!(!act::merge(&store, "a", "mistyped", "one").await.unwrap(), "a number without reports is told");
-    assert!(act::merge(&store, "a", "b", "one").await.unwrap(), "and can be corrected");
+    assert!(
+        !act::merge(&store, "a", "mistyped", "one", Actor::unrecorded("")).await.unwrap(),
+        "a number without reports is told"
+    );
+    assert!(act::merge(&store, "a", "b", "one", Actor::unrecorded("")).await.unwrap(), "and can be corrected");
     store.write("DELETE FROM disaster_merge", &[]).await.unwrap();
-    let (there, back) =
-        tokio::join!(Box::pin(act::merge(&store, "a", "b", "one")), Box::pin(act::merge(&store, "b", "a", "one")));
+    let (there, back) = tokio::join!(
+        Box::pin(act::merge(&store, "a", "b", "one", Actor::unrecorded(""))),
+        Box::pin(act::merge(&store, "b", "a", "one", Actor::unrecorded("")))
+    );
     assert_ne!(there.is_ok(), back.is_ok(), "two at once must not make a circle");
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Act, COUNTY, EVENT, OTHER, Report, Store, TOWN, act, asked, at, millis, report, upward};
+use super::{Act, Actor, COUNTY, EVENT, Keys, OTHER, Report, Store, TOWN, act, asked, at, millis, report, upward};
 
 /// It comes as checked by the county, so nobody was ever asked.
 #[test]
@@ -82,7 +82,7 @@ async fn a_report_under_a_number_that_was_merged_away_is_not_passed_without_a_re
     for (event, as_of, stated) in [("b", 1_i64, r#"{"A03": 12}"#), ("a", 2, r#"{"A03": 3}"#)] {
         store.write(sql, &[event.into(), TOWN.into(), as_of.into(), stated.into()]).await.unwrap();
     }
-    act::merge(&store, "a", "b", "one flood").await.unwrap();
+    act::merge(&store, "a", "b", "one flood", Actor::unrecorded("")).await.unwrap();
     let step = act::Step { act: Act::Check, office: COUNTY, reason: "", at: 3, officer: None };
     assert_eq!(act::take(&store, "a", &step).await.unwrap_err().code, crate::disaster::OPEN_QUESTIONS);
 }
@@ -100,16 +100,46 @@ async fn a_wrong_merge_is_taken_back() {
         store.write(sql, &[event.into(), TOWN.into(), as_of.into(), stated.into()]).await.unwrap();
     }
     let dead = |reports: &[Report]| roll_up("b", reports, "220000000000", 3).totals["A03"].as_i64();
-    act::merge(&store, "a", "b", "one flood").await.unwrap();
+    act::merge(&store, "a", "b", "one flood", Actor::unrecorded("")).await.unwrap();
     assert_eq!(dead(&load(&store, "b", "").await.unwrap()), Some(3));
-    assert_eq!(act::separate(&store, "a", " ").await.unwrap_err().code, NO_REASON);
-    assert_eq!(act::separate(&store, "b", "two").await.unwrap_err().code, NO_EVENT);
-    assert_eq!(act::separate(&store, "a", "two").await.unwrap(), "b");
+    assert_eq!(act::separate(&store, "a", " ", Actor::unrecorded("")).await.unwrap_err().code, NO_REASON);
+    assert_eq!(act::separate(&store, "b", "two", Actor::unrecorded("")).await.unwrap_err().code, NO_EVENT);
+    assert_eq!(act::separate(&store, "a", "two", Actor::unrecorded("")).await.unwrap(), "b");
     assert_eq!(dead(&load(&store, "b", "").await.unwrap()), Some(12));
     assert_eq!(counts_for(&store, "a").await.unwrap(), "a");
     let journal = store.read("SELECT act || ': ' || reason FROM disaster_act ORDER BY act", &[]).await.unwrap();
     assert_eq!(journal.iter().map(|row| row.str(0)).collect::<Vec<_>>(), ["merge: b one flood", "separate: two"]);
-    assert!(act::merge(&store, "b", "a", "the other way").await.unwrap());
+    assert!(act::merge(&store, "b", "a", "the other way", Actor::unrecorded("")).await.unwrap());
+}
+
+/// Nobody was named, and a second merge left nothing of the first.
+#[tokio::test]
+async fn who_merges_or_separates_events_or_adds_figures_stands_in_the_ledger() {
+    const INTO: &str = "0102002017071322022102";
+    let folder = tempfile::tempdir().unwrap();
+    let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
+    let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
+               revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
+               VALUES ($1, $1, $2, 1, 'INITIAL', '010200', 0, 0, 0, 1, 'ENTERED', '{}', '', 0, 0, 0, 0, 0, '')";
+    store.write(sql, &[EVENT.into(), TOWN.into()]).await.unwrap();
+    let by = Actor::new("li", &keys);
+    Box::pin(act::merge(&store, EVENT, "mistyped", "first", by)).await.unwrap();
+    Box::pin(act::merge(&store, EVENT, INTO, "second", by)).await.unwrap();
+    Box::pin(act::separate(&store, EVENT, "third", by)).await.unwrap();
+    Box::pin(super::figures::keep(&store, EVENT, &[], by)).await.unwrap();
+    let rows = store.read("SELECT body FROM ledger ORDER BY seq", &[]).await.unwrap();
+    let said: Vec<serde_json::Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
+    let row = |decision: &str, of: &[&str]| json!({ "decision": decision, "of": of.join(" "), "who": "li" });
+    let expected = [
+        row("disaster-merge", &[EVENT, "***"]),
+        row("disaster-merge", &[EVENT, INTO]),
+        row("disaster-separate", &[EVENT, INTO]),
+        row("disaster-figures", &[EVENT]),
+    ];
+    assert_eq!(said, expected);
+    let journal = store.read("SELECT reason FROM disaster_act ORDER BY reason", &[]).await.unwrap();
+    let second = format!("{INTO} second");
+    assert_eq!(journal.iter().map(|row| row.str(0)).collect::<Vec<_>>(), [second.as_str(), "mistyped first", "third"]);
 }
 
 /// Its daily report of 9:30 was late, and its figures were stale from 9:00 on.

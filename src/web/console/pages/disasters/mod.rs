@@ -245,7 +245,7 @@ mod tests {
                    VALUES ($1, $1, $2, 1, 'INITIAL', '010200', 0, 0, 0, 1, 'ENTERED', '{\"A03\": 6}', '', 0, 0, 0, 0, 0, '')";
         for (event, place) in [("a", "220221100000"), ("b", "220221101000")] {
             store.write(sql, &[event.into(), place.into()]).await.unwrap();
-            disaster::act::merge(&store, event, "c", "one flood").await.unwrap();
+            disaster::act::merge(&store, event, "c", "one flood", store::control::Actor::unrecorded("")).await.unwrap();
         }
         for event in ["a", "b", "c"] {
             let scene = Scene::of(&store, event, whole("220221")).await.unwrap();
