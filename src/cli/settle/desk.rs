@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::{
-    super::{Global, output},
+    super::{Global, control::user, output},
     input::{read, records},
 };
 use affairs::settle::{
@@ -75,7 +75,7 @@ pub(super) async fn open(global: &Global) -> anyhow::Result<Desk> {
     store.migrate().await.map_err(|error| error.fault())?;
     // No hub could open what other keys seal, and so no receiver would hear of it.
     let keys = Box::pin(crate::cli::keys_of(&config, &store)).await?;
-    Ok(Desk::new(store, keys, Arc::new(policy(global)?)))
+    Ok(Desk::new(store, keys, Arc::new(policy(global)?)).of_officer(user()))
 }
 
 pub(super) async fn run(global: &Global, args: &Run) -> anyhow::Result<ExitCode> {
@@ -256,6 +256,38 @@ mod tests {
         assert_eq!(Box::pin(one(&window, &part)).await.unwrap_err().code, BAD_REQUEST);
         let all = json!({ "op": "reverse", "settle_no": settled["idem_key"], "reason": "refund", "amount": 50 });
         assert_eq!(Box::pin(one(&window, &all)).await.unwrap()["reverses"], settled["settle_no"]);
+    }
+
+    /// Money was taken back and paid in nobody's name.
+    #[tokio::test]
+    async fn what_an_officer_decides_stands_in_the_ledger_once() {
+        use affairs::settle::desk::{clearing::Step, dispute::Right};
+        let dir = tempfile::tempdir().unwrap();
+        let global = Global { config: None, data: Some(dir.path().to_owned()) };
+        let window = Window::new(Box::pin(open(&global)).await.unwrap(), 0);
+        let bill = json!({ "op": "settle", "institution": "H1", "visit_no": "V1", "id_number": "220171197001010053", "category": "TK",
+            "service": "pharmacy", "division": "220105", "admit_date": "2017-07-03", "total": 50, "in_scope": 50 });
+        let (desk, settled) = (&window.desk, Box::pin(one(&window, &bill)).await.unwrap());
+        let line = Box::pin(desk.find(settled["settle_no"].as_str().unwrap())).await.unwrap().unwrap();
+        Box::pin(desk.reconcile("H1", &line.settled_on, &[])).await.unwrap();
+        let (month, mut statement) = (&line.settled_on[..7], String::new());
+        for _ in 0..2 {
+            Box::pin(desk.decide(&line.idem_key, Right::Hub, "she was treated")).await.unwrap();
+            statement = Box::pin(desk.issue(month)).await.unwrap().remove(0).clearing_no;
+            Box::pin(desk.step(&statement, Step::Confirm, None)).await.unwrap();
+            Box::pin(desk.adjust(&line.settle_no, "she was not", None)).await.unwrap();
+        }
+        let (_, store) = Box::pin(global.store()).await.unwrap();
+        let rows = store.read("SELECT body FROM ledger WHERE chain = 'operator' ORDER BY seq", &[]).await.unwrap();
+        let said: Vec<Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
+        let row = |decision: &str, of: &str| json!({ "decision": decision, "of": of, "who": user() });
+        let expected = [
+            row("difference-hub", &line.settle_no),
+            row("statement-issued", month),
+            row("statement-confirmed", &statement),
+            row("settle-adjust", &line.settle_no),
+        ];
+        assert_eq!(said, expected);
     }
 
     /// The exit code was 0, and a script took the repair for done.

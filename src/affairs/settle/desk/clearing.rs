@@ -171,7 +171,9 @@ impl Desk {
              WHERE loss > 0 AND clearing_no >= 'QS' || $2 AND substr(clearing_no, 1, 9) = 'QS' || $2 || '-') AS part \
              WHERE true GROUP BY no, institution, county ON CONFLICT (clearing_no) DO NOTHING"
         );
-        tx.execute(&sql, &[month.into(), number.as_str().into(), clock::millis().into()]).await?;
+        if tx.execute(&sql, &[month.into(), number.as_str().into(), clock::millis().into()]).await? > 0 {
+            self.decided(&mut tx, "statement-issued", month).await?;
+        }
         tx.commit().await?;
         self.clearing(month).await
     }
@@ -201,6 +203,9 @@ impl Desk {
             let sql =
                 "UPDATE settlement SET status = 'CLEARED' WHERE clearing_no = $1 AND clearing_no <> '' AND status = 'RECONCILED'";
             tx.execute(sql, &[clearing_no.into()]).await?;
+        }
+        if moved {
+            self.decided(&mut tx, &format!("statement-{}", after.to_lowercase()), clearing_no).await?;
         }
         tx.commit().await?;
         Ok(statement)

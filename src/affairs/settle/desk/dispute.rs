@@ -97,6 +97,11 @@ impl Desk {
         let holds =
             |line: &Settlement| line.reverses.is_empty() && matches!(line.status.as_str(), "SETTLED" | "RECONCILED" | "CLEARED");
         let line = tx.read(&Settlement::by_key(), &[idem_key.into()]).await?.first().map(|row| Settlement::read(row, 0));
+        // Not the key: it has the number by which the institution knows the patient's visit.
+        let of = match &line {
+            Some(line) if was_there => line.settle_no.clone(),
+            _ => format!("{institution} {}", before.date),
+        };
         if let Some(line) = line.filter(|line| right == Right::Site && was_there && holds(line)) {
             self.take_back_in(&mut tx, &line.settle_no, reason, reverse::Right::County, clock::today()).await?;
         }
@@ -108,6 +113,7 @@ impl Desk {
         let decision = self.keys.seal(json!(format!("{who}: {reason}")).to_string().as_bytes());
         let sql = "UPDATE recon_line SET state = 'decided', decision = $2, at = $3 WHERE idem_key = $1";
         tx.execute(sql, &[idem_key.into(), decision.into(), clock::millis().into()]).await?;
+        self.decided(&mut tx, &format!("difference-{who}"), &of).await?;
         tx.commit().await?;
         self.find_difference(idem_key).await
     }

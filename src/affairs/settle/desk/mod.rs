@@ -20,6 +20,7 @@ mod year;
 use std::sync::Arc;
 
 use rust_decimal::{Decimal, prelude::ToPrimitive};
+use serde_json::json;
 use time::Date;
 
 pub use answer::{Answer, Settlement};
@@ -36,7 +37,7 @@ use base::{
     domain::keyed_hash::KeyedHash,
     error::{Code, Fault},
 };
-use store::{Store, Tx};
+use store::{Store, Tx, control::Actor};
 
 /// The same key was used for another content.
 pub const KEY_REUSED: Code = Code::new(7210);
@@ -96,6 +97,8 @@ pub struct Desk {
     pub(super) hash: KeyedHash,
     pub(super) policy: Arc<Policy>,
     pub(super) register: Register,
+    /// The user of a command; none at the window of institutions.
+    officer: Option<String>,
 }
 
 /// What was used of a year before a settlement.
@@ -109,7 +112,18 @@ impl Desk {
     pub fn new(store: Store, keys: Keys, policy: Arc<Policy>) -> Self {
         let hash = KeyedHash::new(&keys.derive("settle"));
         let register = Register::new(store.clone(), keys.clone());
-        Self { store, keys, hash, policy, register }
+        Self { store, keys, hash, policy, register, officer: None }
+    }
+
+    /// The desk of an officer: the ledger names who takes a settlement back, decides a difference, or issues or moves a statement.
+    pub fn of_officer(self, name: String) -> Self {
+        Self { officer: Some(name), ..self }
+    }
+
+    /// The officer's row, last in its transaction. Without the reason, which may speak of the patient and is sealed.
+    async fn decided(&self, tx: &mut Tx, decision: &str, of: &str) -> Result<(), store::Error> {
+        let Some(name) = &self.officer else { return Ok(()) };
+        Box::pin(Actor::new(name, &self.keys).decided(tx, "", json!({ "decision": decision, "of": of }))).await
     }
 
     /// Whether a person is entitled on a day, under which category, and what is left of the caps.

@@ -61,6 +61,10 @@ impl Desk {
         }
         let mut tx = self.turn(&found.institution).await?;
         let twin = self.take_back_in(&mut tx, &found.settle_no, reason, right, on.unwrap_or_else(clock::today)).await?;
+        if !twin.repeated {
+            let decision = if right == Right::Adjustment { "settle-adjust" } else { "settle-reverse" };
+            self.decided(&mut tx, decision, &found.settle_no).await?;
+        }
         tx.commit().await?;
         Ok(twin)
     }
