@@ -10,6 +10,7 @@ use base::{config::keys::Keys, error::Fault};
 use pipeline::replay;
 use store::{
     Store,
+    control::Actor,
     dead::{self, Filter, Summary},
 };
 
@@ -133,7 +134,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             Ok(ExitCode::SUCCESS)
         }
         Command::Stop => {
-            output::say!("{} dead letters are parked again", replay::stop(&store).await.map_err(|error| error.fault())?);
+            store.migrate().await.map_err(|error| error.fault())?;
+            let who = control::user();
+            let count = replay::stop(&store, Actor::new(&who, &keys)).await.map_err(|error| error.fault())?;
+            output::say!("{count} dead letters are parked again");
             Ok(ExitCode::SUCCESS)
         }
     }

@@ -24,7 +24,7 @@ use base::{
     config::keys::Keys,
     error::{Fault, Faults},
 };
-use store::Store;
+use store::{Store, control::Actor};
 
 /// Readings that are shown.
 const SHOWN: i64 = 50;
@@ -105,7 +105,8 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
     let slug = if is_known { args.system.clone() } else { find(dir, &args.system)?.slug.to_string() };
     let (system, keys) = (slug.as_str(), crate::cli::keys_of(&config, &store).await?);
     if args.stop {
-        let stopped = order::stop(&store, system).await.map_err(|error| error.fault())?;
+        let who = args.by.who();
+        let stopped = order::stop(&store, system, Actor::new(&who, &keys)).await.map_err(|error| error.fault())?;
         if args.format.is_json() {
             output::json(&json!({ "system": system, "stopped": stopped }))?;
         } else {

@@ -118,7 +118,9 @@ mod tests {
         let asked = backfill::Asked { partner: partner.as_str().to_owned(), ..backfill::Asked::default() };
         backfill::ask(&hub.store, &hub.keys, &asked, "li").await.unwrap();
         assert_eq!(running.paused().await, left);
-        backfill::stop(&hub.store, partner.as_str()).await.unwrap();
+        backfill::stop(&hub.store, partner.as_str(), control::Actor::new("wang", &hub.keys)).await.unwrap();
+        let noted = "SELECT body ->> 'who' FROM ledger WHERE chain = 'operator' AND kind = 'decided'";
+        assert_eq!(hub.store.read(noted, &[]).await.unwrap()[0].str(0), "wang", "the ledger says who stopped it");
         let message = Message { route: Route::Deliver(partner.clone()), id: "a".to_owned(), body: b"{}".as_slice().into() };
         assert_eq!(hub.bus.publish(vec![message]).await, [Confirm::Stored]);
         assert!(running.drained().await);

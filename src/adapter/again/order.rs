@@ -1,7 +1,7 @@
 //! What is to be read again: one row for each object, with its position and its counts. Said twice it is there once.
 
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 pub use super::{
@@ -9,7 +9,7 @@ pub use super::{
     unread::NOT_READ_AGAIN,
 };
 use base::{clock, telemetry::log::blank_numbers};
-use store::{Error, Row, Store, Tx};
+use store::{Error, Row, Store, Tx, control::Actor};
 
 /// One object that is read again.
 #[derive(Debug, Clone, Serialize)]
@@ -86,9 +86,14 @@ pub async fn incomplete(store: &Store) -> Result<Vec<(String, String)>, Error> {
 ///
 /// # Errors
 /// The store failed.
-pub async fn stop(store: &Store, system: &str) -> Result<u64, Error> {
+pub async fn stop(store: &Store, system: &str, by: Actor<'_>) -> Result<u64, Error> {
     let sql = "UPDATE reread SET state = 'stopped', at = $2 WHERE system = $1 AND state = 'open'";
-    store.write(sql, &[system.into(), clock::millis().into()]).await
+    let mut tx = store.begin().await?;
+    let stopped = tx.execute(sql, &[system.into(), clock::millis().into()]).await?;
+    if stopped > 0 {
+        by.decided(&mut tx, system, json!({ "decision": "reread-stop" })).await?;
+    }
+    tx.commit().await.map(|()| stopped)
 }
 
 /// Removes a portion of what a reading has kept, unless an object of it is still open.
@@ -202,7 +207,12 @@ mod tests {
         for id in ["a", "b", "c"] {
             store.write(words, &[objects.to_string().into(), id.into()]).await.unwrap();
         }
-        assert_eq!(stop(&store, "a").await.unwrap(), 1);
+        let keys = base::config::keys::Keys::dry_run();
+        for stopped in [1, 0] {
+            assert_eq!(stop(&store, "a", Actor::new("li", &keys)).await.unwrap(), stopped);
+        }
+        let noted = store.read("SELECT body ->> 'who' FROM ledger WHERE system = 'a'", &[]).await.unwrap();
+        assert_eq!(noted.iter().map(|row| row.str(0)).collect::<Vec<_>>(), ["li"], "the ledger says who stopped it");
         forget_words(&store, &CancellationToken::new()).await.unwrap();
         let left = store.read("SELECT id FROM reread_word", &[]).await.unwrap();
         assert!(left.len() == 1001 && left.iter().all(|row| row.str(0) == "b"));

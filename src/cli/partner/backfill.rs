@@ -6,13 +6,14 @@ use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
 use super::{Global, no_such_partner, output, plans, there};
-use crate::cli::{control::By, trace::moment};
+use crate::cli::{audit, control::By, trace::moment};
 use base::{
     clock,
     error::{Code, Fault},
     govern::agreement::When,
 };
 use pipeline::backfill::{self, Asked, Counts, Order};
+use store::control::Actor;
 
 /// The partner has no such agreement, or none in force by which records go out by themselves.
 pub const NOT_FILLED: Code = Code::new(6606);
@@ -51,7 +52,12 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         there(global, slug)?;
     }
     if args.stop {
-        let stopped = backfill::stop(&store, slug).await.map_err(|error| error.fault())?;
+        let (who, keys) = (args.by.who(), Box::pin(audit::keys(&config, &store)).await?);
+        let by = Actor { name: &who, keys: keys.as_ref() };
+        let stopped = backfill::stop(&store, slug, by).await.map_err(|error| error.fault())?;
+        if stopped > 0 {
+            audit::warn_without(by.keys);
+        }
         if args.format.is_json() {
             output::json(&json!({ "partner": slug, "stopped": stopped }))?;
         } else {

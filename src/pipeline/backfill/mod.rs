@@ -21,7 +21,7 @@ use base::{
 };
 use store::{
     Error, Row, Store,
-    control::of_operator,
+    control::{Actor, of_operator},
     latest,
     ledger::{Kind, chain::note},
 };
@@ -142,9 +142,14 @@ pub async fn list(store: &Store, partner: Option<&str>) -> Result<Vec<Order>, Er
 ///
 /// # Errors
 /// The store failed.
-pub async fn stop(store: &Store, partner: &str) -> Result<u64, Error> {
+pub async fn stop(store: &Store, partner: &str, by: Actor<'_>) -> Result<u64, Error> {
     let sql = "UPDATE backfill SET state = 'stopped', at = $2 WHERE partner = $1 AND state = 'open'";
-    store.write(sql, &[partner.into(), clock::millis().into()]).await
+    let mut tx = store.begin().await?;
+    let stopped = tx.execute(sql, &[partner.into(), clock::millis().into()]).await?;
+    if stopped > 0 {
+        by.decided(&mut tx, "", json!({ "decision": "backfill-stop", "partner": partner })).await?;
+    }
+    tx.commit().await.map(|()| stopped)
 }
 
 /// Whether there is one that has not ended and can go on.

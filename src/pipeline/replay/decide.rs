@@ -6,11 +6,13 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use ed25519_dalek::SigningKey;
+use serde_json::json;
 
 use super::{BACK, RETURNING, add_parked, entry, follow, per_occurrence};
 use base::{clock, telemetry::log::blank_numbers};
 use store::{
     Arg, Error, Row, Store, Tx,
+    control::Actor,
     dead::Filter,
     ledger::{Entry, Kind, chain},
 };
@@ -96,13 +98,16 @@ pub async fn discard(store: &Store, key: Arc<SigningKey>, letters: &[String], re
 
 /// Takes back what the bus does not have yet, the youngest first: a hub sends the oldest meanwhile. Returns how many letters are set
 /// aside again.
-pub async fn stop(store: &Store) -> Result<u64, Error> {
+pub async fn stop(store: &Store, by: Actor<'_>) -> Result<u64, Error> {
     let sql = format!("UPDATE dead SET state = {BACK} WHERE {THESE} AND state = 'replaying' {RETURNING}");
     let mut count = 0;
     for step in oldest_first(store, "state = 'replaying'", &[]).await?.rchunks(STEP) {
         let mut tx = store.begin().await?;
         let rows = tx.read(&sql, &[Arg::rows(step)]).await?;
         add_parked(&mut tx, rows.iter().filter(|row| row.str(5) == "deliver"), 1).await?;
+        if !rows.is_empty() {
+            by.decided(&mut tx, "", json!({ "decision": "replay-stop", "records": rows.len() })).await?;
+        }
         tx.commit().await?;
         count += rows.len() as u64;
     }

@@ -3,7 +3,10 @@
 use std::fs;
 
 use adapter::again::order::{self, Asked};
-use store::ledger::{books::books, lost};
+use store::{
+    control::Actor,
+    ledger::{books::books, lost},
+};
 
 use super::{FILES, MENDED, Place, ROWS, Said, csv};
 use crate::{
@@ -60,7 +63,7 @@ async fn a_restore_orders_one_reading(db: Db) {
     assert_eq!(readings().await, 1);
     store::restored::note(store).await.unwrap();
     assert_eq!(readings().await, 2);
-    order::stop(store, "toy").await.unwrap();
+    order::stop(store, "toy", Actor::unrecorded("")).await.unwrap();
     assert_eq!(readings().await, 2, "not at each start");
     store.write("UPDATE restored SET at = at + 1", &[]).await.unwrap();
     assert_eq!(readings().await, 3, "for another restore");
@@ -96,7 +99,7 @@ async fn the_gap_is_written_off(place: &Place) {
     runs_with(store, &place.road.keys).await;
     place.ask(Asked::default()).await.unwrap();
     assert!(write_off().await.unwrap_err().contains("being read again"));
-    order::stop(store, "toy").await.unwrap();
+    order::stop(store, "toy", Actor::unrecorded("")).await.unwrap();
     assert_eq!(write_off().await, Ok(1));
     let line = books(store, Some(day.as_str()), 0).await.unwrap().remove(0);
     assert_eq!((line.lost, line.gap), (1, 0));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use pipeline::replay;
-use store::dead::Filter;
+use store::{control::Actor, dead::Filter};
 
 use super::{
     Road,
@@ -165,9 +165,11 @@ async fn a_replay_that_is_stopped_leaves_everything_as_it_was(db: Db) {
     let before = (road.books().await, road.codes("parked").await, road.codes("rejected").await);
     assert_eq!(before.0, "2 received, 1 rejected, 1 parked");
     assert_eq!(road.replay(Filter::default()).await, 2);
-    assert_eq!(replay::stop(&road.store).await.unwrap(), 2);
+    assert_eq!(replay::stop(&road.store, Actor::new("li", &road.keys)).await.unwrap(), 2);
     assert_eq!(before, (road.books().await, road.codes("parked").await, road.codes("rejected").await));
-    assert_eq!(replay::stop(&road.store).await.unwrap(), 0);
+    assert_eq!(replay::stop(&road.store, Actor::new("li", &road.keys)).await.unwrap(), 0);
+    let noted = road.store.read("SELECT body FROM ledger WHERE body LIKE '%replay-stop%'", &[]).await.unwrap();
+    assert!(noted.len() == 1 && noted[0].str(0).contains(r#""who":"li""#), "the ledger says who stopped it");
     road.settle().await;
     assert_eq!(road.receiver("bank").log(), "");
 }
@@ -206,7 +208,7 @@ async fn more_letters_than_one_step_are_decided_about_as_one(db: Db) {
     .await;
     road.agree(&["bank"]).await;
     assert_eq!(road.replay(Filter::default()).await, 2_060);
-    assert_eq!(replay::stop(&road.store).await.unwrap(), 2_060);
+    assert_eq!(replay::stop(&road.store, Actor::new("li", &road.keys)).await.unwrap(), 2_060);
     assert_eq!(road.books().await, "2060 received, 2060 parked");
     assert_eq!(road.discard(Filter::default()).await, 2_060);
     road.settle().await;

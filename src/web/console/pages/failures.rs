@@ -23,7 +23,10 @@ use super::{
 use base::{error::Fault, telemetry::log::blank_numbers};
 use hub::role::Right;
 use pipeline::replay;
-use store::dead::{self, Filter, Group};
+use store::{
+    control::Actor,
+    dead::{self, Filter, Group},
+};
 
 /// Letters that one person may send on their way again.
 const FOUR_EYES_ABOVE: i64 = 100;
@@ -241,7 +244,8 @@ pub(in super::super) async fn stop(State(console): State<Arc<Console>>, act: Act
         if !act.viewer.division.is_empty() {
             return Err(Fault::new(FORBIDDEN, "replays are stopped by an operator of the province"));
         }
-        replay::stop(&console.hub.store).await.map(|_| ()).map_err(|error| error.fault())
+        let by = Actor::new(&act.viewer.name, &console.hub.keys);
+        replay::stop(&console.hub.store, by).await.map(|_| ()).map_err(|error| error.fault())
     };
     answer(&act.viewer, done.await)
 }
