@@ -109,6 +109,14 @@ pub(super) fn about(console: &Console, lang: Lang, system: &str, body: &Value) -
     Some(format!("{}{name}{which}", lang.t("：", ": ")))
 }
 
+/// The same for all other rows: the numbers of what was decided about, such as persons, a record, an alert or a settlement.
+pub(super) fn numbers(lang: Lang, event_id: &str, body: &Value) -> Option<String> {
+    let mut persons: Vec<&str> = body["persons"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    persons.dedup();
+    let of = if persons.is_empty() { body["of"].as_str().unwrap_or(event_id).to_owned() } else { persons.join(" ") };
+    (!of.is_empty()).then(|| format!("{}{of}", lang.t("：", ": ")))
+}
+
 /// Which account was changed, with its role and division where the row has them.
 fn account(lang: Lang, body: &Value) -> Option<String> {
     let role = body["role"].as_str().filter(|role| !role.is_empty()).map(|role| word(lang, role));
@@ -141,5 +149,16 @@ mod tests {
         assert_eq!(what(Lang::Zh, "replayed", &json!({ "backfill": "1" })), "历史数据补发");
         assert_eq!(what(Lang::Zh, "replayed", &json!({})), "已重新推送");
         assert_eq!(reason(Lang::Zh, "信访核查; approved by li"), "信访核查；批准人：li");
+    }
+
+    /// The log said that somebody had returned a report or merged two persons, and not which.
+    #[test]
+    fn a_decision_says_what_it_was_about() {
+        let of = |event_id: &str, body: Value| numbers(Lang::En, event_id, &body).unwrap_or_default();
+        assert_eq!(of("e1", json!({ "persons": ["a", "b"] })), ": a b");
+        assert_eq!(of("e1", json!({ "persons": ["a", "a"] })), ": a");
+        assert_eq!(of("e1", json!({})), ": e1");
+        assert_eq!(of("", json!({ "of": "JS1" })), ": JS1");
+        assert_eq!(of("", json!({})), "");
     }
 }

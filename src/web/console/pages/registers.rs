@@ -78,7 +78,8 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
     let page = part(lang, page.table(caption, &heads, sights.collect()), sights_of);
     let rows = decided.iter().map(|row| {
         let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
-        let about = decisions::about(console, lang, &row.system, &body).unwrap_or_default();
+        let about = decisions::about(console, lang, &row.system, &body);
+        let about = about.or_else(|| decisions::numbers(lang, &row.event_id, &body)).unwrap_or_default();
         let what = decisions::what(lang, &row.kind, &body) + &about;
         let reason = decisions::reason(lang, body["reason"].as_str().unwrap_or_default());
         let proof = Cell::code(console.proof(lang, &row.proof));
@@ -177,6 +178,7 @@ fn about(lang: Lang, row: &Written, is_file: bool) -> Cell {
         _ if row.event_id.is_empty() => lang.t("未查到", "nobody was found").into(),
         Some("record" | "claim") => link(lang.t("数据记录", "a record"), format!("/console/records/{id}")),
         Some("citizen" | "review" | "masked") => link(lang.t("服务对象", "a person"), format!("/console/citizens?key={id}")),
+        Some("lists" | "appeal") => Cell::code(id.as_str()),
         _ => lang.t("其他", "else").into(),
     }
 }
