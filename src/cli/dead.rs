@@ -134,7 +134,6 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             Ok(ExitCode::SUCCESS)
         }
         Command::Stop => {
-            store.migrate().await.map_err(|error| error.fault())?;
             let who = control::user();
             let count = replay::stop(&store, Actor::new(&who, &keys)).await.map_err(|error| error.fault())?;
             output::say!("{count} dead letters are parked again");
