@@ -7,16 +7,28 @@ use serde_json::{Value, json};
 
 use super::{BAD_REQUEST, Desk, Error, fen, yuan};
 use crate::settle::figure;
-use base::{clock, envelope::event::LONGEST, error::Fault};
+use base::{clock, domain::text::compact_upper, envelope::event::LONGEST, error::Fault};
 use store::Tx;
 
 /// A line of the institution's day file.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct SiteLine {
+    #[serde(deserialize_with = "key")]
     pub idem_key: String,
     #[serde(deserialize_with = "amount")]
     pub aid_pay: i64,
+    #[serde(deserialize_with = "status")]
     pub status: String,
+}
+
+/// Without blanks around it, as every other call reads a key: a column of fixed width is padded.
+fn key<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Ok(String::deserialize(deserializer)?.trim().to_owned())
+}
+
+/// In any case and width, and without blanks.
+fn status<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Ok(compact_upper(&String::deserialize(deserializer)?, 32))
 }
 
 fn amount<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
@@ -224,5 +236,19 @@ fn report(institution: &str, date: &str, compared: &[Compared]) -> Report {
         site_aid: sum(|(_, _, site)| *site),
         results,
         differences: Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A padded key was two differences, and a padded status one; either kept a paid bill out of the statement.
+    #[test]
+    fn blanks_and_the_case_of_a_status_make_no_difference() {
+        for status in ["SETTLED   ", "Settled", "ＳＥＴＴＬＥＤ"] {
+            let line = SiteLine::deserialize(&json!({ "idem_key": " H-z1-1  ", "aid_pay": "7.00", "status": status })).unwrap();
+            assert_eq!(line, SiteLine { idem_key: "H-z1-1".to_owned(), aid_pay: 700, status: "SETTLED".to_owned() });
+        }
     }
 }
