@@ -22,10 +22,14 @@ const JAPANESE: &str = "介助进丞";
 const SINGLE: &str = "婴父母夫妻孩妈爸婿媳孙B";
 /// Behind a whole name these speak of kinship, birth or care, in whatever word they stand.
 const TELLING: &str = "子女儿婴孩毛崽父母爸妈夫妻胎脐亲友属护陪承";
+/// Relatives in one character. Within a longer rest they may be a form of address (王丽阿姨), and 娃 ends names: 斯琴高娃.
+const SHORT: &str = "兄哥弟姐妹叔伯舅姑姨婶嫂侄甥爹娘爷奶姥婆";
 /// What wards write before a name, which is the mother's.
-const NEWBORN: [&str; 5] = ["新生儿", "婴儿", "男婴", "女婴", "早产儿"];
+const NEWBORN: [&str; 12] =
+    ["新生儿", "婴儿", "男婴", "女婴", "早产儿", "足月儿", "胎儿", "双胎", "死胎", "死婴", "婴·", "宝宝·"];
 /// Labels before the name of a parent, under which a child stands. 母 alone is a surname.
-const PARENT: [&str; 10] = ["母·", "父·", "母亲姓名", "父亲姓名", "母亲", "父亲", "其母亲", "其父亲", "其母", "其父"];
+const PARENT: [&str; 12] =
+    ["母·", "父·", "母亲姓名", "父亲姓名", "母亲", "父亲", "其母亲", "其父亲", "其母", "其父", "妈妈·", "爸爸·"];
 /// Those who are somebody's without being kin. What a name's bearer may be by herself, as 保姆 or 同学, is not among them.
 const CLOSE: &str = "邻居 朋友 同事 战友 工友 室友 老乡 男友 女友 男朋友 女朋友 未婚夫 未婚妻 亲家";
 /// With 小子, 丫头 or 姑娘 behind one of these, old people of the countryside stand in the register: 吴二小子.
@@ -255,8 +259,11 @@ pub fn may_mean_another(rest: &[char]) -> bool {
 pub fn hints_at_another(name: &[char], rest: &[char]) -> bool {
     match rest {
         [last] => {
-            name.len() > 2 + usize::from(name.get(..2).is_some_and(is_compound)) && (*last == '宝' || TELLING.contains(*last))
+            let is_whole = name.len() > 2 + usize::from(name.get(..2).is_some_and(is_compound));
+            is_whole && (*last == '宝' || TELLING.contains(*last) || SHORT.contains(*last))
         }
+        // 王丽二叔.
+        _ if distant(rest).is_some() => true,
         // A household goes by the name and number of its head.
         ['孤', '儿'] | ['家', '庭'] | ['家', '庭', '户'] => false,
         ['家', '长', ..] | ['当', '家', ..] | ['老', '头'] | ['代' | '经', '办', ..] | ['新', '生', ..] => true,
@@ -337,6 +344,23 @@ mod tests {
         for text in ["母秀丽", "母 秀丽", "其木格玛", "BB KING", "W. O. MITCHELL", "王丽(邻居代办)", "王丽(护工)"]
         {
             assert!(name(text).kin.is_own(), "{text}");
+        }
+    }
+
+    /// Under her number they became the woman who is named.
+    #[test]
+    fn short_words_behind_a_name_and_labels_of_a_birth_before_it_mean_another() {
+        use crate::identity::link::tests::check;
+        let beside =
+            |name| [["邝雨华", "220171198203150243", "1982-03-15", "女", "", ""], [name, "220171198203150243", "", "", "", ""]];
+        for name in "邝雨华弟 邝雨华嫂 邝雨华爹 邝雨华二叔 婴-邝雨华 宝宝:邝雨华 胎儿邝雨华 死婴:邝雨华 妈妈:邝雨华".split(' ')
+        {
+            println!("{name}");
+            check(&beside(name), &["0", "1"]);
+        }
+        for (name, rest) in [("王招", "弟"), ("欧阳小", "妹"), ("斯琴高", "娃"), ("王丽华", "阿姨")] {
+            let [name, rest] = [name, rest].map(|text| text.chars().collect::<Vec<_>>());
+            assert!(!hints_at_another(&name, &rest), "{name:?}");
         }
     }
 
