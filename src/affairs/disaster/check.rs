@@ -65,12 +65,14 @@ const PARTS: [Part; 23] = [
 pub const LOSSES: [&str; 5] = ["D02", "D03", "D04", "D05", "D06"];
 /// Figures that go up and down by themselves: the missing are found, shelters empty, need ends.
 const MOVING: [&str; 8] = ["A01", "A04", "A07", "A08", "A09", "A10", "A11", "A12"];
-/// How many times too much another unit is, and which units are mistaken for one another.
-const SLIPS: [(i64, &str); 4] = [
-    (10, "a digit too many or too few"),
-    (15, "亩 instead of 公顷"),
-    (1_000, "公顷 instead of 千公顷"),
-    (10_000, "single ones instead of 万, or 万元 instead of 亿元"),
+/// Figures in hectares.
+const AREAS: [&str; 4] = ["C01", "C02", "C03", "C04"];
+/// How many times too much another unit is, which units are mistaken for one another, and whether only areas have them.
+const SLIPS: [(i64, &str, bool); 4] = [
+    (10, "a digit too many or too few", false),
+    (15, "亩 instead of 公顷", true),
+    (1_000, "公顷 instead of 千公顷", true),
+    (10_000, "single ones instead of 万, or 万元 instead of 亿元", false),
 ];
 
 /// The questions about each report, by its key: the reports of a place in their order, each against those before it that
@@ -186,7 +188,8 @@ fn slip(code: &str, before: Decimal, now: Decimal) -> Option<Fault> {
     }
     let (ratio, more) = if now > before { (now / before, "more") } else { (before / now, "less") };
     let near = |times: i64| ratio >= Decimal::from(times * 9) / Decimal::TEN && ratio <= Decimal::from(times * 13) / Decimal::TEN;
-    let (times, units) = SLIPS.iter().rev().find(|(times, _)| near(*times))?;
+    let (times, units, of_areas) = SLIPS.iter().rev().find(|(times, ..)| near(*times))?;
+    let units = if *of_areas && !AREAS.contains(&code) { "a typing error" } else { *units };
     let fault = ask(UNIT, code, format!("{code} was {before} and is {now}: about {times} times {more}"));
     Some(fault.expected(format!("the unit of the report before; perhaps {units}")))
 }

@@ -264,6 +264,18 @@ fn figures_that_do_not_fit_the_report_before_are_asked_back() {
     assert!(asked(&slip).is_empty());
 }
 
+/// Fifteen times as many people were "perhaps 亩 instead of 公顷".
+#[test]
+fn units_of_area_are_suggested_for_areas_only() {
+    let reports = [
+        report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100, "C01": "2.0", "D01": "2.00" })),
+        report(TOWN, 2, "CONTINUING", "14T00:00:00", json!({ "A02": 1_500, "C01": "30.0", "D01": "2000.00" })),
+    ];
+    let questions = check::questions(&reports);
+    let of_area: Vec<bool> = questions.values().flatten().map(|one| one.expected.as_deref().unwrap().contains("公顷")).collect();
+    assert_eq!(of_area, [false, true, false]);
+}
+
 /// Twelve dead left the sums, and the county passed the report with all those without questions.
 #[test]
 fn a_figure_that_is_left_out_is_asked_for_until_the_county_has_answered() {
