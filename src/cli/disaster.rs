@@ -89,6 +89,9 @@ enum Command {
         event: Option<String>,
         #[arg(long)]
         input: PathBuf,
+        /// Take back what this file has entered for the event.
+        #[arg(long)]
+        remove: bool,
     },
 }
 
@@ -148,7 +151,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             audit::warn_without(by.keys);
             output::say!("the reports of the event no longer count for {into}");
         }
-        Command::Figures { event, input } => Box::pin(keep(&config, &store, event.as_deref(), &input)).await?,
+        Command::Figures { event, input, remove } => Box::pin(keep(&config, &store, event.as_deref(), &input, remove)).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -179,15 +182,20 @@ async fn all(config: &Config, store: &Store, act: Act, doing: &Doing) -> anyhow:
     Ok(output::findings(!faults.is_empty()))
 }
 
-async fn keep(config: &Config, store: &Store, event: Option<&str>, file: &Path) -> anyhow::Result<()> {
+async fn keep(config: &Config, store: &Store, event: Option<&str>, file: &Path, remove: bool) -> anyhow::Result<()> {
     let text = input::text(file).map_err(|error| {
         Fault::new(BAD_FIGURES, format!("the file cannot be read: {error}")).in_file(file.display().to_string())
     })?;
     let (event, published) = figures::read(&text, event).map_err(|fault| fault.in_file(file.display().to_string()))?;
     let (who, keys) = (user(), audit::keys(config, store).await?);
     let by = Actor { name: &who, keys: keys.as_ref() };
-    figures::keep(store, &event, &published, by).await.map_err(|error| error.fault())?;
+    if remove {
+        let removed = Box::pin(figures::remove(store, &event, &published, by)).await?;
+        output::say!("{removed} reports of other agencies are removed from {event}");
+    } else {
+        figures::keep(store, &event, &published, by).await.map_err(|error| error.fault())?;
+        output::say!("{} reports of other agencies are kept for {event}", published.len());
+    }
     audit::warn_without(by.keys);
-    output::say!("{} reports of other agencies are kept for {event}", published.len());
     Ok(())
 }

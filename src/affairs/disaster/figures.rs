@@ -101,6 +101,27 @@ pub async fn keep(store: &Store, event_no: &str, all: &[Published], by: Actor<'_
     tx.commit().await
 }
 
+/// Takes back what was kept under this number for the sources and times of `all`; how many reports that were.
+///
+/// # Errors
+/// None of them is kept, or the store fails.
+pub async fn remove(store: &Store, event_no: &str, all: &[Published], by: Actor<'_>) -> Result<u64, Fault> {
+    let sql = "DELETE FROM disaster_figure WHERE event_no = $1 AND source = $2 AND as_of = $3";
+    let mut tx = store.begin().await.map_err(|error| error.fault())?;
+    let mut removed = 0;
+    for one in all {
+        let args = [event_no.into(), one.source.as_str().into(), report::millis(&one.as_of).into()];
+        removed += tx.execute(sql, &args).await.map_err(|error| error.fault())?;
+    }
+    if removed == 0 {
+        let fault = Fault::new(BAD_FIGURES, "no figures of these sources and times are kept for the event");
+        return Err(fault.hint("give the number and the file with which they were entered"));
+    }
+    act::decided(&mut tx, by, "disaster-figures-remove", &[event_no]).await.map_err(|error| error.fault())?;
+    tx.commit().await.map_err(|error| error.fault())?;
+    Ok(removed)
+}
+
 /// The figures published of an event, and of those merged into it, up to a time, by source and time.
 ///
 /// # Errors

@@ -142,6 +142,30 @@ async fn who_merges_or_separates_events_or_adds_figures_stands_in_the_ledger() {
     assert_eq!(journal.iter().map(|row| row.str(0)).collect::<Vec<_>>(), [second.as_str(), "mistyped first", "third"]);
 }
 
+/// The dead of another flood, entered under a wrong number, stood beside this one's for good.
+#[tokio::test]
+async fn published_figures_are_taken_back_by_the_file_that_brought_them() {
+    use super::figures;
+    let folder = tempfile::tempdir().unwrap();
+    let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
+    let file = |day: u8| {
+        let text = json!({ "reports": [{ "source": "news", "as_of": format!("2017-07-{day}T10:00:00+08:00"), "deaths": day }] });
+        figures::read(&text.to_string(), Some(EVENT)).unwrap().1
+    };
+    let (right, wrong) = (file(14), file(21));
+    for (event, published) in [(EVENT, &right), (EVENT, &wrong), ("other", &wrong)] {
+        Box::pin(figures::keep(&store, event, published, Actor::unrecorded(""))).await.unwrap();
+    }
+    let by = Actor::new("li", &keys);
+    assert_eq!(Box::pin(figures::remove(&store, EVENT, &wrong, by)).await.unwrap(), 1);
+    assert!(Box::pin(figures::remove(&store, EVENT, &wrong, by)).await.is_err());
+    assert_eq!(figures::of(&store, EVENT, i64::MAX).await.unwrap(), right);
+    assert_eq!(figures::of(&store, "other", i64::MAX).await.unwrap(), wrong);
+    let rows = store.read("SELECT body FROM ledger ORDER BY seq", &[]).await.unwrap();
+    let said: Vec<serde_json::Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
+    assert_eq!(said, [json!({ "decision": "disaster-figures-remove", "of": EVENT, "who": "li" })]);
+}
+
 /// Its daily report of 9:30 was late, and its figures were stale from 9:00 on.
 #[test]
 fn what_a_prefecture_typed_goes_by_its_own_clock() {

@@ -52,6 +52,7 @@ pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
         "disaster-merge" => "合并灾害事件",
         "disaster-separate" => "撤销灾害事件的合并",
         "disaster-figures" => "录入其他部门发布的灾情数字",
+        "disaster-figures-remove" => "撤销其他部门发布的灾情数字",
         "settle-reverse" => "冲正结算",
         "settle-adjust" => "调整已进入清算单的结算",
         "difference-hub" => "对账差异：以枢纽为准",
