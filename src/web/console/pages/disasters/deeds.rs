@@ -1,7 +1,7 @@
 //! What an office does with the reports that lie with it: one is checked or returned, or all without questions are checked at
 //! once. Nothing happens before a page has named the reports and what becomes of them.
 
-use std::{cmp::Reverse, sync::Arc};
+use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
 use axum::{
     extract::{Path, State},
@@ -91,6 +91,29 @@ impl Waiting<'_> {
         let none = lang.t("没有待本单位审核的报告。", "No report waits for this office.");
         let caption = lang.t("待本单位审核的报告", "Reports that wait for this office");
         page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), self.reports.iter().map(row).collect(), none)
+    }
+
+    /// The reports that do not lie with this office: here a place learns that one was returned, and why.
+    pub fn rest(&self, lang: Lang, page: Page, scene: &Scene) -> Page {
+        let waits: BTreeSet<&str> = self.reports.iter().map(|(report, _)| report.key.as_str()).collect();
+        let mut rest: Vec<&Report> = scene.reports.iter().filter(|report| !waits.contains(report.key.as_str())).collect();
+        if rest.is_empty() {
+            return page;
+        }
+        rest.sort_by_key(|report| (report.status != "RETURNED", Reverse(report.as_of)));
+        let row = |report: &Report| {
+            let (look, why) = if report.status == "RETURNED" { ("bad", report.reason.as_str()) } else { ("", "") };
+            vec![
+                Cell::link(place_in(&scene.of, &report.division), format!("/console/disasters/{}/{}", scene.event, report.key)),
+                kind(lang, report).into(),
+                names::until(report.as_of).into(),
+                Cell::from(entry(lang, "disaster_status", &report.status)).look(look),
+                why.into(),
+            ]
+        };
+        let heads = lang.t("乡镇（街道）|报告|数据时点|审核状态|退回理由", "place|report|figures of|state|why returned");
+        let caption = lang.t("各报告的办理情况（退回的在前）", "Where reports stand, the returned ones first");
+        page.table(caption, &heads.split('|').collect::<Vec<_>>(), rest.into_iter().map(row).collect())
     }
 }
 
@@ -229,4 +252,29 @@ pub(super) fn left(lang: Lang, scene: &Scene, all: usize, failed: &[(&Report, Fa
             text: lang.t("返回灾情汇总", "Back to the disaster").to_owned(),
             href: format!("/console/disasters/{}", scene.event),
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use store::Store;
+
+    /// No link led to a report once it was checked or returned: the township never saw the reason.
+    #[tokio::test]
+    async fn a_report_that_has_left_the_office_is_listed_with_why_it_was_returned() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
+                   revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
+                   VALUES ($1, 'e', '220221100000', $2, 'CONTINUING', '010200', 0, 0, 0, 1, $1, '{}', '', 0, 0, 0, 0, 0, '单位有误')";
+        for (status, seq) in [("COUNTY_CHECKED", 1_i64), ("RETURNED", 2), ("ENTERED", 3)] {
+            store.write(sql, &[status.into(), seq.into()]).await.unwrap();
+        }
+        let scene = Scene::of(&store, "e", "220221000000".to_owned()).await.unwrap();
+        let waiting = Waiting { reports: vec![(&scene.reports[2], 0)], checks: true };
+        let page = waiting.rest(Lang::Zh, Page::new(""), &scene);
+        let Some(Part::Table(table)) = page.parts.last() else { panic!("no table") };
+        let rows: Vec<(&str, &str)> = table.rows.iter().map(|row| (row[0].href.as_str(), row[4].text.as_str())).collect();
+        assert_eq!(rows, [("/console/disasters/e/RETURNED", "单位有误"), ("/console/disasters/e/COUNTY_CHECKED", "")]);
+    }
 }

@@ -134,6 +134,7 @@ async fn rolled_up(console: &Console, viewer: &Viewer, event: &str, asked: Optio
     page = curve::curves(lang, page.anchor("days"), &scene.reports, of, at);
     page = below(lang, page.anchor("below"), event, &seen);
     page = waiting.table(lang, page.anchor("reports"), &scene);
+    page = waiting.rest(lang, page, &scene);
     page = gaps::others(lang, page, &seen);
     page = totals(lang, page.anchor("all"), &seen, &published);
     Ok(up(lang, page, viewer, event, of))
