@@ -543,6 +543,7 @@ class Suite:
         self.go(page, "/checks")
         page.get_by_role("region", name="每户一行").get_by_role("link").last.click()
         page.wait_for_url("**/console/checks/*")
+        assert page.url.rsplit("/", 1)[1] in page.locator("main").inner_text(), "the page names its request"
         banks = page.get_by_role("region", name="银行和其他单位")
         assert banks.get_by_text("等待答复").count() >= 1, banks.inner_text()
         self.check(page, "household")

@@ -158,6 +158,7 @@ async fn all(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     let row = |row: &store::Row| {
         vec![
             Cell::link(household(console, &row.text(1)), format!("/console/checks/{}", row.text(0))),
+            Cell::code(row.text(0)),
             place(&row.text(2)).into(),
             state(lang, row.str(3)).into(),
             Cell::number(format!("{} / {}", row.int(6), row.int(5))),
@@ -165,8 +166,10 @@ async fn all(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
             moment(row.int(4)).into(),
         ]
     };
-    let heads = lang
-        .t("家庭|行政区划|状态|已答复 / 已查询|逾期未答复|申请时间", "household|division|state|answered / asked|late|asked at");
+    let heads = lang.t(
+        "家庭|申请编号|行政区划|状态|已答复 / 已查询|逾期未答复|申请时间",
+        "household|request|division|state|answered / asked|late|asked at",
+    );
     let none = if count == 0 {
         lang.t("还没有核对申请。", "Nothing was asked yet.")
     } else {

@@ -7,14 +7,14 @@ use axum::{
     response::{IntoResponse, Redirect, Response},
 };
 
-use super::{Asked, asked, household};
+use super::{Asked, asked, household, state};
 use crate::console::{
     Console,
     desk::{CHAIN, not_there},
     faults,
     form::Act,
     session::Viewer,
-    view::{self, Form, Input, Page, moment, place, show},
+    view::{self, Cell, Form, Input, Page, moment, place, show},
     words::Lang,
 };
 use affairs::exchange::{owed, report, roll::Source};
@@ -27,7 +27,7 @@ use store::{
 
 /// The division of a request, if the viewer may see it.
 async fn seen(console: &Console, viewer: &Viewer, request: &str) -> Result<store::Row, Fault> {
-    let sql = "SELECT division, members, at, as_of FROM verification WHERE request_no = $1";
+    let sql = "SELECT division, members, at, as_of, state FROM verification WHERE request_no = $1";
     let mut rows = console.hub.store.read(sql, &[request.into()]).await.map_err(|error| error.fault())?;
     let row = rows.pop().ok_or_else(not_there)?;
     if viewer.sees(&row.text(0)) { Ok(row) } else { Err(not_there()) }
@@ -64,6 +64,8 @@ async fn sheet(console: &Console, viewer: &Viewer, request: &str) -> Result<Page
         lang.t("概要", "In short"),
         [
             (lang.t("家庭", "Household"), household(console, &row.text(1)).into()),
+            (lang.t("申请编号", "Request"), Cell::code(request)),
+            (lang.t("状态", "State"), state(lang, row.str(4)).into()),
             (lang.t("行政区划", "Division"), place(&row.text(0)).into()),
             (lang.t("核对基准日", "As of"), row.text(3).into()),
             (lang.t("申请时间", "Asked at"), moment(row.int(2)).into()),
