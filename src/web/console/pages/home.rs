@@ -26,7 +26,7 @@ use affairs::{
 use base::clock;
 use hub::role::Right;
 use store::{Error, Store};
-use todo::{MOST, SHOWN, dispute, failures, reviews, reviews_due, soonest, todo_caption, todo_table};
+use todo::{MOST, SHOWN, disasters, dispute, failures, reviews, reviews_due, soonest, todo_caption, todo_table};
 
 /// Exceptions that are named.
 const NAMED: usize = 6;
@@ -70,6 +70,7 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
             unread_due += (list::due(store, &viewer.division, &today).await? - read).max(0);
         }
         todo.extend(disputed.iter().map(|one| dispute(console, lang, one)));
+        todo.extend(disasters(store, viewer, &today).await?);
     }
     if viewer.may(Right::Replay) {
         todo.extend(failures(console, viewer).await?);

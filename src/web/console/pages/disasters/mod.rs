@@ -9,6 +9,7 @@ mod names;
 mod report;
 mod sending;
 mod sheet;
+pub(super) mod unchecked;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -101,7 +102,7 @@ async fn scene(console: &Console, viewer: &Viewer, event: &str, asked: Option<St
 }
 
 /// The division for which a viewer acts.
-fn office(viewer: &Viewer) -> String {
+pub(super) fn office(viewer: &Viewer) -> String {
     whole(if viewer.division.is_empty() { "22" } else { &viewer.division })
 }
 

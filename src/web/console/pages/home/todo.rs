@@ -1,9 +1,10 @@
-//! The list of work on a desk: alerts, questions about persons, corrections and failures, each with its last day.
+//! The list of work on a desk: alerts, questions about persons, corrections, disaster reports and failures, each with its last day.
 
 use std::collections::BTreeMap;
 
 use super::super::super::{
     Console,
+    pages::disasters::{office, unchecked::unchecked},
     session::Viewer,
     view::{Cell, Page, place, thousands},
     words::Lang,
@@ -120,6 +121,27 @@ pub(super) fn dispute(console: &Console, lang: Lang, one: &Dispute) -> ToDo {
         href: format!("/console/disputes/{}", one.id),
         verb: lang.t("去处理", "Work on it"),
     }
+}
+
+/// Disaster reports that wait for the check of this office, a row a disaster. Their clocks run in hours, so they are due today.
+pub(super) async fn disasters(store: &Store, viewer: &Viewer, today: &str) -> Result<Vec<ToDo>, Error> {
+    let lang = viewer.lang;
+    let waits = unchecked(store, lang, &office(viewer)).await?;
+    Ok(waits
+        .into_iter()
+        .map(|one| ToDo {
+            due_on: today.to_owned(),
+            grave: super::super::alerts::grave(lang, "high"),
+            what: match lang {
+                Lang::Zh => format!("灾情报告待审核 {} 份", thousands(one.reports)),
+                Lang::En => format!("Disaster reports to check: {}", thousands(one.reports)),
+            },
+            about: one.hazard,
+            amount: 0,
+            href: format!("/console/disasters/{}#reports", one.event),
+            verb: lang.t("去审核", "Check them"),
+        })
+        .collect())
 }
 
 /// What failed, by its kind; it should be gone in a day.
