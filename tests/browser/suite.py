@@ -357,6 +357,9 @@ class Suite:
         assert shown["review"]["decision"] == "corrected" and len(shown["person"]) == 2, shown
 
     def an_alert_is_worked_on(self):
+        operator = self.login("ops")
+        self.go(operator, "")
+        assert not operator.locator("main tbody a[href^='/console/alerts/']").count(), "who cannot decide alerts has none to work on"
         page = self.login("rev")
         self.go(page, "")
         page.get_by_role("link", name="去处理").first.click()

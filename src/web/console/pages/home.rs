@@ -75,9 +75,14 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     if viewer.may(Right::Replay) {
         todo.extend(failures(console, viewer).await?);
     }
-    let due = alerts.due + unread_due + number(todo.iter().filter(|one| one.due_on <= today).count());
-    let all = alerts.sums.iter().map(|sum| sum.alerts).sum::<i64>() + number(todo.len()) + unread;
-    todo.extend(soonest(console, lang, &alerts.soonest).await?);
+    let mut due = unread_due + number(todo.iter().filter(|one| one.due_on <= today).count());
+    let mut all = number(todo.len()) + unread;
+    // Who cannot decide alerts has them on their card only.
+    if viewer.may(Right::Decide) {
+        due += alerts.due;
+        all += alerts.sums.iter().map(|sum| sum.alerts).sum::<i64>();
+        todo.extend(soonest(console, lang, &alerts.soonest).await?);
+    }
     todo.sort_by(|one, other| one.due_on.cmp(&other.due_on));
     let caption = todo_caption(lang, all);
     let (due, all) = (thousands(due), thousands(all));
