@@ -21,8 +21,8 @@ use affairs::exchange::{owed, report, roll::Source};
 use base::{clock, error::Fault};
 use hub::role::Right;
 use store::{
-    Error,
-    ledger::{Entry, Kind, chain},
+    Error, Store,
+    ledger::{Entry, Kind, chain, line},
 };
 
 /// The division of a request, if the viewer may see it.
@@ -57,10 +57,22 @@ async fn with_foreign_money(page: Page, console: &Console, lang: Lang, request: 
     }
 }
 
+/// Why a request was refused the last time: only the ledger knows. One that cannot be read hides nothing else of the page.
+async fn refusal(store: &Store, lang: Lang, request: &str) -> Option<String> {
+    let lines = line::of(store, [request.to_owned()]).await.ok()?;
+    let said = lines.iter().rfind(|one| one.is(Kind::Refused))?.said();
+    let code = said["code"].as_str()?;
+    let title = faults::title(lang, code);
+    Some(match lang {
+        Lang::Zh => format!("未受理原因：{title}（{code}）"),
+        Lang::En => format!("Refused: {title} ({code})"),
+    })
+}
+
 async fn sheet(console: &Console, viewer: &Viewer, request: &str) -> Result<Page, Fault> {
     let (lang, row) = (viewer.lang, seen(console, viewer, request).await?);
     let asked = asked(&console.hub.store, request).await.map_err(|error| error.fault())?;
-    let page = Page::new(lang.t("家庭经济状况核对", "Verification of a household")).pairs(
+    let mut page = Page::new(lang.t("家庭经济状况核对", "Verification of a household")).pairs(
         lang.t("概要", "In short"),
         [
             (lang.t("家庭", "Household"), household(console, &row.text(1)).into()),
@@ -71,6 +83,10 @@ async fn sheet(console: &Console, viewer: &Viewer, request: &str) -> Result<Page
             (lang.t("申请时间", "Asked at"), moment(row.int(2)).into()),
         ],
     );
+    let is_refused = row.str(4) == "REFUSED";
+    if is_refused && let Some(why) = refusal(&console.hub.store, lang, request).await {
+        page = page.note("bad", why);
+    }
     let page = with_foreign_money(page, console, lang, request).await;
     let none = Asked::default();
     let row = |source: &Source| {
@@ -120,4 +136,24 @@ async fn reminded(console: &Console, act: &Act, request: &str) -> Result<(), Fau
     }
     chain::note(&console.hub.keys.ledger, &mut tx, CHAIN, &[entry]).await.map_err(failed)?;
     tx.commit().await.map_err(failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use affairs::exchange::book::entry;
+    use base::config::keys::Keys;
+
+    /// The page said that a request was refused, and not why.
+    #[tokio::test]
+    async fn a_refused_request_is_told_with_its_last_reason() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
+        let entries = ["CH-6702", "CH-6703"].map(|code| entry(Kind::Refused, "HD1", serde_json::json!({ "code": code })));
+        let mut tx = store.begin().await.unwrap();
+        chain::note(&keys.ledger, &mut tx, "exchange", &entries).await.unwrap();
+        tx.commit().await.unwrap();
+        assert_eq!(refusal(&store, Lang::En, "HD1").await.unwrap(), "Refused: authorisation revoked (CH-6703)");
+        assert_eq!(refusal(&store, Lang::Zh, "HD2").await, None);
+    }
 }
