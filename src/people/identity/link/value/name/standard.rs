@@ -125,7 +125,9 @@ pub(super) fn fold(chars: impl Iterator<Item = char>) -> Vec<char> {
             '(' | '[' | '{' | '<' | '【' | '〔' | '〈' | '《' | '「' | '『' | '〖' => out.push('('),
             ')' | ']' | '}' | '>' | '】' | '〕' | '〉' | '》' | '」' | '』' | '〗' => out.push(')'),
             // Without it 母:王丽 would be somebody of the surname 母.
-            ':' if matches!(out.as_slice(), ['母' | '父' | '婴'] | ['妈', '妈'] | ['爸', '爸'] | ['宝', '宝']) => out.push('·'),
+            ':' if matches!(out.as_slice(), ['母' | '父' | '婴'] | ['妈', '妈'] | ['爸', '爸'] | ['宝', '宝']) => {
+                out.push('·')
+            }
             c if c.is_ascii_alphabetic() => out.push(c.to_ascii_uppercase()),
             '\u{c0}'..='\u{24f}' | '\u{1e00}'..='\u{1eff}' => out.extend(without_marks(c)),
             c if is_dot(c)
