@@ -23,8 +23,19 @@ use map::{MapContext, MapRuntime, Mapped, Mapper, PROGRAM_CRASHED, PROGRAM_RUNAW
 use pipeline::router;
 
 /// Functions that cannot fail.
-const SAFE: [&str; 10] =
-    ["blank", "clear_numbers", "clear_numbers_of_name", "figure", "hmac", "mask", "nameless", "nfkc", "placeholder", "unnamed"];
+const SAFE: [&str; 11] = [
+    "blank",
+    "clear_numbers",
+    "clear_numbers_of_name",
+    "figure",
+    "filler_date",
+    "hmac",
+    "mask",
+    "nameless",
+    "nfkc",
+    "placeholder",
+    "unnamed",
+];
 /// Functions whose result is a good value of the same kind.
 const FIXED: [&str; 16] = [
     "resident_id",

@@ -149,7 +149,15 @@ fn functions_do_what_they_say() {
     for (expression, value, expected) in cases {
         assert_eq!(eval(expression, json!({"x": value})).unwrap(), expected, "{expression}");
     }
-    assert_eq!(functions::catalogue().len(), 31);
+    assert_eq!(functions::catalogue().len(), 32);
+}
+
+#[test]
+fn only_filler_date_knows_fillers() {
+    let verdicts = |x: Json| eval("[filler_date(.x), filler_date(.x, old: true), placeholder(.x)]", json!({ "x": x })).unwrap();
+    assert_eq!(verdicts(json!(19_700_101)), json!([true, false, false]));
+    assert_eq!(verdicts(json!("9999-12-31")), json!([true, true, false]));
+    assert_eq!(verdicts(json!(null)), json!([true, true, true]));
 }
 
 #[test]
@@ -208,7 +216,16 @@ fn every_hub_function_keeps_values_out_of_its_errors() {
         };
         if matches!(
             name,
-            "nfkc" | "figure" | "mask" | "hmac" | "blank" | "unnamed" | "nameless" | "placeholder" | "clear_numbers"
+            "nfkc"
+                | "figure"
+                | "mask"
+                | "hmac"
+                | "blank"
+                | "unnamed"
+                | "nameless"
+                | "placeholder"
+                | "filler_date"
+                | "clear_numbers"
         ) {
             continue;
         }

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use vrl::compiler::{prelude::*, state::TypeState};
 
-use super::{HMAC_SECRET, Plain};
+use super::{HMAC_SECRET, Plain, lookups::FILLER_DATE};
 use crate::convert;
 use base::domain::{Refusal, keyed_hash::KeyedHash};
 
@@ -68,7 +68,7 @@ impl Function for HubFunction {
         "Hub"
     }
     fn return_kind(&self) -> u16 {
-        if matches!(self.form, Form::Plain(Plain::Is(_))) { kind::BOOLEAN } else { kind::BYTES }
+        if matches!(self.form, Form::Plain(Plain::Is(_))) || self.name == FILLER_DATE { kind::BOOLEAN } else { kind::BYTES }
     }
     fn examples(&self) -> &'static [Example] {
         &[]

@@ -1,4 +1,4 @@
-//! The functions with a second argument: `clear_numbers`, `code`, `division` and `township`.
+//! The functions with a second argument: `clear_numbers`, `code`, `division`, `filler_date` and `township`.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use vrl::{
 use super::{
     Plain,
     calls::{Form, HubFunction, PlainCall, UnaryCall, not_text, with_text},
-    numbers,
+    filler, numbers,
 };
 use crate::MapContext;
 use base::domain::{
@@ -18,7 +18,7 @@ use base::domain::{
     division,
 };
 
-pub(super) const LOOKUPS: [HubFunction; 4] = [
+pub(super) const LOOKUPS: [HubFunction; 5] = [
     HubFunction {
         name: "clear_numbers",
         usage: "Text with `***` for identity, account and telephone numbers; `name: true` takes them out of a name.",
@@ -33,6 +33,11 @@ pub(super) const LOOKUPS: [HubFunction; 4] = [
         name: "division",
         usage: "Twelve digits of a division that exists or did once; `foreign: true` also takes codes of other provinces.",
         form: Form::Lookup(DIVISION, compile_division),
+    },
+    HubFunction {
+        name: FILLER_DATE,
+        usage: "Whether it is blank or stands for no date, as 1900-01-01 and 9999-12-31 do; with `old: true` 1970-01-01 is a day.",
+        form: Form::Lookup(FILLER, compile_filler_date),
     },
     HubFunction {
         name: "township",
@@ -51,6 +56,21 @@ fn compile_clear_numbers(state: &TypeState, _: &mut FunctionCompileContext, argu
     let is_name = arguments.optional_literal("name", state)? == Some(Value::Boolean(true));
     let call = if is_name { numbers::in_name } else { numbers::in_text };
     Ok(PlainCall { value: arguments.required("value"), plain: Plain::Text(call) }.as_expr())
+}
+
+/// The only one of them that says yes or no.
+pub(super) const FILLER_DATE: &str = "filler_date";
+
+const FILLER: &[Parameter] = &[
+    Parameter::required("value", kind::ANY, "A date or time."),
+    Parameter::optional("old", kind::BOOLEAN, "The day may lie far back, as that of a birth; a literal."),
+];
+
+/// `filler_date(value, old: false)`.
+fn compile_filler_date(state: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
+    let is_old = arguments.optional_literal("old", state)? == Some(Value::Boolean(true));
+    let call = if is_old { filler::of_old } else { filler::of_recent };
+    Ok(PlainCall { value: arguments.required("value"), plain: Plain::Is(call) }.as_expr())
 }
 
 const CODE: &[Parameter] = &[

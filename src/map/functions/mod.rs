@@ -10,6 +10,7 @@ use vrl::compiler::prelude::Function;
 
 mod calls;
 mod figure;
+mod filler;
 mod lookups;
 mod numbers;
 mod placeholder;

@@ -1,0 +1,91 @@
+//! Dates that systems write where they have none, or mean "never".
+
+use base::domain::{
+    date::cn_date,
+    text::{half_width, is_blank},
+};
+
+/// Year, month and day, which need not exist in the calendar.
+type Day = (i32, u8, u8);
+
+/// What PHP and Java make of a time of 0. People were born and married on it, too.
+const EPOCH: Day = (1970, 1, 1);
+/// The empty date of SQL Server and of spreadsheets.
+const EMPTY: Day = (1900, 1, 1);
+/// Zeros and nines, and the first and last days of the calendars of databases and their programs.
+const NEVER_TRUE: [Day; 10] = [
+    (0, 0, 0),
+    (1, 1, 1),
+    (1753, 1, 1),
+    (1899, 12, 30),
+    (1899, 12, 31),
+    EMPTY,
+    (2099, 12, 31),
+    (2999, 12, 31),
+    (9999, 12, 31),
+    (9999, 99, 99),
+];
+
+/// Blank, or no day on which something of our time happened.
+pub(super) fn of_recent(text: &str) -> bool {
+    let day = read(text);
+    is_never_true(text, day) || day.is_some_and(|day| day == EPOCH || day < EMPTY)
+}
+
+/// Blank, or no day even of a birth.
+pub(super) fn of_old(text: &str) -> bool {
+    is_never_true(text, read(text))
+}
+
+fn is_never_true(text: &str, day: Option<Day>) -> bool {
+    is_blank(text) || [day, written(text)].iter().flatten().any(|day| NEVER_TRUE.contains(day))
+}
+
+fn read(text: &str) -> Option<Day> {
+    cn_date(text).ok().map(|day| (day.year(), u8::from(day.month()), day.day()))
+}
+
+/// The day with which a text begins, whatever clock and zone follow: `cn_date` reads only the years 1800 to 2199.
+fn written(text: &str) -> Option<Day> {
+    let plain: String = text.trim().chars().take(16).map(half_width).collect();
+    let mut parts = plain.split(|c: char| !c.is_ascii_digit());
+    let first = parts.next()?;
+    let (year, month, day) = match first.len() {
+        4 => (first, parts.next()?, parts.next()?),
+        8 | 12 | 14 => (&first[..4], &first[4..6], &first[6..8]),
+        _ => return None,
+    };
+    Some((year.parse().ok()?, month.parse().ok()?, day.parse().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fillers_in_any_form() {
+        let none = ["", " ", "00000000", "0000-00-00 00:00:00", "99999999"];
+        let first = ["0001/1/1 0:00:00", "0001-01-01T00:00:00", "17530101", "1899-12-30", "18991231", "1900年1月1日"];
+        let last = ["2099-12-31", "29991231235959", "9999-12-31 23:59:59.997", "９９９９年１２月３１日"];
+        let otherwise = ["2099-12-31T23:59:59Z", "2099-12-30T16:00:00Z", "73050"];
+        for text in none.into_iter().chain(first).chain(last).chain(otherwise) {
+            assert!(of_recent(text) && of_old(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn somebody_was_born_on_these_days() {
+        for text in ["1970-01-01", "19700101", "1970-01-01 08:00:00", "1969-12-31T16:00:00Z", "25569", "1898-05-04"] {
+            assert!(of_recent(text) && !of_old(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn days_slips_and_words_are_no_fillers() {
+        let days = ["2017-07-03", "1900-01-02", "1969-12-31", "1970-01-02", "1900-1-10", "2099-12-30"];
+        let slips = ["2017-02-30", "2017-00-00", "0001-01-011", "1-1-1", "9999", "999912", "0", "不详", "-"];
+        for text in days.into_iter().chain(slips) {
+            assert!(!of_recent(text) && !of_old(text), "{text}");
+        }
+    }
+}
