@@ -52,7 +52,8 @@ fn written(text: &str) -> Option<Day> {
     let first = parts.next()?;
     let (year, month, day) = match first.len() {
         4 => (first, parts.next()?, parts.next()?),
-        8 | 12 | 14 => (&first[..4], &first[4..6], &first[6..8]),
+        // Ten or thirteen digits count from 1970.
+        8 | 12 | 14.. => (&first[..4], &first[4..6], &first[6..8]),
         _ => return None,
     };
     Some((year.parse().ok()?, month.parse().ok()?, day.parse().ok()?))
@@ -66,7 +67,7 @@ mod tests {
     fn fillers_in_any_form() {
         let none = ["", " ", "00000000", "0000-00-00 00:00:00", "99999999"];
         let first = ["0001/1/1 0:00:00", "0001-01-01T00:00:00", "17530101", "1899-12-30", "18991231", "1900年1月1日"];
-        let last = ["2099-12-31", "29991231235959", "9999-12-31 23:59:59.997", "９９９９年１２月３１日"];
+        let last = ["2099-12-31", "29991231235959999", "9999-12-31 23:59:59.997", "９９９９年１２月３１日"];
         let otherwise = ["2099-12-31T23:59:59Z", "2099-12-30T16:00:00Z", "73050"];
         for text in none.into_iter().chain(first).chain(last).chain(otherwise) {
             assert!(of_recent(text) && of_old(text), "{text}");
