@@ -42,10 +42,12 @@ pub(super) async fn rows(store: &Store, chain: &str, seq: i64, lines: i64) -> Re
 }
 
 /// [`Line::COLUMNS`] of SQLite with the texts as bytes. A value of another type is NULL even with the right bytes: no search finds it.
+/// A `seq` with a fraction gives the place of its row, and takes its time away.
 fn columns_as_bytes() -> String {
     let texts = ["kind", "event_id", "system", "bookdate", "dataset", "body", "hash"];
     let texts = texts.map(|name| format!("CASE typeof({name}) WHEN 'text' THEN CAST({name} AS BLOB) END"));
-    format!("chain, seq, CASE typeof(at) WHEN 'integer' THEN at END, {}", texts.join(", "))
+    let at = "CASE WHEN typeof(seq) = 'integer' AND typeof(at) = 'integer' THEN at END";
+    format!("chain, CAST(seq AS INTEGER), {at}, {}", texts.join(", "))
 }
 
 /// The line of a row of [`columns_as_bytes`].

@@ -52,7 +52,10 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
     // So are these: a newer root would lead to rows whose checkpoints were not there yet.
     let roots = root::kept(store, keys).await?;
     for row in store.read("SELECT chain, seq, hash, signature FROM ledger_head UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint", &[]).await? {
-        ends.entry(row.text(0)).or_default().add(&row, keys, &mut report);
+        report.faults.extend(forged(&row, keys));
+        if let Some(end) = stated(&row) {
+            ends.entry(end.chain).or_default().mark(end.seq, end.hash);
+        }
     }
     for (seq, root) in roots {
         let Some(root) = root else {
@@ -92,10 +95,20 @@ async fn receivers(store: &Store) -> Result<Vec<String>, Error> {
     Ok(receivers)
 }
 
+/// What a head or checkpoint says; none if a value is of another type, as SQLite allows.
+pub(super) fn stated(row: &Row) -> Option<root::End> {
+    Some(root::End { chain: row.checked::<String>(0)?, seq: row.checked::<i64>(1)?, hash: row.checked::<String>(2)? })
+}
+
 /// The fault of a head or checkpoint that none of these keys has signed; the row has chain, place, hash and signature.
 pub(super) fn forged(row: &Row, keys: &[VerifyingKey]) -> Option<Fault> {
-    let (chain, seq) = (row.text(0), row.int(1));
-    let (text, bytes) = (head_text(&chain, seq, row.str(2)), hex::decode(row.str(3)).unwrap_or_default());
+    let Some(root::End { chain, seq, hash }) = stated(row) else {
+        let place = row.checked::<&str>(0).unwrap_or("ledger_head");
+        let fault = Fault::new(FORGED, "a signed end or checkpoint cannot be read").in_file(place);
+        return Some(fault.hint("compare with a backup of the store"));
+    };
+    let signature = row.checked::<&str>(3).unwrap_or_default();
+    let (text, bytes) = (head_text(&chain, seq, &hash), hex::decode(signature).unwrap_or_default());
     let is_ours = |signature: Signature| keys.iter().any(|key| key.verify(text.as_bytes(), &signature).is_ok());
     if Signature::from_slice(&bytes).is_ok_and(is_ours) {
         return None;
@@ -204,7 +217,14 @@ fn hidden(chain: &str, seq: i64, table: &str) -> Fault {
 async fn unsigned(store: &Store, chain: &str, end: i64, report: &mut Report) -> Result<(), Error> {
     let sql = "SELECT (SELECT MAX(seq) FROM ledger WHERE chain = $1), (SELECT MAX(seq) FROM ledger_head WHERE chain = $1)";
     let rows = store.read(sql, &[chain.into()]).await?;
-    let Some((last, head)) = rows.first().map(|row| (row.int(0).max(end), row.int(1))) else { return Ok(()) };
+    let Some(row) = rows.first() else { return Ok(()) };
+    // SQLite sorts texts and bytes behind all numbers, so no page has such a row.
+    let Some(last) = row.checked::<Option<i64>>(0) else {
+        let fault = Fault::new(BROKEN, "the store has a row whose `seq` is no whole number").in_file(chain);
+        report.faults.push(fault.hint("it was inserted or changed"));
+        return Ok(());
+    };
+    let (last, head) = (last.unwrap_or_default().max(end), row.checked::<i64>(1).unwrap_or_default());
     if last > head {
         let fault = Fault::new(CUT, format!("the signed end of the chain is row {head}, but it has row {last}"));
         report.faults.push(
@@ -215,4 +235,38 @@ async fn unsigned(store: &Store, chain: &str, end: i64, report: &mut Report) -> 
         );
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use base::config::keys::Keys;
+
+    use super::*;
+    use crate::control::Actor;
+
+    /// Each of these ended the verification with a panic, and those of a head `ledger root` too.
+    #[tokio::test]
+    async fn a_value_of_another_type_in_a_number_or_a_head_is_a_fault_with_its_place() {
+        for (change, code, place, is_of_head) in [
+            ("ledger SET seq = 'x' WHERE seq = 2", BROKEN, "operator:2:", false),
+            ("ledger SET seq = 2.5 WHERE seq = 2", BROKEN, "operator:2:", false),
+            ("ledger SET seq = 3.5 WHERE seq = 3", BROKEN, "operator:3:", false),
+            ("ledger_head SET seq = 'x'", FORGED, "operator:", true),
+            ("ledger_head SET hash = CAST(hash AS BLOB)", FORGED, "operator:", true),
+            ("ledger_head SET signature = CAST(signature AS BLOB)", FORGED, "operator:3:", true),
+            ("ledger_head SET chain = CAST(chain AS BLOB)", FORGED, "ledger_head:", true),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+            let mut tx = store.begin().await.unwrap();
+            for _ in 0..3 {
+                Actor::new("li", &keys).decided(&mut tx, "", serde_json::json!({})).await.unwrap();
+            }
+            tx.commit().await.unwrap();
+            store.write(&format!("UPDATE {change}"), &[]).await.unwrap();
+            let faults = Box::pin(verify_by(&store, &keys.signers())).await.unwrap().faults;
+            assert!(faults.iter().any(|fault| fault.code == code && fault.to_string().contains(place)), "{change}: {faults:?}");
+            assert_eq!(root::Root::take(&store, &keys).await.unwrap().1.len(), usize::from(is_of_head), "{change}");
+        }
+    }
 }

@@ -8,9 +8,9 @@ use super::{
     Kind,
     line::Line,
     root,
-    verify::{BROKEN, FORGED, Report, forged},
+    verify::{BROKEN, FORGED, Report, forged, stated},
 };
-use crate::{Error, Row, Store};
+use crate::{Error, Store};
 use base::error::Fault;
 
 /// The head, and the checkpoints from one row to the first at or behind another. In one statement: a writer moves both.
@@ -40,25 +40,24 @@ impl Marks {
     /// the next signed place. None if there is no such place, or if one on the way is not signed by us.
     pub async fn around(store: &Store, trusted: &Trusted, chain: &str, after: i64, last: i64) -> Result<Option<Self>, Error> {
         let rows = store.read(AROUND, &[chain.into(), after.into(), last.into()]).await?;
-        let Some(until) = rows.iter().map(|row| row.int(1)).filter(|seq| *seq >= last).min() else { return Ok(None) };
-        let (mut marks, mut report) = (Self::default(), Report::default());
-        for row in rows.iter().filter(|row| row.int(1) <= until) {
-            marks.add(row, &trusted.keys, &mut report);
+        let Some(ends) = rows.iter().map(stated).collect::<Option<Vec<_>>>() else { return Ok(None) };
+        let Some(until) = ends.iter().map(|end| end.seq).filter(|seq| *seq >= last).min() else { return Ok(None) };
+        let mut marks = Self::default();
+        for (row, end) in rows.iter().zip(ends).filter(|(_, end)| end.seq <= until) {
+            if forged(row, &trusted.keys).is_some() {
+                return Ok(None);
+            }
+            marks.mark(end.seq, end.hash);
         }
         for end in trusted.ends.iter().filter(|end| (after..=until).contains(&end.seq) && end.chain == chain) {
             marks.mark(end.seq, end.hash.clone());
         }
-        Ok(report.faults.is_empty().then_some(marks))
+        Ok(Some(marks))
     }
 
     /// The last of them.
     pub fn end(&self) -> i64 {
         self.0.last_key_value().map_or(0, |(end, _)| *end)
-    }
-
-    pub fn add(&mut self, row: &Row, keys: &[VerifyingKey], report: &mut Report) {
-        report.faults.extend(forged(row, keys));
-        self.mark(row.int(1), row.text(2));
     }
 
     /// No row fits a place with two hashes: a root signs what stood in a head, and must not outvote the head that was truly signed.
