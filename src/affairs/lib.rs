@@ -14,7 +14,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use base::{config::keys::Keys, envelope::Event};
+use base::{config::keys::Keys, domain::text::compact_upper, envelope::Event};
 use store::{Error, Register, Tx};
 
 /// The registers that follow the records, in the order in which the router writes them.
@@ -25,6 +25,15 @@ pub fn registers() -> Arc<[Box<dyn Register>]> {
 /// A field of the type `integer`. To JSON Schema `3.0` is one, and a program that divides or rounds writes it so.
 fn integer(value: &Value) -> Option<i64> {
     value.as_i64().or_else(|| value.as_number()?.to_string().strip_suffix(".0")?.parse().ok())
+}
+
+/// Yes or no as forms and exports write it, in any case and width. An empty text is no.
+fn yes_or_no(said: &str) -> Option<bool> {
+    match compact_upper(said, 8).as_str() {
+        "1" | "1.0" | "TRUE" | "T" | "YES" | "Y" | "是" => Some(true),
+        "" | "0" | "0.0" | "FALSE" | "F" | "NO" | "N" | "否" => Some(false),
+        _ => None,
+    }
 }
 
 struct Disasters;

@@ -19,8 +19,8 @@ use base::{
 
 /// From this age on a person signs for itself.
 const ADULT: i32 = 18;
-/// What says that there is no guardian, beside the words that stand for no name anywhere. In capitals.
-const NO_GUARDIAN: [&str; 8] = ["否", "无监护人", "没有监护人", "不适用", "N", "NO", "F", "FALSE"];
+/// What says that there is no guardian, beside a plain no and the words that stand for no name anywhere.
+const NO_GUARDIAN: [&str; 3] = ["无监护人", "没有监护人", "不适用"];
 
 /// Why a query may not be asked: one code, and the text for people.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -105,7 +105,8 @@ fn is_signed(member: &Member, today: Date) -> bool {
 fn is_guardian(written: &str) -> bool {
     let word = written.trim_matches(|sign: char| !sign.is_alphanumeric());
     let plain = compact_upper(word, word.len());
-    let is_no = plain.chars().all(|sign| matches!(sign, '0' | '.')) || NO_GUARDIAN.contains(&plain.as_str());
+    let is_zeros = plain.chars().all(|sign| matches!(sign, '0' | '.'));
+    let is_no = is_zeros || crate::yes_or_no(word) == Some(false) || NO_GUARDIAN.contains(&plain.as_str());
     word == "同上" || !(is_no || nameless(word) == Some(Unnamed::Unknown))
 }
 

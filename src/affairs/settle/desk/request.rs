@@ -8,7 +8,7 @@ use super::BAD_REQUEST;
 use crate::settle::{BAD_DAY, BAD_DIVISION, MISSING, amounts::Amounts, eligibility::standard};
 use base::{
     clock,
-    domain::{date, division, keyed_hash::KeyedHash, text::compact_upper},
+    domain::{date, division, keyed_hash::KeyedHash},
     error::Fault,
 };
 use store::Arg;
@@ -151,15 +151,11 @@ pub(in crate::settle) fn ordinal(object: &Map<String, Value>, field: &str) -> Re
 /// Yes or no, as exports write it; no where it is missing.
 fn flag(object: &Map<String, Value>, field: &str) -> Result<bool, Fault> {
     let said = match object.get(field) {
-        None | Some(Value::Null) => String::new(),
-        Some(Value::String(said)) => compact_upper(said, 8),
-        Some(other) => compact_upper(&other.to_string(), 8),
+        None | Some(Value::Null) => Some(false),
+        Some(Value::String(said)) => crate::yes_or_no(said),
+        Some(other) => crate::yes_or_no(&other.to_string()),
     };
-    match said.as_str() {
-        "1" | "1.0" | "TRUE" | "T" | "YES" | "Y" | "是" => Ok(true),
-        "" | "0" | "0.0" | "FALSE" | "F" | "NO" | "N" | "否" => Ok(false),
-        _ => Err(bad(field, "true or false")),
-    }
+    said.ok_or_else(|| bad(field, "true or false"))
 }
 
 /// A text that must be there.
