@@ -16,7 +16,10 @@ use base::{
 };
 use store::{Store, control::Actor};
 
+mod stored;
 mod together;
+
+use stored::Stored;
 
 const EVENT: &str = "0102002017071322022101";
 const TOWN: &str = "220221100000";
@@ -399,11 +402,9 @@ async fn the_dead_of_two_events_that_are_one_make_a_direct_report() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
     let one = report(TOWN, 1, "INITIAL", "13T19:00:00", json!({}));
-    let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
-               revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
-               VALUES ($1, $1, $2, 1, 'INITIAL', '010200', $3, $4, $4, 1, 'COUNTY_CHECKED', '{\"A03\": 6}', '', 0, 0, 0, 0, 0, '')";
     for (event, place) in [("a", TOWN), ("b", OTHER)] {
-        store.write(sql, &[event.into(), place.into(), one.occurred_at.into(), one.as_of.into()]).await.unwrap();
+        let first = Stored::first(event, one.as_of, r#"{"A03": 6}"#);
+        Stored { place, occurred_at: one.occurred_at, status: "COUNTY_CHECKED", ..first }.put(&store).await;
     }
     let step = Step { act: Act::Report, office: COUNTY, reason: "", at: one.as_of + 1, officer: None };
     assert_eq!(act::take(&store, "a", &step).await.unwrap_err().code, super::BELOW_THRESHOLD);
@@ -430,11 +431,8 @@ async fn an_officer_decides_about_what_was_seen_and_it_stands_in_the_ledger() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
     let (keys, one) = (Keys::dry_run(), report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A02": 100 })));
-    let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
-               revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
-               VALUES ($1, $2, $3, 1, 'INITIAL', '010200', $4, $5, $5, 7, 'ENTERED', '{\"A02\": 100}', '', 0, 0, 0, 0, 0, '')";
-    let args = [one.key.as_str().into(), EVENT.into(), TOWN.into(), one.occurred_at.into(), one.as_of.into()];
-    store.write(sql, &args).await.unwrap();
+    let first = Stored::first(EVENT, one.as_of, r#"{"A02": 100}"#);
+    Stored { key: &one.key, occurred_at: one.occurred_at, revision: 7, ..first }.put(&store).await;
     let step = |act, revision| Step {
         act,
         office: COUNTY,

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Act, Actor, COUNTY, EVENT, Keys, OTHER, Report, Store, TOWN, act, asked, at, millis, report, upward};
+use super::{Act, Actor, COUNTY, EVENT, Keys, OTHER, Report, Store, Stored, TOWN, act, asked, at, millis, report, upward};
 
 /// It comes as checked by the county, so nobody was ever asked.
 #[test]
@@ -76,11 +76,8 @@ fn figures_are_held_against_those_of_an_event_that_was_merged() {
 async fn a_report_under_a_number_that_was_merged_away_is_not_passed_without_a_reason() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
-    let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
-               revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
-               VALUES ($1, $1, $2, 1, 'INITIAL', '010200', 0, $3, $3, 1, 'ENTERED', $4, '', 0, 0, 0, 0, 0, '')";
     for (event, as_of, stated) in [("b", 1_i64, r#"{"A03": 12}"#), ("a", 2, r#"{"A03": 3}"#)] {
-        store.write(sql, &[event.into(), TOWN.into(), as_of.into(), stated.into()]).await.unwrap();
+        Stored::first(event, as_of, stated).put(&store).await;
     }
     act::merge(&store, "a", "b", "one flood", Actor::unrecorded("")).await.unwrap();
     let step = act::Step { act: Act::Check, office: COUNTY, reason: "", at: 3, officer: None };
@@ -93,11 +90,8 @@ async fn a_wrong_merge_is_taken_back() {
     use crate::disaster::{NO_EVENT, NO_REASON, counts_for, load, view::roll_up};
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
-    let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
-               revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
-               VALUES ($1, $1, $2, 1, 'INITIAL', '010200', 0, $3, $3, 1, 'ENTERED', $4, '', 0, 0, 0, 0, 0, '')";
     for (event, as_of, stated) in [("b", 1_i64, r#"{"A03": 12}"#), ("a", 2, r#"{"A03": 3}"#)] {
-        store.write(sql, &[event.into(), TOWN.into(), as_of.into(), stated.into()]).await.unwrap();
+        Stored::first(event, as_of, stated).put(&store).await;
     }
     let dead = |reports: &[Report]| roll_up("b", reports, "220000000000", 3).totals["A03"].as_i64();
     act::merge(&store, "a", "b", "one flood", Actor::unrecorded("")).await.unwrap();
@@ -118,10 +112,7 @@ async fn who_merges_or_separates_events_or_adds_figures_stands_in_the_ledger() {
     const INTO: &str = "0102002017071322022102";
     let folder = tempfile::tempdir().unwrap();
     let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
-    let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
-               revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
-               VALUES ($1, $1, $2, 1, 'INITIAL', '010200', 0, 0, 0, 1, 'ENTERED', '{}', '', 0, 0, 0, 0, 0, '')";
-    store.write(sql, &[EVENT.into(), TOWN.into()]).await.unwrap();
+    Stored::first(EVENT, 0, "{}").put(&store).await;
     let by = Actor::new("li", &keys);
     Box::pin(act::merge(&store, EVENT, "mistyped", "first", by)).await.unwrap();
     Box::pin(act::merge(&store, EVENT, INTO, "second", by)).await.unwrap();
@@ -192,12 +183,9 @@ fn what_a_prefecture_typed_goes_by_its_own_clock() {
 async fn a_mistyped_year_does_not_stop_a_direct_report() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
-    let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
-               revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
-               VALUES ($1, 'e', $2, $3, 'CONTINUING', '010200', 0, $4, 0, 1, 'COUNTY_CHECKED', $5, '', 0, 0, 0, 0, 0, '')";
     let mistyped = millis("2107-07-13T19:00:00+08:00");
     for (key, seq, as_of, stated) in [("a", 1_i64, mistyped, r#"{"A03": 1}"#), ("b", 2, 1, r#"{"A03": 12}"#)] {
-        store.write(sql, &[key.into(), TOWN.into(), seq.into(), as_of.into(), stated.into()]).await.unwrap();
+        Stored { stated, ..Stored::continuing(key, seq, as_of, "COUNTY_CHECKED") }.put(&store).await;
     }
     let step = act::Step { act: Act::Report, office: COUNTY, reason: "", at: 3, officer: None };
     assert_eq!(act::take(&store, "b", &step).await.unwrap().status, "REPORTED");
@@ -208,15 +196,12 @@ async fn a_mistyped_year_does_not_stop_a_direct_report() {
 async fn a_report_that_does_not_count_is_not_marked_as_reported() {
     let folder = tempfile::tempdir().unwrap();
     let store = Store::scratch(folder.path()).await.unwrap();
-    let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
-               revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
-               VALUES ($1, 'e', $2, $3, 'CONTINUING', '010200', 0, $4, 0, 1, 'PROV_CHECKED', '{}', '', 0, 0, 0, 0, 0, '')";
     let step = act::Step { act: Act::Report, office: "220000", reason: "", at: 9, officer: None };
     let ahead = millis("2107-07-13T19:00:00+08:00");
     for (key, seq, as_of, counts) in
         [("gap", 2_i64, 5_i64, false), ("first", 1, 4, true), ("older", 3, 3, false), ("ahead", 4, ahead, false)]
     {
-        store.write(sql, &[key.into(), TOWN.into(), seq.into(), as_of.into()]).await.unwrap();
+        Stored::continuing(key, seq, as_of, "PROV_CHECKED").put(&store).await;
         let refusal = act::take(&store, key, &step).await.err().map(|fault| fault.code);
         assert_eq!(refusal, (!counts).then_some(crate::disaster::ILLEGAL_ACT), "{key}");
     }

@@ -256,7 +256,7 @@ pub(super) fn left(lang: Lang, scene: &Scene, all: usize, failed: &[(&Report, Fa
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::tests::Stored, *};
     use store::Store;
 
     /// No link led to a report once it was checked or returned: the township never saw the reason.
@@ -264,11 +264,8 @@ mod tests {
     async fn a_report_that_has_left_the_office_is_listed_with_why_it_was_returned() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
-        let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
-                   revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
-                   VALUES ($1, 'e', '220221100000', $2, 'CONTINUING', '010200', 0, 0, 0, 1, $1, '{}', '', 0, 0, 0, 0, 0, '单位有误')";
         for (status, seq) in [("COUNTY_CHECKED", 1_i64), ("RETURNED", 2), ("ENTERED", 3)] {
-            store.write(sql, &[status.into(), seq.into()]).await.unwrap();
+            Stored { key: status, status, seq, ..Stored::first("e") }.put(&store).await;
         }
         let scene = Scene::of(&store, "e", "220221000000".to_owned()).await.unwrap();
         let waiting = Waiting { reports: vec![(&scene.reports[2], 0)], checks: true };

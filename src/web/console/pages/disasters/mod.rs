@@ -237,16 +237,40 @@ fn up(lang: Lang, page: Page, viewer: &Viewer, event: &str, of: &str) -> Page {
 mod tests {
     use super::*;
 
+    /// What tests vary of a row of `disaster_report`. Each has six dead, and a reason in case it is returned.
+    pub(super) struct Stored<'a> {
+        pub key: &'a str,
+        pub event: &'a str,
+        pub place: &'a str,
+        pub status: &'a str,
+        pub seq: i64,
+        pub as_of: i64,
+    }
+
+    impl<'a> Stored<'a> {
+        /// The first report of a township of 220221, just entered. Its key is the number of the event.
+        pub fn first(event: &'a str) -> Self {
+            Self { key: event, event, place: "220221100000", status: "ENTERED", seq: 1, as_of: 0 }
+        }
+
+        pub async fn put(self, store: &Store) {
+            let sql = "INSERT INTO disaster_report (report_key, event_no, division, status, seq, as_of, report_type, hazard, occurred_at, \
+                       submitted_at, revision, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
+                       VALUES ($1, $2, $3, $4, $5, $6, $7, '010200', 0, 0, 1, '{\"A03\": 6}', '', 0, 0, 0, 0, 0, '单位有误')";
+            let Self { key, event, place, status, seq, as_of } = self;
+            let kind = if seq == 1 { "INITIAL" } else { "CONTINUING" };
+            let args = [key.into(), event.into(), place.into(), status.into(), seq.into(), as_of.into(), kind.into()];
+            store.write(sql, &args).await.unwrap();
+        }
+    }
+
     /// A county with six dead under each of two numbers saw six twice, and could not report to the ministry.
     #[tokio::test]
     async fn a_number_that_was_merged_away_shows_the_whole_disaster() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
-        let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
-                   revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
-                   VALUES ($1, $1, $2, 1, 'INITIAL', '010200', 0, 0, 0, 1, 'ENTERED', '{\"A03\": 6}', '', 0, 0, 0, 0, 0, '')";
         for (event, place) in [("a", "220221100000"), ("b", "220221101000")] {
-            store.write(sql, &[event.into(), place.into()]).await.unwrap();
+            Stored { place, ..Stored::first(event) }.put(&store).await;
             disaster::act::merge(&store, event, "c", "one flood", store::control::Actor::unrecorded("")).await.unwrap();
         }
         for event in ["a", "b", "c"] {

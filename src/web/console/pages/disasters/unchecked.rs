@@ -35,7 +35,7 @@ pub(in crate::console) async fn unchecked(store: &Store, lang: Lang, office: &st
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::tests::Stored, *};
     use affairs::disaster::whole;
 
     /// The desk said that nothing waits while reports lay with this very office.
@@ -43,9 +43,6 @@ mod tests {
     async fn each_office_finds_the_recent_reports_that_lie_with_it() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
-        let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
-                   revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
-                   VALUES ($1, $2, '220221100000', 1, 'INITIAL', '010200', 0, $4, 0, 1, $3, '{}', '', 0, 0, 0, 0, 0, '')";
         let (flood, hail, old) = ("0102002017071322022101", "0104002017071322022101", "0102002016071322022101");
         for (key, event, status) in [
             ("1", old, "ENTERED"),
@@ -57,7 +54,7 @@ mod tests {
             ("7", hail, "PREF_CHECKED"),
         ] {
             let as_of = clock::millis() - if event == old { DAYS + 1 } else { DAYS - 1 } * clock::DAY_MS;
-            store.write(sql, &[key.into(), event.into(), status.into(), as_of.into()]).await.unwrap();
+            Stored { key, status, as_of, ..Stored::first(event) }.put(&store).await;
         }
         for (office, waits) in [
             ("220221", vec![(flood, 2_i64), (hail, 1)]),
