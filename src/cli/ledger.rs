@@ -10,7 +10,7 @@ use base::{
     config::keys::Keys,
     error::{Code, Fault},
 };
-use store::ledger::{line::Line, root::Root, verify, whole};
+use store::ledger::{line::Line, page, root::Root, verify, whole};
 
 /// The file given to `ledger verify --root` has no roots.
 const ROOT_UNREADABLE: Code = Code::new(8104);
@@ -112,7 +112,9 @@ async fn export(store: &store::Store, date: Option<&str>) -> anyhow::Result<Exit
             after = last;
         }
     }
-    Ok(output::findings(is_faulty))
+    let misplaced = page::misplaced(store).await.map_err(|error| error.fault())?;
+    output::report(&misplaced);
+    Ok(output::findings(is_faulty || !misplaced.is_empty()))
 }
 
 fn left_out(line: &Line) -> Fault {
@@ -141,7 +143,12 @@ mod tests {
         assert_eq!(export(&store, None).await.unwrap(), output::findings(true));
         assert_eq!(export(&store, Some("2017-07-04")).await.unwrap(), ExitCode::SUCCESS);
         // These may be of any day.
-        for change in ["kind = 'pack', body = '{}'", "kind = 'received', bookdate = CAST(x'fd' AS TEXT)"] {
+        for change in [
+            "kind = 'pack', body = '{}'",
+            "kind = 'received', bookdate = CAST(x'fd' AS TEXT)",
+            "bookdate = '2017-07-03', seq = 'x'",
+            "seq = 1, chain = CAST(chain AS BLOB)",
+        ] {
             store.write(&format!("UPDATE ledger SET {change}"), &[]).await.unwrap();
             for date in [None, Some("2017-07-04")] {
                 assert_eq!(export(&store, date).await.unwrap(), output::findings(true), "{change}");

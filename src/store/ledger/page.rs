@@ -1,7 +1,8 @@
 //! A chain as the store has it, page by page. A page is measured by the numbers of its lines, for a row of the table may be a pack.
 
-use super::{line::Line, packed::unpacked};
+use super::{line::Line, packed::unpacked, verify::BROKEN};
 use crate::{Backend, Error, Row, Store};
+use base::error::Fault;
 
 /// Lines of a page, but for the rest of a pack.
 pub const LINES: i64 = 2_000;
@@ -12,11 +13,36 @@ pub const LINES: i64 = 2_000;
 /// The store failed.
 pub async fn chains(store: &Store) -> Result<Vec<String>, Error> {
     let (mut chains, mut found) = (Vec::new(), store.read("SELECT MIN(chain) FROM ledger", &[]).await?);
-    while let Some(chain) = found.first().and_then(|row| row.optional_text(0)) {
+    while let Some(chain) = found.first().and_then(|row| row.checked::<String>(0)) {
         found = store.read("SELECT MIN(chain) FROM ledger WHERE chain > $1", &[chain.as_str().into()]).await?;
         chains.push(chain);
     }
     Ok(chains)
+}
+
+/// Faults for rows that no page may have. SQLite keeps any value in any column, and sorts texts behind all numbers and bytes behind
+/// all texts: a row with bytes as `chain` lies behind the last chain, one with a text as `seq` behind the end of its own.
+///
+/// # Errors
+/// The store failed.
+pub async fn misplaced(store: &Store) -> Result<Vec<Fault>, Error> {
+    if store.backend() != Backend::Sqlite {
+        return Ok(Vec::new());
+    }
+    let fault = |text: &str, chain: &str| Fault::new(BROKEN, text).in_file(chain).hint("it was inserted or changed");
+    let mut faults = Vec::new();
+    for chain in chains(store).await? {
+        let last = store.read("SELECT MAX(seq) FROM ledger WHERE chain = $1", &[chain.as_str().into()]).await?;
+        if last.first().is_some_and(|row| row.checked::<Option<i64>>(0).is_none()) {
+            faults.push(fault("the store has a row whose `seq` is no whole number", &chain));
+        }
+    }
+    let sql = "SELECT chain, CAST(MIN(seq) AS INTEGER) FROM ledger WHERE chain >= x'' GROUP BY chain LIMIT 100";
+    for row in store.read(sql, &[]).await? {
+        let chain = String::from_utf8_lossy(row.checked::<&[u8]>(0).unwrap_or_default());
+        faults.push(fault("this is the first row whose `chain` is no text", &chain).at_row(row.int(1).unsigned_abs()));
+    }
+    Ok(faults)
 }
 
 /// Rows of the table: the next one behind a line, and those that end within so many lines of it.

@@ -78,6 +78,7 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
         report.chains += 1;
         verify_chain(store, chain, marks, &mut report).await?;
     }
+    report.faults.extend(page::misplaced(store).await?);
     Ok(report)
 }
 
@@ -218,13 +219,9 @@ async fn unsigned(store: &Store, chain: &str, end: i64, report: &mut Report) -> 
     let sql = "SELECT (SELECT MAX(seq) FROM ledger WHERE chain = $1), (SELECT MAX(seq) FROM ledger_head WHERE chain = $1)";
     let rows = store.read(sql, &[chain.into()]).await?;
     let Some(row) = rows.first() else { return Ok(()) };
-    // SQLite sorts texts and bytes behind all numbers, so no page has such a row.
-    let Some(last) = row.checked::<Option<i64>>(0) else {
-        let fault = Fault::new(BROKEN, "the store has a row whose `seq` is no whole number").in_file(chain);
-        report.faults.push(fault.hint("it was inserted or changed"));
-        return Ok(());
-    };
-    let (last, head) = (last.unwrap_or_default().max(end), row.checked::<i64>(1).unwrap_or_default());
+    // A value of another type has a fault of its own.
+    let [last, head] = [0, 1].map(|column| row.checked::<i64>(column).unwrap_or_default());
+    let last = last.max(end);
     if last > head {
         let fault = Fault::new(CUT, format!("the signed end of the chain is row {head}, but it has row {last}"));
         report.faults.push(
@@ -246,11 +243,13 @@ mod tests {
 
     /// Each of these ended the verification with a panic, and those of a head `ledger root` too.
     #[tokio::test]
-    async fn a_value_of_another_type_in_a_number_or_a_head_is_a_fault_with_its_place() {
+    async fn a_value_of_another_type_in_a_key_or_a_head_is_a_fault_with_its_place() {
         for (change, code, place, is_of_head) in [
             ("ledger SET seq = 'x' WHERE seq = 2", BROKEN, "operator:2:", false),
             ("ledger SET seq = 2.5 WHERE seq = 2", BROKEN, "operator:2:", false),
             ("ledger SET seq = 3.5 WHERE seq = 3", BROKEN, "operator:3:", false),
+            ("ledger SET chain = CAST(chain AS BLOB) WHERE seq = 3", BROKEN, "operator:3:", false),
+            ("ledger SET chain = CAST(chain AS BLOB)", BROKEN, "operator:1:", false),
             ("ledger_head SET seq = 'x'", FORGED, "operator:", true),
             ("ledger_head SET hash = CAST(hash AS BLOB)", FORGED, "operator:", true),
             ("ledger_head SET signature = CAST(signature AS BLOB)", FORGED, "operator:3:", true),
