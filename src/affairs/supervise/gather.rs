@@ -10,7 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Value, json};
 
-use super::unit::{Link, Near, Own, Seen, Unit, unit};
+use super::{
+    accounts::Spellings,
+    unit::{Link, Near, Own, Seen, Unit, unit},
+};
 use base::{config::keys::Keys, domain::name};
 use people::identity::shared;
 use store::{Arg, Error, Store};
@@ -122,8 +125,12 @@ async fn links(
     let sql = "SELECT l.object_id, l.kind, l.value FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN fact_link l \
                WHERE l.object_id = g.id AND l.kind <> 'person' AND l.gone <= $2";
     let mut links: FxHashMap<String, Vec<Link>> = FxHashMap::default();
-    for row in store.read(sql, &[Arg::rows(objects), i64::from(with_gone).into()]).await? {
-        links.entry(row.text(0)).or_default().push((row.text(1), row.text(2)));
+    let rows = store.read(sql, &[Arg::rows(objects), i64::from(with_gone).into()]).await?;
+    let stored: Vec<Link> = rows.iter().map(|row| (row.text(1), row.text(2))).collect();
+    let all: Vec<&Link> = stored.iter().collect();
+    let spellings = Spellings::among(store, &all).await?;
+    for (row, link) in rows.iter().zip(stored) {
+        links.entry(row.text(0)).or_default().push(spellings.bare(link));
     }
     // The order of the links, and of what they hold, is that of the evidence: it must not be the one in which a database keeps them.
     links.values_mut().for_each(|links| links.sort_unstable());
@@ -136,18 +143,25 @@ async fn hold(store: &Store, links: impl IntoIterator<Item = &Link>, near: &mut 
     if links.is_empty() {
         return Ok(());
     }
+    let links: Vec<&Link> = links.into_iter().collect();
+    let spellings = Spellings::of(store, &links).await?;
+    let asked: BTreeSet<&Link> = links.iter().copied().chain(spellings.written()).collect();
     let few = "SELECT n.kind, n.link FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
                WHERE (SELECT COUNT(*) FROM (SELECT DISTINCT p.value FROM fact_link a CROSS JOIN fact_link p \
                WHERE a.kind = n.kind AND a.value = n.link AND p.object_id = a.object_id AND p.kind = 'person' LIMIT $2) persons) < $2";
-    let few = store.read(few, &[Arg::rows(&links), (FEW + 1).into()]).await?;
-    let few: Vec<Link> = few.iter().map(|row| (row.text(0), row.text(1))).collect();
+    let few = store.read(few, &[Arg::rows(&asked), (FEW + 1).into()]).await?;
+    let mut few: BTreeSet<Link> = few.iter().map(|row| (row.text(0), row.text(1))).collect();
+    // An account of many is that in its other spellings too.
+    let many: BTreeSet<Link> =
+        asked.into_iter().filter(|link| !few.contains(*link)).map(|link| spellings.bare(link.clone())).collect();
+    few.retain(|link| !many.contains(&spellings.bare(link.clone())));
     let sql = "SELECT l.kind, l.value, l.object_id FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
                CROSS JOIN fact_link l WHERE l.kind = n.kind AND l.value = n.link AND l.gone = 0";
     near.extend(links.into_iter().map(|link| (link.clone(), Vec::new())));
     let mut rows = store.read(sql, &[Arg::rows(few)]).await?;
     rows.sort_unstable_by(|one, other| one.str(2).cmp(other.str(2)));
     for row in rows {
-        near.entry((row.text(0), row.text(1))).or_default().push(row.text(2));
+        near.entry(spellings.bare((row.text(0), row.text(1)))).or_default().push(row.text(2));
     }
     Ok(())
 }

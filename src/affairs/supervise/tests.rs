@@ -11,6 +11,7 @@ use store::{
     },
 };
 
+mod accounts;
 mod innocent;
 mod later;
 
@@ -78,8 +79,7 @@ fn case(category: &str, status: &str) -> Value {
 
 #[test]
 fn the_rules_as_delivered_are_built_in() {
-    let rules = rule::load("../../config/rules".as_ref()).unwrap();
-    let built_in = rule::load("no such folder".as_ref()).unwrap();
+    let [rules, built_in] = ["../../config/rules", "no such folder"].map(|folder| rule::load(folder.as_ref()).unwrap());
     let ids = |rules: &[rule::Rule]| rules.iter().map(|rule| rule.form.id.clone()).collect::<Vec<_>>();
     let delivered = ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8", "R9", "R10", "R3-living", "R7-unfiled"];
     assert_eq!(ids(&rules)[..12], delivered);

@@ -9,7 +9,10 @@ pub mod alert;
 mod field;
 mod undated;
 
-use std::{borrow::Borrow, collections::BTreeMap};
+use std::{
+    borrow::Borrow,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use serde_json::Value;
 
@@ -42,6 +45,8 @@ pub struct Fact {
     pub known_from: Option<String>,
     /// Kind and value.
     pub links: Vec<(&'static str, String)>,
+    /// Of an account with hyphens or spaces: its hash as it is written, and without them.
+    pub spelling: Option<(String, String)>,
     /// Its object had said nothing when it was looked up: it has no row and no links. If it has by now, the transaction is
     /// [`Error::Taken`].
     pub is_first: bool,
@@ -73,6 +78,7 @@ impl Fact {
             body: serde_json::to_vec(&body).unwrap_or_default(),
             known_from: body.get(field::KNOWN_FROM).and_then(|day| day.as_str()).map(str::to_owned),
             links: links(event, persons, hash),
+            spelling: spelling(record, hash),
             is_first: false,
         })
     }
@@ -93,9 +99,7 @@ fn links<'a>(event: &Event, persons: impl IntoIterator<Item = &'a String>, hash:
     links.extend(text("certificate_no").map(|number| ("certificate", short(number))));
     links.extend(text("case_no").map(|case| ("case", short(case))));
     links.extend(record["case_nos"].as_array().into_iter().flatten().filter_map(Value::as_str).map(|case| ("case", short(case))));
-    // A payment must name an account, so zeros or strokes stand where there is none.
-    let account_no = text("account_no").filter(|account| account.contains(|c: char| !matches!(c, '0' | '-')));
-    links.extend(account_no.map(|account| ("account", hash.hex(account))));
+    links.extend(account_no(record).map(|account| ("account", hash.hex(account))));
     links.extend(
         text("account_ref").and_then(|account| account.strip_prefix("account:")).map(|hash| ("account", hash.to_owned())),
     );
@@ -104,6 +108,23 @@ fn links<'a>(event: &Event, persons: impl IntoIterator<Item = &'a String>, hash:
     links
 }
 
+/// A payment must name an account, so zeros or strokes stand where there is none.
+fn account_no(record: &Value) -> Option<&str> {
+    record["account_no"].as_str().filter(|account| account.contains(|c: char| c != '0' && !is_gap(c)))
+}
+
+fn is_gap(c: char) -> bool {
+    c == '-' || c.is_whitespace()
+}
+
+fn spelling(record: &Value, hash: &KeyedHash) -> Option<(String, String)> {
+    let written = account_no(record).filter(|account| account.contains(is_gap))?;
+    let bare = written.replace(is_gap, "");
+    Some((hash.hex(written), hash.hex(bare.as_str())))
+}
+
+const ADD_SPELLINGS: &str =
+    "INSERT INTO fact_account (written, bare) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
 const ADD: &str = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
      SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, CAST(value ->> 6 AS BIGINT), \
      value ->> 7, CAST($2 AS BIGINT), CAST($2 AS BIGINT), 0 FROM {rows} WHERE true";
@@ -169,6 +190,11 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
     }
     if last.is_empty() {
         return Ok(());
+    }
+    // In order and before any fact is locked, for another router may bring the same.
+    let spellings: BTreeSet<&(String, String)> = kept.values().copied().filter_map(|fact| fact.spelling.as_ref()).collect();
+    if !spellings.is_empty() {
+        tx.put(ADD_SPELLINGS, [Arg::rows(spellings)]).await?;
     }
     let at = clock::millis();
     let gone: Rows = gone.into_iter().collect();
