@@ -41,7 +41,7 @@ pub(super) async fn run(global: &Global, format: output::Format) -> anyhow::Resu
                 let moot = doctor::moot(&config, &plans.adapters, plans.agreements.partners());
                 warnings.extend(moot.iter().map(ToString::to_string));
                 let rules = rule::load(&config.paths.rules).unwrap_or_default();
-                warnings.extend(rules.iter().flat_map(rule::Rule::warnings).map(|fault| fault.to_string()));
+                warnings.extend(rules.iter().flat_map(|rule| rule.warnings(&plans.registry)).map(|fault| fault.to_string()));
                 let mut doors = doors(&plans);
                 match hub::connected(plans.adapters.clone(), &config.hub.systems, global.config.as_deref()) {
                     Ok(adapters) => warnings.extend(adapters.iter().flat_map(|spec| left_out(spec, &store))),

@@ -196,8 +196,9 @@ async fn backtest(global: &Global, file: &PathBuf, format: output::Format) -> an
     let text = base::written::read(file)
         .map_err(|error| Fault::new(BAD_RULE, format!("the rule cannot be read: {error}")).in_file(file.display().to_string()))?;
     let rule = Rule::parse(&text, &file.display().to_string()).map_err(Faults)?;
-    // The file is not among the rules yet, so `check` has not seen it.
-    for warning in rule.warnings() {
+    // The file is not among the rules yet, so `check` has not seen it. Without schemas only the codes go unchecked.
+    let registry = hub::registry(&global.config()?).unwrap_or_default();
+    for warning in rule.warnings(&registry) {
         output::warn_unknown(&warning);
     }
     let id = rule.form.id.clone();

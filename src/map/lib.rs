@@ -34,6 +34,7 @@ mod fields;
 pub mod functions;
 mod input;
 mod mapped;
+pub mod names;
 pub mod output;
 mod reference;
 mod row;

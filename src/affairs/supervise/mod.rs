@@ -10,6 +10,7 @@ pub mod engine;
 mod gather;
 mod judge;
 pub mod list;
+mod misspelt;
 mod pages;
 pub mod removed;
 pub mod rule;

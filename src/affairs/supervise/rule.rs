@@ -5,12 +5,13 @@ use std::{collections::BTreeSet, path::Path, sync::OnceLock};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{BAD_CONDITION, BAD_RULE, CONDITION_FAILED};
-use base::error::Fault;
+use super::{
+    BAD_CONDITION, BAD_RULE, CONDITION_FAILED,
+    misspelt::{self, LISTED},
+};
+use base::{error::Fault, schema::SchemaRegistry};
 use map::{Input, MapContext, MapRuntime, Mapper};
-use store::facts::fields_of;
-
-const DATASETS: &str = "docs/supervision.md lists the datasets and their fields";
+use store::facts::{FIELDS, fields_of};
 
 /// The rules as they are delivered; a folder takes their place.
 const BUILT_IN: [(&str, &str); 15] = [
@@ -111,7 +112,7 @@ impl Rule {
         let unknown = std::iter::once(&form.of).chain(&form.evidence).find(|dataset| fields_of(dataset).is_none());
         if let Some(dataset) = unknown {
             let fault = Fault::new(BAD_RULE, format!("no facts are kept of `{dataset}`")).in_file(file);
-            return Err(vec![fault.hint(DATASETS)]);
+            return Err(vec![fault.meant(dataset, FIELDS.map(|(name, _)| name), LISTED)]);
         }
         let rule = Self { form, file: file.to_owned(), condition: OnceLock::new() };
         if BUILT_IN.iter().all(|(_, delivered)| *delivered != text) {
@@ -120,15 +121,17 @@ impl Rule {
         Ok(rule)
     }
 
-    /// Names in the rule of which nothing is kept. Warnings only: it runs all the same.
-    pub fn warnings(&self) -> Vec<Fault> {
+    /// Names in the rule that no fact has: datasets, fields, and codes as far as the schemas list them. It runs all the same.
+    pub fn warnings(&self, registry: &SchemaRegistry) -> Vec<Fault> {
         // A rule as it is delivered is good, and is not compiled for this.
-        let read = self.condition.get().and_then(|compiled| compiled.as_ref().ok()?.reads_of.as_ref());
-        let unknown = read.into_iter().flatten().filter(|dataset| fields_of(dataset).is_none()).map(|dataset| {
+        let Some(Ok(condition)) = self.condition.get() else { return Vec::new() };
+        let unknown = condition.reads_of.iter().flatten().filter(|dataset| fields_of(dataset).is_none()).map(|dataset| {
             let message = format!("no facts are kept of `{dataset}`: the condition never sees any");
-            Fault::new(BAD_RULE, message).in_file(self.file.as_str()).hint(DATASETS)
+            Fault::new(BAD_RULE, message).meant(dataset, FIELDS.map(|(name, _)| name), LISTED)
         });
-        self.unknown_amount().into_iter().chain(unknown).collect()
+        let all =
+            self.unknown_amount().into_iter().chain(unknown).chain(misspelt::warnings(&self.form.when, &self.form.of, registry));
+        all.map(|fault| fault.in_file(self.file.as_str())).collect()
     }
 
     /// Why its alerts would have no amount.
@@ -136,7 +139,7 @@ impl Rule {
         let fields = fields_of(&self.form.of)?;
         let name = self.form.amount.as_deref().filter(|name| !name.is_empty() && !fields.contains(name))?;
         let message = format!("`amount` names `{name}`, which is not kept of `{}`: the alerts count no money", self.form.of);
-        Some(Fault::new(BAD_RULE, message).in_file(self.file.as_str()).expected(format!("one of {}", fields.join(", "))))
+        Some(Fault::new(BAD_RULE, message).expected(format!("one of {}", fields.join(", "))).meant(name, fields, LISTED))
     }
 
     /// Compiles the condition now, for who measures what comes after.
@@ -229,13 +232,18 @@ pub fn load(folder: &Path) -> Result<Vec<Rule>, Vec<Fault>> {
 mod tests {
     use super::*;
 
+    fn schemas() -> SchemaRegistry {
+        SchemaRegistry::load("../../schemas".as_ref(), std::sync::Arc::new(base::domain::codes::has)).unwrap()
+    }
+
     #[test]
     fn a_delivered_rule_compiles_when_it_is_needed_and_a_changed_one_at_once() {
+        let registry = schemas();
         for (file, text) in BUILT_IN {
             let rule = Rule::parse(text, file).unwrap();
             assert!(rule.condition.get().is_none(), "{file}");
             rule.condition().unwrap();
-            assert!(rule.warnings().is_empty(), "{file}");
+            assert_eq!(rule.warnings(&registry), [], "{file}");
         }
         let changed = Rule::parse(&format!("{}\n", BUILT_IN[0].1), "R1.toml").unwrap();
         assert!(changed.condition.get().is_some());
@@ -252,15 +260,16 @@ mod tests {
     #[test]
     fn a_misspelt_amount_loads_and_is_named() {
         let rule = Rule::parse(&BUILT_IN[0].1.replace(r#"amount = "amount""#, r#"amount = "amont""#), "R1.toml").unwrap();
-        assert!(rule.warnings()[0].message.contains("`amont`"));
+        assert!(rule.warnings(&schemas())[0].message.contains("`amont`"));
     }
 
     /// The rule found nobody, and a backtest said no more than that.
     #[test]
     fn a_misspelt_dataset_loads_and_is_named() {
         let rule = Rule::parse(&BUILT_IN[0].1.replace(r#".facts."funeral-record""#, ".facts.funeral_record"), "R1.toml").unwrap();
-        let warnings = rule.warnings();
+        let warnings = rule.warnings(&schemas());
         assert_eq!(warnings.len(), 1);
         assert!(warnings[0].message.contains("`funeral_record`"));
+        assert_eq!(warnings[0].hint.as_deref(), Some("did you mean `funeral-record`?"));
     }
 }

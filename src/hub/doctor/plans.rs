@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{Secrets, tables};
 use adapter::spec::{self, AdapterSpec};
+use affairs::supervise::rule;
 use base::{
     clock,
     config::{Config, keys::Keys},
@@ -65,6 +66,10 @@ pub(super) fn read(config: &Config, file: Option<&Path>) -> Plans {
         let wrong = plans.adapters.iter().flat_map(|spec| tables::version_faults(spec, &registry));
         plans.findings.extend(wrong.map(|fault| Finding::fault(Adapters, &fault)));
         partners(config, &registry, &mut plans);
+        // Rules that do not load are told with what else a start reads.
+        let rules = rule::load(&config.paths.rules).unwrap_or_default();
+        let misspelt = rules.iter().flat_map(|rule| rule.warnings(&registry));
+        plans.findings.extend(misspelt.map(|fault| Finding::doubt(Configuration, &fault)));
     }
     let without_effect = moot(config, &plans.adapters, &plans.partners);
     plans.findings.extend(without_effect.iter().map(|fault| Finding::doubt(Configuration, fault)));

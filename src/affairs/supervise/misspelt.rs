@@ -1,0 +1,152 @@
+//! Fields that a condition reads and no fact has, and codes that it compares a field with and no record has.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::BAD_RULE;
+use base::{domain::codes::CodeLists, envelope::Dataset, error::Fault, schema::SchemaRegistry};
+use map::names::{ANY, Mention, mentions};
+use store::facts::fields_of;
+
+/// What to do about a name that is like none.
+pub(super) const LISTED: &str = "docs/supervision.md lists the datasets and their fields";
+
+/// What the hub adds to any fact.
+const ADDED: [&str; 11] =
+    ["id", "system", "division", "deleted", "deleted_on", "own", "member", "covered", "account", "household", "certificates"];
+/// And to those of one dataset.
+const ADDED_TO: [(&str, &str); 5] = [
+    ("assistance-case", "known_from"),
+    ("assistance-payment", "quarter"),
+    ("assistance-payment", "sound"),
+    ("welfare-entitlement", "sound"),
+    ("medical-settlement", "reversals"),
+];
+
+/// Where a path of a condition leads.
+enum Reached<'a> {
+    /// To something of which nothing more is known.
+    Any,
+    /// To a field of a dataset, or into one.
+    Field(&'a str, Vec<&'a str>),
+    /// Nowhere: what it had come to, the name that this lacks, and those that it has.
+    Nothing(&'a str, &'a str, Vec<&'static str>),
+}
+
+/// The warnings of the condition of a rule that hits records of the dataset `of`, each once.
+pub(super) fn warnings(when: &str, of: &str, registry: &SchemaRegistry) -> Vec<Fault> {
+    let found = mentions(when).into_iter().filter_map(|mention| warning(&mention, of, registry));
+    found.map(|fault| (fault.message.clone(), fault)).collect::<BTreeMap<_, _>>().into_values().collect()
+}
+
+/// Of what may be one of several, as in a loop over two datasets, one that fits is enough.
+fn warning(mention: &Mention, of: &str, registry: &SchemaRegistry) -> Option<Fault> {
+    let (mut lacking, mut field) = (None, None);
+    let (mut names, mut codes): (Vec<&str>, Vec<&str>) = (Vec::new(), Vec::new());
+    for path in &mention.paths {
+        match reach(&path.iter().map(String::as_str).collect::<Vec<_>>(), of) {
+            Reached::Any => return None,
+            Reached::Field(dataset, path) => {
+                codes.extend(codes_of(registry, dataset, &path)?);
+                field = path.into_iter().rfind(|name| *name != ANY).map(|name| (dataset, name));
+            }
+            Reached::Nothing(whole, name, known) => {
+                lacking = Some((whole, name));
+                names.extend(known);
+            }
+        }
+    }
+    let Some((dataset, name)) = field else {
+        let (whole, name) = lacking?;
+        let message = format!("`{whole}` has no field `{name}` for rules: the condition reads `null` there");
+        return Some(Fault::new(BAD_RULE, message).meant(name, names, LISTED));
+    };
+    let text = mention.text.as_deref().filter(|text| !codes.contains(text))?;
+    let message = format!("`{name}` of `{dataset}` is never `{text}`, with which the condition compares it");
+    Some(Fault::new(BAD_RULE, message).meant(text, &codes, &format!("it is one of {}", codes.join(", "))))
+}
+
+fn reach<'a>(path: &[&'a str], of: &'a str) -> Reached<'a> {
+    match *path {
+        ["fact", ref rest @ ..] => within(of, rest),
+        ["facts", dataset, ANY, ref rest @ ..] => within(dataset, rest),
+        [] | ["facts" | "person" | ANY, ..] => Reached::Any,
+        [name, ..] => Reached::Nothing(".", name, vec!["fact", "facts", "person"]),
+    }
+}
+
+fn within<'a>(dataset: &'a str, path: &[&'a str]) -> Reached<'a> {
+    let Some(kept) = fields_of(dataset) else { return Reached::Any };
+    let added = ADDED_TO.into_iter().filter(|(to, _)| *to == dataset).map(|(_, name)| name);
+    let known: Vec<&'static str> = kept.iter().copied().chain(ADDED).chain(added).collect();
+    match *path {
+        [] | [ANY, ..] => Reached::Any,
+        [name, ..] if !known.contains(&name) => Reached::Nothing(dataset, name, known),
+        ["reversals", ANY, ref rest @ ..] => within(dataset, rest),
+        ["history", ANY, name, ..] if !matches!(name, "step" | "at" | ANY) => {
+            Reached::Nothing("history", name, vec!["step", "at"])
+        }
+        ["target", name, ..] if !matches!(name, "division_code" | "official" | ANY) => {
+            Reached::Nothing("target", name, vec!["division_code", "official"])
+        }
+        _ => Reached::Field(dataset, path.to_vec()),
+    }
+}
+
+/// All that a field may be, where its schema lists it.
+fn codes_of<'r>(registry: &'r SchemaRegistry, dataset: &str, path: &[&str]) -> Option<Vec<&'r str>> {
+    let mut schema = &registry.latest(&Dataset::from(dataset))?.inlined;
+    for name in path {
+        schema = if *name == ANY { &schema["items"] } else { &schema["properties"][*name] };
+    }
+    match schema["x-codes"].as_str() {
+        Some(list) => Some(CodeLists::embedded().get(list)?.entries.iter().map(|entry| entry.code.as_str()).collect()),
+        None => Some(schema["enum"].as_array()?.iter().filter_map(Value::as_str).collect()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn schemas() -> SchemaRegistry {
+        SchemaRegistry::load("../../schemas".as_ref(), std::sync::Arc::new(base::domain::codes::has)).unwrap()
+    }
+
+    /// The rule found nobody, and `check` found it good.
+    #[test]
+    fn a_misspelt_field_or_code_is_named_with_the_nearest() {
+        let registry = schemas();
+        let of_cases = |test: &str| format!("filter(array(.facts.\"assistance-case\") ?? []) -> |_i, case| {{ {test} }}");
+        for (when, wrong, meant) in [
+            (r#".fact.staus == "active""#.to_owned(), "staus", "status"),
+            (r#".fcat.status == "active""#.to_owned(), "fcat", "fact"),
+            (r#".fact.status != "activ""#.to_owned(), "activ", "active"),
+            ("kind = string(.fact.kind) ?? \"\"\nincludes([\"SENIOR\", \"DIS_CAER\"], kind)".to_owned(), "DIS_CAER", "DIS_CARE"),
+            (of_cases("exists(case.selfcare)"), "selfcare", "self_care"),
+            (of_cases(r#"case.history[0].setp == "APPROVED""#), "setp", "step"),
+            (of_cases(r#"case.history[-1].step == "approved""#), "approved", "APPROVED"),
+        ] {
+            let found = warnings(&when, "welfare-entitlement", &registry);
+            assert_eq!(found.len(), 1, "{when}: {found:?}");
+            assert!(found[0].message.contains(&format!("`{wrong}`")), "{found:?}");
+            assert_eq!(found[0].hint, Some(format!("did you mean `{meant}`?")));
+        }
+    }
+
+    #[test]
+    fn what_may_be_right_is_not_named() {
+        let registry = schemas();
+        for when in [
+            r#"(string(.fact.status) ?? "none") == "none""#,
+            r#".fact.person_name == "王丽" && downcase(string!(.fact.kind)) == "senior""#,
+            "mine = .fact\nmine.seen = true\nmine.seen",
+            ".seen = true\n.seen",
+            "for_each(object!(.facts)) -> |_name, list| { list[0].died_on }",
+            "last = \"none\"\nfor_each(array!(.facts.complaint)) -> |_i, one| { if one.status != last { last = one.status } }",
+        ] {
+            assert_eq!(warnings(when, "welfare-entitlement", &registry), [], "{when}");
+        }
+    }
+}

@@ -1,0 +1,252 @@
+//! Which parts of its input a program names, and with which texts it compares them. A misspelt one is `null` and no error.
+//!
+//! The parsed program is walked with an [`Origin`] in place of every value. A variable may be all that is ever put into it, and what
+//! cannot be followed is left out: nothing is told that might be right.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use vrl::{
+    parser::ast::{
+        Assignment, AssignmentTarget, Container, Expr, FunctionCall, IfStatement, Literal, Node, Opcode, Predicate, Query,
+        QueryTarget, RootExpr, Unary,
+    },
+    path::{OwnedSegment, PathPrefix},
+};
+
+/// In a path: any item of a list, or any member of an object.
+pub const ANY: &str = "*";
+/// The input among the variables.
+const INPUT: &str = ".";
+/// Paths of one value that are followed, at most: each statement could double them.
+const MOST: usize = 64;
+
+/// One mention of a part of the input.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Mention {
+    /// It is one of these.
+    pub paths: BTreeSet<Vec<String>>,
+    /// The text that it is compared with, if that is what the program does here.
+    pub text: Option<String>,
+}
+
+/// The mentions of a program that has compiled, and so is not nested too deeply.
+pub fn mentions(text: &str) -> BTreeSet<Mention> {
+    let Ok(program) = vrl::parser::parse(text) else { return BTreeSet::new() };
+    let mut walker = Walker::default();
+    walker.variables.insert(INPUT.to_owned(), Origin { paths: BTreeSet::from([Vec::new()]), ..Origin::default() });
+    // The first time for the variables alone: a loop may read what it writes further down.
+    for _ in 0..2 {
+        walker.mentions.clear();
+        for root in program.0.clone() {
+            if let RootExpr::Expr(expr) = root.into_inner() {
+                walker.expr(expr);
+            }
+        }
+    }
+    walker.mentions
+}
+
+/// What a value may be.
+#[derive(Debug, Clone, Default)]
+struct Origin {
+    paths: BTreeSet<Vec<String>>,
+    /// Texts of the program, alone or as items of a list.
+    texts: BTreeSet<String>,
+    /// Or anything else.
+    is_open: bool,
+}
+
+impl Origin {
+    fn open() -> Self {
+        Self { is_open: true, ..Self::default() }
+    }
+
+    fn text(text: &str) -> Self {
+        Self { texts: BTreeSet::from([text.to_owned()]), ..Self::default() }
+    }
+
+    fn or(mut self, other: Self) -> Self {
+        self.paths.extend(other.paths);
+        self.texts.extend(other.texts);
+        if self.is_open || other.is_open || self.paths.len() > MOST { Self::open() } else { self }
+    }
+
+    fn part(self, name: &str) -> Self {
+        let longer = |mut path: Vec<String>| {
+            path.push(name.to_owned());
+            path
+        };
+        Self { paths: self.paths.into_iter().map(longer).collect(), texts: self.texts, is_open: self.is_open }
+    }
+}
+
+#[derive(Default)]
+struct Walker {
+    variables: BTreeMap<String, Origin>,
+    mentions: BTreeSet<Mention>,
+}
+
+impl Walker {
+    fn expr(&mut self, expr: Node<Expr>) -> Origin {
+        match expr.into_inner() {
+            Expr::Literal(literal) => match literal.into_inner() {
+                Literal::String(text) if text.0.is_empty() => Origin::text(""),
+                Literal::String(text) => text.as_literal_string().map_or_else(Origin::open, Origin::text),
+                Literal::RawString(text) => Origin::text(&text),
+                _ => Origin::default(),
+            },
+            Expr::Container(container) => self.container(container.into_inner()),
+            Expr::IfStatement(statement) => self.branch(statement.into_inner()),
+            Expr::Op(op) => {
+                let op = op.into_inner();
+                let (left, right) = (self.expr(*op.0), self.expr(*op.2));
+                match op.1.into_inner() {
+                    Opcode::Err | Opcode::Or => left.or(right),
+                    Opcode::Eq | Opcode::Ne => self.compare(&left, &right),
+                    _ => Origin::open(),
+                }
+            }
+            Expr::Assignment(assignment) => self.assignment(assignment.into_inner()),
+            Expr::Query(query) => self.query(query.into_inner()),
+            Expr::FunctionCall(call) => self.call(call.into_inner()),
+            Expr::Variable(name) => self.variable(&name),
+            Expr::Unary(unary) => {
+                let Unary::Not(not) = unary.into_inner();
+                self.expr(*not.into_inner().take().1);
+                Origin::default()
+            }
+            Expr::Return(value) => self.expr(*value.into_inner().expr),
+            Expr::Abort(_) | Expr::Break(_) => Origin::default(),
+        }
+    }
+
+    fn variable(&self, name: &str) -> Origin {
+        self.variables.get(name).cloned().unwrap_or_else(Origin::open)
+    }
+
+    fn block(&mut self, block: Vec<Node<Expr>>) -> Origin {
+        let mut last = Origin::default();
+        for expr in block {
+            last = self.expr(expr);
+        }
+        last
+    }
+
+    fn container(&mut self, container: Container) -> Origin {
+        match container {
+            Container::Group(group) => self.expr(group.into_inner().into_inner()),
+            Container::Block(block) => self.block(block.into_inner().0),
+            Container::Array(array) => {
+                let mut items = Origin::default();
+                for item in array.into_inner() {
+                    items = items.or(self.expr(item));
+                }
+                if items.paths.is_empty() { items } else { Origin::open() }
+            }
+            Container::Object(object) => {
+                for (_, value) in object.into_inner() {
+                    self.expr(value);
+                }
+                Origin::open()
+            }
+        }
+    }
+
+    fn branch(&mut self, statement: IfStatement) -> Origin {
+        self.block(match statement.predicate.into_inner() {
+            Predicate::One(one) => vec![*one],
+            Predicate::Many(many) => many,
+        });
+        let then = self.block(statement.if_node.into_inner().0);
+        then.or(self.block(statement.else_node.map(|block| block.into_inner().0).unwrap_or_default()))
+    }
+
+    fn assignment(&mut self, assignment: Assignment) -> Origin {
+        let (Assignment::Single { target, expr, .. } | Assignment::Infallible { ok: target, expr, .. }) = assignment;
+        let value = self.expr(*expr);
+        // What is written into may have any member from then on.
+        let (name, put) = match target.into_inner() {
+            AssignmentTarget::Noop => return value,
+            AssignmentTarget::Internal(name, None) => (name.to_string(), value.clone()),
+            AssignmentTarget::Internal(name, Some(_)) => (name.to_string(), Origin::open()),
+            AssignmentTarget::Query(query) => match query.target.into_inner() {
+                QueryTarget::Internal(name) => (name.to_string(), Origin::open()),
+                _ => (INPUT.to_owned(), Origin::open()),
+            },
+            AssignmentTarget::External(_) => (INPUT.to_owned(), Origin::open()),
+        };
+        let all = self.variables.remove(&name).unwrap_or_default().or(put);
+        self.variables.insert(name, all);
+        value
+    }
+
+    fn query(&mut self, query: Query) -> Origin {
+        let mut value = match query.target.into_inner() {
+            QueryTarget::Internal(name) => self.variable(&name),
+            QueryTarget::External(PathPrefix::Event) => self.variable(INPUT),
+            QueryTarget::External(PathPrefix::Metadata) => Origin::open(),
+            QueryTarget::FunctionCall(call) => self.call(call),
+            QueryTarget::Container(container) => self.container(container),
+        };
+        for segment in query.path.into_inner().segments {
+            value = match segment {
+                OwnedSegment::Field(name) => value.part(name.as_str()),
+                OwnedSegment::Index(_) => value.part(ANY),
+            };
+        }
+        self.note(&value, None);
+        value
+    }
+
+    fn call(&mut self, call: FunctionCall) -> Origin {
+        let mut arguments = Vec::new();
+        for argument in call.arguments {
+            let argument = argument.into_inner();
+            let value = self.expr(argument.expr);
+            // One with a name may stand anywhere.
+            arguments.push(if argument.ident.is_some() { Origin::open() } else { value });
+        }
+        let mut arguments = arguments.into_iter();
+        let (first, second) = (arguments.next().unwrap_or_default(), arguments.next().unwrap_or_default());
+        let name = call.ident.to_string();
+        if let Some(closure) = call.closure {
+            let closure = closure.into_inner();
+            let is_of_items = matches!(name.as_str(), "filter" | "for_each");
+            let (mut value, mut hidden) = (if is_of_items { first.clone().part(ANY) } else { Origin::open() }, Vec::new());
+            // The last variable is the item, one before it the place.
+            for variable in closure.variables.iter().rev().map(ToString::to_string) {
+                let before = self.variables.insert(variable.clone(), std::mem::replace(&mut value, Origin::open()));
+                hidden.push((variable, before));
+            }
+            self.block(closure.block.into_inner().0);
+            for (variable, before) in hidden.into_iter().rev() {
+                self.variables.remove(&variable);
+                self.variables.extend(before.map(|before| (variable, before)));
+            }
+        }
+        match name.as_str() {
+            "array" | "object" | "string" | "to_string" | "filter" | "unique" => first,
+            "append" => first.or(second),
+            "includes" => self.compare(&first.part(ANY), &second),
+            _ => Origin::open(),
+        }
+    }
+
+    /// A text that the value may be by the program's own choice, as in `string(.a) ?? "none"`, says nothing of the input.
+    fn compare(&mut self, left: &Origin, right: &Origin) -> Origin {
+        for (value, other) in [(left, right), (right, left)] {
+            if other.paths.is_empty() {
+                for text in other.texts.difference(&value.texts).filter(|text| !text.is_empty()) {
+                    self.note(value, Some(text.clone()));
+                }
+            }
+        }
+        Origin::default()
+    }
+
+    fn note(&mut self, value: &Origin, text: Option<String>) {
+        if !value.paths.is_empty() {
+            self.mentions.insert(Mention { paths: value.paths.clone(), text });
+        }
+    }
+}
