@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::exchange::is_folder;
 use adapter::{source::secrets, spec::AdapterSpec};
+use affairs::service::partners::{PLATFORM, WORK};
 use base::{
     config::{BusKind, Config},
     error::{Code, Fault},
@@ -16,6 +17,9 @@ use base::{
 
 /// A setting has no effect because of another.
 pub const NO_EFFECT: Code = Code::new(8267);
+
+/// What `may` of a partner can give.
+const RIGHTS: [&str; 4] = ["settlement", "verification", WORK, PLATFORM];
 
 /// A warning for each such setting of the hub, its adapters and its partners. No value is quoted: it may hold a password.
 pub fn moot(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Vec<Fault> {
@@ -118,6 +122,7 @@ fn of_partner(partner: &Partner) -> Vec<Fault> {
         (query.is_some_and(is_off_sftp), "`host_key` of `[query]`", "`url` is no SFTP folder", "write `sftp://`"),
         (files_are_off_sftp, "`host_key` of `[transport]`", "files go into a folder of this machine", "write `sftp://`"),
     ]);
+    found.extend(unknown_rights(&partner.may));
     for agreement in partner.agreements.iter().filter(|agreement| agreement.authorisation && agreement.when == When::Recorded) {
         let what = format!("`authorisation` of agreement `{}`", agreement.id);
         found.push(told(
@@ -127,6 +132,14 @@ fn of_partner(partner: &Partner) -> Vec<Fault> {
         ));
     }
     found
+}
+
+fn unknown_rights(may: &[String]) -> Vec<Fault> {
+    let (unknown, all) =
+        (may.iter().filter(|right| !RIGHTS.contains(&right.as_str())), format!("rights are {}", RIGHTS.join(", ")));
+    unknown
+        .map(|right| Fault::new(NO_EFFECT, "an item of `may` has no effect: there is no such right").meant(right, RIGHTS, &all))
+        .collect()
 }
 
 #[cfg(test)]
@@ -156,6 +169,13 @@ mod tests {
         config.tls.listen = "127.0.0.1:8443".to_owned();
         config.retention.ledger = config.retention.receipts;
         assert!(of_hub(&config).is_empty());
+    }
+
+    /// The department was given no matters, and `check` said "good".
+    #[test]
+    fn a_misspelt_right_is_told_with_the_nearest() {
+        let found = unknown_rights(&["settlement".to_owned(), "service-wrk".to_owned()]);
+        assert_eq!(found.iter().map(|fault| fault.hint.as_deref()).collect::<Vec<_>>(), [Some("did you mean `service-work`?")]);
     }
 
     #[test]

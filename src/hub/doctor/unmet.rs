@@ -4,27 +4,50 @@ use serde_json::{Value, json};
 
 use super::withheld::dotted;
 use base::{
-    error::Code,
+    domain::codes::CodeLists,
+    error::{Code, nearest},
     govern::partner::Partner,
     schema::{DatasetSchema, Kind, SchemaRegistry},
 };
 
-/// A value of `where` is of a type that its field never has.
+/// A value of `where` is of a type that its field never has, or is none of its codes.
 pub const NEVER_MET: Code = Code::new(8288);
 
-/// One sentence for each value of `where` whose type the field has in no version of the dataset.
+/// One sentence for each value of `where` whose type or code the field has in no version of the dataset.
 pub fn unmet(partner: &Partner, registry: &SchemaRegistry) -> Vec<String> {
     let mut found = Vec::new();
     for agreement in &partner.agreements {
         let versions = registry.versions(&agreement.dataset.as_str().into());
         for (field, wanted) in &agreement.filter {
+            let name = format!("{}: agreement `{}`", partner.slug, agreement.id);
             if !versions.iter().any(|schema| may_hold(schema, field, wanted)) {
-                let name = format!("{}: agreement `{}`", partner.slug, agreement.id);
                 found.push(format!("{name} has a value of another type than `{field}` in `where`: no record meets it"));
+            } else if let Some(advice) = no_code(&versions, field, wanted) {
+                found.push(format!("{name} has a value in `where` that is no code of `{field}`: no record meets it{advice}"));
             }
         }
     }
     found
+}
+
+/// Of a text that is in no version among the codes of its field: the end of the sentence, with the nearest code.
+fn no_code(versions: &[&DatasetSchema], name: &str, wanted: &Value) -> Option<String> {
+    let (wanted, mut all) = (wanted.as_str()?, Vec::<&str>::new());
+    for schema in versions {
+        let Some(field) = schema.fields.iter().find(|field| dotted(&field.pointer) == name) else { continue };
+        let mut value = &schema.inlined;
+        for part in field.pointer.split('/').skip(1) {
+            value = if part == "*" { &value["items"] } else { &value["properties"][part] };
+        }
+        match value["x-codes"].as_str() {
+            Some(list) => all.extend(CodeLists::embedded().get(list)?.entries.iter().map(|entry| entry.code.as_str())),
+            None => all.extend(value["enum"].as_array()?.iter().filter_map(Value::as_str)),
+        }
+    }
+    if all.is_empty() || all.contains(&wanted) {
+        return None;
+    }
+    Some(nearest(wanted, all).map(|near| format!("; did you mean `{near}`?")).unwrap_or_default())
 }
 
 fn may_hold(schema: &DatasetSchema, name: &str, wanted: &Value) -> bool {
@@ -57,5 +80,17 @@ mod tests {
         let may = |dataset: &str, field: &str, wanted: Value| may_hold(registry.latest(&dataset.into()).unwrap(), field, &wanted);
         assert!(may("person", "sex", json!("1")) && !may("person", "sex", json!(1)));
         assert!(may("household", "members.name", json!("a")) && !may("household", "members.name", json!(true)));
+    }
+
+    /// So did `kind = "DIS_CAER"`.
+    #[test]
+    fn a_misspelt_code_is_told_with_the_nearest() {
+        let schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
+        let registry = SchemaRegistry::load(&schemas, Arc::new(|_: &str, _: &str| Some(true))).unwrap();
+        let versions = registry.versions(&"welfare-entitlement".into());
+        let told = |field: &str, wanted: &str| no_code(&versions, field, &json!(wanted));
+        assert_eq!(told("kind", "DIS_CAER").as_deref(), Some("; did you mean `DIS_CARE`?"));
+        assert_eq!(told("status", "activ").as_deref(), Some("; did you mean `active`?"));
+        assert_eq!([told("kind", "DIS_CARE"), told("person_name", "a")], [None, None]);
     }
 }
