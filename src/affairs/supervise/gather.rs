@@ -4,16 +4,16 @@
 //! Persons who give one identity number under two names are looked at as one for as long as identity asks a human about
 //! them: an alert is a question to an office, and a misspelt name must not hide a death. An account that many are
 //! paid to, of a village or a home, says nothing of any of them: what holds more than [`FEW`] persons together holds nothing.
+//!
+//! A stored link has the hash of an account as it was written, and the router notes which bare number one with hyphens is. Here an
+//! account is its bare number. So what was stored before its spelling was noted follows all at once, and nothing is parted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Value, json};
 
-use super::{
-    accounts::Spellings,
-    unit::{Link, Near, Own, Seen, Unit, unit},
-};
+use super::unit::{Link, Near, Own, Seen, Unit, unit};
 use base::{config::keys::Keys, domain::name};
 use people::identity::shared;
 use store::{Arg, Error, Store};
@@ -122,15 +122,12 @@ async fn links(
     objects: impl IntoIterator<Item = &String>,
     with_gone: bool,
 ) -> Result<FxHashMap<String, Vec<Link>>, Error> {
-    let sql = "SELECT l.object_id, l.kind, l.value FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN fact_link l \
+    let sql = "SELECT l.object_id, l.kind, COALESCE(a.bare, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g \
+               CROSS JOIN fact_link l LEFT JOIN fact_account a ON a.written = l.value \
                WHERE l.object_id = g.id AND l.kind <> 'person' AND l.gone <= $2";
     let mut links: FxHashMap<String, Vec<Link>> = FxHashMap::default();
-    let rows = store.read(sql, &[Arg::rows(objects), i64::from(with_gone).into()]).await?;
-    let stored: Vec<Link> = rows.iter().map(|row| (row.text(1), row.text(2))).collect();
-    let all: Vec<&Link> = stored.iter().collect();
-    let spellings = Spellings::among(store, &all).await?;
-    for (row, link) in rows.iter().zip(stored) {
-        links.entry(row.text(0)).or_default().push(spellings.bare(link));
+    for row in store.read(sql, &[Arg::rows(objects), i64::from(with_gone).into()]).await? {
+        links.entry(row.text(0)).or_default().push((row.text(1), row.text(2)));
     }
     // The order of the links, and of what they hold, is that of the evidence: it must not be the one in which a database keeps them.
     links.values_mut().for_each(|links| links.sort_unstable());
@@ -143,27 +140,37 @@ async fn hold(store: &Store, links: impl IntoIterator<Item = &Link>, near: &mut 
     if links.is_empty() {
         return Ok(());
     }
-    let links: Vec<&Link> = links.into_iter().collect();
-    let spellings = Spellings::of(store, &links).await?;
-    let asked: BTreeSet<&Link> = links.iter().copied().chain(spellings.written()).collect();
+    let spellings = spellings(store, &links).await?;
+    let bare = |link: &Link| spellings.get(link).unwrap_or(link).clone();
+    let asked: BTreeSet<&Link> = links.iter().copied().chain(spellings.keys()).collect();
     let few = "SELECT n.kind, n.link FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
                WHERE (SELECT COUNT(*) FROM (SELECT DISTINCT p.value FROM fact_link a CROSS JOIN fact_link p \
                WHERE a.kind = n.kind AND a.value = n.link AND p.object_id = a.object_id AND p.kind = 'person' LIMIT $2) persons) < $2";
     let few = store.read(few, &[Arg::rows(&asked), (FEW + 1).into()]).await?;
     let mut few: BTreeSet<Link> = few.iter().map(|row| (row.text(0), row.text(1))).collect();
     // An account of many is that in its other spellings too.
-    let many: BTreeSet<Link> =
-        asked.into_iter().filter(|link| !few.contains(*link)).map(|link| spellings.bare(link.clone())).collect();
-    few.retain(|link| !many.contains(&spellings.bare(link.clone())));
+    let many: BTreeSet<Link> = asked.into_iter().filter(|link| !few.contains(*link)).map(bare).collect();
+    few.retain(|link| !many.contains(&bare(link)));
     let sql = "SELECT l.kind, l.value, l.object_id FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
                CROSS JOIN fact_link l WHERE l.kind = n.kind AND l.value = n.link AND l.gone = 0";
     near.extend(links.into_iter().map(|link| (link.clone(), Vec::new())));
     let mut rows = store.read(sql, &[Arg::rows(few)]).await?;
     rows.sort_unstable_by(|one, other| one.str(2).cmp(other.str(2)));
     for row in rows {
-        near.entry(spellings.bare((row.text(0), row.text(1)))).or_default().push(row.text(2));
+        near.entry(bare(&(row.text(0), row.text(1)))).or_default().push(row.text(2));
     }
     Ok(())
+}
+
+/// How those of the links that are accounts were written with hyphens, each spelling with its link.
+async fn spellings(store: &Store, links: &BTreeSet<&Link>) -> Result<FxHashMap<Link, Link>, Error> {
+    let accounts: Vec<&String> = links.iter().filter(|link| link.0 == "account").map(|link| &link.1).collect();
+    if accounts.is_empty() {
+        return Ok(FxHashMap::default());
+    }
+    let sql = "SELECT written, bare FROM fact_account WHERE bare IN (SELECT value ->> 0 FROM {rows})";
+    let rows = store.read(sql, &[Arg::rows(accounts)]).await?;
+    Ok(rows.iter().map(|row| (("account".to_owned(), row.text(0)), ("account".to_owned(), row.text(1)))).collect())
 }
 
 async fn facts(

@@ -4,7 +4,6 @@
 //! of the adapters. [`gather`] brings together the facts of persons, [`engine`] holds the rules against them: what is due
 //! while records arrive, or everything that is stored for a new rule.
 
-mod accounts;
 mod causes;
 pub mod engine;
 mod gather;

@@ -45,7 +45,7 @@ pub struct Fact {
     pub known_from: Option<String>,
     /// Kind and value.
     pub links: Vec<(&'static str, String)>,
-    /// Of an account with hyphens or spaces: its hash as it is written, and without them.
+    /// Of an account with hyphens: its hash as it is written, and without them.
     pub spelling: Option<(String, String)>,
     /// Its object had said nothing when it was looked up: it has no row and no links. If it has by now, the transaction is
     /// [`Error::Taken`].
@@ -64,6 +64,9 @@ impl Fact {
         let record = &event.data.record;
         let stated = fields.iter().filter_map(|field| Some((*field, field::slim(field, record.get(*field)?))));
         let body: BTreeMap<&str, _> = stated.chain(field::remarked(event)).collect();
+        // A payment must name an account, so zeros or strokes stand where there is none.
+        let account = record["account_no"].as_str().filter(|account| account.contains(|c: char| !matches!(c, '0' | '-')));
+        let hyphenated = account.filter(|account| account.contains('-'));
         Some(Self {
             object_id: object_id.to_owned(),
             dataset: event.dataset_name().to_owned(),
@@ -77,15 +80,20 @@ impl Fact {
             deleted_on: (event.op() == Some(Op::Delete)).then(|| event.day()),
             body: serde_json::to_vec(&body).unwrap_or_default(),
             known_from: body.get(field::KNOWN_FROM).and_then(|day| day.as_str()).map(str::to_owned),
-            links: links(event, persons, hash),
-            spelling: spelling(record, hash),
+            links: links(event, persons, account, hash),
+            spelling: hyphenated.map(|written| (hash.hex(written), hash.hex(&written.replace('-', "")))),
             is_first: false,
         })
     }
 }
 
 /// What holds the record to others.
-fn links<'a>(event: &Event, persons: impl IntoIterator<Item = &'a String>, hash: &KeyedHash) -> Vec<(&'static str, String)> {
+fn links<'a>(
+    event: &Event,
+    persons: impl IntoIterator<Item = &'a String>,
+    account_no: Option<&str>,
+    hash: &KeyedHash,
+) -> Vec<(&'static str, String)> {
     let (record, system) = (&event.data.record, event.system_name());
     let text = |field: &str| record[field].as_str().filter(|text| !text.is_empty());
     let short = |text: &str| hash.hex(text)[..32].to_owned();
@@ -99,28 +107,13 @@ fn links<'a>(event: &Event, persons: impl IntoIterator<Item = &'a String>, hash:
     links.extend(text("certificate_no").map(|number| ("certificate", short(number))));
     links.extend(text("case_no").map(|case| ("case", short(case))));
     links.extend(record["case_nos"].as_array().into_iter().flatten().filter_map(Value::as_str).map(|case| ("case", short(case))));
-    links.extend(account_no(record).map(|account| ("account", hash.hex(account))));
+    links.extend(account_no.map(|account| ("account", hash.hex(account))));
     links.extend(
         text("account_ref").and_then(|account| account.strip_prefix("account:")).map(|hash| ("account", hash.to_owned())),
     );
     links.sort();
     links.dedup();
     links
-}
-
-/// A payment must name an account, so zeros or strokes stand where there is none.
-fn account_no(record: &Value) -> Option<&str> {
-    record["account_no"].as_str().filter(|account| account.contains(|c: char| c != '0' && !is_gap(c)))
-}
-
-fn is_gap(c: char) -> bool {
-    c == '-' || c.is_whitespace()
-}
-
-fn spelling(record: &Value, hash: &KeyedHash) -> Option<(String, String)> {
-    let written = account_no(record).filter(|account| account.contains(is_gap))?;
-    let bare = written.replace(is_gap, "");
-    Some((hash.hex(written), hash.hex(bare.as_str())))
 }
 
 const ADD_SPELLINGS: &str =
