@@ -27,6 +27,9 @@ const OPEN: &str = "state IN ('parked', 'rejected')";
 /// not know it again.
 pub const REPLAYABLE: &str =
     "state IN ('parked', 'rejected') AND stage IN ('route', 'deliver') AND (system <> 'unknown' OR dataset <> 'unknown')";
+/// What the router set aside and somebody gave up, as long as its body is kept. The books count it as they count a rejected record, and
+/// the fence judges it by what its object has said since. Nothing would keep a delivery from undoing a later one.
+const GIVEN_UP: &str = "state = 'discarded' AND stage = 'route' AND body <> '' AND (system <> 'unknown' OR dataset <> 'unknown')";
 /// The letters of a step.
 const THESE: &str = "id IN (SELECT value ->> 0 FROM {rows})";
 
@@ -38,6 +41,27 @@ pub async fn replayable(store: &Store, filter: &Filter) -> Result<Vec<String>, E
 /// The same for letters that can be given up.
 pub async fn discardable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
     oldest_first(store, &format!("{} AND {OPEN}", filter.condition()), &filter.args()).await
+}
+
+/// The same for letters that were given up and can be replayed after all.
+pub async fn recallable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
+    oldest_first(store, &format!("{} AND {GIVEN_UP}", filter.condition()), &filter.args()).await
+}
+
+/// Takes a discard back: marks [`recallable`] letters for replay, with the reason in the ledger. Returns how many were still given up.
+/// It is no [`request`], which must not undo what somebody else has given up since the letters were counted.
+pub async fn recall(store: &Store, key: Arc<SigningKey>, letters: &[String], reason: &str) -> Result<u64, Error> {
+    let reason = &blank_numbers(reason);
+    let mut count = 0;
+    for step in letters.chunks(STEP) {
+        let mut tx = store.begin().await?;
+        let rows = mark(&mut tx, step, GIVEN_UP, "replaying", reason).await?;
+        let entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Replayed, reason)).collect();
+        chain::note(&key, &mut tx, CHAIN, &entries).await?;
+        tx.commit().await?;
+        count += rows.len() as u64;
+    }
+    Ok(count)
 }
 
 /// Marks [`replayable`] letters for replay and writes the reason into the ledger. Returns how many still waited for a decision.
@@ -61,14 +85,14 @@ pub async fn request_first<'a>(
 ) -> Result<(u64, &'a [String]), Error> {
     let reason = &blank_numbers(reason);
     let (step, rest) = letters.split_at(letters.len().min(STEP));
-    let rows = mark(tx, step, "replaying", reason).await?;
+    let rows = mark(tx, step, OPEN, "replaying", reason).await?;
     add_parked(tx, rows.iter().filter(|row| row.str(5) == "deliver"), -1).await?;
     let entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Replayed, reason)).collect();
     chain::note(key, tx, CHAIN, &entries).await?;
     Ok((rows.len() as u64, rest))
 }
 
-/// Gives [`discardable`] letters up for good, with a reason: the books count their records as rejected, and what waited behind them follows. The
+/// Gives [`discardable`] letters up, with a reason: the books count their records as rejected, and what waited behind them follows. The
 /// youngest go first, or one that is to be given up would follow the one before it to its receiver.
 pub async fn discard(store: &Store, key: Arc<SigningKey>, letters: &[String], reason: &str) -> Result<u64, Error> {
     let reason = &blank_numbers(reason);
@@ -79,7 +103,7 @@ pub async fn discard(store: &Store, key: Arc<SigningKey>, letters: &[String], re
     let mut count = 0;
     for step in letters.rchunks(STEP) {
         let mut tx = store.begin().await?;
-        let rows = mark(&mut tx, step, "discarded", reason).await?;
+        let rows = mark(&mut tx, step, OPEN, "discarded", reason).await?;
         tx.execute(arrivals, &[per_occurrence(rows.iter())]).await?;
         let mut entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Discarded, reason)).collect();
         let mut queues: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
@@ -120,8 +144,8 @@ async fn oldest_first(store: &Store, condition: &str, args: &[Arg]) -> Result<Ve
     Ok(rows.into_iter().map(|row| row.text(0)).collect())
 }
 
-async fn mark(tx: &mut Tx, ids: &[String], state: &str, reason: &str) -> Result<Vec<Row>, Error> {
-    let sql = format!("UPDATE dead SET state = $2, note = $3, settled_at = $4 WHERE {THESE} AND {OPEN} {RETURNING}");
+async fn mark(tx: &mut Tx, ids: &[String], from: &str, state: &str, reason: &str) -> Result<Vec<Row>, Error> {
+    let sql = format!("UPDATE dead SET state = $2, note = $3, settled_at = $4 WHERE {THESE} AND {from} {RETURNING}");
     tx.read(&sql, &[Arg::rows(ids), state.into(), reason.into(), clock::millis().into()]).await
 }
 

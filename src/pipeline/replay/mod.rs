@@ -29,7 +29,7 @@ use store::{
 
 mod decide;
 
-pub use decide::{REPLAYABLE, discard, discardable, replayable, request, request_first, stop};
+pub use decide::{REPLAYABLE, discard, discardable, recall, recallable, replayable, request, request_first, stop};
 
 /// Letters sent in one go, once a second: the pace of a replay.
 const PER_SECOND: i64 = 500;

@@ -1,6 +1,6 @@
 //! What is refused or finds no agreement is set aside, and replayed, given up or left as it was.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use pipeline::replay;
 use store::{control::Actor, dead::Filter};
@@ -20,6 +20,7 @@ on_both! {
     a_repeat_waits_behind_the_record_that_has_no_agreement
     a_refused_delivery_holds_its_key_until_it_is_replayed
     a_refused_delivery_that_is_given_up_lets_the_next_pass
+    a_record_that_was_given_up_by_mistake_goes_its_way_after_all
     a_replay_that_is_stopped_leaves_everything_as_it_was
     two_receivers_of_one_record
     more_letters_than_one_step_are_decided_about_as_one
@@ -156,6 +157,28 @@ async fn a_refused_delivery_that_is_given_up_lets_the_next_pass(db: Db) {
     road.settle().await;
     assert_eq!(road.receiver("bank").log(), "P000001/2 P000001/3");
     assert_eq!(road.books().await, "3 received, 2 delivered, 1 rejected");
+    assert!(replay::recallable(&road.store, &Filter::default()).await.unwrap().is_empty(), "it would undo the later ones");
+}
+
+/// It had no way back: a reading of its source took it for one that had arrived.
+async fn a_record_that_was_given_up_by_mistake_goes_its_way_after_all(db: Db) {
+    let mut road = Road::new(db, &[]).await;
+    let all = [said("P000001", 1, "1.00"), said("P000002", 1, "1.00"), said("P000002", 2, "2.00")];
+    road.run(&all[..2]).await;
+    let counted = replay::replayable(&road.store, &Filter::default()).await.unwrap();
+    assert_eq!(road.discard(Filter::default()).await, 2);
+    road.agree(&["bank"]).await;
+    road.run(&all).await;
+    assert_eq!(road.books().await, "3 received, 1 delivered, 2 rejected");
+    let key = || Arc::clone(&road.keys.ledger);
+    assert_eq!(replay::request(&road.store, key(), &counted, "too late").await.unwrap(), 0, "no other replay undoes a discard");
+    let letters = replay::recallable(&road.store, &Filter::default()).await.unwrap();
+    for expected in [2, 0] {
+        assert_eq!(replay::recall(&road.store, key(), &letters, "a mistake").await.unwrap(), expected);
+        road.settle().await;
+        assert_eq!(road.receiver("bank").log(), "P000002/2 P000001/1", "nothing twice, and no old version");
+        assert_eq!(road.books().await, "3 received, 2 delivered, 1 superseded");
+    }
 }
 
 async fn a_replay_that_is_stopped_leaves_everything_as_it_was(db: Db) {
