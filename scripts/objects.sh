@@ -57,7 +57,8 @@ ready() {
 
 end() {
   [ ! -f "$dir/pid" ] || stop "$(cat "$dir/pid")" TERM 5
-  [ ! -f "$dir/watcher" ] || stop "$(cat "$dir/watcher")" TERM 2
+  # This may be the watcher itself: a shell runs its last command in its own process.
+  [ ! -f "$dir/watcher" ] || [ "$(cat "$dir/watcher")" = "$BASHPID" ] || stop "$(cat "$dir/watcher")" TERM 2
 }
 
 [ $# -ge 2 ] || { sed -n 3,6p "$0" >&2; exit 2; }

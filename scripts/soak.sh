@@ -8,12 +8,11 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 CIVILHUB_BIN=$(scripts/optimised.sh)
 folder=$(mktemp -d)
-chmod 711 "$folder" # the database may run as another user
-trap 'scripts/postgres.sh remove "$folder/postgres"; rmdir "$folder"' EXIT
+trap 'scripts/postgres.sh remove "$folder"' EXIT
 CIVILHUB_PG_SETTINGS="shared_buffers = 2GB
 max_wal_size = 16GB
 checkpoint_timeout = 15min
 wal_compression = lz4"
 export CIVILHUB_PG_SETTINGS
-store=$(scripts/postgres.sh up "$folder/postgres")
+store=$(scripts/postgres.sh up "$folder" $$)
 "$CIVILHUB_BIN" bench soak --minutes "${CIVILHUB_SOAK_MINUTES:-60}" --store "$store" "$@"

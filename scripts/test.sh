@@ -12,13 +12,12 @@ if cargo nextest --version >/dev/null 2>&1; then runner=(cargo nextest run); els
 runner+=(--workspace --features odbc,faults)
 "${runner[@]}" --no-run
 
-CIVILHUB_SERVERS=$(mktemp -d)/servers
+CIVILHUB_SERVERS=$(mktemp -d)
 export CIVILHUB_SERVERS
-trap '"$here/servers.sh" down; rmdir "$(dirname "$CIVILHUB_SERVERS")"' EXIT
+trap '"$here/servers.sh" down' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
-chmod 711 "$(dirname "$CIVILHUB_SERVERS")" # the database may run as another user
-variables=$("$here/servers.sh" up)
+variables=$("$here/servers.sh" up $$)
 eval "$variables"
 # What is generated is the same in every run, so that a change is judged by itself. Another number tries other values.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-758169}

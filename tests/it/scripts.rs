@@ -90,3 +90,22 @@ async fn the_servers_take_only_their_own_files_with_them() {
     let left: Vec<_> = std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(left, ["mine"]);
 }
+
+/// After a new start of the machine it printed the addresses of servers that were gone, and stopped whoever had their process ids.
+#[tokio::test]
+async fn the_servers_of_an_earlier_boot_are_gone() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut other = tokio::process::Command::new("sleep").arg("600").kill_on_drop(true).spawn().unwrap();
+    for name in ["rabbit", "postgres", "mariadb"] {
+        std::fs::create_dir(dir.path().join(name)).unwrap();
+        std::fs::write(dir.path().join(format!("{name}/{name}.pid")), other.id().unwrap().to_string()).unwrap();
+    }
+    for name in ["env", "boot"] {
+        std::fs::write(dir.path().join(name), "earlier").unwrap();
+    }
+    let mut env = tokio::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/servers.sh"));
+    let told = env.arg("env").env("CIVILHUB_SERVERS", dir.path()).output().await.unwrap();
+    assert!(!told.status.success() && told.stdout.is_empty(), "{told:?}");
+    script_with("servers.sh", &["down"], &[("CIVILHUB_SERVERS", dir.path().to_str().unwrap())]).await;
+    assert!(other.try_wait().unwrap().is_none());
+}
