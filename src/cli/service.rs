@@ -6,7 +6,7 @@ use std::{process::ExitCode, sync::Arc};
 
 use serde_json::json;
 
-use super::{Global, output};
+use super::{Global, control::user, output};
 use affairs::service::{
     Desk,
     act::{self, Said, Who},
@@ -159,7 +159,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         let registry = hub::registry(&config).map_err(Faults)?;
         hub::agreements(&config, &keys, Secrets::Optional, &registry).map_err(Faults)?
     };
-    let desk = Desk { store, keys, agreements: Arc::new(agreements) };
+    let desk = Desk { store, keys, agreements: Arc::new(agreements), officer: Some(user()) };
     match args.command {
         Command::Items { .. } => Ok(ExitCode::SUCCESS),
         Command::View { division, format } => view(&desk, &division, format).await,

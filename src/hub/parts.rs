@@ -27,7 +27,12 @@ impl Hub {
 
     /// What community services work with.
     pub fn services(&self) -> service::Desk {
-        service::Desk { store: self.store.clone(), keys: self.keys.clone(), agreements: Arc::clone(&self.agreements) }
+        service::Desk {
+            store: self.store.clone(),
+            keys: self.keys.clone(),
+            agreements: Arc::clone(&self.agreements),
+            officer: None,
+        }
     }
 
     /// The queues that must exist on the bus.

@@ -82,6 +82,7 @@ pub async fn act(desk: &Desk, id: &str, who: &Who, said: &Said) -> Result<Done, 
         if repeated {
             return Ok(Done { matter, repeated });
         }
+        work.decided = Some((if said.step == "evaluate" { "service-evaluate" } else { "service-act" }, id.to_owned()));
         match work.save().await {
             // Dispatch may have followed.
             Ok(()) => {

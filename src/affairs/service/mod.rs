@@ -69,4 +69,6 @@ pub struct Desk {
     pub store: Store,
     pub keys: Keys,
     pub agreements: Arc<Agreements>,
+    /// The user of a command, whom the ledger names with what is done by hand; none in a running hub.
+    pub officer: Option<String>,
 }

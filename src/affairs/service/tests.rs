@@ -1,5 +1,6 @@
 mod courses;
 mod histories;
+mod officers;
 mod unions;
 
 use std::path::Path;
@@ -310,7 +311,7 @@ async fn desk(dir: &Path) -> Desk {
     let store = store::Store::scratch(dir).await.unwrap();
     let folder = dir.join("partners");
     base::govern::example::copy_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners"), &folder).unwrap();
-    Desk { store, keys: keys(), agreements: Agreements::load(&folder, &GovernKeys::new([7; 32])).unwrap().into() }
+    Desk { store, keys: keys(), agreements: Agreements::load(&folder, &GovernKeys::new([7; 32])).unwrap().into(), officer: None }
 }
 
 /// Two processes read the same news; the second read the matter after the first had written it, and told the platform again.

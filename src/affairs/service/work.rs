@@ -39,6 +39,8 @@ pub(super) struct Work<'a> {
     pub recalled: BTreeSet<String>,
     /// A step came without its time: the work may have ended long before it was told.
     pub is_undated: bool,
+    /// What is done by hand, and to which matter: the row of the ledger, if the desk is an officer's.
+    pub decided: Option<(&'static str, String)>,
 }
 
 pub(super) fn matter(row: &Row) -> Option<Matter> {
@@ -75,7 +77,18 @@ impl<'a> Work<'a> {
         requests.extend(fresh.into_iter().map(|one| (one.object_id.clone(), one)));
         let matters: BTreeMap<String, Matter> = matters.into_iter().map(|one| (one.id.clone(), one)).collect();
         let (touched, brought, recalled) = Default::default();
-        Ok(Self { desk, before: matters.clone(), matters, requests, heard, touched, brought, recalled, is_undated: false })
+        Ok(Self {
+            desk,
+            before: matters.clone(),
+            matters,
+            requests,
+            heard,
+            touched,
+            brought,
+            recalled,
+            is_undated: false,
+            decided: None,
+        })
     }
 
     /// The requests of one matter, the oldest first.

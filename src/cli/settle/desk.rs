@@ -282,6 +282,7 @@ mod tests {
         let said: Vec<Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
         let row = |decision: &str, of: &str| json!({ "decision": decision, "of": of, "who": user() });
         let expected = [
+            row("settle-reconcile", &format!("H1 {}", line.settled_on)),
             row("difference-hub", &line.settle_no),
             row("statement-issued", month),
             row("statement-confirmed", &statement),

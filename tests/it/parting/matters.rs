@@ -49,7 +49,7 @@ fn numbered(system: &'static str, number: u32, [reference, item, status]: [&str;
 }
 
 fn desk(town: &Town) -> service::Desk {
-    service::Desk { store: town.desk.store.clone(), keys: Keys::dry_run(), agreements: town.agreements.clone() }
+    service::Desk { store: town.desk.store.clone(), keys: Keys::dry_run(), agreements: town.agreements.clone(), officer: None }
 }
 
 /// Works on all news. Answers how many matters are open then.

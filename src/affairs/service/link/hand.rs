@@ -65,6 +65,7 @@ pub async fn hand_over(desk: &Desk, number: &str, into: &str, by: &str, reason: 
         }
         let Some(matter) = work.matters.get_mut(into) else { continue };
         matter.note("hand-over", by, clock::millis(), note);
+        work.decided = Some(("service-hand-over", into.to_owned()));
         match work.save().await {
             Ok(()) => return list::one(&desk.store, into).await,
             Err(Error::Taken(_)) => {}
@@ -104,6 +105,7 @@ pub async fn separate(desk: &Desk, number: &str, by: &str, reason: &str) -> Resu
         recall(&mut work, &request.object_id).await.map_err(|error| error.fault())?;
         let (now, note) = (unmoved(&work, &request)?, desk.keys.seal(reason.as_bytes()));
         let id = leave::take_out(&mut work, &now, HAND, by, note);
+        work.decided = Some(("service-separate", id.clone()));
         match work.save().await {
             Ok(()) => return list::one(&desk.store, &id).await,
             Err(Error::Taken(_)) => {}

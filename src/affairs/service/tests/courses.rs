@@ -17,7 +17,7 @@ pub(super) async fn look(desk: &Desk, words: &[(&str, u8)]) -> Matter {
 }
 
 /// The same of any request of the citizen `p1`, by its number and item.
-async fn look_at(desk: &Desk, (number, item): (&str, &str), words: &[(&str, u8)]) -> Matter {
+pub(super) async fn look_at(desk: &Desk, (number, item): (&str, &str), words: &[(&str, u8)]) -> Matter {
     for &word in words {
         note(desk, &version("community-platform", (number, item), "p1", word)).await;
     }

@@ -14,6 +14,7 @@ use crate::service::{
 use base::{clock, config::keys::Keys};
 use store::{
     Arg, Cells, Error, Rows, Tx,
+    control::Actor,
     facts::alert::{self, Alert},
     reseal::sealed_anew,
 };
@@ -113,6 +114,9 @@ impl Work<'_> {
         self.place(&mut tx, &changed).await?;
         telling::note(&mut tx, &self.desk.keys, &tellings).await?;
         self.alerts(&mut tx, &changed).await?;
+        if let (Some(name), Some((decision, of))) = (&self.desk.officer, &self.decided) {
+            Box::pin(Actor::new(name, &self.desk.keys).decided(&mut tx, "", json!({ "decision": decision, "of": of }))).await?;
+        }
         tx.commit().await
     }
 

@@ -132,6 +132,7 @@ impl Desk {
         let open: Vec<&Compared> = compared.iter().filter(|line| !is_decided(line)).collect();
         let own: Vec<&Compared> = open.iter().copied().filter(|line| !elsewhere.contains_key(&line.0.idem_key)).collect();
         note(&mut tx, institution, date, &own).await?;
+        self.decided(&mut tx, "settle-reconcile", &format!("{institution} {date}")).await?;
         tx.commit().await?;
         let mut report = report(institution, date, &compared);
         report.differences = open.into_iter().filter(|line| line.0.result != Outcome::Match).map(|line| line.0.clone()).collect();
