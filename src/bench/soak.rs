@@ -46,7 +46,10 @@ pub struct Sample {
 pub struct Report {
     /// Records a second of the run before.
     pub top_rate: f64,
+    /// Records a second that were to be offered.
     pub rate: f64,
+    /// Those that were delivered meanwhile: fewer where the hub has not kept up.
+    pub reached_rate: f64,
     pub offered: u64,
     pub delivered: u64,
     /// Mean of the last part over mean of the early part.
@@ -106,6 +109,7 @@ pub async fn run(hub: &Arc<Hub>, long: Duration, records: u64, persons: u64) -> 
     Ok(Report {
         top_rate,
         rate,
+        reached_rate: reached(&samples),
         offered: offered.load(Ordering::Acquire),
         delivered: proven(hub).await.saturating_sub(records),
         memory_growth_percent: growth(&samples),
@@ -113,6 +117,11 @@ pub async fn run(hub: &Arc<Hub>, long: Duration, records: u64, persons: u64) -> 
         gap: lines.iter().map(|line| line.gap.abs() + line.in_flight).sum(),
         samples,
     })
+}
+
+#[allow(clippy::cast_precision_loss, reason = "a count of records is far below 2^53")]
+fn reached(samples: &[Sample]) -> f64 {
+    samples.last().map_or(0.0, |last| last.records as f64 / last.seconds)
 }
 
 fn part(samples: &[Sample], (from, to): (f64, f64)) -> impl Iterator<Item = &Sample> {
@@ -179,6 +188,14 @@ mod tests {
             descriptors: u64::from(n / 50),
         };
         (1..=60).map(sample).collect()
+    }
+
+    /// A hub that fell behind was said to have soaked at the rate that was intended.
+    #[test]
+    fn the_rate_is_that_of_what_was_delivered() {
+        let delivered = [(30.0, 3_000), (60.0, 4_200)];
+        let samples = delivered.map(|(seconds, records)| Sample { seconds, records, memory_mib: 1.0, descriptors: 1 });
+        assert!((reached(&samples) - 70.0).abs() < 0.1);
     }
 
     #[test]

@@ -148,8 +148,9 @@ fn soaked(report: &soak::Report, most_growth: f64, format: output::Format) -> an
         });
         output::say!("{}", output::table(["second", "records", "memory, MiB", "descriptors"], rows));
         output::say!(
-            "top speed {:.0}/s, soaked at {:.0}/s; {} records offered, {} delivered; memory {:+.1} %, descriptors {:+}, gap {}",
+            "top speed {:.0}/s, soaked at {:.0}/s of {:.0}/s intended; {} records offered, {} delivered; memory {:+.1} %, descriptors {:+}, gap {}",
             report.top_rate,
+            report.reached_rate,
             report.rate,
             report.offered,
             report.delivered,

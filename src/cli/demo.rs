@@ -69,7 +69,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     if !args.once {
         if let Some(listen) = running.listen {
             output::say!("\nThe hub stays up: http://{listen} shows its status. Ctrl-C ends it.");
-            let data = running.hub.config.hub.data.display();
+            let data = output::shell_word(&running.hub.config.hub.data);
             output::say!(
                 "Its console: http://{listen}/console, after `civilhub console user add <name> --role administrator --data {data}`."
             );
@@ -82,7 +82,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     running.stop().await;
     let has_gap = lines.map_err(|error| error.fault())?.iter().any(|line| line.gap != 0);
     if has_gap {
-        eprintln!("error: the books have a gap: see `civilhub books --data {}`", hub.config.hub.data.display());
+        eprintln!("error: the books have a gap: see `civilhub books --data {}`", output::shell_word(&hub.config.hub.data));
     }
     Ok(output::findings(has_gap))
 }

@@ -3,6 +3,7 @@
 use std::{
     fmt,
     io::{ErrorKind, Write},
+    path::Path,
     process::ExitCode,
     sync::atomic::{AtomicBool, Ordering},
 };
@@ -113,6 +114,13 @@ pub(crate) fn division(text: &str) -> Result<String, &'static str> {
     if is_code { Ok(text.to_owned()) } else { Err("not the leading digits of a division's code, such as 2201") }
 }
 
+/// A path as one word of a command that is printed to be pasted into a shell.
+pub(crate) fn shell_word(path: &Path) -> String {
+    let text = path.display().to_string();
+    let is_plain = !text.is_empty() && text.chars().all(|sign| sign.is_alphanumeric() || "/._-".contains(sign));
+    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}
+
 /// A table with these headings; align it, print it.
 pub(crate) fn table<const N: usize>(headings: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> Table {
     let mut table = Table::new();
@@ -170,6 +178,14 @@ pub(crate) fn findings(found: bool) -> ExitCode {
 
 #[cfg(test)]
 mod tests {
+    /// The commands that the demo printed failed for a folder with a blank.
+    #[test]
+    fn a_path_is_one_word_of_a_shell() {
+        for (path, word) in [("./数据/hub-1", "./数据/hub-1"), ("my hub", "'my hub'"), ("li's $x", r"'li'\''s $x'")] {
+            assert_eq!(super::shell_word(std::path::Path::new(path)), word);
+        }
+    }
+
     /// On PostgreSQL `--limit=-1` ended in a failure of the store.
     #[test]
     fn a_limit_below_zero_is_none() {

@@ -21,7 +21,7 @@ pub(super) async fn summary(running: &Running, took: Duration, dir: &Path) -> an
     let letters = store::dead::list(&hub.store, &filter).await.map_err(|error| error.fault())?;
     output::say!(
         "\nThree rejected records and why (civilhub dead list --data {})\n{}",
-        hub.config.hub.data.display(),
+        output::shell_word(&hub.config.hub.data),
         dead::table(&letters)
     );
     show_trace(hub).await?;
@@ -64,7 +64,7 @@ async fn show_trace(hub: &Hub) -> anyhow::Result<()> {
         let steps = ledger::trace::trace(&hub.store, &event).await.map_err(|error| error.fault())?;
         output::say!(
             "\nOne record's life (civilhub trace {event} --data {})\n{}",
-            hub.config.hub.data.display(),
+            output::shell_word(&hub.config.hub.data),
             trace::table(&steps)
         );
     }
