@@ -49,9 +49,13 @@ enum Command {
         format: output::Format,
     },
     /// Put dead letters into the pipeline again. Says how many fit, and acts when told the same number.
-    ///
-    /// With `--state discarded`: records that the router set aside, and that were given up by mistake.
-    Replay(Decision),
+    Replay {
+        #[command(flatten)]
+        decision: Decision,
+        /// In place of those that wait: records that the router set aside, and that were given up by mistake.
+        #[arg(long)]
+        undo_discard: bool,
+    },
     /// Give dead letters up. Says how many fit, and acts when told the same number.
     Discard(Decision),
     /// Stop a running replay: what has not been sent is parked again.
@@ -116,17 +120,16 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::List { which, limit, format } => list(&store, which.filter(limit), format).await,
         Command::Groups { division, limit, format } => groups(&store, &division, limit, format).await,
         Command::Show { id, format } => show(&store, &keys, &config.paths.adapters, id, format).await,
-        Command::Replay(Decision { which, count, reason }) => {
+        Command::Replay { decision: Decision { which, count, reason }, undo_discard } => {
             let filter = which.filter(i64::MAX);
-            let is_recall = filter.state.as_deref() == Some("discarded");
             let letters =
-                if is_recall { replay::recallable(&store, &filter).await } else { replay::replayable(&store, &filter).await };
+                if undo_discard { replay::recallable(&store, &filter).await } else { replay::replayable(&store, &filter).await };
             let letters = letters.map_err(|error| error.fault())?;
             let asked = confirmed(&letters, count)?;
             store.migrate().await.map_err(|error| error.fault())?;
             control::taken_up(&config, &store, &keys).await?;
             let reason = format!("{}: {reason}", control::user());
-            let count = if is_recall {
+            let count = if undo_discard {
                 replay::recall(&store, keys.ledger, &letters, &reason).await
             } else {
                 replay::request(&store, keys.ledger, &letters, &reason).await
@@ -171,7 +174,7 @@ async fn groups(store: &Store, division: &str, limit: i64, format: output::Forma
 
 const NONE_FITS: &str = "`civilhub dead list` shows which are still parked or rejected; rows that an adapter refused come in by \
                          `civilhub adapter reread <system>`, and what is no event (system `unknown`) must be published anew; \
-                         `replay --state discarded` takes back a discard at the stage `route`";
+                         `replay --undo-discard` takes back a discard at the stage `route`";
 
 /// Acts only on a number that the user has seen.
 fn confirmed(letters: &[String], seen: Option<i64>) -> anyhow::Result<u64> {

@@ -14,6 +14,9 @@ const CASES: &[(&str, i32, &str)] = &[
     ("dead discard --system funeral --count 0 --reason r", 0, ""),
     ("dead replay --subscription '' --count 0 --reason r", 2, "--subscription"),
     ("dead replay --code '' --count 0 --reason r", 2, "--code"),
+    ("dead replay --undo-discard --id '' --count 1 --reason r", 2, "--id"),
+    ("dead replay --state discarded --count 0 --reason r", 0, ""),
+    ("dead replay --undo-discard --reason r", 1, "--count 1"),
     ("adapter reread shelter --since ''", 2, "--since"),
     ("adapter reread funeral --file ''", 2, "--file"),
     ("partner backfill bank-jlbank --agreement ''", 2, "--agreement"),
@@ -63,6 +66,11 @@ async fn what_the_hub_does_not_know_is_told() {
     // Of a system whose folder is gone.
     let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, \
                refused, reason, asked_at, at) VALUES ('r', 'removed', 'o', 0, '', '', 0, 0, 'open', 'null', 0, 0, 0, 0, '', 1, 1)";
+    store.write(sql, &[]).await.unwrap();
+    // Given up: no filter alone sends it.
+    let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
+               faults, body, at, note, place, settled_at) \
+               VALUES ('l', 'discarded', 'route', '', 'k', 'e', 'o', 's', '2017-07-03', 'd', '', '[]', 'b', 1, '', 1, 1)";
     store.write(sql, &[]).await.unwrap();
     std::fs::create_dir(dir.path().join("broken")).unwrap();
     std::fs::write(dir.path().join("broken/hub.db"), "no database ".repeat(100)).unwrap();

@@ -29,7 +29,9 @@ pub const REPLAYABLE: &str =
     "state IN ('parked', 'rejected') AND stage IN ('route', 'deliver') AND (system <> 'unknown' OR dataset <> 'unknown')";
 /// What the router set aside and somebody gave up, as long as its body is kept. The books count it as they count a rejected record, and
 /// the fence judges it by what its object has said since. Nothing would keep a delivery from undoing a later one.
-const GIVEN_UP: &str = "state = 'discarded' AND stage = 'route' AND body <> '' AND (system <> 'unknown' OR dataset <> 'unknown')";
+/// The released version noted neither `settled_at` nor turns: what it gave up would undo a correction with the same sequence.
+const GIVEN_UP: &str = "state = 'discarded' AND stage = 'route' AND body <> '' AND settled_at > 0 \
+                        AND (system <> 'unknown' OR dataset <> 'unknown')";
 /// The letters of a step.
 const THESE: &str = "id IN (SELECT value ->> 0 FROM {rows})";
 

@@ -173,6 +173,10 @@ async fn a_record_that_was_given_up_by_mistake_goes_its_way_after_all(db: Db) {
     let key = || Arc::clone(&road.keys.ledger);
     assert_eq!(replay::request(&road.store, key(), &counted, "too late").await.unwrap(), 0, "no other replay undoes a discard");
     let letters = replay::recallable(&road.store, &Filter::default()).await.unwrap();
+    // As the released version left them: it noted no turns, by which the fence knows a correction of the same moment.
+    road.store.write("UPDATE dead SET settled_at = 0", &[]).await.unwrap();
+    assert!(replay::recallable(&road.store, &Filter::default()).await.unwrap().is_empty());
+    road.store.write("UPDATE dead SET settled_at = at", &[]).await.unwrap();
     for expected in [2, 0] {
         assert_eq!(replay::recall(&road.store, key(), &letters, "a mistake").await.unwrap(), expected);
         road.settle().await;
