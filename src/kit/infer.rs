@@ -135,8 +135,8 @@ fn declared_rows(
 fn unread_sheets(spec: &AdapterSpec, input: &FilePath, bytes: &[u8]) -> Vec<Drift> {
     let name = input.file_name().map(|name| name.to_string_lossy().to_lowercase()).unwrap_or_default();
     let own = spec.objects.iter().filter(|object| sample::is_file_of(object, &name));
-    let sheets: Vec<_> = own.map(|object| object.options.get("sheet").cloned()).collect();
-    let unread = if sheets.is_empty() { Vec::new() } else { look::unread(bytes, &sheets).unwrap_or_default() };
+    let objects: Vec<_> = own.map(|object| object.options.clone()).collect();
+    let unread = if objects.is_empty() { Vec::new() } else { look::unread(bytes, &objects).unwrap_or_default() };
     unread.into_iter().map(|sheet| Drift::sheet(&sheet.to_string())).collect()
 }
 

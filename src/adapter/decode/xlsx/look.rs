@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, io::Cursor, panic::catch_unwind};
 use calamine::{Cell, DataRef, Reader, Sheet, Xlsx};
 
 pub use super::web::is_page;
-use super::{Kind, Limits, Options, cell, head, old, read, scan::scan, web, zeros::Codes};
+use super::{Kind, Limits, Options, Plan, Which, cell, head, old, read, scan::scan, web, zeros::Codes};
 use base::{domain::text::nfkc, error::Fault};
 
 /// Worksheets that are looked at.
@@ -36,11 +36,11 @@ pub fn look(bytes: &[u8], rows: u32) -> Result<Sheets, Fault> {
     catch_unwind(|| sheets(bytes, rows)).ok().flatten().ok_or_else(old::broken)
 }
 
-/// Worksheets with a table that no object reads, counted from 1; `sheets` has the option of each object.
+/// Worksheets with a table that no object reads, counted from 1; `objects` has the options of each object.
 ///
 /// # Errors
 /// Those of [`look`].
-pub fn unread(bytes: &[u8], sheets: &[Option<toml::Value>]) -> Result<Vec<usize>, Fault> {
+pub fn unread(bytes: &[u8], objects: &[toml::Table]) -> Result<Vec<usize>, Fault> {
     // Most tables of a web page are its layout.
     let is_old = old::is_old(bytes);
     if !is_old && !bytes.starts_with(b"PK") {
@@ -53,10 +53,34 @@ pub fn unread(bytes: &[u8], sheets: &[Option<toml::Value>]) -> Result<Vec<usize>
     });
     let names = metadata.ok().flatten().ok_or_else(old::broken)?;
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let wanted = sheets.iter().filter_map(|sheet| super::plan::which(sheet.clone()).ok());
-    let read: BTreeSet<usize> = wanted.flat_map(|which| read::places(&names, &which)).collect();
+    let mut read = BTreeSet::new();
+    for plan in objects.iter().filter_map(plan_of) {
+        // Of the sheets that fit a pattern, those without the header are passed over.
+        let is_alone = !matches!(plan.sheet, Which::Like(_));
+        let is_read = |place: &usize| is_alone || tables.get(*place).is_some_and(|rows| has_header(&plan, rows));
+        read.extend(read::places(&names, &plan.sheet).into_iter().filter(is_read));
+    }
     let is_table = |rows: &Vec<Vec<String>>| rows.iter().filter(|row| is_row(row)).count() > 1;
     Ok((0..).zip(&tables).filter(|(place, rows)| !read.contains(place) && is_table(rows)).map(|(place, _)| place + 1).collect())
+}
+
+/// Which sheets an object reads, and by which header. Its other options are not all those of a workbook.
+fn plan_of(options: &toml::Table) -> Option<Plan> {
+    let option = |name: &str| Some((name.to_owned(), options.get(name)?.clone()));
+    let own: toml::Table = ["sheet", "columns"].into_iter().filter_map(option).collect();
+    Plan::new(&own).ok()
+}
+
+fn has_header(plan: &Plan, rows: &[Vec<String>]) -> bool {
+    let mut search = head::Search::default();
+    for (number, row) in (0u32..).zip(rows).filter(|(_, row)| !row.is_empty()) {
+        let cells: Vec<Cell<DataRef<'_>>> =
+            (0u32..).zip(row).map(|(column, text)| Cell::new((number, column), DataRef::SharedString(text.as_str()))).collect();
+        if matches!(search.look(plan, number, &cells), Ok(Some(_))) {
+            return true;
+        }
+    }
+    false
 }
 
 /// The names by which columns are read if the last of `rows` is the lowest line of a header of two or three.

@@ -151,7 +151,7 @@ fn acquaint(made: &mut [(String, FileSource)], objects: &[ObjectOptions]) {
         .zip(&all)
         .filter(|(object, _)| object.options.get("format").and_then(toml::Value::as_str) == Some("xlsx"))
         .filter(|(object, _)| !object.options.contains_key("archive"))
-        .map(|(object, (_, globs))| sheets::Reading { globs: globs.clone(), sheet: object.options.get("sheet").cloned() })
+        .map(|(object, (_, globs))| sheets::Reading { globs: globs.clone(), options: object.options.clone() })
         .collect();
     for (name, source) in &mut *made {
         source.workbooks.clone_from(&workbooks);

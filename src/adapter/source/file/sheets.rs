@@ -11,7 +11,7 @@ const KEPT: i64 = 40 * clock::DAY_MS;
 #[derive(Clone)]
 pub(super) struct Reading {
     pub globs: Vec<String>,
-    pub sheet: Option<toml::Value>,
+    pub options: toml::Table,
 }
 
 impl FileSource {
@@ -20,8 +20,8 @@ impl FileSource {
     pub(super) async fn note_sheets(&mut self, file: &str) -> Result<(), Error> {
         let name = file.to_lowercase();
         let fits = |reading: &&Reading| reading.globs.iter().any(|glob| glob::matches(glob, &name));
-        let sheets: Vec<_> = self.workbooks.iter().filter(fits).map(|reading| reading.sheet.clone()).collect();
-        if sheets.is_empty() {
+        let objects: Vec<_> = self.workbooks.iter().filter(fits).map(|reading| reading.options.clone()).collect();
+        if objects.is_empty() {
             return Ok(());
         }
         let notes = format!("{}{SHEETS}", self.seen.object);
@@ -33,7 +33,7 @@ impl FileSource {
             let (mut input, _) = folder.input(&file)?;
             std::io::Read::read_to_end(&mut input, &mut bytes)?;
             // It has been read: what is wrong with it was said then.
-            Ok(look::unread(&bytes, &sheets).unwrap_or_default())
+            Ok(look::unread(&bytes, &objects).unwrap_or_default())
         })
         .await?;
         let (store, system, now) = (&self.seen.store, self.seen.system.as_str(), clock::millis());

@@ -376,3 +376,17 @@ fn a_changed_sheet_of_the_xml_of_2003_is_refused() {
         assert!(rows(["代码", "说明", "单位"], wanted).is_ok(), "another sheet: {wanted}");
     }
 }
+
+/// A township that named its columns otherwise was left out without a word, for the name of its sheet fitted.
+#[test]
+fn a_sheet_that_fits_the_pattern_and_lacks_the_header_is_told() {
+    let township = |name: &str, columns: &[&str]| {
+        let mut sheet = Sheet::new(name, &["名册"], columns);
+        sheet.push(vec![Cell::text("1"), Cell::text("张三")]);
+        sheet
+    };
+    let book = bytes(&[township("东乡", &["编号", "姓 名"]), township("北乡", &["序号", "户主"])]).unwrap();
+    let object = |columns: &str| format!("format = 'xlsx'\nsheet = '*'\ncolumns = {columns}").parse::<toml::Table>().unwrap();
+    assert_eq!(look::unread(&book, &[object("['编号', '姓名']")]), Ok(vec![2]));
+    assert_eq!(look::unread(&book, &[object("['编号', '姓名']"), object("['户主']")]), Ok(Vec::new()));
+}
