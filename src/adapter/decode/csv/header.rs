@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use super::{COLUMNS, Csv, record, record::Records};
-use crate::decode::{EMPTY, options, unreadable};
+use crate::decode::{EMPTY, charset::Watch, options, unreadable};
 use base::{domain::text::nfkc, error::Fault};
 
 /// A header of nothing but delimiters has a fault for each of them.
@@ -20,9 +20,10 @@ impl Csv {
             records.width = self.columns.len();
             return Ok(self.columns.clone());
         }
-        let (mut nearest, mut above) = (None, Vec::new());
+        let (mut nearest, mut above, mut watch) = (None, Vec::new(), Watch::default());
         for _ in 0..=TITLES {
             let Some(record) = records.next().map_err(|error| vec![unreadable(&error)])? else { break };
+            watch.row(records.charset, record.number, &record.bytes);
             let text = records.charset.decode(&record.bytes).map_err(|fault| vec![fault.at_row(record.number)])?.into_owned();
             let names = record::fields(text.clone(), self.delimiter, 16);
             let names = self.spelled(names.iter().map(|name| name.unwrap_or_default().trim().to_owned()).collect());
@@ -44,6 +45,10 @@ impl Csv {
                 break;
             }
             above = names;
+        }
+        // UTF-8 often passes for GB18030, and then no Chinese name is found.
+        if let Some(fault) = watch.verdict(records.charset).filter(|_| self.columns.iter().any(|name| !name.is_ascii())) {
+            return Err(vec![fault]);
         }
         let empty = || vec![Fault::new(EMPTY, "the file is empty").expected("a header line")];
         Err(nearest.map_or_else(empty, |(_, faults)| faults))

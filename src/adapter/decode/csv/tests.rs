@@ -261,3 +261,12 @@ fn files_that_were_joined_have_one_order_of_columns() {
         assert_eq!(verify(options, &gb(&format!("{first}R2,编号,2\n"))), Ok(2), "{options}");
     }
 }
+
+/// It was refused for lacking each of the columns that stood in its first line.
+#[test]
+fn a_chinese_header_in_another_charset_is_refused_for_that() {
+    let (options, text) = ("columns = ['编号', '姓名']", "编号,姓名\n1,张三\n");
+    assert_eq!(verify(options, text.as_bytes()), Err(vec![ENCODING]));
+    assert_eq!(verify(options, &gb(text)), Ok(1));
+    assert_eq!(verify(options, &gb("编号,户主\n1,张三\n")), Err(vec![COLUMNS]));
+}
