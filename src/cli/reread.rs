@@ -17,7 +17,7 @@ use adapter::{
         look::{Sight, look},
         order::{self, Asked, Order},
     },
-    source::SourceContext,
+    source::{BELOW_TOTAL, SourceContext},
     spec::{AdapterSpec, SourceKind},
 };
 use base::{
@@ -160,6 +160,9 @@ async fn ask(
 }
 
 fn show(sights: &[Sight], format: output::Format) -> anyhow::Result<ExitCode> {
+    for fault in sights.iter().filter_map(below_total) {
+        output::remark(format_args!("warning {fault}"));
+    }
     if format.is_json() {
         output::json(&sights)?;
         return Ok(ExitCode::SUCCESS);
@@ -174,6 +177,14 @@ fn show(sights: &[Sight], format: output::Format) -> anyhow::Result<ExitCode> {
         output::table(["object", "rows", "would be sent", "dead letters closed", "refused", "never arrived"], cells)
     );
     Ok(ExitCode::SUCCESS)
+}
+
+/// Rows that no page shows are in none of the counts. It is no failure: good servers count other things than rows, too.
+fn below_total(sight: &Sight) -> Option<Fault> {
+    sight.is_below_total.then(|| {
+        Fault::new(BELOW_TOTAL, format!("the pages of `{}` have fewer rows than their server counts", sight.object))
+            .hint("check `first_page`, `page_size` and the parameters")
+    })
 }
 
 fn status(orders: &[Order], format: output::Format) -> anyhow::Result<ExitCode> {
@@ -198,4 +209,18 @@ fn status(orders: &[Order], format: output::Format) -> anyhow::Result<ExitCode> 
     let heads = ["id", "asked", "object", "state", "rows", "sent", "dead letters closed", "refused", "held up by"];
     output::say!("{}", output::table(heads, cells));
     Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Of 23 rows that a server counted its pages had 10, and the audit said only that none was missing.
+    #[test]
+    fn pages_that_end_below_their_total_are_told() {
+        let mut sights = vec![Sight::default(); 2];
+        sights[1].is_below_total = true;
+        let codes: Vec<_> = sights.iter().map(|sight| below_total(sight).map(|fault| fault.code)).collect();
+        assert_eq!(codes, [None, Some(BELOW_TOTAL)]);
+    }
 }
