@@ -548,7 +548,7 @@ class Suite:
         page.wait_for_url("**/console/checks/*")
         assert page.url.rsplit("/", 1)[1] in page.locator("main").inner_text(), "the page names its request"
         banks = page.get_by_role("region", name="银行和其他单位")
-        assert banks.get_by_text("等待答复").count() >= 1, banks.inner_text()
+        assert banks.get_by_text(re.compile("尚未接入|未发出")).count() >= 1, banks.inner_text()
         self.check(page, "household")
         self.both(page, "household")
         page.get_by_label("理由").fill("浏览器测试：催办")

@@ -43,6 +43,10 @@ struct Asked {
     waiting: i64,
     /// Those of them that the hub has tried to send.
     tried: i64,
+    /// Queries without an answer that lie in its mailbox.
+    lying: i64,
+    /// Whether they lie where it has no way to read them.
+    is_cut_off: bool,
     due_at: i64,
     fault: String,
 }
@@ -51,8 +55,10 @@ impl Asked {
     fn cell(&self, lang: Lang) -> Cell {
         let (health, text) = match self {
             Self { all: 0, .. } => (Health::Idle, lang.t("未查询", "not asked")),
+            Self { is_cut_off: true, .. } => (Health::Away, lang.t("尚未接入", "not connected yet")),
             Self { tried: 1.., due_at, .. } if *due_at < clock::millis() => (Health::Bad, lang.t("已逾期", "late")),
             Self { waiting: 1.., due_at, .. } if *due_at < clock::millis() => (Health::Bad, lang.t("未发出", "not sent")),
+            Self { waiting: 1.., tried: 0, .. } => (Health::Warn, lang.t("未发出", "not sent")),
             Self { waiting: 1.., .. } => (Health::Warn, lang.t("等待答复", "waits")),
             Self { all, answered, fault, .. } if answered == all && !fault.is_empty() => {
                 (Health::Warn, lang.t("更正被拒绝", "correction refused"))
@@ -65,12 +71,16 @@ impl Asked {
 }
 
 async fn asked(store: &Store, request: &str) -> Result<BTreeMap<String, Asked>, Error> {
-    let sql =
-        format!("SELECT provider, state, due_at, fault, attempts FROM verification_query q WHERE request_no = $1 AND {NEWEST}");
+    let sql = format!(
+        "SELECT provider, state, due_at, fault, attempts, CAST(CASE WHEN q.state NOT IN ('ANSWERED', 'CANCELLED') \
+         AND EXISTS (SELECT 1 FROM mailbox m WHERE m.delivery_id = q.delivery_id AND m.size > 0) THEN 1 ELSE 0 END AS BIGINT) \
+         FROM verification_query q WHERE request_no = $1 AND {NEWEST}"
+    );
     let mut all: BTreeMap<String, Asked> = BTreeMap::new();
     for row in store.read(&sql, &[request.into()]).await? {
         let one = all.entry(row.text(0)).or_default();
         one.all += 1;
+        one.lying += row.int(5);
         match row.text(1).as_str() {
             "ANSWERED" if row.str(3).is_empty() => one.answered += 1,
             "ANSWERED" => {
@@ -225,6 +235,9 @@ mod tests {
             assert_eq!(households(&store, "220102", 0..10).await.unwrap()[0].int(7), late, "{now}");
             assert_eq!(asked(&store, "HD1").await.unwrap()["ABC"].cell(Lang::En).text, shown);
         }
+        // Until its deadline it was said to wait for an answer.
+        let open = |tried| Asked { all: 1, waiting: 1, tried, due_at: i64::MAX, ..Asked::default() };
+        assert_eq!([0, 1].map(|tried| open(tried).cell(Lang::En).text), ["not sent", "waits"]);
     }
 
     /// Each view sorted the requests of all years.

@@ -1,6 +1,6 @@
 //! The verification of one household: how each provider stands, and reminding those that have not answered.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
     extract::{Path, State},
@@ -8,6 +8,7 @@ use axum::{
 };
 
 use super::{Asked, asked, household, state};
+use crate::api::v1::keys;
 use crate::console::{
     Console,
     desk::{CHAIN, not_there},
@@ -18,7 +19,11 @@ use crate::console::{
     words::Lang,
 };
 use affairs::exchange::{owed, report, roll::Source};
-use base::{clock, error::Fault};
+use base::{
+    clock,
+    error::Fault,
+    govern::partner::{Partner, Transport},
+};
 use hub::role::Right;
 use store::{
     Error, Store,
@@ -69,9 +74,33 @@ async fn refusal(store: &Store, lang: Lang, request: &str) -> Option<String> {
     })
 }
 
+/// [`asked`], and whose queries lie in a mailbox that nobody can have opened: it has no address, no token, and never had a key.
+async fn standing(store: &Store, partners: &[Partner], request: &str) -> Result<BTreeMap<String, Asked>, Error> {
+    let mut all = asked(store, request).await?;
+    for partner in partners {
+        let Some(one) = partner.answers.as_ref().and_then(|answers| all.get_mut(&answers.code)) else { continue };
+        let has_token = matches!(&partner.transport, Transport::Mailbox(mailbox) if !mailbox.tokens.is_empty());
+        one.is_cut_off =
+            one.lying > 0 && partner.query.is_none() && !has_token && keys::of(store, &partner.slug).await?.is_empty();
+    }
+    Ok(all)
+}
+
+/// What stands in the way of its answer.
+fn obstacle(lang: Lang, one: &Asked) -> String {
+    if one.is_cut_off {
+        lang.t("未约定地址、访问凭证或密钥，对方收不到查询", "it has no address, token or key, and cannot get the query")
+            .to_owned()
+    } else if one.fault.is_empty() {
+        String::new()
+    } else {
+        faults::title(lang, &one.fault)
+    }
+}
+
 async fn sheet(console: &Console, viewer: &Viewer, request: &str) -> Result<Page, Fault> {
     let (lang, row) = (viewer.lang, seen(console, viewer, request).await?);
-    let asked = asked(&console.hub.store, request).await.map_err(|error| error.fault())?;
+    let asked = standing(&console.hub.store, console.hub.agreements.partners(), request).await.map_err(|error| error.fault())?;
     let mut page = Page::new(lang.t("家庭经济状况核对", "Verification of a household")).pairs(
         lang.t("概要", "In short"),
         [
@@ -91,7 +120,7 @@ async fn sheet(console: &Console, viewer: &Viewer, request: &str) -> Result<Page
     let none = Asked::default();
     let row = |source: &Source| {
         let one = asked.get(source.code()).unwrap_or(&none);
-        let why = if one.fault.is_empty() { String::new() } else { faults::title(lang, &one.fault) };
+        let why = obstacle(lang, one);
         let name = lang.t(&source.name, source.code()).to_owned();
         vec![name.into(), one.cell(lang), if one.due_at == 0 { "".into() } else { moment(one.due_at).into() }, why.into()]
     };
@@ -142,7 +171,35 @@ async fn reminded(console: &Console, act: &Act, request: &str) -> Result<(), Fau
 mod tests {
     use super::*;
     use affairs::exchange::book::entry;
-    use base::config::keys::Keys;
+    use base::{
+        config::keys::Keys,
+        govern::{Agreements, keys::GovernKeys},
+    };
+
+    /// A bank that had no way to get its query was said to be working on it, and then to be silent.
+    #[tokio::test]
+    async fn a_provider_that_cannot_get_its_query_is_not_waited_for() {
+        let (folder, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let store = Store::scratch(folder.path()).await.unwrap();
+        std::fs::write(files.path().join("tax.toml"), include_str!("../../../../../config/partners/tax.toml")).unwrap();
+        let agreements = Agreements::load(files.path(), &GovernKeys::new([7; 32])).unwrap();
+        let query = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
+                     next_at, attempts, sent_at, answered_at, turn, delivery_id) \
+                     VALUES ('Q1', 'HD1', 0, 'tax', 'ACKED', '', '', '', 9000000000000, 0, 1, 0, 0, 0, 'd1')";
+        let lies = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('tax', 1, 'd1', 1, 'x', 0)";
+        let key =
+            "INSERT INTO partner_key (partner, serial, public_key, added_at, valid_to, added_by) VALUES ('tax', 1, '', 0, 0, '')";
+        for (sql, shown) in [
+            (query, "waits"),
+            (lies, "not connected yet"),
+            ("UPDATE verification_query SET state = 'EXPIRED'", "not connected yet"),
+            (key, "no answer"),
+        ] {
+            store.write(sql, &[]).await.unwrap();
+            let all = standing(&store, agreements.partners(), "HD1").await.unwrap();
+            assert_eq!(all["tax"].cell(Lang::En).text, shown, "{sql}");
+        }
+    }
 
     /// The page said that a request was refused, and not why.
     #[tokio::test]
