@@ -16,6 +16,7 @@ use affairs::{
 };
 use base::{
     clock,
+    domain::codes::CodeLists,
     envelope::{ContentHash, Dataset, Event, EventId, System},
     error::{Code, Fault},
     govern::{
@@ -31,6 +32,10 @@ pub const NOT_TRIGGERED: Code = Code::new(6901);
 
 /// The authorisation of the invented citizens.
 const PAPER: &str = "SQ-SANDBOX-1";
+/// What it allows.
+const ACCOUNTS: [&str; 2] = ["DEPOSIT", "WEALTH"];
+/// Their authorisation for all kinds: a stored one does not change, and a sandbox may have the first already.
+const WIDE_PAPER: &str = "SQ-SANDBOX-2";
 
 /// The dataset of queries: one happens when somebody is verified.
 const QUERY: &str = "asset-query";
@@ -85,27 +90,56 @@ impl Sandbox {
 ///
 /// # Errors
 /// The store failed.
-pub async fn household(hub: &Hub) -> Result<(), Fault> {
-    let members = CITIZENS.map(|(_, name, number)| json!({ "name": name, "id_number": number, "signed": true }));
-    let paper = json!({ "no": PAPER, "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31",
-        "scope": ["DEPOSIT", "WEALTH"], "image_sha256": "ab".repeat(32), "members": members });
-    let paper = serde_json::from_value(paper).map_err(|_| unknown("authorisation", &[PAPER]))?;
-    authorisation::put(&hub.books(), &paper).await.map_err(|error| error.fault())??;
-    verify(hub, "found", "HD-SANDBOX-1", "sandbox").await.map(|_| ())
+pub async fn household(hub: &Hub, partner: &str) -> Result<(), Fault> {
+    sign(hub, PAPER, &ACCOUNTS).await?;
+    ask(hub, "found", Some("HD-SANDBOX-1"), "sandbox", None).await?;
+    if let Some(kinds) = other_kinds(hub, partner) {
+        let list = CodeLists::embedded().get("query_kind");
+        let all: Vec<&str> = list.iter().flat_map(|list| &list.entries).map(|entry| entry.code.as_str()).collect();
+        sign(hub, WIDE_PAPER, &all).await?;
+        // Numbered by its content: the file of the partner may name other kinds at the next start.
+        ask(hub, "found", None, "sandbox", Some(kinds)).await?;
+    }
+    Ok(())
 }
 
-/// Verifies the citizen whose number forces this outcome; the number of queries. The same request again opens nothing new.
+/// What a partner answers, if no question about accounts would reach it.
+fn other_kinds<'a>(hub: &'a Hub, partner: &str) -> Option<&'a [String]> {
+    let kinds = hub.agreements.partner(partner)?.answers.as_ref()?.kinds.as_slice();
+    let has_accounts = kinds.iter().any(|kind| ACCOUNTS.contains(&kind.as_str()));
+    (!has_accounts && !kinds.is_empty()).then_some(kinds)
+}
+
+async fn sign(hub: &Hub, no: &str, scope: &[&str]) -> Result<(), Fault> {
+    let members = CITIZENS.map(|(_, name, number)| json!({ "name": name, "id_number": number, "signed": true }));
+    let paper = json!({ "no": no, "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31",
+        "scope": scope, "image_sha256": "ab".repeat(32), "members": members });
+    let paper = serde_json::from_value(paper).map_err(|_| unknown("authorisation", &[no]))?;
+    authorisation::put(&hub.books(), &paper).await.map_err(|error| error.fault())?
+}
+
+/// Verifies the citizen whose number forces this outcome, so that the partner `by` is asked if it answers anything; the number of
+/// queries. The same request again opens nothing new.
 ///
 /// # Errors
 /// There is no such outcome, or the store failed.
 pub async fn verify(hub: &Hub, outcome: &str, request_no: &str, by: &str) -> Result<usize, Fault> {
+    ask(hub, outcome, Some(request_no), by, other_kinds(hub, by)).await
+}
+
+/// About these kinds, else about accounts.
+async fn ask(hub: &Hub, outcome: &str, request_no: Option<&str>, by: &str, kinds: Option<&[String]>) -> Result<usize, Fault> {
     let Some((_, name, number)) = CITIZENS.iter().find(|(word, ..)| *word == outcome) else {
         return Err(unknown("outcome", &CITIZENS.map(|(word, ..)| word)));
     };
-    let ask = json!({ "request_no": request_no, "authorisation": PAPER, "purpose": "UD-NEW", "division": "220102000000",
+    let mut asked = json!({ "request_no": request_no, "authorisation": PAPER, "purpose": "UD-NEW", "division": "220102000000",
         "operator": "sandbox", "as_of": "2017-06-30", "standard_month": "480.00", "members": [{ "name": name, "id_number": number }] });
-    let ask = serde_json::from_value(ask).map_err(|_| unknown("request", &[request_no]))?;
-    match request::begin(&hub.books(), &ask, by).await? {
+    if let Some(kinds) = kinds {
+        asked["authorisation"] = json!(WIDE_PAPER);
+        asked["kinds"] = json!(kinds);
+    }
+    let asked = serde_json::from_value(asked).map_err(|_| unknown("request", request_no.as_slice()))?;
+    match request::begin(&hub.books(), &asked, by).await? {
         Begun::Open { queries, .. } => Ok(queries),
         Begun::Known { .. } => Ok(0),
         Begun::Refused { fault, .. } => Err(fault),

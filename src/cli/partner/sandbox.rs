@@ -60,7 +60,7 @@ pub(super) async fn run(global: &Global, mut args: Args) -> anyhow::Result<ExitC
         .map_err(|error| error.fault())?;
     let key = key.ok_or_else(|| failed(&"the key was retired, or four keys are good already"))?;
     let running = Running::start(&hub, Role::All).await.map_err(Faults)?;
-    sandbox::household(&hub).await?;
+    sandbox::household(&hub, &args.partner).await?;
     sandbox::records(&hub, &args.partner).await;
     let listen = running.listen.map(|listen| listen.to_string()).unwrap_or_default();
     output::say!(

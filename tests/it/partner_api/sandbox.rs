@@ -132,6 +132,17 @@ async fn damage_a_query(sandbox: &Sandbox, store: &Store) {
     .await;
 }
 
+/// Only banks were asked: an office of vehicles got no query, whatever it triggered.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_provider_that_is_no_bank_is_asked_in_its_sandbox() {
+    let sandbox = Sandbox::of("public-security", "ed25519", &[]);
+    assert_eq!(sandbox.ask(&["trigger", "outcome", "none"])["queries"], 1);
+    eventually(Duration::from_secs(20), "the first query and the one that was triggered are owed", async || {
+        sandbox.get("/v1/queries/open")["queries"].as_array().unwrap().len() == 2
+    })
+    .await;
+}
+
 /// Each client signs, fetches a query that was made for it, answers and acknowledges; the report has its answer.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_of_every_language_answers_a_query() {
