@@ -80,7 +80,11 @@ fn fields(element: &Map<String, Value>) -> Map<String, Value> {
             continue;
         }
         let wrapped = element.iter().filter(|(name, _)| *name != "lines");
-        let found: Vec<Value> = wrapped.flat_map(|(_, value)| inside(value, names)).collect();
+        let of = |(name, value): (&String, &Value)| match name.strip_prefix('@') {
+            Some(own) if names.contains(&snake(own).as_str()) => figures(value),
+            _ => inside(value, names),
+        };
+        let found: Vec<Value> = wrapped.flat_map(of).collect();
         if !found.is_empty() {
             fields.insert(names[0].to_owned(), Value::Array(found));
         }
@@ -261,6 +265,18 @@ mod tests {
         ] {
             assert_eq!(paid(&format!("<insurancePay>60</insurancePay>{more}")).unwrap(), 60.into(), "{more}");
         }
+    }
+
+    /// It counted as nothing paid, and the aid rose.
+    #[test]
+    fn a_payment_in_an_attribute_of_the_request_is_refused() {
+        let paid = |attributes: &str| {
+            let bill =
+                format!("<request {attributes}><totalExpense>90</totalExpense><insuranceExpense>80</insuranceExpense></request>");
+            affairs::settle::case::Amounts::of_bill(&given(&bill).unwrap(), &[]).map(|amounts| amounts.basic_pay)
+        };
+        assert!(paid("insurancePay='60'").is_err());
+        assert_eq!(paid("version='2' date='20170703' insurancePay='0'").unwrap(), 0.into());
     }
 
     #[test]
