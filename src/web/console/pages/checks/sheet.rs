@@ -79,11 +79,18 @@ async fn standing(store: &Store, partners: &[Partner], request: &str) -> Result<
     let mut all = asked(store, request).await?;
     for partner in partners {
         let Some(one) = partner.answers.as_ref().and_then(|answers| all.get_mut(&answers.code)) else { continue };
-        let has_token = matches!(&partner.transport, Transport::Mailbox(mailbox) if !mailbox.tokens.is_empty());
         one.is_cut_off =
-            one.lying > 0 && partner.query.is_none() && !has_token && keys::of(store, &partner.slug).await?.is_empty();
+            one.lying > 0 && partner.query.is_none() && has_no_token(partner) && keys::of(store, &partner.slug).await?.is_empty();
     }
     Ok(all)
+}
+
+/// Whether its file names none. A variable without value tells nothing: the process that serves mailboxes may have it.
+fn has_no_token(partner: &Partner) -> bool {
+    match partner.unreachable.as_deref() {
+        Some(why) => why == "the partner file names no token",
+        None => !matches!(partner.transport, Transport::Mailbox(_)),
+    }
 }
 
 /// What stands in the way of its answer.
@@ -181,8 +188,13 @@ mod tests {
     async fn a_provider_that_cannot_get_its_query_is_not_waited_for() {
         let (folder, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let store = Store::scratch(folder.path()).await.unwrap();
-        std::fs::write(files.path().join("tax.toml"), include_str!("../../../../../config/partners/tax.toml")).unwrap();
-        let agreements = Agreements::load(files.path(), &GovernKeys::new([7; 32])).unwrap();
+        let load = |text: &str| {
+            std::fs::write(files.path().join("tax.toml"), text).unwrap();
+            Agreements::load(files.path(), &GovernKeys::new([7; 32])).unwrap()
+        };
+        let file = include_str!("../../../../../config/partners/tax.toml");
+        let without = load(file);
+        let with_token = load(&file.replace("[transport]", "[transport]\ntoken = '${TOKEN_OF_ANOTHER_PROCESS}'"));
         let query = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
                      next_at, attempts, sent_at, answered_at, turn, delivery_id) \
                      VALUES ('Q1', 'HD1', 0, 'tax', 'ACKED', '', '', '', 9000000000000, 0, 1, 0, 0, 0, 'd1')";
@@ -190,14 +202,16 @@ mod tests {
         let key =
             "INSERT INTO partner_key (partner, serial, public_key, added_at, valid_to, added_by) VALUES ('tax', 1, '', 0, 0, '')";
         for (sql, shown) in [
-            (query, "waits"),
-            (lies, "not connected yet"),
-            ("UPDATE verification_query SET state = 'EXPIRED'", "not connected yet"),
-            (key, "no answer"),
+            (query, ["waits", "waits"]),
+            (lies, ["not connected yet", "waits"]),
+            ("UPDATE verification_query SET state = 'EXPIRED'", ["not connected yet", "no answer"]),
+            (key, ["no answer", "no answer"]),
         ] {
             store.write(sql, &[]).await.unwrap();
-            let all = standing(&store, agreements.partners(), "HD1").await.unwrap();
-            assert_eq!(all["tax"].cell(Lang::En).text, shown, "{sql}");
+            for (agreements, shown) in [&without, &with_token].into_iter().zip(shown) {
+                let all = standing(&store, agreements.partners(), "HD1").await.unwrap();
+                assert_eq!(all["tax"].cell(Lang::En).text, shown, "{sql}");
+            }
         }
     }
 
