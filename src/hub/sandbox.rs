@@ -127,7 +127,7 @@ pub async fn verify(hub: &Hub, outcome: &str, request_no: &str, by: &str) -> Res
     ask(hub, outcome, Some(request_no), by, other_kinds(hub, by)).await
 }
 
-/// About these kinds, else about accounts.
+/// About accounts, for the simulated banks make the outcome, and about these kinds.
 async fn ask(hub: &Hub, outcome: &str, request_no: Option<&str>, by: &str, kinds: Option<&[String]>) -> Result<usize, Fault> {
     let Some((_, name, number)) = CITIZENS.iter().find(|(word, ..)| *word == outcome) else {
         return Err(unknown("outcome", &CITIZENS.map(|(word, ..)| word)));
@@ -135,8 +135,10 @@ async fn ask(hub: &Hub, outcome: &str, request_no: Option<&str>, by: &str, kinds
     let mut asked = json!({ "request_no": request_no, "authorisation": PAPER, "purpose": "UD-NEW", "division": "220102000000",
         "operator": "sandbox", "as_of": "2017-06-30", "standard_month": "480.00", "members": [{ "name": name, "id_number": number }] });
     if let Some(kinds) = kinds {
+        let mut all = ACCOUNTS.map(str::to_owned).to_vec();
+        all.extend_from_slice(kinds);
         asked["authorisation"] = json!(WIDE_PAPER);
-        asked["kinds"] = json!(kinds);
+        asked["kinds"] = json!(all);
     }
     let asked = serde_json::from_value(asked).map_err(|_| unknown("request", request_no.as_slice()))?;
     match request::begin(&hub.books(), &asked, by).await? {

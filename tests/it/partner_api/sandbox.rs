@@ -136,7 +136,7 @@ async fn damage_a_query(sandbox: &Sandbox, store: &Store) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_provider_that_is_no_bank_is_asked_in_its_sandbox() {
     let sandbox = Sandbox::of("public-security", "ed25519", &[]);
-    assert_eq!(sandbox.ask(&["trigger", "outcome", "none"])["queries"], 1);
+    assert_eq!(sandbox.ask(&["trigger", "outcome", "none"])["queries"], queries::banks().len() + 1, "the banks are asked too");
     eventually(Duration::from_secs(20), "the first query and the one that was triggered are owed", async || {
         sandbox.get("/v1/queries/open")["queries"].as_array().unwrap().len() == 2
     })
