@@ -280,6 +280,16 @@ mod tests {
     }
 
     #[test]
+    fn attributes_that_toolkits_write_change_nothing() {
+        let written = "<request xmlns='urn:aid:1' xmlns:xsi='http://www.w3.org/2001/XMLSchema-instance' xmlns:ns1='urn:aid:1' \
+                       xmlns:soapenv='http://schemas.xmlsoap.org/soap/envelope/' id='id1' xsi:type='ns1:Bill' \
+                       soapenv:encodingStyle='http://schemas.xmlsoap.org/soap/encoding/'>\
+                       <insurancePay id='id2' xsi:type='ns1:amount'>60</insurancePay><illnessPay xsi:nil='1'/>\
+                       <specialPay xsi:type='ns1:amount' xsi:nil='true'/><commercialPay href='#id3'/></request>";
+        assert_eq!(Value::Object(given(written).unwrap()), json!({ "basic_pay": "60" }));
+    }
+
+    #[test]
     fn a_day_that_comes_twice_is_not_today() {
         let day = |inner: &str| given(&format!("<request>{inner}</request>")).unwrap()["admit_date"].clone();
         assert_eq!(day("<inDate>20170703</inDate><inDate>2017-07-03</inDate>"), "20170703");
