@@ -117,3 +117,17 @@ async fn the_servers_of_an_earlier_boot_are_gone() {
     script_with("servers.sh", &["down"], &[("CIVILHUB_SERVERS", dir.path().to_str().unwrap())]).await;
     assert!(other.try_wait().unwrap().is_none());
 }
+
+/// `make package` ended with code 127 after its build: it runs the program in another folder too.
+#[test]
+fn the_package_finds_a_program_whose_path_is_relative() {
+    let stand_ins = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/scripts/package.sh");
+    for (target, program) in [("", ""), ("build/my target", ""), ("", "./program")] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut command = std::process::Command::new(stand_ins);
+        let done = command.arg(dir.path()).env("CARGO_TARGET_DIR", target).env("CIVILHUB_BIN", program).output().unwrap();
+        assert!(done.status.success(), "{target}{program}: {}", String::from_utf8_lossy(&done.stderr));
+        let files = String::from_utf8(done.stdout).unwrap();
+        assert!(files.lines().any(|file| file == "usr/share/civilhub/civilhub.toml"), "{target}{program}: {files}");
+    }
+}

@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# Runs scripts/package.sh in a checkout of its own, with stand-ins for cargo, the program and Debian's tools: nothing is built,
+# installed or packed. Prints the files that the package would have.
+# Usage: package.sh EMPTY_FOLDER
+set -euo pipefail
+sources=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
+cd "$1"
+mkdir scripts
+cp "$sources/scripts/package.sh" scripts/
+ln -s "$sources/packaging" "$sources/CHANGELOG.md" .
+printf '#!/bin/sh\n' | tee scripts/install.sh >scripts/sbom.py
+cat >program <<'END'
+#!/bin/sh
+case "$1" in
+  --version) echo civilhub 0.0.0 ;;
+  init) mkdir -p "$2/config/partners/examples" && touch "$2/civilhub.toml" ;;
+esac
+END
+chmod +x program scripts/*
+
+cargo() { install -D program "${CARGO_TARGET_DIR:-target}/release/civilhub"; }
+strip() { :; }
+dpkg() { echo all; }
+dpkg-shlibdeps() { :; }
+dpkg-gencontrol() { :; }
+# Its last arguments are the tree and the package. The script ends here.
+dpkg-deb() {
+  find "${@: -2:1}" -type f -printf '%P\n' >&3
+  exit
+}
+export -f cargo strip dpkg dpkg-shlibdeps dpkg-gencontrol dpkg-deb
+scripts/package.sh --untested 3>&1
