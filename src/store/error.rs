@@ -24,7 +24,7 @@ pub const POOLED: Code = Code::new(8006);
 /// Why a store of SQLite is [not reachable](Error::Unreachable) until the next start.
 pub const GONE: &str = "its file or the `-wal` beside it was removed, moved or replaced while the hub ran";
 
-const READ_ONLY: &str = "it only reads, as a standby or a recovery that has paused does (code 25006)";
+pub(super) const READ_ONLY: &str = "it only reads, as a standby or a recovery that has paused does (code 25006)";
 const TIME_IS_UP: &str = "the server has cancelled the work, as it does at a time limit of its own";
 const NO_URL: &str = "the URL cannot be read";
 const NO_LOGIN: &str = "it does not let the user in";

@@ -27,7 +27,7 @@ static ASKING: Mutex<()> = Mutex::const_new(());
 
 /// A connection of a pool. It begins and ends its transaction itself: one of sqlx would take it back to the pool by sqlx's way.
 pub(super) struct Lent {
-    /// None only while it is dropped.
+    /// None once it is closed, and while it is dropped.
     connection: Option<PoolConnection<Any>>,
     pool: AnyPool,
     /// From before `BEGIN` is sent, for whose answer the caller may not wait, until `COMMIT` is answered.
@@ -52,6 +52,13 @@ impl Lent {
         say(self.connection()?, "COMMIT").await?;
         self.is_open = false;
         Ok(())
+    }
+
+    /// Ends the session, and with it the transaction. The pool opens another.
+    pub(super) fn close(&mut self) {
+        if let Some(mut connection) = self.connection.take() {
+            connection.close_on_drop();
+        }
     }
 
     pub(super) fn connection(&mut self) -> Result<&mut AnyConnection, sqlx::Error> {

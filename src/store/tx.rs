@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::{Arg, Backend, Error, Row, Store, arg::bind, lent::Lent, limited, turns::Turn};
+use super::{Arg, Backend, Error, Row, Store, arg::bind, error::READ_ONLY, lent::Lent, limited, turns::Turn};
 use base::telemetry::record;
 
 /// A write transaction.
@@ -102,7 +102,7 @@ impl Tx {
     pub async fn execute(&mut self, sql: &str, args: &[Arg]) -> Result<u64, Error> {
         let query = bind(&self.store, sql, args);
         let done = limited(query.execute(self.connection().await?)).await;
-        let touched = self.store.noted(done)?.rows_affected();
+        let touched = self.noted(done)?.rows_affected();
         self.wrote |= touched > 0;
         Ok(touched)
     }
@@ -111,7 +111,18 @@ impl Tx {
     pub async fn read(&mut self, sql: &str, args: &[Arg]) -> Result<Vec<Row>, Error> {
         let query = bind(&self.store, sql, args);
         let rows = limited(query.fetch_all(self.connection().await?)).await;
-        Ok(self.store.noted(rows)?.into_iter().map(Row).collect())
+        Ok(self.noted(rows)?.into_iter().map(Row).collect())
+    }
+
+    /// Notes a failure. A session that only reads is closed: it would stay so when the database takes writes again, or when its
+    /// address leads to the primary.
+    pub(super) fn noted<T>(&mut self, done: Result<T, Error>) -> Result<T, Error> {
+        if matches!(&done, Err(Error::Unreachable(why)) if why == READ_ONLY)
+            && let Some(Running { inner: Begun::Postgres(lent), .. }) = &mut self.running
+        {
+            lent.close();
+        }
+        self.store.noted(done)
     }
 
     /// Waits for other transactions that have taken the turn of this name, and has it until the end. Take it before any row is locked.

@@ -219,7 +219,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::reserve", "lent"),
     ("store::rows", "nul"),
     ("store::steps", "setup"),
-    ("store::tx", "arg lent turns"),
+    ("store::tx", "arg error lent turns"),
     ("store::control", "ledger"),
     ("store::reseal", "ledger"),
     ("store::transfer", "health process"),

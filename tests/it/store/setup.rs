@@ -110,6 +110,24 @@ async fn a_role_without_rights_has_its_store_in_its_own_schema_beside_the_tables
     store.takes_writes().await.unwrap();
 }
 
+/// The hub was ready meanwhile, and afterwards its sessions went on refusing every write for half an hour.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_is_set_to_read_only_is_told_of_and_written_to_afterwards() {
+    let url = Postgres::database().await;
+    let mut admin = <sqlx::PgConnection as sqlx::Connection>::connect(&url).await.unwrap();
+    let name: String = sqlx::query_scalar("SELECT CAST(current_database() AS TEXT)").fetch_one(&mut admin).await.unwrap();
+    let set = |value: &str| AssertSqlSafe(format!("ALTER DATABASE \"{name}\" SET default_transaction_read_only = {value}"));
+    sqlx::raw_sql(set("on")).execute(&mut admin).await.unwrap();
+    let (store, write) = (Store::open(&url).await.unwrap(), "CREATE TABLE one (n BIGINT)");
+    assert!(store.takes_writes().await.unwrap_err().to_string().contains("only reads"));
+    assert!(store.write(write, &[]).await.unwrap_err().to_string().contains("only reads"));
+    // Until a connection that is kept is back in the pool.
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    sqlx::raw_sql(set("off")).execute(&mut admin).await.unwrap();
+    store.write(write, &[]).await.unwrap();
+    store.takes_writes().await.unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn no_hub_begins_in_an_encoding_that_lacks_characters() {
     let store = Store::open(&made_with("ENCODING 'EUC_CN' TEMPLATE template0").await).await.unwrap();
