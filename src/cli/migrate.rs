@@ -74,7 +74,7 @@ async fn transfer(from: &str, to: &str) -> anyhow::Result<ExitCode> {
     // A file that is not there is not made.
     let from = if from.contains('?') { from.to_owned() } else { format!("{from}?mode=rw") };
     Box::pin(transfer::nobody_has(&from)).await.map_err(failed)?;
-    let old = Store::open(&from).await.map_err(failed)?;
+    let old = Store::open(&from).await.map_err(|error| unopened(&from, &error))?;
     let new = Store::open(to).await.map_err(failed)?;
     let rows = transfer::to_postgres(&old, &new).await.map_err(failed)?;
     let (before, after) = (books::look(&old, None).await.map_err(failed)?, books::look(&new, None).await.map_err(failed)?);
@@ -88,6 +88,17 @@ async fn transfer(from: &str, to: &str) -> anyhow::Result<ExitCode> {
     }
     output::say!("Set `store.url` to the new database and start the hub. The old file keeps its records.");
     Ok(ExitCode::SUCCESS)
+}
+
+/// SQLite tells of a file that is not there by a number, and the usual hint leads to the new database.
+fn unopened(from: &str, error: &store::Error) -> Fault {
+    match (error, base::config::sqlite::file(from)) {
+        (store::Error::Unreachable(_), Some(file)) if matches!(file.try_exists(), Ok(false)) => {
+            Fault::new(store::UNREACHABLE, format!("there is no store at `{}`", file.display()))
+                .hint("correct `--from`; a path from the root begins with `sqlite:///`")
+        }
+        _ => error.fault(),
+    }
 }
 
 async fn plan(url: &str, format: output::Format) -> anyhow::Result<ExitCode> {

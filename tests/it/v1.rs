@@ -101,6 +101,7 @@ async fn a_pilot_moves_to_postgresql_and_goes_on_there() {
     };
     let missing = program::run(&["migrate", "--from", "sqlite:///no/such/hub.db", "--to", &new]);
     assert!(missing.code == Some(1) && missing.stderr.contains("CH-8001"), "{}", missing.stderr);
+    assert!(missing.stderr.contains("there is no store at `/no/such/hub.db`"), "{}", missing.stderr);
     // As a hub of the first version: it has the file open, and says nowhere that it lives.
     let running = store::Store::open(&old).await.unwrap();
     running.read("SELECT system FROM handed_over LIMIT 1", &[]).await.unwrap();
