@@ -54,7 +54,8 @@ impl Lent {
         Ok(())
     }
 
-    /// Ends the session, and with it the transaction. The pool opens another.
+    /// Ends the session, and with it the transaction. The pool opens another. No rollback comes first: PgBouncer would keep a session
+    /// that is left outside a transaction, and give it out again.
     pub(super) fn close(&mut self) {
         if let Some(mut connection) = self.connection.take() {
             connection.close_on_drop();

@@ -181,12 +181,11 @@ impl Store {
                 let version = tx.read("PRAGMA user_version", &[]).await?.first().map_or(0, |row| row.int(0));
                 tx.execute(&format!("PRAGMA user_version = {version}"), &[]).await?;
             }
-            // In the log of the server, and in no table. A primary allows that also to a session that only reads.
+            // In the log of the server, and in no table. A primary would allow that also to a session that only reads.
             Backend::Postgres => {
-                let sql = "SELECT current_setting('transaction_read_only'), \
-                           CAST(pg_logical_emit_message(true, 'civilhub', 'ready') AS TEXT)";
-                let only_reads = tx.read(sql, &[]).await?.first().is_some_and(|row| row.str(0) == "on");
-                if only_reads {
+                let sql = "SELECT CAST(pg_logical_emit_message(true, 'civilhub', 'ready') AS TEXT) \
+                           WHERE current_setting('transaction_read_only') = 'off'";
+                if tx.read(sql, &[]).await?.is_empty() {
                     return tx.noted(Err(Error::Unreachable(error::READ_ONLY.to_owned())));
                 }
             }
