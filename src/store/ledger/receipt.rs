@@ -158,7 +158,10 @@ pub async fn proven(store: &Store, events: Vec<String>) -> Result<Vec<Receipt>, 
 
 /// The event of whichever of these deliveries has a receipt. No index leads from a delivery to its row of the ledger, but the receipt
 /// says in which chain it stands and when it was written.
-pub(super) async fn event_of(store: &Store, deliveries: &[String]) -> Result<Option<String>, Error> {
+///
+/// # Errors
+/// The store failed.
+pub async fn event_of(store: &Store, deliveries: &[String]) -> Result<Option<String>, Error> {
     let sql = "SELECT delivery_id, subscription, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) LIMIT 1";
     let rows = store.read(sql, &[Arg::rows(deliveries)]).await?;
     let Some(receipt) = rows.first() else { return Ok(None) };

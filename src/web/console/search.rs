@@ -1,4 +1,4 @@
-//! Finds records: by the source's own key, by the number of their case, or the newest; each with how far it has come.
+//! Finds records: by the source's own key, by the number of their case or matter, or the newest; each with how far it has come.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -127,6 +127,16 @@ async fn how_far(store: &Store, lines: Vec<Line>) -> Result<BTreeMap<String, Hit
     Ok(known)
 }
 
+/// The requests that make up a matter: it has no page of its own.
+async fn of_matter(store: &Store, id: &str) -> Result<Vec<Hit>, store::Error> {
+    let sql = "SELECT event_id, object_id, system FROM service_request WHERE matter = $1 ORDER BY first_at, object_id LIMIT $2";
+    let rows = store.read(sql, &[id.into(), MOST_OF_CASE.into()]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| Hit { event_id: row.text(0), object_id: row.text(1), system: row.text(2), ..Hit::default() })
+        .collect())
+}
+
 impl Console {
     /// Records by the source's own key, or by the number of their case: exact, by an index, never by a part of it. And whether the
     /// case may have more than were read.
@@ -158,6 +168,7 @@ impl Console {
                 hits.push(Hit { event_id, object_id, system, dataset, subject, ..Hit::default() });
             }
         }
+        hits.extend(of_matter(&self.hub.store, key).await.map_err(|error| error.fault())?);
         Ok((self.complete(viewer, hits).await.map_err(|error| error.fault())?, is_cut))
     }
 
@@ -203,6 +214,11 @@ impl Console {
                 }
             }
         }
+        // The settlement desk is a source without an adapter, and hides none of its numbers.
+        let (desk, dataset) = ("settlement", "medical-settlement");
+        for id in self.hub.objects(desk, dataset, key) {
+            objects.insert(id, (desk.to_owned(), dataset.to_owned(), key.to_owned()));
+        }
         let rows: Value = objects.keys().map(|id| json!([id])).collect();
         let sql = "SELECT object_id, event_id FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
         let found = self.hub.store.read(sql, &[(&rows).into()]).await?;
@@ -236,6 +252,21 @@ mod tests {
         assert_eq!(subjects(&hidden, &hash), [hash.hex(&hidden), hidden.clone()]);
         assert_eq!(subjects(key, &hash), [hash.hex(key)]);
         assert_eq!(subjects("R1", &hash), ["R1"]);
+    }
+
+    /// The number that departments and overdue alerts give a matter found nothing.
+    #[tokio::test]
+    async fn a_matter_is_found_as_its_requests() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO service_request (object_id, system, request_no, origin_no, person, item, division, status, score, first_at, \
+                   said_at, accepted_at, completed_at, sequence, event_id, named, record, matter, link, news, noted_at) \
+                   VALUES ($1, 'assist-hall', '', '', '', '', '', '', 0, 0, 0, 0, 0, 0, $1, 0, '', $2, '', 0, 0)";
+        for (event, matter) in [("a", "sm_1"), ("b", "sm_2"), ("c", "sm_1")] {
+            store.write(sql, &[event.into(), matter.into()]).await.unwrap();
+        }
+        let events: Vec<String> = of_matter(&store, "sm_1").await.unwrap().into_iter().map(|hit| hit.event_id).collect();
+        assert_eq!(events, ["a", "c"]);
     }
 
     /// It stood twice in the list if another had come in between.

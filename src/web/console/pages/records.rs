@@ -1,4 +1,6 @@
-//! Finding a record by the key its source has for it.
+//! Finding a record by the key its source has for it, and whatever else has a number.
+
+mod numbered;
 
 use std::sync::Arc;
 
@@ -9,14 +11,20 @@ use axum::{
 
 use super::super::{
     Console,
-    desk::{is_personal, refusal},
+    desk::{divisions, is_personal, refusal},
     form::{Act, Fields, typed},
     search::Hit,
     session::Viewer,
     view::{self, Cell, Form, Input, Page, moment, place, show},
     words::{Lang, word},
 };
-use store::ledger::trace;
+use super::citizens::{in_scope, keys_of};
+use hub::role::Right;
+use numbered::Found;
+use store::{
+    Error, Store,
+    ledger::{receipt, trace},
+};
 
 /// `GET /console/records`, and `?q=…` for addresses that people have kept.
 pub(in super::super) async fn find(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
@@ -38,10 +46,10 @@ pub(in super::super) async fn search(State(console): State<Arc<Console>>, act: A
 
 pub(super) async fn look(console: &Console, viewer: &Viewer, key: &str) -> Response {
     let lang = viewer.lang;
-    let label = lang.t("案件编号、业务编号或事件编号", "Number of a case, key of a system, or event id");
+    let label = lang.t("案件编号、业务编号或其他编号", "Number of a case, key of a system, or another number");
     let inputs = vec![Input::line("q", label, if is_personal(key) { "" } else { key })];
     let form = Form::post(lang.t("查找", "Find"), "/console/records".to_owned(), inputs, lang.t("查找", "Find"));
-    let page = Page::new(lang.t("数据记录", "Records")).with(form);
+    let mut page = Page::new(lang.t("数据记录", "Records")).with(form);
     if key.is_empty() {
         let newest = console.newest(viewer).await.map(|hits| {
             let rows = hits.iter().map(|hit| row(console, lang, hit)).collect();
@@ -61,8 +69,14 @@ pub(super) async fn look(console: &Console, viewer: &Viewer, key: &str) -> Respo
         Ok(found) => found,
         Err(fault) => return view::fault(viewer, &fault),
     };
+    let number = typed(key);
+    let others = match others(console, viewer, &number).await {
+        Ok(found) => found,
+        Err(error) => return view::fault(viewer, &error.fault()),
+    };
     if hits.is_empty()
-        && let Ok(Some(event)) = trace::by_index(&console.hub.store, &typed(key)).await
+        && others.is_empty()
+        && let Ok(Some(event)) = by_id(&console.hub.store, viewer, &number).await
     {
         return Redirect::to(&format!("/console/records/{event}")).into_response();
     }
@@ -70,8 +84,42 @@ pub(super) async fn look(console: &Console, viewer: &Viewer, key: &str) -> Respo
         "没有找到。编号须完整，不按部分匹配；也可能属于其他行政区划。",
         "Nothing was found. Numbers are matched whole, never in part; or it lies in another division.",
     );
-    let rows = hits.iter().map(|hit| row(console, lang, hit)).collect();
-    show(viewer, Ok(page.table_or(lang.t("结果", "Found"), &heads(lang), rows, none).cut_if(lang, is_cut)))
+    if !others.is_empty() {
+        let rows = others.iter().map(|one| one.row(lang)).collect();
+        page = page.table(lang.t("此编号的事项", "What has this number"), &Found::heads(lang), rows);
+    }
+    if !hits.is_empty() || others.is_empty() {
+        let rows = hits.iter().map(|hit| row(console, lang, hit)).collect();
+        page = page.table_or(lang.t("结果", "Found"), &heads(lang), rows, none);
+    }
+    show(viewer, Ok(page.cut_if(lang, is_cut)))
+}
+
+/// What has this number and is no record. Nothing of a person is shown here: the file writes its own row into the ledger.
+async fn others(console: &Console, viewer: &Viewer, number: &str) -> Result<Vec<Found>, Error> {
+    let store = &console.hub.store;
+    let mut found = numbered::find(store, viewer, number).await?;
+    let sql = "SELECT person_key FROM person WHERE person_key = $1";
+    if !viewer.may(Right::Unmask) || store.read(sql, &[number.into()]).await?.is_empty() {
+        return Ok(found);
+    }
+    let keys = keys_of(store, number).await?;
+    if in_scope(console, viewer, &keys).await? {
+        let kind = viewer.lang.t("服务对象档案", "file of a person");
+        found.push(Found { kind, division: String::new(), href: format!("/console/citizens?key={number}") });
+    }
+    Ok(found)
+}
+
+/// The event behind its own id, or that of a dead letter or a delivery. One of another division is as good as none.
+async fn by_id(store: &Store, viewer: &Viewer, id: &str) -> Result<Option<String>, Error> {
+    let event = match trace::by_index(store, id).await? {
+        None => receipt::event_of(store, &[id.to_owned()]).await?,
+        found => found,
+    };
+    let Some(event) = event else { return Ok(None) };
+    let division = divisions(store, &[event.as_str()]).await?.remove(&event).unwrap_or_default();
+    Ok(viewer.sees(&division).then_some(event))
 }
 
 fn heads(lang: Lang) -> Vec<&'static str> {
@@ -95,4 +143,44 @@ fn row(console: &Console, lang: Lang, hit: &Hit) -> Vec<Cell> {
         moment(hit.at).into(),
         Cell::link(lang.t("查看", &hit.event_id), link),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use base::config::keys::Keys;
+    use store::ledger::{Entry, Kind, chain};
+
+    /// The id that a partner quotes found nothing, and that of another county led to a page that is not there.
+    #[tokio::test]
+    async fn a_delivery_leads_to_its_record_within_the_division() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
+        let mut tx = store.begin().await.unwrap();
+        for (name, kind, body) in [
+            ("router.0", Kind::Received, json!({ "division": "220102000000" })),
+            ("deliver.bank", Kind::Delivered, json!({ "delivery": "d1" })),
+        ] {
+            let [event_id, system, bookdate, dataset] = ["e1", "funeral", "2017-07-03", "funeral-record"].map(str::to_owned);
+            chain::note(&keys.ledger, &mut tx, name, &[Entry { kind, event_id, system, bookdate, dataset, body }]).await.unwrap();
+        }
+        tx.commit().await.unwrap();
+        store
+            .write("INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ('d1', 'bank', 1, '')", &[])
+            .await
+            .unwrap();
+        let nobody = Viewer::nobody(&axum::http::Request::new(()).into_parts().0);
+        for (division, id, event) in [
+            ("", "d1", Some("e1")),
+            ("220102", "d1", Some("e1")),
+            ("220104", "d1", None),
+            ("220104", "e1", None),
+            ("", "d", None),
+        ] {
+            let viewer = Viewer { division: division.to_owned(), ..nobody.clone() };
+            assert_eq!(by_id(&store, &viewer, id).await.unwrap().as_deref(), event, "{division} {id}");
+        }
+    }
 }
