@@ -1,11 +1,11 @@
-//! `civilhub console user add|list|reset|disable|enable`
+//! `civilhub console user add|list|reset|disable|enable|bind`
 
 use std::{io::Read, path::PathBuf, process::ExitCode};
 
 use serde_json::json;
 
 use super::{Global, output, trace::moment};
-use base::error::Fault;
+use base::{config::origin::without_secrets, error::Fault};
 use store::Store;
 use web::console::{
     BAD_ACCOUNT, Role,
@@ -50,6 +50,13 @@ enum User {
     Disable { name: String },
     /// Open a closed or locked account again, as it was.
     Enable { name: String },
+    /// Give an account of the login provider to a person of today's `oidc.issuer`, as after the provider has moved. Its sessions end.
+    Bind {
+        name: String,
+        /// What the provider calls the person: `sub` of its tokens.
+        #[arg(long, allow_hyphen_values = true)]
+        subject: String,
+    },
 }
 
 #[derive(clap::Args)]
@@ -100,6 +107,12 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         User::Enable { name } => {
             account::enable(&store, &crate::cli::keys_of(&config, &store).await?, &name, &by).await?;
             output::say!("`{name}` is open again");
+        }
+        User::Bind { name, subject } => {
+            let (keys, issuer) = (crate::cli::keys_of(&config, &store).await?, config.oidc.issuer.as_str());
+            // A list that was saved on Windows ends its lines with a return.
+            account::bind(&store, &keys, &name, (issuer, subject.trim()), &by).await?;
+            output::say!("`{name}` is bound to that subject of {}, its sessions have ended", without_secrets(issuer));
         }
         User::List(format) => list(&store, format).await?,
     }

@@ -125,7 +125,7 @@ fn account(given: &str) -> String {
 }
 
 /// The name under which an account is bound to its person.
-pub(super) fn origin(issuer: &str, subject: &str) -> String {
+pub fn origin(issuer: &str, subject: &str) -> String {
     let mut hash = Sha256::new();
     hash.update((issuer.len() as u64).to_be_bytes());
     hash.update(issuer);

@@ -20,8 +20,8 @@ use base::{
     config::{Config, keys::Keys},
     error::{Code, Fault},
 };
-pub use claims::Guest;
 use claims::Mapping;
+pub use claims::{Guest, origin};
 pub use settings::{impairs, provider};
 use token::{Expected, Refused};
 use wire::{Granted, Wire};

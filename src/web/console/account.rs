@@ -5,7 +5,10 @@ mod login;
 use serde::Serialize;
 use serde_json::json;
 
-use hub::role::{BAD_ACCOUNT, Role, check_name};
+use hub::{
+    oidc,
+    role::{BAD_ACCOUNT, Role, check_name},
+};
 
 pub(super) use login::{enter, login, renew};
 
@@ -112,12 +115,32 @@ pub async fn enable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<
     changed(noted(store, keys, ("enable", by), sql, &[name.into()]).await)
 }
 
+/// Gives an account of the provider to the person whom `issuer` calls `subject`, and ends its sessions; a closed one stays closed.
+/// Only the operator can know that this is the same person: under another issuer, neither a name nor a subject proves it.
+///
+/// # Errors
+/// Issuer or subject is empty; the account is none of the provider; that person has another; the store failed.
+pub async fn bind(store: &Store, keys: &Keys, name: &str, (issuer, subject): (&str, &str), by: &str) -> Result<(), Fault> {
+    if issuer.is_empty() || subject.is_empty() {
+        return Err(Fault::new(BAD_ACCOUNT, "`oidc.issuer` or the subject is empty")
+            .hint("run the command with the settings of the hub, and give the `sub` of the person's tokens"));
+    }
+    let sql = "UPDATE console_user SET origin = $2 WHERE name = $1 AND origin <> '' \
+               AND NOT EXISTS (SELECT 1 FROM console_user o WHERE o.origin = $2 AND o.name <> $1)";
+    let args = [name.into(), oidc::origin(issuer, subject).into()];
+    match noted(store, keys, ("bind", by), sql, &args).await.map_err(|error| error.fault())? {
+        0 => Err(Fault::new(WRONG_ACCOUNT, "there is no such account of the provider, or the subject has another account")
+            .hint("`civilhub console user list` shows them; an account lets go of its subject when it is bound to another")),
+        _ => Ok(()),
+    }
+}
+
 /// Changes an account, ends its sessions where the deed asks for it, and says so in the audit log, all or nothing; how many were changed.
 async fn noted(store: &Store, keys: &Keys, (deed, by): (&str, &str), sql: &str, args: &[Arg]) -> Result<u64, store::Error> {
     let mut tx = store.begin().await?;
     let rows = tx.read(&format!("{sql} RETURNING name, role, division"), args).await?;
     let Some(row) = rows.first() else { return Ok(0) };
-    if matches!(deed, "reset" | "disable") {
+    if matches!(deed, "reset" | "disable" | "bind") {
         tx.execute("DELETE FROM console_session WHERE name = $1", &[row.str(0).into()]).await?;
     }
     note(keys, &mut tx, (deed, by), row).await?;

@@ -9,14 +9,24 @@ use store::{Arg, Row, Store};
 pub(super) async fn welcome(store: &Store, keys: &Keys, guest: &Guest) -> Result<String, Fault> {
     let Some(found) = follow(store, keys, guest).await.map_err(|error| error.fault())? else {
         logins::refused(store, keys, "", logins::NOT_ACCEPTED).await?;
-        return Err(Fault::new(WRONG_ACCOUNT, "another account has the name that the provider gives")
-            .hint("`civilhub console user list` shows it; a name belongs to one person"));
+        return Err(taken(store, &guest.name).await.unwrap_or_else(|error| error.fault()));
     };
     if found.str(3) == "active" {
         return Ok(found.text(0));
     }
     logins::refused(store, keys, found.str(0), logins::BARRED).await?;
     Err(Fault::new(LOGIN, "the account is closed").hint("`civilhub console user enable` opens it"))
+}
+
+/// Why a name is not to be had. After a change of the issuer everybody meets the own account as that of a stranger.
+async fn taken(store: &Store, name: &str) -> Result<Fault, store::Error> {
+    let sql = "SELECT name FROM console_user WHERE name = $1 AND origin <> ''";
+    if store.read(sql, &[name.into()]).await?.is_empty() {
+        return Ok(Fault::new(WRONG_ACCOUNT, "another account has the name that the provider gives")
+            .hint("`civilhub console user list` shows it; a name belongs to one person"));
+    }
+    Ok(Fault::new(WRONG_ACCOUNT, "the account of this name is bound to another issuer or subject")
+        .hint("if it is the same person, as after a change of `oidc.issuer`, `civilhub console user bind` gives it back"))
 }
 
 /// Somebody whom the provider gives no account any more: the sessions of earlier logins would keep role and division.
@@ -71,6 +81,42 @@ mod tests {
         let sql = "SELECT (body ->> 'decision') || ' ' || (body ->> 'role') FROM ledger ORDER BY seq";
         let rows: Vec<String> = store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
         assert_eq!(rows, ["account-provided viewer", "account-role administrator"]);
+    }
+
+    /// After a change of the issuer nobody came in, and nothing led back to the accounts.
+    #[tokio::test]
+    async fn only_the_operator_takes_an_account_to_another_issuer() {
+        use super::super::{account, view::zh, words::Lang};
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let enter = async |name: &str, issuer: &str, subject: &str| {
+            let origin = hub::oidc::origin(issuer, subject);
+            let guest = Guest { name: name.to_owned(), role: Role::Viewer, division: String::new(), origin };
+            welcome(&store, &keys, &guest).await
+        };
+        let bind = async |name: &str, subject: &str| account::bind(&store, &keys, name, ("new", subject), "root").await;
+        enter("li.wei", "old", "1").await.unwrap();
+        enter("wang.fang", "old", "2").await.unwrap();
+        session::begin(&store, "li.wei", ("s", String::new())).await.unwrap();
+        let refused = enter("li.wei", "new", "1").await.unwrap_err();
+        assert!(refused.to_string().contains("console user bind"), "{refused}");
+        assert!(zh(Lang::Zh, &refused).is_some_and(|text| text.contains("重新绑定")));
+
+        bind("li.wei", "1").await.unwrap();
+        assert!(store.read("SELECT name FROM console_session", &[]).await.unwrap().is_empty());
+        assert_eq!(enter("li.wei", "new", "1").await.unwrap(), "li.wei");
+        assert!(enter("li.wei", "new", "2").await.is_err() && enter("li.wei", "old", "1").await.is_err());
+        let noted = store.read("SELECT body ->> 'by' FROM ledger WHERE body ->> 'decision' = 'account-bind'", &[]).await.unwrap();
+        assert_eq!(noted[0].text(0), "root");
+
+        let own = account::New { name: "admin", role: Role::Administrator, division: "", password: "twelve characters or more" };
+        account::add(&store, &keys, &own, "root").await.unwrap();
+        for (name, subject) in [("wang.fang", "1"), ("wang.fang", ""), ("admin", "3"), ("nobody", "3")] {
+            assert!(bind(name, subject).await.is_err(), "{name} {subject}");
+        }
+        account::disable(&store, &keys, "wang.fang", "root").await.unwrap();
+        bind("wang.fang", "2").await.unwrap();
+        assert_eq!(enter("wang.fang", "new", "2").await.unwrap_err().code, LOGIN, "it stays closed");
     }
 
     /// Taken out of every group and refused, an officer worked on in the browser of the morning.

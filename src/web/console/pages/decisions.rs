@@ -38,6 +38,7 @@ pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
         "account-enable" => "启用账号",
         "account-password" => "修改本人密码",
         "account-provided" => "统一身份认证首次登录，建立账号",
+        "account-bind" => "重新绑定统一身份",
         "account-role" => "统一身份认证变更角色或区划",
         "key-add" => "登记对接单位公钥",
         "key-retire" => "停用对接单位公钥",

@@ -10,7 +10,7 @@ use axum::{
 
 use super::{
     super::{
-        Console,
+        Console, WRONG_ACCOUNT,
         desk::not_there,
         form::Fields,
         guard::{cookie, secure},
@@ -61,7 +61,7 @@ fn secure_at_first(headers: &HeaderMap, is_back_by_tls: bool) -> &'static str {
 
 /// The officer is told in short. What an operator can change is in the log: these faults hold nothing of a token or a person.
 fn failed(parts: &Parts, found: &Fault) -> Response {
-    if matches!(found.code, NO_PROVIDER | TOKEN | NO_ACCOUNT) {
+    if matches!(found.code, NO_PROVIDER | TOKEN | NO_ACCOUNT | WRONG_ACCOUNT) {
         tracing::warn!(reason = %found, "a login by the provider has failed");
     }
     fault(&Viewer::nobody(parts), found)

@@ -67,6 +67,9 @@ fn exactly(fault: &Fault) -> Option<&'static str> {
             "在您可查看的行政区划内没有找到。请输入完整的身份证号，或姓名和证件号后四位；只输入姓名查不到"
         }
         "no such request waits; it may have been decided" => "没有这项待审批的申请，可能已经批准或驳回，请重新打开页面查看",
+        "the account of this name is bound to another issuer or subject" => {
+            "该账号名已绑定另一个统一身份：可能是认证平台更换了地址，或另有同名人员。请联系管理员核实后重新绑定"
+        }
         "no answer was chosen" => "请先选择答复结论",
         "nobody closes the own account" => "不能停用本人的账号",
         "this is the work of an account of the province" => "此项工作须由省级账号办理",
