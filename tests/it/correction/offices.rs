@@ -7,7 +7,7 @@ use people::identity::{IdentityKeys, StoreIndex};
 use serde_json::json;
 
 use super::{World, backends};
-use crate::support::eventually;
+use crate::support::{console, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dispute_and_a_question_come_to_the_county_of_their_record() {
@@ -19,7 +19,8 @@ async fn a_dispute_and_a_question_come_to_the_county_of_their_record() {
         world.grow_old().await;
         let new = world.say(2, "220171000000", json!({ "amount": "500.00" })).await;
         let claim = json!({ "delivery_id": world.mail(0, 2).await[1]["deliveryid"], "pointer": "/amount", "problem": "有误" });
-        assert_eq!(world.dispute(0, claim, "d1").await.0, 201);
+        let (status, opened) = world.dispute(0, claim, "d1").await;
+        assert_eq!(status, 201);
         let (archive, away) = (world.dir.path().join("archive"), world.dir.path().join("away"));
         std::fs::rename(&archive, &away).unwrap();
         let ask = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \
@@ -36,6 +37,12 @@ async fn a_dispute_and_a_question_come_to_the_county_of_their_record() {
         std::fs::rename(&away, &archive).unwrap();
         eventually(Duration::from_secs(20), "the old question comes too", async || work("220171").await == (1, 2)).await;
         assert_eq!([work("").await, work("2201").await, work("220172").await], [(1, 2), (1, 2), (0, 0)]);
+        // The search of the console did not know its number.
+        let (id, listen) = (opened["id"].as_str().unwrap(), world.api.listen.unwrap());
+        for division in ["", "220171"] {
+            assert_eq!(console::search(store, listen, ("viewer", division), id).await, [format!("/console/disputes/{id}")]);
+        }
+        assert!(console::search(store, listen, ("administrator", "220172"), id).await.is_empty());
         world.end(&["480.00"]).await;
     }
 }

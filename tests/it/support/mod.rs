@@ -13,6 +13,7 @@ pub mod broker;
 pub mod certificates;
 pub mod cluster;
 pub mod collector;
+pub mod console;
 pub mod demo;
 pub mod described;
 pub mod events;
