@@ -39,7 +39,8 @@ pub(super) async fn run(global: &Global, format: output::Format) -> anyhow::Resu
                 warnings.extend(doctor::misspelt(&config).iter().map(ToString::to_string));
                 warnings.extend(doctor::misleading(&config).iter().map(ToString::to_string));
                 let moot = doctor::moot(&config, &plans.adapters, plans.agreements.partners());
-                warnings.extend(moot.iter().map(ToString::to_string));
+                let shared = doctor::shared(&config, &plans.adapters, plans.agreements.partners());
+                warnings.extend(moot.iter().chain(&shared).map(ToString::to_string));
                 let rules = rule::load(&config.paths.rules).unwrap_or_default();
                 warnings.extend(rules.iter().flat_map(|rule| rule.warnings(&plans.registry)).map(|fault| fault.to_string()));
                 let mut doors = doors(&plans);

@@ -32,7 +32,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let _leak = leak();
     let mut renewal = Renewal::of(&config);
     let hub = Hub::open_with(config, global.config.as_deref(), args.role.compiles()).await.map_err(Faults)?;
-    warn_of_moot(&hub);
+    warn_of_settings(&hub);
     Box::pin(witness::at_start(&hub.store, &hub.config.hub.data)).await.map_err(|error| Faults(vec![error.fault()]))?;
     let mut running = Running::start(&hub, args.role).await.map_err(Faults)?;
     let looking = tokio::spawn(witness::keep(hub.store.clone(), hub.config.hub.data.clone()));
@@ -58,7 +58,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
                 // They have not started, and the log says what has instead.
                 continue;
             }
-            warn_of_moot(&running.hub);
+            warn_of_settings(&running.hub);
             if renewal.is_partial {
                 tracing::warn!("changed partner files are taken up; adapters and schemas stay as they were");
             } else {
@@ -76,10 +76,13 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(code)
 }
 
-/// Logs the settings that do nothing, for whoever runs neither `check` nor `doctor`.
-fn warn_of_moot(hub: &Hub) {
+/// Logs the settings that do nothing, and what is shared and should not be, for whoever runs neither `check` nor `doctor`.
+fn warn_of_settings(hub: &Hub) {
     for fault in hub::doctor::moot(&hub.config, &hub.adapters, hub.agreements.partners()) {
         tracing::warn!(code = %fault.code, reason = %fault, "a setting has no effect");
+    }
+    for fault in hub::doctor::shared(&hub.config, &hub.adapters, hub.agreements.partners()) {
+        tracing::warn!(code = %fault.code, reason = %fault, "two partners or adapters share what each should have alone");
     }
 }
 

@@ -9,6 +9,7 @@ use super::{
     Category::{Adapters, Agreements, Configuration, Schemas},
     Finding, Status,
     moot::moot,
+    shared::shared,
     unmet::{NEVER_MET, unmet},
     withheld::withheld,
 };
@@ -71,8 +72,9 @@ pub(super) fn read(config: &Config, file: Option<&Path>) -> Plans {
         let misspelt = rules.iter().flat_map(|rule| rule.warnings(&registry));
         plans.findings.extend(misspelt.map(|fault| Finding::doubt(Configuration, &fault)));
     }
-    let without_effect = moot(config, &plans.adapters, &plans.partners);
-    plans.findings.extend(without_effect.iter().map(|fault| Finding::doubt(Configuration, fault)));
+    let mut doubtful = moot(config, &plans.adapters, &plans.partners);
+    doubtful.extend(shared(config, &plans.adapters, &plans.partners));
+    plans.findings.extend(doubtful.iter().map(|fault| Finding::doubt(Configuration, fault)));
     plans
 }
 
