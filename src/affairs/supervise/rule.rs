@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{
     BAD_CONDITION, BAD_RULE, CONDITION_FAILED,
     misspelt::{self, LISTED},
+    removed::OWN,
 };
 use base::{error::Fault, schema::SchemaRegistry};
 use map::{Input, MapContext, MapRuntime, Mapper};
@@ -121,7 +122,7 @@ impl Rule {
         Ok(rule)
     }
 
-    /// Names in the rule that no fact has: datasets, fields, and codes as far as the schemas list them. It runs all the same.
+    /// Names in the rule that no fact has (datasets, fields, codes), or that the hub uses itself. It runs all the same.
     pub fn warnings(&self, registry: &SchemaRegistry) -> Vec<Fault> {
         // A rule as it is delivered is good, and is not compiled for this.
         let Some(Ok(condition)) = self.condition.get() else { return Vec::new() };
@@ -129,9 +130,16 @@ impl Rule {
             let message = format!("no facts are kept of `{dataset}`: the condition never sees any");
             Fault::new(BAD_RULE, message).meant(dataset, FIELDS.map(|(name, _)| name), LISTED)
         });
-        let all =
-            self.unknown_amount().into_iter().chain(unknown).chain(misspelt::warnings(&self.form.when, &self.form.of, registry));
+        let misspelt = misspelt::warnings(&self.form.when, &self.form.of, registry);
+        let all = self.unknown_amount().into_iter().chain(unknown).chain(misspelt).chain(self.taken_id());
         all.map(|fault| fault.in_file(self.file.as_str())).collect()
+    }
+
+    /// A rule ends every open alert of its id that it does not find, so also those that the hub has filed under it.
+    fn taken_id(&self) -> Option<Fault> {
+        let id = OWN.iter().find(|own| **own == self.form.id)?;
+        let message = format!("the hub has a finding `{id}` itself: this rule ends the alerts about it");
+        Some(Fault::new(BAD_RULE, message).hint("give the rule another `id`"))
     }
 
     /// Why its alerts would have no amount.
@@ -261,6 +269,13 @@ mod tests {
     fn a_misspelt_amount_loads_and_is_named() {
         let rule = Rule::parse(&BUILT_IN[0].1.replace(r#"amount = "amount""#, r#"amount = "amont""#), "R1.toml").unwrap();
         assert!(rule.warnings(&schemas())[0].message.contains("`amont`"));
+    }
+
+    /// It ended the hub's own alerts of that name without a word.
+    #[test]
+    fn the_id_of_a_finding_of_the_hub_loads_and_is_named() {
+        let rule = Rule::parse(&BUILT_IN[0].1.replace(r#"id = "R1""#, r#"id = "publicity-short""#), "own.toml").unwrap();
+        assert!(rule.warnings(&schemas())[0].message.contains("`publicity-short`"));
     }
 
     /// The rule found nobody, and a backtest said no more than that.
