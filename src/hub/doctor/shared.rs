@@ -91,7 +91,10 @@ impl<'a> Fetch<'a> {
 }
 
 fn of_adapters(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Vec<Fault> {
-    let all: Vec<Fetch<'_>> = adapters.iter().filter_map(|spec| Fetch::of(config, spec)).collect();
+    // One that is not connected fetches nothing, as the predecessor of a system.
+    let systems = &config.hub.systems;
+    let connected = adapters.iter().filter(|spec| systems.is_empty() || systems.iter().any(|name| name == spec.slug.as_str()));
+    let all: Vec<Fetch<'_>> = connected.filter_map(|spec| Fetch::of(config, spec)).collect();
     let mut found = Vec::new();
     for (at, one) in all.iter().enumerate() {
         let Some(other) = all[..at].iter().find(|other| one.competes_with(other)) else { continue };
@@ -142,7 +145,9 @@ mod tests {
             let read = Agreements::load(dir.path(), &GovernKeys::new([1; 32])).unwrap();
             let found = shared(&config, &[], read.partners());
             assert_eq!(found.len(), usize::from(is_told), "{first} {second}");
-            assert!(found.iter().all(|fault| fault.message.starts_with("`a` and `b`")) && !format!("{found:?}").contains(TOKEN));
+            assert!(found.iter().all(|fault| fault.message.starts_with("`a` and `b`")));
+            let said = format!("{found:?}");
+            assert!(!said.contains(TOKEN) && !said.contains(&hex::encode(sha256(TOKEN.as_bytes()))) && !said.contains("file:/"));
         }
     }
 
@@ -169,5 +174,8 @@ mod tests {
             let both = [Arc::clone(&first), adapter(folder, vec![files].into(), removes)];
             assert_eq!(shared(&config, &both, &[]).len(), usize::from(is_told), "{folder} {files} {removes}");
         }
+        let both = [first, adapter("sftp://u@a/out", "hh*.dbf".into(), true)];
+        config.hub.systems = vec!["marriage".to_owned()];
+        assert!(shared(&config, &both, &[]).is_empty(), "they are not connected");
     }
 }
