@@ -80,7 +80,7 @@ class Pod:
 def secret(path: str) -> str:
     """A secret of the right form for where it is used."""
     if path.endswith("token"):
-        return "stand-in-for-a-mailbox-token"
+        return f"stand-in-for-a-mailbox-token-{path}"
     if path.endswith(".toml"):
         return "".join(f'{name} = "{"07" * 32}"\n' for name in ("hmac", "aes", "ledger"))
     if path.endswith((".pem", ".crt")):
