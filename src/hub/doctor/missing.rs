@@ -22,29 +22,38 @@ pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
 async fn look(store: Store, slug: String) -> Result<Vec<Finding>, Error> {
     let missing = lake::missing(&store).await?;
     let orders = backfill::list(&store, Some(slug.as_str())).await?;
-    Ok(missing.iter().filter(|rows| !orders.iter().any(|order| makes_good(order, rows))).map(|rows| told(rows, &slug)).collect())
+    let finding = |rows: &Missing| {
+        let since = since(rows, &orders);
+        (!orders.iter().any(|order| makes_good(order, rows, &since))).then(|| told(rows, &slug, &since))
+    };
+    Ok(missing.iter().filter_map(finding).collect())
 }
 
-/// A back-fill goes by the day on which a record was read, which may be that before it was written.
-fn since(rows: &Missing) -> String {
-    clock::day_of(rows.first - clock::DAY_MS)
+/// A back-fill goes by the day on which a record was read, which may be that before it was written. Rows that a back-fill has brought
+/// are as old as that one asked for; empty for all.
+fn since(rows: &Missing, orders: &[Order]) -> String {
+    let begin = rows.first - clock::DAY_MS;
+    let meanwhile = orders.iter().filter(|order| order.asked_at <= rows.last && order.at >= begin);
+    meanwhile.map(|order| order.since.clone()).fold(clock::day_of(begin), Ord::min)
 }
 
-fn makes_good(order: &Order, rows: &Missing) -> bool {
-    order.state == "done" && order.agreement.is_empty() && order.asked_at > rows.last && order.since <= since(rows)
+/// Whatever `perhaps_older` says: in the end the book forgets the batches before any loss, also one that was made good.
+fn makes_good(order: &Order, rows: &Missing, since: &str) -> bool {
+    order.state == "done" && order.agreement.is_empty() && order.asked_at > rows.last && order.since.as_str() <= since
 }
 
-fn told(rows: &Missing, slug: &str) -> Finding {
+fn told(rows: &Missing, slug: &str, since: &str) -> Finding {
+    let older = if rows.perhaps_older { ", and perhaps older ones" } else { "" };
     let message = format!(
-        "table `{}` of the lake lacks {} rows that have a receipt, written from {} to {}",
+        "table `{}` of the lake lacks {} rows that have a receipt, written from {} to {}{older}",
         rows.dataset,
         rows.rows,
         clock::day_of(rows.first),
         clock::day_of(rows.last)
     );
+    let since = if rows.perhaps_older || since.is_empty() { String::new() } else { format!(" --since {since}") };
     let hint = format!(
-        "stop the hub and put back a copy of the lake that has them; without one, `civilhub partner backfill {slug} --since {}`",
-        since(rows)
+        "stop the hub and put back a copy of the lake that has them; without one, `civilhub partner backfill {slug}{since}`"
     );
     Finding::warn(Disk, lake::MISSING, message, hint)
 }
@@ -73,5 +82,46 @@ mod tests {
             store.write(sql, &[id.into(), day.into(), state.into(), asked.into()]).await.unwrap();
             assert_eq!(look(store.clone(), "lake".to_owned()).await.unwrap().len(), left, "{id}");
         }
+    }
+
+    async fn hints(store: &Store) -> Vec<String> {
+        look(store.clone(), "lake".to_owned()).await.unwrap().into_iter().map(|finding| finding.hint).collect()
+    }
+
+    /// The back-fill that was named sent nothing, and ended the warning.
+    #[tokio::test]
+    async fn lost_rows_of_a_back_fill_need_one_that_goes_as_far_back() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let at = clock::beginning_of("2017-07-03").unwrap();
+        let sql = "INSERT INTO lake_batch VALUES ($1, 'person', 'a', 1, 'done', -2, 7, 0)";
+        store.write(sql, &[(at << 20).into()]).await.unwrap();
+        let sql = "INSERT INTO backfill (id, partner, agreement, since, state, last, pack, slot, seen, sent, asked_at, at) \
+                   VALUES ($1, 'lake', '', $2, 'done', 0, 0, 0, 7, 7, $3, $3)";
+        for (id, day, asked, end) in [
+            ("long-ago", "", at - 2 * clock::DAY_MS, "lake --since 2017-07-02`"),
+            ("of-a-year", "2016-07-01", at - 2, "lake --since 2016-07-01`"),
+            ("of-all", "", at - 1, "backfill lake`"),
+            ("too-few", "2017-07-02", at + 1, "backfill lake`"),
+        ] {
+            store.write(sql, &[id.into(), day.into(), asked.into()]).await.unwrap();
+            assert!(hints(&store).await[0].ends_with(end), "{id}");
+        }
+        store.write(sql, &["as-told".into(), "".into(), (at + 2).into()]).await.unwrap();
+        assert!(hints(&store).await.is_empty());
+    }
+
+    /// The book knows 90 days, and only their records were to be sent to a table that had lost years.
+    #[tokio::test]
+    async fn a_table_that_lacks_the_oldest_known_batch_needs_all_records() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let at = clock::beginning_of("2017-07-03").unwrap() << 20;
+        let sql = "INSERT INTO lake_batch VALUES ($1, 'person', 'a', 9, 'done', -2, 7, 0)";
+        store.write(sql, &[at.into()]).await.unwrap();
+        assert!(hints(&store).await[0].ends_with("backfill lake`"));
+        let sql = "INSERT INTO lake_batch VALUES ($1, 'person', 'a', 8, 'done', 8, 7, 0)";
+        store.write(sql, &[(at - 1).into()]).await.unwrap();
+        assert!(hints(&store).await[0].ends_with("lake --since 2017-07-02`"));
     }
 }
