@@ -19,7 +19,7 @@ use super::{
         desk::{Sight, divisions, not_there, shown_key},
         faults, fetch,
         form::{Act, Fields},
-        logins, names,
+        names,
         search::LYING,
         session::Viewer,
         view::{self, Cell, Form, Health, Input, Page, Part, moment, place, show},
@@ -31,7 +31,16 @@ use super::{
 use base::error::Fault;
 use fields::compare;
 use hub::role::Right;
-use store::ledger::trace::{self, Step};
+use store::{
+    Store,
+    ledger::{
+        Kind,
+        trace::{self, Step},
+    },
+};
+
+/// Rows that only a record has, and of which each has one, unless it is a dead letter alone.
+const OF_RECORDS: [Kind; 4] = [Kind::Received, Kind::Rejected, Kind::Parked, Kind::Delivered];
 
 /// `GET /console/records/{event}`
 pub(in super::super) async fn one(
@@ -54,17 +63,24 @@ pub(in super::super) async fn unmask(State(console): State<Arc<Console>>, Path(e
     show(&act.viewer, page)
 }
 
+/// The steps and the division of a record, if the viewer may open it. The ledger also has rows under the keys of persons and accounts
+/// and the numbers of alerts, requests and authorisations: those are for the pages that have the right to them.
+pub(super) async fn opened(store: &Store, viewer: &Viewer, event: &str) -> Result<Option<(Vec<Step>, String)>, store::Error> {
+    let steps = trace::steps(store, event).await?;
+    let is_of_record = |step: &Step| step.proof.starts_with("dead ") || OF_RECORDS.iter().any(|kind| kind.as_str() == step.what);
+    if !steps.iter().any(is_of_record) {
+        return Ok(None);
+    }
+    let division = divisions(store, &[event]).await?.remove(event).unwrap_or_default();
+    Ok(viewer.sees(&division).then_some((steps, division)))
+}
+
 /// The life of a record; in plain where there is a reason, which is in the ledger before anything is shown.
 async fn life(console: &Console, viewer: &Viewer, event: &str, object: &str, reason: Option<&str>) -> Result<Page, Fault> {
     let failed = |error: store::Error| error.fault();
     let (lang, store) = (viewer.lang, &console.hub.store);
-    let steps = trace::steps(store, event).await.map_err(failed)?;
-    // Rows about accounts and logins are no record, and are for auditors.
-    let first = steps.first().filter(|first| first.system != logins::SYSTEM).ok_or_else(not_there)?;
-    let division = divisions(store, &[event]).await.map_err(failed)?.remove(event).unwrap_or_default();
-    if !viewer.sees(&division) {
-        return Err(not_there());
-    }
+    let (steps, division) = Box::pin(opened(store, viewer, event)).await.map_err(failed)?.ok_or_else(not_there)?;
+    let first = steps.first().ok_or_else(not_there)?;
     if let Some(reason) = reason {
         let sight = Sight { what: "record", about: event, system: &first.system, dataset: &first.dataset };
         console.saw(viewer, &[sight], reason).await?;

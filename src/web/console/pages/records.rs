@@ -11,14 +11,17 @@ use axum::{
 
 use super::super::{
     Console,
-    desk::{divisions, is_personal, refusal},
+    desk::{is_personal, refusal},
     form::{Act, Fields, typed},
     search::Hit,
     session::Viewer,
     view::{self, Cell, Form, Input, Page, moment, place, show},
     words::{Lang, word},
 };
-use super::citizens::{in_scope, keys_of};
+use super::{
+    citizens::{in_scope, keys_of},
+    life::opened,
+};
 use hub::role::Right;
 use numbered::Found;
 use store::{
@@ -111,15 +114,15 @@ async fn others(console: &Console, viewer: &Viewer, number: &str) -> Result<Vec<
     Ok(found)
 }
 
-/// The event behind its own id, or that of a dead letter or a delivery. One of another division is as good as none.
+/// The event behind its own id, or that of a dead letter or a delivery. One whose page does not open is as good as none.
 async fn by_id(store: &Store, viewer: &Viewer, id: &str) -> Result<Option<String>, Error> {
     let event = match trace::by_index(store, id).await? {
         None => receipt::event_of(store, &[id.to_owned()]).await?,
         found => found,
     };
     let Some(event) = event else { return Ok(None) };
-    let division = divisions(store, &[event.as_str()]).await?.remove(&event).unwrap_or_default();
-    Ok(viewer.sees(&division).then_some(event))
+    let opens = Box::pin(opened(store, viewer, &event)).await?.is_some();
+    Ok(opens.then_some(event))
 }
 
 fn heads(lang: Lang) -> Vec<&'static str> {
@@ -181,6 +184,36 @@ mod tests {
         ] {
             let viewer = Viewer { division: division.to_owned(), ..nobody.clone() };
             assert_eq!(by_id(&store, &viewer, id).await.unwrap().as_deref(), event, "{division} {id}");
+        }
+    }
+
+    /// With the key of a person every viewer of the province read who had opened that file, and why.
+    #[tokio::test]
+    async fn what_else_the_ledger_knows_is_no_record() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
+        let rows = [
+            ("person", Kind::Seen, false),
+            ("alert", Kind::Decided, false),
+            ("request", Kind::Asked, false),
+            ("query", Kind::Replayed, false),
+            ("paper", Kind::Authorised, false),
+            ("record", Kind::Seen, true),
+            ("record", Kind::Received, true),
+            ("row", Kind::Rejected, true),
+            ("told", Kind::Delivered, true),
+        ];
+        let entries = rows.map(|(id, kind, _)| {
+            let [event_id, system, bookdate, dataset] = [id, "funeral", "2017-07-03", "person"].map(str::to_owned);
+            Entry { kind, event_id, system, bookdate, dataset, body: json!({}) }
+        });
+        let mut tx = store.begin().await.unwrap();
+        chain::note(&keys.ledger, &mut tx, "console", &entries).await.unwrap();
+        tx.commit().await.unwrap();
+        let viewer = Viewer { division: String::new(), ..Viewer::nobody(&axum::http::Request::new(()).into_parts().0) };
+        for (id, _, is_record) in rows {
+            assert_eq!(opened(&store, &viewer, id).await.unwrap().is_some(), is_record, "{id}");
+            assert_eq!(by_id(&store, &viewer, id).await.unwrap().is_some(), is_record, "{id}");
         }
     }
 }
