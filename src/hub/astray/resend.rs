@@ -1,6 +1,10 @@
 //! Sends missed deliveries again, and writes down what became of each.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+    sync::Arc,
+};
 
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -10,6 +14,7 @@ use super::{
     way::{Known, Way},
 };
 use crate::{Hub, keyed};
+use adapter::spec::{self, AdapterSpec, SourceKind};
 use affairs::correction::withdraw;
 use base::{
     clock,
@@ -132,8 +137,11 @@ fn readable<T>(made: Result<T, Error>) -> Result<Option<T>, Error> {
 /// Ledger, books and dead letters, in one transaction. What was sent again is owed as before.
 async fn write_down(hub: &Hub, sent: &[Missed], past: &[Missed], lost: &[Missed]) -> Result<(), Error> {
     let mut tx = hub.store.begin().await?;
-    let letters: Vec<Letter> =
-        past.iter().map(|one| letter(one, State::Discarded)).chain(lost.iter().map(|one| letter(one, State::Parked))).collect();
+    let letters: Vec<Letter> = past
+        .iter()
+        .map(|one| letter(hub, one, State::Discarded))
+        .chain(lost.iter().map(|one| letter(hub, one, State::Parked)))
+        .collect();
     let filed = dead::file(&mut tx, &hub.keys, &letters).await?;
     let is_new = |one: &&Missed| filed.ids.contains(&dead::letter_id(&one.stands, "deliver", &one.to));
     let (past, lost): (Vec<&Missed>, Vec<&Missed>) = (past.iter().filter(is_new).collect(), lost.iter().filter(is_new).collect());
@@ -164,25 +172,35 @@ async fn write_down(hub: &Hub, sent: &[Missed], past: &[Missed], lost: &[Missed]
 }
 
 /// Without a body: it cannot go again as it is.
-fn letter(one: &Missed, state: State) -> Letter {
+fn letter(hub: &Hub, one: &Missed, state: State) -> Letter {
+    let system = one.stands.system_name();
     let fault = match state {
         State::Discarded => {
             Fault::new(LOST, "the delivery was lost with its queue; its receiver gets a later version of the record")
         }
         _ => Fault::new(LOST, "the delivery was lost with its queue, and the hub has no copy of the record")
-            .hint(cure(one.stands.system_name(), one.dispute.is_some())),
+            .hint(cure(system, one.dispute.is_none() && has_source(&hub.adapters, &hub.config.paths.adapters, system))),
     };
     Letter::of_event(&one.stands, "deliver", &one.to, state, vec![fault], &[])
 }
 
-fn cure(system: &str, is_of_dispute: bool) -> &'static str {
+/// Whether a system can be read again. What the hub makes and what partners hand in has no adapter; one that this process has not
+/// loaded lies in the `folder`.
+fn has_source(loaded: &[Arc<AdapterSpec>], folder: &Path, system: &str) -> bool {
+    match loaded.iter().find(|one| one.slug.as_str() == system) {
+        Some(one) => one.kind != SourceKind::HttpPush,
+        None => spec::is_adapter(&folder.join(system)),
+    }
+}
+
+fn cure(system: &str, is_in_source: bool) -> &'static str {
     if system == SYSTEM {
         "a merge or split that comes late can do harm: discard the dead letter, have the receiver forget the changes that it keeps, \
          then send it the person keys of today with `civilhub partner backfill <partner>`"
-    } else if is_of_dispute || system == affairs::service::SYSTEM {
-        "the hub itself made it, and no source has it: tell the receiver by other means, then discard the dead letter"
-    } else {
+    } else if is_in_source {
         "read the source again and deliver what it has: `civilhub adapter reread <system> --deliver`"
+    } else {
+        "the hub made it or was sent it, and has no source to read: tell the receiver by other means, then discard the dead letter"
     }
 }
 
@@ -216,12 +234,15 @@ mod tests {
         assert!(readable::<()>(Err(Error::Unreachable("away".to_owned()))).is_err());
     }
 
-    /// The command ended with "there is no adapter `person-index`".
+    /// The command ended with "there is no adapter `person-index`", or `settlement`; of what was pushed it brought nothing.
     #[test]
     fn only_a_source_is_read_again() {
-        let rereads = ["funeral", "person-index", "community-services"].map(|system| cure(system, false).contains("reread"));
-        assert_eq!(rereads, [true, false, false]);
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters");
+        let loaded = ["funeral", "hotline"].map(|name| Arc::new(AdapterSpec::load(&folder.join(name)).unwrap()));
+        let rereads = |system: &str| cure(system, has_source(&loaded, &folder, system)).contains("reread");
+        assert_eq!(["funeral", "tekun"].map(rereads), [true; 2]);
+        assert_eq!(["person-index", "community-services", "settlement", "hotline", "a-partner"].map(rereads), [false; 5]);
         assert!(cure("person-index", false).contains("partner backfill"));
-        assert!(!cure("funeral", true).contains("reread"));
+        assert!(!cure("funeral", false).contains("reread"));
     }
 }
