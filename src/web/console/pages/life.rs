@@ -39,8 +39,8 @@ use store::{
     },
 };
 
-/// Rows that only a record has, and of which each has one, unless it is a dead letter alone.
-const OF_RECORDS: [Kind; 4] = [Kind::Received, Kind::Rejected, Kind::Parked, Kind::Delivered];
+/// Rows that only a record has. One that the broker gave up before a router had it has just its dead letter, or the discard of that.
+const OF_RECORDS: [Kind; 5] = [Kind::Received, Kind::Rejected, Kind::Parked, Kind::Delivered, Kind::Discarded];
 
 /// `GET /console/records/{event}`
 pub(in super::super) async fn one(

@@ -202,6 +202,7 @@ mod tests {
             ("record", Kind::Received, true),
             ("row", Kind::Rejected, true),
             ("told", Kind::Delivered, true),
+            ("given-up", Kind::Discarded, true),
         ];
         let entries = rows.map(|(id, kind, _)| {
             let [event_id, system, bookdate, dataset] = [id, "funeral", "2017-07-03", "person"].map(str::to_owned);
