@@ -104,7 +104,8 @@ fn in_one_place(one: &Address, other: &Address, near: bool) -> Option<Level> {
     }
     // Many a village has a 王家屯. The very room shows that an estate is only spelt otherwise.
     let is_one = if one.also.place == other.also.place {
-        one.also.door == other.also.door
+        // Only an estate has a house of its own: 王家屯3-12 is 王家屯3组12号, though it names no group of the village.
+        !one.has_estate() || one.also.door == other.also.door
     } else {
         agree(one.inside.room, other.inside.room)
     };
@@ -425,6 +426,16 @@ mod tests {
             ("榆树市双井村中心街12号4栋", "榆树市中心街12号阳光小区3栋", "district"),
             ("榆树市中心街12号海棠小区3栋", "榆树市中心街12号阳光小区3栋", "district"),
             ("榆树市双井村东屯12号", "榆树市前进村东屯", "district"),
+        ]);
+    }
+
+    /// With their village before them, two spellings of one house in a hamlet were two homes.
+    #[test]
+    fn a_village_does_not_part_the_spellings_of_a_house() {
+        assert_levels(&[
+            ("榆树市双井村王家屯3-12", "榆树市双井村王家屯3组12号", "door"),
+            ("榆树市双井村王家屯3-12", "榆树市双井村王家屯5组12号", "district"),
+            ("榆树市双井村王家屯3号", "榆树市双井村王家屯3组", "district"),
         ]);
     }
 
