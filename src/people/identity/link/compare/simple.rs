@@ -439,6 +439,27 @@ mod tests {
         ]);
     }
 
+    /// A hamlet behind a number was not read, nor the village of one that does not end in 屯.
+    #[test]
+    fn a_hamlet_that_both_name_tells_homes_apart() {
+        assert_levels(&[
+            ("榆树市双井村3组王家屯", "榆树市双井村3组李家屯", "district"),
+            ("榆树市双井村王家屯3组", "榆树市双井村三社李家窝堡", "district"),
+            ("榆树市双井村3组12号东屯", "榆树市双井村3组12号西屯", "district"),
+            ("榆树市双井村后沟12号", "榆树市前进村后沟12号", "district"),
+            ("榆树市双井村王家屯3组12号", "榆树市前进村王家屯3组12号", "district"),
+            ("榆树市双井村3组王家屯", "榆树市双井村3组", "door"),
+            ("榆树市双井村3组王家屯", "榆树市双井村王家屯3组", "door"),
+            ("榆树市双井村3组后沟屯", "榆树市双井村后沟3组", "door"),
+            ("榆树市双井村3组王家屯", "榆树市双井村3组**屯", "door"),
+            ("榆树市双井村3组王家屯", "榆树市双井村3组(原李家屯)", "door"),
+            ("榆树市双井村3组王家屯", "榆树市双井村3组供销社", "door"),
+            ("榆树市双井村后沟12号", "榆树市后沟12号", "door"),
+            ("榆树市双井村后沟12号", "榆树市**村后沟12号", "door"),
+            ("榆树市大岭双井村后沟12号", "榆树市大岭镇双井村后沟12号", "door"),
+        ]);
+    }
+
     /// Area codes and extensions were dropped, so that strangers had one telephone.
     #[test]
     fn a_part_that_both_say_tells_telephones_apart() {

@@ -73,6 +73,7 @@ impl Address {
         let [city, district] = [city, district].map(|name| name.map_or(0, |name| short(hash(name))));
         let town = site::town(&parts, numbers);
         let inside = Inside::of(parts.last().copied().unwrap_or_default(), numbers, stages).within(&rest);
+        let inside = inside.in_hamlet(site::hamlet(&parts, numbers));
         let (site, also) = (Site::of(&parts, numbers), Site::beside(&parts, numbers));
         // Where a mask hides one name of a home, the other is its only one.
         let is_masked = parts.last().is_some_and(|last| site::is_hidden(last));

@@ -1,4 +1,4 @@
-//! What tells the homes behind one house number apart: stage, building, stairway and room.
+//! What tells the homes behind one house number apart: hamlet, stage, building, stairway and room.
 
 use std::borrow::Cow;
 
@@ -30,6 +30,8 @@ const NAMED: u8 = 1;
 const SHARED: u8 = 2;
 /// One of [`LARGE`], and no house in it.
 const WIDE: u8 = 4;
+/// The other five bits are a hash of the hamlet, so that one pair of hamlets in 31 is not told apart.
+const HAMLET: u8 = 0b1111_1000;
 
 /// Hashes, 0 for what is not said.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -39,7 +41,7 @@ pub struct Inside {
     /// Building and stairway (单元); or the first two numbers, where words do not say which is which. In the house of a group,
     /// stairway and room.
     counts: [u16; 2],
-    /// [`NAMED`], [`SHARED`] and [`WIDE`]. A byte more would make every value of every record eight longer.
+    /// [`NAMED`], [`SHARED`], [`WIDE`] and [`HAMLET`]. A byte more would make every value of every record eight longer.
     marks: u8,
     /// Whether the first number counts groups of houses or houses; nothing, where the words do not say.
     of_group: Option<bool>,
@@ -113,6 +115,12 @@ impl Inside {
         self
     }
 
+    /// The same in a `hamlet`, given by its hash.
+    pub(super) fn in_hamlet(self, hamlet: Option<u64>) -> Self {
+        let mark = hamlet.map_or(0, |hamlet| (hamlet % 31 + 1) as u8) << HAMLET.trailing_zeros();
+        Self { marks: self.marks | mark, ..self }
+    }
+
     /// Whether it is a care home, an office or a collective household as a whole.
     pub fn is_collective(self) -> bool {
         self.marks & SHARED != 0
@@ -140,7 +148,8 @@ impl Inside {
         };
         let by_stages = self.stages.into_iter().zip(other.stages).any(|(left, right)| differ(left.into(), right.into()));
         let by_kind = self.of_group.zip(other.of_group).is_some_and(|(left, right)| left != right);
-        by_counts || by_stages || by_kind || differ(self.room, other.room)
+        let by_hamlet = differ((self.marks & HAMLET).into(), (other.marks & HAMLET).into());
+        by_counts || by_stages || by_kind || by_hamlet || differ(self.room, other.room)
     }
 }
 

@@ -97,6 +97,24 @@ pub(super) fn town(parts: &[&str], numbers: &str) -> u16 {
     town.or_else(subdistrict).map_or(0, |town| short(hash(place::behind_county(town))))
 }
 
+/// A village and its hamlet as one hash, whether the hamlet stands before the numbers or behind one: 双井村王家屯3组, 双井村3组王家屯.
+/// Two characters of each count, since 后沟 is 后沟屯 too, and a town may stand before the village without its 镇.
+pub(super) fn hamlet(parts: &[&str], numbers: &str) -> Option<u64> {
+    let is_hamlet = |name: &&str| {
+        name.ends_with(['屯', '沟', '堡']) && matches!(name.chars().count(), 2..=5) && !name.contains(['某', '原', '村'])
+    };
+    let (village, name) = match *parts {
+        [.., village] if village.ends_with('村') => {
+            let words = numbers.split(|c: char| c.is_ascii_alphanumeric());
+            (village, words.filter_map(|word| word.strip_prefix(['组', '社', '队', '号'])).find(is_hamlet)?)
+        }
+        [.., village, name] if is_hamlet(&name) => (village, name),
+        _ => return None,
+    };
+    let village = village.strip_suffix('村').filter(|village| !village.contains('某'))?;
+    Some(village.chars().rev().take(2).chain(name.chars().take(2)).map(u64::from).fold(0, join))
+}
+
 /// The last named part, since the subdistrict or town around it is left out as often as not; and those before it.
 /// A town with no house in it is no place: tens of thousands live there.
 fn last_named<'a>(parts: &'a [&'a str], numbers: &str) -> Option<(&'a str, &'a [&'a str])> {
