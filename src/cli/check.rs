@@ -95,7 +95,8 @@ fn warnings(plans: &Plans) -> Vec<String> {
     let unmet = partners.iter().flat_map(|partner| doctor::unmet(partner, &plans.registry));
     let of_partners = partners.iter().flat_map(|partner| super::partner::warnings(partner, today));
     let withheld = partners.iter().flat_map(|partner| doctor::withheld(partner, &plans.registry));
-    let of_schemas = plans.registry.warnings().into_iter().chain(withheld).map(|fault| fault.to_string());
+    let unfit = partners.iter().flat_map(|partner| doctor::unfit(partner, &plans.registry));
+    let of_schemas = plans.registry.warnings().into_iter().chain(withheld).chain(unfit).map(|fault| fault.to_string());
     let ties = service::partners::ties(&plans.agreements, today);
     let away = partners.iter().flat_map(|partner| [unasked(partner), unserved(partner)].concat());
     of_partners.chain(away).chain(unmet).chain(ties).chain(keys).chain(of_schemas).collect()

@@ -9,7 +9,7 @@ use base::{
 };
 use lake::{LakeSchema, columns::Columns};
 
-fn of(schema: &DatasetSchema) -> LakeSchema {
+pub(crate) fn of(schema: &DatasetSchema) -> LakeSchema {
     LakeSchema::new(schema.dataset.as_str(), schema.inlined.clone())
 }
 

@@ -162,6 +162,11 @@ impl Columns {
         self.record.iter().filter(|column| !later.record.contains(column)).map(fault).collect()
     }
 
+    /// Whether the column of a field takes dates, times, money, whole numbers or flags only. Inner fields have none.
+    pub fn refuses_text(&self, field: &str) -> bool {
+        self.record.iter().any(|column| column.field == field && !matches!(column.kind, Kind::Text | Kind::Json))
+    }
+
     /// Name and kind of every column but the partition, in the order of the table.
     pub(super) fn all(&self) -> impl Iterator<Item = (&str, Kind)> {
         EVENT_COLUMNS.into_iter().chain(self.record.iter().map(|column| (column.name.as_str(), column.kind)))

@@ -8,6 +8,7 @@ use time::Date;
 use super::{
     Category::{Adapters, Agreements, Configuration, Schemas},
     Finding, Status,
+    forms::unfit,
     moot::moot,
     shared::shared,
     unmet::{NEVER_MET, unmet},
@@ -174,8 +175,8 @@ fn partners(config: &Config, registry: &SchemaRegistry, plans: &mut Plans) {
     let hint = "write the value as the schema has it: a code in quotes";
     let never = plans.partners.iter().flat_map(|partner| unmet(partner, registry));
     plans.findings.extend(never.map(|message| Finding::warn(Agreements, NEVER_MET, message, hint)));
-    let objects = plans.partners.iter().flat_map(|partner| withheld(partner, registry));
-    plans.findings.extend(objects.map(|fault| Finding::doubt(Agreements, &fault)));
+    let in_vain = plans.partners.iter().flat_map(|partner| [withheld(partner, registry), unfit(partner, registry)].concat());
+    plans.findings.extend(in_vain.map(|fault| Finding::doubt(Agreements, &fault)));
 }
 
 /// A hub may be installed before its first partner, so that is only a warning.
