@@ -8,12 +8,7 @@ use time::Date;
 use super::output;
 use base::{
     clock,
-    govern::{
-        agreement::{Agreement, When},
-        form::Form,
-        halves,
-        partner::Partner,
-    },
+    govern::{agreement::Agreement, halves, partner::Partner},
 };
 use hub::Plans;
 
@@ -34,8 +29,8 @@ pub(super) fn run(plans: &Plans, format: output::Format) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// One sentence for each agreement that ran out or runs out within thirty days, for each number that is hidden in vain, for each
-/// field that cannot be opened, and for queries that name nobody.
+/// One sentence for each agreement that ran out or runs out within thirty days, for each number that is hidden in vain, and for
+/// each reason why queries come to nothing.
 pub(in crate::cli) fn warnings(partner: &Partner, today: Date) -> Vec<String> {
     let sentence = |agreement: &Agreement| {
         let (left, last) = (agreement.days_left(today), clock::iso_date(agreement.valid_to));
@@ -55,35 +50,8 @@ pub(in crate::cli) fn warnings(partner: &Partner, today: Date) -> Vec<String> {
         .iter()
         .filter_map(sentence)
         .chain(halves::warnings(partner))
-        .chain(shut(partner))
-        .chain(nameless(partner))
+        .chain(hub::doctor::unanswerable(partner).iter().map(ToString::to_string))
         .collect()
-}
-
-/// A line in a file of queries has no delivery id, and an answer must repeat name and number.
-fn shut(partner: &Partner) -> Vec<String> {
-    let by_files = partner.answers.as_ref().is_some_and(|answers| matches!(answers.format.as_str(), "csv" | "fixed"));
-    let mut found = Vec::new();
-    for agreement in partner.agreements.iter().filter(|agreement| by_files && agreement.dataset == "asset-query") {
-        let name = format!("{}: agreement `{}`", partner.slug, agreement.id);
-        for (field, _) in agreement.fields.iter().filter(|(_, form)| **form == Form::Encrypted) {
-            found.push(format!("{name} has `{field}` encrypted, which cannot be opened in files of queries: make it `plain`"));
-        }
-    }
-    found
-}
-
-/// A provider finds a person by the number, and its answer must repeat it.
-fn nameless(partner: &Partner) -> Vec<String> {
-    let is_nameless = |agreement: &&Agreement| {
-        let is_shown = matches!(agreement.fields.get("subject.id_number"), Some(Form::Plain | Form::Encrypted));
-        partner.answers.is_some() && agreement.dataset == "asset-query" && agreement.when == When::Requested && !is_shown
-    };
-    let sentence = |agreement: &Agreement| {
-        let name = format!("{}: agreement `{}`", partner.slug, agreement.id);
-        format!("{name} does not show `subject.id_number`, without which no query can be answered: make it `plain`")
-    };
-    partner.agreements.iter().filter(is_nameless).map(sentence).collect()
 }
 
 /// The next end of an agreement that is in force or yet to come.

@@ -10,6 +10,7 @@ use super::{
     Finding, Status,
     forms::unfit,
     moot::moot,
+    queries::unanswerable,
     shared::shared,
     unmet::{NEVER_MET, unmet},
     withheld::withheld,
@@ -177,6 +178,7 @@ fn partners(config: &Config, registry: &SchemaRegistry, plans: &mut Plans) {
     plans.findings.extend(never.map(|message| Finding::warn(Agreements, NEVER_MET, message, hint)));
     let in_vain = plans.partners.iter().flat_map(|partner| [withheld(partner, registry), unfit(partner, registry)].concat());
     plans.findings.extend(in_vain.map(|fault| Finding::doubt(Agreements, &fault)));
+    plans.findings.extend(plans.partners.iter().flat_map(unanswerable).map(|fault| Finding::doubt(Agreements, &fault)));
 }
 
 /// A hub may be installed before its first partner, so that is only a warning.

@@ -1,0 +1,111 @@
+//! Agreements of providers under which no query leaves, or none can be answered. No faults: hubs run with such files.
+
+use base::{
+    error::{Code, Fault},
+    govern::{
+        agreement::{Agreement, When},
+        form::Form,
+        partner::Partner,
+    },
+};
+
+/// The agreement of a provider keeps every query back, or hides what an answer must repeat.
+pub const UNANSWERABLE: Code = Code::new(5117);
+
+/// All that a query has when it is held against an agreement. The dataset has more, which is known only afterwards.
+const FIELDS: [&str; 6] = ["query_no", "provider", "subject.name", "subject.id_type", "subject.id_number", "as_of"];
+
+/// A warning for each field and condition of a provider's agreements for which its queries come to nothing.
+pub fn unanswerable(partner: &Partner) -> Vec<Fault> {
+    let Some(answers) = &partner.answers else { return Vec::new() };
+    // A call and a line of a file have the record alone; a delivery has the attributes of its event too.
+    let is_bare =
+        matches!(answers.format.as_str(), "csv" | "fixed") || partner.query.as_ref().is_some_and(|query| !query.url.is_empty());
+    let mut found = Vec::new();
+    for agreement in partner.agreements.iter().filter(|one| one.dataset == "asset-query" && one.when == When::Requested) {
+        for (field, wrong) in hidden(agreement, is_bare).into_iter().chain(unmet(agreement, &answers.code, &partner.codes)) {
+            let fault = Fault::new(UNANSWERABLE, format!("agreement `{}` {wrong}", agreement.id));
+            found.push(fault.in_file(format!("{}.toml", partner.slug)).at_column(field));
+        }
+    }
+    found
+}
+
+/// The fields that the provider cannot read, each with what is wrong. Its answer must repeat name and number.
+fn hidden(agreement: &Agreement, is_bare: bool) -> Vec<(&str, String)> {
+    let mut found = Vec::new();
+    for field in FIELDS {
+        let form = agreement.fields.get(field);
+        let is_needed = match field {
+            "subject.name" | "subject.id_number" => true,
+            // An answer without it speaks of an identity card.
+            "subject.id_type" => form.is_some(),
+            // An event has it as its `subject` too.
+            "query_no" => is_bare,
+            _ => false,
+        };
+        if is_bare && form == Some(&Form::Encrypted) {
+            found.push((
+                field,
+                format!("has `{field}` encrypted, which cannot be opened in calls or files of queries: make it `plain`"),
+            ));
+        } else if is_needed && !matches!(form, Some(Form::Plain | Form::Encrypted)) {
+            found.push((field, format!("does not show `{field}`, without which no query can be answered: make it `plain`")));
+        }
+    }
+    found
+}
+
+/// The conditions that no query to the provider of this `code` meets, each with what is wrong.
+fn unmet<'a>(agreement: &'a Agreement, code: &str, own_codes: &[String]) -> Vec<(&'a str, String)> {
+    let filter = agreement.filter.iter().map(|(field, wanted)| ("where", field.as_str(), wanted.as_str() == Some(code)));
+    let own = agreement.own.iter().map(|field| ("own", field.as_str(), own_codes.iter().any(|own| own == code)));
+    let mut found = Vec::new();
+    for (key, field, has_code) in filter.chain(own) {
+        if !FIELDS.contains(&field) {
+            found.push((field, format!("has `{field}` in `{key}`, which a query lacks, so that none leaves: take it out")));
+        } else if field == "provider" && !has_code {
+            found.push((field, format!("has another provider in `{key}`, so that no query leaves: name `{code}`")));
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, path::Path};
+
+    use super::*;
+    use base::govern::{Agreements, keys::GovernKeys};
+
+    /// Each of these passed every check, and the bank was silent in every report.
+    #[test]
+    fn an_agreement_under_which_no_query_is_answered_is_warned_of() {
+        let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners/bank-icbc.toml");
+        let shipped = fs::read_to_string(shipped).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        for (is_called, old, new, expected) in [
+            (true, "", "", None),
+            (true, "name\" = \"plain", "name\" = \"masked", Some("subject.name")),
+            (true, "id_type\" = \"plain", "id_type\" = \"hashed", Some("subject.id_type")),
+            (true, "\"subject.id_type\" = \"plain\"", "", None),
+            (true, "query_no = \"plain\"", "", Some("query_no")),
+            (false, "query_no = \"plain\"", "", None),
+            (true, "id_number\" = \"plain", "id_number\" = \"encrypted", Some("subject.id_number")),
+            (false, "id_number\" = \"plain", "id_number\" = \"encrypted", None),
+            (false, "provider = \"ICBC\"", "provider = \"ABC\"", Some("provider")),
+            (false, "provider = \"ICBC\"", "kinds = \"DEPOSIT\"", Some("kinds")),
+            (false, "where = { provider = \"ICBC\" }", "own = \"provider\"", Some("provider")),
+        ] {
+            let mut text = shipped.replace(old, new);
+            if is_called {
+                text = text.replace("${BANK_ICBC_QUERY_URL}", "https://bank.example/queries");
+            }
+            fs::write(dir.path().join("bank-icbc.toml"), text).unwrap();
+            let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32]).with_lookup(|_| None)).unwrap();
+            let found: Vec<_> =
+                unanswerable(&agreements.partners()[0]).into_iter().filter_map(|fault| fault.place.column).collect();
+            assert_eq!(found, Vec::from_iter(expected), "{is_called} {old} {new}");
+        }
+    }
+}
