@@ -37,7 +37,7 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
         match AdapterSpec::load(folder) {
             Ok(spec) => {
                 found.extend(lint::lint(&spec, &registry, &store));
-                warnings.extend(lint::personal_keys(&spec, &registry));
+                warnings.extend(lint::doubtful_keys(&spec, &registry));
             }
             Err(faults) => found.extend(lint::unloaded(folder, faults)),
         }

@@ -91,7 +91,7 @@ fn about(fault: Fault, slug: &str) -> Fault {
 /// What is no fault yet: agreements that run out, partners that nothing reaches, keys that give away a person.
 fn warnings(plans: &Plans) -> Vec<String> {
     let (today, partners) = (clock::today(), plans.agreements.partners());
-    let keys = plans.adapters.iter().flat_map(|spec| lint::personal_keys(spec, &plans.registry)).map(|fault| fault.to_string());
+    let keys = plans.adapters.iter().flat_map(|spec| lint::doubtful_keys(spec, &plans.registry)).map(|fault| fault.to_string());
     let unmet = partners.iter().flat_map(|partner| doctor::unmet(partner, &plans.registry));
     let of_partners = partners.iter().flat_map(|partner| super::partner::warnings(partner, today));
     let withheld = partners.iter().flat_map(|partner| doctor::withheld(partner, &plans.registry));

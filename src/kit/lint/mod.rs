@@ -27,7 +27,7 @@ pub const UNKNOWN_DATASET: Code = Code::new(3551);
 pub const UNUSED_CODES: Code = Code::new(3552);
 /// `[ignore]` has a field that the program reads, an unknown field, or no reason.
 pub const IGNORE: Code = Code::new(3553);
-/// A program reads a field that neither `adapter.toml` nor a sample has.
+/// A program reads, or `key` names, a field that neither `adapter.toml` nor a sample has.
 pub const UNKNOWN_SOURCE: Code = Code::new(3554);
 /// A field that the dataset demands is never written.
 pub const NEVER_WRITTEN: Code = Code::new(3555);
@@ -87,12 +87,20 @@ pub fn unopened(adapter: &AdapterSpec, store: &Store) -> Vec<Fault> {
     found.into_iter().map(|finding| finding.fault).filter(|fault| !spec::is_of_secret(adapter, fault)).collect()
 }
 
-/// Keys that give away a person, as far as the samples show. They are no findings: an adapter that has delivered cannot simply
-/// change its keys.
-pub fn personal_keys(adapter: &AdapterSpec, registry: &SchemaRegistry) -> Vec<Fault> {
-    let studied = study(adapter);
-    let found = studied.iter().flat_map(|one| key::personal(one, &fields::samples(adapter, one.object), registry));
-    found.map(|finding| finding.fault).collect()
+/// Keys that give away a person or name no column, as far as the samples show. They are no findings: an adapter that has
+/// delivered cannot simply change its keys.
+pub fn doubtful_keys(adapter: &AdapterSpec, registry: &SchemaRegistry) -> Vec<Fault> {
+    let file = File::read(&adapter.dir.join("adapter.toml"));
+    let mut found = Vec::new();
+    for (place, one) in study(adapter).iter().enumerate() {
+        let samples = fields::samples(adapter, one.object);
+        found.extend(key::personal(one, &samples, registry));
+        // A list of columns need not have the key: only rows show that it is missing.
+        if samples.iter().any(|sample| !sample.rows.is_empty()) {
+            found.extend(spec::key(&one.object.key, place, &file, &fields::of_object(one, &samples)));
+        }
+    }
+    found.into_iter().map(|finding| finding.fault).collect()
 }
 
 /// The findings of a folder that cannot be loaded for these faults: beside them only the folder can be judged.

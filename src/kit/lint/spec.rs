@@ -9,7 +9,7 @@ use std::{
 use toml::Value as Toml;
 
 use super::{
-    File, Finding, IGNORE, UNKNOWN_DATASET, UNUSED_CODES,
+    File, Finding, IGNORE, UNKNOWN_DATASET, UNKNOWN_SOURCE, UNUSED_CODES,
     document::{Step, key_span},
 };
 use crate::{Studied, coverage::ignore_key, fields::Origin, flow::Path};
@@ -129,6 +129,26 @@ pub(super) fn datasets(spec: &AdapterSpec, file: &File, registry: &SchemaRegistr
     found
 }
 
+/// Columns of `key` that the object at `place` does not have. A full load could not tell whose row it has refused.
+pub(super) fn key(columns: &[String], place: usize, file: &File, fields: &BTreeMap<Path, Origin>) -> Vec<Finding> {
+    let known = fields.iter().filter(|(_, origin)| **origin != Origin::Program);
+    // A key names a field of the header by its name alone.
+    let names: Vec<String> = known.map(|(path, _)| if path.meta { path.last().to_owned() } else { path.to_string() }).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let mut found = Vec::new();
+    for (item, column) in columns.iter().enumerate() {
+        // An element of XML with attributes is known by its parts.
+        let mut rests = names.iter().filter_map(|name| name.strip_prefix(column.as_str()));
+        if !rests.any(|rest| rest.is_empty() || rest.starts_with(['.', '['])) {
+            let steps = [Step::Key("object"), Step::Item(place), Step::Key("key"), Step::Item(item)];
+            let fault = Fault::new(UNKNOWN_SOURCE, format!("`key` names `{column}`, which no sample and no list of columns has"));
+            let hint = meant(column, &names, "add a sample that shows the field");
+            found.push(Finding::at(file, key_span(&file.text, &steps).unwrap_or(0..0), fault.hint(hint)));
+        }
+    }
+    found
+}
+
 /// `did you mean`, or something else to do.
 pub(super) fn meant(name: &str, known: &[&str], otherwise: &str) -> String {
     nearest(name, known).map_or_else(|| otherwise.to_owned(), |near| format!("did you mean `{near}`?"))
@@ -235,6 +255,18 @@ mod tests {
         assert!(found.is_empty(), "{found:?}");
         let (_, warned) = said(SourceKind::File, &format!("{source}\nsftp_pasword = '${{PASSWORD}}'")).await;
         assert!(warned.iter().any(|fault| fault.contains("unknown option `sftp_pasword`")), "{warned:?}");
+    }
+
+    /// It passed `adapter lint` and `adapter test`.
+    #[test]
+    fn a_misspelt_column_of_the_key_is_named() {
+        let root = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
+        let registry = SchemaRegistry::load(&root.join("schemas"), std::sync::Arc::new(|_: &str, _: &str| Some(true))).unwrap();
+        let mut spec = AdapterSpec::load(&root.join("adapters/fund-payment")).unwrap();
+        // The first stands in the header.
+        spec.objects[0].key = vec!["PCH".to_owned(), "XHH".to_owned()];
+        let found = crate::lint::doubtful_keys(&spec, &registry);
+        assert!(found.len() == 1 && found[0].message.starts_with("`key` names `XHH`"), "{found:?}");
     }
 
     /// The hub took it, and `adapter lint` did not.

@@ -44,7 +44,7 @@ fn uncovered(spec: &AdapterSpec) -> Option<String> {
 /// Findings and warnings.
 fn unclean(spec: &AdapterSpec, registry: &SchemaRegistry, store: &Store) -> Vec<String> {
     let found = lint::lint(spec, registry, store).into_iter().map(|finding| finding.fault);
-    found.chain(lint::personal_keys(spec, registry)).map(|fault| format!("{}: {fault}", spec.slug)).collect()
+    found.chain(lint::doubtful_keys(spec, registry)).map(|fault| format!("{}: {fault}", spec.slug)).collect()
 }
 
 /// Golden samples and checks that fail; `civilhub adapter test` shows how.
