@@ -937,19 +937,19 @@ class Suite:
         millions = int(os.environ.get("CIVILHUB_MILLION", "1"))
         self.hub.grow(millions * 1_000_000)
         page, told, slow = self.login("ops"), [f"{millions} million events"], []
-        for path in ["/", "/metrics", "/console", "/console/books"]:
+        for path in ["/", "/metrics", "/console", "/console/books", "civilhub books"]:
             times = []
             for _ in range(20):
                 began = time.perf_counter()
-                assert page.request.get(self.hub.address + path).status == 200, path
+                if path.startswith("/"):
+                    assert page.request.get(self.hub.address + path).status == 200, path
+                else:
+                    self.hub.run("books")
                 times.append((time.perf_counter() - began) * 1000)
                 time.sleep(0.3)
             times.sort()
             told.append(f"{path} {times[10]:.0f}/{times[-1]:.0f} ms")
             slow += [path] if times[18] > 200 else []  # the 95th percentile
-        began = time.perf_counter()
-        self.hub.run("books")
-        told.append(f"civilhub books {time.perf_counter() - began:.2f} s, the start of the program in it")
         assert not slow, (slow, told)
         return "median/worst: " + ", ".join(told)
 

@@ -14,7 +14,7 @@ use super::{
 use affairs::supervise::list::{Choice, Sum};
 use base::clock;
 use hub::flow::{self, Look, QueueLine, Screen};
-use store::{Store, facts::alert};
+use store::{Store, dead, facts::alert};
 
 /// Time between two looks while somebody watches, and while nobody does.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -73,6 +73,8 @@ pub(super) struct Open {
     pub disputes: BTreeMap<String, i64>,
     /// Alerts that were handed on: their own division, the township, and how many.
     handed: Vec<(String, String, i64)>,
+    /// What is set aside in the province, by kind.
+    failures: Vec<dead::Group>,
 }
 
 impl Open {
@@ -92,6 +94,13 @@ impl Open {
         let is_township = digits.len() > "220101".len();
         let handed = self.handed.iter().filter(|(own, to, _)| is_township && to.starts_with(digits) && !own.starts_with(digits));
         within(&self.alerts, digits) + handed.map(|(.., count)| count).sum::<i64>()
+    }
+
+    async fn failures(&self, store: &Store, division: &str) -> Result<Vec<dead::Group>, store::Error> {
+        if division.is_empty() && self.failures.iter().map(|group| group.letters).sum::<i64>() >= MANY {
+            return Ok(self.failures.clone());
+        }
+        dead::groups(store, division, KINDS).await
     }
 }
 
@@ -141,8 +150,10 @@ impl Console {
     }
 }
 
-/// Of so many alerts no page waits for their number: what was counted behind it is near enough.
+/// Of so many alerts or dead letters no page waits for their number: what was counted behind it is near enough.
 const MANY: i64 = 10_000;
+/// Kinds of failures that a desk looks at.
+const KINDS: i64 = 500;
 
 impl Console {
     /// How many alerts a list has, by rule and severity.
@@ -164,6 +175,11 @@ impl Console {
         let many = fits && known.values().sum::<i64>() >= MANY;
         Ok(many.then(|| known.iter().map(|(place, count)| (place.clone(), *count)).collect()))
     }
+
+    /// What is set aside in a division, by kind, for its desk.
+    pub(super) async fn failures(&self, division: &str) -> Result<Vec<dead::Group>, store::Error> {
+        self.glance().await?.open.failures(&self.hub.store, division).await
+    }
 }
 
 async fn waiting(store: &Store) -> Result<Open, store::Error> {
@@ -175,7 +191,8 @@ async fn waiting(store: &Store) -> Result<Open, store::Error> {
     let checks = by_name(store, "SELECT division, COUNT(*) FROM verification WHERE state = 'OPEN' GROUP BY division").await?;
     let sql = "SELECT division, handed, COUNT(*) FROM alert WHERE state = 'open' AND handed <> '' GROUP BY division, handed";
     let handed = store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.text(1), row.int(2))).collect();
-    Ok(Open { at, took: clock::millis() - at, sums, alerts, reviews, checks, disputes, handed })
+    let failures = dead::groups(store, "", KINDS).await?;
+    Ok(Open { at, took: clock::millis() - at, sums, alerts, reviews, checks, disputes, handed, failures })
 }
 
 async fn turns(store: &Store, named: &[String]) -> Result<BTreeMap<String, Turn>, store::Error> {
@@ -230,5 +247,28 @@ mod tests {
             let listed: i64 = Choice::open(digits).sums(&store).await.unwrap().iter().map(|sum| sum.alerts).sum();
             assert_eq!((open.alerts_of(digits), listed), (count, count), "{digits}");
         }
+    }
+
+    /// The desk counted them anew for each visit, and a mapping that is wrong for a whole load sets millions aside.
+    #[tokio::test]
+    async fn many_failures_are_counted_behind_the_desk_and_few_in_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "WITH RECURSIVE n(i) AS (SELECT $1 UNION ALL SELECT i + 1 FROM n WHERE i < $2) \
+                   INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
+                   code, faults, body, at, note, place, division) \
+                   SELECT i, 'rejected', 'route', '', i, i, i, 's', '', 'd', 'CH-4103', '[]', '', i, '', i, '220104' FROM n";
+        let letters = async |open: &Open, division: &str| open.failures(&store, division).await.unwrap().first().map(|one| one.letters);
+        let set_aside = async |from: i64, to: i64| store.write(sql, &[from.into(), to.into()]).await.unwrap();
+
+        set_aside(1, 5).await;
+        let few = waiting(&store).await.unwrap();
+        set_aside(6, MANY).await;
+        assert_eq!(letters(&few, "").await, Some(MANY));
+
+        let many = waiting(&store).await.unwrap();
+        set_aside(MANY + 1, MANY + 1).await;
+        assert_eq!(letters(&many, "").await, Some(MANY));
+        assert_eq!((letters(&many, "220104").await, letters(&many, "220105").await), (Some(MANY + 1), None));
     }
 }

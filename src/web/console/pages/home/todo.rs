@@ -147,7 +147,7 @@ pub(super) async fn disasters(store: &Store, viewer: &Viewer, today: &str) -> Re
 /// What failed, by its kind; it should be gone in a day.
 pub(super) async fn failures(console: &Console, viewer: &Viewer) -> Result<Vec<ToDo>, Error> {
     let lang = viewer.lang;
-    let groups = store::dead::groups(&console.hub.store, &viewer.division, MOST).await?;
+    let groups = console.failures(&viewer.division).await?;
     let waits = groups.into_iter().filter(|group| matches!(group.state.as_str(), "parked" | "rejected"));
     Ok(waits
         .map(|group| ToDo {
