@@ -38,9 +38,13 @@ pub fn fill_in(config: &mut Config) -> Result<(), Fault> {
         (&mut paths.schemas, "schemas", "schemas"),
         (&mut paths.partners, "config/partners", NOBODY),
     ];
-    for (path, default, own) in folders {
-        if path.as_path() == Path::new(default) && base::written::is_missing(path) {
-            *path = written_out()?.join(own);
+    let is_lacking = |path: &Path, default: &str| path == Path::new(default) && base::written::is_missing(path);
+    let lacking: Vec<_> = folders.into_iter().filter(|(path, default, _)| is_lacking(path, default)).collect();
+    if !lacking.is_empty() {
+        // Once for all: every file of the set is looked at.
+        let root = written_out()?;
+        for (path, _, own) in lacking {
+            *path = root.join(own);
         }
     }
     Ok(())
