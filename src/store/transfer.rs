@@ -12,6 +12,7 @@ use base::{
 
 use crate::{
     Backend, Error, Store, Tx, health,
+    ledger::books::TALLIES,
     process::{self, Process},
 };
 
@@ -26,8 +27,6 @@ const ROWS: i64 = 256;
 const BYTES: i64 = 16 << 20;
 /// What a new store has of itself.
 const OF_ITSELF: &[&str] = &["backfill", "identity_turn", "person_find_mark"];
-/// The new database counts it from the records that come in.
-const COUNTED: &str = "tally";
 const TABLES: &str =
     "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '_sqlx_*' ORDER BY name";
 const COLUMNS: &str = "SELECT CAST(column_name AS TEXT), CAST(data_type AS TEXT) FROM information_schema.columns \
@@ -99,7 +98,8 @@ pub async fn to_postgres(from: &Store, to: &Store) -> Result<u64, Error> {
     let mut moved = 0;
     for row in old.read(TABLES, &[]).await? {
         let table = row.text(0);
-        if table != COUNTED {
+        // The new database counts for itself, from the rows that come in.
+        if TALLIES.iter().all(|(name, _)| *name != table) {
             moved += copy(&mut old, &mut new, &table).await?;
         }
     }

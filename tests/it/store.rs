@@ -10,6 +10,7 @@ use tempfile::TempDir;
 use crate::support::{eventually, order::waiting, postgres::Postgres, script, tables};
 
 mod abandoned;
+mod dead_tally;
 mod due;
 mod expiry;
 mod packs;

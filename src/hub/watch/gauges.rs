@@ -67,7 +67,8 @@ pub(super) async fn count_alerts(hub: &Hub) {
 }
 
 pub(super) async fn count_dead_letters(hub: &Hub) {
-    let sql = "SELECT stage, state, COUNT(*) FROM dead WHERE state IN ('parked', 'rejected') GROUP BY stage, state";
+    let sql = "SELECT stage, state, CAST(SUM(records) AS BIGINT) FROM dead_tally WHERE state IN ('parked', 'rejected') \
+               GROUP BY stage, state HAVING SUM(records) <> 0";
     let Ok(rows) = hub.store.read(sql, &[]).await else { return };
     let mut counts = BTreeMap::new();
     for row in &rows {

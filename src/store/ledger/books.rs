@@ -83,13 +83,20 @@ type Lines = BTreeMap<(String, String), Line>;
 const COUNT: &str = "SELECT bookdate, system, CASE WHEN state NOT IN ('dispatched', 'early') THEN state WHEN parked > 0 THEN 'parked' \
                      WHEN state = 'early' OR open > 0 THEN 'open' ELSE 'delivered' END AS what, COUNT(*) FROM arrival GROUP BY bookdate, system, what";
 
-/// Sums up what PostgreSQL has noted of the records, statement by statement; SQLite does so itself.
+/// The tables in which the database counts, each with the columns by which it does.
+pub(crate) const TALLIES: [(&str, &str); 3] =
+    [("tally", "bookdate, system, what"), ("dead_tally", "code, stage, state"), ("refused_tally", "bookdate, system")];
+
+/// Sums up what PostgreSQL has noted of records and dead letters, statement by statement; SQLite does so itself.
 pub async fn sum_up(store: &Store) -> Result<(), Error> {
     if store.backend() == Backend::Postgres {
-        let sql = "WITH noted AS (DELETE FROM tally RETURNING bookdate, system, what, records) \
-                   INSERT INTO tally (bookdate, system, what, records) SELECT bookdate, system, what, CAST(SUM(records) AS BIGINT) \
-                   FROM noted GROUP BY bookdate, system, what HAVING SUM(records) <> 0";
-        store.write(sql, &[]).await?;
+        for (table, key) in TALLIES {
+            let sql = format!(
+                "WITH noted AS (DELETE FROM {table} RETURNING {key}, records) INSERT INTO {table} ({key}, records) \
+                 SELECT {key}, CAST(SUM(records) AS BIGINT) FROM noted GROUP BY {key} HAVING SUM(records) <> 0"
+            );
+            store.write(&sql, &[]).await?;
+        }
     }
     Ok(())
 }
@@ -106,9 +113,7 @@ pub async fn books(store: &Store, date: Option<&str>, waiting: u64) -> Result<Ve
         let line = line(&mut lines, &row);
         (line.lost, line.written_off) = (row.int(2), row.int(2));
     }
-    // A row that was good when it was read again is counted as its record.
-    let refused = "SELECT bookdate, system, COUNT(*) FROM dead WHERE stage IN ('decode', 'map') AND state <> 'replayed' GROUP BY bookdate, system";
-    for row in store.read(refused, &[]).await? {
+    for row in refused(store).await? {
         line(&mut lines, &row).rejected += row.int(2);
     }
     let mut waiting = i64::try_from(waiting).unwrap_or(i64::MAX);
@@ -168,6 +173,17 @@ pub async fn waiting(store: &Store) -> Result<u64, Error> {
 fn line<'a>(lines: &'a mut Lines, row: &Row) -> &'a mut Line {
     let (date, system) = (row.text(0), row.text(1));
     lines.entry((date.clone(), system.clone())).or_insert_with(|| Line { date, system, ..Line::default() })
+}
+
+/// Rows that could not be read, by day and system. One that was good when it was read again is counted as its record.
+async fn refused(store: &Store) -> Result<Vec<Row>, Error> {
+    let tally = "SELECT bookdate, system, CAST(SUM(records) AS BIGINT) FROM refused_tally GROUP BY bookdate, system HAVING SUM(records) <> 0";
+    let count = "SELECT bookdate, system, COUNT(*) FROM dead WHERE stage IN ('decode', 'map') AND state <> 'replayed' GROUP BY bookdate, system";
+    match store.read(tally, &[]).await {
+        // A store that no newer program has opened yet has no such table.
+        Err(Error::Failed(_)) => store.read(count, &[]).await,
+        rows => rows,
+    }
 }
 
 async fn arrivals(store: &Store, lines: &mut Lines) -> Result<(), Error> {

@@ -7,6 +7,7 @@ use crate::{Backend, Error, Store};
 /// Tables of ids and counts alone, the largest of all. A test looks into them, too.
 const PLAIN: &[&str] = &[
     "arrival",
+    "dead_tally",
     "fence",
     "lake_delivery",
     "ledger",
@@ -15,6 +16,7 @@ const PLAIN: &[&str] = &[
     "person_event",
     "push_counted",
     "receipt",
+    "refused_tally",
     "tally",
 ];
 /// Tables into which the hub copies sealed texts of others as they are. They come last: a copy that is made before its origin is

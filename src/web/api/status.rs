@@ -57,7 +57,8 @@ pub fn routes(hub: Arc<Hub>) -> Router {
 
 async fn look(hub: &Hub) -> Result<Status, Error> {
     let waiting = books::waiting(&hub.store).await?;
-    let sql = "SELECT code, stage, state, COUNT(*) FROM dead GROUP BY code, stage, state ORDER BY 4 DESC, code, stage, state";
+    let sql = "SELECT code, stage, state, CAST(SUM(records) AS BIGINT) FROM dead_tally GROUP BY code, stage, state \
+               HAVING SUM(records) <> 0 ORDER BY 4 DESC, code, stage, state";
     let dead = hub.store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.text(1), row.text(2), row.int(3))).collect();
     Ok(Status { books: books::books(&hub.store, None, waiting).await?, queues: depths(hub).await, dead })
 }

@@ -10,9 +10,9 @@ use crate::tidy::{code, files, is_test};
 mod postgres;
 
 /// Tables that grow with days, systems, partners or what people do by hand.
-const SMALL: &str = "_sqlx_migrations aid_site astray attempt audit backfill cannot_link console_session console_user control disaster_merge \
+const SMALL: &str = "_sqlx_migrations aid_site astray attempt audit backfill cannot_link console_session console_user control dead_tally disaster_merge \
      full_load handed_over held hourly identity_key_check identity_late identity_turn latest_past ledger_head ledger_part ledger_root \
-     login_refused mailbox_head owed partner_endpoint partner_file partner_key position process queue_depth reread restored source_columns source_turn \
+     login_refused mailbox_head owed partner_endpoint partner_file partner_key position process queue_depth refused_tally reread restored source_columns source_turn \
      tally tally_past unit_population unrouted verification_appeal written_off";
 
 /// Files below `src` with the tables that they read whole.
@@ -24,7 +24,6 @@ const WHOLE: &[(&str, &str)] = &[
     ("cli/bundle.rs", "dead"),
     ("lake/missing.rs", "lake_batch"),
     ("store/facts/alert.rs", "alert"),
-    ("web/api/status.rs", "dead"),
     // In a verification.
     ("store/ledger/verify.rs", "ledger_checkpoint receipt"),
     // In a store that has no tally yet.
