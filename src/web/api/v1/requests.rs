@@ -24,7 +24,7 @@ use affairs::exchange::{
     report,
     request::{self, Begun, Request},
 };
-use base::error::Fault;
+use base::{clock, error::Fault};
 
 /// Only a partner whose file says so asks for verifications.
 pub(super) fn may_verify(api: &Api, caller: &Caller) -> Result<(), Problem> {
@@ -61,6 +61,27 @@ fn told(fault: Fault) -> Problem {
     }
 }
 
+/// So far back there are fewer reports than requests that are not closed.
+const LATELY_MS: i64 = 14 * clock::DAY_MS;
+
+/// The statement for the requests that have got a report since a moment. Both give the same rows, and neither reads the closed
+/// requests of all years: one begins with the reports since then, the other with the requests that are not closed.
+fn reported(since: i64, now: i64) -> &'static str {
+    if since >= now - LATELY_MS {
+        // Behind one bound alone PostgreSQL expects a third of all reports.
+        "SELECT v.request_no, v.state, v.version, v.at FROM verification_report r CROSS JOIN verification v \
+         WHERE r.at BETWEEN $6 AND 9223372036854775807 AND v.request_no = r.request_no AND v.version = r.version \
+         AND (v.state || '') IN ('OPEN', 'REPORTED') \
+         AND (v.asked_by || '') = $1 AND v.at <= $2 AND (v.at < $2 OR v.request_no > $3) AND v.at >= $4 \
+         ORDER BY v.at DESC, v.request_no LIMIT $5"
+    } else {
+        "SELECT v.request_no, v.state, v.version, v.at FROM verification v WHERE v.state IN ('OPEN', 'REPORTED') \
+         AND (v.asked_by || '') = $1 AND v.at <= $2 AND (v.at < $2 OR v.request_no > $3) AND v.at >= $4 \
+         AND (SELECT r.at FROM verification_report r WHERE r.request_no = v.request_no AND r.version = v.version) >= $6 \
+         ORDER BY v.at DESC, v.request_no LIMIT $5"
+    }
+}
+
 /// `GET /v1/requests`. No report is sent to whoever asked: by `reported_from` it learns which are new, however old their requests.
 pub async fn list(
     State(api): State<Api>,
@@ -70,12 +91,9 @@ pub async fn list(
     let (page, reported_from) = page::page_and(query.as_deref(), "reported_from")?;
     let mut args = page.newest_first(caller.partner.as_str()).to_vec();
     let sql = if let Some(text) = reported_from {
-        args.push(page::moment_in_query(&text).ok_or_else(|| page::wrong("reported_from"))?.into());
-        // By the state, not by who asked: the closed requests of all years get no report any more, and are not read.
-        "SELECT v.request_no, v.state, v.version, v.at FROM verification v WHERE v.state IN ('OPEN', 'REPORTED') \
-         AND (v.asked_by || '') = $1 AND v.at <= $2 AND (v.at < $2 OR v.request_no > $3) AND v.at >= $4 \
-         AND (SELECT r.at FROM verification_report r WHERE r.request_no = v.request_no AND r.version = v.version) >= $6 \
-         ORDER BY v.at DESC, v.request_no LIMIT $5"
+        let since = page::moment_in_query(&text).ok_or_else(|| page::wrong("reported_from"))?;
+        args.push(since.into());
+        reported(since, clock::millis())
     } else {
         "SELECT request_no, state, version, at FROM verification WHERE asked_by = $1 \
          AND at <= $2 AND (at < $2 OR request_no > $3) AND at >= $4 ORDER BY at DESC, request_no LIMIT $5"
@@ -160,4 +178,36 @@ pub async fn answer(State(api): State<Api>, Extension(caller): Extension<Caller>
         }
     };
     Ok(Json(json!({ "query_no": value["query_no"], "state": state })).into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use store::{Arg, Store};
+
+    use super::*;
+
+    /// Each call for what is new read the requests of ninety days, and the report of each.
+    #[tokio::test]
+    async fn new_reports_are_found_by_their_time() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let requests = "INSERT INTO verification (request_no, asked_by, state, version, at, authorisation, purpose, division, operator, \
+             as_of, kinds, members, declared) SELECT *, '', '', '', '', '', '', '', '' FROM (VALUES ('again', 'p', 'REPORTED', 2, 1), \
+             ('appealed', 'p', 'OPEN', 1, 2), ('early', 'p', 'REPORTED', 1, 3), ('closed', 'p', 'CLOSED', 1, 4), \
+             ('other', 'q', 'REPORTED', 1, 5), ('waits', 'p', 'OPEN', 0, 6))";
+        let reports = "INSERT INTO verification_report (request_no, version, at, report_no, result, answered, body) \
+             SELECT *, '', '', 0, '' FROM (VALUES ('again', 1, 10), ('again', 2, 11), ('appealed', 1, 10), ('early', 1, 9), \
+             ('closed', 1, 10), ('other', 1, 10))";
+        for sql in [requests, reports] {
+            store.write(sql, &[]).await.unwrap();
+        }
+        let args: [Arg; 6] = ["p".into(), Arg::Int(i64::MAX), "".into(), Arg::Int(0), Arg::Int(9), Arg::Int(10)];
+        for (now, by_time) in [(10 + LATELY_MS, true), (11 + LATELY_MS, false)] {
+            let sql = reported(10, now);
+            let found: Vec<String> = store.read(sql, &args).await.unwrap().iter().map(|row| row.text(0)).collect();
+            assert_eq!(found, ["appealed", "again"]);
+            let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await.unwrap();
+            assert_eq!(plan.iter().any(|step| step.str(3).contains("verification_report_at")), by_time);
+        }
+    }
 }
