@@ -104,6 +104,8 @@ async fn bad_xml_is_answered_with_its_code() {
         (b"<?xml version='1.0' encoding='UTF-8'?><events/>".to_vec(), 400, "CH-3451"),
         (b"<events><event>\xff\xff</event></events>".to_vec(), 400, "CH-2010"),
         (b"<other/>".to_vec(), 400, "CH-3456"),
+        // Rows under a new name got 202, and were lost.
+        (gbk(&"<item><id>1</id></item>".repeat(2)), 400, "CH-3456"),
     ];
     for (body, status, code) in cases {
         let (answered, problem) = door.send("chuanying", CY, "secret-of-chuanying", code, body).await;

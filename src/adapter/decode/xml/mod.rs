@@ -45,7 +45,7 @@ pub const PATH: Code = Code::new(3456);
 /// The document, or one token of it, is larger than the limit.
 pub const TOO_LARGE: Code = Code::new(3457);
 
-/// The option by which a drop folder tells the `rows` of all objects of its system: their elements are no renamed rows.
+/// The option by which a source tells the `rows` of all objects of its system: their elements are no renamed rows.
 pub const SIBLINGS: &str = "siblings";
 /// The element in which .NET writes the rows of a `DataSet`.
 pub const DIFFGRAM: &str = "diffgram";

@@ -156,6 +156,9 @@ fn form(table: &ObjectTable) -> Result<Form, Vec<Fault>> {
             let texts = [("rows", &table.rows), ("encoding", &table.encoding), ("declared", &table.declared)];
             rules.extend(texts.into_iter().filter_map(|(name, text)| Some((name.to_owned(), text.clone()?.into()))));
             rules.insert("lists".to_owned(), table.lists.clone().into());
+            if let Some(siblings) = &table.siblings {
+                rules.insert(xml::SIBLINGS.to_owned(), siblings.clone().into());
+            }
             Ok(Form::Xml(Rules::new(&rules)?))
         }
         Some(other) => Err(vec![options::unknown(options::BAD_OPTION, "format of a push", other, &["json", "xml"])]),

@@ -100,6 +100,9 @@ struct ObjectTable {
     declared: Option<String>,
     #[serde(default)]
     lists: Vec<String>,
+    /// The `rows` of all objects of the system: a list that none of them reads may be rows under a new name.
+    #[serde(skip)]
+    siblings: Option<Vec<String>>,
     // Where a vendor signs in its own way.
     secret: Option<String>,
     secret_next: Option<String>,
@@ -132,9 +135,13 @@ pub fn open(
 ) -> Result<PushSource, Vec<Fault>> {
     let source = super::secrets::resolve(source, &context.env)?;
     let given: Options = source_options(&source)?;
+    let lists: Vec<String> =
+        objects.iter().filter_map(|object| object.options.get("rows")?.as_str()).map(str::to_owned).collect();
     let made = each(objects, |object| {
         let table = super::secrets::resolve(&object.own(), &context.env)?;
-        Dialect::new(system, &object.name, options::read(&table)?, &given)
+        let mut table: ObjectTable = options::read(&table)?;
+        table.siblings = Some(lists.clone());
+        Dialect::new(system, &object.name, table, &given)
     })?;
     let mut faults = Vec::new();
     let mut by_path = BTreeMap::new();
