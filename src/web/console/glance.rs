@@ -258,7 +258,8 @@ mod tests {
                    INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
                    code, faults, body, at, note, place, division) \
                    SELECT i, 'rejected', 'route', '', i, i, i, 's', '', 'd', 'CH-4103', '[]', '', i, '', i, '220104' FROM n";
-        let letters = async |open: &Open, division: &str| open.failures(&store, division).await.unwrap().first().map(|one| one.letters);
+        let letters =
+            async |open: &Open, division: &str| open.failures(&store, division).await.unwrap().first().map(|one| one.letters);
         let set_aside = async |from: i64, to: i64| store.write(sql, &[from.into(), to.into()]).await.unwrap();
 
         set_aside(1, 5).await;
