@@ -196,6 +196,10 @@ fn xml_rows(rules: &Rules, body: &[u8]) -> Result<Vec<(Value, Facts)>, Problem> 
         }
     }
     faults.truncate(20);
+    // The decoder advises as for a file, which is kept and whose other rows are read.
+    for fault in faults.iter_mut().filter(|fault| fault.code == xml::PATH) {
+        fault.hint = Some("nothing was taken: send the rows again as expected, or have the hub's adapter corrected".to_owned());
+    }
     if faults.is_empty() { Ok(rows) } else { Err(Problem(StatusCode::BAD_REQUEST, faults)) }
 }
 
@@ -226,6 +230,18 @@ mod tests {
         let (_, dialect) = Dialect::new(&System::from("hotline"), "call", table, &source).unwrap();
         let batch = dialect.batch("1", b"<msg><op>delete</op><row><no>1</no></row></msg>", &Limits::default()).unwrap();
         assert_eq!(batch.rows[0].meta["header"]["op"], "delete");
+    }
+
+    /// The sender was told of `adapter reread`, though the hub keeps nothing of a refused delivery.
+    #[test]
+    fn a_list_of_another_name_is_to_be_sent_again_unless_an_object_names_it() {
+        let rows = |siblings: &[&str]| {
+            let mut table: ObjectTable = toml::from_str("format = 'xml'\nrows = 'msg/row'").unwrap();
+            table.siblings = Some(siblings.iter().map(|rows| (*rows).to_owned()).collect());
+            super::rows(&table, b"<msg><device no='1'/><device no='2'/></msg>")
+        };
+        assert!(rows(&["msg/row"]).unwrap_err()[0].hint.as_deref().unwrap().starts_with("nothing was taken"));
+        assert!(rows(&["msg/row", "msg/device"]).unwrap().is_empty());
     }
 
     /// A proxy dropped the header, and nothing told that bodies were compared instead.
