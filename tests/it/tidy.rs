@@ -222,7 +222,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::tx", "arg error lent turns"),
     ("store::control", "ledger"),
     ("store::reseal", "ledger"),
-    ("store::transfer", "health process"),
+    ("store::transfer", "health ledger process"),
     ("web::api", "whole"),
     ("web::console", "api whole"),
 ];
