@@ -52,8 +52,15 @@ impl Agreements {
     }
 
     /// A partner's copy of the deletion of a version that it was sent for a purpose; `None` unless the agreement withdraws.
-    pub fn withdrawal(&self, slug: &str, purpose: &str, deletion: &Event, today: Date) -> Option<Outgoing> {
-        self.for_purpose(slug, purpose, deletion, today).filter(|copy| self.withdraws_under(copy))
+    ///
+    /// The agreement `under` which it was sent goes first: a field that the record lacks fits the `where` of any other.
+    pub fn withdrawal(&self, slug: &str, under: &str, purpose: &str, deletion: &Event, today: Date) -> Option<Outgoing> {
+        let receiver = self.receivers.iter().find(|receiver| receiver.subscription.as_str() == slug)?;
+        let own = self.of(slug).find(|one| one.id == under && one.purpose == purpose && one.withdraw);
+        match own.filter(|own| own.judge(deletion, today) == Verdict::Applies) {
+            Some(own) => Some(project(deletion, own, receiver, today)),
+            None => self.for_purpose(slug, purpose, deletion, today).filter(|copy| self.withdraws_under(copy)),
+        }
     }
 
     /// The same under any agreement of that purpose. A deletion without its record fits every `where`, so the first in the file may

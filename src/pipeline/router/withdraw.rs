@@ -137,7 +137,9 @@ impl Holdings {
                 }
                 (Some(holder), None) => {
                     let event = deletion(item, slug, holder, holding.last.as_ref());
-                    let Some(copy) = agreements.withdrawal(slug, &holder.purpose, &event, today) else { continue };
+                    let Some(copy) = agreements.withdrawal(slug, &holder.agreement, &holder.purpose, &event, today) else {
+                        continue;
+                    };
                     item.withdrawn.insert(slug.to_owned(), copy.delivery.clone());
                     self.made.push(counted(event, &copy, holder));
                     withdrawals.push(copy);
@@ -162,7 +164,8 @@ impl Holding {
     fn follow(&mut self, item: &Item, copies: &[Outgoing]) {
         let Event { id, division, .. } = &item.event;
         for copy in copies {
-            let holder = Holder { event: id.to_string(), division: division.clone(), purpose: copy.purpose.clone() };
+            let (agreement, purpose) = (copy.agreement.clone(), copy.purpose.clone());
+            let holder = Holder { event: id.to_string(), division: division.clone(), agreement, purpose };
             self.holders.insert(copy.subscription.to_string(), holder);
         }
         self.holders.retain(|slug, _| !item.withdrawn.contains_key(slug));

@@ -19,6 +19,8 @@ use base::{envelope::EventId, error::Fault};
 pub struct Holder {
     pub event: String,
     pub division: String,
+    /// Id of the agreement under which it went.
+    pub agreement: String,
     pub purpose: String,
 }
 
@@ -116,8 +118,8 @@ fn in_order(mut lines: Vec<Line>) -> Vec<Line> {
 fn follow(holders: &mut Holders, event: &str, said: &Value) {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     for to in said["to"].as_array().into_iter().flatten() {
-        holders
-            .insert(text(&to[0]), Holder { event: event.to_owned(), division: text(&said["division"]), purpose: text(&to[2]) });
+        let (agreement, purpose) = (text(&to[1]), text(&to[2]));
+        holders.insert(text(&to[0]), Holder { event: event.to_owned(), division: text(&said["division"]), agreement, purpose });
     }
     holders.retain(|receiver, _| said["withdrawn"].get(receiver).is_none());
 }

@@ -39,3 +39,19 @@ fn a_deletion_that_fits_by_null_is_for_who_has_the_record() {
         assert_eq!(!agreements.left_out(&word, TODAY).is_empty(), asked, "{op} {division} {record}");
     }
 }
+
+/// The deletion fitted an earlier agreement of the same purpose by a field that it lacks, and the partner kept the record.
+#[test]
+fn a_record_is_withdrawn_under_the_agreement_that_sent_it() {
+    let text = BANK.replacen(r#"purpose = "audit""#, "purpose = \"payroll\"\nwithdraw = true", 1);
+    let (_guard, dir) = folder(&[("bank-jlbank.toml", &text)]);
+    let agreements = Agreements::load(&dir, &keys()).unwrap();
+    for (under, record, withdrawn) in [
+        ("jlb-pay-late", json!({ "payment_no": "P1" }), Some("jlb-pay-late")),
+        ("jlb-pay", json!({ "bank_code": "JLBANK" }), None),
+        ("renamed-since", json!({ "bank_code": "ICBC" }), Some("jlb-pay-late")),
+    ] {
+        let copy = agreements.withdrawal("bank-jlbank", under, "payroll", &event("delete", record), TODAY);
+        assert_eq!(copy.map(|copy| copy.agreement).as_deref(), withdrawn, "{under}");
+    }
+}
