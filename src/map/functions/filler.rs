@@ -47,9 +47,11 @@ fn read(text: &str) -> Option<Day> {
 
 /// The day with which a text begins, whatever clock and zone follow: `cn_date` reads only the years 1800 to 2199.
 fn written(text: &str) -> Option<Day> {
-    let plain: String = text.trim().chars().take(16).map(half_width).collect();
+    let plain: String = text.trim().chars().take(48).map(half_width).collect();
     let mut parts = plain.split(|c: char| !c.is_ascii_digit());
     let first = parts.next()?;
+    // Blanks may stand beside the signs.
+    let mut parts = parts.filter(|part| !part.is_empty());
     let (year, month, day) = match first.len() {
         4 => (first, parts.next()?, parts.next()?),
         // Ten or thirteen digits count from 1970.
@@ -72,6 +74,15 @@ mod tests {
         for text in none.into_iter().chain(first).chain(last).chain(otherwise) {
             assert!(of_recent(text) && of_old(text), "{text}");
         }
+    }
+
+    /// `cn_date` reads other days that are written so.
+    #[test]
+    fn blanks_do_not_hide_a_filler() {
+        for text in ["9999 年 12 月 31 日", "9999年 12月 31日", "9999. 12. 31", "0001 - 01 - 01"] {
+            assert!(of_recent(text) && of_old(text), "{text}");
+        }
+        assert!(!of_recent("1900  年 01  月  15 日"));
     }
 
     #[test]
