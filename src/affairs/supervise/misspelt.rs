@@ -109,10 +109,7 @@ fn codes_of<'r>(registry: &'r SchemaRegistry, dataset: &str, path: &[&str]) -> O
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn schemas() -> SchemaRegistry {
-        SchemaRegistry::load("../../schemas".as_ref(), std::sync::Arc::new(base::domain::codes::has)).unwrap()
-    }
+    use crate::supervise::tests::schemas;
 
     /// The rule found nobody, and `check` found it good.
     #[test]

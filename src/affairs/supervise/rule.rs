@@ -239,10 +239,7 @@ pub fn load(folder: &Path) -> Result<Vec<Rule>, Vec<Fault>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn schemas() -> SchemaRegistry {
-        SchemaRegistry::load("../../schemas".as_ref(), std::sync::Arc::new(base::domain::codes::has)).unwrap()
-    }
+    use crate::supervise::tests::schemas;
 
     #[test]
     fn a_delivered_rule_compiles_when_it_is_needed_and_a_changed_one_at_once() {

@@ -2,7 +2,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::{engine::Engine, rule, work};
-use base::{config::keys::Keys, domain::keyed_hash::KeyedHash, envelope::event::stand_in};
+use base::{config::keys::Keys, domain::keyed_hash::KeyedHash, envelope::event::stand_in, schema::SchemaRegistry};
 use store::{
     Store,
     facts::{
@@ -14,6 +14,11 @@ use store::{
 mod accounts;
 mod innocent;
 mod later;
+
+/// The schemas of the repository.
+pub(super) fn schemas() -> SchemaRegistry {
+    SchemaRegistry::load("../../schemas".as_ref(), std::sync::Arc::new(base::domain::codes::has)).unwrap()
+}
 
 /// A store with facts of invented persons.
 struct World {
