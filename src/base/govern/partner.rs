@@ -22,7 +22,7 @@ pub struct Partner {
     /// How its deliveries reach it.
     pub transport: Transport,
     /// Why it has no endpoint, if it has none: its deliveries wait in its mailbox.
-    pub unreachable: Option<String>,
+    pub unreachable: Option<Unreachable>,
     /// Signed requests per second to the partner API.
     pub requests_per_second: NonZeroU32,
     /// About how many persons each of its institutions may ask in a day whether they are entitled; `None` for no limit.
@@ -49,6 +49,17 @@ pub struct Partner {
     pub agreements: Vec<Agreement>,
     /// Its file, and the SHA-256 of the text that all this was read from.
     pub(super) file: (PathBuf, [u8; 32]),
+}
+
+/// Why a partner has no endpoint.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Unreachable {
+    /// Its mailbox has none, in whichever process.
+    #[error("the partner file names no token")]
+    NoToken,
+    /// This variable has no value here; another process may have one.
+    #[error("the variable `{0}` is not set")]
+    Unset(String),
 }
 
 /// What a partner answers when it is asked about somebody.

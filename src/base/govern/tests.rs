@@ -313,7 +313,8 @@ fn a_missing_variable_and_a_missing_token_are_states_unless_the_partner_must_be_
         assert_eq!(partner.endpoint(), partner::Endpoint::None, "{}", partner.slug);
         assert!(matches!(&partner.transport, partner::Transport::Mailbox(mailbox) if mailbox.tokens.is_empty()));
     }
-    assert_eq!(open.partners()[0].unreachable.as_deref(), Some("the variable `JLBANK_SECRET` is not set"));
+    assert_eq!(open.partners()[0].unreachable.as_ref().unwrap().to_string(), "the variable `JLBANK_SECRET` is not set");
+    assert_eq!(open.partners()[1].unreachable, Some(partner::Unreachable::NoToken));
     let known = Known { datasets: Vec::new(), fields: &|_| None, required: vec!["bank-jlbank", "m"], schemas: String::new() };
     let faults = Agreements::load_checked(&dir, &nothing_set(), &known).unwrap_err();
     assert_eq!(faults.iter().map(|fault| fault.code).collect::<Vec<_>>(), [file::SECRET, file::SECRET]);

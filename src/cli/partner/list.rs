@@ -81,7 +81,7 @@ fn row(partner: &Partner, today: Date) -> Value {
         "partner": partner.slug,
         "name": partner.name,
         "endpoint": partner.endpoint().as_str(),
-        "endpoint_missing": partner.unreachable,
+        "endpoint_missing": partner.unreachable.as_ref().map(ToString::to_string),
         "rate_per_second": partner.rate_per_second,
         "requests_per_second": partner.requests_per_second,
         "days_left": next_end(partner, today).map(|agreement| agreement.days_left(today)),

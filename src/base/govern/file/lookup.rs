@@ -8,7 +8,10 @@ use std::{
 use secrecy::{ExposeSecret, SecretString};
 
 use super::reader::Section;
-use crate::{error::Code, govern::keys::GovernKeys};
+use crate::{
+    error::Code,
+    govern::{keys::GovernKeys, partner::Unreachable},
+};
 
 /// A secret is not there: the variable is not set, or its file cannot be read.
 pub const SECRET: Code = Code::new(5109);
@@ -22,11 +25,11 @@ pub(super) struct Lookup<'a> {
     /// What is missing is a fault and not a state.
     pub required: bool,
     /// The first that is missing.
-    pub missing: RefCell<Option<String>>,
+    pub missing: RefCell<Option<Unreachable>>,
 }
 
 impl Lookup<'_> {
-    pub fn note(&self, what: String) {
+    pub fn note(&self, what: Unreachable) {
         self.missing.borrow_mut().get_or_insert(what);
     }
 }
@@ -45,11 +48,11 @@ pub(super) fn address(section: &Section<'_>, lookup: &Lookup<'_>, url: String) -
 
 /// A variable without value: a fault of a partner that must be reachable, a state of any other.
 fn unset(section: &Section<'_>, lookup: &Lookup<'_>, key: &str, variable: &str) {
-    let message = format!("the variable `{variable}` is not set");
+    let why = Unreachable::Unset(variable.to_owned());
     if lookup.required {
-        section.wrong(SECRET, key, message, "a value in the environment or under [env]");
+        section.wrong(SECRET, key, why.to_string(), "a value in the environment or under [env]");
     } else {
-        lookup.note(message);
+        lookup.note(why);
     }
 }
 

@@ -9,7 +9,7 @@ use super::{
     lookup::{Lookup, SECRET, address, beside, secrets},
     reader::{INVALID, MISSING, Section},
 };
-use crate::govern::partner::{Files, Mailbox, QueryEndpoint, Signing, Transport, Webhook};
+use crate::govern::partner::{Files, Mailbox, QueryEndpoint, Signing, Transport, Unreachable, Webhook};
 
 /// Waiting deliveries of a partner without endpoint, unless its mailbox says otherwise.
 const CAPACITY: u32 = 1_000_000;
@@ -126,7 +126,7 @@ fn mailbox(section: &Section<'_>, lookup: &Lookup<'_>) -> Mailbox {
         section.wrong(SECRET, "token", "`token` is missing", "a variable like ${NAME}, or a file");
         Vec::new()
     } else {
-        lookup.note("the partner file names no token".to_owned());
+        lookup.note(Unreachable::NoToken);
         Vec::new()
     };
     if tokens.iter().any(|token| token.expose_secret().len() < SHORTEST_TOKEN) {

@@ -22,7 +22,7 @@ use affairs::exchange::{owed, report, roll::Source};
 use base::{
     clock,
     error::Fault,
-    govern::partner::{Partner, Transport},
+    govern::partner::{Partner, Transport, Unreachable},
 };
 use hub::role::Right;
 use store::{
@@ -87,8 +87,8 @@ async fn standing(store: &Store, partners: &[Partner], request: &str) -> Result<
 
 /// Whether its file names none. A variable without value tells nothing: the process that serves mailboxes may have it.
 fn has_no_token(partner: &Partner) -> bool {
-    match partner.unreachable.as_deref() {
-        Some(why) => why == "the partner file names no token",
+    match &partner.unreachable {
+        Some(why) => *why == Unreachable::NoToken,
         None => !matches!(partner.transport, Transport::Mailbox(_)),
     }
 }

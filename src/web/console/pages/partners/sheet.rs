@@ -51,7 +51,7 @@ async fn sheet(console: &Console, viewer: &Viewer, partner: &Partner) -> Result<
         page = page.note("bad", judged.why.as_str());
     }
     if let Some(why) = &partner.unreachable {
-        page = page.note("", lang.t("尚未约定接收地址或访问凭证，数据暂存待领取", why));
+        page = page.note("", lang.t("尚未约定接收地址或访问凭证，数据暂存待领取", &why.to_string()));
     }
     let (queue, fetch) = (glance.queue(&partner.slug), glance.fetch.get(&partner.slug));
     page = page.pairs(
