@@ -52,14 +52,16 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         return Ok(ExitCode::from(2));
     }
     let (_, store) = global.store().await?;
-    let parts = archive::parts(&store).await.map_err(|error| error.fault())?;
+    let (parts, damaged) = archive::listed(&store).await.map_err(|error| error.fault())?;
+    output::report(&damaged);
+    let mut is_faulty = !damaged.is_empty();
     let Some(Command::Search { from, to, system, dataset, kind, person }) = args.command else {
         if args.format.is_json() {
             output::json(&parts)?;
         } else {
             list(&parts);
         }
-        return Ok(ExitCode::SUCCESS);
+        return Ok(output::findings(is_faulty));
     };
     let is = |wanted: &Option<String>, found: &str| wanted.as_deref().is_none_or(|wanted| wanted == found);
     let wanted = |line: &line::Line| {
@@ -77,13 +79,12 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             |line: &line::Line| parts.iter().any(|part| part.chain == line.chain && (part.first..=part.last).contains(&line.seq));
         let mut found = lines.iter().filter(|line| archived(line) && wanted(line));
         found.try_for_each(print)?;
-        return Ok(ExitCode::SUCCESS);
+        return Ok(output::findings(is_faulty));
     }
     let in_time = |part: &&archive::Part| {
         let (since, until) = (clock::day_of(part.since), clock::day_of(part.until));
         from.as_ref().is_none_or(|from| *from <= until) && to.as_ref().is_none_or(|to| since <= *to)
     };
-    let mut is_faulty = false;
     for part in parts.iter().filter(in_time) {
         match part.lines(&store).await {
             Ok(lines) => lines.iter().filter(|line| wanted(line)).try_for_each(print)?,

@@ -10,7 +10,7 @@ use base::{
     config::keys::Keys,
     error::{Code, Fault},
 };
-use store::ledger::{line::Line, page, root::Root, verify, whole};
+use store::ledger::{line::Line, root::Root, verify, whole};
 
 /// The file given to `ledger verify --root` has no roots.
 const ROOT_UNREADABLE: Code = Code::new(8104);
@@ -112,9 +112,9 @@ async fn export(store: &store::Store, date: Option<&str>) -> anyhow::Result<Exit
             after = last;
         }
     }
-    let misplaced = page::misplaced(store).await.map_err(|error| error.fault())?;
-    output::report(&misplaced);
-    Ok(output::findings(is_faulty || !misplaced.is_empty()))
+    let unmet = whole::left_out(store).await.map_err(|error| error.fault())?;
+    output::report(&unmet);
+    Ok(output::findings(is_faulty || !unmet.is_empty()))
 }
 
 fn left_out(line: &Line) -> Fault {

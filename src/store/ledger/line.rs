@@ -4,8 +4,13 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{Kind, archive, chain::row_hash, near, packed};
-use crate::{Arg, Error, Row, Store};
+use super::{
+    Kind, archive,
+    chain::row_hash,
+    damage::{self, Found},
+    near, packed,
+};
+use crate::{Arg, Error, Store};
 
 /// The `kind` of a line that stands for a row which cannot be decoded. No writer has it, so it fits no hash and is no pack.
 const UNREADABLE: &str = "unreadable";
@@ -30,8 +35,10 @@ pub struct Line {
 impl Line {
     /// What a statement selects for [`Self::of`].
     pub(super) const COLUMNS: &str = "chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash";
+    /// Their kinds, for [`damage::read`].
+    pub(super) const KINDS: &str = "tnnttttttt";
 
-    pub(super) fn of(row: &Row) -> Self {
+    pub(super) fn of(row: &Found) -> Self {
         Self {
             chain: row.text(0),
             seq: row.int(1),
@@ -44,23 +51,6 @@ impl Line {
             body: row.text(8),
             hash: row.text(9),
         }
-    }
-
-    /// The same of a row that may be damaged, whose texts are read as the statement gives them.
-    pub(super) fn checked<'r>(row: &'r Row, read: impl Fn(usize) -> Option<&'r str>) -> Option<Self> {
-        let text = |column: usize| read(column).map(str::to_owned);
-        Some(Self {
-            chain: row.checked::<String>(0)?,
-            seq: row.checked::<i64>(1)?,
-            at: row.checked::<i64>(2)?,
-            kind: text(3)?,
-            event_id: text(4)?,
-            system: text(5)?,
-            bookdate: text(6)?,
-            dataset: text(7)?,
-            body: text(8)?,
-            hash: text(9)?,
-        })
     }
 
     /// In the place of a row that cannot be decoded. With its hash the next row can still be judged.
@@ -120,7 +110,8 @@ pub async fn stored(store: &Store, events: &BTreeSet<String>, chains: fn(&str) -
     let sql = format!("SELECT {columns} FROM ledger WHERE event_id IN (SELECT value ->> 0 FROM {{rows}})");
     // Packs and what speaks of no event have the empty one.
     let asked = Arg::rows(events.iter().filter(|event| !event.is_empty()));
-    let mut lines: Vec<Line> = store.read(&sql, &[asked]).await?.iter().map(Line::of).collect();
+    let rows = damage::read(store, Line::KINDS, &sql, &[asked]).await?;
+    let mut lines: Vec<Line> = damage::all_whole("ledger", rows)?.iter().map(Line::of).collect();
     lines.extend(near::lines(store, events, chains).await?);
     Ok(lines)
 }
@@ -174,7 +165,8 @@ pub async fn of_persons<S: AsRef<str>>(store: &Store, keys: impl IntoIterator<It
     let sql =
         "SELECT e.event_id, e.person_key FROM {rows} JOIN person_event e ON e.person_key = value ->> 0 WHERE e.records <> ''";
     let asked: Vec<String> = keys.into_iter().map(|key| key.as_ref().to_owned()).collect();
-    let keys = store.read(sql, &[Arg::rows(asked)]).await?.iter().map(|row| (row.text(0), row.text(1))).collect();
+    let rows = damage::read(store, "tt", sql, &[Arg::rows(asked)]).await?;
+    let keys = damage::all_whole("person_event", rows)?.iter().map(|row| (row.text(0), row.text(1))).collect();
     under(store, keys).await
 }
 

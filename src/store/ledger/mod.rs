@@ -7,6 +7,7 @@ pub mod archive;
 pub mod arrival;
 pub mod books;
 pub mod chain;
+mod damage;
 mod foreign;
 pub mod handed_over;
 pub mod holders;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{line::Line, packed, verify::BROKEN};
+use super::{damage, line::Line, packed, verify::BROKEN};
 use crate::{Arg, Error, Rows, Store, Tx};
 use base::error::Fault;
 
@@ -89,15 +89,17 @@ pub(super) async fn lines(store: &Store, events: &BTreeSet<String>, chains: fn(&
     // Both databases have `replace`, and no other way to look for a text that is no pattern.
     let sql = "SELECT DISTINCT n.chain, n.seq FROM {rows} CROSS JOIN ledger_near n \
                WHERE n.near = value ->> 0 AND replace(n.tails, value ->> 1, '') <> n.tails";
-    let mut packs = store.read_if_there("ledger_near", sql, &[asked.into()]).await?;
-    packs.retain(|pack| chains(pack.str(0)));
+    let packs = damage::read_if_there(store, "ledger_near", "tn", sql, &[asked.into()]).await?;
+    let mut packs = damage::all_whole("ledger_near", packs)?;
+    packs.retain(|pack| chains(&pack.text(0)));
     let (columns, mut found) = (Line::COLUMNS, Vec::new());
     let sql = format!(
         "SELECT {columns} FROM {{rows}} CROSS JOIN ledger WHERE chain = value ->> 0 AND seq = CAST(value ->> 1 AS BIGINT)"
     );
     for packs in packs.chunks(STEP) {
-        let asked = Arg::rows(packs.iter().map(|pack| (pack.str(0), pack.int(1))));
-        for row in store.read(&sql, &[asked]).await?.iter().map(Line::of) {
+        let asked = Arg::rows(packs.iter().map(|pack| (pack.text(0), pack.int(1))));
+        let rows = damage::read(store, Line::KINDS, &sql, &[asked]).await?;
+        for row in damage::all_whole("ledger", rows)?.iter().map(Line::of) {
             let lines = packed::lines(&row).ok_or_else(|| changed(&row))?;
             found.extend(lines.into_iter().filter(|line| events.contains(&line.event_id)));
         }

@@ -1,7 +1,12 @@
 //! A chain as the store has it, page by page. A page is measured by the numbers of its lines, for a row of the table may be a pack.
 
-use super::{line::Line, packed::unpacked, verify::BROKEN};
-use crate::{Backend, Error, Row, Store};
+use super::{
+    damage::{self, Found},
+    line::Line,
+    packed::unpacked,
+    verify::BROKEN,
+};
+use crate::{Backend, Error, Store};
 use base::error::Fault;
 
 /// Lines of a page, but for the rest of a pack.
@@ -12,74 +17,54 @@ pub const LINES: i64 = 2_000;
 /// # Errors
 /// The store failed.
 pub async fn chains(store: &Store) -> Result<Vec<String>, Error> {
-    let (mut chains, mut found) = (Vec::new(), store.read("SELECT MIN(chain) FROM ledger", &[]).await?);
-    while let Some(chain) = found.first().and_then(|row| row.checked::<String>(0)) {
-        found = store.read("SELECT MIN(chain) FROM ledger WHERE chain > $1", &[chain.as_str().into()]).await?;
-        chains.push(chain);
-    }
-    Ok(chains)
+    let rows = damage::read(store, "t", &damage::each("ledger", "chain", "one"), &[]).await?;
+    Ok(rows.iter().filter(|row| row.is_whole).map(|row| row.text(0)).collect())
 }
 
-/// Faults for rows that no page may have. SQLite keeps any value in any column, and sorts texts behind all numbers and bytes behind
-/// all texts: a row with bytes as `chain` lies behind the last chain, one with a text as `seq` behind the end of its own.
+/// Faults for rows that no page may have: one whose `chain` is no text lies in no chain, and one with a text as `seq` behind the end of
+/// its own, for SQLite sorts texts behind all numbers.
 ///
 /// # Errors
 /// The store failed.
-pub async fn misplaced(store: &Store) -> Result<Vec<Fault>, Error> {
+pub(super) async fn misplaced(store: &Store) -> Result<Vec<Fault>, Error> {
     if store.backend() != Backend::Sqlite {
         return Ok(Vec::new());
     }
     let fault = |text: &str, chain: &str| Fault::new(BROKEN, text).in_file(chain).hint("it was inserted or changed");
     let mut faults = Vec::new();
-    for chain in chains(store).await? {
-        let last = store.read("SELECT MAX(seq) FROM ledger WHERE chain = $1", &[chain.as_str().into()]).await?;
-        if last.first().is_some_and(|row| row.checked::<Option<i64>>(0).is_none()) {
-            faults.push(fault("the store has a row whose `seq` is no whole number", &chain));
+    let sql = damage::each(
+        "ledger",
+        "chain",
+        "one, CAST((SELECT MIN(seq) FROM ledger WHERE chain = one AND seq BETWEEN 0 AND $1) AS INTEGER)",
+    );
+    for row in damage::read(store, "tn", &sql, &[damage::MOST.into()]).await? {
+        if !row.is_whole {
+            faults.push(fault("this is the first row whose `chain` is no text", &row.text(0)).at_row(row.int(1).unsigned_abs()));
         }
     }
-    let sql = "SELECT chain, CAST(MIN(seq) AS INTEGER) FROM ledger WHERE chain >= x'' GROUP BY chain LIMIT 100";
-    for row in store.read(sql, &[]).await? {
-        let chain = String::from_utf8_lossy(row.checked::<&[u8]>(0).unwrap_or_default());
-        faults.push(fault("this is the first row whose `chain` is no text", &chain).at_row(row.int(1).unsigned_abs()));
+    for chain in chains(store).await? {
+        if last(store, &chain).await?.is_some_and(|row| !row.is_whole) {
+            faults.push(fault("the store has a row whose `seq` is no whole number", &chain));
+        }
     }
     Ok(faults)
 }
 
+/// The highest `seq` of a chain.
+async fn last(store: &Store, chain: &str) -> Result<Option<Found>, Error> {
+    Ok(damage::read(store, "n", "SELECT MAX(seq) FROM ledger WHERE chain = $1", &[chain.into()]).await?.pop())
+}
+
 /// Rows of the table: the next one behind a line, and those that end within so many lines of it.
 pub(super) async fn rows(store: &Store, chain: &str, seq: i64, lines: i64) -> Result<Vec<Line>, Error> {
-    let sql = |columns: &str| {
-        format!(
-            "SELECT {columns} FROM ledger WHERE chain = $1 AND seq > $2 \
-             AND seq < (SELECT MIN(seq) FROM ledger WHERE chain = $1 AND seq > $2) + $3 ORDER BY seq"
-        )
-    };
-    let args = [chain.into(), seq.into(), lines.into()];
-    let whole: Option<Vec<Line>> = match store.read(&sql(Line::COLUMNS), &args).await {
-        Ok(rows) => rows.iter().map(|row| Line::checked(row, |column| row.checked::<&str>(column))).collect(),
-        // SQLite keeps any bytes in any column, and one text that is no UTF-8 fails the statement.
-        Err(Error::Failed(_)) if store.backend() == Backend::Sqlite => None,
-        Err(error) => return Err(error),
-    };
-    match whole {
-        Some(lines) => Ok(lines),
-        // The slower way. Only the bytes of a row speak against it, never a failure: this fails too, or gives whole rows as they are.
-        None => Ok(store.read(&sql(&columns_as_bytes()), &args).await?.iter().map(|row| of_bytes(chain, row)).collect()),
-    }
-}
-
-/// [`Line::COLUMNS`] of SQLite with the texts as bytes. A value of another type is NULL even with the right bytes: no search finds it.
-/// A `seq` with a fraction gives the place of its row, and takes its time away.
-fn columns_as_bytes() -> String {
-    let texts = ["kind", "event_id", "system", "bookdate", "dataset", "body", "hash"];
-    let texts = texts.map(|name| format!("CASE typeof({name}) WHEN 'text' THEN CAST({name} AS BLOB) END"));
-    let at = "CASE WHEN typeof(seq) = 'integer' AND typeof(at) = 'integer' THEN at END";
-    format!("chain, CAST(seq AS INTEGER), {at}, {}", texts.join(", "))
-}
-
-/// The line of a row of [`columns_as_bytes`].
-fn of_bytes(chain: &str, row: &Row) -> Line {
-    let text = |column: usize| row.checked::<&[u8]>(column).and_then(|bytes| str::from_utf8(bytes).ok());
-    Line::checked(row, text).unwrap_or_else(|| Line::unreadable(chain, row.int(1), text(9).unwrap_or_default()))
+    let columns = Line::COLUMNS;
+    let sql = format!(
+        "SELECT {columns} FROM ledger WHERE chain = $1 AND seq > $2 \
+         AND seq < (SELECT MIN(seq) FROM ledger WHERE chain = $1 AND seq > $2) + $3 ORDER BY seq"
+    );
+    let rows = damage::read(store, Line::KINDS, &sql, &[chain.into(), seq.into(), lines.into()]).await?;
+    let line = |row: &Found| if row.is_whole { Line::of(row) } else { Line::unreadable(chain, row.int(1), &row.text(9)) };
+    Ok(rows.iter().map(line).collect())
 }
 
 /// About so many lines behind one, in their order; none at the end.
@@ -100,8 +85,8 @@ pub async fn before(store: &Store, chain: &str, seq: i64, lines: i64) -> Result<
         "SELECT {columns} FROM ledger WHERE chain = $1 AND seq < $2 \
          AND seq > (SELECT MAX(seq) FROM ledger WHERE chain = $1 AND seq < $2) - $3 ORDER BY seq"
     );
-    let rows = store.read(&sql, &[chain.into(), seq.into(), lines.into()]).await?;
-    Ok(rows.iter().map(Line::of).flat_map(unpacked).rev().collect())
+    let rows = damage::read(store, Line::KINDS, &sql, &[chain.into(), seq.into(), lines.into()]).await?;
+    Ok(damage::all_whole("ledger", rows)?.iter().map(Line::of).flat_map(unpacked).rev().collect())
 }
 
 /// Going back from there, the first line that is wanted.
@@ -122,7 +107,7 @@ pub async fn find(store: &Store, chain: &str, mut seq: i64, wanted: impl Fn(&Lin
 /// When a line was written, or the next one that the store has.
 pub(super) async fn at(store: &Store, chain: &str, seq: i64) -> Result<Option<i64>, Error> {
     let sql = "SELECT at FROM ledger WHERE chain = $1 AND seq >= $2 ORDER BY seq LIMIT 1";
-    Ok(store.read(sql, &[chain.into(), seq.into()]).await?.first().map(|row| row.int(0)))
+    Ok(damage::read(store, "n", sql, &[chain.into(), seq.into()]).await?.first().map(|row| row.int(0)))
 }
 
 /// The first line that is not older than a moment; one behind the last where all are. Lines follow one another in time: it is found by
@@ -132,8 +117,7 @@ pub(super) async fn at(store: &Store, chain: &str, seq: i64) -> Result<Option<i6
 /// The store failed.
 pub async fn first_since(store: &Store, chain: &str, moment: i64) -> Result<i64, Error> {
     let mut low = behind(store, chain, 0, 1).await?.first().map_or(1, |line| line.seq);
-    let last = store.read("SELECT MAX(seq) FROM ledger WHERE chain = $1", &[chain.into()]).await?;
-    let mut high = last.first().map_or(0, |row| row.int(0)) + 1;
+    let mut high = last(store, chain).await?.map_or(0, |row| row.int(0)) + 1;
     while low < high {
         let middle = low.midpoint(high);
         match at(store, chain, middle).await? {

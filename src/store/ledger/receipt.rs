@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
-use super::{Kind, archive, line, page};
+use super::{Kind, archive, damage, line, page};
 use crate::{Arg, Error, Slices, Store};
 
 /// Deliveries of the archive that are looked for in the store at once.
@@ -163,13 +163,13 @@ pub async fn proven(store: &Store, events: Vec<String>) -> Result<Vec<Receipt>, 
 /// The store failed.
 pub async fn event_of(store: &Store, deliveries: &[String]) -> Result<Option<String>, Error> {
     let sql = "SELECT delivery_id, subscription, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) LIMIT 1";
-    let rows = store.read(sql, &[Arg::rows(deliveries)]).await?;
+    let rows = damage::all_whole("receipt", damage::read(store, "ttn", sql, &[Arg::rows(deliveries)]).await?)?;
     let Some(receipt) = rows.first() else { return Ok(None) };
-    let chain = format!("deliver.{}", receipt.text(1));
+    let (delivery, chain) = (receipt.text(0), format!("deliver.{}", receipt.text(1)));
     let behind = page::first_since(store, &chain, receipt.int(2) + 1).await?;
     // After a clock was set back it may stand anywhere.
     for below in [behind, i64::MAX] {
-        if let Some(line) = page::find(store, &chain, below, |line| line.body.contains(receipt.str(0))).await? {
+        if let Some(line) = page::find(store, &chain, below, |line| line.body.contains(&delivery)).await? {
             return Ok(Some(line.event_id));
         }
     }

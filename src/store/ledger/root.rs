@@ -8,8 +8,10 @@ use ed25519_dalek::{Signature, Signer, SigningKey, Verifier, VerifyingKey};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    archive, page,
-    verify::{BROKEN, CUT, FORGED, forged},
+    archive,
+    damage::{self, Found},
+    page,
+    verify::{BROKEN, CUT, FORGED, forged, stated},
 };
 use crate::{Error, Store};
 use base::{clock, config::keys::Keys, error::Fault};
@@ -42,12 +44,13 @@ impl Root {
     /// # Errors
     /// When the store fails.
     pub async fn take(store: &Store, keys: &Keys) -> Result<(Self, Vec<Fault>), Error> {
-        let rows = store.read("SELECT chain, seq, hash, signature FROM ledger_head WHERE seq > 0 ORDER BY chain", &[]).await?;
+        let sql = "SELECT chain, seq, hash, signature FROM ledger_head WHERE seq > 0 ORDER BY chain";
+        let rows = damage::read(store, "tntt", sql, &[]).await?;
         let (signers, mut chains, mut faults) = (keys.signers(), Vec::new(), Vec::new());
         for row in &rows {
             match forged(row, &signers) {
                 Some(fault) => faults.push(fault),
-                None => chains.push(End { chain: row.text(0), seq: row.int(1), hash: row.text(2) }),
+                None => chains.push(stated(row)),
             }
         }
         let root = Self { at: clock::rfc3339(clock::now()), chains, signature: String::new(), key: String::new() };
@@ -124,10 +127,16 @@ pub async fn keep(store: &Store, keys: &Keys) -> Result<Vec<Fault>, Error> {
     Ok(faults)
 }
 
-/// The last root of the store and its number.
+/// The last root of the store and its number. Behind a damaged number no further root could be kept.
 async fn newest(store: &Store) -> Result<(i64, Option<Root>), Error> {
-    let rows = store.read("SELECT seq, root FROM ledger_root ORDER BY seq DESC LIMIT 1", &[]).await?;
-    Ok(rows.first().map_or((0, None), |row| (row.int(0), serde_json::from_str(row.str(1)).ok())))
+    let sql = "SELECT seq, root FROM ledger_root WHERE seq < $1 ORDER BY seq DESC LIMIT 1";
+    let rows = damage::read(store, "nt", sql, &[damage::MOST.into()]).await?;
+    Ok(rows.first().map_or((0, None), |row| (row.int(0), of_row(row))))
+}
+
+/// The root in a row of number and text.
+fn of_row(row: &Found) -> Option<Root> {
+    serde_json::from_str(&row.text(1)).ok().filter(|_| row.is_whole)
 }
 
 /// When the oldest row was written that the root of `now` covers and the last one of the store does not, in milliseconds since 1970.
@@ -141,7 +150,7 @@ pub async fn uncovered_since(store: &Store, now: &Root) -> Result<Option<i64>, E
         let covered = kept.iter().find(|known| known.chain == end.chain).map_or(0, |known| known.seq);
         if covered < end.seq {
             let sql = "SELECT at FROM ledger WHERE chain = $1 AND seq > $2 ORDER BY seq LIMIT 1";
-            let rows = store.read(sql, &[end.chain.as_str().into(), covered.into()]).await?;
+            let rows = damage::read(store, "n", sql, &[end.chain.as_str().into(), covered.into()]).await?;
             times.extend(rows.first().map(|row| row.int(0)));
         }
     }
@@ -150,9 +159,8 @@ pub async fn uncovered_since(store: &Store, now: &Root) -> Result<Option<i64>, E
 
 /// The roots of the store by their numbers; none in the place of one that these keys have not signed.
 pub(super) async fn kept(store: &Store, keys: &[VerifyingKey]) -> Result<Vec<(i64, Option<Root>)>, Error> {
-    let rows = store.read_if_there("ledger_root", "SELECT seq, root FROM ledger_root ORDER BY seq", &[]).await?;
-    let read = |text: &str| serde_json::from_str::<Root>(text).ok().filter(|root| root.is_signed(keys));
-    Ok(rows.iter().map(|row| (row.int(0), read(row.str(1)))).collect())
+    let rows = damage::read_if_there(store, "ledger_root", "nt", "SELECT seq, root FROM ledger_root ORDER BY seq", &[]).await?;
+    Ok(rows.iter().map(|row| (row.int(0), of_row(row).filter(|root| root.is_signed(keys)))).collect())
 }
 
 /// Signs the roots of the store anew that the key before has signed; how many.
@@ -171,7 +179,7 @@ async fn hash_at(store: &Store, chain: &str, seq: i64) -> Result<Option<String>,
     if let Some(line) = page::behind(store, chain, seq - 1, 1).await?.into_iter().find(|line| line.seq == seq) {
         return Ok(Some(line.hash));
     }
-    let parts = archive::parts(store).await?;
+    let (parts, _) = archive::listed(store).await?;
     let Some(part) = parts.iter().find(|part| part.chain == chain && (part.first..=part.last).contains(&seq)) else {
         return Ok(None);
     };

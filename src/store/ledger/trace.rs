@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{archive, line, page, receipt};
+use super::{archive, damage, line, page, receipt};
 use crate::{Error, Store};
 use base::{
     clock,
@@ -41,13 +41,14 @@ pub async fn steps(store: &Store, event: &str) -> Result<Vec<Step>, Error> {
         let (proof, detail) = (line.proof(), line.said());
         steps.push(Step { at: line.at, what: line.kind, proof, system: line.system, dataset: line.dataset, detail });
     }
-    let sql = "SELECT at, state, id, stage, subscription, system, dataset, faults FROM dead WHERE event_id = $1 ORDER BY at, id";
-    for row in store.read(sql, &[event.into()]).await? {
+    let sql = "SELECT id, state, at, stage, subscription, system, dataset, faults FROM dead WHERE event_id = $1 ORDER BY at, id";
+    let rows = damage::read(store, "ttnttttt", sql, &[event.into()]).await?;
+    for row in damage::all_whole("dead", rows)? {
         let faults: Value = serde_json::from_str(&row.text(7)).unwrap_or(Value::Null);
         steps.push(Step {
-            at: row.int(0),
+            at: row.int(2),
             what: format!("dead letter, {}", row.text(1)),
-            proof: format!("dead {}", row.text(2)),
+            proof: format!("dead {}", row.text(0)),
             system: row.text(5),
             dataset: row.text(6),
             detail: json!({ "stage": row.text(3), "subscription": row.text(4), "faults": faults }),
@@ -76,7 +77,8 @@ pub async fn by_index(store: &Store, id: &str) -> Result<Option<String>, Error> 
         return Ok(Some(id.to_owned()));
     }
     let sql = "SELECT event_id FROM dead WHERE id = $1 UNION SELECT event_id FROM dead WHERE occurrence = $1 LIMIT 1";
-    match store.read(sql, &[id.into()]).await?.first() {
+    let rows = damage::read(store, "t", sql, &[id.into()]).await?;
+    match damage::all_whole("dead", rows)?.first() {
         Some(row) => Ok(Some(row.text(0))),
         None => archive::event_of(store, id).await,
     }
@@ -94,21 +96,23 @@ async fn event_of(store: &Store, id: &str) -> Result<String, Error> {
 /// The event behind a delivery id, or behind the occurrence from which such ids are derived. Both stand only in the bodies of rows, and
 /// the chains of routers and lanes are too long to be read for one.
 async fn by_delivery(store: &Store, id: &str) -> Result<Option<String>, Error> {
-    let chains: Vec<String> = store.read("SELECT chain FROM ledger_head", &[]).await?.iter().map(|row| row.text(0)).collect();
+    let heads = damage::read(store, "t", "SELECT chain FROM ledger_head", &[]).await?;
+    let chains: Vec<String> = heads.iter().map(|row| row.text(0)).collect();
     let derived = |occurrence: &str, to: &str| DeliveryId::derive(&occurrence.into(), &to.into()).to_string();
     let lanes = chains.iter().filter_map(|chain| chain.strip_prefix("deliver."));
     let deliveries: Vec<String> = lanes.map(|to| derived(id, to)).chain([id.to_owned()]).collect();
     if let Some(event) = receipt::event_of(store, &deliveries).await? {
         return Ok(Some(event));
     }
-    let letters = store.read("SELECT event_id, occurrence, subscription FROM dead WHERE stage = 'deliver'", &[]).await?;
+    let letters =
+        damage::read(store, "ttt", "SELECT event_id, occurrence, subscription FROM dead WHERE stage = 'deliver'", &[]).await?;
     if let Some(letter) = letters.iter().find(|row| derived(&row.text(1), &row.text(2)) == id) {
         return Ok(Some(letter.text(0)));
     }
     let sql =
         "SELECT event_id FROM ledger WHERE chain = $1 AND kind IN ('delivered', 'parked') AND body LIKE '%' || $2 || '%' LIMIT 1";
     for chain in chains.iter().filter(|chain| !["router.", "deliver.", "adapter."].iter().any(|road| chain.starts_with(road))) {
-        if let Some(row) = store.read(sql, &[chain.as_str().into(), id.into()]).await?.first() {
+        if let Some(row) = damage::read(store, "t", sql, &[chain.as_str().into(), id.into()]).await?.first() {
             return Ok(Some(row.text(0)));
         }
     }
@@ -117,8 +121,8 @@ async fn by_delivery(store: &Store, id: &str) -> Result<Option<String>, Error> {
 
 /// The event behind an occurrence that no receiver has: a repeat, old news, one on its way. The books know its day.
 async fn by_arrival(store: &Store, id: &str, chains: Vec<&String>) -> Result<Option<String>, Error> {
-    let day = store.read("SELECT bookdate FROM arrival WHERE occurrence = $1", &[id.into()]).await?;
-    let Some(since) = day.first().and_then(|row| clock::beginning_of(row.str(0))) else { return Ok(None) };
+    let day = damage::read(store, "t", "SELECT bookdate FROM arrival WHERE occurrence = $1", &[id.into()]).await?;
+    let Some(since) = day.first().and_then(|row| clock::beginning_of(&row.text(0))) else { return Ok(None) };
     for chain in chains {
         let mut seq = page::first_since(store, chain, since).await? - 1;
         loop {

@@ -14,13 +14,14 @@ use serde::Serialize;
 use super::{
     archive::{Part, index::Index},
     chain::{GENESIS, head_text},
+    damage::{self, Found},
     line::Line,
     near::Near,
     page, root,
     walk::{Marks, Walk},
     whole::{self, Piece},
 };
-use crate::{Error, Row, Store};
+use crate::{Error, Store};
 use base::error::{Code, Fault};
 
 /// A row of the ledger was changed, removed or inserted.
@@ -48,14 +49,16 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
     let mut report = Report::default();
     let mut ends: BTreeMap<String, Marks> = BTreeMap::new();
     // Before the heads: a receipt is committed with the head of its chain.
-    let receivers = receivers(store).await?;
+    let (receivers, damaged): (Vec<_>, Vec<_>) = receivers(store).await?.into_iter().partition(|row| row.is_whole);
+    report.faults.extend(damaged.iter().map(|row| row.fault("receipt")));
     // So are these: a newer root would lead to rows whose checkpoints were not there yet.
     let roots = root::kept(store, keys).await?;
-    for row in store.read("SELECT chain, seq, hash, signature FROM ledger_head UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint", &[]).await? {
+    let sql =
+        "SELECT chain, seq, hash, signature FROM ledger_head UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint";
+    for row in damage::read(store, "tntt", sql, &[]).await? {
         report.faults.extend(forged(&row, keys));
-        if let Some(end) = stated(&row) {
-            ends.entry(end.chain).or_default().mark(end.seq, end.hash);
-        }
+        let end = stated(&row);
+        ends.entry(end.chain).or_default().mark(end.seq, end.hash);
     }
     for (seq, root) in roots {
         let Some(root) = root else {
@@ -70,7 +73,7 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
     for chain in whole::chains(store).await? {
         ends.entry(chain).or_default();
     }
-    for chain in receivers.iter().map(|receiver| format!("deliver.{receiver}")).filter(|chain| !ends.contains_key(chain)) {
+    for chain in receivers.iter().map(|row| format!("deliver.{}", row.text(0))).filter(|chain| !ends.contains_key(chain)) {
         let fault = Fault::new(CUT, "the receiver has receipts, and there is nothing of its chain").in_file(chain);
         report.faults.push(fault.hint("the chain was removed with its signed end"));
     }
@@ -78,43 +81,34 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
         report.chains += 1;
         verify_chain(store, chain, marks, &mut report).await?;
     }
-    report.faults.extend(page::misplaced(store).await?);
+    report.faults.extend(whole::left_out(store).await?);
     Ok(report)
 }
 
 /// Who has receipts. A store that no newer program has opened has no index for that: there some of the receipts must do.
-async fn receivers(store: &Store) -> Result<Vec<String>, Error> {
+async fn receivers(store: &Store) -> Result<Vec<Found>, Error> {
     if store.read_if_there("ledger_root", "SELECT COUNT(*) FROM ledger_root", &[]).await?.is_empty() {
         let sql = "SELECT DISTINCT subscription FROM (SELECT subscription FROM receipt LIMIT 1000000) AS sample";
-        return Ok(store.read(sql, &[]).await?.iter().map(|row| row.text(0)).collect());
+        return damage::read(store, "t", sql, &[]).await;
     }
-    let (mut receivers, mut found) = (Vec::new(), store.read("SELECT MIN(subscription) FROM receipt", &[]).await?);
-    while let Some(name) = found.first().and_then(|row| row.optional_text(0)) {
-        found = store.read("SELECT MIN(subscription) FROM receipt WHERE subscription > $1", &[name.as_str().into()]).await?;
-        receivers.push(name);
-    }
-    Ok(receivers)
+    damage::read(store, "t", &damage::each("receipt", "subscription", "one"), &[]).await
 }
 
-/// What a head or checkpoint says; none if a value is of another type, as SQLite allows.
-pub(super) fn stated(row: &Row) -> Option<root::End> {
-    Some(root::End { chain: row.checked::<String>(0)?, seq: row.checked::<i64>(1)?, hash: row.checked::<String>(2)? })
+/// What a head or checkpoint says, as far as it can be read.
+pub(super) fn stated(row: &Found) -> root::End {
+    root::End { chain: row.text(0), seq: row.int(1), hash: row.text(2) }
 }
 
 /// The fault of a head or checkpoint that none of these keys has signed; the row has chain, place, hash and signature.
-pub(super) fn forged(row: &Row, keys: &[VerifyingKey]) -> Option<Fault> {
-    let Some(root::End { chain, seq, hash }) = stated(row) else {
-        let place = row.checked::<&str>(0).unwrap_or("ledger_head");
-        let fault = Fault::new(FORGED, "a signed end or checkpoint cannot be read").in_file(place);
-        return Some(fault.hint("compare with a backup of the store"));
-    };
-    let signature = row.checked::<&str>(3).unwrap_or_default();
-    let (text, bytes) = (head_text(&chain, seq, &hash), hex::decode(signature).unwrap_or_default());
+pub(super) fn forged(row: &Found, keys: &[VerifyingKey]) -> Option<Fault> {
+    let root::End { chain, seq, hash } = stated(row);
+    let (text, bytes) = (head_text(&chain, seq, &hash), hex::decode(row.text(3)).unwrap_or_default());
     let is_ours = |signature: Signature| keys.iter().any(|key| key.verify(text.as_bytes(), &signature).is_ok());
-    if Signature::from_slice(&bytes).is_ok_and(is_ours) {
+    if row.is_whole && Signature::from_slice(&bytes).is_ok_and(is_ours) {
         return None;
     }
-    let fault = Fault::new(FORGED, "the signature does not match").in_file(chain).at_row(seq.unsigned_abs());
+    let why = if row.is_whole { "the signature does not match" } else { "a signed end or checkpoint cannot be read" };
+    let fault = Fault::new(FORGED, why).in_file(chain).at_row(seq.unsigned_abs());
     Some(fault.hint("compare with a backup of the store"))
 }
 
@@ -217,10 +211,10 @@ fn hidden(chain: &str, seq: i64, table: &str) -> Fault {
 /// statement sees both or neither.
 async fn unsigned(store: &Store, chain: &str, end: i64, report: &mut Report) -> Result<(), Error> {
     let sql = "SELECT (SELECT MAX(seq) FROM ledger WHERE chain = $1), (SELECT MAX(seq) FROM ledger_head WHERE chain = $1)";
-    let rows = store.read(sql, &[chain.into()]).await?;
+    let rows = damage::read(store, "nn", sql, &[chain.into()]).await?;
     let Some(row) = rows.first() else { return Ok(()) };
     // A value of another type has a fault of its own.
-    let [last, head] = [0, 1].map(|column| row.checked::<i64>(column).unwrap_or_default());
+    let [last, head] = [0, 1].map(|column| row.int(column));
     let last = last.max(end);
     if last > head {
         let fault = Fault::new(CUT, format!("the signed end of the chain is row {head}, but it has row {last}"));
@@ -253,7 +247,7 @@ mod tests {
             ("ledger_head SET seq = 'x'", FORGED, "operator:", true),
             ("ledger_head SET hash = CAST(hash AS BLOB)", FORGED, "operator:", true),
             ("ledger_head SET signature = CAST(signature AS BLOB)", FORGED, "operator:3:", true),
-            ("ledger_head SET chain = CAST(chain AS BLOB)", FORGED, "ledger_head:", true),
+            ("ledger_head SET chain = CAST(chain AS BLOB)", FORGED, "operator:3:", true),
         ] {
             let dir = tempfile::tempdir().unwrap();
             let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ed25519_dalek::VerifyingKey;
 
 use super::{
-    Kind,
+    Kind, damage,
     line::Line,
     root,
     verify::{BROKEN, FORGED, Report, forged, stated},
@@ -39,8 +39,8 @@ impl Marks {
     /// Those that vouch for the rows behind `after` up to `last`. Anybody can make hashes follow from one another, so they reach on to
     /// the next signed place. None if there is no such place, or if one on the way is not signed by us.
     pub async fn around(store: &Store, trusted: &Trusted, chain: &str, after: i64, last: i64) -> Result<Option<Self>, Error> {
-        let rows = store.read(AROUND, &[chain.into(), after.into(), last.into()]).await?;
-        let Some(ends) = rows.iter().map(stated).collect::<Option<Vec<_>>>() else { return Ok(None) };
+        let rows = damage::read(store, "tntt", AROUND, &[chain.into(), after.into(), last.into()]).await?;
+        let ends: Vec<root::End> = rows.iter().map(stated).collect();
         let Some(until) = ends.iter().map(|end| end.seq).filter(|seq| *seq >= last).min() else { return Ok(None) };
         let mut marks = Self::default();
         for (row, end) in rows.iter().zip(ends).filter(|(_, end)| end.seq <= until) {

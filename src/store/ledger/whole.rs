@@ -31,7 +31,16 @@ pub(super) async fn piece(store: &Store, chain: &str, seq: i64) -> Result<Piece,
 /// The store failed.
 pub async fn chains(store: &Store) -> Result<BTreeSet<String>, Error> {
     let stored = page::chains(store).await?;
-    Ok(archive::parts(store).await?.into_iter().map(|part| part.chain).chain(stored).collect())
+    Ok(archive::listed(store).await?.0.into_iter().map(|part| part.chain).chain(stored).collect())
+}
+
+/// Faults for the rows and parts that are too damaged to be met on the way through these chains.
+///
+/// # Errors
+/// The store failed.
+pub async fn left_out(store: &Store) -> Result<Vec<Fault>, Error> {
+    let rows = page::misplaced(store).await?;
+    Ok([rows, archive::listed(store).await?.1].concat())
 }
 
 /// Some lines behind one, in their order, and behind which to go on; nothing at the end. Where a part ends the store says, not its

@@ -8,7 +8,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{COLUMNS, Part, found};
-use crate::{Arg, Error, Store, ledger::line::Line};
+use crate::{
+    Arg, Error, Store,
+    ledger::{damage, line::Line},
+};
 use base::sha::sha256;
 
 /// So many characters of an id its neighbours have too (`base/envelope/place.rs`).
@@ -78,8 +81,8 @@ impl Index {
         let has_shelves = is_on(store, part, Arg::rows(&self.shelves)).await?;
         let lacks_days = is_dated(store, part).await? && !is_on(store, part, Arg::rows(&self.days)).await?;
         let sql = "SELECT place, marks FROM ledger_mark WHERE chain = $1 AND last = $2";
-        let kept = store.read(sql, &[part.chain.as_str().into(), part.last.into()]).await?;
-        let kept: BTreeSet<(i64, String)> = kept.iter().map(|row| (row.int(0), row.text(1))).collect();
+        let kept = damage::read(store, "nt", sql, &[part.chain.as_str().into(), part.last.into()]).await?;
+        let kept: BTreeSet<(i64, String)> = kept.iter().filter(|row| row.is_whole).map(|row| (row.int(0), row.text(1))).collect();
         Ok(has_shelves && !lacks_days && self.rows(part).iter().all(|row| kept.contains(row)))
     }
 }

@@ -16,8 +16,11 @@ use serde::Serialize;
 
 pub use folder::{Folder, Share};
 
-use super::line::Line;
-use crate::{Arg, Error, Row, Store};
+use super::{
+    damage::{self, Found},
+    line::Line,
+};
+use crate::{Arg, Error, Store};
 use base::{
     error::{Code, Fault},
     sha::sha256,
@@ -70,7 +73,7 @@ pub struct Part {
 const COLUMNS: &str = "p.chain, p.first, p.last, p.before, p.hash, p.since, p.until, p.file, p.bytes, p.digest, p.mark_rows";
 
 impl Part {
-    fn of(row: &Row) -> Self {
+    fn of(row: &Found) -> Self {
         Self {
             chain: row.text(0),
             first: row.int(1),
@@ -172,10 +175,20 @@ pub(super) fn text(line: &Line) -> std::io::Result<String> {
 /// All parts, by chain and place.
 ///
 /// # Errors
-/// The store failed.
+/// The store failed, or its note of a part is damaged.
 pub async fn parts(store: &Store) -> Result<Vec<Part>, Error> {
+    let (parts, faults) = listed(store).await?;
+    faults.into_iter().next().map_or(Ok(parts), |fault| Err(Error::Unfit(Box::new(fault))))
+}
+
+/// The same for who goes on: a fault in the place of each part whose note is damaged.
+///
+/// # Errors
+/// The store failed.
+pub async fn listed(store: &Store) -> Result<(Vec<Part>, Vec<Fault>), Error> {
     let sql = format!("SELECT {COLUMNS} FROM ledger_part p ORDER BY p.chain, p.first");
-    found(store, &sql, &[]).await
+    let (whole, damaged): (Vec<_>, Vec<_>) = noted(store, &sql, &[]).await?.into_iter().partition(|row| row.is_whole);
+    Ok((whole.iter().map(Part::of).collect(), damaged.iter().map(|row| row.fault("ledger_part")).collect()))
 }
 
 /// Whether this process sees the archive that the store speaks of, judged by its newest file. A share that is not mounted looks like
@@ -196,10 +209,10 @@ pub async fn reach(store: &Store) -> Result<(), Error> {
     Ok(())
 }
 
-/// The first part of a chain that has rows behind one.
+/// The first part of a chain that has rows behind one. Those whose notes are damaged are passed over: [`listed`] names them.
 pub(super) async fn behind(store: &Store, chain: &str, seq: i64) -> Result<Option<Part>, Error> {
-    let sql = format!("SELECT {COLUMNS} FROM ledger_part p WHERE p.chain = $1 AND p.last > $2 ORDER BY p.first LIMIT 1");
-    Ok(found(store, &sql, &[chain.into(), seq.into()]).await?.pop())
+    let sql = format!("SELECT {COLUMNS} FROM ledger_part p WHERE p.chain = $1 AND p.last > $2 ORDER BY p.first");
+    Ok(noted(store, &sql, &[chain.into(), seq.into()]).await?.iter().find(|row| row.is_whole).map(Part::of))
 }
 
 /// The parts of a chain that have rows from one moment until before another.
@@ -210,7 +223,12 @@ pub(super) async fn during(store: &Store, chain: &str, from: i64, to: i64) -> Re
 }
 
 async fn found(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<Part>, Error> {
-    Ok(store.read_if_there("ledger_part", sql, args).await?.iter().map(Part::of).collect())
+    Ok(damage::all_whole("ledger_part", noted(store, sql, args).await?)?.iter().map(Part::of).collect())
+}
+
+/// The answer of a statement that selects [`COLUMNS`].
+async fn noted(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<Found>, Error> {
+    damage::read_if_there(store, "ledger_part", "tnnttnntntn", sql, args).await
 }
 
 /// What the archive says of events.
