@@ -212,7 +212,13 @@ pub async fn reach(store: &Store) -> Result<(), Error> {
 /// The first part of a chain that has rows behind one. Those whose notes are damaged are passed over: [`listed`] names them.
 pub(super) async fn behind(store: &Store, chain: &str, seq: i64) -> Result<Option<Part>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM ledger_part p WHERE p.chain = $1 AND p.last > $2 ORDER BY p.first");
-    Ok(noted(store, &sql, &[chain.into(), seq.into()]).await?.iter().find(|row| row.is_whole).map(Part::of))
+    let args = [chain.into(), seq.into()];
+    // Asked once for each part of a chain, so the others are read only behind a damaged one.
+    let mut rows = noted(store, &format!("{sql} LIMIT 1"), &args).await?;
+    if rows.iter().any(|row| !row.is_whole) {
+        rows = noted(store, &sql, &args).await?;
+    }
+    Ok(rows.iter().find(|row| row.is_whole).map(Part::of))
 }
 
 /// The parts of a chain that have rows from one moment until before another.
