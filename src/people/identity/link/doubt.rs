@@ -31,13 +31,16 @@ pub(super) enum Doubt {
 
 impl Engine {
     /// How somebody is in doubt beside what is known of a person, and the whole bits of all but the name: how rare a name seems depends on
-    /// how many records its bearer has. Nothing, when the two are linked anyway, or must never be: by a name alone, or against a sex or a
-    /// number. `persons` are the two; they may be one.
+    /// how many records its bearer has. Nothing, when the two are linked anyway, or must never be: by a name alone, or against a sex, a
+    /// number or a birthday a generation away. `persons` are the two; they may be one.
     pub(super) fn doubt_of(&self, one: &impl Holds, known: &impl Holds, persons: [PersonNo; 2]) -> Option<(Doubt, f32)> {
         let (judge, score) = (&self.judge, self.judge.score(one, known, true));
         let name = judge.rules.of_kind(Kind::Name)?;
         let is_worse = |kind: Kind, worst: Level| judge.level(&score, kind).is_some_and(|level| level > worst);
-        let is_barred = is_worse(Kind::Category, 0) || is_worse(Kind::Number, TWO_EDITS) || judge.are_relatives(one, known);
+        let is_barred = is_worse(Kind::Category, 0)
+            || is_worse(Kind::Number, TWO_EDITS)
+            || judge.are_relatives(one, known)
+            || judge.are_a_generation_apart(&score, one, known);
         if is_barred || one.times(name).min(known.times(name)) == 0 || self.verdict(&score) == Verdict::Link {
             return None;
         }

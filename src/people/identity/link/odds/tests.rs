@@ -198,3 +198,24 @@ fn a_name_alone_is_never_enough() {
     let clusters = batch::cluster(&Rules::built_in().unwrap(), &Model::built_in().unwrap(), &raws).unwrap();
     assert_eq!(clusters.members().len(), 201);
 }
+
+/// Birthdays that were a day off vouched for any other at one door, and a child under its parent's name became the parent.
+#[test]
+fn a_birthday_a_generation_away_is_no_slip() {
+    let misdated = |one: &Somebody| {
+        let mut texts = one.says(true);
+        (texts[2], texts[4]) = (Some((one.born.parse::<u32>().unwrap() + 1).to_string()), None);
+        texts
+    };
+    let joins = |born: &str| {
+        let four = |one: Somebody| [one.says(true), one.says(true), one.says(false), misdated(&one)];
+        let (first, mut all) = (Somebody::at(0), Vec::from_iter((1..200).map(Somebody::at).flat_map(four)));
+        all.extend((200..220).map(|place| Somebody::at(place).says(false)));
+        all.extend([Somebody { born: born.to_owned(), ..first.clone() }.says(false), first.says(true), first.says(true)]);
+        let raws: Vec<Raw> =
+            all.into_iter().enumerate().map(|(id, texts)| Raw { id: id.to_string(), texts, ..Raw::default() }).collect();
+        let persons = batch::cluster(&Rules::built_in().unwrap(), &Model::built_in().unwrap(), &raws).unwrap().persons;
+        persons[raws.len() - 1] == persons[raws.len() - 3]
+    };
+    assert_eq!((joins("19350614"), joins("19580614")), (true, false));
+}
