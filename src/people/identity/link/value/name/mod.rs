@@ -282,6 +282,27 @@ mod tests {
         assert_eq!(Name::read("赵?xuan").unwrap().chars.len(), 3);
     }
 
+    /// `孙(min)慧` was somebody's grandson, `邝(jing)慧` her twin 邝旻慧, and a tone was a character.
+    #[test]
+    fn a_syllable_in_brackets_or_with_its_tone_is_a_character() {
+        let term = |text: &str| Name::read(text).unwrap().term;
+        for (text, same) in [
+            ("孙(min)慧", "孙min慧"),
+            ("邝[jing]慧", "邝jing慧"),
+            ("邝慧（jing）", "邝慧jing"),
+            ("邝min2慧", "邝min慧"),
+            ("邝min2hui4", "邝minhui"),
+            ("单(shan)慧", "单慧"),
+            ("单(dan)慧", "单慧"),
+            ("邝慧(hui)", "邝慧"),
+            ("邝慧(kuang)", "邝慧"),
+            ("邝旻(wen)", "邝旻"),
+        ] {
+            assert_eq!(term(text), term(same), "{text}");
+        }
+        assert!(!Name::read("儿子(li)").unwrap().kin.is_own());
+    }
+
     /// `WANG_FANG` was a masked 王小芳, and all who are called `NO_NAME` had one name.
     #[test]
     fn tones_and_lines_below_part_syllables() {

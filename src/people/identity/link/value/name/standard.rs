@@ -4,7 +4,7 @@ use smallvec::SmallVec;
 use unicode_normalization::UnicodeNormalization;
 
 use super::{LONGEST, UNREAD, WILD, is_pinyin};
-use crate::identity::link::value::characters;
+use crate::identity::link::value::{characters, kin::is_relation};
 use base::domain::{
     private_use,
     text::{is_dot, is_ideograph},
@@ -25,17 +25,43 @@ fn is_syllable(part: &str) -> bool {
     matches!(sounds.as_slice(), [sound] if is_pinyin(*sound))
 }
 
-/// `杨(JUN)`: behind a surname alone a syllable in brackets is the given name, and no remark. That of `单(SHAN)` tells how the
-/// surname is read.
+/// `杨(JUN)`, `孙(MIN)慧`, `李慧(MIN)`: where a given name lacks a character, a syllable in brackets is that, and no remark. Those of
+/// `单(SHAN)` and `梁琦(QI)` tell how a character is read.
 pub(super) fn unbracketed(mut folded: Vec<char>) -> Vec<char> {
-    let is_given = |surname: char, letters: &[char]| {
-        let text: String = letters.iter().collect();
-        letters.len() > 1 && is_syllable(&text) && characters::syllables(&text) != [characters::sound(surname, true)]
+    let is_new = |letters: &[char], before: &[char]| {
+        before.iter().all(|c| is_ideograph(*c))
+            && syllable(letters).is_some_and(|sound| !before.iter().any(|c| may_be_read(*c, sound)))
     };
-    if matches!(folded.as_slice(), [surname, '(', letters @ .., ')'] if is_ideograph(*surname) && is_given(*surname, letters)) {
+    let is_character = match folded.as_slice() {
+        [surname, '(', letters @ .., ')'] => {
+            is_ideograph(*surname) && syllable(letters).is_some_and(|sound| sound != characters::sound(*surname, true))
+        }
+        [surname, '(', letters @ .., ')', last] => is_ideograph(*last) && is_new(letters, &[*surname]),
+        // Behind a rare character it is how the clerk reads that, rightly or not.
+        [surname, given, '(', letters @ .., ')'] => {
+            is_new(letters, &[*surname, *given]) && !characters::is_rare(*given) && !is_relation(&format!("{surname}{given}"))
+        }
+        _ => false,
+    };
+    if is_character {
         folded.retain(|c| !matches!(c, '(' | ')'));
     }
     folded
+}
+
+/// The one syllable that several letters spell. A single one is a mark.
+fn syllable(letters: &[char]) -> Option<u16> {
+    if letters.len() < 2 || !letters.iter().all(|c| c.is_ascii_alphabetic() || *c == ' ') {
+        return None;
+    }
+    match characters::syllables(&letters.iter().collect::<String>()).as_slice() {
+        [sound] if is_pinyin(*sound) => Some(*sound),
+        _ => None,
+    }
+}
+
+fn may_be_read(c: char, sound: u16) -> bool {
+    characters::sound(c, true) == sound || characters::sound(c, false) == sound || characters::has_other_sound(c, sound)
 }
 
 /// Characters, their sounds and the ends of parts. Of a character that was typed as a syllable the sound is known.
@@ -57,6 +83,10 @@ pub(super) fn spelt(folded: &[char]) -> (SmallVec<[char; 4]>, SmallVec<[u16; 8]>
                 sounds.push(known(sound));
             }
             at += run;
+            // The tone of 李MIN2慧 is no character. As a count it is among the marks.
+            let is_mixed = chars.first().is_some_and(|c| *c != WILD);
+            let is_heard = run > 1 && sounds.last().is_some_and(|sound| *sound != UNREAD);
+            at += usize::from(is_mixed && is_heard && folded.get(at).is_some_and(|c| TONES.contains(c)));
             continue;
         }
         // 王某英: that one is not said.
