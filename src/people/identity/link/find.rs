@@ -91,7 +91,11 @@ impl Engine {
             // A brother has a number of his own as a rule, and may live in the same care home.
             let score = self.judge.score(record, self.people.profile(person), false);
             let score = Score { two_numbers: false, housed_together: false, ..score };
-            !than.contains(&person) && self.verdict(&score) >= least
+            // Nor is 肖?波, beside 肖士波, the twin 肖士国: what can be read of both names rules him out.
+            let is_other =
+                |known: &PersonNo| self.judge.have_other_names(self.people.profile(*known), self.people.profile(person));
+            let is_ruled_out = || least == Verdict::Ask && score.other_veto && than.iter().all(is_other);
+            !than.contains(&person) && self.verdict(&score) >= least && !is_ruled_out()
         })
     }
 
@@ -155,5 +159,19 @@ impl Engine {
 
     fn ask(&mut self, reason: Reason, person: PersonNo, other: PersonNo, score: Score) {
         self.questions.push(Question { reason, is_second_thought: false, person, other, score });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::identity::link::tests::{HOME, check};
+
+    /// Any twin made the number worthless, even one whom the mask did not fit.
+    #[test]
+    fn a_mask_that_rules_the_twin_out_leaves_the_number_believed() {
+        let of = |name, number| [name, number, "2009-08-02", "男", HOME, ""];
+        let (own, twins) = ("220171200908025012", "220171200908025039");
+        check(&[of("邝士波", own), of("邝士国", twins), of("邝?波", own)], &["0", "1", "0"]);
+        check(&[of("邝士波", own), of("邝士国", twins), of("邝士?", own)], &["0", "1", "2"]);
     }
 }
