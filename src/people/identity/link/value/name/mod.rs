@@ -297,6 +297,9 @@ mod tests {
             ("邝慧(hui)", "邝慧"),
             ("邝慧(kuang)", "邝慧"),
             ("邝旻(wen)", "邝旻"),
+            ("王氏(li)", "王氏"),
+            ("老王(li)", "老王"),
+            ("无名(nan)", "无名"),
         ] {
             assert_eq!(term(text), term(same), "{text}");
         }

@@ -4,10 +4,11 @@ use smallvec::SmallVec;
 use unicode_normalization::UnicodeNormalization;
 
 use super::{LONGEST, UNREAD, WILD, is_pinyin};
-use crate::identity::link::value::{characters, kin::is_relation};
+use crate::identity::link::value::{characters, kin::is_relation, title::without_title};
 use base::domain::{
     private_use,
     text::{is_dot, is_ideograph},
+    unnamed::nameless,
 };
 
 /// The tones of pinyin where a keyboard has no accents; the last is the neutral one.
@@ -39,7 +40,7 @@ pub(super) fn unbracketed(mut folded: Vec<char>) -> Vec<char> {
         [surname, '(', letters @ .., ')', last] => is_ideograph(*last) && is_new(letters, &[*surname]),
         // Behind a rare character it is how the clerk reads that, rightly or not.
         [surname, given, '(', letters @ .., ')'] => {
-            is_new(letters, &[*surname, *given]) && !characters::is_rare(*given) && !is_relation(&format!("{surname}{given}"))
+            is_new(letters, &[*surname, *given]) && !characters::is_rare(*given) && is_name(&[*surname, *given])
         }
         _ => false,
     };
@@ -47,6 +48,12 @@ pub(super) fn unbracketed(mut folded: Vec<char>) -> Vec<char> {
         folded.retain(|c| !matches!(c, '(' | ')'));
     }
     folded
+}
+
+/// 儿子, 无名 and 王氏 lack no character: what stands behind them in brackets is a remark.
+fn is_name(chars: &[char]) -> bool {
+    let text: String = chars.iter().collect();
+    !is_relation(&text) && nameless(&text).is_none() && without_title(chars).len() == chars.len()
 }
 
 /// The one syllable that several letters spell. A single one is a mark.
