@@ -77,6 +77,9 @@ struct Options {
     limit: Option<u64>,
     /// No adapter writes it, see [`SIBLINGS`].
     siblings: Option<Vec<String>>,
+    /// That of the object.
+    #[serde(default)]
+    key: Vec<String>,
 }
 
 /// How rows are found, and what they may be.
@@ -97,6 +100,10 @@ pub struct Rules {
     lists: Vec<String>,
     /// Where they are not known, any other list may be somebody's.
     siblings: Option<Vec<String>>,
+    /// The fields by which a row is known under another name.
+    key: Vec<String>,
+    /// See [`Self::known_by`].
+    by_key_alone: bool,
     row_bytes: u64,
     bytes: u64,
 }
@@ -134,7 +141,7 @@ impl Rules {
         }
         let (declared_lies, facts_end) = (declared == "ignore", facts == "group");
         if faults.is_empty() {
-            let Options { lists, siblings, .. } = given;
+            let Options { lists, siblings, key, .. } = given;
             Ok(Self {
                 path,
                 charset,
@@ -144,6 +151,8 @@ impl Rules {
                 facts_end,
                 lists,
                 siblings,
+                key,
+                by_key_alone: false,
                 row_bytes,
                 bytes,
             })
@@ -171,6 +180,13 @@ impl Rules {
     #[must_use]
     pub fn in_answer(mut self) -> Self {
         self.in_answer = true;
+        self
+    }
+
+    /// The same where only an element with all these fields passes for a row of another name, and no list without them.
+    #[must_use]
+    pub fn known_by(mut self, fields: &[String]) -> Self {
+        (self.key, self.by_key_alone) = (fields.to_vec(), true);
         self
     }
 

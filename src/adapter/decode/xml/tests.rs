@@ -296,3 +296,22 @@ fn a_damaged_row_of_another_object_stops_only_itself() {
     let behind = list("<member a='1'/><batch>&nbsp;</batch><item a='1'/>");
     assert_eq!(read(&xml(siblings), behind.as_bytes()), Err(ENTITY), "no object would tell of it");
 }
+
+/// One row under another name was an empty list.
+#[test]
+fn a_single_row_of_another_name_is_known_by_its_key() {
+    for (key, rows, is_told) in [
+        ("'no'", "<row><a>1</a><NO>1</NO></row>", true),
+        ("'no'", "<message><no>1</no></message><count>1</count>", true),
+        ("'@no', 'meta.at'", "<row no='1'><meta><at>2</at></meta></row>", true),
+        ("'no', 'at'", "<one><no>1</no></one><other><at>1</at></other>", false),
+        ("'no'", "<no>1</no><office no='1'><clerk><no>1</no></clerk></office>", false),
+        ("'no'", "<head><no>1</no></head><HeartBeat><no>1</no></HeartBeat><ping><no>1</no></ping>", false),
+        ("'no'", "<member><no>1</no></member><deleted><no>1</no></deleted>", false),
+        ("'no'", "<row><no>1</no></row><item/>", false),
+        ("", "<row><no>1</no></row>", false),
+    ] {
+        let format = xml(&format!("siblings = ['list/item', 'list/member']\nkey = [{key}]"));
+        assert_eq!(read(&format, list(rows).as_bytes()).unwrap().contains(&Err((1, PATH))), is_told, "{rows}");
+    }
+}

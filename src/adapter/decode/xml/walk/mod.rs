@@ -51,6 +51,9 @@ pub struct Walker {
     /// That one had the name of the one before it, and no object reads it; and such a one had fields, as rows do.
     repeats: bool,
     renamed: bool,
+    /// The fields of the key that it has not shown yet, if it may be a row; and such a one has shown them all.
+    lacks: Vec<String>,
+    keyed: bool,
     number: u64,
     header: Map<String, Value>,
     /// What it was before each open element of the path, where facts end with these.
@@ -94,6 +97,8 @@ impl Walker {
             aside: String::new(),
             repeats: false,
             renamed: false,
+            lacks: Vec::new(),
+            keyed: false,
             depth: 0,
             matched: 0,
             other_row: None,
@@ -143,7 +148,7 @@ impl Walker {
                 Step::Skip => self.skip(events)?,
                 Step::End => {
                     self.over = true;
-                    if self.renamed && !self.found {
+                    if !self.found && (self.keyed || (self.renamed && !self.rules.by_key_alone)) {
                         return Ok(Some(Err(self.other_rows())));
                     }
                 }

@@ -17,7 +17,11 @@ const PENDING: [&str; 2] = ["rs:insert", "rs:update"];
 /// Parts of the names of lists that another object reads: a document may have nothing else. Any other name may hide our rows.
 const REMOVALS: [&str; 6] = ["remov", "delet", "cancel", "before", "删除", "注销"];
 /// Parts of the names of elements that describe a list or its export: an empty list has them too.
-const HEADS: [&str; 12] = ["head", "col", "field", "param", "prop", "attr", "meta", "schema", "message", "msg", "字段", "参数"];
+const HEADS: [&str; 10] = ["head", "col", "field", "param", "prop", "attr", "meta", "schema", "字段", "参数"];
+/// The same, unless they have the key of a row.
+const NOTES: [&str; 2] = ["message", "msg"];
+/// Parts of the names of heartbeats, whose own number may be called like the key.
+const BEATS: [&str; 3] = ["heart", "alive", "心跳"];
 
 impl Walker {
     /// One event outside the rows.
@@ -96,10 +100,13 @@ impl Walker {
             self.first = Some(start.to_owned());
             return Ok(Step::Skip);
         }
+        if is_last && !self.found && !self.rules.in_answer {
+            self.look_for_key(start, name);
+        }
         self.renamed |= is_last && !is_child && self.repeats;
         if is_last && is_child {
             let before = std::mem::replace(&mut self.aside, start.name().as_ref().to_owned());
-            self.repeats = before == self.aside && self.is_unread(name);
+            self.repeats = before == self.aside && self.is_unread(name) && !has_part(name, &NOTES);
             self.renamed |= self.repeats && start.attributes().next().is_some();
         } else if is_last && is_named {
             self.nearly |= !has_part(&self.aside, &REMOVALS);
@@ -112,6 +119,19 @@ impl Walker {
             self.parent_seen |= self.matched + 1 == self.rules.path.len();
         }
         self.enter(start, name).map(|()| Step::More)
+    }
+
+    /// Notes the fields of the key that an element shows, which stands in the place of the rows or within such a one.
+    fn look_for_key(&mut self, start: &BytesStart<'_>, name: &str) {
+        let level = self.depth - self.matched;
+        if level == 0 {
+            let may_be_row = self.is_unread(name) && !has_part(name, &BEATS) && !name.eq_ignore_ascii_case("ping");
+            self.lacks = if may_be_row { self.rules.key.clone() } else { Vec::new() };
+        }
+        if !self.lacks.is_empty() {
+            self.lacks.retain(|field| !shows(start, name, level, field));
+            self.keyed |= self.lacks.is_empty();
+        }
     }
 
     /// Goes into an element whose attributes and text are facts.
@@ -152,7 +172,7 @@ impl Walker {
 
     /// One bad row and no fault of the document, which other objects may read. The name is not told: it may be a person's.
     pub(super) fn other_rows(&self) -> BadRow {
-        let fault = Fault::new(PATH, "the document has no rows, but a list of another name stands in their place")
+        let fault = Fault::new(PATH, "the document has no rows, but rows of another name stand in their place")
             .expected(format!("elements `{}`", self.rules.path.join("/")))
             .hint("if the sender has renamed them, correct `rows`, then `civilhub adapter reread`");
         BadRow::new(self.number + 1, vec![fault], &[])
@@ -200,6 +220,15 @@ impl Walker {
         }
         Ok(Step::End)
     }
+}
+
+/// Whether an element so many levels within a row is a field (`no`, `meta.no`) or has it (`@no`), in whatever case.
+fn shows(start: &BytesStart<'_>, name: &str, level: usize, field: &str) -> bool {
+    let (within, last) = (field.matches('.').count(), field.rsplit('.').next().unwrap_or(field));
+    let Some(wanted) = last.strip_prefix('@') else { return level == within + 1 && last.eq_ignore_ascii_case(name) };
+    let mut all = start.attributes();
+    level == within
+        && all.with_checks(false).map_while(Result::ok).any(|one| one.key.local_name().into_inner().eq_ignore_ascii_case(wanted))
 }
 
 fn has_part(name: &str, parts: &[&str]) -> bool {
