@@ -99,11 +99,12 @@ async fn serve(mut hand_over: HandOver, mut queue: mpsc::Receiver<Waiting>) {
 async fn take(hand_over: &mut HandOver, mut waiting: Vec<Waiting>) {
     let sizes: Vec<usize> = waiting.iter().map(|one| one.batch.rows.len()).collect();
     let rows = waiting.iter_mut().flat_map(|one| one.batch.rows.drain(..)).collect();
-    let mut together = Batch { rows, ..Batch::default() };
+    let bad = waiting.iter().flat_map(|one| one.batch.bad.iter().cloned()).collect();
+    let mut together = Batch { rows, bad, ..Batch::default() };
     match hand_over_all(hand_over, &together).await {
         Err(NotTaken { of_one: true, .. }) if waiting.len() > 1 => {
             for (one, size) in waiting.into_iter().zip(sizes) {
-                let alone = Batch { rows: together.rows.drain(..size).collect(), ..Batch::default() };
+                let alone = Batch { rows: together.rows.drain(..size).collect(), bad: one.batch.bad.clone(), ..Batch::default() };
                 answer(one, &hand_over_all(hand_over, &alone).await);
             }
         }

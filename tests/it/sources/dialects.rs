@@ -114,6 +114,16 @@ async fn bad_xml_is_answered_with_its_code() {
     assert!(door.inbox.0.lock().unwrap().is_empty());
 }
 
+/// It was remembered as taken, so that its row was lost even when it came again to a corrected adapter.
+#[tokio::test]
+async fn a_delivery_with_a_renamed_row_may_come_again() {
+    let door = door().await;
+    for _ in 0..2 {
+        let (status, answer) = door.send("chuanying", CY, "secret-of-chuanying", "a", gbk("<item><id>1</id></item>")).await;
+        assert_eq!((status, answer["repeat"].as_bool()), (202, Some(false)));
+    }
+}
+
 #[tokio::test]
 async fn wrong_options_are_refused() {
     let place = Place::new().await;

@@ -2,7 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
 use super::{ObjectTable, Options, Problem, ROW_LIMIT, TOO_MANY_ROWS, signature::Signature};
 use crate::{
@@ -10,7 +12,7 @@ use crate::{
         jsonfile, mark, options,
         xml::{self, Rules},
     },
-    source::Batch,
+    source::{BadRow, Batch},
 };
 use axum::http::StatusCode;
 use base::{
@@ -37,6 +39,7 @@ pub struct Dialect {
     /// The adapter names that header, and nobody was told yet of a delivery without it.
     counts_on_id: AtomicBool,
     form: Form,
+    key: Vec<String>,
 }
 
 /// What bodies are made of.
@@ -73,7 +76,7 @@ impl Dialect {
         let counts_on_id = AtomicBool::new(table.id_header.is_some() || source.id_header.is_some());
         match form {
             Ok(form) if faults.is_empty() => {
-                Ok((last, Self { object: object.to_owned(), signature, id_header, counts_on_id, form }))
+                Ok((last, Self { object: object.to_owned(), signature, id_header, counts_on_id, form, key: table.key }))
             }
             _ => Err(faults),
         }
@@ -87,6 +90,9 @@ impl Dialect {
     /// The rows of a body.
     pub(super) fn batch(&self, delivery: &str, body: &[u8], limits: &Limits) -> Result<Batch, Problem> {
         let rows = self.form.rows(body, limits)?;
+        if rows.is_empty() {
+            return Ok(Batch { bad: self.renamed(body).into_iter().collect(), ..Batch::default() });
+        }
         let row = |(at, (data, meta)): (usize, (Value, Facts))| Row {
             object: self.object.clone(),
             origin: format!("push/{delivery}#{}", at + 1),
@@ -96,6 +102,17 @@ impl Dialect {
             meta,
         };
         Ok(Batch { rows: rows.into_iter().enumerate().map(row).collect(), ..Batch::default() })
+    }
+
+    /// The dead letter of a body without rows in which another element has the key of one. That may be a heartbeat with a number, so it
+    /// is not refused. The body is kept whole: its sender will not repeat it.
+    fn renamed(&self, body: &[u8]) -> Option<BadRow> {
+        let Form::Xml(rules) = &self.form else { return None };
+        let bad = xml::document(body, &rules.clone().known_by(&self.key)).ok()?.rows.into_iter().find_map(Result::err)?;
+        let hint = "if the sender has renamed its rows, correct `rows` and have the delivery sent again";
+        let faults = bad.faults.into_iter().map(|fault| fault.in_file(format!("/in/{}", self.object)).hint(hint)).collect();
+        let origin = format!("push/{}#0", hex::encode(&Sha256::digest(body)[..16]));
+        Some(BadRow { object: self.object.clone(), origin, faults, raw: STANDARD.encode(body) })
     }
 }
 
@@ -255,5 +272,22 @@ mod tests {
         };
         let named = "id_header = 'msg_id'";
         assert_eq!([missed(named, ""), missed("", named), missed("", "")], [[true, false], [true, false], [false, false]]);
+    }
+
+    /// It passed for a heartbeat, and was in no book.
+    #[test]
+    fn a_single_row_of_another_name_is_kept() {
+        let source: Options = toml::from_str("secret = 'sixteen bytes or more'").unwrap();
+        let mut table: ObjectTable = toml::from_str("format = 'xml'\nrows = 'msg/row'").unwrap();
+        (table.siblings, table.key) = (Some(vec!["msg/row".to_owned()]), vec!["no".to_owned()]);
+        let (_, dialect) = Dialect::new(&System::from("hotline"), "call", table, &source).unwrap();
+        let bad = |body: &str| dialect.batch("1", body.as_bytes(), &Limits::default()).unwrap().bad;
+        let body = "<msg><call><no>1</no></call></msg>";
+        let kept = bad(body).remove(0);
+        assert_eq!((kept.faults[0].code, kept.raw), (xml::PATH, STANDARD.encode(body)));
+        assert_ne!(kept.origin, bad(&body.replace('1', "2"))[0].origin);
+        for beat in ["<msg/>", "<msg><state><at>1</at></state></msg>", "<msg><heartbeat><no>1</no></heartbeat></msg>"] {
+            assert!(bad(beat).is_empty(), "{beat}");
+        }
     }
 }

@@ -98,7 +98,7 @@ impl PushSource {
         }
         let _taking = turn(&TAKING, body.len() / 1024 + 1).await?;
         let batch = dialect.batch(&delivery, &body, &limits)?;
-        let rows = batch.rows.len();
+        let (rows, is_read) = (batch.rows.len(), batch.bad.is_empty());
         match tokio::time::timeout(INTAKE_TIME, intake.accept(&self.system, batch)).await {
             Ok(Ok(_)) => {}
             Ok(Err(IntakeError::Refused(Faults(faults)))) => return Err(Problem(StatusCode::UNPROCESSABLE_ENTITY, faults)),
@@ -111,7 +111,10 @@ impl PushSource {
             }
         }
         // The rows are safe. Should this fail, the sender repeats and the rows are recognised by their origins.
-        seen::add(&self.store, &self.system, object, &delivery, &digest).await.map_err(unavailable)?;
+        // What was only kept is no repeat when it comes to a corrected adapter.
+        if is_read {
+            seen::add(&self.store, &self.system, object, &delivery, &digest).await.map_err(unavailable)?;
+        }
         tracing::debug!(system = %self.system, object, rows, "took a delivery");
         Ok(false)
     }

@@ -103,6 +103,9 @@ struct ObjectTable {
     /// The `rows` of all objects of the system: a list that none of them reads may be rows under a new name.
     #[serde(skip)]
     siblings: Option<Vec<String>>,
+    /// That of the object.
+    #[serde(skip)]
+    key: Vec<String>,
     // Where a vendor signs in its own way.
     secret: Option<String>,
     secret_next: Option<String>,
@@ -141,6 +144,7 @@ pub fn open(
         let table = super::secrets::resolve(&object.own(), &context.env)?;
         let mut table: ObjectTable = options::read(&table)?;
         table.siblings = Some(lists.clone());
+        table.key.clone_from(&object.key);
         Dialect::new(system, &object.name, table, &given)
     })?;
     let mut faults = Vec::new();
