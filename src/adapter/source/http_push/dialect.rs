@@ -6,7 +6,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use super::{ObjectTable, Options, Problem, ROW_LIMIT, TOO_MANY_ROWS, signature::Signature};
+use super::{ObjectTable, Options, Problem, ROW_LIMIT, TOO_MANY_ROWS, refusals::Refusals, signature::Signature};
 use crate::{
     decode::{
         jsonfile, mark, options,
@@ -36,6 +36,7 @@ pub struct Dialect {
     pub object: String,
     pub signature: Signature,
     pub id_header: String,
+    pub(super) refusals: Refusals,
     /// The adapter names that header, and nobody was told yet of a delivery without it.
     counts_on_id: AtomicBool,
     form: Form,
@@ -75,9 +76,18 @@ impl Dialect {
         let id_header = header(&table.id_header, &source.id_header, "x-delivery-id");
         let counts_on_id = AtomicBool::new(table.id_header.is_some() || source.id_header.is_some());
         match form {
-            Ok(form) if faults.is_empty() => {
-                Ok((last, Self { object: object.to_owned(), signature, id_header, counts_on_id, form, key: table.key }))
-            }
+            Ok(form) if faults.is_empty() => Ok((
+                last,
+                Self {
+                    object: object.to_owned(),
+                    signature,
+                    id_header,
+                    refusals: Refusals::default(),
+                    counts_on_id,
+                    form,
+                    key: table.key,
+                },
+            )),
             _ => Err(faults),
         }
     }

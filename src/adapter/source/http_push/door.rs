@@ -1,6 +1,10 @@
 //! The route of deliveries: a body is read, its signature checked, and the answer waits until the intake has its rows.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use axum::{
     Router,
@@ -62,7 +66,10 @@ async fn receive(
     let Some((source, dialect)) = found else { return no_address() };
     match source.receive(&*door.intake, dialect, &headers, body).await {
         Ok(repeat) => (StatusCode::ACCEPTED, axum::Json(json!({ "accepted": true, "repeat": repeat }))).into_response(),
-        Err(problem) => problem.into_response(),
+        Err(problem) => {
+            dialect.refusals.note(&source.system, &dialect.object, &problem, Instant::now());
+            problem.into_response()
+        }
     }
 }
 

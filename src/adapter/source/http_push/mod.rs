@@ -26,6 +26,7 @@ use store::Store;
 pub mod body;
 mod dialect;
 mod door;
+mod refusals;
 mod seen;
 mod signature;
 
