@@ -96,6 +96,11 @@ struct Operation {
     #[serde(default)]
     ends_short: bool,
     overlap: Option<String>,
+    /// That of the object, and the `rows` of all objects of the system: by these a row is known under another name.
+    #[serde(skip)]
+    key: Vec<String>,
+    #[serde(skip)]
+    siblings: Option<Vec<String>>,
 }
 
 fn good() -> Vec<String> {
@@ -131,10 +136,11 @@ pub fn open(
     let token = token.map_err(|fault| faults.push(fault));
     let (Ok(url), Ok(line), Ok(token)) = (url, line, token) else { return Err(faults) };
     let client = Client::new(line, token.map_or(Key::None, Key::Fixed));
+    let all: Vec<String> = objects.iter().filter_map(|object| object.options.get("rows")?.as_str()).map(str::to_owned).collect();
     let made = each(objects, |object| {
         let mut table = object.own();
         let loads = Loads::of_table(&object.name, &mut table)?;
-        let operation: Operation = options::read(&table)?;
+        let operation = Operation { key: object.key.clone(), siblings: Some(all.clone()), ..options::read(&table)? };
         let mut faults = Vec::new();
         let overlap = Plan::check(operation.overlap.as_deref(), operation.page_size, &object.key, &mut faults);
         let template = template(&given, &operation).map_err(|more| faults.extend(more));

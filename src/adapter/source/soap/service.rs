@@ -200,4 +200,23 @@ mod tests {
         assert!(matches!(page_or_end(3, 1, ask).await, Ok(Page::Spoiled(_))));
         assert!(matches!(page_or_end(5, 1, ask).await, Ok(Page::Beyond)));
     }
+
+    /// They were an empty page: nothing came any more, and the source looked well.
+    #[test]
+    fn rows_of_another_name_spoil_their_page() {
+        let table: toml::Table = "operation = 'g'\nrows = 'D/list/r'\nupdated = 't'\ncode = 'code'".parse().unwrap();
+        let mut operation: Operation = crate::decode::options::read(&table).unwrap();
+        (operation.key, operation.siblings) = (vec!["no".to_owned()], Some(vec!["D/list/r".to_owned(), "D/list/s".to_owned()]));
+        let reader = Reader::new(&operation).unwrap();
+        let fault = |code: &str, list: &str| {
+            let text = format!("<![CDATA[<D><code>{code}</code><list>{list}</list></D>]]>");
+            let answer = format!("<Envelope><Body><gResponse><return>{text}</return></gResponse></Body></Envelope>");
+            reader.read(answer.as_bytes()).err().map(|fault| fault.code)
+        };
+        let renamed = "<q><no>1</no><t>2</t></q>";
+        assert_eq!((fault("00000", renamed), fault("9", renamed)), (Some(crate::decode::xml::PATH), None));
+        for other in ["", "<s><no>1</no><t>2</t></s>", "<kind><no>1</no></kind><kind><no>2</no></kind>"] {
+            assert_eq!(fault("00000", other), None, "{other}");
+        }
+    }
 }
