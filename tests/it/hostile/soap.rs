@@ -139,7 +139,7 @@ async fn pages(hub: &mut Hub) {
         (inside("<!DOCTYPE r [<!ENTITY x SYSTEM 'http://127.0.0.1:1/x'>]><r/>"), (xml::DTD, Some(1), None)),
         (list(&[good(20)])[..400].to_vec(), (xml::SYNTAX, Some(1), None)),
         (inside(&"<a>".repeat(100_000)), (xml::DEPTH, Some(1), None)),
-        (String::from_utf8(list(&[good(20)])).unwrap().replace("UTF-8", "GBK").into_bytes(), (xml::DECLARED, Some(1), None)),
+        (String::from_utf8(list(&[good(20)])).unwrap().replace("UTF-8", "KOI8-R").into_bytes(), (xml::DECLARED, Some(1), None)),
         (GBK.encode(&String::from_utf8(list(&[good(20)])).unwrap()).0.into_owned(), (decode::ENCODING, None, None)),
         (inside("<other/>"), (xml::PATH, Some(1), None)),
         (b"<s:Envelope xmlns:s='x'><s:Body/></s:Envelope>".to_vec(), (soap::SHAPE, None, None)),

@@ -284,7 +284,7 @@ async fn answers_that_cannot_be_read_cost_themselves() {
         (envelope("<row/>"), "CH-3462"),
         (format!("<!DOCTYPE x SYSTEM 'file:///etc/passwd'>{}", envelope("")), "CH-3452"),
         (envelope(&format!("<![CDATA[{doctype}]]>")), "CH-3452"),
-        (envelope("x").replace("UTF-8", "GBK"), "CH-3451"),
+        (envelope("x").replace("UTF-8", "KOI8-R"), "CH-3451"),
         (envelope("<![CDATA[<response><list/></respons>]]>"), "CH-3450"),
     ];
     for (text, code) in cases {

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     decode::{
+        ENCODING,
         jsonfile::text_of,
         options,
         xml::{self, Document, Rules},
@@ -81,6 +82,12 @@ impl Reader {
     /// # Errors
     /// The fault for which the answer cannot be read at all.
     pub fn read(&self, bytes: &[u8]) -> Result<Answer, Fault> {
+        // The decoder advises as for a file, whose charset is an option.
+        let hint = "the service must answer in UTF-8, or in GBK and say so in `Content-Type` or the XML declaration";
+        self.answer(bytes).map_err(|fault| if [ENCODING, xml::DECLARED].contains(&fault.code) { fault.hint(hint) } else { fault })
+    }
+
+    fn answer(&self, bytes: &[u8]) -> Result<Answer, Fault> {
         match &self.content {
             // Where the text is in its place, references elsewhere are of no concern.
             Content::Text(payload, rules) => match self.text(bytes, payload, rules) {

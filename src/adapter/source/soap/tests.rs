@@ -86,3 +86,19 @@ fn denied_names_a_subcode() {
     assert_eq!(read("rows = 'D/list/r'\ndenied = ['BadLogin']", &answer), "CH-3464");
     assert_eq!(read("rows = 'D/list/r'\ndenied = ['Locked', '']", &answer), "CH-3460");
 }
+
+/// It was CH-3451.
+#[test]
+fn an_envelope_in_gbk_is_read() {
+    for (options, content) in [
+        (elements("gResponse/return/r"), "<r><name>王建国</name></r>"),
+        ("rows = 'D/r'".to_owned(), "<![CDATA[<?xml version='1.0' encoding='GBK'?><D><r><name>王建国</name></r></D>]]>"),
+    ] {
+        let options = format!("operation = 'g'\nupdated = 'updated'\n{options}").parse().unwrap();
+        let body = format!("<Body><gResponse><return>{content}</return></gResponse></Body>");
+        let answer = format!("<?xml version='1.0' encoding='GBK'?>\r\n<Envelope>{body}</Envelope>");
+        let rows = rows_of(&ObjectOptions { options, ..Default::default() }, &encoding_rs::GBK.encode(&answer).0).unwrap();
+        let rows: Value = rows.into_iter().map(|row| row.unwrap().data.into_json()).collect();
+        assert_eq!(rows, json!([{ "name": "王建国" }]));
+    }
+}

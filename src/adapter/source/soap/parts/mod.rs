@@ -16,6 +16,7 @@ use crate::{
 };
 use base::error::Fault;
 
+mod plain;
 #[cfg(test)]
 mod tests;
 
@@ -29,7 +30,7 @@ pub fn envelope<'a>(content_type: &str, bytes: &'a [u8]) -> Result<Cow<'a, [u8]>
     // A gateway may unpack the envelope and keep the header.
     let is_used = |boundary: &&[u8]| lines(bytes).any(|line| behind(line, boundary).is_some());
     let Some(boundary) = parameter(content_type, "boundary").map(str::as_bytes).filter(is_used).or_else(first_line) else {
-        return Ok(Cow::Borrowed(bytes));
+        return plain::in_utf8(content_type, bytes);
     };
     let parts = split(bytes, boundary.trim_ascii_end())?;
     let named: HashMap<String, &Part<'_>> = parts.iter().filter_map(|part| Some((part.id()?, part))).collect();

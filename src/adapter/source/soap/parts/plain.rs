@@ -1,0 +1,76 @@
+//! An envelope without parts, which old services write in GBK.
+
+use std::borrow::Cow;
+
+use super::parameter;
+use crate::decode::{charset::Charset, mark, xml};
+use base::error::Fault;
+
+/// An envelope that its header or its declaration calls GBK as UTF-8, without the declaration; any other as it is.
+///
+/// # Errors
+/// Those of [`xml::as_text`].
+pub(super) fn in_utf8<'a>(content_type: &str, bytes: &'a [u8]) -> Result<Cow<'a, [u8]>, Fault> {
+    let (declared, rest) = declaration(bytes).unwrap_or((None, bytes));
+    let is_gbk = |name: Option<&str>| name.is_some() && Charset::named(name) == Ok(Charset::Gb18030);
+    let is_marked = mark::wide(bytes).is_some() || bytes.starts_with(mark::UTF8);
+    if is_marked || !(is_gbk(declared) || is_gbk(parameter(content_type, "charset"))) {
+        return Ok(Cow::Borrowed(bytes));
+    }
+    let says_utf8 = Charset::named(declared) == Ok(Charset::Utf8);
+    if has_chinese_in_utf8(rest) || (says_utf8 && std::str::from_utf8(rest).is_ok()) {
+        return Ok(Cow::Borrowed(rest));
+    }
+    Ok(Cow::Owned(xml::as_text(rest, Charset::Gb18030)?.into_owned().into_bytes()))
+}
+
+/// The charset that the declaration names, and what follows the declaration.
+fn declaration(bytes: &[u8]) -> Option<(Option<&str>, &[u8])> {
+    let rest = bytes.strip_prefix(b"<?xml")?;
+    let end = memchr::memmem::find(rest, b"?>")?;
+    let inner = std::str::from_utf8(&rest[..end]).ok()?;
+    Some((inner.split_once("encoding").and_then(|(_, value)| value.split(['"', '\'']).nth(1)), &rest[end + 2..]))
+}
+
+/// Servers have one header for all that they send, and UTF-8 passes for GBK as nonsense. A damaged character does not decide.
+fn has_chinese_in_utf8(bytes: &[u8]) -> bool {
+    let (mut ideographs, mut misfits) = (0, 0);
+    for chunk in bytes.utf8_chunks() {
+        ideographs += chunk.valid().chars().filter(|c| ('\u{4e00}'..='\u{9fff}').contains(c)).count();
+        misfits += usize::from(!chunk.invalid().is_empty());
+    }
+    ideographs > misfits
+}
+
+#[cfg(test)]
+mod tests {
+    use encoding_rs::GBK;
+
+    use super::*;
+
+    fn read(charset: &str, bytes: &[u8]) -> Vec<u8> {
+        in_utf8(&format!("text/xml; {charset}"), bytes).unwrap().into_owned()
+    }
+
+    /// Each was refused, with a hint at options that SOAP does not have. The bytes of the second name are good UTF-8 too.
+    #[test]
+    fn gbk_is_named_by_the_header_or_by_the_declaration() {
+        for text in ["<r>王建国</r>", "<r>郑伟</r>"] {
+            let declared = format!("<?xml version=\"1.0\" encoding = 'gb2312'?>{text}");
+            for (charset, answer) in [("charset=\"GBK\"", text), ("", declared.as_str()), ("charset=utf-8", declared.as_str())] {
+                assert_eq!(read(charset, &GBK.encode(answer).0), text.as_bytes(), "{charset} {answer}");
+            }
+        }
+        let lie = GBK.encode("<?xml version='1.0' encoding='UTF-8'?><r>王建国</r>").0;
+        assert_eq!(read("charset=GBK", &lie), "<r>王建国</r>".as_bytes());
+    }
+
+    #[test]
+    fn utf_8_stays_what_it_is_under_any_header() {
+        let damaged = ["<r>王建国".as_bytes(), &b"\xe5\xbc</r>"[..]].concat();
+        for bytes in ["<r>王建国</r>".as_bytes(), "\u{feff}<r/>".as_bytes(), damaged.as_slice()] {
+            assert_eq!(read("charset=GBK", bytes), bytes);
+        }
+        assert_eq!(read("charset=GBK", "<?xml version='1.0' encoding='UTF-8'?><r>é</r>".as_bytes()), "<r>é</r>".as_bytes());
+    }
+}
