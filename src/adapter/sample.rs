@@ -191,11 +191,7 @@ mod tests {
         }
         fs::write(dir.join("adapter.toml"), text).unwrap();
         let (spec, file) = (AdapterSpec::load(&dir).unwrap(), dir.join("x.xml"));
-        for (rows, expected) in [
-            ("<b><no>&nbsp;</no></b><a><no>2</no></a>", (1, 0)),
-            ("<c no='1'/><c no='2'/>", (0, 1)),
-            ("<c><no>1</no></c>", (0, 1)),
-        ] {
+        for (rows, expected) in [("<b><no>&nbsp;</no></b><a><no>2</no></a>", (1, 0)), ("<c no='1'/><c no='2'/>", (0, 1))] {
             fs::write(&file, format!("<l>{rows}</l>")).unwrap();
             let (good, bad) = rows_of(&spec, &spec.objects[0], &file).unwrap();
             assert_eq!((good.len(), bad.len()), expected, "{rows}");

@@ -77,9 +77,6 @@ struct Options {
     limit: Option<u64>,
     /// No adapter writes it, see [`SIBLINGS`].
     siblings: Option<Vec<String>>,
-    /// That of the object.
-    #[serde(default)]
-    key: Vec<String>,
 }
 
 /// How rows are found, and what they may be.
@@ -100,10 +97,8 @@ pub struct Rules {
     lists: Vec<String>,
     /// Where they are not known, any other list may be somebody's.
     siblings: Option<Vec<String>>,
-    /// The fields by which a row is known under another name.
-    key: Vec<String>,
     /// See [`Self::known_by`].
-    by_key_alone: bool,
+    key: Vec<String>,
     row_bytes: u64,
     bytes: u64,
 }
@@ -141,7 +136,7 @@ impl Rules {
         }
         let (declared_lies, facts_end) = (declared == "ignore", facts == "group");
         if faults.is_empty() {
-            let Options { lists, siblings, key, .. } = given;
+            let Options { lists, siblings, .. } = given;
             Ok(Self {
                 path,
                 charset,
@@ -151,8 +146,7 @@ impl Rules {
                 facts_end,
                 lists,
                 siblings,
-                key,
-                by_key_alone: false,
+                key: Vec::new(),
                 row_bytes,
                 bytes,
             })
@@ -183,10 +177,10 @@ impl Rules {
         self
     }
 
-    /// The same where only an element with all these fields passes for a row of another name, and no list without them.
+    /// The same where a row of another name is known by these fields, and no list is a fault: see [`Document::seems_renamed`].
     #[must_use]
     pub fn known_by(mut self, fields: &[String]) -> Self {
-        (self.key, self.by_key_alone) = (fields.to_vec(), true);
+        self.key = fields.to_vec();
         self
     }
 
@@ -204,6 +198,9 @@ pub struct Document {
     pub rows: Vec<Result<Decoded, BadRow>>,
     /// Texts of elements outside the rows by their local names, and of their attributes by `name@attribute`.
     pub header: Map<String, Value>,
+    /// It has no rows, and in their place an element that no object reads has the fields of [`Rules::known_by`]. A summary or an
+    /// echo of the request may have them too: this must stop nothing.
+    pub seems_renamed: bool,
 }
 
 /// Reads a document whole.
@@ -223,6 +220,7 @@ pub fn document(bytes: &[u8], rules: &Rules) -> Result<Document, Fault> {
     if let Some(fault) = walker.misdeclared(whole.is_utf8_after_all) {
         return Err(fault);
     }
+    document.seems_renamed = walker.seems_renamed();
     document.header = walker.into_header();
     Ok(document)
 }

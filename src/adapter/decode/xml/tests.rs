@@ -301,17 +301,23 @@ fn a_damaged_row_of_another_object_stops_only_itself() {
 #[test]
 fn a_single_row_of_another_name_is_known_by_its_key() {
     for (key, rows, is_told) in [
-        ("'no'", "<row><a>1</a><NO>1</NO></row>", true),
-        ("'no'", "<message><no>1</no></message><count>1</count>", true),
-        ("'@no', 'meta.at'", "<row no='1'><meta><at>2</at></meta></row>", true),
-        ("'no', 'at'", "<one><no>1</no></one><other><at>1</at></other>", false),
-        ("'no'", "<no>1</no><office no='1'><clerk><no>1</no></clerk></office>", false),
-        ("'no'", "<head><no>1</no></head><HeartBeat><no>1</no></HeartBeat><ping><no>1</no></ping>", false),
-        ("'no'", "<member><no>1</no></member><deleted><no>1</no></deleted>", false),
-        ("'no'", "<row><no>1</no></row><item/>", false),
+        ("no", "<row><a>1</a><NO>1</NO></row>", true),
+        ("no", "<message><no>1</no></message><count>1</count>", true),
+        ("@no meta.at", "<row no='1'><meta><at>2</at></meta></row>", true),
+        ("no at", "<one><no>1</no></one><other><at>1</at></other>", false),
+        ("no", "<no>1</no><office no='1'><clerk><no>1</no></clerk></office>", false),
+        ("no", "<head><no>1</no></head><HeartBeat><no>1</no></HeartBeat><ping><no>1</no></ping>", false),
+        ("no", "<member><no>1</no></member><deleted><no>1</no></deleted>", false),
+        ("no", "<row><no>1</no></row><item/>", false),
         ("", "<row><no>1</no></row>", false),
     ] {
-        let format = xml(&format!("siblings = ['list/item', 'list/member']\nkey = [{key}]"));
-        assert_eq!(read(&format, list(rows).as_bytes()).unwrap().contains(&Err((1, PATH))), is_told, "{rows}");
+        let options = "siblings = ['list/item', 'list/member']";
+        let rules = Rules::new(&format!("rows = 'list/item'\n{options}").parse().unwrap()).unwrap();
+        let key: Vec<String> = key.split_whitespace().map(str::to_owned).collect();
+        let found = document(list(rows).as_bytes(), &rules.known_by(&key)).unwrap();
+        assert_eq!(found.seems_renamed, is_told, "{rows}");
+        // It may be a summary, and a bad row holds a full load.
+        assert!(found.rows.iter().all(Result::is_ok), "{rows}");
+        assert!(read(&xml(options), list(rows).as_bytes()).unwrap().iter().all(Result::is_ok), "{rows}");
     }
 }

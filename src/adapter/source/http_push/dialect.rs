@@ -118,9 +118,12 @@ impl Dialect {
     /// is not refused. The body is kept whole: its sender will not repeat it.
     fn renamed(&self, body: &[u8]) -> Option<BadRow> {
         let Form::Xml(rules) = &self.form else { return None };
-        let bad = xml::document(body, &rules.clone().known_by(&self.key)).ok()?.rows.into_iter().find_map(Result::err)?;
+        if !xml::document(body, &rules.clone().known_by(&self.key)).ok()?.seems_renamed {
+            return None;
+        }
+        let fault = Fault::new(xml::PATH, "the body has no rows, but an element of another name has the fields of `key`");
         let hint = "if the sender has renamed its rows, correct `rows` and have the delivery sent again";
-        let faults = bad.faults.into_iter().map(|fault| fault.in_file(format!("/in/{}", self.object)).hint(hint)).collect();
+        let faults = vec![fault.in_file(format!("/in/{}", self.object)).hint(hint)];
         let origin = format!("push/{}#0", hex::encode(&Sha256::digest(body)[..16]));
         Some(BadRow { object: self.object.clone(), origin, faults, raw: STANDARD.encode(body) })
     }

@@ -71,7 +71,7 @@ impl Reader {
         } else {
             let mut inner = table(rows, lists);
             inner.extend(operation.siblings.clone().map(|all| (xml::SIBLINGS.to_owned(), toml::Value::from(all))));
-            // Every sweep ends with an empty page, and would never be whole if a list of codes on it passed for rows.
+            // A list of codes on an empty page may have the key, but no time of change.
             let fields: Vec<String> = operation.key.iter().chain([&operation.updated]).cloned().collect();
             let rules = Rules::new(&inner)?.inside().known_by(&fields).at_most(DOCUMENT_LIMIT);
             Content::Text(payload.split('/').map(str::to_owned).collect(), rules)
@@ -123,23 +123,8 @@ impl Reader {
                 let Ok(document) = document else { return Err(fault) };
                 if self.says_empty(&document, text) { Ok(Answer::Document(document)) } else { self.named(&document).ok_or(fault) }
             }
-            document => self.unless_renamed(document?, text),
+            document => document.map(Answer::Document),
         }
-    }
-
-    /// Rows of another name spoil their page: as one bad row, the pages would go on behind it. A return code is heard first.
-    fn unless_renamed(&self, mut document: Document, text: &str) -> Result<Answer, Fault> {
-        let renamed = match document.rows.as_slice() {
-            [Err(bad)] => bad.faults.iter().find(|fault| fault.code == xml::PATH).cloned(),
-            _ => None,
-        };
-        if let Some(fault) = renamed {
-            if judge(&self.operation, &document).is_none() && !self.says_empty(&document, text) {
-                return Err(fault);
-            }
-            document.rows.clear();
-        }
-        Ok(Answer::Document(document))
     }
 
     /// The body is read as one row only where it has none: a page is beyond the limits of a row, and one bad row would cost it.

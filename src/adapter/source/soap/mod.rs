@@ -5,7 +5,7 @@
 //! nothing. Return codes are in that document, `00000` is good; totals move while one reads.
 //! Other services have their rows as elements of the envelope.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::AtomicBool};
 
 use serde::Deserialize;
 use serde_json::json;
@@ -159,7 +159,8 @@ pub fn open(
             None => has_login.then(|| Account::of_requests(source, object, may_be_of_password)),
         };
         let (reader, doubted) = (Arc::new(reader), account.clone().filter(|_| has_secret && operation.denied.is_none()));
-        let service = Service { url: url.clone(), client: client.clone(), template, reader, operation, doubted };
+        let (of, has_warned) = ((system.clone(), object.name.clone()), AtomicBool::new(false));
+        let service = Service { url: url.clone(), client: client.clone(), template, reader, operation, doubted, of, has_warned };
         Ok(Sweep::new(plan, service).with_account(account))
     })?;
     Ok(made.into_iter().map(|(name, source)| (name, Box::new(source) as Box<dyn Source>)).collect())

@@ -1,6 +1,9 @@
 //! One operation, asked for page after page: what its answers and their return codes mean for the sweep.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
 use async_trait::async_trait;
 use url::Url;
@@ -12,7 +15,10 @@ use super::{
     request::Template,
 };
 use crate::{
-    decode::{BadRow, Decoded, xml::Document},
+    decode::{
+        BadRow, Decoded,
+        xml::{self, Document},
+    },
     source::{
         Error, UNREACHABLE,
         account::Account,
@@ -23,7 +29,7 @@ use crate::{
         window::fingerprint,
     },
 };
-use base::error::Fault;
+use base::{envelope::System, error::Fault};
 use map::data::no_facts;
 
 /// One operation of a service.
@@ -35,6 +41,10 @@ pub(super) struct Service {
     pub(super) operation: Operation,
     /// The login, where it has a secret and the adapter does not say how it is refused.
     pub(super) doubted: Option<Account>,
+    /// System and object.
+    pub(super) of: (System, String),
+    /// The log has said that rows seem to have another name.
+    pub(super) has_warned: AtomicBool,
 }
 
 #[async_trait]
@@ -114,6 +124,11 @@ impl Service {
     }
 
     fn page_of(&self, document: Document) -> Page {
+        // Only a warning: every sweep ends with an empty page, and would never be whole if a summary on it passed for a row.
+        if document.seems_renamed && !self.has_warned.swap(true, Ordering::Relaxed) {
+            let (system, object) = &self.of;
+            tracing::warn!(system = %system, object = %object, code = %xml::PATH, "a page has no rows, but an element of another name looks like one");
+        }
         let total = self.operation.total.as_ref().and_then(|name| document.header.get(name)?.as_str()?.trim().parse().ok());
         let row = |row: Result<Decoded, BadRow>| -> PageRow {
             match row {
@@ -201,22 +216,24 @@ mod tests {
         assert!(matches!(page_or_end(5, 1, ask).await, Ok(Page::Beyond)));
     }
 
-    /// They were an empty page: nothing came any more, and the source looked well.
+    /// Nothing came any more, and the source looked well. The page stays an empty one: a summary looks the same.
     #[test]
-    fn rows_of_another_name_spoil_their_page() {
+    fn rows_of_another_name_are_noticed_and_spoil_no_page() {
         let table: toml::Table = "operation = 'g'\nrows = 'D/list/r'\nupdated = 't'\ncode = 'code'".parse().unwrap();
         let mut operation: Operation = crate::decode::options::read(&table).unwrap();
         (operation.key, operation.siblings) = (vec!["no".to_owned()], Some(vec!["D/list/r".to_owned(), "D/list/s".to_owned()]));
         let reader = Reader::new(&operation).unwrap();
-        let fault = |code: &str, list: &str| {
-            let text = format!("<![CDATA[<D><code>{code}</code><list>{list}</list></D>]]>");
+        let seems_renamed = |list: &str| {
+            let text = format!("<![CDATA[<D><code>00000</code><list>{list}</list></D>]]>");
             let answer = format!("<Envelope><Body><gResponse><return>{text}</return></gResponse></Body></Envelope>");
-            reader.read(answer.as_bytes()).err().map(|fault| fault.code)
+            let Ok(Answer::Document(document)) = reader.read(answer.as_bytes()) else { panic!("no page: {list}") };
+            assert!(document.rows.is_empty(), "{list}");
+            document.seems_renamed
         };
-        let renamed = "<q><no>1</no><t>2</t></q>";
-        assert_eq!((fault("00000", renamed), fault("9", renamed)), (Some(crate::decode::xml::PATH), None));
+        let row = "<q><no>1</no><t>2</t></q>";
+        assert!(seems_renamed(row) && seems_renamed(&row.repeat(2)));
         for other in ["", "<s><no>1</no><t>2</t></s>", "<kind><no>1</no></kind><kind><no>2</no></kind>"] {
-            assert_eq!(fault("00000", other), None, "{other}");
+            assert!(!seems_renamed(other), "{other}");
         }
     }
 }

@@ -127,6 +127,11 @@ impl Walker {
         self.number
     }
 
+    /// See [`super::Document::seems_renamed`]; known at the end.
+    pub fn seems_renamed(&self) -> bool {
+        self.keyed && !self.found
+    }
+
     pub fn into_header(self) -> Map<String, Value> {
         self.header
     }
@@ -148,7 +153,7 @@ impl Walker {
                 Step::Skip => self.skip(events)?,
                 Step::End => {
                     self.over = true;
-                    if !self.found && (self.keyed || (self.renamed && !self.rules.by_key_alone)) {
+                    if self.renamed && !self.found && self.rules.key.is_empty() {
                         return Ok(Some(Err(self.other_rows())));
                     }
                 }

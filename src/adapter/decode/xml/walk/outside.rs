@@ -100,7 +100,7 @@ impl Walker {
             self.first = Some(start.to_owned());
             return Ok(Step::Skip);
         }
-        if is_last && !self.found && !self.rules.in_answer {
+        if is_last && !self.found && !self.rules.key.is_empty() {
             self.look_for_key(start, name);
         }
         self.renamed |= is_last && !is_child && self.repeats;
@@ -172,7 +172,7 @@ impl Walker {
 
     /// One bad row and no fault of the document, which other objects may read. The name is not told: it may be a person's.
     pub(super) fn other_rows(&self) -> BadRow {
-        let fault = Fault::new(PATH, "the document has no rows, but rows of another name stand in their place")
+        let fault = Fault::new(PATH, "the document has no rows, but a list of another name stands in their place")
             .expected(format!("elements `{}`", self.rules.path.join("/")))
             .hint("if the sender has renamed them, correct `rows`, then `civilhub adapter reread`");
         BadRow::new(self.number + 1, vec![fault], &[])

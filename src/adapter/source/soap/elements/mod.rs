@@ -55,7 +55,7 @@ impl Elements {
     /// # Errors
     /// Something else stands where the rows would.
     pub fn without_rows(&self, document: Document, body: &Value) -> Result<Answer, Fault> {
-        let Document { rows, header } = document;
+        let Document { rows, header, .. } = document;
         let (depth, element, is_declared) = self.descend(body);
         let is_diffgram = self.list[..depth].last().is_some_and(|name| name.eq_ignore_ascii_case(DIFFGRAM));
         let has_content = |row: &Decoded| row.data.get("#text").is_some() || row.data.get("@href").is_some();
@@ -82,7 +82,7 @@ impl Elements {
         // An empty `DataSet` has no element below its diffgram.
         let is_list = (depth == self.list.len() || is_diffgram) && !element.is_null() && is_declared && rows.is_empty();
         Ok(if is_list || has_code {
-            Answer::Document(Document { rows: Vec::new(), header })
+            Answer::Document(Document { header, ..Document::default() })
         } else {
             Answer::Blank(self.shape())
         })
