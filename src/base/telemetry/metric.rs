@@ -67,7 +67,7 @@ metrics! {
     RowsRefused = Counter "civilhub_rows_refused_total" [System, Stage] "Rows that could not be decoded or mapped and became dead letters";
     RowsPassedOver = Counter "civilhub_rows_passed_over_total" [System] "Totals and remarks in tables, which are no records";
     RecordsPublished = Counter "civilhub_records_published_total" [System] "Records that the bus has confirmed; a batch that is published again counts again";
-    SourceFailures = Counter "civilhub_source_failures_total" [System] "Turns in which a source could not be read to its end, its batch not confirmed or its position not stored; and pushed deliveries that were refused";
+    SourceFailures = Counter "civilhub_source_failures_total" [System] "Turns in which a source could not be read to its end, its batch not confirmed or its position not stored; and well signed pushes that were refused";
     SourceLastSuccess = Gauge "civilhub_source_last_success_timestamp_seconds" [System] "When every object of a source was last read to its end, in seconds since 1970";
     SourceSchedule = Gauge "civilhub_source_schedule_seconds" [System] "How often a polled source is read, by its adapter";
     LoadsHeld = Gauge "civilhub_full_loads_held" [System] "Full loads that wait for somebody's decision because too much vanished or some rows could not be read";

@@ -8,7 +8,7 @@ use std::{
 
 use axum::{
     Router,
-    body::Body,
+    body::{Body, Bytes},
     extract::{Path, State},
     http::{HeaderMap, StatusCode},
     response::{IntoResponse, Response},
@@ -22,6 +22,7 @@ use super::{
     BROKEN_OFF, Intake, IntakeError, NO_ID, NOT_ACCEPTED, Problem, PushSource, REUSED_ID, UNKNOWN,
     body::{Unread, within},
     dialect::Dialect,
+    refusals::Sender,
     seen, signature,
 };
 use base::{
@@ -66,27 +67,24 @@ async fn receive(
     let Some((source, dialect)) = found else { return no_address() };
     match source.receive(&*door.intake, dialect, &headers, body).await {
         Ok(repeat) => (StatusCode::ACCEPTED, axum::Json(json!({ "accepted": true, "repeat": repeat }))).into_response(),
-        Err(problem) => {
-            dialect.refusals.note(&source.system, &dialect.object, &problem, Instant::now());
-            problem.into_response()
-        }
+        Err(problem) => problem.into_response(),
     }
 }
 
 impl PushSource {
     /// True when the delivery was taken before.
     async fn receive(&self, intake: &dyn Intake, dialect: &Dialect, headers: &HeaderMap, body: Body) -> Result<bool, Problem> {
+        let note = |sender: Sender, problem: &Problem| {
+            dialect.refusals.note(&self.system, &dialect.object, sender, problem, Instant::now());
+        };
+        let _reading = turn(&READING, 1).await?;
+        let body = signed(dialect, headers, body).await.inspect_err(|problem| note(Sender::Anybody, problem))?;
+        self.take(intake, dialect, headers, body).await.inspect_err(|problem| note(Sender::Proven, problem))
+    }
+
+    async fn take(&self, intake: &dyn Intake, dialect: &Dialect, headers: &HeaderMap, body: Bytes) -> Result<bool, Problem> {
         let object = dialect.object.as_str();
         let limits = Limits::default();
-        let _reading = turn(&READING, 1).await?;
-        let body = match tokio::time::timeout(BODY_TIME, within(body, limits.bytes)).await {
-            Ok(Ok(body)) => body,
-            Ok(Err(why)) => return Err(unread(why, &limits)),
-            Err(_) => {
-                return Err(Problem::one(StatusCode::REQUEST_TIMEOUT, Fault::new(BROKEN_OFF, "the body did not arrive in time")));
-            }
-        };
-        dialect.signature.check(headers, &body).map_err(|fault| Problem::one(StatusCode::UNAUTHORIZED, fault))?;
         let digest = hex::encode(Sha256::digest(&body));
         let id = signature::header(headers, &dialect.id_header).filter(|id| id.len() <= 200);
         if id.is_none() && dialect.misses_id() {
@@ -125,6 +123,20 @@ impl PushSource {
         tracing::debug!(system = %self.system, object, rows, "took a delivery");
         Ok(false)
     }
+}
+
+/// The body, if its signature is good.
+async fn signed(dialect: &Dialect, headers: &HeaderMap, body: Body) -> Result<Bytes, Problem> {
+    let limits = Limits::default();
+    let body = match tokio::time::timeout(BODY_TIME, within(body, limits.bytes)).await {
+        Ok(Ok(body)) => body,
+        Ok(Err(why)) => return Err(unread(why, &limits)),
+        Err(_) => {
+            return Err(Problem::one(StatusCode::REQUEST_TIMEOUT, Fault::new(BROKEN_OFF, "the body did not arrive in time")));
+        }
+    };
+    dialect.signature.check(headers, &body).map_err(|fault| Problem::one(StatusCode::UNAUTHORIZED, fault))?;
+    Ok(body)
 }
 
 /// Waits for a turn, so that memory does not grow with the number of senders.

@@ -9,24 +9,39 @@ use std::{
 use super::Problem;
 use base::{envelope::System, telemetry::record};
 
-/// Anybody can be refused, and must not fill the log.
-const QUIET: Duration = Duration::from_secs(60);
+/// Who was refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Sender {
+    /// Its signature was good.
+    Proven,
+    /// Whoever reaches the port: it must raise no alarm, and not fill the log.
+    Anybody,
+}
 
 /// When the log last told of each code, for one object.
 #[derive(Default)]
-pub(super) struct Refusals(Mutex<BTreeMap<String, Instant>>);
+pub(super) struct Refusals(Mutex<BTreeMap<(Sender, String), Instant>>);
 
 impl Refusals {
-    /// Counts a refusal, and says whether the log was told. A failure of the hub is none: its sender repeats.
-    pub(super) fn note(&self, system: &System, object: &str, problem: &Problem, now: Instant) -> bool {
+    /// Notes a refusal, and says whether the log was told. A failure of the hub is none: its sender repeats.
+    pub(super) fn note(&self, system: &System, object: &str, sender: Sender, problem: &Problem, now: Instant) -> bool {
         let Some(fault) = problem.1.first().filter(|_| problem.0.is_client_error()) else { return false };
-        record::source_failed(system);
-        let (mut told, code) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), fault.code.to_string());
-        if told.get(&code).is_some_and(|then| now.saturating_duration_since(*then) < QUIET) {
+        let is_proven = sender == Sender::Proven;
+        if is_proven {
+            record::source_failed(system);
+        }
+        let quiet = Duration::from_secs(if is_proven { 60 } else { 3600 });
+        let (mut told, reason) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), (sender, fault.code.to_string()));
+        if told.get(&reason).is_some_and(|then| now.saturating_duration_since(*then) < quiet) {
             return false;
         }
-        tracing::warn!(code = %code, system = %system, object, "a pushed delivery was refused, and is not kept");
-        told.insert(code, now);
+        told.insert(reason, now);
+        drop(told);
+        if is_proven {
+            tracing::warn!(code = %fault.code, system = %system, object, "a pushed delivery was refused, and is not kept");
+        } else {
+            tracing::info!(code = %fault.code, system = %system, object, "a push of an unproven sender was turned away");
+        }
         true
     }
 }
@@ -43,13 +58,16 @@ mod tests {
 
     /// Only the sender knew of them.
     #[test]
-    fn each_reason_is_told_once_a_minute() {
+    fn a_reason_is_told_once_a_minute_and_that_of_anybody_once_an_hour() {
         let (refusals, system, start) = (Refusals::default(), System::from("hotline"), Instant::now());
-        let is_told = |status: StatusCode, code: Code, seconds: u64| {
-            refusals.note(&system, "call", &Problem::one(status, Fault::new(code, "no")), start + Duration::from_secs(seconds))
+        let is_told = |sender: Sender, status: StatusCode, code: Code, seconds: u64| {
+            let problem = Problem::one(status, Fault::new(code, "no"));
+            refusals.note(&system, "call", sender, &problem, start + Duration::from_secs(seconds))
         };
-        assert_eq!([0, 59, 60].map(|seconds| is_told(StatusCode::UNAUTHORIZED, SIGNATURE, seconds)), [true, false, true]);
-        assert!(is_told(StatusCode::CONFLICT, REUSED_ID, 60));
-        assert!(!is_told(StatusCode::SERVICE_UNAVAILABLE, NOT_ACCEPTED, 60));
+        let told = [0, 3599, 3600].map(|seconds| is_told(Sender::Anybody, StatusCode::UNAUTHORIZED, SIGNATURE, seconds));
+        assert_eq!(told, [true, false, true]);
+        let told = [0, 59, 60].map(|seconds| is_told(Sender::Proven, StatusCode::CONFLICT, REUSED_ID, seconds));
+        assert_eq!(told, [true, false, true]);
+        assert!(!is_told(Sender::Proven, StatusCode::SERVICE_UNAVAILABLE, NOT_ACCEPTED, 60));
     }
 }
