@@ -17,8 +17,10 @@ pub(super) fn in_utf8<'a>(content_type: &str, bytes: &'a [u8]) -> Result<Cow<'a,
     if is_marked || !(is_gbk(declared) || is_gbk(parameter(content_type, "charset"))) {
         return Ok(Cow::Borrowed(bytes));
     }
+    // GBK that happens to be good UTF-8 shows as Greek, Hebrew and the like, rarely as `·`, `é` or Korean alone.
     let says_utf8 = Charset::named(declared) == Ok(Charset::Utf8);
-    if has_chinese_in_utf8(rest) || (says_utf8 && std::str::from_utf8(rest).is_ok()) {
+    let is_likely = |text: &str| says_utf8 || !text.contains(|c: char| ('\u{100}'..'\u{800}').contains(&c));
+    if has_chinese_in_utf8(rest) || (!is_gbk(declared) && std::str::from_utf8(rest).is_ok_and(is_likely)) {
         return Ok(Cow::Borrowed(rest));
     }
     Ok(Cow::Owned(xml::as_text(rest, Charset::Gb18030)?.into_owned().into_bytes()))
@@ -70,6 +72,9 @@ mod tests {
         let damaged = ["<r>王建国".as_bytes(), &b"\xe5\xbc</r>"[..]].concat();
         for bytes in ["<r>王建国</r>".as_bytes(), "\u{feff}<r/>".as_bytes(), damaged.as_slice()] {
             assert_eq!(read("charset=GBK", bytes), bytes);
+        }
+        for text in ["<r>A·B é</r>", "<r>김철수</r>", "<r>１２</r>"] {
+            assert_eq!(read("charset=GBK", text.as_bytes()), text.as_bytes());
         }
         assert_eq!(read("charset=GBK", "<?xml version='1.0' encoding='UTF-8'?><r>é</r>".as_bytes()), "<r>é</r>".as_bytes());
     }
