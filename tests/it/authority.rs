@@ -60,6 +60,14 @@ async fn the_store_is_trusted_by_the_authority_that_its_address_names() {
     };
     assert!(doctor("other-ca.pem").contains("CH-8208"));
     assert!(!doctor("server-ca.pem").contains("CH-8208"));
+
+    // The one mode for a certificate that lacks the name of its host ended in a panic.
+    for (authority, is_trusted) in [("server-ca.pem", true), ("other-ca.pem", false)] {
+        let url = address(authority).replace("verify-full", "verify-ca").replace("@127.0.0.1:", "@localhost:");
+        let done = program::command(&["migrate"]).current_dir(dir.path()).env("CIVILHUB__STORE__URL", url).output().unwrap();
+        let said = String::from_utf8_lossy(&done.stderr);
+        assert_eq!((done.status.success(), said.contains("UnknownIssuer")), (is_trusted, !is_trusted), "{said}");
+    }
 }
 
 /// A first draft of an adapter, which reads the system.
