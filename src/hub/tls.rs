@@ -22,7 +22,7 @@ use tokio::{
 use tokio_rustls::{
     TlsAcceptor,
     rustls::{
-        RootCertStore, ServerConfig,
+        Error, RootCertStore, ServerConfig,
         crypto::aws_lc_rs,
         pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
         server::WebPkiClientVerifier,
@@ -62,8 +62,35 @@ fn bad(file: &Path, text: impl Into<String>) -> Fault {
     Fault::new(BAD_FILES, text).in_file(file.display().to_string()).hint("PEM files that the user of the hub may read")
 }
 
+fn read(file: &Path) -> Result<Vec<u8>, Fault> {
+    base::written::bytes(file).map_err(|error| bad(file, format!("the file cannot be read: {}", error.kind())))
+}
+
+fn secret_key(file: &Path) -> Result<PrivateKeyDer<'static>, Fault> {
+    let text = read(file)?;
+    PrivateKeyDer::from_pem_slice(&text).map_err(|_| {
+        if String::from_utf8_lossy(&text).contains("ENCRYPTED") {
+            bad(file, "the secret key has a password").hint("write it without one: `openssl pkey -in OLD -out NEW`")
+        } else {
+            bad(file, "the file holds no secret key")
+        }
+    })
+}
+
+/// Why a certificate and a key that were both read cannot be used.
+fn unfit(files: &Tls, error: &Error) -> Fault {
+    match error {
+        Error::InconsistentKeys(_) => bad(&files.certificate, "certificate and secret key do not belong together")
+            .hint("put the hub's own certificate first in the file, before those of its authorities, and name its key"),
+        Error::InvalidCertificate(_) => bad(&files.certificate, "the first certificate is damaged, or not of X.509 version 3")
+            .hint("have it issued again, with the host in `subjectAltName`"),
+        _ => bad(&files.key, "the secret key is of a kind that cannot be used")
+            .hint("have a certificate issued for RSA of 2048 bits or more, P-256 or P-384; SM2 needs a proxy before the hub"),
+    }
+}
+
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Fault> {
-    let text = base::written::bytes(file).map_err(|error| bad(file, format!("the file cannot be read: {}", error.kind())))?;
+    let text = read(file)?;
     let found: Vec<_> = CertificateDer::pem_slice_iter(&text).filter_map(Result::ok).collect();
     if found.is_empty() { Err(bad(file, "the file holds no certificate")) } else { Ok(found) }
 }
@@ -74,8 +101,7 @@ type Loaded = (Arc<ServerConfig>, Option<Validity>);
 fn load(files: &Tls) -> Result<Loaded, Fault> {
     let chain = certificates(&files.certificate)?;
     let validity = chain.first().and_then(|certificate| Validity::of(certificate));
-    let key = base::written::bytes(&files.key).ok().and_then(|text| PrivateKeyDer::from_pem_slice(&text).ok());
-    let key = key.ok_or_else(|| bad(&files.key, "the file holds no secret key"))?;
+    let key = secret_key(&files.key)?;
     let provider = Arc::new(aws_lc_rs::default_provider());
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
     let builder = builder.map_err(|_| bad(&files.certificate, "TLS cannot start"))?;
@@ -90,8 +116,7 @@ fn load(files: &Tls) -> Result<Loaded, Fault> {
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).allow_unauthenticated().build();
         builder.with_client_cert_verifier(verifier.map_err(|_| bad(&files.client_ca, "the authorities cannot be used"))?)
     };
-    let config = builder.with_single_cert(chain, key);
-    let mut config = config.map_err(|_| bad(&files.certificate, "certificate and secret key do not belong together"))?;
+    let mut config = builder.with_single_cert(chain, key).map_err(|error| unfit(files, &error))?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok((Arc::new(config), validity))
 }
@@ -287,6 +312,27 @@ mod tests {
         let accepting = tokio::spawn(accept(tcp, Arc::new(Current { files, loaded }), send, 0));
         drop(ready);
         timeout(Duration::from_secs(30), accepting).await.unwrap().unwrap();
+    }
+
+    /// A key with a password or without rights was said not to be in its file, and one of SM2 to be that of another certificate.
+    #[test]
+    fn what_is_wrong_with_a_key_is_told() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = Tls {
+            listen: String::new(),
+            certificate: dir.path().join("hub.pem"),
+            key: dir.path().join("hub.key"),
+            client_ca: PathBuf::new(),
+            partners_only: false,
+        };
+        let pem = |label: &str| format!("-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n");
+        fs::write(&files.certificate, pem("CERTIFICATE")).unwrap();
+        let told = || load(&files).map(drop).unwrap_err().message;
+        assert!(told().contains("cannot be read"), "{}", told());
+        for (label, cause) in [("ENCRYPTED PRIVATE KEY", "password"), ("PRIVATE KEY", "kind"), ("PUBLIC KEY", "no secret key")] {
+            fs::write(&files.key, pem(label)).unwrap();
+            assert!(told().contains(cause), "{}", told());
+        }
     }
 
     /// A new key that the hub was allowed to read only later was never read: the old certificate stayed until it ran out.
