@@ -76,7 +76,7 @@ fn draft(dir: &Path, address: &str, more: &[&str], authority: Option<&str>) -> R
     let mut program = program::command(&arguments);
     program.current_dir(dir);
     if let Some(file) = authority {
-        program.env("SSL_CERT_FILE", file);
+        program.env("SSL_CERT_FILE", file).env_remove("SSL_CERT_DIR");
     }
     let done = program.output().unwrap();
     if done.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&done.stderr).into_owned()) }
@@ -125,5 +125,7 @@ async fn so_is_the_interface_of_a_system() {
         tokio::task::spawn_blocking(move || self::draft(&dir, &address, &[], Some(&file))).await.unwrap()
     };
     assert!(draft("other-ca.pem").await.is_err());
+    // The option `base` was blamed.
+    assert!(draft("none.pem").await.unwrap_err().contains("no authority"));
     draft("server-ca.pem").await.unwrap();
 }

@@ -25,6 +25,10 @@ pub const STATUS: Code = Code::new(2080);
 /// The answer is larger than the limit.
 pub const ANSWER_TOO_LARGE: Code = Code::new(2081);
 
+/// The client reads the authorities when it is made, and nothing else of it depends on the machine.
+const NO_AUTHORITY: &str =
+    "`SSL_CERT_FILE`, if set, must name a readable PEM file without a byte order mark; else install `ca-certificates`";
+
 /// Largest page.
 pub const BODY_LIMIT: usize = 8 << 20;
 /// Tries of one page.
@@ -121,7 +125,10 @@ impl Line {
             .read_timeout(Duration::from_secs(20).max(limit / 2).min(limit))
             .timeout(limit)
             .build()
-            .map_err(|_| options::bad("base", "no HTTP client can be made"))?;
+            .map_err(|_| {
+                Fault::new(options::BAD_OPTION, "no HTTP client can be made: no authority of certificates is found")
+                    .hint(NO_AUTHORITY)
+            })?;
         Ok(Self { http, system: system.to_owned() })
     }
 
