@@ -156,7 +156,8 @@ fn refused(trouble: &Trouble, shown: &str) -> Finding {
         }
         Trouble::Certificate(_) => (
             NOT_TRUSTED,
-            "name the file of its authority in `store.url` (`sslrootcert=`), and the host as the certificate has it",
+            "name its authorities in `store.url` (`sslrootcert=`, PEM without a byte order mark); \
+             it must be in date and have the host in `subjectAltName`",
         ),
         Trouble::Credentials => {
             (CREDENTIALS, "check user and password in `store.url` (CIVILHUB__STORE__URL) and the server's pg_hba.conf")

@@ -102,7 +102,10 @@ impl Error {
         let (code, hint) = match self {
             Self::AddressRefused => (ADDRESS_REFUSED, "compare `allow` of the partner with the addresses of its name"),
             Self::NoConnection => (NO_CONNECTION, "check the partner's service, the route to it and its certificate"),
-            Self::Untrusted => (NO_CONNECTION, "name the authority that signed it in `ca_file`, and use the name that it bears"),
+            Self::Untrusted => (
+                NO_CONNECTION,
+                "name its authorities in `ca_file`, intermediate ones too; it must be in date and have the host in `subjectAltName`",
+            ),
             Self::TimedOut => (TIMED_OUT, "check the partner's service, or raise `timeout` of the partner"),
             Self::BrokenAnswer => (BROKEN_ANSWER, "the partner's service or a proxy before it closes connections early"),
         };

@@ -24,7 +24,8 @@ pub fn why(error: &(dyn Error + 'static)) -> Fault {
 /// The types of these errors are private to the libraries.
 fn known(said: &str) -> Option<(&'static str, &'static str)> {
     if servers::distrust(said).is_some() {
-        let hint = "check its name and dates, and add its authority, or that of a proxy that opens TLS, to those of this machine";
+        let hint = "check its dates and that `subjectAltName` has the host; add its authorities, or that of a proxy that opens TLS, \
+                    to those of this machine";
         return Some(("the certificate of the server is not trusted", hint));
     }
     Some(match said.strip_prefix("tunnel error: ")? {
