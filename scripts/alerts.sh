@@ -10,4 +10,5 @@ if [ -z "$promtool" ]; then
 fi
 cd "$here/../config/alerts"
 "$promtool" check rules civilhub.rules.yaml
-"$promtool" test rules civilhub.tests.yaml civilhub.days.tests.yaml
+# Its heap is tiny, and two thirds of its time would go into collecting it.
+GOGC=400 "$promtool" test rules civilhub.tests.yaml civilhub.days.tests.yaml
