@@ -51,8 +51,10 @@ case "${1:-}" in
     boot >"$base/boot"
     # The one takes the other's waiting time.
     "$here/install.sh" rabbitmq-server postgresql mariadb-server
-    # The suite leaves hundreds of databases behind, and autovacuum would visit each of them every minute. Long forms live to need it.
-    [ -n "${CIVILHUB_LONG:-}" ] || export CIVILHUB_PG_SETTINGS=$'autovacuum_naptime = 10min\n'${CIVILHUB_PG_SETTINGS:-}
+    # The suite leaves hundreds of databases behind: autovacuum would visit each of them every minute, and checkpoints would flush
+    # 900 files for each. Commits are flushed all the same. Long forms live to need both.
+    short=$'autovacuum_naptime = 10min\ncheckpoint_timeout = 1h\nmax_wal_size = 8GB\n'
+    [ -n "${CIVILHUB_LONG:-}" ] || export CIVILHUB_PG_SETTINGS=$short${CIVILHUB_PG_SETTINGS:-}
     "$here/postgres.sh" up "$base/postgres" >"$base/postgres.url" &
     postgres=$!
     "$here/mariadb.sh" up "$base/mariadb" >"$base/mariadb.url" &
