@@ -11,7 +11,7 @@ mod verdicts;
 use std::{
     collections::BTreeMap,
     path::Path,
-    sync::{Arc, Mutex},
+    sync::{Arc, LazyLock, Mutex},
 };
 
 use serde_json::json;
@@ -44,15 +44,21 @@ async fn tables() -> Vec<u8> {
     std::fs::read(dir.path().join("hub.db")).unwrap()
 }
 
+/// Those of the example partners.
+fn shipped_agreements() -> Agreements {
+    let dir = tempfile::tempdir().unwrap();
+    base::govern::example::copy_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners"), dir.path()).unwrap();
+    Agreements::load(dir.path(), &GovernKeys::new([7; 32]).with_lookup(|_| None)).unwrap()
+}
+
 async fn desk() -> Desk {
-    // Making the tables is most of a desk, and a test may want fifty.
+    // Making the tables and reading the agreements is most of a desk, and a test may want fifty.
     static TABLES: OnceCell<Vec<u8>> = OnceCell::const_new();
+    static AGREEMENTS: LazyLock<Agreements> = LazyLock::new(shipped_agreements);
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("hub.db"), TABLES.get_or_init(tables).await).unwrap();
     let store = store_in(dir.path()).await;
-    let partners = dir.path().join("partners");
-    base::govern::example::copy_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/partners"), &partners).unwrap();
-    let agreements = Agreements::load(&partners, &GovernKeys::new([7; 32]).with_lookup(|_| None)).unwrap();
+    let agreements = Agreements::clone(&AGREEMENTS);
     Desk { books: Books { store, keys: Keys::dry_run(), roll: Roll::new(&agreements) }, agreements, _dir: dir }
 }
 

@@ -12,6 +12,7 @@ use store::{
 };
 
 mod accounts;
+mod delivered;
 mod innocent;
 mod later;
 
@@ -57,9 +58,7 @@ impl World {
     }
 
     fn engine(&self, only: Option<&str>) -> Engine {
-        let mut rules = rule::load("no such folder".as_ref()).unwrap();
-        rules.retain(|rule| only.is_none_or(|only| only == rule.form.id));
-        Engine::new(self.store.clone(), Keys::dry_run(), rules)
+        Engine::new(self.store.clone(), Keys::dry_run(), delivered::rules(only))
     }
 
     /// Alerts that are open after the rules have run, as `rule subject`.
