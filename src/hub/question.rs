@@ -16,7 +16,7 @@ use affairs::exchange::{
 };
 use base::{
     clock,
-    domain::keyed_hash::KeyedHash,
+    domain::{keyed_hash::KeyedHash, text::as_seen},
     envelope::{Event, Occurrence, PersonKey, without_groups},
     error::Fault,
     govern::{
@@ -105,9 +105,12 @@ impl Hub {
             None => {
                 let number = asked.number.as_deref().unwrap_or_default();
                 let mut objects = self.of_number(number, dataset).await?;
-                // A pasted number brings blanks along, and the key of a source may have some of its own.
-                if number.trim() != number {
-                    objects.extend(self.of_number(number.trim(), dataset).await?);
+                // A pasted number brings blanks and unseen marks along, and the key of a source may have some of its own.
+                let seen = as_seen(number);
+                let mut others = BTreeSet::from([number.trim(), seen.trim()]);
+                others.remove(number);
+                for other in others {
+                    objects.extend(self.of_number(other, dataset).await?);
                 }
                 (objects, None)
             }

@@ -45,6 +45,37 @@ pub fn is_blank(text: &str) -> bool {
     text.chars().all(|c| c.is_whitespace() || c == '\0' || is_invisible(c))
 }
 
+/// Whether a character shows nothing and takes no room: marks of direction, which telephones put around numbers, soft hyphens,
+/// joiners, variation selectors, NUL. [`nfkc`] and [`is_blank`] know only some of them, and must not learn more: programs make keys
+/// with both.
+pub fn is_unseen(c: char) -> bool {
+    is_invisible(c)
+        || matches!(
+            c,
+            '\0' | '\u{ad}' | '\u{34f}' | '\u{61c}' | '\u{202a}'..='\u{202e}' | '\u{2061}'..='\u{206f}' | '\u{fe00}'..='\u{fe0f}'
+        )
+        || matches!(c, '\u{e0100}'..='\u{e01ef}')
+}
+
+/// Radicals that PDF files give for the characters beside them, and that NFKC leaves, unlike those of Kangxi.
+const RADICALS: [&str; 2] =
+    ["⺠⻄⻅⻆⻉⻋⻓⻔⻘⻙⻚⻛⻜⻝⻢⻣⻤⻥⻦⻨⻩⻬⻮⻰", "民西见角贝车长门青韦页风飞食马骨鬼鱼鸟麦黄齐齿龙"];
+
+/// A pasted text as its reader sees it: without what [`is_unseen`], and with characters for the radicals that look like them.
+/// To search and to compare; never for a key.
+pub fn as_seen(text: &str) -> String {
+    let whole = |c: char| {
+        let mut pairs = RADICALS[0].chars().zip(RADICALS[1].chars());
+        pairs.find(|(radical, _)| *radical == c).map_or(c, |(_, character)| character)
+    };
+    text.chars().filter(|c| !is_unseen(*c)).map(|c| if matches!(c, '\u{2e80}'..='\u{2eff}') { whole(c) } else { c }).collect()
+}
+
+/// The form in which two names are compared.
+pub fn compared(name: &str) -> String {
+    nfkc(&as_seen(name)).into_owned()
+}
+
 /// Whether a spreadsheet would compute a cell with this text.
 pub fn is_formula(text: &str) -> bool {
     text.starts_with(['=', '+', '-', '@', '\t', '\r'])
@@ -202,5 +233,14 @@ mod tests {
     fn compact_is_bounded() {
         assert_eq!(compact_upper("１１ x", 18), "11X");
         assert_eq!(compact_upper(&"9".repeat(1_000_000), 18).len(), 19);
+    }
+
+    #[test]
+    fn pasted_names_are_compared_as_they_are_seen_and_keys_stay() {
+        for name in ["\u{202d}马玉龙\u{202c}", "马\u{ad}玉\u{fe00}龙\0", "\u{2ee2}\u{2f5f}\u{2ef0}", "马玉\u{e0100}龙"] {
+            assert_eq!(compared(name), "马玉龙");
+            assert_ne!(nfkc(name), "马玉龙", "stored keys were made with it");
+        }
+        assert_eq!(RADICALS[0].chars().count(), RADICALS[1].chars().count());
     }
 }

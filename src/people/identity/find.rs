@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{StoreIndex, golden, number, standard::Said, zeros};
 use base::{
-    domain::text::{compact_upper, mask, nfkc},
+    domain::text::{compact_upper, compared, mask},
     envelope::PersonKey,
 };
 use store::{Arg, Error, Row, Store};
@@ -81,7 +81,7 @@ impl StoreIndex {
 
     /// Empty where name or number are not known.
     fn name_hash(&self, name: &str, number: &str) -> String {
-        let (name, number) = (nfkc(name), compact_upper(number, number.len()));
+        let (name, number) = (compared(name), compact_upper(number, number.len()));
         let last: String = number.chars().skip(number.chars().count().saturating_sub(LAST)).collect();
         if name.is_empty() || last.chars().count() < LAST {
             return String::new();
@@ -112,8 +112,8 @@ impl StoreIndex {
     /// The store failed.
     pub async fn holder(&self, name: &str, number: &str) -> Result<Option<PersonKey>, Error> {
         let Some(key) = self.by_number(number).await? else { return Ok(None) };
-        let (asked, records) = (nfkc(name.trim()), self.records(&key).await?);
-        let named = |said: &Said| said.name.as_deref().is_some_and(|name| nfkc(name.trim()) == asked);
+        let (asked, records) = (compared(name), self.records(&key).await?);
+        let named = |said: &Said| said.name.as_deref().is_some_and(|name| compared(name) == asked);
         let known = records.iter().any(|record| named(&record.said) || record.history.iter().any(|(_, said)| named(said)));
         Ok((known && !asked.is_empty()).then_some(key))
     }
@@ -241,5 +241,21 @@ mod tests {
         index.resolve(&[says(real)]).await.unwrap();
         assert_eq!(index.person(&key).await.unwrap().unwrap().numbers.len(), 1);
         assert_eq!(index.by_number(real).await.unwrap(), Some(key));
+    }
+
+    /// Nobody was found, and a partner was told that there are no records.
+    #[tokio::test]
+    async fn a_pasted_name_finds_its_person_and_is_found() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let index = StoreIndex::new(store, IdentityKeys::new([1; 32], [2; 32])).unwrap();
+        let number = "220171201001010108";
+        let key = index.resolve(&[query("1", "\u{202d}马芳\u{202c}", number)]).await.unwrap().remove(0).key;
+        for name in ["马芳", "\u{2ee2}\u{ad}芳"] {
+            assert_eq!(index.holder(name, number).await.unwrap().as_ref(), Some(&key));
+            assert_eq!(index.by_name(name, "0108").await.unwrap(), std::slice::from_ref(&key));
+        }
+        assert_eq!(index.holder("王芳", number).await.unwrap(), None);
     }
 }

@@ -4,7 +4,11 @@ use std::{collections::BTreeMap, sync::Weak, time::Duration};
 
 use serde_json::{Value, json};
 
-use super::{Console, NOT_THERE, PERSONAL_WORD, form::typed, session::Viewer};
+use super::{
+    Console, NOT_THERE, PERSONAL_WORD,
+    form::{TENS, typed},
+    session::Viewer,
+};
 use affairs::supervise::work;
 use base::{
     clock,
@@ -52,7 +56,7 @@ pub(super) fn shown_key(key: &str) -> String {
 
 /// Whether a search word is a value of a person: an identity number, or a mobile number.
 pub(super) fn is_personal(word: &str) -> bool {
-    let word = text::compact_upper(&typed(word), word.len()).replace('×', "X");
+    let word = text::compact_upper(&typed(word), word.len()).replace(TENS, "X");
     let bytes = word.as_bytes();
     let valid =
         |length: usize| bytes.windows(length).any(|run| std::str::from_utf8(run).is_ok_and(|run| ResidentId::parse(run).is_ok()));
@@ -142,6 +146,7 @@ mod tests {
             assert!(is_personal(word), "{word}");
         }
         assert!(is_personal("220171 19700101\u{200b}0053"), "as it was pasted");
+        assert!(is_personal("\u{202d}13904310007\u{202c}"), "as a telephone gives it");
         assert!(is_personal("22017119350412058×"), "the sign of multiplication for the X");
         for word in ["HD2017062000000001", "5500027", "SQ22017100000001", "11000012345", "123456789012345678", "张伟", ""] {
             assert!(!is_personal(word), "{word}");

@@ -12,14 +12,17 @@ use subtle::ConstantTimeEq;
 
 use super::{Console, FOREIGN_FORM, NO_REASON, session::Viewer, view};
 use base::{
-    domain::text::{half_width, is_blank},
+    domain::text::{as_seen, half_width},
     error::Fault,
 };
 
 /// A number or a name as it was meant: a Chinese keyboard types in full width, and what is pasted brings spaces, also unseen ones.
 pub(super) fn typed(text: &str) -> String {
-    text.chars().filter(|c| !is_blank(c.encode_utf8(&mut [0; 4]))).map(half_width).collect()
+    as_seen(text).chars().filter(|c| !c.is_whitespace()).map(half_width).collect()
 }
+
+/// What is typed for the `X` at the end of an identity number: the sign of multiplication, the Roman ten, Cyrillic and Greek.
+pub(super) const TENS: [char; 7] = ['×', 'Ⅹ', 'ⅹ', 'Х', 'х', 'Χ', 'χ'];
 
 /// The fields of a form or of a query.
 #[derive(Debug, Default)]
@@ -116,7 +119,8 @@ mod tests {
 
     #[test]
     fn what_is_typed_or_pasted_takes_one_form() {
-        for text in ["UD20260901", "ＵＤ２０２６\u{3000}０９０１", "UD2026\u{a0}0901\u{200b}"] {
+        for text in ["UD20260901", "ＵＤ２０２６\u{3000}０９０１", "UD2026\u{a0}0901\u{200b}", "\u{202d}UD2026\u{ad}0901\u{202c}"]
+        {
             assert_eq!(typed(text), "UD20260901");
         }
         assert_eq!(typed("ｌｉ．ｗｅｉ"), "li.wei");

@@ -208,7 +208,7 @@ async fn questions_that_come_at_once_keep_the_limit() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_number_that_is_pasted_with_blanks_finds_its_record() {
     let side = with_payments(ASKING).await;
-    let question = json!({ "operator": "li", "reason": "x", "number": "\u{3000}220171UD00000001 \r\n" });
+    let question = json!({ "operator": "li", "reason": "x", "number": "\u{3000}\u{202d}220171UD00000001\u{202c} \r\n" });
     let (_, answer) = side.post("/v1/queries/assistance-payment", question, "a").await;
     assert_eq!(answer["records"][0]["data"]["record"]["payment_no"], "220171UD00000001", "{answer}");
     side.running.stop().await;

@@ -13,7 +13,7 @@ use axum::{
 use super::super::{
     Console, NOT_THERE,
     desk::{Sight, divisions, has_looked, is_personal, not_there, refusal},
-    form::{Act, Fields, typed},
+    form::{Act, Fields, TENS, typed},
     session::Viewer,
     view::{self, Cell, Form, Input, Page, Part, show},
     words::Lang,
@@ -36,15 +36,16 @@ const EVENTS: usize = 1_000;
 
 /// A name and the end of a number, as somebody types them: `王芳0053`, `王芳 005X`, and `王芳＋0053` as the head of every page suggests.
 pub(super) fn name_and_end(word: &str) -> Option<(String, String)> {
-    let word = compact_upper(&typed(word), 80).replace('×', "X");
+    let word = compact_upper(&typed(word), 80);
     let count = word.chars().count();
     let split = word.char_indices().nth(count.checked_sub(END)?)?.0;
     let (name, end) = word.split_at(split);
+    let end = end.replace(TENS, "X");
     let name = name.trim_end_matches(['+', ',', '、', '/', ':', ';']);
     let digits = end.bytes().take(END - 1).all(|byte| byte.is_ascii_digit());
     let last = end.ends_with(|c: char| c.is_ascii_digit() || c == 'X');
     let named = name.chars().count() >= 2 && !name.chars().any(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
-    (digits && last && named).then(|| (name.to_owned(), end.to_owned()))
+    (digits && last && named).then(|| (name.to_owned(), end))
 }
 
 /// `GET /console/citizens`, and `?key=…` from records and alerts: masked until there is a reason.
@@ -242,7 +243,9 @@ mod tests {
         let found = |word: &str| name_and_end(word).map(|(name, end)| format!("{name}|{end}"));
         assert_eq!(found("王芳0053").as_deref(), Some("王芳|0053"));
         assert_eq!(found(" 阿不都·热合曼 ００５x").as_deref(), Some("阿不都·热合曼|005X"));
-        for word in ["王芳＋005X", "王芳，005x", "王芳、005×", "王芳005X\u{200b}"] {
+        for word in
+            ["王芳＋005X", "王芳，005x", "王芳、005×", "王芳005X\u{200b}", "王芳\u{202d}005\u{2169}\u{202c}", "王芳005\u{425}"]
+        {
             assert_eq!(found(word).as_deref(), Some("王芳|005X"), "{word}");
         }
         assert!(view::zh(Lang::Zh, &Fault::new(NOT_THERE, NOBODY)).is_some_and(|text| text.contains("只输入姓名")));

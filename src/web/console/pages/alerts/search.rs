@@ -16,7 +16,7 @@ use affairs::{
         work::Task,
     },
 };
-use base::domain::{division, money, text::is_blank};
+use base::domain::{division, money, text::as_seen};
 
 /// The graver, the further in front.
 const SEVERITIES: [&str; 3] = ["high", "medium", "low"];
@@ -94,7 +94,7 @@ async fn found(console: &Console, lang: Lang, word: &str) -> Result<Found, store
 /// Leading digits of the divisions whose names, as a list shows them, have a word.
 fn places_called(word: &str) -> Vec<String> {
     // Not `typed`: names have brackets in full width.
-    let word: String = word.chars().filter(|c| !is_blank(c.encode_utf8(&mut [0; 4]))).collect();
+    let word: String = as_seen(word).chars().filter(|c| !c.is_whitespace()).collect();
     let word = word.as_str();
     // The name of a place has those above it: if theirs has the word, they stand for it.
     let is_in = |code: u64| place(&format!("{code:012}")).contains(word);
