@@ -87,7 +87,9 @@ impl Subject {
 
     /// Whether this person is meant, however name and number are written: `x` or `X` at the end, 15 digits or 18, any middle dot.
     fn is(&self, name: &str, id_type: &str, id_number: &str) -> bool {
-        text::nfkc(&self.name) == text::nfkc(name) && self.id_type == id_type && upgraded(&self.id_number) == upgraded(id_number)
+        text::compared(&self.name) == text::compared(name)
+            && self.id_type == id_type
+            && upgraded(&self.id_number) == upgraded(id_number)
     }
 
     /// Whether both have one number, and would be counted wrongly: one person as two, or two under a placeholder as one.
@@ -95,8 +97,10 @@ impl Subject {
         if upgraded(&self.id_number) != upgraded(&other.id_number) {
             return false;
         }
-        let (is_identity, has_name) =
-            (ResidentId::parse(&self.id_number).is_ok(), text::nfkc(&self.name) == text::nfkc(&other.name));
+        let (is_identity, has_name) = (
+            ResidentId::parse(&text::as_seen(&self.id_number)).is_ok(),
+            text::compared(&self.name) == text::compared(&other.name),
+        );
         if self.id_type != other.id_type {
             // Household registers bear the number of the identity card. Under another name it is a child with that of a parent.
             return is_identity && has_name;
@@ -111,20 +115,21 @@ impl Subject {
 
     /// With an identity number as `asset-query` has it: under 15 digits, a small `x` or with spaces a provider may find nobody.
     fn as_asked(&self) -> Self {
-        let id_number = if self.id_type == resident() { upgraded(&self.id_number) } else { self.id_number.clone() };
+        let id_number = if self.id_type == resident() { upgraded(&self.id_number) } else { text::as_seen(&self.id_number) };
         Self { id_number, ..self.clone() }
     }
 }
 
 fn number(id_number: &str) -> String {
-    text::compact_upper(id_number, id_number.len())
+    text::compact_upper(&text::as_seen(id_number), id_number.len())
 }
 
 /// An identity number with its 18 characters; any other as it is. So is one behind an apostrophe: a stored request may have it,
 /// and providers would find nobody.
 fn upgraded(id_number: &str) -> String {
-    match ResidentId::parse(id_number) {
-        Ok(id) if text::without_apostrophe(id_number) == id_number.trim_start() => id.as_str().to_owned(),
+    let seen = text::as_seen(id_number);
+    match ResidentId::parse(&seen) {
+        Ok(id) if text::without_apostrophe(&seen) == seen.trim_start() => id.as_str().to_owned(),
         _ => number(id_number),
     }
 }

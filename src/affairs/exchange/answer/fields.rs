@@ -44,11 +44,14 @@ impl<'a> Fields<'a> {
         self.members.get(name).unwrap_or(&Value::Null)
     }
 
-    /// A text; an empty one is none.
+    /// A text without the blanks and unseen marks around it; an empty one is none.
     pub fn text(&self, name: &str) -> Result<Option<&'a str>, Fault> {
         match self.get(name) {
             Value::Null => Ok(None),
-            Value::String(text) => Ok(Some(text.trim()).filter(|text| !text.is_empty())),
+            Value::String(text) => {
+                let bare = text.trim_matches(|c: char| c.is_whitespace() || text::is_unseen(c));
+                Ok(Some(bare).filter(|bare| !bare.is_empty()))
+            }
             _ => Err(self.wrong(name, "one text")),
         }
     }

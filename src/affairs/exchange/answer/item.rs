@@ -54,7 +54,7 @@ pub(super) fn item(value: &Value, at: usize, own: &[String]) -> Result<Item, Fau
     if since.is_some_and(|day| clock::parse_day(day).is_none()) {
         return Err(fields.wrong("since", "a day like 2017-07-03"));
     }
-    let tail: Vec<char> = fields.text("number")?.unwrap_or_default().chars().rev().take(4).collect();
+    let tail: Vec<char> = base::domain::text::as_seen(fields.text("number")?.unwrap_or_default()).chars().rev().take(4).collect();
     Ok(Item {
         kind,
         name: name.unwrap_or_default().to_owned(),

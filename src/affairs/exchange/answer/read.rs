@@ -10,7 +10,11 @@ use super::{
     item,
 };
 use crate::exchange::{Subject, resident, roll::means};
-use base::{clock, domain::date, error::Fault};
+use base::{
+    clock,
+    domain::{date, text::as_seen},
+    error::Fault,
+};
 
 /// Fields of an answer. Those behind `answers` are attributes of the dataset `asset-query` that a provider may repeat.
 const ANSWER: [&str; 10] =
@@ -99,7 +103,7 @@ pub(super) fn subject(value: &Value) -> Result<Subject, Fault> {
 pub(super) fn account(value: &Value, at: usize) -> Result<Account, Fault> {
     let fields = Fields::of(value, format!("/answers/{at}"), &ACCOUNT)?;
     let number = fields.text("account_no")?.or(fields.text("account_tail4")?).unwrap_or_default();
-    let tail: Vec<char> = number.chars().rev().take(4).collect();
+    let tail: Vec<char> = as_seen(number).chars().rev().take(4).collect();
     let account_type = fields.code("account_type", "account_type")?.unwrap_or_default();
     let (mut balance, mut wealth_value) = (fields.amount("balance")?, fields.amount("wealth_value")?);
     // The balance of a wealth product is what it is worth; told in both fields it is there once.
@@ -322,5 +326,23 @@ mod tests {
         for (kinds, asked) in [(json!(["DEPOSIT"]), true), (json!(["理财", "存款"]), true), (json!(["WEALTH"]), false)] {
             assert_eq!(is_asked(&kinds, "DEPOSIT"), asked, "{kinds}");
         }
+    }
+
+    /// The mark counted as a digit of the tail, so a joint account was two.
+    #[test]
+    fn unseen_marks_are_no_part_of_an_answer() {
+        for number in ["\u{202d}6228650000001234567\u{202c}", "62286500000012345\u{200b}67"] {
+            let told = read(&with(json!({ "account_no": number, "balance": "\u{202d}1200.50\u{202c}" }))).unwrap();
+            assert_eq!((told.answers[0].account_tail4.as_str(), told.answers[0].balance.as_deref()), ("4567", Some("1200.50")));
+        }
+    }
+
+    /// Providers were asked with the marks, and found nobody.
+    #[test]
+    fn a_pasted_number_is_asked_as_it_is_seen() {
+        let passport = Subject { id_type: "03".to_owned(), ..Subject::resident("王建国", "\u{202d}E12345678\u{202c}") };
+        assert_eq!(passport.as_asked().id_number, "E12345678");
+        assert!(passport.is("王\u{ad}建国", "03", "E12345678"));
+        assert_eq!(Subject::resident("王建国", "\u{202d}220171700101005\u{202c}").as_asked().id_number, "220171197001010053");
     }
 }
