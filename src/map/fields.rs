@@ -6,6 +6,7 @@ use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 use super::{
     MapContext, OUTPUT_INVALID,
     mapped::{Mapped, millis},
+    unseen,
 };
 use base::{
     clock,
@@ -65,7 +66,8 @@ impl Reader {
         let sequence = self.sequence().unwrap_or(default_sequence);
         let [partition, purpose, authorization] = ["partition", "purpose", "authorization"].map(|name| self.optional(name));
         let record = self.record();
-        let quality = self.quality();
+        let mut quality = self.quality();
+        unseen::remark(&key, &record, &mut quality);
         if !self.faults.is_empty() {
             return Err(self.faults);
         }

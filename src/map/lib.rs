@@ -39,6 +39,7 @@ pub mod output;
 mod reference;
 mod row;
 mod run;
+mod unseen;
 
 pub use input::Input;
 pub use output::Mapped;

@@ -20,7 +20,7 @@ use vrl::{
 
 use super::{
     Input, MapContext, Mapped, Mapper, PROGRAM_CRASHED, PROGRAM_RUNAWAY, ROW_TOO_DEEP, Row, convert, data::Facts, functions,
-    input, output, place, reference,
+    input, output, place, reference, unseen,
 };
 use base::{clock, domain::keyed_hash::KeyedHash, error::Fault};
 
@@ -115,7 +115,7 @@ impl Mapper {
         runtime.beside = Some(beside);
         match ended {
             Ok(_) => output::read(target.value, row, &self.context, &self.source),
-            Err(fault) => Err(vec![place(*fault, row)]),
+            Err(fault) => Err(vec![place(unseen::named(*fault, row), row)]),
         }
     }
 
