@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{StoreIndex, golden, number, standard::Said, zeros};
 use base::{
-    domain::text::{compact_upper, compared, mask},
+    domain::text::{as_seen, compact_upper, compared, mask},
     envelope::PersonKey,
 };
 use store::{Arg, Error, Row, Store};
@@ -111,7 +111,7 @@ impl StoreIndex {
     /// # Errors
     /// The store failed.
     pub async fn holder(&self, name: &str, number: &str) -> Result<Option<PersonKey>, Error> {
-        let Some(key) = self.by_number(number).await? else { return Ok(None) };
+        let Some(key) = self.by_number(&as_seen(number)).await? else { return Ok(None) };
         let (asked, records) = (compared(name), self.records(&key).await?);
         let named = |said: &Said| said.name.as_deref().is_some_and(|name| compared(name) == asked);
         let known = records.iter().any(|record| named(&record.said) || record.history.iter().any(|(_, said)| named(said)));
@@ -256,6 +256,7 @@ mod tests {
             assert_eq!(index.holder(name, number).await.unwrap().as_ref(), Some(&key));
             assert_eq!(index.by_name(name, "0108").await.unwrap(), std::slice::from_ref(&key));
         }
+        assert_eq!(index.holder("马芳", "220171\u{200b}201001010108").await.unwrap(), Some(key));
         assert_eq!(index.holder("王芳", number).await.unwrap(), None);
     }
 }
