@@ -4,7 +4,7 @@ use serde_json::Value as Json;
 
 use crate::Row;
 use base::{
-    domain::text::is_unseen,
+    domain::{mojibake::MOJIBAKE, text::is_unseen},
     envelope::{Quality, QualityLevel},
     error::Fault,
 };
@@ -13,6 +13,10 @@ const RULE: &str = "unseen-character";
 
 /// Says of a refused cell what it holds unseen: to the eye it is right.
 pub(super) fn named(mut fault: Fault, row: &Row) -> Fault {
+    // There a soft hyphen is half of a character.
+    if fault.code == MOJIBAKE {
+        return fault;
+    }
     let cell = fault.place.column.as_deref().and_then(|column| {
         row.data.text(column).or_else(|| row.data.pointer(&format!("/{}", column.replace('.', "/")))?.as_str())
     });
@@ -21,9 +25,9 @@ pub(super) fn named(mut fault: Fault, row: &Row) -> Fault {
     fault.hint(format!("the cell holds U+{:04X}, which cannot be seen: have it typed again{more}", u32::from(found)))
 }
 
-/// Remarks on the key, and on the references, numbers and names of the record, that only look like those of other records.
+/// Remarks on the key, and on the references and numbers of the record, that only look like those of other records.
 pub(super) fn remark(key: &str, record: &Json, remarks: &mut Vec<Quality>) {
-    let joins = |name: &str| name.ends_with("_ref") || name.ends_with("_no") || name.ends_with("name");
+    let joins = |name: &str| name.ends_with("_ref") || name.ends_with("_no");
     let fields = record.as_object().into_iter().flatten().filter(|(name, _)| joins(name));
     let texts = fields.filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)));
     for (field, _) in std::iter::once(("key", key)).chain(texts).filter(|(_, text)| text.contains(is_unseen)) {
@@ -44,13 +48,22 @@ mod tests {
     use crate::{MapContext, MapRuntime, Mapped, Mapper, output};
     use base::domain::keyed_hash::KeyedHash;
 
-    fn run(key: &str, number: &str) -> Result<Vec<Mapped>, Vec<Fault>> {
-        let program = r#". = { "dataset": "person", "op": "upsert", "key": .BH, "division": "220105000000",
-            "occurred_at": %read_at, "record": { "person_ref": .BH, "id_number": resident_id!(.SFZH) } }"#;
-        let data = json!({ "BH": key, "SFZH": number }).into();
-        let row = Row { object: "RY".into(), origin: "f#1".into(), file: "f".into(), number: 1, data, meta: json!({}).into() };
+    fn row(data: Json) -> Row {
+        let meta = json!({}).into();
+        Row { object: "RY".into(), origin: "f#1".into(), file: "f".into(), number: 1, data: data.into(), meta }
+    }
+
+    fn map(key: &str, record: &str, data: Json) -> Result<Vec<Mapped>, Vec<Fault>> {
+        let program = format!(
+            r#". = {{ "dataset": "person", "op": "upsert", "key": {key}, "division": "220105000000",
+            "occurred_at": %read_at, "record": {record} }}"#
+        );
         let mut runtime = MapRuntime::new(&KeyedHash::new(b"test"), datetime!(2017-07-03 09:00 +8));
-        Mapper::compile(program, "ry.vrl", &MapContext::default()).unwrap().run(&mut runtime, &row)
+        Mapper::compile(&program, "ry.vrl", &MapContext::default()).unwrap().run(&mut runtime, &row(data))
+    }
+
+    fn run(key: &str, number: &str) -> Result<Vec<Mapped>, Vec<Fault>> {
+        map(".BH", r#"{ "person_ref": .BH, "id_number": resident_id!(.SFZH) }"#, json!({ "BH": key, "SFZH": number }))
     }
 
     /// It became a second object without a word.
@@ -69,5 +82,7 @@ mod tests {
         let hint = |number: &str| run("R1", number).unwrap_err().remove(0).hint.unwrap_or_default();
         assert!(hint("\u{202d}220171197001010053\u{202c}").starts_with("the cell holds U+202D"));
         assert!(!hint("220171197001010054").contains("U+"));
+        let garbled = Fault::new(MOJIBAKE, "the text is cut").at_column("BH");
+        assert_eq!(named(garbled, &row(json!({ "BH": "½\u{ad}Ê" }))).hint, None);
     }
 }
