@@ -95,6 +95,7 @@ impl Mapper {
         let context = Arc::new(context.clone());
         let mut config = CompileConfig::default();
         config.set_custom(context.clone());
+        config.set_custom(unseen::Calls(text.to_owned()));
         config.set_read_only_path(OwnedTargetPath::metadata_root(), true);
         let compile = || vrl::compiler::compile_with_external(text, functions::all(), &ExternalEnv::default(), config);
         match catch_unwind(AssertUnwindSafe(compile)) {

@@ -99,6 +99,27 @@ impl MapRuntime {
 impl Mapper {
     /// Maps one row. Either all of its outputs are good, or none is used and every fault is told.
     pub fn run(&self, runtime: &mut MapRuntime, row: &Row) -> Result<Vec<Mapped>, Vec<Fault>> {
+        self.run_once(runtime, row).or_else(|faults| self.run_as_seen(runtime, row, faults))
+    }
+
+    /// Maps a refused row again, without the unseen marks of the cells for which it is refused.
+    fn run_as_seen(&self, runtime: &mut MapRuntime, row: &Row, refusal: Vec<Fault>) -> Result<Vec<Mapped>, Vec<Fault>> {
+        let Some(mut clean) = unseen::cleaned(row, &refusal) else { return Err(refusal) };
+        let outputs = loop {
+            match self.run_once(runtime, &clean) {
+                Ok(outputs) => break outputs,
+                Err(faults) => clean = unseen::cleaned(&clean, &faults).ok_or(faults)?,
+            }
+        };
+        // Other rows of the object may pass with their marks, and be stored under the keys that the cells give as they are written.
+        runtime.secrets.insert(unseen::LENIENT, "");
+        let written = self.run_once(runtime, row);
+        runtime.secrets.remove(unseen::LENIENT);
+        let same = written.is_ok_and(|written| written.iter().map(|one| &one.key).eq(outputs.iter().map(|one| &one.key)));
+        if same { Ok(outputs) } else { Err(refusal) }
+    }
+
+    fn run_once(&self, runtime: &mut MapRuntime, row: &Row) -> Result<Vec<Mapped>, Vec<Fault>> {
         let mut values = 0;
         let value = convert::row_to_vrl(&row.data, &mut values).ok_or_else(|| too_deep(row))?;
         if row.data.cells().is_none()

@@ -1,15 +1,58 @@
-//! Characters that nobody sees in a cell. They are told and not taken out: a key that was stored with one must stay that key.
+//! Characters that nobody sees in a cell. They are taken out only where they have a row refused: a key that was stored with one
+//! must stay that key.
 
 use serde_json::Value as Json;
 
 use crate::Row;
 use base::{
-    domain::{mojibake::MOJIBAKE, text::is_unseen},
+    domain::{date::DATE, mojibake::MOJIBAKE, money::MONEY, resident_id::RESIDENT_ID, text::is_unseen},
     envelope::{Quality, QualityLevel},
     error::Fault,
 };
 
 const RULE: &str = "unseen-character";
+
+/// While the target of a program carries this, the functions that it calls with `!` pass over [`MARKS`].
+pub(super) const LENIENT: &str = "lenient";
+
+/// What leaves no doubt about the figures beside it. Not the marks from right to left, which turn them round, nor a soft hyphen,
+/// which may be a minus.
+pub(super) const MARKS: [char; 11] = [
+    '\u{200b}', '\u{200c}', '\u{200d}', '\u{200e}', '\u{202a}', '\u{202c}', '\u{202d}', '\u{2060}', '\u{2066}', '\u{2069}',
+    '\u{feff}',
+];
+
+/// The text of a program, for its functions while it is compiled.
+pub(super) struct Calls(pub(super) String);
+
+impl Calls {
+    /// Whether the call that begins at this byte has a `!`, so that its failure refuses the row.
+    pub(super) fn insists(&self, at: usize) -> bool {
+        let call = self.0.get(at..).unwrap_or_default();
+        call.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_').starts_with('!')
+    }
+}
+
+/// The row without the marks of the identity number, date or amount for which it was refused; none if that has no marks.
+pub(super) fn cleaned(row: &Row, faults: &[Fault]) -> Option<Row> {
+    let fault = faults.first().filter(|fault| [RESIDENT_ID, DATE, MONEY].contains(&fault.code))?;
+    let (pointer, text) = refused_cell(fault, row).filter(|(_, text)| text.contains(MARKS))?;
+    let mut clean = row.clone();
+    *clean.data.pointer_mut(&pointer)? = Json::String(text.replace(MARKS, ""));
+    Some(clean)
+}
+
+/// JSON pointer and text of the cell that a fault names.
+fn refused_cell<'a>(fault: &Fault, row: &'a Row) -> Option<(String, &'a str)> {
+    let column = fault.place.column.as_deref()?;
+    let pointer = format!("/{}", column.replace('~', "~0").replace('/', "~1"));
+    if let Some(text) = row.data.text(column) {
+        return Some((pointer, text));
+    }
+    let pointer = pointer.replace('.', "/");
+    let text = row.data.pointer(&pointer)?.as_str()?;
+    Some((pointer, text))
+}
 
 /// Says of a refused cell what it holds unseen: to the eye it is right.
 pub(super) fn named(mut fault: Fault, row: &Row) -> Fault {
@@ -17,10 +60,7 @@ pub(super) fn named(mut fault: Fault, row: &Row) -> Fault {
     if fault.code == MOJIBAKE {
         return fault;
     }
-    let cell = fault.place.column.as_deref().and_then(|column| {
-        row.data.text(column).or_else(|| row.data.pointer(&format!("/{}", column.replace('.', "/")))?.as_str())
-    });
-    let Some(found) = cell.and_then(|cell| cell.chars().find(|c| is_unseen(*c))) else { return fault };
+    let Some(found) = refused_cell(&fault, row).and_then(|(_, text)| text.chars().find(|c| is_unseen(*c))) else { return fault };
     let more = fault.hint.take().map(|hint| format!("; {hint}")).unwrap_or_default();
     fault.hint(format!("the cell holds U+{:04X}, which cannot be seen: have it typed again{more}", u32::from(found)))
 }
@@ -76,11 +116,34 @@ mod tests {
         assert_eq!(output::from_json(mapped.to_json(), 0, &MapContext::default()).unwrap(), mapped);
     }
 
+    /// They were refused.
+    #[test]
+    fn a_pasted_number_date_or_amount_is_read() {
+        let record = r#"{ "id_number": resident_id!(.SFZH), "day": cn_date!(.ry.rq), "amount": yuan!(.JE) }"#;
+        let plain = json!({ "BH": "R1\u{200b}", "SFZH": "220171197001010053", "ry": { "rq": "2017-7-3" }, "JE": "480" });
+        let pasted = json!({ "BH": "R1\u{200b}", "SFZH": "\u{202d}220171197001010053\u{202c}",
+            "ry": { "rq": "\u{202d}2017-7-3\u{202c}" }, "JE": "480\u{200b}" });
+        for key in [".BH", "resident_id!(.SFZH)"] {
+            assert_eq!(map(key, record, pasted.clone()).unwrap(), map(key, record, plain.clone()).unwrap());
+        }
+        assert!(run("R1", "\u{202d}220171197001010054\u{202c}").unwrap_err()[0].message.contains("check character"));
+    }
+
+    /// A row that needs no valid number, such as a deletion, has its key with the marks.
+    #[test]
+    fn a_cell_is_not_read_where_that_would_make_another_key() {
+        let pasted = json!({ "SFZH": "\u{202d}220171197001010053\u{202c}" });
+        for key in [".SFZH", "hmac(nfkc(.SFZH))", r#"(resident_id(.SFZH) ?? "by name")"#] {
+            let faults = map(key, r#"{ "id_number": resident_id!(.SFZH) }"#, pasted.clone()).unwrap_err();
+            assert_eq!(faults[0].code, RESIDENT_ID, "{key}");
+        }
+    }
+
     /// Eighteen good digits had "a character that is not a digit".
     #[test]
     fn a_refusal_names_what_cannot_be_seen() {
         let hint = |number: &str| run("R1", number).unwrap_err().remove(0).hint.unwrap_or_default();
-        assert!(hint("\u{202d}220171197001010053\u{202c}").starts_with("the cell holds U+202D"));
+        assert!(hint("\u{202e}220171197001010053\u{202c}").starts_with("the cell holds U+202E"));
         assert!(!hint("220171197001010054").contains("U+"));
         let garbled = Fault::new(MOJIBAKE, "the text is cut").at_column("BH");
         assert_eq!(named(garbled, &row(json!({ "BH": "½\u{ad}Ê" }))).hint, None);

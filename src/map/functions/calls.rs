@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use vrl::compiler::{prelude::*, state::TypeState};
 
 use super::{HMAC_SECRET, Plain, lookups::FILLER_DATE};
-use crate::convert;
+use crate::{convert, unseen};
 use base::domain::{Refusal, keyed_hash::KeyedHash};
 
 /// Calls `use_text` with the text of a value: strings as they are, numbers as they are written,
@@ -81,7 +81,10 @@ impl Function for HubFunction {
     }
     fn compile(&self, state: &TypeState, ctx: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
         match self.form {
-            Form::Unary(call) => Ok(UnaryCall { value: arguments.required("value"), call }.as_expr()),
+            Form::Unary(call) => {
+                let insists = ctx.get_external_context::<unseen::Calls>().is_some_and(|calls| calls.insists(ctx.span().start()));
+                Ok(UnaryCall { value: arguments.required("value"), call, insists }.as_expr())
+            }
             Form::Plain(plain) => Ok(PlainCall { value: arguments.required("value"), plain }.as_expr()),
             Form::Lookup(_, compile) => compile(state, ctx, arguments),
         }
@@ -92,12 +95,17 @@ impl Function for HubFunction {
 pub(super) struct UnaryCall {
     pub(super) value: Box<dyn Expression>,
     pub(super) call: fn(&str) -> Result<String, Refusal>,
+    /// It is written with `!`.
+    pub(super) insists: bool,
 }
 
 impl FunctionExpression for UnaryCall {
     fn resolve(&self, ctx: &mut Context) -> Resolved {
         let value = self.value.resolve(ctx)?;
-        let result = with_text(&value, self.call).ok_or_else(|| not_text(&value))?;
+        let mut result = with_text(&value, self.call).ok_or_else(|| not_text(&value))?;
+        if result.is_err() && self.insists && ctx.target().get_secret(unseen::LENIENT).is_some() {
+            result = with_text(&value, |text| (self.call)(&text.replace(unseen::MARKS, ""))).unwrap_or(result);
+        }
         result.map(Value::from).map_err(|refusal| refusal.to_string().into())
     }
     fn type_def(&self, _: &TypeState) -> TypeDef {

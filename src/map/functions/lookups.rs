@@ -157,7 +157,7 @@ const DIVISION: &[Parameter] = &[
 fn compile_division(state: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
     let foreign = arguments.optional_literal("foreign", state)? == Some(Value::Boolean(true));
     let call = if foreign { division::normalise_anywhere } else { division::normalise };
-    Ok(UnaryCall { value: arguments.required("value"), call }.as_expr())
+    Ok(UnaryCall { value: arguments.required("value"), call, insists: false }.as_expr())
 }
 
 const TOWNSHIP: &[Parameter] = &[
