@@ -173,7 +173,7 @@ fn partners(config: &Config, registry: &SchemaRegistry, plans: &mut Plans) {
     let hint = "make the number `hashed`, or take the other field out or give it another form";
     let halves = plans.partners.iter().flat_map(halves::warnings);
     plans.findings.extend(halves.map(|message| Finding::warn(Agreements, GIVEN_AWAY, message, hint)));
-    let hint = "write the value as the schema has it: a code in quotes";
+    let hint = "write the value as the schema has it: a code in quotes; correct a division, or add a new one";
     let never = plans.partners.iter().flat_map(|partner| unmet(partner, registry));
     plans.findings.extend(never.map(|message| Finding::warn(Agreements, NEVER_MET, message, hint)));
     let in_vain = plans.partners.iter().flat_map(|partner| [withheld(partner, registry), unfit(partner, registry)].concat());

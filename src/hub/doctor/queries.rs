@@ -17,7 +17,7 @@ const FIELDS: [&str; 6] = ["query_no", "provider", "subject.name", "subject.id_t
 
 /// A warning for each field and condition of a provider's agreements for which its queries come to nothing.
 pub fn unanswerable(partner: &Partner) -> Vec<Fault> {
-    let Some(answers) = &partner.answers else { return Vec::new() };
+    let Some(answers) = &partner.answers else { return unasked(partner) };
     // A call and a line of a file have the record alone; a delivery has the attributes of its event too.
     let is_bare =
         matches!(answers.format.as_str(), "csv" | "fixed") || partner.query.as_ref().is_some_and(|query| !query.url.is_empty());
@@ -29,6 +29,20 @@ pub fn unanswerable(partner: &Partner) -> Vec<Fault> {
         }
     }
     found
+}
+
+/// Of a partner that is no provider: its agreements that name one all the same.
+fn unasked(partner: &Partner) -> Vec<Fault> {
+    let names_one = |one: &&Agreement| {
+        one.dataset == "asset-query" && one.when == When::Requested && one.filter.iter().any(|(field, _)| field == "provider")
+    };
+    let fault = |one: &Agreement| {
+        let wrong = "names a provider that is no known bank, so that no query leaves: correct the code, or add `[provider]`";
+        Fault::new(UNANSWERABLE, format!("agreement `{}` {wrong}", one.id))
+            .in_file(format!("{}.toml", partner.slug))
+            .at_column("provider")
+    };
+    partner.agreements.iter().filter(names_one).map(fault).collect()
 }
 
 /// The fields that the provider cannot read, each with what is wrong. Its answer must repeat name and number.
@@ -106,6 +120,23 @@ mod tests {
             let found: Vec<_> =
                 unanswerable(&agreements.partners()[0]).into_iter().filter_map(|fault| fault.place.column).collect();
             assert_eq!(found, Vec::from_iter(expected), "{is_called} {old} {new}");
+        }
+    }
+
+    /// Without `[provider]` a misspelt code made the bank no provider, and nothing said so.
+    #[test]
+    fn a_code_that_makes_no_provider_is_warned_of() {
+        let dir = tempfile::tempdir().unwrap();
+        for (code, expected) in [("ICBC", 0), ("ICBX", 1)] {
+            let text = format!(
+                "slug = 'bank'\nname = 'B'\n[transport]\nkind = 'mailbox'\n[[agreement]]\nid = 'x'\ndataset = 'asset-query'\n\
+                 purpose = 'p'\nlegal_basis = 'law'\nvalid_from = '2017-07-01'\nvalid_to = '2017-12-31'\ndivisions = ['22']\n\
+                 when = 'requested'\nwhere = {{ provider = '{code}' }}\n[agreement.fields]\nquery_no = 'plain'\n\
+                 'subject.name' = 'plain'\n'subject.id_number' = 'plain'\n"
+            );
+            fs::write(dir.path().join("bank.toml"), text).unwrap();
+            let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32])).unwrap();
+            assert_eq!(unanswerable(&agreements.partners()[0]).len(), expected, "{code}");
         }
     }
 }

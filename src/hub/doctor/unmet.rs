@@ -4,22 +4,26 @@ use serde_json::{Value, json};
 
 use super::withheld::dotted;
 use base::{
-    domain::codes::CodeLists,
+    domain::{codes::CodeLists, division},
     error::{Code, nearest},
     govern::partner::Partner,
     schema::{DatasetSchema, Kind, SchemaRegistry},
 };
 
-/// A value of `where` is of a type that its field never has, or is none of its codes.
+/// A value of `where` is of a type that its field never has, or is none of its codes; or one of `divisions` does not exist.
 pub const NEVER_MET: Code = Code::new(8288);
 
-/// One sentence for each value of `where` whose type or code the field has in no version of the dataset.
+/// One sentence for each value of `where` whose type or code the field has in no version of the dataset, and for each
+/// unknown division.
 pub fn unmet(partner: &Partner, registry: &SchemaRegistry) -> Vec<String> {
     let mut found = Vec::new();
     for agreement in &partner.agreements {
         let versions = registry.versions(&agreement.dataset.as_str().into());
+        let name = format!("{}: agreement `{}`", partner.slug, agreement.id);
+        for digits in agreement.divisions.iter().filter(|digits| !is_division(digits)) {
+            found.push(format!("{name} has `{digits}` in `divisions`, which is no known division of the province"));
+        }
         for (field, wanted) in &agreement.filter {
-            let name = format!("{}: agreement `{}`", partner.slug, agreement.id);
             if !versions.iter().any(|schema| may_hold(schema, field, wanted)) {
                 found.push(format!("{name} has a value of another type than `{field}` in `where`: no record meets it"));
             } else if let Some(advice) = no_code(&versions, field, wanted) {
@@ -28,6 +32,13 @@ pub fn unmet(partner: &Partner, registry: &SchemaRegistry) -> Vec<String> {
         }
     }
     found
+}
+
+/// Whether the code of a division that is, was or has been added begins with these digits.
+fn is_division(digits: &str) -> bool {
+    // Of a former county the tables may lack the prefecture.
+    division::normalise(&format!("{digits:0<12}")).is_ok()
+        || division::all().iter().any(|known| known.code.to_string().starts_with(digits))
 }
 
 /// Of a text that is in no version among the codes of its field: the end of the sentence, with the nearest code.
@@ -92,5 +103,25 @@ mod tests {
         assert_eq!(told("kind", "DIS_CAER").as_deref(), Some("; did you mean `DIS_CARE`?"));
         assert_eq!(told("status", "activ").as_deref(), Some("; did you mean `active`?"));
         assert_eq!([told("kind", "DIS_CARE"), told("person_name", "a")], [None, None]);
+    }
+
+    /// So did a county that never existed.
+    #[test]
+    fn an_unknown_division_is_told() {
+        use base::govern::{Agreements, keys::GovernKeys};
+
+        let (root, dir) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), tempfile::tempdir().unwrap());
+        let registry = SchemaRegistry::load(&root.join("schemas"), Arc::new(|_: &str, _: &str| Some(true))).unwrap();
+        let shipped = std::fs::read_to_string(root.join("config/partners/bank-icbc.toml")).unwrap();
+        for (divisions, expected) in [
+            ("['22', '2201', '220100', '220171', '220104003', '220104003001']", 0),
+            ("['220181', '220113']", 0),
+            ("['2201', '220199']", 1),
+            ("['23', '2299', '220104999']", 3),
+        ] {
+            std::fs::write(dir.path().join("bank-icbc.toml"), shipped.replace("[\"22\"]", divisions)).unwrap();
+            let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32]).with_lookup(|_| None)).unwrap();
+            assert_eq!(unmet(&agreements.partners()[0], &registry).len(), expected, "{divisions}");
+        }
     }
 }
