@@ -176,7 +176,7 @@ impl System for MedAid {
                     ("grade", ["三级乙等", "二级甲等", "二级乙等", "一级甲等"][usize::try_from(ordinal).unwrap_or(0)]),
                     ("divisionCode", &format!("{county}000000")),
                     ("contractBegin", "20170101"),
-                    ("contractEnd", "20171231"),
+                    ("contractEnd", &contract_end(start.today)),
                     ("status", "1"),
                     ("updateTime", "2017-01-01 00:00:00"),
                 ])?;
@@ -186,6 +186,12 @@ impl System for MedAid {
         }
         pages.finish()
     }
+}
+
+/// The contracts of 2017, which in a later province are renewed beyond the turn of its year.
+fn contract_end(today: Date) -> String {
+    let year = if today.year() > 2017 { today.year() + 1 } else { 2017 };
+    format!("{year}1231")
 }
 
 fn hospital(county: &str, ordinal: u64) -> String {
@@ -205,4 +211,23 @@ fn bill(category: &str, random: &mut Random) -> Bill {
 
 fn yuan(fen: i64) -> String {
     format!("{}{}.{:02}", if fen < 0 { "-" } else { "" }, fen.abs() / 100, fen.abs() % 100)
+}
+
+#[cfg(test)]
+mod tests {
+    use time::macros::date;
+
+    use super::*;
+
+    /// All contracts ended in 2017, so no hospital of a demo could settle.
+    #[tokio::test]
+    async fn hospitals_are_under_contract_on_the_day_of_the_province() {
+        for (today, end) in [(date!(2017 - 07 - 20), "20171231"), (date!(2030 - 12 - 31), "20311231")] {
+            let dir = tempfile::tempdir().unwrap();
+            let system = Box::new(MedAid::open(Start { folder: dir.path().to_owned(), seed: 1, today, persons: 1 }));
+            system.finish(&Places::load(), &mut Truth::create(dir.path()).unwrap()).await.unwrap();
+            let page = std::fs::read_to_string(dir.path().join("queryHospital.00001.xml")).unwrap();
+            assert!(page.contains(&format!("<contractEnd>{end}</contractEnd>")), "{today}");
+        }
+    }
 }
