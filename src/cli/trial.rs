@@ -129,10 +129,24 @@ async fn keys_fit(config: &Config) -> bool {
     fits
 }
 
-/// Whether a demo or a sandbox has worked in a folder. A sandbox has partners and no adapter; a hub may keep its partners there too.
+/// For a command on the store of a sandbox: the partners that it ran with lie in its folder, whatever the settings name.
+pub(super) fn follow_sandbox(config: &mut Config) {
+    let own = config.hub.data.join("partners");
+    if config.store.url.is_empty() && is_sandbox(&config.hub.data) && !is_same(&config.paths.partners, &own) {
+        config.paths.partners = own;
+        config.hub.partners.clear();
+    }
+}
+
+/// Whether a demo or a sandbox has worked in a folder.
 fn is_marked(data: &Path) -> bool {
+    data.join(DEMO_LOCK).exists() || is_sandbox(data)
+}
+
+/// A sandbox has partners and no adapter; a hub may keep its partners there too.
+fn is_sandbox(data: &Path) -> bool {
     let has_no_adapter = std::fs::read_dir(data.join("adapters")).is_ok_and(|mut entries| entries.next().is_none());
-    data.join(DEMO_LOCK).exists() || (data.join("partners").is_dir() && has_no_adapter)
+    data.join("partners").is_dir() && has_no_adapter
 }
 
 #[cfg(test)]
@@ -248,5 +262,19 @@ mod tests {
         assert!(Box::pin(no_real_addresses(&global, &own)).await.is_ok());
         Box::pin(has_run_in(dir.path())).await.close().await;
         assert!(Box::pin(no_real_addresses(&global, &own)).await.is_err_and(|fault| fault.code == REAL_HUB));
+    }
+
+    /// `verify request` found nobody to ask in a sandbox with 17 banks.
+    #[tokio::test]
+    async fn a_command_on_the_store_of_a_sandbox_has_its_partners() {
+        let dir = tempfile::tempdir().unwrap();
+        let (own, global) = (dir.path().join("own"), global(dir.path(), ""));
+        fs::create_dir_all(own.join("partners")).unwrap();
+        let _store = has_run_in(&own).await;
+        let (of_hub, _) = Box::pin(global.store()).await.unwrap();
+        assert!(!is_same(&of_hub.paths.partners, &own.join("partners")));
+        fs::create_dir(own.join("adapters")).unwrap();
+        let (of_sandbox, _) = Box::pin(global.store()).await.unwrap();
+        assert!(is_same(&of_sandbox.paths.partners, &own.join("partners")));
     }
 }
