@@ -64,6 +64,9 @@ pub(super) async fn new(global: &Global, dir: &Path, args: &NewArgs) -> anyhow::
         fixed: args.fixed.as_deref(),
     };
     let made = scaffold::make(dir, &registry(global)?, &wish).map_err(Faults)?;
+    if let Some(warning) = super::check::mistaken(&args.slug) {
+        eprintln!("warning: {warning}");
+    }
     let variables = sight.map(|sight| sight.variables).unwrap_or_default();
     if args.format.is_json() {
         let objects: Vec<_> = made.objects.iter().map(object).collect();

@@ -10,6 +10,7 @@ use affairs::{service, supervise::rule};
 use base::{
     clock,
     config::keys::Keys,
+    envelope::BACKFILL,
     error::Fault,
     govern::partner::{Partner, Transport},
     signature::algorithm,
@@ -18,6 +19,18 @@ use hub::{Plans, Secrets, doctor};
 use kit::lint;
 use pipeline::deliver::webhook::Webhook;
 use store::Store;
+
+/// The systems under which the hub itself stands in events, books and ledger.
+const OWN: [&str; 7] = [BACKFILL, people::desk::SYSTEM, service::SYSTEM, "console", "exchange", "settlement", "supervise"];
+
+/// The warning about an adapter that is named as a part of the hub. No fault: one that has delivered cannot simply be renamed.
+pub(super) fn mistaken(slug: &str) -> Option<String> {
+    OWN.contains(&slug).then(|| {
+        format!(
+            "`{slug}` names a part of the hub too, whose records are not told from this adapter's: rename it before its first run"
+        )
+    })
+}
 
 /// Faults of the policy, the model, the rules, log and traces, and the console's logins.
 fn tables(global: &Global) -> Vec<Fault> {
@@ -99,7 +112,8 @@ fn warnings(plans: &Plans) -> Vec<String> {
     let of_schemas = plans.registry.warnings().into_iter().chain(withheld).chain(unfit).map(|fault| fault.to_string());
     let ties = service::partners::ties(&plans.agreements, today);
     let away = partners.iter().flat_map(|partner| [unasked(partner), unserved(partner)].concat());
-    of_partners.chain(away).chain(unmet).chain(ties).chain(keys).chain(of_schemas).collect()
+    let names = plans.adapters.iter().filter_map(|spec| mistaken(spec.slug.as_str()));
+    of_partners.chain(away).chain(unmet).chain(ties).chain(names).chain(keys).chain(of_schemas).collect()
 }
 
 /// Why the queries of a provider would not leave. As with a source, the hub starts.
@@ -139,6 +153,21 @@ mod tests {
             std::fs::write(dir.path().join("finance.toml"), text).unwrap();
             let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32])).ok();
             assert_eq!(agreements.map(|all| unserved(&all.partners()[0]).len()), expected, "{keys}");
+        }
+    }
+
+    /// An adapter `person-index` was found good, and its records passed for merges and splits.
+    #[test]
+    fn an_adapter_that_is_named_as_a_part_of_the_hub_is_told() {
+        let (dir, root) = (tempfile::tempdir().unwrap(), std::path::Path::new(env!("CARGO_MANIFEST_DIR")));
+        let mut config = base::config::Config::load(None, None).unwrap();
+        (config.paths.schemas, config.paths.partners) = (root.join("schemas"), dir.path().to_owned());
+        let (mut plans, _) = Plans::of_good_partners(&config, &Keys::dry_run()).unwrap();
+        for (slug, expected) in [("funeral", false), ("console", true), ("person-index", true), ("community-services", true)] {
+            let mut spec = AdapterSpec::load(&root.join("adapters/funeral")).unwrap();
+            spec.slug = slug.into();
+            plans.adapters = vec![std::sync::Arc::new(spec)];
+            assert_eq!(warnings(&plans).iter().any(|warning| warning.contains("part of the hub")), expected, "{slug}");
         }
     }
 }
