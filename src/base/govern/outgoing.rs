@@ -33,8 +33,10 @@ pub(super) fn project(event: &Event, agreement: &Agreement, receiver: &Receiver,
     let context = Context { keys: &receiver.keys, delivery: &delivery, today };
     let deleted = event.op() == Some(Op::Delete);
     let (record, withheld) = agreement.plan.project(&event.data.record, deleted, &context);
-    let quality = event.data.quality.iter().filter(|quality| agreement.plan.shows(&quality.field, &withheld));
-    let data = Data { quality: quality.cloned().collect(), record };
+    // A deletion withholds all but its key, also inner fields and those that the record lacks, which `withheld` does not name.
+    let is_shown = |field: &str| agreement.plan.shows(field, &withheld) && (!deleted || record.get(field).is_some());
+    let quality = event.data.quality.iter().filter(|quality| is_shown(&quality.field)).cloned().collect();
+    let data = Data { quality, record };
     // Partners recognise an object by `dataschema`: one that sees nothing of a later version would have it twice.
     let widens = event.widens && !agreement.is_of_first;
     let event = Event {

@@ -55,3 +55,16 @@ fn a_record_is_withdrawn_under_the_agreement_that_sent_it() {
         assert_eq!(copy.map(|copy| copy.agreement).as_deref(), withdrawn, "{under}");
     }
 }
+
+/// Remarks about inner fields, and about fields that the record lacks, went with a deletion.
+#[test]
+fn a_deletion_has_remarks_about_its_key_alone() {
+    for record in [record(), json!({ "payment_no": "P1" })] {
+        let mut deletion = event("delete", record);
+        let about_key = Quality { rule: "trimmed".to_owned(), level: QualityLevel::Fix, field: "payment_no".to_owned() };
+        deletion.data.quality.push(about_key);
+        let copy = agreements().outgoing(&deletion, TODAY).remove(0);
+        let remarks: Vec<&str> = copy.event.data.quality.iter().map(|quality| quality.field.as_str()).collect();
+        assert_eq!(remarks, ["payment_no"]);
+    }
+}
