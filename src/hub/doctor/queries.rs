@@ -31,10 +31,13 @@ pub fn unanswerable(partner: &Partner) -> Vec<Fault> {
     found
 }
 
-/// Of a partner that is no provider: its agreements that name one all the same.
+/// Of a partner that is no provider: its agreements that name one all the same. Its own slug is no slip: so the released files of
+/// offices have it, which are not asked until they get the table.
 fn unasked(partner: &Partner) -> Vec<Fault> {
     let names_one = |one: &&Agreement| {
-        one.dataset == "asset-query" && one.when == When::Requested && one.filter.iter().any(|(field, _)| field == "provider")
+        one.dataset == "asset-query"
+            && one.when == When::Requested
+            && one.filter.iter().any(|(field, wanted)| field == "provider" && wanted.as_str() != Some(partner.slug.as_str()))
     };
     let fault = |one: &Agreement| {
         let wrong = "names a provider that is no known bank, so that no query leaves: correct the code, or add `[provider]`";
@@ -123,11 +126,11 @@ mod tests {
         }
     }
 
-    /// Without `[provider]` a misspelt code made the bank no provider, and nothing said so.
+    /// Without `[provider]` a misspelt code made the bank no provider, and nothing said so. An office names itself there.
     #[test]
     fn a_code_that_makes_no_provider_is_warned_of() {
         let dir = tempfile::tempdir().unwrap();
-        for (code, expected) in [("ICBC", 0), ("ICBX", 1)] {
+        for (code, expected) in [("ICBC", 0), ("ICBX", 1), ("bank", 0)] {
             let text = format!(
                 "slug = 'bank'\nname = 'B'\n[transport]\nkind = 'mailbox'\n[[agreement]]\nid = 'x'\ndataset = 'asset-query'\n\
                  purpose = 'p'\nlegal_basis = 'law'\nvalid_from = '2017-07-01'\nvalid_to = '2017-12-31'\ndivisions = ['22']\n\
