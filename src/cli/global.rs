@@ -35,7 +35,7 @@ impl Global {
     /// The store of the configuration, for reading commands: it must exist already.
     pub(crate) async fn store(&self) -> anyhow::Result<(Config, Store)> {
         let mut config = self.config()?;
-        super::trial::follow_sandbox(&mut config);
+        super::trial::follow_sandbox(self, &mut config);
         let url = config.store_url();
         if let Some(file) = settings::sqlite::file(&url)
             && !file.is_file()

@@ -130,9 +130,14 @@ async fn keys_fit(config: &Config) -> bool {
 }
 
 /// For a command on the store of a sandbox: the partners that it ran with lie in its folder, whatever the settings name.
-pub(super) fn follow_sandbox(config: &mut Config) {
+/// Only under `--data`: the folder of the settings is the hub's, also where a sandbox was tried before its first run.
+pub(super) fn follow_sandbox(global: &Global, config: &mut Config) {
     let own = config.hub.data.join("partners");
-    if config.store.url.is_empty() && is_sandbox(&config.hub.data) && !is_same(&config.paths.partners, &own) {
+    if global.data.is_some()
+        && config.store.url.is_empty()
+        && is_sandbox(&config.hub.data)
+        && !is_same(&config.paths.partners, &own)
+    {
         config.paths.partners = own;
         config.hub.partners.clear();
     }
@@ -276,5 +281,9 @@ mod tests {
         fs::create_dir(own.join("adapters")).unwrap();
         let (of_sandbox, _) = Box::pin(global.store()).await.unwrap();
         assert!(is_same(&of_sandbox.paths.partners, &own.join("partners")));
+        fs::write(dir.path().join("settings.toml"), format!("hub.data = '{}'", own.display())).unwrap();
+        let unnamed = Global { data: None, ..global };
+        let (of_settings, _) = Box::pin(unnamed.store()).await.unwrap();
+        assert!(!is_same(&of_settings.paths.partners, &own.join("partners")), "a hub keeps its own");
     }
 }
