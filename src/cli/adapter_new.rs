@@ -65,7 +65,7 @@ pub(super) async fn new(global: &Global, dir: &Path, args: &NewArgs) -> anyhow::
     };
     let made = scaffold::make(dir, &registry(global)?, &wish).map_err(Faults)?;
     if let Some(warning) = super::check::mistaken(&args.slug) {
-        eprintln!("warning: {warning}");
+        output::remark(format_args!("warning: {warning}"));
     }
     let variables = sight.map(|sight| sight.variables).unwrap_or_default();
     if args.format.is_json() {
