@@ -38,10 +38,11 @@ const ANSWER: Duration = Duration::from_secs(600);
 /// Lies at the root of the lake for a moment; its name is that of no dataset.
 const MARK: &str = "_civilhub";
 
-/// What the storage is told, of all that is known by name.
+/// What the storage is told, of all that is known by name. A secret that was made of a file often ends with a line break.
 pub fn access(value: impl Fn(&str) -> Option<String>) -> HashMap<String, String> {
     let names = [KEY, SECRET, TOKEN, AUTHORITIES, VIRTUAL_HOSTED].into_iter().chain(ENDPOINTS).chain(REGIONS);
-    names.filter_map(|name| Some((name.to_owned(), value(name).filter(|value| !value.is_empty())?))).collect()
+    let said = names.filter_map(|name| Some((name.to_owned(), value(name)?.trim().to_owned())));
+    said.filter(|(_, value)| !value.is_empty()).collect()
 }
 
 /// The address of the object store's server in what [`access`] has found, if it is named.
@@ -91,12 +92,31 @@ impl LogStoreFactory for S3 {
     }
 }
 
+/// A value of which no request can be made: the library would panic when it signs one. None is quoted.
+fn unusable(access: &HashMap<String, String>) -> Option<Fault> {
+    let is_word = |text: &str| text.bytes().all(|byte| byte.is_ascii_graphic());
+    let is_server = |address: &str| {
+        let is_web = Url::parse(address).is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
+        is_web && address.contains("://") && is_word(address)
+    };
+    if endpoint(access).is_some_and(|address| !is_server(address)) {
+        let fault = Fault::new(NO_ACCESS, "AWS_ENDPOINT_URL is no address of a server");
+        return Some(fault.hint("write it with its scheme and without blanks: `https://objects.example.gov.cn:9000`"));
+    }
+    let is_broken = |name: &&str| access.get(*name).is_some_and(|value| value.contains(char::is_control));
+    let name = [KEY, TOKEN].into_iter().chain(REGIONS).find(is_broken)?;
+    Some(Fault::new(NO_ACCESS, format!("{name} has a line break or another control character")).hint("write it in one line"))
+}
+
 pub(super) fn server(url: &Url, access: &HashMap<String, String>) -> Result<AmazonS3, Fault> {
     let value = |name: &str| access.get(name).map(String::as_str);
     // Without keys the library would ask an address of the network at which some clouds hand them out.
     let (Some(key), Some(secret)) = (value(KEY), value(SECRET)) else {
         return Err(Fault::new(NO_ACCESS, format!("`{url}` needs a key")).hint(format!("set {KEY} and {SECRET}")));
     };
+    if let Some(fault) = unusable(access) {
+        return Err(fault);
+    }
     let endpoint = endpoint(access);
     let mut client = ClientOptions::new().with_timeout(ANSWER);
     client = client.with_allow_http(endpoint.is_some_and(|address| address.starts_with("http://")));
@@ -194,5 +214,17 @@ mod tests {
         assert!(told(&[(KEY, "k"), (SECRET, "s"), ("AWS_ENDPOINT_URL", "http://127.0.0.1:9")]).is_ok());
         let nowhere = [(KEY, "k"), (SECRET, "s"), (AUTHORITIES, "/nowhere.pem")];
         assert_eq!(told(&nowhere).unwrap_err().code, NO_ACCESS);
+    }
+
+    /// Consoles of clouds show the endpoint without a scheme. It ended in a panic, as did a line break behind a key.
+    #[test]
+    fn values_of_which_no_request_can_be_made_are_trimmed_or_named() {
+        let with = |name: &str, value: &str| told(&[(KEY, "k"), (SECRET, "s"), (name, value)]).map(drop);
+        for address in ["127.0.0.1:9", "localhost:9", "localhost", "https://127.0.0.1：9", "https://127.0.0.1/a b"] {
+            assert!(with("AWS_ENDPOINT_URL", address).unwrap_err().message.contains("AWS_ENDPOINT_URL"), "{address}");
+        }
+        assert!(with(TOKEN, "a\nb").unwrap_err().message.contains(TOKEN));
+        assert!(with("AWS_ENDPOINT_URL", " https://[::1]:9/\r\n").is_ok());
+        assert_eq!(access(|name| (name == KEY).then(|| "k\n".to_owned()))[KEY], "k");
     }
 }

@@ -64,7 +64,7 @@ pub use withheld::withheld;
 
 /// The workdays of this or the next year are missing.
 pub const NO_WORKDAYS: Code = Code::new(8296);
-/// A check did not end within its time limit, or the store did not answer its question.
+/// A check broke off or did not end within its time limit, or the store did not answer its question.
 pub const NOT_MADE: Code = Code::new(8299);
 
 /// What checks bring home.
@@ -125,7 +125,7 @@ impl Check {
             let (tell, told) = tokio::sync::oneshot::channel::<Seen>();
             // No thread of the runtime: the program could not end before a disk that hangs.
             std::thread::spawn(move || drop(tell.send(work().into())));
-            told.await.unwrap_or_default()
+            told.await.unwrap_or_else(|_| broken())
         })
     }
 
@@ -139,6 +139,12 @@ impl Check {
             }
         }
     }
+}
+
+/// A check that ended in a panic: silence would pass for "nothing found".
+fn broken() -> Seen {
+    let hint = "report it, with the place that is named on standard error";
+    Finding::fail(Category::Configuration, NOT_MADE, "a check broke off by a fault of the program", hint).into()
 }
 
 /// A question to the store that got no answer.
@@ -235,7 +241,7 @@ async fn run(checks: Vec<Check>) -> Seen {
     }
     let mut all = Seen::default();
     while let Some(done) = tasks.join_next().await {
-        let seen = done.unwrap_or_default();
+        let seen = done.unwrap_or_else(|_| broken());
         all.findings.extend(seen.findings);
         all.clocks.extend(seen.clocks);
     }
@@ -267,5 +273,16 @@ mod tests {
         let away = Finding::fail(Category::Database, database::UNREACHABLE, "away", "");
         let database = Check::new(Category::Database, "the database", 1, std::future::ready(away.clone()));
         assert_eq!(run(vec![asking("hub.db"), database]).await.findings, [away]);
+    }
+
+    /// The check of the lake was missing from the list, and the exit code was 0.
+    #[tokio::test]
+    async fn a_check_that_panics_is_a_fault() {
+        fn breaks() -> Seen {
+            panic!("as a library may")
+        }
+        let checks = vec![Check::new(Category::Disk, "a", 20, async { breaks() }), Check::local(Category::Disk, "b", breaks)];
+        let found = run(checks).await.findings;
+        assert!(found.len() == 2 && found.iter().all(|finding| finding.status == Status::Fail), "{found:?}");
     }
 }
