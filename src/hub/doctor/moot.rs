@@ -13,6 +13,7 @@ use base::{
         agreement::When,
         partner::{Partner, QueryEndpoint, Transport},
     },
+    servers,
 };
 
 /// A setting has no effect because of another.
@@ -24,7 +25,7 @@ const RIGHTS: [&str; 4] = ["settlement", "verification", WORK, PLATFORM];
 /// A warning for each such setting of the hub, its adapters and its partners. No value is quoted: it may hold a password.
 pub fn moot(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Vec<Fault> {
     let mut found = of_hub(config);
-    found.extend(adapters.iter().filter_map(|spec| of_adapter(config, spec)));
+    found.extend(adapters.iter().flat_map(|spec| of_adapter(config, spec)));
     for partner in partners {
         found.extend(of_partner(partner).into_iter().map(|fault| fault.in_file(format!("{}.toml", partner.slug))));
     }
@@ -55,18 +56,57 @@ fn of_hub(config: &Config) -> Vec<Fault> {
             "set `retention.ledger`",
         ),
     ]);
-    found.extend(unchecked("`bus.url`", &bus.url).filter(|_| !is_embedded));
-    found.extend(unchecked("`store.url`", &config.store.url));
+    if !is_embedded {
+        found.extend(of_address("`bus.url`", &bus.url));
+    }
+    found.extend(of_address("`store.url`", &config.store.url));
     found
 }
 
 /// The other options of a source are refused where they are of no use, or the source does not let the hub in.
-fn of_adapter(config: &Config, spec: &AdapterSpec) -> Option<Fault> {
+fn of_adapter(config: &Config, spec: &AdapterSpec) -> Vec<Fault> {
     let mut source = spec.source.clone();
     source.retain(|name, _| name == "url");
-    let source = secrets::resolve(&source, &config.env).ok()?;
-    let fault = unchecked("`url`", source.get("url")?.as_str()?)?;
-    Some(fault.in_file(spec.dir.join("adapter.toml").display().to_string()))
+    let source = secrets::resolve(&source, &config.env).unwrap_or_default();
+    let found = of_address("`url`", source.get("url").and_then(toml::Value::as_str).unwrap_or_default());
+    found.into_iter().map(|fault| fault.in_file(spec.dir.join("adapter.toml").display().to_string())).collect()
+}
+
+fn of_address(setting: &str, url: &str) -> Vec<Fault> {
+    unchecked(setting, url).into_iter().chain(unknown(setting, url)).collect()
+}
+
+/// Parameters of other clients that ask for a guard or a schema. Ours pass over what they do not know, in silence.
+fn unknown(setting: &str, url: &str) -> Vec<Fault> {
+    const GUARDS: [&str; 6] = ["ssl", "tls", "certificate", "channel_binding", "require_auth", "gssencmode"];
+    const NOT_ASKED: [&str; 7] = ["false", "0", "disable", "disabled", "allow", "prefer", "preferred"];
+    const OF_BOTH: [&str; 7] = ["sslmode", "ssl-mode", "ssl-ca", "sslcert", "ssl-cert", "sslkey", "ssl-key"];
+    // What follows a `?` in a password is no parameter, and must not be quoted.
+    let Some((start, parameters)) = url.split_once('?').filter(|_| !servers::has_bare_password(url)) else { return Vec::new() };
+    let (own, cure): (&[&str], &str) = match start.split(':').next() {
+        Some("postgres" | "postgresql") => (&["sslrootcert", "ssl-root-cert"], "set `sslmode=verify-full` and `sslrootcert`"),
+        Some("mysql" | "mariadb") => (&["sslca"], "set `ssl-mode=VERIFY_IDENTITY` and `ssl-ca`"),
+        Some("amqp") => (&[], "write `amqps://` and its port"),
+        _ => return Vec::new(),
+    };
+    let is_known = |name: &str| own.contains(&name) || !start.starts_with("amqp") && OF_BOTH.contains(&name);
+    let judged = |(name, value): (&str, &str)| {
+        let lower = name.to_lowercase();
+        let is_asked = GUARDS.iter().any(|word| lower.contains(*word)) && !NOT_ASKED.contains(&value.to_lowercase().as_str());
+        let is_schema = matches!(lower.as_str(), "currentschema" | "search_path" | "schema") && value != "public";
+        let (why, cure) = if is_schema && start.starts_with("postgres") {
+            (
+                "tables are looked for in the user's own search path",
+                "write `options=-csearch_path%3DNAME` once the tables are there",
+            )
+        } else if is_asked && !is_known(name) {
+            ("the client does not know it, and connects without what it asks for", cure)
+        } else {
+            return None;
+        };
+        Some(told(&format!("`{name}` in {setting}"), why, cure))
+    };
+    parameters.split('&').filter_map(|pair| pair.split_once('=')).filter_map(judged).collect()
 }
 
 /// A certificate file in an address that does not use it. Unlike `psql`, the client checks no server under `sslmode=require`.
@@ -196,12 +236,34 @@ mod tests {
         }
     }
 
+    /// With `sslMode=VERIFY_IDENTITY`, as Java writes it, any server was trusted, and `check` said "good".
+    #[test]
+    fn a_guard_that_the_client_does_not_know_is_told() {
+        for (url, names) in [
+            ("mysql://u:geheim@a/b?sslMode=VERIFY_IDENTITY&ssl_ca=/geheim.pem", vec!["sslMode", "ssl_ca"]),
+            ("mysql://u@a/b?useSSL=true&verifyServerCertificate=true", vec!["useSSL", "verifyServerCertificate"]),
+            ("mysql://u@a/b?useSSL=false&characterEncoding=utf8", vec![]),
+            ("mysql://u@a/b?ssl-mode=VERIFY_CA&ssl-ca=/a&ssl-cert=/b&ssl-key=/c", vec![]),
+            ("postgres://u@a,b/hub?ssl=true&currentSchema=hub", vec!["ssl", "currentSchema"]),
+            ("postgres://u@a/hub?sslmode=require&channel_binding=require&sslcrl=/a", vec!["channel_binding", "sslcrl"]),
+            ("postgres://u@a/hub?sslmode=verify-full&sslrootcert=/a&sslcompression=0&options=-csearch_path=hub", vec![]),
+            ("postgres://u:a?geheimtls=1@a/hub", vec![]),
+            ("amqp://u@a/v?heartbeat=5&ssl=true", vec!["ssl"]),
+            ("amqps://u@a/v?ssl=true", vec![]),
+        ] {
+            let found = of_address("`url`", url);
+            let expected: Vec<String> = names.iter().map(|name| format!("`{name}` in `url`")).collect();
+            assert_eq!(settings(&found), expected, "{url}");
+            assert!(!format!("{found:?}").contains("geheim"), "{url}");
+        }
+    }
+
     #[test]
     fn the_address_of_a_source_is_judged_with_its_variable() {
         let mut config = Config::load(None, None).unwrap();
         let mut spec = AdapterSpec::load(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../adapters/funeral")).unwrap();
         spec.source.insert("url".to_owned(), "${MOOT_URL}".into());
-        assert!(of_adapter(&config, &spec).is_none());
+        assert!(of_adapter(&config, &spec).is_empty());
         config.env.insert("MOOT_URL".to_owned(), "mysql://u@a/b?ssl-ca=/ca.pem".to_owned());
         assert_eq!(settings(&moot(&config, &[Arc::new(spec)], &[])), ["the authority in `url`"]);
     }
