@@ -21,7 +21,10 @@ use super::{
     error::{Error, LOCATION, NO_ACCESS, OVERWRITES},
     table::limited,
 };
-use base::error::{Fault, Faults};
+use base::{
+    error::{Fault, Faults},
+    servers,
+};
 
 pub(super) const KEY: &str = "AWS_ACCESS_KEY_ID";
 pub(super) const SECRET: &str = "AWS_SECRET_ACCESS_KEY";
@@ -178,10 +181,21 @@ fn refused(root: &Url, error: &StorageError) -> Error {
     let why = match error {
         StorageError::PermissionDenied { .. } | StorageError::Unauthenticated { .. } => "the key may not write there",
         StorageError::NotFound { .. } => "there is no such bucket",
-        _ => return Error::reason(MARK, error),
+        _ => return Error::reason(MARK, distrust(error).unwrap_or_else(|| error.to_string())),
     };
     let fault = Fault::new(NO_ACCESS, format!("the object store does not let the hub in: {why}")).in_file(root.as_str());
     Faults(vec![fault.hint(format!("make the bucket, and give {KEY} the right to read, write, list and delete in it"))]).into()
+}
+
+/// The library's own words end at "error sending request".
+fn distrust(error: &(dyn std::error::Error + 'static)) -> Option<String> {
+    let said = error.to_string();
+    match servers::distrust(&said) {
+        Some(why) => {
+            Some(format!("the certificate of the server is not accepted: {why} ({AUTHORITIES} names authorities, in PEM)"))
+        }
+        None => distrust(error.source()?),
+    }
 }
 
 #[cfg(test)]
@@ -226,5 +240,17 @@ mod tests {
         assert!(with(TOKEN, "a\nb").unwrap_err().message.contains(TOKEN));
         assert!(with("AWS_ENDPOINT_URL", " https://[::1]:9/\r\n").is_ok());
         assert_eq!(access(|name| (name == KEY).then(|| "k\n".to_owned()))[KEY], "k");
+    }
+
+    /// Space, permissions and network were to be checked.
+    #[test]
+    fn a_certificate_that_is_not_trusted_is_named() {
+        #[derive(Debug, thiserror::Error)]
+        #[error("error sending request")]
+        struct Sending(#[source] std::io::Error);
+
+        let source = Box::new(Sending(std::io::Error::other("invalid peer certificate: UnknownIssuer")));
+        let said = refused(&Url::parse("s3://lake/").unwrap(), &StorageError::Generic { store: "S3", source }).to_string();
+        assert!(said.contains("UnknownIssuer") && said.contains(AUTHORITIES), "{said}");
     }
 }

@@ -16,7 +16,7 @@ use sqlx::{
 };
 
 use super::{error::refusal, pool, setup};
-use base::servers::for_client;
+use base::servers::{distrust, for_client};
 
 /// How often the servers are asked, and how long each may take to answer.
 const EVERY: Duration = Duration::from_secs(1);
@@ -168,7 +168,7 @@ impl Eye {
         });
         let answer: Result<String, sqlx::Error> = asked.await;
         let timeline = answer.as_ref().ok().cloned();
-        self.refused = answer.err().filter(|error| refusal(error).is_some());
+        self.refused = answer.err().filter(|error| refusal(error).is_some() || distrust(&error.to_string()).is_some());
         timeline
     }
 }

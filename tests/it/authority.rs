@@ -49,6 +49,10 @@ async fn the_store_is_trusted_by_the_authority_that_its_address_names() {
     let secured = "SELECT CAST(version AS TEXT) FROM pg_stat_ssl WHERE pid = pg_backend_pid() AND ssl";
     assert!(store.read(secured, &[]).await.unwrap()[0].text(0).starts_with("TLS"));
     assert!(matches!(Store::open(&address("other-ca.pem")).await, Err(Error::Unreachable(_))));
+    // Of several servers it was said, after 20 s, that none takes writes.
+    let port = url::Url::parse(&address("other-ca.pem")).unwrap().port().unwrap();
+    let several = address("other-ca.pem").replace("@127.0.0.1:", &format!("@127.0.0.1:{port},127.0.0.1:"));
+    assert!(Store::open(&several).await.err().unwrap().to_string().contains("UnknownIssuer"));
 
     let doctor = |authority: &str| {
         let program = program::command(&["doctor", "-o", "json"])
@@ -127,5 +131,16 @@ async fn so_is_the_interface_of_a_system() {
     assert!(draft("other-ca.pem").await.is_err());
     // The option `base` was blamed.
     assert!(draft("none.pem").await.unwrap_err().contains("no authority"));
+    // The doctor said that it opens.
+    for (authority, is_trusted) in [("other-ca.pem", false), ("server-ca.pem", true)] {
+        let mut doctor = program::command(&["doctor", "--pre", "-o", "json"]);
+        doctor.current_dir(dir.path()).env("CIVILHUB__PATHS__PARTNERS", dir.path());
+        doctor.env("CIVILHUB__PATHS__ADAPTERS", Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters"));
+        doctor.env("ELDERCARE_URL", &address).env("ELDERCARE_TOKEN", "t").env("NO_PROXY", "127.0.0.1");
+        doctor.env("SSL_CERT_FILE", path(&dir, authority));
+        let done = tokio::task::spawn_blocking(move || doctor.output()).await.unwrap().unwrap();
+        let said = String::from_utf8_lossy(&done.stdout);
+        assert_eq!((said.contains(" opens\""), said.contains("server is not trusted")), (is_trusted, !is_trusted), "{said}");
+    }
     draft("server-ca.pem").await.unwrap();
 }

@@ -31,7 +31,7 @@ mod web;
 mod window;
 
 pub use batch::{BadRow, Batch, FirstRead, Position};
-pub use web::sweep::BELOW_TOTAL;
+pub use web::{client::distrusted, sweep::BELOW_TOTAL};
 
 /// The source could not be reached; it is tried again on schedule.
 pub const UNREACHABLE: Code = Code::new(2001);

@@ -7,7 +7,7 @@ use url::Url;
 
 use super::{
     Category::Sources,
-    Check, Finding, Seen, proxy, reach,
+    Check, Finding, Seen, Status, proxy, reach,
     wire::{self, Door},
 };
 use adapter::{
@@ -119,6 +119,11 @@ async fn database(slug: &str, url: &str) -> Finding {
         Err(trouble @ (Trouble::Unreachable | Trouble::Full | Trouble::NoFile | Trouble::Url)) => {
             Finding::fail(Sources, UNREACHABLE, format!("the database of source `{slug}`: {trouble}"), HINT)
         }
+        Err(trouble @ Trouble::Certificate(_)) => {
+            let hint =
+                "name its authorities in `url` (`sslrootcert=`; MySQL: `ssl-ca=`); it must have the host in `subjectAltName`";
+            Finding::fail(Sources, REFUSED, format!("the database of source `{slug}`: {trouble}"), hint)
+        }
         Err(trouble) => {
             let hint = "check user, password and database in the adapter's variables; the account needs no more than to read";
             Finding::fail(Sources, REFUSED, format!("the database of source `{slug}`: {trouble}"), hint)
@@ -150,7 +155,16 @@ async fn service(slug: &str, address: &str) -> Seen {
         Ok(sight) => reach::seen(sight, Finding::ok(Sources, format!("{place} opens")), &place),
         Err(closed) => Finding::fail(Sources, UNREACHABLE, format!("{place}: {}", closed.why()), HINT).into(),
     };
-    seen.findings.extend(proxy::on_the_way(Sources, &place, address));
+    let proxied = proxy::on_the_way(Sources, &place, address);
+    // A proxy may show another certificate than the server's.
+    if proxied.is_none()
+        && seen.findings.iter().all(|finding| finding.status != Status::Fail)
+        && let Some(fault) = Box::pin(source::distrusted(address)).await
+    {
+        let message = format!("{place}: {}", fault.message);
+        seen.findings = vec![Finding::fail(Sources, UNREACHABLE, message, fault.hint.unwrap_or_default())];
+    }
+    seen.findings.extend(proxied);
     seen
 }
 

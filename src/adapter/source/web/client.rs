@@ -16,6 +16,7 @@ mod pause;
 mod silence;
 
 pub use line::{Ask, BODY_LIMIT, Line, Reader, Reply, Token, Verdict, of_no_use, too_large};
+pub use silence::distrusted;
 
 /// The answer is one that the adapter names as the refusal of its login.
 pub const DENIED: Code = Code::new(3464);

@@ -1,6 +1,9 @@
 //! Why a request got no answer. The words of the library are never passed on: they hold the address with its query.
 
-use std::error::Error;
+use std::{error::Error, time::Duration};
+
+use reqwest::redirect::Policy;
+use url::Url;
 
 use crate::source::UNREACHABLE;
 use base::{error::Fault, servers};
@@ -8,6 +11,16 @@ use base::{error::Fault, servers};
 /// The cure for a proxy that asks who calls.
 pub const PROXY_LOGIN: &str =
     "write the proxy as `http://user:password@host:port` in `HTTP_PROXY` and `HTTPS_PROXY`, or add the server to `NO_PROXY`";
+
+const NOT_TRUSTED: &str = "the certificate of the server is not trusted";
+
+/// The fault of a server whose certificate a source would refuse. It is asked for `HEAD /`, without a secret or a proxy.
+pub async fn distrusted(address: &str) -> Option<Fault> {
+    let server = Url::parse(address).ok().filter(|url| url.scheme() == "https")?.origin().ascii_serialization();
+    let client = reqwest::Client::builder().redirect(Policy::none()).no_proxy().timeout(Duration::from_secs(5)).build().ok()?;
+    let error = client.head(server).send().await.err()?;
+    Some(why(&error)).filter(|fault| fault.message == NOT_TRUSTED)
+}
 
 /// The cause, where a proxy or a certificate is one: a server that runs would be looked at in vain.
 pub fn why(error: &(dyn Error + 'static)) -> Fault {
@@ -26,7 +39,7 @@ fn known(said: &str) -> Option<(&'static str, &'static str)> {
     if servers::distrust(said).is_some() {
         let hint = "check its dates and that `subjectAltName` has the host; add its authorities, or that of a proxy that opens TLS, \
                     to those of this machine";
-        return Some(("the certificate of the server is not trusted", hint));
+        return Some((NOT_TRUSTED, hint));
     }
     Some(match said.strip_prefix("tunnel error: ")? {
         "proxy authorization required" => ("the proxy asked for a login", PROXY_LOGIN),
