@@ -25,7 +25,9 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
 
 /// The same for libraries that take PEM as bytes. What is no text stays as it is, for them to judge.
 pub fn bytes(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
-    fs::read(path).map(|bytes| text(&bytes).map_or(bytes, String::into_bytes))
+    // Files that were joined keep their marks, and a certificate behind one would be passed over.
+    let unmarked = |text: String| text.replace("\u{feff}-----BEGIN", "\n-----BEGIN").into_bytes();
+    fs::read(path).map(|bytes| text(&bytes).map_or(bytes, unmarked))
 }
 
 /// As its mark says, else UTF-8, else GB 18030. UTF-8 with one line typed in another encoding is refused: all its other Chinese
@@ -170,6 +172,15 @@ mod tests {
             let mixed = [first.as_bytes(), &GB18030.encode("\"特困\"").0].concat();
             assert!(text(&mixed).unwrap_err().to_string().starts_with(line), "{first}");
         }
+    }
+
+    /// The second authority was not trusted.
+    #[test]
+    fn a_mark_between_joined_certificates_hides_none() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let one = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----";
+        fs::write(file.path(), format!("\u{feff}{one}\u{feff}{one}")).unwrap();
+        assert_eq!(bytes(file.path()).unwrap(), format!("{one}\n{one}").into_bytes());
     }
 
     #[test]
