@@ -100,7 +100,7 @@ fn unknown(setting: &str, url: &str) -> Vec<Fault> {
                 "write `options=-csearch_path%3DNAME` once the tables are there",
             )
         } else if is_asked && !is_known(name) {
-            ("the client does not know it, and connects without what it asks for", cure)
+            ("the client does not know it, and goes by the rest of the address", cure)
         } else {
             return None;
         };
