@@ -63,6 +63,10 @@ fn node(url: &str) -> Option<AMQPUri> {
     if let Some(server) = servers::ipv6(&Url::parse(url).ok()?) {
         node.authority.host = server;
     }
+    // A slash at the end names the empty vhost in the standard; who writes it means the default.
+    if node.vhost.is_empty() {
+        node.vhost.push('/');
+    }
     Some(node)
 }
 
@@ -118,5 +122,13 @@ mod tests {
         let nodes = Dial::new(url, String::new(), Duration::ZERO, Duration::ZERO).unwrap().nodes;
         let servers: Vec<_> = nodes.iter().map(|node| (node.authority.host.as_str(), node.authority.port)).collect();
         assert_eq!(servers, [("2001:db8::1", 5673), ("192.0.2.1", 5672), ("b", 5672)]);
+    }
+
+    /// The broker was asked for the empty vhost, and had none.
+    #[test]
+    fn a_slash_at_the_end_is_the_default_vhost() {
+        for (end, name) in [("", "/"), ("/", "/"), ("/?heartbeat=5", "/"), ("/%2f", "/"), ("/v", "v")] {
+            assert_eq!(vhost(&format!("amqp://hub:secret@a:5672,b:5672{end}")).as_deref(), Some(name), "{end}");
+        }
     }
 }
