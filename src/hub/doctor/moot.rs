@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use sqlx::postgres::PgSslMode;
+
 use crate::exchange::is_folder;
 use adapter::{source::secrets, spec::AdapterSpec};
 use affairs::service::partners::{PLATFORM, WORK};
@@ -73,7 +75,17 @@ fn of_adapter(config: &Config, spec: &AdapterSpec) -> Vec<Fault> {
 }
 
 fn of_address(setting: &str, url: &str) -> Vec<Fault> {
-    unchecked(setting, url).into_iter().chain(unknown(setting, url)).collect()
+    let mode = std::env::var("PGSSLMODE").unwrap_or_default();
+    unchecked(setting, url).into_iter().chain(unknown(setting, url)).chain(misspelt_mode(setting, url, &mode)).collect()
+}
+
+/// The client refuses a mode that it does not know in an address, and takes `prefer` for one in the variable.
+fn misspelt_mode(setting: &str, url: &str, variable: &str) -> Option<Fault> {
+    let is_asked = url.starts_with("postgres") && !url.contains("sslmode=") && !url.contains("ssl-mode=");
+    (is_asked && !variable.is_empty() && variable.parse::<PgSslMode>().is_err()).then(|| {
+        let why = "it names no mode, so any server is trusted, also without TLS";
+        told(&format!("`PGSSLMODE` for {setting}"), why, "write `verify-full`, `verify-ca` or `require`")
+    })
 }
 
 /// Parameters of other clients that ask for a guard or a schema. Ours pass over what they do not know, in silence.
@@ -255,6 +267,20 @@ mod tests {
             let expected: Vec<String> = names.iter().map(|name| format!("`{name}` in `url`")).collect();
             assert_eq!(settings(&found), expected, "{url}");
             assert!(!format!("{found:?}").contains("geheim"), "{url}");
+        }
+    }
+
+    /// With `verify_full` any server was trusted, and `check` said "good".
+    #[test]
+    fn a_misspelt_mode_in_the_environment_is_told_where_it_would_hold() {
+        for (url, variable, is_told) in [
+            ("postgres://u@a/hub", "verify_full", true),
+            ("postgres://u@a/hub", "VERIFY-FULL", false),
+            ("postgres://u@a/hub", "", false),
+            ("postgres://u@a/hub?sslmode=require", "verify_full", false),
+            ("mysql://u@a/b", "verify_full", false),
+        ] {
+            assert_eq!(misspelt_mode("`url`", url, variable).is_some(), is_told, "{url} {variable}");
         }
     }
 
