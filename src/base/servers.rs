@@ -79,6 +79,29 @@ pub fn distrust(error: &str) -> Option<&str> {
     error.split_once("invalid peer certificate: ").map(|(_, why)| why)
 }
 
+/// What is wrong with the settings for TLS in an address, or with its files, if an error of the connection says so. The words that
+/// are looked for are those of the clients, and may quote the address or a key.
+pub fn unusable(error: &str) -> Option<&'static str> {
+    let says = |words: &[&str]| words.iter().any(|word| error.contains(*word));
+    Some(if says(&["for `ssl_mode`"]) {
+        "`sslmode` is none of `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full` \
+         (MySQL: `DISABLED`, `PREFERRED`, `REQUIRED`, `VERIFY_CA`, `VERIFY_IDENTITY`)"
+    } else if says(&["(os error 2)", "(os error 13)"]) {
+        "a certificate, key or socket that it names is missing, or the hub's user may not read it"
+    } else if says(&["key and certs must be given together"]) {
+        "it names only one of `sslcert` and `sslkey`"
+    } else if says(&["no keys found", "no items found", "base64 decode error"]) {
+        "its key is encrypted, or a file that it names is not PEM"
+    } else if says(&["KeyMismatch"]) {
+        "its key does not belong to its certificate"
+    } else {
+        return None;
+    })
+}
+
+/// What to do about an address that is [`unusable`].
+pub const CORRECT_ADDRESS: &str = "correct the address or its files, as docs/servers.md tells under certificates";
+
 /// What is known of an error of which [`is_unreadable`] holds.
 pub const UNREADABLE: &str = "the server refuses in words that are not UTF-8";
 /// What to do about it.

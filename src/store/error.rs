@@ -27,6 +27,7 @@ pub const GONE: &str = "its file or the `-wal` beside it was removed, moved or r
 pub(super) const READ_ONLY: &str = "it only reads, as a standby or a recovery that has paused does (code 25006)";
 const TIME_IS_UP: &str = "the server has cancelled the work, as it does at a time limit of its own";
 const NO_URL: &str = "the URL cannot be read";
+const NO_USE: &str = "its address cannot be used";
 const NO_LOGIN: &str = "it does not let the user in";
 const NO_DATABASE: &str = "the server has no database of that name";
 /// A pool asks again while the server is away or full, and tells in the end only that its time is up.
@@ -87,6 +88,7 @@ fn cure_of(why: &str) -> &'static str {
         (READ_ONLY, "promote it, or name the primary in `store.url`"),
         (TIME_IS_UP, "see who holds locks; raise `lock_timeout` and `statement_timeout` for the user of the hub"),
         (NO_URL, "correct `store.url`, where a `%` of the password is written `%25`"),
+        (NO_USE, servers::CORRECT_ADDRESS),
         (NO_LOGIN, "check user and password in `store.url`, where a `%` is written `%25`, and the server's pg_hba.conf"),
         (NO_DATABASE, "make the database (`createdb`), or correct its name in `store.url`"),
         (NO_CONNECTION, "check `store.url`, that the server runs, and that it has a connection left (`civilhub doctor`)"),
@@ -104,8 +106,19 @@ pub(super) fn refusal(error: &sqlx::Error) -> Option<&'static str> {
     }
 }
 
+/// What is wrong with the settings for TLS in an address, or with its files.
+pub(super) fn unusable(error: &sqlx::Error) -> Option<&'static str> {
+    match error {
+        sqlx::Error::Configuration(_) | sqlx::Error::Io(_) | sqlx::Error::Tls(_) => servers::unusable(&error.to_string()),
+        _ => None,
+    }
+}
+
 impl From<sqlx::Error> for Error {
     fn from(error: sqlx::Error) -> Self {
+        if let Some(why) = unusable(&error) {
+            return Self::Unreachable(format!("{NO_USE}: {why}"));
+        }
         match &error {
             sqlx::Error::Configuration(cause) => Self::Unreachable(format!("{NO_URL}: {cause}")),
             sqlx::Error::PoolTimedOut => Self::Unreachable(NO_CONNECTION.to_owned()),

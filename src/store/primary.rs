@@ -15,7 +15,10 @@ use sqlx::{
     any::{AnyConnectOptions, AnyPoolOptions},
 };
 
-use super::{error::refusal, pool, setup};
+use super::{
+    error::{refusal, unusable},
+    pool, setup,
+};
 use base::servers::{distrust, for_client};
 
 /// How often the servers are asked, and how long each may take to answer.
@@ -168,7 +171,9 @@ impl Eye {
         });
         let answer: Result<String, sqlx::Error> = asked.await;
         let timeline = answer.as_ref().ok().cloned();
-        self.refused = answer.err().filter(|error| refusal(error).is_some() || distrust(&error.to_string()).is_some());
+        let lasts =
+            |error: &sqlx::Error| refusal(error).is_some() || unusable(error).is_some() || distrust(&error.to_string()).is_some();
+        self.refused = answer.err().filter(lasts);
         timeline
     }
 }

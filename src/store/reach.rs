@@ -5,7 +5,7 @@ use std::{str::FromStr, time::Duration};
 use sqlx::{AnyConnection, Connection, Row as _, any::AnyConnectOptions};
 
 use super::{
-    error::{Hindrance, routine},
+    error::{Hindrance, routine, unusable},
     primary,
 };
 use base::{config::sqlite, servers};
@@ -15,6 +15,8 @@ use base::{config::sqlite, servers};
 pub enum Trouble {
     #[error("the URL cannot be read")]
     Url,
+    #[error("its address cannot be used: {0}")]
+    Unusable(&'static str),
     #[error("there is no database file")]
     NoFile,
     #[error("it cannot be reached")]
@@ -38,6 +40,9 @@ pub enum Trouble {
 
 impl From<sqlx::Error> for Trouble {
     fn from(error: sqlx::Error) -> Self {
+        if let Some(why) = unusable(&error) {
+            return Self::Unusable(why);
+        }
         if matches!(error, sqlx::Error::Configuration(_)) {
             return Self::Url;
         }
@@ -204,6 +209,38 @@ mod tests {
             biased;
             called = server.accept() => assert!(called.is_ok()),
             ended = Box::pin(connect(&url, Duration::from_secs(30))) => panic!("{:?}", ended.err()),
+        }
+    }
+
+    /// The network was blamed, or a `%` in the password; with standbys, after 20 s, that none takes writes.
+    #[tokio::test]
+    async fn a_mode_or_a_file_that_cannot_be_used_is_named() {
+        use std::io::{Read, Write};
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let server = listener.local_addr().unwrap();
+        std::thread::spawn(move || {
+            for mut client in listener.incoming().flatten() {
+                // It agrees to TLS; only then the files are read.
+                let _ = client.write_all(b"S");
+                let _ = client.read_to_end(&mut Vec::new());
+            }
+        });
+        let key = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(key.path(), "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n").unwrap();
+        let key = key.path().display();
+        for (mode, said) in [
+            ("verify_full".to_owned(), "`verify-full`"),
+            (format!("verify-full&sslrootcert={key}.none"), "is missing"),
+            (format!("require&sslcert={key}"), "only one of"),
+            (format!("require&sslcert={key}&sslkey={key}"), "encrypted"),
+        ] {
+            for servers in [server.to_string(), format!("{server},{server}")] {
+                let url = format!("postgres://hub@{servers}/hub?sslmode={mode}");
+                let trouble = connect(&url, Duration::from_secs(30)).await.map(|_| ()).unwrap_err();
+                assert!(trouble.to_string().contains(said), "{url}: {trouble}");
+                let fault = crate::Store::open(&url).await.err().unwrap().fault();
+                assert!(fault.code == crate::UNREACHABLE && fault.to_string().contains(said), "{url}: {fault}");
+            }
         }
     }
 }

@@ -28,6 +28,8 @@ pub enum Trouble {
     Url,
     #[error("the file that `{0}` names cannot be read")]
     File(&'static str),
+    #[error("its address cannot be used: {0}")]
+    Unusable(&'static str),
     #[error("its certificate is not accepted: {0}")]
     Certificate(String),
     #[error("it cannot be reached")]
@@ -100,6 +102,8 @@ fn refusal(error: &Error) -> Trouble {
     let text = error.to_string();
     if let Some(why) = servers::distrust(&text) {
         Trouble::Certificate(why.to_owned())
+    } else if let Some(why) = servers::unusable(&text) {
+        Trouble::Unusable(why)
     } else if is_limit(&text) {
         Trouble::Limit
     } else if text.contains("ACCESS_REFUSED") || text.contains("Login was refused") {
@@ -197,5 +201,19 @@ mod tests {
         assert_eq!(refusal(&refused("NOT_ALLOWED - access to vhost 'v' refused for user 'hub'")), Trouble::Vhost);
         let queues = refused("PRECONDITION_FAILED - cannot declare queue 'dead': queue limit in vhost 'v' (3) is reached");
         assert!(queues.fault().to_string().contains("list_vhost_limits"));
+    }
+
+    /// Host, port and network were to be checked.
+    #[test]
+    fn a_key_that_cannot_be_used_is_no_broker_that_is_away() {
+        for (text, said) in [
+            ("no items found", "encrypted"),
+            ("base64 decode error: InvalidCharacter(45)", "encrypted"),
+            ("keys may not be consistent: KeyMismatch", "does not belong"),
+            ("Too many open files in system (os error 23)", "cannot be reached"),
+        ] {
+            let trouble = refusal(&Error::Unreachable(format!("IO error: {text}")));
+            assert!(trouble.to_string().contains(said), "{text}: {trouble}");
+        }
     }
 }

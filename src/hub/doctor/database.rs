@@ -147,6 +147,7 @@ fn refused(trouble: &Trouble, shown: &str) -> Finding {
         Trouble::Url => {
             (UNREACHABLE, "write `store.url` as `postgres://user:password@host:5432/database`; escape special characters with %")
         }
+        Trouble::Unusable(_) => (UNREACHABLE, servers::CORRECT_ADDRESS),
         Trouble::NoFile => (NO_DATABASE, "`civilhub migrate` or the first start makes it; else check `hub.data` and `store.url`"),
         Trouble::Unreachable => {
             (UNREACHABLE, "check host and port of `store.url`, that the server runs, and that no network policy is between")

@@ -119,6 +119,9 @@ async fn database(slug: &str, url: &str) -> Finding {
         Err(trouble @ (Trouble::Unreachable | Trouble::Full | Trouble::NoFile | Trouble::Url)) => {
             Finding::fail(Sources, UNREACHABLE, format!("the database of source `{slug}`: {trouble}"), HINT)
         }
+        Err(trouble @ Trouble::Unusable(_)) => {
+            Finding::fail(Sources, UNREACHABLE, format!("the database of source `{slug}`: {trouble}"), servers::CORRECT_ADDRESS)
+        }
         Err(trouble @ Trouble::Certificate(_)) => {
             let hint =
                 "name its authorities in `url` (`sslrootcert=`; MySQL: `ssl-ca=`); it must have the host in `subjectAltName`";

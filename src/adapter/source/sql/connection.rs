@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use sqlx::mysql::MySqlConnectOptions;
+
 use super::{
     TABLE,
     catalogue::{self, Asks, Catalogue},
@@ -68,8 +70,7 @@ impl Connection {
         if servers::has_bare_password(url) {
             return Err(options::bad("url", "has `#`, `/` or `?` in its password").hint(servers::ENCODE_PASSWORD));
         }
-        // The text of a parse error may quote the URL with its password.
-        let native = Native::new(url, dialect).ok_or_else(|| options::bad("url", "cannot be read").expected(KNOWN))?;
+        let native = Native::new(url, dialect).ok_or_else(|| unread(url))?;
         Ok(Self { road: Road::Native(native), dialect, finds_out: false })
     }
 
@@ -158,6 +159,14 @@ impl Connection {
     }
 }
 
+/// The text of a parse error may quote the URL with its password. Only that of MySQL has its mode judged before a connection.
+fn unread(url: &str) -> Fault {
+    match url.parse::<MySqlConnectOptions>().err().and_then(|error| servers::unusable(&error.to_string())) {
+        Some(why) => options::bad("url", why).hint(servers::CORRECT_ADDRESS),
+        None => options::bad("url", "cannot be read").expected(KNOWN),
+    }
+}
+
 /// Parameters as ODBC writes them; in the catalogue's statements each number stands once, in order.
 fn unnumbered(sql: &str) -> String {
     ["$1", "$2", "$3"].iter().fold(sql.to_owned(), |sql, number| sql.replace(number, "?"))
@@ -189,5 +198,12 @@ mod tests {
         let said = format!("{fault:?}");
         assert!(said.contains("%23") && !said.contains("hush"), "{said}");
         assert!(Connection::new("postgres://reader:12%23hush@127.0.0.1/db", None).is_ok());
+    }
+
+    /// It "cannot be read", and was to begin with `mysql:`.
+    #[test]
+    fn a_mode_that_mysql_lacks_is_named() {
+        let fault = Connection::new("mysql://reader:hush@127.0.0.1/db?ssl-mode=verify-full", None).err().unwrap();
+        assert!(fault.message.contains("`VERIFY_IDENTITY`") && !format!("{fault:?}").contains("hush"), "{fault:?}");
     }
 }

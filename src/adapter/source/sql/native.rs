@@ -256,6 +256,13 @@ fn of_any(row: &AnyRow, columns: usize) -> Result<Texts, sqlx::Error> {
 /// Errors of names, rights and syntax stay until someone mends them; all others may pass. Texts of the database may quote
 /// values: only its code leaves this module.
 fn classify(error: &sqlx::Error) -> Error {
+    if matches!(error, sqlx::Error::Configuration(_) | sqlx::Error::Io(_) | sqlx::Error::Tls(_))
+        && let Some(why) = servers::unusable(&error.to_string())
+    {
+        return Error::Unreachable(
+            Fault::new(UNREACHABLE, format!("`url` cannot be used: {why}")).hint(servers::CORRECT_ADDRESS),
+        );
+    }
     match error {
         sqlx::Error::Database(database) => {
             let code = database.code().unwrap_or_default().into_owned();
@@ -297,6 +304,13 @@ mod tests {
     fn a_refusal_in_gbk_leads_to_the_log_of_the_server() {
         let error = sqlx::Error::Protocol("Postgres returned a non-UTF-8 string for its error message.".to_owned());
         assert!(matches!(classify(&error), Error::Unreachable(fault) if fault.message == servers::UNREADABLE));
+    }
+
+    /// The client was said to have failed.
+    #[test]
+    fn a_misspelt_mode_is_named_with_those_that_there_are() {
+        let error = "verify_full".parse::<sqlx::postgres::PgSslMode>().unwrap_err();
+        assert!(matches!(classify(&error), Error::Unreachable(fault) if fault.message.contains("`verify-full`")));
     }
 
     /// A file that another has locked stands for a server that is silent.
