@@ -70,6 +70,9 @@ impl Connection {
         if servers::has_bare_password(url) {
             return Err(options::bad("url", "has `#`, `/` or `?` in its password").hint(servers::ENCODE_PASSWORD));
         }
+        if dialect != Dialect::Sqlite && servers::each(url).len() > 1 {
+            return Err(options::bad("url", "names several servers").hint("name one, or a name that leads to the one in use"));
+        }
         let native = Native::new(url, dialect).ok_or_else(|| unread(url))?;
         Ok(Self { road: Road::Native(native), dialect, finds_out: false })
     }
@@ -205,5 +208,16 @@ mod tests {
     fn a_mode_that_mysql_lacks_is_named() {
         let fault = Connection::new("mysql://reader:hush@127.0.0.1/db?ssl-mode=verify-full", None).err().unwrap();
         assert!(fault.message.contains("`VERIFY_IDENTITY`") && !format!("{fault:?}").contains("hush"), "{fault:?}");
+    }
+
+    /// With ports it "cannot be read"; without them `a,b` was looked up as one name.
+    #[test]
+    fn several_servers_are_refused_as_such() {
+        for url in ["postgres://reader@a:5432,b:5432/db", "postgres://reader@a,b/db", "mysql://reader@a:3306,b:3306/db"] {
+            assert!(Connection::new(url, None).err().unwrap().message.contains("several servers"), "{url}");
+        }
+        for url in ["postgres://reader:a,b@a/db", "sqlite://a,b/old.db"] {
+            assert!(Connection::new(url, None).is_ok(), "{url}");
+        }
     }
 }
