@@ -163,8 +163,9 @@ fn collector(own: &str) -> Option<String> {
         return whole;
     }
     let base = Some(own.to_owned()).filter(|own| !own.is_empty()).or_else(|| variable("OTEL_EXPORTER_OTLP_ENDPOINT"))?;
+    let (base, query) = base.split_at(base.find('?').unwrap_or(base.len()));
     let base = base.trim_end_matches('/');
-    Some(if base.ends_with("/v1/traces") { base.to_owned() } else { format!("{base}/v1/traces") })
+    Some(format!("{}/v1/traces{query}", base.strip_suffix("/v1/traces").unwrap_or(base)))
 }
 
 /// Sends what waits; for the end of a process.
@@ -198,5 +199,13 @@ mod tests {
         assert_eq!(collector("http://c:4318").as_deref(), Some("http://c:4318/v1/traces"));
         assert_eq!(collector("http://c:4318/").as_deref(), Some("http://c:4318/v1/traces"));
         assert_eq!(collector("http://c:4318/x/v1/traces").as_deref(), Some("http://c:4318/x/v1/traces"));
+    }
+
+    /// The path became part of the last parameter.
+    #[test]
+    fn the_path_stands_before_a_query() {
+        for own in ["http://c/x?key=a/", "http://c/x/?key=a/", "http://c/x/v1/traces?key=a/"] {
+            assert_eq!(collector(own).as_deref(), Some("http://c/x/v1/traces?key=a/"), "{own}");
+        }
     }
 }
