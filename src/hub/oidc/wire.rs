@@ -206,7 +206,11 @@ fn is_stranger(answer: &Answer) -> bool {
 
 /// `what` says which of the provider's addresses was asked.
 fn read<T: DeserializeOwned>(what: &str, answer: Result<Answer, guard::Error>) -> Result<T, Fault> {
-    let answer = answer.map_err(|error| unusable(&format!("{what}: {} in docs/errors.md says why", error.fault().code)))?;
+    let answer = answer.map_err(|error| match error {
+        guard::Error::Untrusted => unusable(&format!("{what}: its certificate is not trusted"))
+            .hint("name its authorities in `oidc.ca_file`; it must be in date and have the host in `subjectAltName`"),
+        _ => unusable(&format!("{what}: {} in docs/errors.md says why", error.fault().code)),
+    })?;
     if !answer.status.is_success() {
         return Err(unusable(&format!("{what} answered with status {}", answer.status.as_u16())));
     }
@@ -305,5 +309,12 @@ mod tests {
     #[tokio::test]
     async fn a_key_that_cannot_be_read_is_passed_over() {
         assert_eq!(wire("", "/keys").await.keys(true).await.unwrap().len(), 1);
+    }
+
+    /// It had the code of any connection that fails, and no word of its own.
+    #[test]
+    fn a_certificate_that_is_not_trusted_is_named() {
+        let said = read::<Value>("its description", Err(guard::Error::Untrusted)).unwrap_err().to_string();
+        assert!(said.contains("not trusted") && said.contains("`oidc.ca_file`"), "{said}");
     }
 }
