@@ -122,7 +122,7 @@ fn advice(trouble: &Trouble) -> (Code, &'static str) {
             "write `bus.url` as `amqp://user:password@host:5672/vhost`, several nodes as `host1:5672,host2:5672`; the vhost `/` is `%2f`; percent-encode `#`, `/` and `?` in the password",
         ),
         Trouble::File(_) => (NOT_TRUSTED, "give the hub's user a PEM file that it may read"),
-        Trouble::Unusable(_) => (UNREACHABLE, base::servers::CORRECT_ADDRESS),
+        Trouble::Unusable(_) => (UNREACHABLE, servers::CORRECT_ADDRESS),
         Trouble::Certificate(_) => (
             NOT_TRUSTED,
             "name the file of its authority, `amqps://host:5671/vhost?cacertfile=/etc/civilhub/ca.pem`, and the host as its certificate does",
