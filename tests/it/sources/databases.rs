@@ -253,6 +253,13 @@ async fn old_texts_come_as_their_bytes_say(place: &Place, db: &Db) {
     assert_eq!(base::domain::mojibake::repair(rows[0]["u"].as_str().unwrap()).unwrap(), "张三");
     let wrong = object.replace("['id']", "['g']");
     assert!(place.open(&format!("kind = 'sql'\n{}", db.source), &wrong).is_err(), "keys are compared in the database");
+    if db.road.server() == Server::MariaDb {
+        // The server has no Unicode for FE9F, and gave `王?`.
+        db.run("CREATE TABLE r (id INTEGER PRIMARY KEY, g VARCHAR(9) CHARACTER SET gbk, v VARCHAR(14))").await;
+        db.run("INSERT INTO r VALUES (1, _gbk x'CDF5FE9F', '20170703090000')").await;
+        let (mut source, mut position) = (db.source(place, &object.replace("'t'", "'r'")), Position::default());
+        assert_eq!(drain(&mut *source, &mut position).await.0[0]["g"], "王䶮");
+    }
 }
 
 async fn seconds_since_1970_are_a_watermark(place: &Place, db: &Db) {

@@ -33,10 +33,16 @@ impl Dialect {
     }
 
     /// The bytes of a text column that holds GBK, in a form that [`crate::source::sql::gbk::read`] takes: SQLite keeps bytes
-    /// as they are; elsewhere the column is declared Latin-1 and each byte is one character.
+    /// as they are; elsewhere the column is declared Latin-1 and each byte is one character. A column that MySQL knows as GBK is
+    /// made so: its own conversion gives `?` for the rare characters of names.
     pub fn as_gbk(self, column: &str, kind: &str) -> String {
         match self {
             Self::Sqlite => format!("lower(hex(CAST({} AS BLOB)))", self.selected(column)),
+            Self::MySql | Self::OldMySql => {
+                let (name, text) = (self.selected(column), self.as_text(column, kind));
+                let bytes = format!("CAST(CONVERT(CAST({name} AS BINARY) USING latin1) AS CHAR)");
+                format!("IF(CHARSET({name}) IN ('gbk', 'gb2312'), {bytes}, {text})")
+            }
             _ => self.as_text(column, kind),
         }
     }
