@@ -61,7 +61,11 @@ impl Keys {
         // A link stays one: others read the file behind it.
         let real = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let written = write_beside(&real, &self.text()).and_then(|fresh| fs::rename(fresh, &real));
-        written.and_then(|()| durable::flush_name(&real)).map_err(|error| fault(path, &error.to_string()))
+        written.and_then(|()| durable::flush_name(&real)).map_err(|error| {
+            // An older copy lacks the keys with which the store may be sealed by now.
+            fault(path, &format!("the key file cannot be written: {error}"))
+                .hint("make room or give the right to write there, or give `--out`, and repeat the command; keep the key file that is in use")
+        })
     }
 
     fn text(&self) -> String {
@@ -211,6 +215,15 @@ mod tests {
         old.next().unwrap().replace(&link).unwrap();
         assert!(Keys::load(&shared).unwrap().before.is_some() && link.is_symlink());
         assert_eq!(shared.metadata().unwrap().mode() & 0o777, 0o640);
+    }
+
+    /// On a full disk `keys rotate --finish` had sealed all anew, and advised to restore the only file with the new keys from a copy.
+    #[test]
+    fn a_file_that_cannot_be_written_is_not_to_be_restored() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("keys.toml");
+        let fault = Keys::load_or_create(&path).unwrap().replace(&path.join("below-a-file.toml")).unwrap_err().to_string();
+        assert!(fault.contains("cannot be written") && !fault.contains("restore"), "{fault}");
     }
 
     /// A copy that came back from a Windows machine was "invalid data", to be restored from a copy.
