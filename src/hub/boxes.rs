@@ -84,6 +84,26 @@ fn put_into(folder: &Path, name: &str, bytes: &[u8]) -> std::io::Result<bool> {
 }
 
 impl Files {
+    /// Puts a file into `out`.
+    async fn write(&self, name: &str, bytes: &[u8]) -> Result<(), Fault> {
+        match &self.place {
+            Where::Disk(folder) => {
+                let (named, name, bytes) = (folder.clone(), name.to_owned(), bytes.to_vec());
+                // That of a new partner is made. But it may also be of a share that is not mounted, and nobody reads one in its place.
+                if on_disk(folder, move || put_into(&named, &name, &bytes)).await? {
+                    tracing::warn!(partner = %self.partner, code = %NO_BOX, "the folder of a partner was not there, and was made");
+                }
+                Ok(())
+            }
+            Where::Server { place, .. } => {
+                let link = Link::open(place).await.map_err(server)?;
+                let done = link.write(&format!("{}/out", base(place)), name, bytes).await;
+                link.close().await;
+                done.map_err(server)
+            }
+        }
+    }
+
     /// The finished files of a listing.
     fn listed(&self, listing: impl Iterator<Item = (String, Stamp)>) -> Vec<String> {
         let mut lying = self.lying.lock().unwrap_or_else(PoisonError::into_inner);
@@ -123,22 +143,10 @@ impl DropBox for Files {
     }
 
     async fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Fault> {
-        match &self.place {
-            Where::Disk(folder) => {
-                let (named, name, bytes) = (folder.clone(), name.to_owned(), bytes.to_vec());
-                // That of a new partner is made. But it may also be of a share that is not mounted, and nobody reads one in its place.
-                if on_disk(folder, move || put_into(&named, &name, &bytes)).await? {
-                    tracing::warn!(partner = %self.partner, code = %NO_BOX, "the folder of a partner was not there, and was made");
-                }
-                Ok(())
-            }
-            Where::Server { place, .. } => {
-                let link = Link::open(place).await.map_err(server)?;
-                let done = link.write(&format!("{}/out", base(place)), name, bytes).await;
-                link.close().await;
-                done.map_err(server)
-            }
-        }
+        // Callers log the code alone, which is the same for a full disk, a missing right and a share that hangs.
+        self.write(name, bytes).await.inspect_err(|fault| {
+            tracing::warn!(partner = %self.partner, reason = %fault, "a file was not put into the folder of a partner");
+        })
     }
 
     async fn list(&self) -> Result<Vec<String>, Fault> {
@@ -282,6 +290,17 @@ mod tests {
             files.remove_if_left_empty("a.ACK").await.unwrap();
             assert_eq!(path.exists(), stays, "{now}");
         }
+    }
+
+    /// A full disk was "partner unavailable" with a code whose page spoke of the address and of rights.
+    #[tokio::test]
+    async fn the_log_says_why_a_file_was_not_put() {
+        let dir = tempfile::tempdir().unwrap();
+        let (log, config) = (dir.path().join("log"), base::config::Log { level: "warn".to_owned(), format: "text".to_owned() });
+        base::telemetry::log::init_into(&config, File::create(&log).unwrap()).unwrap();
+        std::fs::write(dir.path().join("out"), "in the way").unwrap();
+        let fault = on(dir.path()).put("a.REQ", b"query").await.unwrap_err();
+        assert!(std::fs::read_to_string(log).unwrap().contains(&fault.message));
     }
 
     #[test]

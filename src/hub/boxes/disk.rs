@@ -28,7 +28,8 @@ pub(super) async fn on_disk<T: Send + 'static>(
         Ok(Err(_)) => ErrorKind::Other,
         Err(_) => ErrorKind::TimedOut,
     };
-    Err(Fault::new(NO_BOX, format!("the folder of the bank failed: {kind}")).hint("check the folder and the hub's rights in it"))
+    Err(Fault::new(NO_BOX, format!("the folder of the partner failed: {kind}"))
+        .hint("check that the folder is mounted, has space and may be read and written"))
 }
 
 /// The regular files of a folder on the disk.
