@@ -61,7 +61,19 @@ fn mark_of(account: &Account) -> Option<Mark> {
 fn registered(item: &Item) -> Option<Mark> {
     let told = item.value.as_ref().or_else(|| item.since.as_ref().filter(|_| item.kind == "VEHICLE"));
     let key = || [item.number_tail4.clone(), format!("{} {}", item.kind, item.name), told.cloned().unwrap_or_default()];
-    (matches!(item.kind.as_str(), "HOUSE" | "VEHICLE") && is_number(&item.number_tail4)).then(|| (key(), Decimal::ONE))
+    let is_known = match item.kind.as_str() {
+        "HOUSE" => is_number(&item.number_tail4),
+        "VEHICLE" => is_number(&item.number_tail4) || is_plate(&item.number_tail4),
+        _ => false,
+    };
+    is_known.then(|| (key(), Decimal::ONE))
+}
+
+/// The end of a plate may have two capitals among its digits. `XX` is a mask.
+fn is_plate(tail: &str) -> bool {
+    let (capitals, digits) =
+        (tail.bytes().filter(u8::is_ascii_uppercase).count(), tail.bytes().filter(u8::is_ascii_digit).count());
+    matches!((capitals, digits), (1, 3) | (2, 2)) && !tail.contains("XX")
 }
 
 /// Not `****`, `不详` or the zeros with which forms fill their empty places. Deeds end in `号`, so three digits do.
@@ -143,6 +155,15 @@ mod tests {
         for (kind, expected) in [("VEHICLE", vec!["9"]), ("BUSINESS", vec!["9", "9"])] {
             let thing = json!([{ "kind": kind, "name": "x", "number_tail4": "2345", "value": "9", "since": null }]);
             assert_eq!(left("items", &[("office", thing.clone()), ("office", thing)]), expected);
+        }
+    }
+
+    /// 吉A12AB3 counted twice, and spouses who had declared it were said to have understated it.
+    #[test]
+    fn a_car_with_capitals_in_its_plate_is_one_car() {
+        for (tail, count) in [("2AB3", 1), ("23AB", 1), ("000A", 1), ("XX12", 2), ("**12", 2), ("0000", 2), ("NULL", 2)] {
+            let car = json!([{ "kind": "VEHICLE", "name": "小型轿车", "number_tail4": tail, "value": "9", "since": null }]);
+            assert_eq!(left("items", &[("office", car.clone()), ("office", car)]).len(), count, "{tail}");
         }
     }
 
