@@ -66,6 +66,8 @@ pub(super) fn newest<'a>(reports: &[&'a Report], at: i64, places: &mut Places) -
 /// What counts of one place's reports in one event.
 fn last_of<'a>(chain: &[&'a Report], at: i64, places: &mut Places) -> Option<Counted<'a>> {
     let (mut expected, mut newest_as_of, mut counted) = (1, i64::MIN, None::<Counted<'a>>);
+    // The earliest figures so far that are of a time after `at`.
+    let mut ahead = i64::MAX;
     for report in chain.iter().copied() {
         let refused = |why| Refused { report: report.key.clone(), why };
         if report.seq != expected {
@@ -75,13 +77,17 @@ fn last_of<'a>(chain: &[&'a Report], at: i64, places: &mut Places) -> Option<Cou
         // It is there, whatever is wrong with it: those after it count.
         expected += 1;
         if report.as_of > at {
+            if report.status != "RETURNED" {
+                ahead = ahead.min(report.as_of);
+            }
             continue;
         }
         if report.status == "RETURNED" {
             places.returned.push(report.key.clone());
             continue;
         }
-        if report.as_of < newest_as_of {
+        // Refused for earlier times too. Figures that were still ahead when it was sent, as by a wrong year, stop nothing.
+        if report.as_of < newest_as_of || ahead <= report.submitted_at {
             places.refused.push(refused("its figures are older than those of the report before it"));
             continue;
         }

@@ -207,3 +207,23 @@ async fn a_report_that_does_not_count_is_not_marked_as_reported() {
     }
     assert_eq!(act::take(&store, "gap", &step).await.unwrap().status, "REPORTED");
 }
+
+/// A report with a slip in its day was refused, yet the view of that day and the curve had its figures.
+#[test]
+fn a_report_with_older_figures_counts_for_no_earlier_time_either() {
+    let mut reports = [
+        report(TOWN, 1, "INITIAL", "13T19:00:00", json!({ "A03": 1 })),
+        report(TOWN, 2, "CONTINUING", "15T00:00:00", json!({ "A03": 2 })),
+        report(TOWN, 3, "CONTINUING", "14T00:00:00", json!({ "A03": 12 })),
+    ];
+    reports[2].submitted_at = millis("2017-07-16T08:00:00+08:00");
+    let view = at(&reports, COUNTY, "14T08:00:00");
+    assert_eq!((view.totals["A03"].clone(), view.places.refused.len()), (json!(1), 1));
+
+    reports[1].status = "RETURNED".to_owned();
+    assert_eq!(at(&reports, COUNTY, "14T08:00:00").totals["A03"], 12);
+
+    reports[1].status = "ENTERED".to_owned();
+    reports[1].as_of = millis("2107-07-15T00:00:00+08:00");
+    assert_eq!(at(&reports, COUNTY, "16T09:00:00").totals["A03"], 12, "one that is dated far ahead stops nothing");
+}
