@@ -36,6 +36,8 @@ struct Ended {
     day: String,
     unread: i64,
     max_drop: i64,
+    /// It has a record, or a refused row with a key.
+    has_rows: bool,
     /// Its file came after a full file of a later day, whose time, limit and unread rows these are.
     is_late: bool,
 }
@@ -73,8 +75,8 @@ pub async fn is_left(hand_over: &mut HandOver, object: &str) -> Result<bool, Err
 }
 
 async fn ended(hand_over: &HandOver, object: &str) -> Result<Vec<Ended>, Error> {
-    let sql = "SELECT id, keys, file, state, sequence, occurred_at, unread, max_drop, behind, day FROM full_load \
-               WHERE system = $1 AND object = $2 AND state IN ('ended', 'deleting') ORDER BY sequence, id";
+    let sql = "SELECT id, keys, file, state, sequence, occurred_at, unread, max_drop, behind, day, refused, oldest \
+               FROM full_load WHERE system = $1 AND object = $2 AND state IN ('ended', 'deleting') ORDER BY sequence, id";
     let rows = hand_over.shared.store.read(sql, &[hand_over.spec.slug.as_str().into(), object.into()]).await?;
     let load = |row: &store::Row| Ended {
         id: row.text(0),
@@ -86,6 +88,8 @@ async fn ended(hand_over: &HandOver, object: &str) -> Result<Vec<Ended>, Error> 
         day: row.text(9),
         unread: row.int(6),
         max_drop: row.int(7),
+        // Earlier versions left `oldest` at 0.
+        has_rows: row.int(10) > 0 || !matches!(row.int(11), 0 | i64::MAX),
         is_late: row.int(8) != 0,
     };
     Ok(rows.iter().map(load).collect())
@@ -111,7 +115,7 @@ async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
     let few = load.max_drop > 0 && vanished <= FEW && vanished * 2 <= known;
     let too_many = !few && i128::from(vanished) * 1_000_000 > i128::from(load.max_drop) * i128::from(known);
     // It has rows and no time: nobody knows which keys are newer than it.
-    let is_refused = is_undated && vanished < known;
+    let is_refused = is_undated && (load.has_rows || vanished < known);
     let state = match (vanished, too_many || is_refused || load.unread > 0) {
         (0, _) => "done",
         (_, true) => "held",

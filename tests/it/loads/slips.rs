@@ -12,11 +12,12 @@ use base::clock;
 use store::control::Actor;
 use tokio_util::sync::CancellationToken;
 
-use super::{Cards, PROGRAM, cards, names};
+use super::{ADAPTER, Cards, PROGRAM, cards, names};
 use crate::store::{Db, on_both};
 
 on_both! {
     a_row_without_a_key_holds_the_deletions_and_a_new_one_does_not
+    a_file_of_refused_rows_is_held_whatever_its_keys
     a_later_part_deletes_no_row_of_an_earlier_one
     of_parts_that_wait_together_the_last_decides
     a_release_does_not_wait_for_the_source
@@ -136,4 +137,21 @@ async fn a_release_does_not_wait_for_the_source(db: Db) {
         answer.is_cancelled()
     };
     cards_of.poll(vec![("FULL".to_owned(), mute)], is_over).await;
+}
+
+/// With no known key among its rows it passed for an empty list, and where any share may vanish it deleted everything.
+async fn a_file_of_refused_rows_is_held_whatever_its_keys(db: Db) {
+    let mut cards_of = Cards::new(db).await;
+    let adapter = cards_of.dir.path().join("card");
+    fs::write(adapter.join("adapter.toml"), ADAPTER.replace("max_drop = 0.25", "max_drop = 1.0")).unwrap();
+    cards_of.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
+    cards_of.put("full20170601.csv", cards(0..2));
+    cards_of.read().await;
+    cards_of.put("full20170602.csv", ["X1,much,".to_owned()]);
+    cards_of.read().await;
+    assert!(cards_of.deleted().await.is_empty());
+    assert_eq!(cards_of.loads("held").await[0].vanished, 4);
+    cards_of.put("full20170603.csv", cards([]));
+    cards_of.read().await;
+    assert_eq!(cards_of.deleted().await, names(["C00000", "C00001"]), "a list that is empty says so");
 }
