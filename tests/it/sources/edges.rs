@@ -116,3 +116,32 @@ async fn a_counter_in_a_text_may_gain_a_digit() {
         }
     }
 }
+
+/// The text at the edge of a page was another value to the database, and the rows that shared it were passed over.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_may_be_a_float_or_bits() {
+    for (road, kind, values) in [
+        (Road::MariaDb, "FLOAT", ["0.1", "0.7", "123456.78"]),
+        (Road::MariaDb, "FLOAT(8, 2)", ["-4.35", "0.1", "1.15"]),
+        (Road::Postgres, "REAL", ["0.1", "0.7", "123456.78"]),
+        (Road::Postgres, "BIT(3)", ["B'001'", "B'010'", "B'101'"]),
+    ] {
+        let place = Place::new().await;
+        let db = Db::open(&place, road).await;
+        let rows: Vec<String> = (0..15).map(|n| format!("({n}, {}, 7)", values[n / 5])).collect();
+        db.run(&format!("CREATE TABLE t (n INTEGER, k {kind}, rv INTEGER); INSERT INTO t VALUES {}", rows.join(", "))).await;
+        let numbers = read(&place, &db, &object("t", "'k', 'n'"), &mut Position::default()).await;
+        assert_eq!(numbers, Vec::from_iter(0..15), "{kind}");
+    }
+}
+
+/// It was sorted as declared and compared as a text.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watermark_may_be_an_enum() {
+    let place = Place::new().await;
+    let db = Db::open(&place, Road::MariaDb).await;
+    let rows: Vec<String> = (0..8).map(|n| format!("({n}, {})", 1 + n / 4)).collect();
+    db.run(&format!("CREATE TABLE t (n INTEGER, rv ENUM('b', 'a')); INSERT INTO t VALUES {}", rows.join(", "))).await;
+    let object = "table = 't'\nkey = ['n']\nwatermark = 'rv'\nwatermark_format = 'text'";
+    assert_eq!(read(&place, &db, object, &mut Position::default()).await, Vec::from_iter(0..8));
+}

@@ -19,6 +19,8 @@ impl Dialect {
                 _ => parameter.to_owned(),
             },
             Self::Postgres | Self::Kingbase if kind == "character" => cast("bpchar"),
+            // Without the quotes it is one bit long, and the others are cut off.
+            Self::Postgres | Self::Kingbase if kind == "bit" => cast("\"bit\""),
             // Bytes are read as hexadecimal text.
             Self::Postgres | Self::Kingbase if kind == "bytea" => format!("decode({parameter}, 'hex')"),
             Self::Postgres | Self::Kingbase => cast(&kind),
@@ -38,6 +40,10 @@ impl Dialect {
         let argument = match (self, kind.to_ascii_lowercase().as_str()) {
             (Self::Mssql, "timestamp" | "rowversion") => {
                 u64::from_str_radix(value.trim_start_matches("0x"), 16).ok().map(|number| number.to_string())
+            }
+            // The column is compared with eight bytes, where its 0.1 is 0.10000000149011612. A bound that is no row's text stays.
+            (Self::MySql | Self::OldMySql, "float") => {
+                value.parse::<f32>().ok().filter(|number| number.to_string() == value).map(|number| f64::from(number).to_string())
             }
             // `HEXTORAW` fails at any other text, and one such value of a parent or child would stop its whole table.
             (Self::Oracle, "raw") if !value.bytes().all(|byte| byte.is_ascii_hexdigit()) => Some(hex::encode(value)),
