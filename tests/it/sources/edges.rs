@@ -145,3 +145,49 @@ async fn a_watermark_may_be_an_enum() {
     let object = "table = 't'\nkey = ['n']\nwatermark = 'rv'\nwatermark_format = 'text'";
     assert_eq!(read(&place, &db, object, &mut Position::default()).await, Vec::from_iter(0..8));
 }
+
+/// Whether reading `t` from its start stops at a page that has no end.
+async fn is_stuck(place: &Place, db: &Db) -> bool {
+    let (mut source, mut position) = (db.source(place, &object("t", "'k', 'n'")), Position::default());
+    for _ in 0..20 {
+        match source.read(&position, 3).await {
+            Ok(batch) => position = batch.next,
+            Err(error) => return error.to_string().starts_with("CH-2073"),
+        }
+    }
+    false
+}
+
+/// AAA1 arrives as `?`, which comes before all Chinese keys: the pages went round for ever, and nothing told of it.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_page_ends_at_a_character_that_is_not_converted() {
+    let place = Place::new().await;
+    let db = Db::open(&place, Road::MariaDb).await;
+    db.run("CREATE TABLE t (n INTEGER, k VARCHAR(9) CHARACTER SET gbk, rv INTEGER)").await;
+    let put = async |numbers: std::ops::Range<u32>, key: &str, rv: u32| {
+        let rows: Vec<String> = numbers.map(|n| format!("({n}, _gbk x'{key}', {rv})")).collect();
+        db.run(&format!("INSERT INTO t VALUES {}", rows.join(", "))).await;
+    };
+    // True question marks, more than a page; then the sixth Chinese row ends one.
+    put(0..6, "3F", 6).await;
+    put(6..11, "B0A1", 7).await;
+    put(11..12, "AAA1", 7).await;
+    put(12..15, "B0A1", 8).await;
+    assert_eq!(read(&place, &db, &object("t", "'k', 'n'"), &mut Position::default()).await, Vec::from_iter(0..15));
+    let mut stalled = Position(json!({ "watermark": "7", "key": ["?", "11"] }));
+    assert_eq!(read(&place, &db, &object("t", "'k', 'n'"), &mut stalled).await, Vec::from_iter(6..15));
+    put(15..20, "AAA1", 8).await;
+    assert!(is_stuck(&place, &db).await);
+}
+
+/// SQLite writes 15 digits: behind 0.666666666666667 the other rows of two thirds were passed over.
+#[tokio::test]
+async fn no_page_ends_within_a_float_that_is_rounded() {
+    let place = Place::new().await;
+    let db = Db::sqlite(&place).await;
+    db.run("CREATE TABLE t (n INTEGER, k REAL, rv INTEGER)").await;
+    db.run("INSERT INTO t VALUES (0, 0.5, 7), (1, 0.5, 7), (2, 2.0 / 3, 7), (3, 2.0 / 3, 7), (4, 0.75, 7)").await;
+    assert_eq!(read(&place, &db, &object("t", "'k', 'n'"), &mut Position::default()).await, Vec::from_iter(0..5));
+    db.run("INSERT INTO t SELECT n + 5, 2.0 / 3, 7 FROM t").await;
+    assert!(is_stuck(&place, &db).await);
+}

@@ -42,7 +42,11 @@ impl SqlSource {
         let query = query::rest(&keys, watermark, &self.key, &place.cursor, &after, max);
         let answer = self.connection.fetch(query, keys.columns.len()).await?;
         let full = answer.rows.len() >= max || !answer.complete;
-        batch.present = keys.rows(answer.rows);
+        let mut rows = keys.rows(answer.rows);
+        if full {
+            keys.end_page(&self.connection, &self.key, &mut rows).await?;
+        }
+        batch.present = rows;
         let last = batch.present.last().map(|row| cursor_key(row, &self.key)).unwrap_or_default();
         if full && last == after {
             return Err(stuck(&self.name));

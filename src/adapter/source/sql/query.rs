@@ -140,6 +140,14 @@ pub fn some(table: &Table, limit: usize) -> Query {
     Query { sql: table.dialect.limited(&table.select(), &table.relation(), limit), args: Vec::new() }
 }
 
+/// A row that has these values, if there is one.
+pub fn with_values(table: &Table, columns: &[String], values: &[String]) -> Query {
+    let mut builder = Builder::of(table);
+    let equal: Vec<String> = columns.iter().zip(values).map(|(column, value)| builder.equal(table, column, value)).collect();
+    let from = format!("{} WHERE {}", table.relation(), equal.join(" AND "));
+    Query { sql: table.dialect.limited(&table.select(), &from, 1), args: builder.args }
+}
+
 /// The greatest watermark there is.
 pub fn greatest(table: &Table, watermark: &str) -> Query {
     let (dialect, mark) = (table.dialect, table.column(watermark));

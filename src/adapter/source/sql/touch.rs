@@ -81,6 +81,9 @@ impl SqlSource {
         let from = (&seen.cursor, seen.is_in_crowd());
         let on = std::slice::from_ref(&child.on);
         let (mut rows, full) = marks.page(&self.connection, (touch.column.as_str(), false), on, from, None, max).await?;
+        if full {
+            marks.end_page(&self.connection, &[touch.column.clone(), child.on.clone()], &mut rows).await?;
+        }
         let mut parents = BTreeSet::new();
         // The next page begins behind all that have the time and the parent of the last one.
         let last = rows.last().filter(|_| full).map(|row| (text(row, &touch.column), text(row, &child.on)));
