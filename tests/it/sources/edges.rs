@@ -152,7 +152,7 @@ async fn is_stuck(place: &Place, db: &Db) -> bool {
     for _ in 0..20 {
         match source.read(&position, 3).await {
             Ok(batch) => position = batch.next,
-            Err(error) => return error.to_string().starts_with("CH-2073"),
+            Err(Error::Refused(fault) | Error::Unreachable(fault)) => return fault.code == source::sql::STUCK,
         }
     }
     false
