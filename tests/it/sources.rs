@@ -25,6 +25,7 @@ mod file;
 mod guest;
 mod holes;
 pub mod http;
+mod mariadb;
 mod returned;
 mod sftp;
 mod small;

@@ -114,6 +114,11 @@ fn is_number(kind: &str) -> bool {
     matches!(kind, "number" | "float" | "binary_float" | "binary_double")
 }
 
+/// Types of MySQL that are read as hexadecimal text. MariaDB casts no shape to text, and no function for their words is in all versions.
+fn is_bytes(kind: &str) -> bool {
+    ["blob", "binary", "point", "linestring", "polygon", "geom"].iter().any(|part| kind.contains(part))
+}
+
 /// A type name taken from the catalogue and put into a statement: letters, digits, spaces, brackets of arrays.
 pub fn valid_type(kind: &str) -> bool {
     kind.len() <= 64 && kind.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, ' ' | '_' | '(' | ')' | ','))

@@ -1,6 +1,6 @@
 //! A text parameter as a value of the type of its column.
 
-use super::{Dialect, is_number};
+use super::{Dialect, is_bytes, is_number};
 use crate::source::watermark::{self, Kind};
 
 impl Dialect {
@@ -24,9 +24,9 @@ impl Dialect {
             // Bytes are read as hexadecimal text.
             Self::Postgres | Self::Kingbase if kind == "bytea" => format!("decode({parameter}, 'hex')"),
             Self::Postgres | Self::Kingbase => cast(&kind),
+            Self::MySql | Self::OldMySql if is_bytes(&kind) => format!("UNHEX({parameter})"),
             Self::MySql | Self::OldMySql if kind.ends_with("int") || kind == "bit" => cast("DECIMAL(65, 0)"),
             Self::MySql | Self::OldMySql if kind == "decimal" => cast("DECIMAL(65, 30)"),
-            Self::MySql | Self::OldMySql if kind.ends_with("binary") || kind.ends_with("blob") => format!("UNHEX({parameter})"),
             Self::OldMySql if kind == "datetime" || kind == "timestamp" => cast("DATETIME"),
             Self::MySql if kind == "datetime" || kind == "timestamp" => cast("DATETIME(6)"),
             Self::MySql | Self::OldMySql => parameter.to_owned(),

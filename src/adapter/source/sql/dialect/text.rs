@@ -3,7 +3,7 @@
 //! Where it can, a database casts its columns to text itself: it knows its own types (decimals, zero dates, `infinity`).
 //! No number passes through a binary float here, but those that are one at the source ([`Dialect::finish`]).
 
-use super::{Dialect, is_number};
+use super::{Dialect, is_bytes, is_number};
 use crate::source::sql::table::SOURCE;
 
 impl Dialect {
@@ -102,7 +102,7 @@ fn fewest(text: String, shortest: impl Fn(&str) -> Option<(String, String)>) -> 
 }
 
 fn mysql_text(name: &str, kind: &str) -> String {
-    if kind.contains("blob") || kind.contains("binary") {
+    if is_bytes(kind) {
         return format!("LOWER(HEX({name}))");
     }
     match kind {
