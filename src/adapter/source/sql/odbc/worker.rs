@@ -6,7 +6,7 @@ use std::{
         atomic::{AtomicUsize, Ordering},
         mpsc::{Receiver, RecvTimeoutError, Sender, channel},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use odbc_api::{
@@ -33,6 +33,8 @@ use map::data::Texts;
 pub const CALL_LIMIT: Duration = Duration::from_secs(CONNECT_LIMIT.as_secs() + STATEMENT_LIMIT.as_secs() + 5);
 /// A connection that nobody needs is closed.
 const IDLE: Duration = Duration::from_secs(60);
+/// A call that fails so soon may have met a connection that the server has closed. [`CALL_LIMIT`] has this time to spare.
+const AT_ONCE: Duration = Duration::from_secs(2);
 /// UTF-16 units of a value read at once.
 const PART: usize = 2048;
 /// How Oracle, MySQL, SQL Server and Dameng number a wrong user or password, and MySQL a database that is not the user's. Not every
@@ -93,10 +95,10 @@ fn run(login: &Login, jobs: &Receiver<Job>) {
     loop {
         match jobs.recv_timeout(IDLE) {
             Ok(job) => {
-                let answer = connected(&mut connection, login).and_then(|connection| work(connection, job.work));
-                // After a failure nothing is known about the connection.
-                if answer.is_err() {
-                    connection = None;
+                let (was_open, began) = (connection.is_some(), Instant::now());
+                let mut answer = attempt(&mut connection, login, &job.work);
+                if was_open && began.elapsed() < AT_ONCE && matches!(answer, Err(Error::Unreachable(_))) {
+                    answer = attempt(&mut connection, login, &job.work);
                 }
                 let _ = job.answer.send(answer);
             }
@@ -104,6 +106,15 @@ fn run(login: &Login, jobs: &Receiver<Job>) {
             Err(RecvTimeoutError::Disconnected) => return,
         }
     }
+}
+
+fn attempt(slot: &mut Option<Connection<'static>>, login: &Login, asked: &Work) -> Result<Answer, Error> {
+    let answer = connected(slot, login).and_then(|connection| work(connection, asked));
+    // After a failure nothing is known about the connection.
+    if answer.is_err() {
+        *slot = None;
+    }
+    answer
 }
 
 fn connected<'c>(slot: &'c mut Option<Connection<'static>>, login: &Login) -> Result<&'c Connection<'static>, Error> {
@@ -136,10 +147,10 @@ fn can_do_without(statement: &str, error: &odbc_api::Error) -> bool {
     statement == catalogue::SORT_BY_BYTES && state(error).is_some_and(|(state, _)| is_answer(&state))
 }
 
-fn work(connection: &Connection<'_>, work: Work) -> Result<Answer, Error> {
+fn work(connection: &Connection<'_>, work: &Work) -> Result<Answer, Error> {
     match work {
-        Work::Query(query, columns) => fetch(connection, &query, columns),
-        Work::Columns { schema, table } => columns(connection, &schema, &table),
+        Work::Query(query, columns) => fetch(connection, query, *columns),
+        Work::Columns { schema, table } => columns(connection, schema, table),
         Work::Name => {
             let mut answer = Answer::empty();
             let mut texts = Texts::default();
