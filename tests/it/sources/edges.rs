@@ -191,3 +191,24 @@ async fn no_page_ends_within_a_float_that_is_rounded() {
     db.run("INSERT INTO t SELECT n + 5, 2.0 / 3, 7 FROM t").await;
     assert!(is_stuck(&place, &db).await);
 }
+
+/// Behind 0.333333333333333 its rows come again. The page was cut back to them each time, and the table stopped.
+#[tokio::test]
+async fn a_float_that_is_rounded_down_stops_no_table() {
+    let place = Place::new().await;
+    let db = Db::sqlite(&place).await;
+    let rows: Vec<String> = (0..8).map(|n| format!("({n}, {} + 1.0 / 3, 7)", n / 2)).collect();
+    db.run(&format!("CREATE TABLE t (n INTEGER, k REAL, rv INTEGER); INSERT INTO t VALUES {}", rows.join(", "))).await;
+    assert_eq!(read(&place, &db, &object("t", "'k', 'n'"), &mut Position::default()).await, Vec::from_iter(0..8));
+}
+
+/// The column before it tells the rows apart, and the table stopped all the same.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_end_of_a_key_need_not_be_converted() {
+    let place = Place::new().await;
+    let db = Db::open(&place, Road::MariaDb).await;
+    db.run("CREATE TABLE t (n INTEGER, k VARCHAR(9) CHARACTER SET gbk, rv INTEGER)").await;
+    let rows: Vec<String> = (0..8).map(|n| format!("({n}, _gbk x'AAA1', 7)")).collect();
+    db.run(&format!("INSERT INTO t VALUES {}", rows.join(", "))).await;
+    assert_eq!(read(&place, &db, &object("t", "'n', 'k'"), &mut Position::default()).await, Vec::from_iter(0..8));
+}

@@ -30,37 +30,88 @@ pub(super) fn stuck(table: &str) -> Error {
     )
 }
 
+/// How many of their first columns two rows may have in common.
+fn shared(row: &[String], other: &[String]) -> usize {
+    row.iter().zip(other).take_while(|(ours, its)| loosely(ours) == loosely(its)).count()
+}
+
 impl Table {
-    /// Shortens a full page that is sorted by `columns` until the next can begin behind it. Where no row is sure to serve, the
-    /// database must find the last one by its texts.
-    pub(super) async fn end_page(&self, connection: &Connection, columns: &[String], rows: &mut Vec<Data>) -> Result<(), Error> {
-        let Some(last) = rows.last().map(|row| cursor_key(row, columns)) else { return Ok(()) };
-        if !columns.iter().zip(&last).any(|(column, text)| self.may_garble(column, text) || self.may_round(column, text)) {
+    /// Shortens a full page that is sorted by `columns` until the next can begin behind it; `next` is the row that follows, if it is
+    /// known. Where no row is sure to serve, the database is asked.
+    pub(super) async fn end_page(
+        &self,
+        connection: &Connection,
+        columns: &[String],
+        rows: &mut Vec<Data>,
+        next: Option<Data>,
+    ) -> Result<(), Error> {
+        if rows.last().is_none_or(|row| self.placing(columns, &cursor_key(row, columns)).is_none()) {
             return Ok(());
         }
-        let texts: Vec<Vec<String>> = rows.iter().map(|row| cursor_key(row, columns)).collect();
-        if let Some(edge) = texts.windows(2).rposition(|pair| self.is_edge(columns, &texts[0], &pair[0], &pair[1])) {
+        let texts: Vec<Vec<String>> = rows.iter().chain(&next).map(|row| cursor_key(row, columns)).collect();
+        if let Some(edge) = self.edge(columns, &texts, true) {
             rows.truncate(edge + 1);
             return Ok(());
         }
-        let found = connection.fetch(query::with_values(self, columns, &last), self.columns.len()).await?;
-        if found.rows.is_empty() { Err(stuck(&self.name)) } else { Ok(()) }
+        // One row that fills a page leaves no choice.
+        if texts.len() == 1 {
+            return Ok(());
+        }
+        let last = rows.len() - 1;
+        let found = connection.fetch(query::with_values(self, columns, &texts[last]), self.columns.len()).await?;
+        if !found.rows.is_empty() {
+            return Ok(());
+        }
+        for edge in std::iter::once(last).chain(self.edge(columns, &texts, false)) {
+            let behind = self.first_behind(connection, columns, &texts[edge]).await?;
+            // Rows that come again are known; the page only has to begin later than this one.
+            if behind.is_some_and(|row| row != texts[0] && texts.contains(&row)) {
+                rows.truncate(edge + 1);
+                return Ok(());
+            }
+        }
+        Err(stuck(&self.name))
     }
 
-    /// Whether the page behind `row` has `next`, and gets further than the one that began with `first`. A rounded value keeps its
-    /// order and equals nothing; a garbled one may stand anywhere among the rows that share the first column.
-    fn is_edge(&self, columns: &[String], first: &[String], row: &[String], next: &[String]) -> bool {
-        let shared = row.iter().zip(next).take_while(|(ours, its)| loosely(ours) == loosely(its)).count();
-        let is_placed = match columns.iter().zip(row).position(|(column, text)| self.may_garble(column, text)) {
-            Some(at) => at > 0 && shared == 0 && row.first() != first.first(),
-            None => shared < row.len(),
-        };
-        is_placed && !columns.iter().zip(row).take(shared).any(|(column, text)| self.may_round(column, text))
+    /// The last row whose texts lead to no place behind the row that follows; if it `must_advance`, also to one behind the first.
+    fn edge(&self, columns: &[String], texts: &[Vec<String>], must_advance: bool) -> Option<usize> {
+        texts.windows(2).rposition(|pair| match self.placing(columns, &pair[0]) {
+            Some(placing) => shared(&pair[0], &pair[1]) < placing && (!must_advance || shared(&pair[0], &texts[0]) < placing),
+            None => shared(&pair[0], &pair[1]) < columns.len(),
+        })
     }
 
-    /// A character that could not be converted, or bytes, which SQL Server compares with their text.
+    /// How many of its first columns place a row whose texts may not be exact: they lead anywhere among the rows that share these.
+    /// A rounded value keeps its order, a garbled one does not.
+    fn placing(&self, columns: &[String], row: &[String]) -> Option<usize> {
+        columns.iter().zip(row).enumerate().find_map(|(at, (column, text))| {
+            if self.may_garble(column, text) { Some(at) } else { self.may_round(column, text).then_some(at + 1) }
+        })
+    }
+
+    /// The texts of the row with which a page behind these would begin.
+    async fn first_behind(
+        &self,
+        connection: &Connection,
+        columns: &[String],
+        row: &[String],
+    ) -> Result<Option<Vec<String>>, Error> {
+        let ([column, key @ ..], [mark, after @ ..]) = (columns, row) else { return Ok(None) };
+        if mark == query::NULL {
+            return Ok(None);
+        }
+        let cursor = query::Cursor::After(mark.clone(), after.to_vec());
+        let page = query::page(self, (column.as_str(), false), key, &cursor, None, 1);
+        let answer = connection.fetch(page, self.columns.len()).await?;
+        Ok(self.rows(answer.rows).first().map(|first| cursor_key(first, columns)))
+    }
+
+    /// A character that could not be converted, or bytes, which SQL Server compares with their text. SQLite and PostgreSQL put no
+    /// character in the place of another.
     fn may_garble(&self, column: &str, text: &str) -> bool {
-        text.contains(['?', char::REPLACEMENT_CHARACTER, NOT_UTF8])
+        let replaces = !matches!(self.dialect, Dialect::Sqlite | Dialect::Postgres | Dialect::Kingbase);
+        text.contains(NOT_UTF8)
+            || (replaces && text.contains(['?', char::REPLACEMENT_CHARACTER]))
             || (self.dialect == Dialect::Mssql && self.kind(column).ends_with("binary"))
     }
 
@@ -73,16 +124,15 @@ impl Table {
 
 impl SqlSource {
     /// Leaves the last of the rows to the next page, with those before it that have its watermark and key. Where all have them, a
-    /// bad row tells of those that no page reaches.
-    pub(super) fn cut(&self, rows: &mut Vec<Data>, place: &mut Place, batch: &mut Batch) {
-        let [_, .., last] = rows.as_slice() else { return };
+    /// bad row tells of those that no page reaches. Returns the row with which the next page is to begin.
+    pub(super) fn cut(&self, rows: &mut Vec<Data>, place: &mut Place, batch: &mut Batch) -> Option<Data> {
+        let [_, .., last] = rows.as_slice() else { return None };
         let order = |row: &Data| -> Vec<String> {
             std::iter::once(&self.watermark).chain(&self.key).map(|column| loosely(&text(row, column))).collect()
         };
         let (edge, mark) = (order(last), text(last, &self.watermark));
         if let Some(other) = rows.iter().rposition(|row| order(row) != edge) {
-            rows.truncate(other + 1);
-            return;
+            return rows.drain(other + 1..).next();
         }
         rows.pop();
         let print = fingerprint(&edge.join("\u{1f}"), &Value::Null);
@@ -92,5 +142,6 @@ impl SqlSource {
             let origin = format!("alike/{mark}/{print:016x}");
             batch.bad.push(BadRow { object: self.object.clone(), origin, faults: vec![fault], raw: String::new() });
         }
+        None
     }
 }

@@ -44,7 +44,7 @@ impl SqlSource {
         let full = answer.rows.len() >= max || !answer.complete;
         let mut rows = keys.rows(answer.rows);
         if full {
-            keys.end_page(&self.connection, &self.key, &mut rows).await?;
+            keys.end_page(&self.connection, &self.key, &mut rows, None).await?;
         }
         batch.present = rows;
         let last = batch.present.last().map(|row| cursor_key(row, &self.key)).unwrap_or_default();

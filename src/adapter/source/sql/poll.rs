@@ -163,9 +163,9 @@ impl SqlSource {
         let from = (&place.cursor, place.is_in_crowd());
         let (mut rows, full) = table.page(&self.connection, watermark, &self.key, from, upper.as_deref(), max + 1).await?;
         if full {
-            self.cut(&mut rows, place, batch);
+            let next = self.cut(&mut rows, place, batch);
             let columns = [std::slice::from_ref(&self.watermark), self.key.as_slice()].concat();
-            table.end_page(&self.connection, &columns, &mut rows).await?;
+            table.end_page(&self.connection, &columns, &mut rows, next).await?;
         }
         for child in &self.children {
             child.nest(&self.connection, &mut rows).await?;

@@ -82,7 +82,7 @@ impl SqlSource {
         let on = std::slice::from_ref(&child.on);
         let (mut rows, full) = marks.page(&self.connection, (touch.column.as_str(), false), on, from, None, max).await?;
         if full {
-            marks.end_page(&self.connection, &[touch.column.clone(), child.on.clone()], &mut rows).await?;
+            marks.end_page(&self.connection, &[touch.column.clone(), child.on.clone()], &mut rows, None).await?;
         }
         let mut parents = BTreeSet::new();
         // The next page begins behind all that have the time and the parent of the last one.
