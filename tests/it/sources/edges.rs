@@ -135,17 +135,6 @@ async fn a_key_may_be_a_float_or_bits() {
     }
 }
 
-/// It was sorted as declared and compared as a text.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_watermark_may_be_an_enum() {
-    let place = Place::new().await;
-    let db = Db::open(&place, Road::MariaDb).await;
-    let rows: Vec<String> = (0..8).map(|n| format!("({n}, {})", 1 + n / 4)).collect();
-    db.run(&format!("CREATE TABLE t (n INTEGER, rv ENUM('b', 'a')); INSERT INTO t VALUES {}", rows.join(", "))).await;
-    let object = "table = 't'\nkey = ['n']\nwatermark = 'rv'\nwatermark_format = 'text'";
-    assert_eq!(read(&place, &db, object, &mut Position::default()).await, Vec::from_iter(0..8));
-}
-
 /// Whether reading `t` from its start stops at a page that has no end.
 async fn is_stuck(place: &Place, db: &Db) -> bool {
     let (mut source, mut position) = (db.source(place, &object("t", "'k', 'n'")), Position::default());

@@ -103,13 +103,7 @@ fn ordered(
 /// By watermark and key. The watermark may be part of the key, and SQL Server refuses a column that stands twice (error 169).
 fn order(table: &Table, watermark: &str, key: &[String]) -> String {
     let others = key.iter().map(String::as_str).filter(|column| *column != watermark);
-    std::iter::once(sorted(table, watermark)).chain(others.map(|column| table.column(column))).collect::<Vec<_>>().join(", ")
-}
-
-/// A watermark in the order in which it is compared: an `ENUM` by its texts.
-fn sorted(table: &Table, watermark: &str) -> String {
-    let name = table.column(watermark);
-    if table.is_enum(watermark) { format!("CONCAT({name})") } else { name }
+    std::iter::once(watermark).chain(others).map(|column| table.column(column)).collect::<Vec<_>>().join(", ")
 }
 
 /// The rows that pages from the start up to `end` have not shown, ordered by their key; those `after` one, unless that is empty.
@@ -151,7 +145,7 @@ pub fn with_values(table: &Table, columns: &[String], values: &[String]) -> Quer
 /// The greatest watermark there is.
 pub fn greatest(table: &Table, watermark: &str) -> Query {
     let (dialect, mark) = (table.dialect, table.column(watermark));
-    let from = format!("{} WHERE {mark} IS NOT NULL ORDER BY {} DESC", table.relation(), sorted(table, watermark));
+    let from = format!("{} WHERE {mark} IS NOT NULL ORDER BY {mark} DESC", table.relation());
     Query { sql: dialect.limited(&dialect.as_text(watermark, table.kind(watermark)), &from, 1), args: Vec::new() }
 }
 
