@@ -201,3 +201,17 @@ async fn the_end_of_a_key_need_not_be_converted() {
     db.run(&format!("INSERT INTO t VALUES {}", rows.join(", "))).await;
     assert_eq!(read(&place, &db, &object("t", "'n', 'k'"), &mut Position::default()).await, Vec::from_iter(0..8));
 }
+
+/// It was sorted without case and compared as a text.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_may_be_a_text_without_case() {
+    for (schema, kind) in [("public", "citext"), ("public", "word"), ("aside", "aside.citext")] {
+        let place = Place::new().await;
+        let db = Db::open(&place, Road::Postgres).await;
+        db.run(&format!("CREATE SCHEMA aside; CREATE EXTENSION citext SCHEMA {schema}")).await;
+        db.run(&format!("CREATE DOMAIN word AS {schema}.citext; CREATE TABLE t (n INTEGER, k {kind}, rv INTEGER)")).await;
+        let rows: Vec<String> = (0..12).map(|n| format!("({n}, '{}', 7)", ["a", "A"][n % 2])).collect();
+        db.run(&format!("INSERT INTO t VALUES {}", rows.join(", "))).await;
+        assert_eq!(read(&place, &db, &object("t", "'k', 'n'"), &mut Position::default()).await, Vec::from_iter(0..12), "{kind}");
+    }
+}

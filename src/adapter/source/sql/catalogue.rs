@@ -8,6 +8,9 @@ use super::{
 /// Asks a server of MySQL's family what it is.
 pub const VERSION: &str = "SELECT CAST(VERSION() AS CHAR)";
 
+/// The type of a `citext` of PostgreSQL whose schema is not in the search path, and so neither are its comparisons.
+pub const HIDDEN_CITEXT: &str = "hidden citext";
+
 /// Lists (column, type, table as it is really called), and what its parameters are.
 pub struct Catalogue {
     pub sql: &'static str,
@@ -31,7 +34,9 @@ pub fn columns(dialect: Dialect) -> Option<Catalogue> {
              WHERE m.type IN ('table', 'view') AND lower(m.name) = lower($1) AND $2 IS NULL ORDER BY p.cid"
         }
         Dialect::Postgres | Dialect::Kingbase => {
-            "SELECT CAST(column_name AS TEXT), CAST(data_type AS TEXT), CAST(table_name AS TEXT) FROM information_schema.columns \
+            "SELECT CAST(column_name AS TEXT), CASE WHEN udt_name <> 'citext' THEN CAST(data_type AS TEXT) \
+             WHEN udt_schema = ANY(current_schemas(true)) THEN 'citext' ELSE 'hidden citext' END, \
+             CAST(table_name AS TEXT) FROM information_schema.columns \
              WHERE lower(table_name) = lower($1) AND table_schema = COALESCE(CAST($2 AS TEXT), current_schema()) \
              ORDER BY table_name = $3 DESC, table_name, ordinal_position"
         }

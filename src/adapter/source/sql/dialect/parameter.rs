@@ -1,7 +1,10 @@
 //! A text parameter as a value of the type of its column.
 
 use super::{Dialect, is_bytes, is_number};
-use crate::source::watermark::{self, Kind};
+use crate::source::{
+    sql::catalogue::HIDDEN_CITEXT,
+    watermark::{self, Kind},
+};
 
 impl Dialect {
     /// A text parameter as a value of the column's type, so that comparing uses the column's order and index.
@@ -19,6 +22,7 @@ impl Dialect {
                 _ => parameter.to_owned(),
             },
             Self::Postgres | Self::Kingbase if kind == "character" => cast("bpchar"),
+            Self::Postgres | Self::Kingbase if kind == HIDDEN_CITEXT => cast("text"),
             // Without the quotes it is one bit long, and the others are cut off.
             Self::Postgres | Self::Kingbase if kind == "bit" => cast("\"bit\""),
             // Bytes are read as hexadecimal text.

@@ -1,7 +1,7 @@
 //! Conditions on the columns of a table, as its database compares them; every value is bound.
 
 use super::{
-    super::{dialect::Dialect, table::Table},
+    super::{catalogue::HIDDEN_CITEXT, dialect::Dialect, table::Table},
     NULL,
 };
 
@@ -27,6 +27,10 @@ impl Builder {
     pub(super) fn compare(&mut self, table: &Table, column: &str, op: &str, value: &str) -> String {
         let parameter = self.bind(table.kind(column), &table.order.value(column, value));
         let name = table.column(column);
+        if table.kind(column) == HIDDEN_CITEXT {
+            // It is sorted without case all the same.
+            return format!("lower({name}) {op} lower({parameter})");
+        }
         if !table.is_untyped(column) {
             return format!("{name} {op} {parameter}");
         }
