@@ -12,6 +12,7 @@ use super::{
     Report, identity, level, lies_in,
     places::{Places, Refused},
 };
+use base::clock;
 
 /// The figures of one place that count.
 #[derive(Debug, Clone)]
@@ -87,7 +88,8 @@ fn last_of<'a>(chain: &[&'a Report], at: i64, places: &mut Places) -> Option<Cou
             continue;
         }
         // Refused for earlier times too. Figures that were still ahead when it was sent, as by a wrong year, stop nothing.
-        if report.as_of < newest_as_of || ahead <= report.submitted_at {
+        // The time of sending is the sender's word, and may have the wrong year too.
+        if report.as_of < newest_as_of || ahead <= report.submitted_at && ahead <= clock::millis() {
             places.refused.push(refused("its figures are older than those of the report before it"));
             continue;
         }

@@ -226,4 +226,6 @@ fn a_report_with_older_figures_counts_for_no_earlier_time_either() {
     reports[1].status = "ENTERED".to_owned();
     reports[1].as_of = millis("2107-07-15T00:00:00+08:00");
     assert_eq!(at(&reports, COUNTY, "16T09:00:00").totals["A03"], 12, "one that is dated far ahead stops nothing");
+    reports[2].submitted_at = millis("2107-07-16T08:00:00+08:00");
+    assert_eq!(at(&reports, COUNTY, "16T09:00:00").totals["A03"], 12, "nor where the sender's clock has that year");
 }
