@@ -1,6 +1,6 @@
 //! [`End`]: what speaks for the end of numbered pages.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::client::is_denial;
 use base::error::Fault;
@@ -12,6 +12,31 @@ const MOVES: u64 = 2;
 /// nothing: some servers count for the first page only, and say 0 then.
 pub fn is_reached(total: Option<u64>, read: u64, rows: u64) -> bool {
     total.is_some_and(|total| (rows..=read).contains(&total))
+}
+
+/// Rows that came on several pages of one pass. A database that sorts by the time alone orders the rows of one time for each page
+/// anew: some come twice, and as many never.
+#[derive(Default)]
+pub struct Doubles {
+    /// The page on which each row was last.
+    pages: BTreeMap<u64, u64>,
+    rows: BTreeSet<u64>,
+    /// One page had a row twice: so has the list itself.
+    has_twins: bool,
+}
+
+impl Doubles {
+    /// Notes a row by its name, and its page.
+    pub fn note(&mut self, row: u64, page: u64) {
+        let Some(before) = self.pages.insert(row, page) else { return };
+        self.has_twins |= before == page;
+        self.rows.insert(row);
+    }
+
+    /// Whether they stand in the place of others. A list that merely moves doubles other rows in each pass.
+    pub fn hide_rows(&self, before: &Self) -> bool {
+        !self.has_twins && self.rows.len() as u64 > MOVES && self.rows == before.rows
+    }
 }
 
 /// What the pages of one pass were like.
@@ -65,6 +90,12 @@ impl End {
         let given = self.first?.saturating_sub(1).saturating_mul(length).saturating_add(self.given);
         let missing = total.saturating_sub(given);
         (self.is_cut || (missing > MOVES && missing >= length.min(total / 10))).then_some(total)
+    }
+
+    /// The total, if it counts more than the different rows so far. Pages that are longer than `asked` for overlap without a loss.
+    pub fn lacks(&self, doubles: &Doubles, asked: u64) -> Option<u64> {
+        let given = self.first?.saturating_sub(1).saturating_mul(self.longest).saturating_add(doubles.pages.len() as u64);
+        self.total.filter(|total| given < *total && self.longest <= asked)
     }
 
     /// Whether a page has rows, and none that a page before did not have.

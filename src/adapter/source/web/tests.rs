@@ -221,6 +221,27 @@ async fn a_list_that_breaks_off_has_gaps() {
     }
 }
 
+/// A server that sorts by the time alone gave some rows twice and others never: nothing told of it, and a full load deleted them.
+#[tokio::test]
+async fn rows_that_come_twice_in_the_place_of_others_are_told() {
+    for (name, pages, hides) in [
+        ("in the last run", Counting(|page| (if page == 2 { 6..16 } else { part(page, 10, 35) }, Some(35))), true),
+        ("in an earlier run", Counting(|page| (if page == 2 { 6..16 } else { part(page, 10, 255) }, Some(255))), true),
+        ("fills its last page", Counting(|page| (if page == 3 { 15..25 } else { part(page, 10, 25) }, Some(25))), false),
+        ("gives one more", Counting(|page| ((page - 1) * 10..(page * 10 + 1).min(255), Some(255))), false),
+    ] {
+        let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
+        let mut sweep = Sweep::new(Plan { page_size: 10, loads, ..plan() }, pages);
+        let mut batch = sweep.read(&Position::default(), 1000).await.unwrap();
+        assert_eq!(batch.is_below_total, hides, "{name}");
+        while batch.more {
+            batch = sweep.read(&batch.next, 1000).await.unwrap();
+        }
+        assert!(batch.next.0["since"].is_string() && batch.next.0["hides_rows"].is_null(), "{name}");
+        assert_eq!(batch.load.unwrap().has_gaps, hides, "{name}");
+    }
+}
+
 /// 44 rows in pages of two, which are two runs; some of the calls have the answer of a gateway.
 struct Behind {
     calls: AtomicUsize,

@@ -35,7 +35,8 @@ impl<P: Pages> Sweep<P> {
 
     /// Emits from the run up to `max` rows, and moves the place on.
     pub(super) fn emit(&mut self, run: &mut Run, max: usize) -> Batch {
-        let load = self.plan.loads.as_ref().map(|loads| Load { has_gaps: run.at.unsettled, ..loads.changes() });
+        let has_gaps = run.at.unsettled || run.at.hides_rows;
+        let load = self.plan.loads.as_ref().map(|loads| Load { has_gaps, ..loads.changes() });
         let is_below_total = std::mem::take(&mut run.is_below_total);
         let mut batch = Batch { load, is_below_total, has_shifted: run.has_shifted, ..Batch::default() };
         let mut place = run.at.clone();
@@ -91,6 +92,7 @@ impl<P: Pages> Sweep<P> {
             None => (None, None),
         };
         let took = place.began.take_if(|_| ended).map_or(0, |began| clock::millis() - began);
+        place.hides_rows &= !ended;
         let is_whole = ended && !std::mem::take(&mut place.unsettled);
         if let (true, Some(high), Some(newest)) = (is_whole, place.high, &place.newest) {
             // One row of a clock that is fast must not hide all that change after it.

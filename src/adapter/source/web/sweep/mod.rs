@@ -21,9 +21,9 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::plan::Plan;
+use super::{end::Doubles, plan::Plan};
 use crate::{
-    decode::jsonfile::{field, text_of},
+    decode::jsonfile::field,
     source::{BadRow, Batch, Error, Position, Source, account::Account, states::States, watermark::Kind},
 };
 use base::{
@@ -74,6 +74,9 @@ struct Place {
     /// The sweep before broke off below its total and is asked for once more. No more: a server may have a limit for one question.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     retried: bool,
+    /// Pages of this sweep had rows twice in the place of others. To ask again does not help.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    hides_rows: bool,
     /// When this sweep began, in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     began: Option<i64>,
@@ -134,6 +137,9 @@ struct Pass {
     /// The pages ended with a whole one, and the total counts more.
     is_cut: bool,
     is_below_total: bool,
+    doubles: Doubles,
+    /// The total, if the different rows are fewer.
+    lacks: Option<u64>,
     next: Option<Mark>,
     /// The last rows of its last page.
     edge: Vec<u64>,
@@ -185,7 +191,7 @@ impl<P: Pages> Sweep<P> {
         // Behind a whole page the server may have failed without saying so.
         let is_sure = (all.rows.len() as u64) < self.plan.page_size && !all.has_blank;
         let is_quiet = self.is_quiet(place, &all) && self.holes(place, &all).is_empty();
-        let mut is_joined = all.joins(place);
+        let (mut is_joined, mut hidden) = (all.joins(place), None);
         let mut settled = self.plan.cursor || (is_single(all.pages) && (is_sure || is_quiet));
         for _ in 1..PASSES {
             if settled || all.expired {
@@ -194,6 +200,7 @@ impl<P: Pages> Sweep<P> {
             let again = self.pass(place).await?;
             let before = all.rows.len();
             is_joined = again.joins(place);
+            hidden = again.lacks.filter(|_| again.doubles.hide_rows(&all.doubles));
             all.rows.extend(again.rows);
             // A pass that broke off shows nothing new either.
             settled = all.pages == again.pages && (all.rows.len() == before || is_single(all.pages));
@@ -201,7 +208,7 @@ impl<P: Pages> Sweep<P> {
             all.answered.extend(again.answered);
             all.bad.extend(again.bad);
             (all.next, all.expired, all.is_cut) = (again.next, again.expired, again.is_cut);
-            (all.is_below_total, all.edge) = (again.is_below_total, again.edge);
+            (all.is_below_total, all.edge, all.doubles) = (again.is_below_total, again.edge, again.doubles);
             all.spoiled |= again.spoiled;
         }
         if all.expired {
@@ -220,16 +227,10 @@ impl<P: Pages> Sweep<P> {
         // before. Only behind a cursor may a run be rightly empty.
         let is_silent = all.pages == 0 && all.next.is_none() && place.cursor.is_none();
         let unsettled = place.unsettled || !settled || all.spoiled || retries || is_silent;
-        let at = Place { unsettled, retried, ..place.clone() };
-        Ok(Some(Run {
-            at,
-            rows,
-            bad: all.bad,
-            next: all.next,
-            edge: all.edge,
-            is_below_total: all.is_below_total,
-            has_shifted: !settled,
-        }))
+        let hides_rows = self.warn_of_total(hidden);
+        let at = Place { unsettled, retried, hides_rows: place.hides_rows || hides_rows, ..place.clone() };
+        let is_below_total = all.is_below_total || hides_rows;
+        Ok(Some(Run { at, rows, bad: all.bad, next: all.next, edge: all.edge, is_below_total, has_shifted: !settled }))
     }
 }
 
@@ -258,7 +259,7 @@ impl<P: Pages> Source for Sweep<P> {
     }
 
     fn place(&self, row: &Row) -> Option<i64> {
-        self.plan.units(&scalar(field(&row.data, &self.plan.updated))?)
+        self.plan.units(&pass::scalar(field(&row.data, &self.plan.updated))?)
     }
 
     fn reached(&self, known: &Position) -> Option<i64> {
@@ -278,15 +279,6 @@ impl<P: Pages> Source for Sweep<P> {
         let batch = self.emit(&mut run, max.max(1));
         self.run = Some(run);
         Ok(batch)
-    }
-}
-
-/// Also the text of an element with attributes.
-fn scalar(value: Option<&Value>) -> Option<String> {
-    match text_of(value?) {
-        Value::String(text) if !text.trim().is_empty() => Some(text.clone()),
-        Value::Number(number) => Some(number.to_string()),
-        _ => None,
     }
 }
 

@@ -8,9 +8,9 @@ use std::{
 
 use serde_json::Value;
 
-use super::{BELOW_TOTAL, CURSOR_STUCK, Item, Mark, Next, PAGES_REPEAT, Page, PageRow, Pages, Pass, Place, Sweep, scalar};
+use super::{BELOW_TOTAL, CURSOR_STUCK, Item, Mark, Next, PAGES_REPEAT, Page, PageRow, Pages, Pass, Place, Sweep};
 use crate::{
-    decode::jsonfile::{self, field},
+    decode::jsonfile::{self, field, text_of},
     source::{
         BadRow, Error,
         web::end::{End, is_reached},
@@ -101,8 +101,10 @@ impl<P: Pages> Sweep<P> {
         }
         if pass.next.is_none() && !pass.spoiled {
             pass.is_cut = end.is_cut();
-            pass.is_below_total = self.is_below_total(place, &end);
+            let missed = end.missed(self.plan.page_size).filter(|_| place.since.is_none() || end.is_cut());
+            pass.is_below_total = self.warn_of_total(missed);
         }
+        pass.lacks = end.lacks(&pass.doubles, self.plan.page_size);
         Ok(pass)
     }
 
@@ -115,8 +117,9 @@ impl<P: Pages> Sweep<P> {
     }
 
     /// A warning and no dead letter: good servers count rows before `since` too, or other things than rows. The log is told once.
-    fn is_below_total(&self, place: &Place, end: &End) -> bool {
-        let Some(rows) = end.missed(self.plan.page_size).filter(|_| place.since.is_none() || end.is_cut()) else { return false };
+    /// False without a total that was `missed`.
+    pub(super) fn warn_of_total(&self, missed: Option<u64>) -> bool {
+        let Some(rows) = missed else { return false };
         if !self.has_warned.swap(true, Ordering::Relaxed) {
             let (system, object) = (&self.plan.system, &self.plan.object);
             tracing::warn!(system = %system, object = %object, code = %BELOW_TOTAL, rows, "the server counts more rows than its pages have");
@@ -164,7 +167,9 @@ impl<P: Pages> Sweep<P> {
             });
             match read {
                 Ok(item) => {
-                    pass.edge.extend((at >= edge).then(|| item.name()));
+                    let name = item.name();
+                    pass.edge.extend((at >= edge).then_some(name));
+                    pass.doubles.note(name, pass.pages);
                     pass.rows.insert((item.key.clone(), item.print), item);
                 }
                 Err(faults) => {
@@ -213,6 +218,15 @@ impl<P: Pages> Sweep<P> {
         let key = parts.join("\u{1f}");
         let print = fingerprint(&key, &data);
         Ok(Item { units: self.plan.units(&updated), updated, key, seen, print, data, facts })
+    }
+}
+
+/// Also the text of an element with attributes.
+pub(super) fn scalar(value: Option<&Value>) -> Option<String> {
+    match text_of(value?) {
+        Value::String(text) if !text.trim().is_empty() => Some(text.clone()),
+        Value::Number(number) => Some(number.to_string()),
+        _ => None,
     }
 }
 
