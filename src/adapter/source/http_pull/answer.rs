@@ -94,16 +94,15 @@ impl Endpoint {
     }
 
     fn next(&self, document: &Value) -> Next {
-        let Some(pointer) = &self.next else {
-            let total = self.total.as_ref().and_then(|pointer| document.pointer(pointer));
-            let number = |total: &Value| total.as_u64().or_else(|| total.as_str()?.trim().parse().ok());
-            return Next::Numbered { total: total.and_then(number) };
-        };
-        Next::Cursor(match document.pointer(pointer) {
-            Some(Value::String(cursor)) if !cursor.is_empty() => Some(cursor.clone()),
-            Some(Value::Number(cursor)) => Some(cursor.to_string()),
-            _ => None,
-        })
+        let total = self.total.as_ref().and_then(|pointer| document.pointer(pointer));
+        let total = total.and_then(|total| total.as_u64().or_else(|| total.as_str()?.trim().parse().ok()));
+        let Some(pointer) = &self.next else { return Next::Numbered { total } };
+        match (document.pointer(pointer), total) {
+            (Some(Value::String(cursor)), _) if !cursor.is_empty() => Next::Cursor(Some(cursor.clone())),
+            (Some(Value::Number(cursor)), _) => Next::Cursor(Some(cursor.to_string())),
+            (_, Some(total)) => Next::Last { total },
+            (_, None) => Next::Cursor(None),
+        }
     }
 }
 

@@ -189,6 +189,27 @@ async fn pages_are_held_against_their_total() {
     }
 }
 
+/// A whole page without a cursor, and this total.
+struct Cursorless(u64);
+
+#[async_trait]
+impl Pages for Cursorless {
+    async fn page(&self, _: Option<&str>, _: &Mark) -> Result<Page, Error> {
+        let rows = (0..10_u64).map(|no| (no, Ok(json!({ "no": no, "at": "2017-07-03 09:00:00" }))));
+        Ok(Page::Rows(rows.collect(), Next::Last { total: self.0 }))
+    }
+}
+
+/// Where `next` was misspelt or named a list, one page came without a word, whatever the total said.
+#[tokio::test]
+async fn a_first_page_without_a_cursor_is_held_against_its_total() {
+    for (total, is_told) in [(120, true), (10, false), (0, false)] {
+        let mut sweep = Sweep::new(Plan { page_size: 10, cursor: true, ..plan() }, Cursorless(total));
+        let batch = sweep.read(&Position::default(), 1000).await.unwrap();
+        assert_eq!((batch.rows.len(), batch.more, batch.is_below_total), (10, false, is_told), "{total}");
+    }
+}
+
 /// Beyond its last page it gives that one again, with the number of the page in each row.
 struct Repeating;
 

@@ -109,7 +109,9 @@ impl<P: Pages> Sweep<P> {
 /// Whether an answer has neither rows nor a cursor.
 fn is_blank(page: &Page) -> bool {
     match page {
-        Page::Rows(rows, next) | Page::WithFacts(rows, _, next) => rows.is_empty() && matches!(next, Next::Cursor(None)),
+        Page::Rows(rows, next) | Page::WithFacts(rows, _, next) => {
+            rows.is_empty() && matches!(next, Next::Cursor(None) | Next::Last { .. })
+        }
         Page::Beyond => true,
         Page::Spoiled(_) | Page::Expired => false,
     }

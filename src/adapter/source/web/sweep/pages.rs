@@ -43,6 +43,10 @@ pub enum Next {
         total: Option<u64>,
     },
     Cursor(Option<String>),
+    /// No cursor, in an answer that tells the number of all rows.
+    Last {
+        total: u64,
+    },
 }
 
 /// A paged interface.

@@ -136,6 +136,11 @@ impl<P: Pages> Sweep<P> {
         let may_be_last = self.plan.ends_short && answered(mark, &next).is_some();
         match (mark, next) {
             (Mark::Cursor(_), Next::Cursor(next)) => next.map(|cursor| Mark::Cursor(Some(cursor))),
+            // So ends the very first page where `next` names no cursor.
+            (Mark::Cursor(None), Next::Last { total }) => {
+                end.note(1, (rows, self.plan.page_size), Some(total));
+                None
+            }
             (Mark::Number(page), Next::Numbered { total } | Next::InDoubt { total }) => {
                 let (number, after_empty) = ((page + 1).saturating_sub(self.plan.first_page), end.empty);
                 end.note(number, (rows, self.plan.page_size), total);
