@@ -204,9 +204,12 @@ impl Pages for Cursorless {
 #[tokio::test]
 async fn a_first_page_without_a_cursor_is_held_against_its_total() {
     for (total, is_told) in [(120, true), (10, false), (0, false)] {
-        let mut sweep = Sweep::new(Plan { page_size: 10, cursor: true, ..plan() }, Cursorless(total));
+        let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
+        let mut sweep = Sweep::new(Plan { page_size: 10, cursor: true, loads, ..plan() }, Cursorless(total));
         let batch = sweep.read(&Position::default(), 1000).await.unwrap();
         assert_eq!((batch.rows.len(), batch.more, batch.is_below_total), (10, false, is_told), "{total}");
+        assert!(batch.next.0["since"].is_string() && !batch.load.unwrap().has_gaps, "{total} may be an estimate");
+        assert!(!sweep.read(&batch.next, 1000).await.unwrap().is_below_total, "{total} may count the whole table");
     }
 }
 

@@ -100,8 +100,9 @@ impl<P: Pages> Sweep<P> {
             mark = next;
         }
         if pass.next.is_none() && !pass.spoiled {
-            pass.is_cut = end.is_cut();
-            let missed = end.missed(self.plan.page_size).filter(|_| place.since.is_none() || end.is_cut());
+            // A whole page without a cursor is a right end too, whatever the total counts: it is worth a warning and no more.
+            pass.is_cut = end.is_cut() && !self.plan.cursor;
+            let missed = end.missed(self.plan.page_size).filter(|_| place.since.is_none() || pass.is_cut);
             pass.is_below_total = self.warn_of_total(missed);
         }
         pass.lacks = end.lacks(&pass.doubles, self.plan.page_size);
