@@ -18,24 +18,39 @@ pub fn is_reached(total: Option<u64>, read: u64, rows: u64) -> bool {
 /// anew: some come twice, and as many never.
 #[derive(Default)]
 pub struct Doubles {
-    /// The page on which each row was last.
-    pages: BTreeMap<u64, u64>,
+    /// The page and the stretch in which each row was last.
+    places: BTreeMap<u64, (u64, u64)>,
+    /// Rows that follow each other with one time of change are a stretch: the number of the last one, and its time.
+    stretch: u64,
+    time: String,
     rows: BTreeSet<u64>,
+    /// How many came again within their stretch.
+    tied: u64,
     /// One page had a row twice: so has the list itself.
     has_twins: bool,
 }
 
 impl Doubles {
-    /// Notes a row by its name, and its page.
-    pub fn note(&mut self, row: u64, page: u64) {
-        let Some(before) = self.pages.insert(row, page) else { return };
+    /// Notes a row by its name, with its time of change and its page.
+    pub fn note(&mut self, row: u64, time: &str, page: u64) {
+        if self.time != time {
+            self.stretch += 1;
+            time.clone_into(&mut self.time);
+        }
+        let Some((before, stretch)) = self.places.insert(row, (page, self.stretch)) else { return };
         self.has_twins |= before == page;
+        self.tied += u64::from(stretch == self.stretch);
         self.rows.insert(row);
     }
 
     /// Whether they stand in the place of others. A list that merely moves doubles other rows in each pass.
     pub fn hide_rows(&self, before: &Self) -> bool {
         !self.has_twins && self.rows.len() as u64 > MOVES && self.rows == before.rows
+    }
+
+    /// Whether an order by the time alone explains them. With other times between them they may as well be in the list twice.
+    pub fn are_tied(&self) -> bool {
+        self.tied > MOVES
     }
 }
 
@@ -92,10 +107,11 @@ impl End {
         (self.is_cut || (missing > MOVES && missing >= length.min(total / 10))).then_some(total)
     }
 
-    /// The total, if it counts more than the different rows so far. Pages that are longer than `asked` for overlap without a loss.
-    pub fn lacks(&self, doubles: &Doubles, asked: u64) -> Option<u64> {
-        let given = self.first?.saturating_sub(1).saturating_mul(self.longest).saturating_add(doubles.pages.len() as u64);
-        self.total.filter(|total| given < *total && self.longest <= asked)
+    /// The total, if each row so far takes one of its places. Pages that go beyond it, or are longer than `asked` for, overlap
+    /// without a loss.
+    pub fn counts_each(&self, asked: u64) -> Option<u64> {
+        let given = self.first?.saturating_sub(1).saturating_mul(self.longest).saturating_add(self.given);
+        self.total.filter(|total| given <= *total && self.longest <= asked)
     }
 
     /// Whether a page has rows, and none that a page before did not have.

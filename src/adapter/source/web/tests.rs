@@ -252,6 +252,7 @@ async fn rows_that_come_twice_in_the_place_of_others_are_told() {
         ("in the last run", Counting(|page| (if page == 2 { 6..16 } else { part(page, 10, 35) }, Some(35))), true),
         ("in an earlier run", Counting(|page| (if page == 2 { 6..16 } else { part(page, 10, 255) }, Some(255))), true),
         ("fills its last page", Counting(|page| (if page == 3 { 15..25 } else { part(page, 10, 25) }, Some(25))), false),
+        ("fills it, counts high", Counting(|page| (if page == 3 { 15..25 } else { part(page, 10, 25) }, Some(27))), false),
         ("gives one more", Counting(|page| ((page - 1) * 10..(page * 10 + 1).min(255), Some(255))), false),
     ] {
         let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
@@ -264,6 +265,35 @@ async fn rows_that_come_twice_in_the_place_of_others_are_told() {
         assert!(batch.next.0["since"].is_string() && batch.next.0["hides_rows"].is_null(), "{name}");
         assert_eq!(batch.load.unwrap().has_gaps, hides, "{name}");
     }
+}
+
+/// Two tables, one behind the other: three rows are in both.
+struct United;
+
+#[async_trait]
+impl Pages for United {
+    async fn page(&self, _: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        let Mark::Number(page) = mark else { return Ok(Page::Beyond) };
+        let numbers = part(*page, 10, 25).map(|place| {
+            if place < 15 {
+                place
+            } else if place < 18 {
+                place - 15
+            } else {
+                place - 3
+            }
+        });
+        let rows = numbers.map(|no| (no, Ok(json!({ "no": no, "at": format!("2017-07-03 09:00:{no:02}") }))));
+        Ok(Page::Rows(rows.collect(), Next::Numbered { total: Some(25) }))
+    }
+}
+
+/// Nothing is hidden, and every full load would be held.
+#[tokio::test]
+async fn rows_that_the_list_has_twice_hold_no_load() {
+    let loads = Loads::of_table("PAY", &mut "load = 'full'".parse().unwrap()).unwrap();
+    let batch = Sweep::new(Plan { page_size: 10, loads, ..plan() }, United).read(&Position::default(), 1000).await.unwrap();
+    assert_eq!((batch.rows.len(), batch.more, batch.load.unwrap().has_gaps), (22, false, false));
 }
 
 /// 44 rows in pages of two, which are two runs; some of the calls have the answer of a gateway.

@@ -138,8 +138,8 @@ struct Pass {
     is_cut: bool,
     is_below_total: bool,
     doubles: Doubles,
-    /// The total, if the different rows are fewer.
-    lacks: Option<u64>,
+    /// The total, if rows that came twice take two of its places.
+    total: Option<u64>,
     next: Option<Mark>,
     /// The last rows of its last page.
     edge: Vec<u64>,
@@ -200,7 +200,7 @@ impl<P: Pages> Sweep<P> {
             let again = self.pass(place).await?;
             let before = all.rows.len();
             is_joined = again.joins(place);
-            hidden = again.lacks.filter(|_| again.doubles.hide_rows(&all.doubles));
+            hidden = again.total.filter(|_| again.doubles.hide_rows(&all.doubles));
             all.rows.extend(again.rows);
             // A pass that broke off shows nothing new either.
             settled = all.pages == again.pages && (all.rows.len() == before || is_single(all.pages));
@@ -227,9 +227,9 @@ impl<P: Pages> Sweep<P> {
         // before. Only behind a cursor may a run be rightly empty.
         let is_silent = all.pages == 0 && all.next.is_none() && place.cursor.is_none();
         let unsettled = place.unsettled || !settled || all.spoiled || retries || is_silent;
-        let hides_rows = self.warn_of_total(hidden);
-        let at = Place { unsettled, retried, hides_rows: place.hides_rows || hides_rows, ..place.clone() };
-        let is_below_total = all.is_below_total || hides_rows;
+        let hides_rows = place.hides_rows || (hidden.is_some() && all.doubles.are_tied());
+        let at = Place { unsettled, retried, hides_rows, ..place.clone() };
+        let is_below_total = self.warn_of_total(hidden) || all.is_below_total;
         Ok(Some(Run { at, rows, bad: all.bad, next: all.next, edge: all.edge, is_below_total, has_shifted: !settled }))
     }
 }

@@ -105,7 +105,7 @@ impl<P: Pages> Sweep<P> {
             let missed = end.missed(self.plan.page_size).filter(|_| place.since.is_none() || pass.is_cut);
             pass.is_below_total = self.warn_of_total(missed);
         }
-        pass.lacks = end.lacks(&pass.doubles, self.plan.page_size);
+        pass.total = end.counts_each(self.plan.page_size);
         Ok(pass)
     }
 
@@ -175,7 +175,7 @@ impl<P: Pages> Sweep<P> {
                 Ok(item) => {
                     let name = item.name();
                     pass.edge.extend((at >= edge).then_some(name));
-                    pass.doubles.note(name, pass.pages);
+                    pass.doubles.note(name, &item.updated, pass.pages);
                     pass.rows.insert((item.key.clone(), item.print), item);
                 }
                 Err(faults) => {
