@@ -71,6 +71,32 @@ async fn of_two_states_of_one_second_the_later_comes_last() {
     }
 }
 
+/// Pages of one row: the same one, with these times.
+struct Spelt([&'static str; 2]);
+
+#[async_trait]
+impl Pages for Spelt {
+    async fn page(&self, _: Option<&str>, mark: &Mark) -> Result<Page, Error> {
+        let is_first = *mark == Mark::Cursor(None);
+        let row = json!({ "no": 1, "at": self.0[usize::from(!is_first)] });
+        Ok(Page::Rows(vec![(1, Ok(row))], Next::Cursor(is_first.then(|| "2".to_owned()))))
+    }
+}
+
+/// They were sorted by their text, so the state with `+08:00` held although that with `Z` came after it.
+#[tokio::test]
+async fn of_two_spellings_of_one_moment_the_later_comes_last() {
+    for (times, last) in [
+        (["2017-07-03T09:00:00.000+08:00", "2017-07-03T01:00:00Z"], 1),
+        (["2017-07-03T01:00:00Z", "2017-07-03T09:00:00.000+08:00"], 1),
+        (["2017-07-03T01:00:00.0002Z", "2017-07-03T09:00:00.0001+08:00"], 0),
+    ] {
+        let batch = Sweep::new(Plan { cursor: true, ..plan() }, Spelt(times)).read(&Position::default(), 10).await.unwrap();
+        let read: Vec<&str> = batch.rows.iter().filter_map(|row| row.data.get("at")?.as_str()).collect();
+        assert_eq!(read, [times[1 - last], times[last]]);
+    }
+}
+
 /// One row that says something else at each call, all within one second.
 struct Flipping(AtomicUsize);
 

@@ -216,7 +216,7 @@ impl<P: Pages> Sweep<P> {
         }
         self.spoil_holes(place, &mut all);
         let mut rows: Vec<Item> = all.rows.into_values().collect();
-        rows.sort_by(|a, b| (b.units, &b.updated, &b.key, b.seen, b.print).cmp(&(a.units, &a.updated, &a.key, a.seen, a.print)));
+        rows.sort_by(|a, b| b.order().cmp(&a.order()));
         settled &= is_joined;
         if !settled {
             tracing::warn!(system = %self.plan.system, object = %self.plan.object, "pages do not settle; they will be read again");

@@ -35,6 +35,14 @@ impl Item {
     fn name(&self) -> u64 {
         fingerprint(&self.key, &self.updated)
     }
+
+    /// Its place among the rows. Not by the text of a time that can be read: `Z` and `+08:00` may spell one moment.
+    pub(super) fn order(&self) -> (Option<i64>, &str, &str, Instant, u64) {
+        // Decimals may be finer than the units are.
+        let decimals = self.updated.split_once('.').and_then(|(_, rest)| rest.split(|sign: char| !sign.is_ascii_digit()).next());
+        let finer = if self.units.is_some() { decimals.unwrap_or_default().trim_end_matches('0') } else { self.updated.as_str() };
+        (self.units, finer, self.key.as_str(), self.seen, self.print)
+    }
 }
 
 impl Pass {
