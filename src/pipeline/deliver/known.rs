@@ -2,7 +2,7 @@
 
 use std::cell::LazyCell;
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
     behind,
@@ -20,8 +20,8 @@ use store::{
 struct Known {
     receipts: FxHashSet<DeliveryId>,
     letters: Letters,
-    /// Keys of which a delivery of this batch is set aside.
-    parked: FxHashSet<String>,
+    /// Keys of which a delivery of this batch is set aside, each with the earliest turn of these.
+    parked: FxHashMap<String, i64>,
 }
 
 impl Worker {
@@ -59,10 +59,12 @@ impl Worker {
         let received = !known.receipts.insert(item.delivery.id.clone());
         // Set aside before, and the bus did not hear it; or its replay was taken back after the bus had it.
         let aside = item.letter.as_ref().is_some_and(|letter| matches!(letter.state.as_str(), "parked" | "discarded"));
+        // A letter does not wait for a younger one that stood before it in the queue: that waits for it, and neither would follow.
+        let turn = item.letter.as_ref().map_or(i64::MAX, |letter| letter.place);
         if received || aside {
             item.state = Step::Known;
         } else if matches!(item.state, Step::Due)
-            && (known.parked.contains(key) || known.letters.is_held(key, item.letter.as_ref()))
+            && (known.parked.get(key).is_some_and(|first| *first <= turn) || known.letters.is_held(key, item.letter.as_ref()))
         {
             item.state = Step::Parked(behind());
         }
@@ -70,7 +72,8 @@ impl Worker {
             known.letters.through(key, &letter.id);
         }
         if matches!(item.state, Step::Parked(_)) {
-            known.parked.insert(key.to_owned());
+            let first = known.parked.entry(key.to_owned()).or_insert(turn);
+            *first = turn.min(*first);
         }
     }
 }

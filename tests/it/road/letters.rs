@@ -2,12 +2,15 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use tokio_util::sync::CancellationToken;
+
 use pipeline::replay;
 use store::{control::Actor, dead::Filter};
 
 use super::{
-    Road,
+    PATIENCE, Road,
     ends::{Said, said},
+    eventually,
     outcome::code,
 };
 use crate::store::{Db, on_both};
@@ -19,6 +22,7 @@ on_both! {
     without_an_agreement_records_wait_in_order
     a_repeat_waits_behind_the_record_that_has_no_agreement
     a_refused_delivery_holds_its_key_until_it_is_replayed
+    a_replay_does_not_wait_behind_what_waits_for_it
     a_refused_delivery_that_is_given_up_lets_the_next_pass
     a_record_that_was_given_up_by_mistake_goes_its_way_after_all
     a_replay_that_is_stopped_leaves_everything_as_it_was
@@ -143,6 +147,28 @@ async fn a_refused_delivery_holds_its_key_until_it_is_replayed(db: Db) {
     assert_eq!(bank.log(), "P000002/1 P000002/2 P000001/1 P000001/2 P000001/3");
     assert_eq!(road.books().await, "5 received, 5 delivered");
     assert_eq!(road.letters("replayed").await.len(), 3);
+}
+
+/// A new record stood before the replay in one batch. Each was set aside behind the other, and so was all that came of their key.
+async fn a_replay_does_not_wait_behind_what_waits_for_it(db: Db) {
+    let road = Road::new(db, &["bank"]).await;
+    let bank = road.receiver("bank");
+    let all = [said("P000001", 1, "1.00"), said("P000001", 2, "2.00")];
+    bank.refuse(&["P000001/1"]);
+    road.run(&all[..1]).await;
+    bank.refuse(&[]);
+    road.read(&all).await;
+    road.route().await;
+    // The replay reaches the queue while no lane runs.
+    assert_eq!(road.replay(code("CH-9902")).await, 1);
+    let cancel = CancellationToken::new();
+    let task = tokio::spawn(replay::run(road.bus.clone(), road.store.clone(), road.keys.clone(), cancel.clone()));
+    eventually(PATIENCE, "the bus has the replay", async || !replay::pending(&road.store).await.unwrap()).await;
+    cancel.cancel();
+    task.await.unwrap();
+    road.settle().await;
+    assert_eq!(bank.log(), "P000001/1 P000001/2");
+    assert_eq!(road.books().await, "2 received, 2 delivered");
 }
 
 async fn a_refused_delivery_that_is_given_up_lets_the_next_pass(db: Db) {
