@@ -403,7 +403,7 @@ async fn a_file_with_another_header_is_read_when_the_adapter_follows() {
     machine.arrives([1, 0, 1, 0]).await;
     let refused = machine.home().join("data/inbox/night-shelter/.quarantine/rz20170704.csv");
     eventually(Duration::from_secs(60), "the file is put away", async || refused.is_file()).await;
-    let told = machine.follow(&job("adapters.md", "header"), &[]);
+    let told = machine.follow(&job("files.md", "header"), &[]);
     assert!(told.contains("- column SFZH") && told.contains("+ column ZJHM"), "{told}");
     machine.arrives([3, 3, 0, 0]).await;
 }
@@ -423,6 +423,6 @@ async fn a_table_of_mysql_becomes_an_adapter() {
     {
         sqlx::raw_sql(sqlx::AssertSqlSafe(sql)).execute(&pool).await.unwrap();
     }
-    let told = machine.follow(&job("adapters.md", "table"), &[("mysql://reader:secret@10.1.2.3/shelter", &url)]);
+    let told = machine.follow(&job("tables.md", "table"), &[("mysql://reader:secret@10.1.2.3/shelter", &url)]);
     assert!(told.contains("\"type\":\"person.upsert\"") && !told.contains("CH-3"), "{told}");
 }
