@@ -194,3 +194,12 @@ fn a_header_of_two_lines_keeps_its_order_or_is_told() {
     assert_eq!(object.form.options["dates"][0].as_str(), Some("发放月份"));
     assert!(draft(rows.map(|row| row.join(",")).join("\n"), "person").unwrap().1.contains(&UNNAMED));
 }
+
+/// Written by pandas, a household of four was paid 4 yuan.
+#[test]
+fn a_count_with_a_decimal_point_is_no_amount() {
+    for (heading, is_amount) in [("家庭人口", false), ("补贴标准", true)] {
+        let (program, _) = draft(format!("姓名,{heading}\n郭建军,4.0\n何秀兰,2.0\n"), "assistance-payment").unwrap();
+        assert_eq!(program.contains("record.amount = "), is_amount, "{program}");
+    }
+}

@@ -49,6 +49,7 @@ const ID: Hint = Hint(&["主键"], &["ID"]);
 const PERHAPS_LINE: Hint = Hint(&["XH", "NO", "#"], &[]);
 pub(super) const NUMBER: Hint =
     Hint(&["SFZ", "IDCARD", "ID_CARD", "ID_NO", "ID_NUM", "身份证", "身份号", "证件号", "SHENFEN"], &["ZJHM"]);
+pub(super) const COUNT: Hint = Hint(&[], &["人口", "人口数", "人数", "户数", "年龄", "数量", "月数", "天数", "(人)", "（人）"]);
 const MARRIED: Hint = Hint(&["HYZK", "MARITAL", "婚姻"], &[]);
 const SCHOOL: Hint = Hint(&["WHCD", "EDUCATION", "文化", "学历"], &[]);
 const KIN: Hint = Hint(&["RELATION", "YHZGX", "GX", "关系"], &["GX"]);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     Column, ENOUGH,
-    hints::{BIRTH, CHANGED, DAY, KEY, LISTS, MONEY, MONTH, NAME, NUMBER},
+    hints::{BIRTH, CHANGED, COUNT, DAY, KEY, LISTS, MONEY, MONTH, NAME, NUMBER},
 };
 use base::domain::{bank, codes::CodeLists, date, division, money, phone, resident_id::ResidentId, text, uscc};
 
@@ -73,6 +73,11 @@ pub(super) fn sort(column: &Column) -> (Sort, usize) {
     };
     let other = |value: &str| division_like(value) || number(value);
     let day = |value: &str| (6..=23).contains(&digits(value)) && date::cn_date(value).is_ok() && !other(value);
+    // Programs write 4.0 for the 4 of a column that has empty cells.
+    let counts = share(&|value: &str| value.strip_suffix(".0").is_some_and(|whole| whole.parse::<u16>().is_ok()));
+    if counts >= ENOUGH && column.hints(COUNT) && !column.hints(MONEY) {
+        return (Sort::Integer, counts);
+    }
     // 2017.07 could be an amount.
     let of_months = column.hints(MONTH) && !column.hints(MONEY);
     let sorts: [(Sort, Fits<'_>); 10] = [
