@@ -182,6 +182,13 @@ impl<'a> Draft<'a> {
                 return Some(format!("if {} {{ {write} }}{otherwise}  {comment}\n", has_date(column)));
             }
         }
+        // An office leaves out what the number says anyway.
+        if field.required
+            && matches!(column.sort, Sort::Code("sex") | Sort::Date | Sort::Time)
+            && let Some(otherwise) = self.derived(field)
+        {
+            return Some(format!("if !blank({}) {{ {write} }} else {{ {otherwise} }}  {comment}\n", path(column)));
+        }
         Some(if field.required {
             format!("{write}  {comment}\n")
         } else {

@@ -203,3 +203,16 @@ fn a_count_with_a_decimal_point_is_no_amount() {
         assert_eq!(program.contains("record.amount = "), is_amount, "{program}");
     }
 }
+
+/// The row was refused, though a list without these columns gets both from the number.
+#[test]
+fn an_empty_sex_or_birthday_is_taken_from_the_number() {
+    let [a, b] = NUMBERS;
+    let (program, _) = draft(format!("XM,SFZH,XB,CSRQ\n郭建军,{a},男,1970-01-01\n何秀兰,{b},女,1972-11-05\n"), "person").unwrap();
+    for line in [
+        ".XB) } else { record.sex = resident_id_sex!(.SFZH) }",
+        "cn_date!(.CSRQ) } else { record.birth_date = resident_id_birth!(.SFZH) }",
+    ] {
+        assert!(program.contains(line), "{program}");
+    }
+}
