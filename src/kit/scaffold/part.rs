@@ -2,7 +2,7 @@
 
 use std::path::Path as FilePath;
 
-use super::{Found, LEAK, Part, Wish, keyed, propose, whose};
+use super::{Found, LEAK, Part, Wish, keyed, program, propose, whose};
 use crate::sniff::{self, columns};
 use base::{
     domain::text::nfkc,
@@ -24,6 +24,7 @@ pub(super) const ZERO_SEX: &str =
     "sex is written 0 and 1, and the hub reads 0 as unknown and 1 as male: say what they mean in `[codes.sex]`";
 pub(super) const DUMP: &str = "a database seems to have written the file: ask for the command, and hold `backslash`, `quotes`, `null` and `report` against it";
 pub(super) const UNNAMED: &str = "columns without a name are not read: the header of a CSV is one line. If it has two or merged cells, give the workbook itself";
+pub(super) const UNDATED: &str = "rows of the sample have no time and are refused: give `occurred_at` another one for them, which is not later than their next change";
 const DBT: &str = "memo fields are null: those of dBase (.DBT) are not read; have the table saved by FoxPro (.FPT)";
 
 /// The tables of a sample: every sheet of a workbook that has rows, or the file.
@@ -97,9 +98,18 @@ pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Fou
         (pairs.values().any(|pair| may_be_fen(&columns[pair.column])), WHOLE),
         (columns.iter().any(|column| column.hints(columns::GONE)), GONE),
         (columns.iter().any(is_sex_from_zero), ZERO_SEX),
+        (has_undated(&columns), UNDATED),
     ];
     let to_do = to_do.into_iter().chain(doubts.into_iter().filter_map(|(holds, text)| holds.then_some(text))).collect();
     Ok(Part { object, form, rows, columns, schema, key, to_do })
+}
+
+/// Whether persons lack the time that the draft demands. The time of reading cannot stand in: it would beat the date that the row gets later.
+fn has_undated(all: &[columns::Column]) -> bool {
+    // Unlike other columns, one of numbers has nothing in a row of totals.
+    let numbers = all.iter().filter(|column| column.sort == columns::Sort::Identity && program::is_of_row(column));
+    let persons = numbers.map(|column| column.values.len()).max().unwrap_or(0);
+    program::changed(all).is_some_and(|time| time.zeros == 0 && time.values.len() < persons)
 }
 
 /// Programs keep fen under names that do not say so; an office writes yuan.

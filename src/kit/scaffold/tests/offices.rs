@@ -1,7 +1,7 @@
 //! Lists as offices write them, of which a draft ran and was wrong without a word.
 
 use super::*;
-use crate::scaffold::part::{GONE, RIVAL, UNNAMED, WHOLE};
+use crate::scaffold::part::{GONE, RIVAL, UNDATED, UNNAMED, WHOLE};
 
 #[test]
 fn a_unit_is_found_wherever_it_stands() {
@@ -214,5 +214,15 @@ fn an_empty_sex_or_birthday_is_taken_from_the_number() {
         "cn_date!(.CSRQ) } else { record.birth_date = resident_id_birth!(.SFZH) }",
     ] {
         assert!(program.contains(line), "{program}");
+    }
+}
+
+/// The draft refused rows of its own sample, and had no to-do.
+#[test]
+fn persons_without_the_time_are_told() {
+    let [a, b] = NUMBERS;
+    for (rest, is_told) in [("\n", true), ("2017-06-02\n合计,,\n", false)] {
+        let (_, to_do) = draft(format!("姓名,身份证号,审批日期\n郭建军,{a},2017-06-01\n何秀兰,{b},{rest}"), "person").unwrap();
+        assert_eq!(to_do.contains(&UNDATED), is_told, "{to_do:?}");
     }
 }
