@@ -12,11 +12,11 @@ use super::{
 use base::{
     clock,
     domain::workday,
-    envelope::{Event, id::digest, object_of, objects_of, unlike_numbers},
+    envelope::{Event, PartitionKey, id::digest, object_of, objects_of, unlike_numbers},
     error::Fault,
     govern::Agreements,
 };
-use store::{Error, ledger::Kind};
+use store::{Error, latest, ledger::Kind};
 
 /// What opening came to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,7 +79,8 @@ pub async fn open(
     };
     let id = id(who, &object.id, &version.event_id, &claim.pointer);
     let field = Field { dispute: &id, pointer: &claim.pointer };
-    let said = compare::said(books, agreements, &field, &version).await.map_err(failed)?;
+    let mut said = compare::said(books, agreements, &field, &version).await.map_err(failed)?;
+    said.partition = Box::pin(partition(books, &object.id, &version.event_id)).await.map_err(failed)?;
     let mut tries = 1;
     loop {
         match write(books, who, &object, &version, claim, (&id, &said), workdays).await {
@@ -88,6 +89,13 @@ pub async fn open(
             Err(_) => tries += 1,
         }
     }
+}
+
+/// The partition key of a word, as long as it is the latest. That of a later one would tell where the record belongs now.
+async fn partition(books: &Books, object: &str, event: &str) -> Result<Option<PartitionKey>, Error> {
+    let objects = [object.to_owned()];
+    let last = latest::readable(&books.store, &books.keys, &objects).await?.pop();
+    Ok(last.filter(|last| last.id.as_str() == event).map(|last| last.partitionkey))
 }
 
 /// The word that is disputed, if it was received.
@@ -253,8 +261,22 @@ async fn write(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use base::{config::keys::Keys, govern::keys::GovernKeys};
+    use base::{config::keys::Keys, envelope::event::stand_in, govern::keys::GovernKeys};
     use store::Store;
+
+    #[tokio::test]
+    async fn the_partition_key_is_taken_from_the_disputed_word_only() {
+        let dir = tempfile::tempdir().unwrap();
+        let books = Books { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run(), officer: None };
+        let event = Event { partitionkey: PartitionKey::new("household"), ..stand_in(b"") };
+        let (mut tx, body) = (books.store.begin().await.unwrap(), event.to_bytes());
+        let places = latest::Packer::new(0).keep(&mut tx, &books.keys, &[body.as_slice()]).await.unwrap();
+        tx.commit().await.unwrap();
+        let sql = "INSERT INTO fence (object_id, sequence, said, event_id, pack, slot) VALUES ('o', 1, '', '', $1, $2)";
+        books.store.write(sql, &[places[0].pack.into(), places[0].slot.into()]).await.unwrap();
+        assert_eq!(partition(&books, "o", event.id.as_str()).await.unwrap(), Some(PartitionKey::new("household")));
+        assert_eq!(partition(&books, "o", "an earlier one").await.unwrap(), None);
+    }
 
     /// After a renewal under another id the partner was told that it had not received what it held.
     #[tokio::test]

@@ -119,6 +119,9 @@ fn withdrawal(agreements: &Agreements, dispute: &Dispute, to: &Receiver, wrong: 
     agreements.carry_over(&to.subscription, &mut record, &to.wrong_delivery, delivery.as_str());
     // Times are those of the answer, so that the same withdrawal is the same bytes.
     let at = clock::second_of(dispute.answered_at);
+    // Only this key orders it before the corrected record, which has the same sequence, and behind a wrong one that still waits.
+    let noted = dispute.said.partition.as_ref().filter(|_| to.wrong_event == dispute.event_id);
+    let partition = wrong.map(|wrong| &wrong.partitionkey).or(noted);
     Event {
         kind: format!("{}.delete", dispute.dataset),
         subject: dispute.subject.clone(),
@@ -127,7 +130,7 @@ fn withdrawal(agreements: &Agreements, dispute: &Dispute, to: &Receiver, wrong: 
         widens: wrong.is_some_and(|wrong| wrong.widens),
         division: wrong.map_or_else(|| PROVINCE.to_owned(), |wrong| wrong.division.clone()),
         sequence: dispute.fix_sequence,
-        partitionkey: wrong.map_or_else(|| PartitionKey::new(dispute.object_id.as_str()), |wrong| wrong.partitionkey.clone()),
+        partitionkey: partition.cloned().unwrap_or_else(|| PartitionKey::new(dispute.object_id.as_str())),
         bookdate: clock::iso_date(at.date()),
         purpose: Some(to.purpose.clone()),
         deliveryid: Some(delivery),
@@ -217,6 +220,21 @@ mod tests {
         assert_eq!(open("cards", &record["cards"][0]).as_deref(), Some("C1"));
         assert_eq!(record["sex"], "1");
         assert_eq!(copy.to_bytes(), again.to_bytes());
+    }
+
+    /// Without a copy it went under a key of its own. Replayed, it came after a back-fill and took the corrected record away.
+    #[test]
+    fn a_withdrawal_without_a_copy_keeps_its_place_among_the_versions() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("e.toml"), PARTNER).unwrap();
+        let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32])).unwrap();
+        let said = compare::Said { partition: Some(PartitionKey::new("household")), ..compare::Said::default() };
+        let [system, dataset, object_id, event_id] = ["tekun", "person", "object", "e2"].map(str::to_owned);
+        let dispute = Dispute { system, dataset, object_id, event_id, said, ..Dispute::default() };
+        for (had, expected) in [("e2", "household"), ("e1", "object")] {
+            let to = Receiver { subscription: "e".to_owned(), wrong_event: had.to_owned(), ..Receiver::default() };
+            assert_eq!(withdrawal(&agreements, &dispute, &to, None).partitionkey.as_str(), expected);
+        }
     }
 
     /// After a renewal under another id a withdrawal had no key field.
