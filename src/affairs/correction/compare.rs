@@ -15,7 +15,7 @@ use super::{
     versions::{self, To, Version},
 };
 use base::{
-    envelope::{Event, Op, PartitionKey},
+    envelope::{Event, Op},
     govern::{
         Agreements,
         agreement::{Agreement, When},
@@ -34,9 +34,10 @@ pub(super) struct Said {
     /// How long the lists are in which it stands: where one has grown or shrunk, its place may be another member's.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lists: Vec<usize>,
-    /// Of the disputed word, if that was the latest when it was disputed: a withdrawal keeps its place among the versions by it.
+    /// The partition key of the disputed word, if that was the latest when it was disputed. Sealed: it is a hash only if an adapter
+    /// has made it, and a dispute stays for ever.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub partition: Option<PartitionKey>,
+    pub partition: Option<String>,
 }
 
 /// What a comparison says.

@@ -12,7 +12,7 @@ use super::{
 use base::{
     clock,
     domain::workday,
-    envelope::{Event, PartitionKey, id::digest, object_of, objects_of, unlike_numbers},
+    envelope::{Event, id::digest, object_of, objects_of, unlike_numbers},
     error::Fault,
     govern::Agreements,
 };
@@ -91,11 +91,11 @@ pub async fn open(
     }
 }
 
-/// The partition key of a word, as long as it is the latest. That of a later one would tell where the record belongs now.
-async fn partition(books: &Books, object: &str, event: &str) -> Result<Option<PartitionKey>, Error> {
+/// The sealed partition key of a word, as long as it is the latest. That of a later one would tell where the record belongs now.
+async fn partition(books: &Books, object: &str, event: &str) -> Result<Option<String>, Error> {
     let objects = [object.to_owned()];
     let last = latest::readable(&books.store, &books.keys, &objects).await?.pop();
-    Ok(last.filter(|last| last.id.as_str() == event).map(|last| last.partitionkey))
+    Ok(last.filter(|last| last.id.as_str() == event).map(|last| books.keys.seal(last.partitionkey.as_str().as_bytes())))
 }
 
 /// The word that is disputed, if it was received.
@@ -268,13 +268,14 @@ mod tests {
     async fn the_partition_key_is_taken_from_the_disputed_word_only() {
         let dir = tempfile::tempdir().unwrap();
         let books = Books { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run(), officer: None };
-        let event = Event { partitionkey: PartitionKey::new("household"), ..stand_in(b"") };
+        let event = Event { partitionkey: "household".into(), ..stand_in(b"") };
         let (mut tx, body) = (books.store.begin().await.unwrap(), event.to_bytes());
         let places = latest::Packer::new(0).keep(&mut tx, &books.keys, &[body.as_slice()]).await.unwrap();
         tx.commit().await.unwrap();
         let sql = "INSERT INTO fence (object_id, sequence, said, event_id, pack, slot) VALUES ('o', 1, '', '', $1, $2)";
         books.store.write(sql, &[places[0].pack.into(), places[0].slot.into()]).await.unwrap();
-        assert_eq!(partition(&books, "o", event.id.as_str()).await.unwrap(), Some(PartitionKey::new("household")));
+        let sealed = partition(&books, "o", event.id.as_str()).await.unwrap().unwrap();
+        assert_eq!(books.keys.open(&sealed).unwrap(), b"household");
         assert_eq!(partition(&books, "o", "an earlier one").await.unwrap(), None);
     }
 

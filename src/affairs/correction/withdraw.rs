@@ -12,6 +12,7 @@ use super::{
 };
 use base::{
     clock,
+    config::keys::Keys,
     envelope::{ContentHash, DeliveryId, Event, EventId, Occurrence, PartitionKey, SubscriptionId, event::PROVINCE},
     error::Fault,
     govern::Agreements,
@@ -49,7 +50,7 @@ pub(super) async fn tell(bus: &dyn Bus, books: &Books, agreements: &Agreements, 
             has_newer(books, dispute, one, &to.delivery()).await?;
             continue;
         }
-        let copy = withdrawal(agreements, dispute, one, copies.get(&one.wrong_delivery));
+        let copy = withdrawal(&books.keys, agreements, dispute, one, copies.get(&one.wrong_delivery));
         let Some(delivery) = copy.deliveryid.clone() else { continue };
         attempt(books, dispute, one, delivery.as_str()).await?;
         let message = Message::delivery(&SubscriptionId::from(one.subscription.as_str()), &delivery, &copy);
@@ -78,7 +79,7 @@ pub async fn again(books: &Books, agreements: &Agreements, id: &str, subscriptio
         return Ok(None);
     }
     let copies = versions::copies(books, std::slice::from_ref(&one.wrong_delivery)).await?;
-    let copy = withdrawal(agreements, &dispute, &one, copies.get(&one.wrong_delivery));
+    let copy = withdrawal(&books.keys, agreements, &dispute, &one, copies.get(&one.wrong_delivery));
     Ok(copy.deliveryid.as_ref().map(|delivery| Message::delivery(&SubscriptionId::from(subscription), delivery, &copy)))
 }
 
@@ -103,7 +104,7 @@ async fn has_newer(books: &Books, dispute: &Dispute, to: &Receiver, delivery: &s
 }
 
 /// What the receiver is told: the deletion of the record as it knows it.
-fn withdrawal(agreements: &Agreements, dispute: &Dispute, to: &Receiver, wrong: Option<&Event>) -> Event {
+fn withdrawal(keys: &Keys, agreements: &Agreements, dispute: &Dispute, to: &Receiver, wrong: Option<&Event>) -> Event {
     let receiver = SubscriptionId::from(to.subscription.as_str());
     let name = format!("{}/{}", dispute.id, to.subscription);
     let id = EventId::derive(
@@ -120,8 +121,7 @@ fn withdrawal(agreements: &Agreements, dispute: &Dispute, to: &Receiver, wrong: 
     // Times are those of the answer, so that the same withdrawal is the same bytes.
     let at = clock::second_of(dispute.answered_at);
     // Only this key orders it before the corrected record, which has the same sequence, and behind a wrong one that still waits.
-    let noted = dispute.said.partition.as_ref().filter(|_| to.wrong_event == dispute.event_id);
-    let partition = wrong.map(|wrong| &wrong.partitionkey).or(noted);
+    let partition = wrong.map(|wrong| wrong.partitionkey.clone()).or_else(|| noted(keys, dispute, to));
     Event {
         kind: format!("{}.delete", dispute.dataset),
         subject: dispute.subject.clone(),
@@ -130,7 +130,7 @@ fn withdrawal(agreements: &Agreements, dispute: &Dispute, to: &Receiver, wrong: 
         widens: wrong.is_some_and(|wrong| wrong.widens),
         division: wrong.map_or_else(|| PROVINCE.to_owned(), |wrong| wrong.division.clone()),
         sequence: dispute.fix_sequence,
-        partitionkey: partition.cloned().unwrap_or_else(|| PartitionKey::new(dispute.object_id.as_str())),
+        partitionkey: partition.unwrap_or_else(|| PartitionKey::new(dispute.object_id.as_str())),
         bookdate: clock::iso_date(at.date()),
         purpose: Some(to.purpose.clone()),
         deliveryid: Some(delivery),
@@ -138,6 +138,12 @@ fn withdrawal(agreements: &Agreements, dispute: &Dispute, to: &Receiver, wrong: 
         occurrence,
         ..Event::new(&dispute.system, id, &dispute.dataset, record)
     }
+}
+
+/// The partition key of the disputed word, for a receiver of that word. One that cannot be opened holds up no withdrawal.
+fn noted(keys: &Keys, dispute: &Dispute, to: &Receiver) -> Option<PartitionKey> {
+    let sealed = dispute.said.partition.as_deref().filter(|_| to.wrong_event == dispute.event_id)?;
+    String::from_utf8(keys.open(sealed)?).ok().map(PartitionKey::from)
 }
 
 /// The key fields of the agreement, as the receiver has them; nothing without its copy, the subject names the record.
@@ -213,7 +219,7 @@ mod tests {
         let (subscription, wrong_delivery) = ("e".to_owned(), wrong.delivery.to_string());
         let to = Receiver { subscription, agreement: wrong.agreement, wrong_delivery, ..Receiver::default() };
         let dispute = Dispute { system: "tekun".to_owned(), dataset: "person".to_owned(), ..Dispute::default() };
-        let [copy, again] = [(); 2].map(|()| withdrawal(&agreements, &dispute, &to, Some(&wrong.event)));
+        let [copy, again] = [(); 2].map(|()| withdrawal(&Keys::dry_run(), &agreements, &dispute, &to, Some(&wrong.event)));
         let (id, record) = (copy.deliveryid.as_ref().unwrap(), &copy.data.record);
         let open = |field: &str, value: &Value| decrypt(&govern.data_key("e"), &format!("{id}/{field}"), value.as_str().unwrap());
         assert_eq!(open("no", &record["no"]).as_deref(), Some("A1"));
@@ -228,12 +234,17 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("e.toml"), PARTNER).unwrap();
         let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32])).unwrap();
-        let said = compare::Said { partition: Some(PartitionKey::new("household")), ..compare::Said::default() };
+        // The keys are changed while the dispute is open.
+        let old = Keys::dry_run();
+        let said = compare::Said { partition: Some(old.seal(b"household")), ..compare::Said::default() };
+        let changing = old.next().unwrap();
+        let stored = store::reseal::sealed_anew(&changing, &serde_json::to_string(&said).unwrap(), &[]).unwrap();
+        let (said, new) = (serde_json::from_str(&stored).unwrap(), Keys { before: None, ..changing });
         let [system, dataset, object_id, event_id] = ["tekun", "person", "object", "e2"].map(str::to_owned);
         let dispute = Dispute { system, dataset, object_id, event_id, said, ..Dispute::default() };
-        for (had, expected) in [("e2", "household"), ("e1", "object")] {
+        for (keys, had, expected) in [(&new, "e2", "household"), (&new, "e1", "object"), (&old, "e2", "object")] {
             let to = Receiver { subscription: "e".to_owned(), wrong_event: had.to_owned(), ..Receiver::default() };
-            assert_eq!(withdrawal(&agreements, &dispute, &to, None).partitionkey.as_str(), expected);
+            assert_eq!(withdrawal(keys, &agreements, &dispute, &to, None).partitionkey.as_str(), expected);
         }
     }
 
