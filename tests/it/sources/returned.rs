@@ -25,11 +25,30 @@ async fn reread(place: &Place, file: Option<&str>) -> String {
 }
 
 async fn reread_of(place: &Place, options: &str, file: Option<&str>) -> String {
+    read(&mut *again_of(place, options, file), &mut Position::default()).await
+}
+
+fn again_of(place: &Place, options: &str, file: Option<&str>) -> Box<dyn Source> {
     let object = ObjectOptions { name: "OBJ".to_owned(), key: Vec::new(), options: options.parse().unwrap() };
     let asked = Again { file: file.map(str::to_owned), ..Again::default() };
     let sources = source::open_again(&System::from("sample"), &SOURCE.parse().unwrap(), &[object], &place.context, &asked);
-    let mut source = sources.unwrap().remove(0).1;
-    read(&mut *source, &mut Position::default()).await
+    sources.unwrap().remove(0).1
+}
+
+/// After a restore the correction was read where it lay, and the file that it had corrected after it.
+#[tokio::test]
+async fn unknown_files_of_one_name_go_back_one_after_the_other() {
+    let place = Place::new().await;
+    let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
+    let done = place.drop_folder().join(".done");
+    fs::create_dir_all(&done).unwrap();
+    assert_eq!(read(&mut *source, &mut position).await, "");
+    fs::write(done.join("l20170703.csv"), "A\n1\n").unwrap();
+    fs::write(done.join("l20170703.csv.0123456789abcdef"), "A\n2\n").unwrap();
+    assert!(again_of(&place, CSV, None).read(&Position::default(), 3).await.is_err());
+    assert_eq!(read(&mut *source, &mut position).await, "1");
+    assert_eq!(reread(&place, None).await, "1");
+    assert_eq!(read(&mut *source, &mut position).await, "2");
 }
 
 #[tokio::test]

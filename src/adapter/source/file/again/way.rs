@@ -7,12 +7,13 @@ use crate::{
     decode::beside::{is_of_disk, unless_gone},
     glob::matches,
     source::file::{
-        Error, Folder, Picked, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking, reader, reading,
+        DONE, Error, FOLDER, Folder, Picked, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking, reader, reading,
         returned::Verdict,
         state::{Noted, State},
         unreachable,
     },
 };
+use base::error::Fault;
 
 /// What is done with a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -45,6 +46,7 @@ impl Again {
             Some(last) => self.way(entry, &own, &digest, last).await?,
             None => Way::Back,
         };
+        let is_unknown = last.is_none() && entry.folder == DONE;
         let turn = last.filter(|last| last.digest == digest).map_or(0, |last| last.turns);
         let begun = State::begun(entry.name.clone(), digest, &stamp);
         if matches!(way, Way::Back | Way::Meant) && !self.asked.look {
@@ -56,6 +58,11 @@ impl Again {
                     self.mean(&own, &begun).await?;
                 }
                 return Ok(Picked::Nothing);
+            }
+            // Read where it lies, it would be undone by the earlier file of its name, which has just gone back.
+            if is_unknown {
+                self.taken = None;
+                return Err(Error::Unreachable(Fault::new(FOLDER, "a file of the same name waits in the drop folder")));
             }
         }
         if matches!(way, Way::Pass | Way::Meant) {
