@@ -70,6 +70,21 @@ async fn a_later_day_is_news_and_a_copy_is_none() {
     assert_eq!(read(&mut *source, &mut position).await, "2");
 }
 
+/// The newest file was taken for the first of its name, and the one that it had corrected had the last word.
+#[tokio::test]
+async fn a_file_that_has_the_name_of_a_removed_one_keeps_its_turn() {
+    let place = Place::new().await;
+    let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
+    for value in 1..=3 {
+        if value == 3 {
+            fs::remove_file(place.drop_folder().join(".done/l.csv")).unwrap();
+        }
+        put(&place, &[("l", value)]);
+        assert_eq!(read(&mut *source, &mut position).await, value.to_string());
+    }
+    assert_eq!(reread(&place, None).await, "23");
+}
+
 /// The ninth file of a day had the last word, and so had a file before its correction.
 #[tokio::test]
 async fn waiting_files_are_read_by_their_counters() {

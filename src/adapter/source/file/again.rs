@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    DONE, Error, FileSource, Folder, Picked, Position, QUARANTINE, STEP_LIMIT, blocking, reader,
+    DONE, Error, FileSource, Folder, Picked, Position, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking, reader, reading,
     remote::Remote,
     state::{Stage, State},
     tries::is_on_the_disk,
@@ -94,21 +94,39 @@ impl Again {
         let sql = "SELECT file, digest, at FROM file_seen WHERE system = $1 AND object = $2 ORDER BY at";
         let rows = seen.store.read(sql, &[seen.system.as_str().into(), seen.object.as_str().into()]).await;
         let known = Read::of(&rows.map_err(|error| unreachable(&error))?);
-        let (inbox, globs, asked) = (self.inbox.clone(), self.files.folder.globs().to_vec(), self.asked.clone());
-        blocking(&self.inbox, STEP_LIMIT, move || {
+        let (inbox, globs) = (self.inbox.clone(), self.files.folder.globs().to_vec());
+        let (mut entries, known) = blocking(&self.inbox, STEP_LIMIT, move || {
             let mut entries = Vec::new();
             for folder in [DONE, QUARANTINE] {
                 entries.extend(files(&inbox, folder, &globs, &known)?);
             }
-            let wanted = |entry: &Entry| {
-                let named = asked.file.as_ref().is_none_or(|file| matches(file, &entry.own()));
-                named && asked.since.is_none_or(|since| entry.at >= since)
-            };
-            entries.retain(wanted);
-            entries.sort_by(|one, other| other.cmp(one));
-            Ok(entries)
+            Ok((entries, known))
         })
-        .await
+        .await?;
+        for entry in &mut entries {
+            if entry.folder == DONE && known.is_reused(&entry.name) {
+                Box::pin(self.date_by_content(entry, &known)).await?;
+            }
+        }
+        let asked = &self.asked;
+        entries.retain(|entry| {
+            let named = asked.file.as_ref().is_none_or(|file| matches(file, &entry.own()));
+            named && asked.since.is_none_or(|since| entry.at >= since)
+        });
+        entries.sort_by(|one, other| other.cmp(one));
+        Ok(entries)
+    }
+
+    /// Once `retention.files` has removed the first file of a name, a later one lies under that name.
+    async fn date_by_content(&mut self, entry: &mut Entry, known: &Read) -> Result<(), Error> {
+        let (folder, name) = (self.turn_to(entry), entry.name.clone());
+        let file = folder.which(&name);
+        let found = reading(&self.inbox, file, VERIFY_LIMIT, move || reader::identify(&folder, &name)).await;
+        // One that cannot be read is told of when its turn comes.
+        let Ok((_, content)) = found else { return Ok(()) };
+        let digest = self.files.seen.digest(&entry.name, &content).await.map_err(|error| unreachable(&error))?;
+        entry.at = entry.at.max(known.at_digest(&digest).unwrap_or_default());
+        Ok(())
     }
 
     async fn last_beside(&mut self) -> Result<i64, Error> {

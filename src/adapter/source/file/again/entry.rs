@@ -1,6 +1,11 @@
 //! The files that lie in the archive or the quarantine: under which name they came, and when they were read.
 
-use std::{collections::HashMap, fs, io, os::unix::fs::MetadataExt, path::Path};
+use std::{
+    collections::{HashMap, HashSet},
+    fs, io,
+    os::unix::fs::MetadataExt,
+    path::Path,
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +40,8 @@ impl Entry {
 pub(super) struct Read {
     named: HashMap<String, i64>,
     digests: HashMap<String, i64>,
+    /// Names under which several files were read.
+    reused: HashSet<String>,
     /// Names that are too long for a digest behind them, by what is left of them then.
     shortened: HashMap<String, String>,
 }
@@ -55,9 +62,22 @@ impl Read {
         if !beside.starts_with(name) {
             self.shortened.insert(beside, name.to_owned());
         }
+        if self.named.contains_key(name) {
+            self.reused.insert(name.to_owned());
+        }
         // The first of a name has it for itself.
         self.named.entry(name.to_owned()).or_insert(at);
         self.digests.entry(digest).or_insert(at);
+    }
+
+    /// Whether a later file may have taken the name, after the first was removed.
+    pub fn is_reused(&self, name: &str) -> bool {
+        self.reused.contains(name)
+    }
+
+    /// When a content was read.
+    pub fn at_digest(&self, digest: &str) -> Option<i64> {
+        self.digests.get(digest.get(..DIGEST)?).copied()
     }
 
     fn at(&self, name: &str) -> Option<i64> {
