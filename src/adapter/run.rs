@@ -123,6 +123,11 @@ impl Poller {
                     self.idle.store(drained, Ordering::Release);
                     clock::pause(left.min(LISTEN), &cancel).await;
                 }
+                // The next turn frees the name, and may be far off.
+                Err(reason) if drained && !was_stalled && reason.contains(source::file::NAME_IS_TAKEN) => {
+                    clock::pause(PAUSE.0, &cancel).await;
+                    return;
+                }
                 Err(reason) => {
                     tracing::warn!(system = %slug, reason, "the source is read again later");
                     // The last turn may be an hour old: another tells whether the source has gone away since.

@@ -7,7 +7,7 @@ use crate::{
     decode::beside::{is_of_disk, unless_gone},
     glob::matches,
     source::file::{
-        DONE, Error, FOLDER, Folder, Picked, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking, reader, reading,
+        DONE, Error, FOLDER, Folder, NAME_IS_TAKEN, Picked, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking, reader, reading,
         returned::Verdict,
         state::{Noted, State},
         unreachable,
@@ -62,7 +62,7 @@ impl Again {
             // Read where it lies, it would be undone by the earlier file of its name, which has just gone back.
             if is_unknown {
                 self.taken = None;
-                return Err(Error::Unreachable(Fault::new(FOLDER, "a file of the same name waits in the drop folder")));
+                return Err(Error::Unreachable(Fault::new(FOLDER, NAME_IS_TAKEN)));
             }
         }
         if matches!(way, Way::Pass | Way::Meant) {
