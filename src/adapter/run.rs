@@ -124,7 +124,7 @@ impl Poller {
                     clock::pause(left.min(LISTEN), &cancel).await;
                 }
                 // The next turn frees the name, and may be far off.
-                Err(reason) if drained && !was_stalled && reason.contains(source::file::NAME_IS_TAKEN) => {
+                Err(reason) if drained && reason.contains(source::file::NAME_IS_TAKEN) => {
                     clock::pause(PAUSE.0, &cancel).await;
                     return;
                 }

@@ -45,10 +45,29 @@ async fn unknown_files_of_one_name_go_back_one_after_the_other() {
     assert_eq!(read(&mut *source, &mut position).await, "");
     fs::write(done.join("l20170703.csv"), "A\n1\n").unwrap();
     fs::write(done.join("l20170703.csv.0123456789abcdef"), "A\n2\n").unwrap();
-    assert!(again_of(&place, CSV, None).read(&Position::default(), 3).await.is_err());
+    let waiting = again_of(&place, CSV, None).read(&Position::default(), 3).await.unwrap().next;
+    assert!(again_of(&place, CSV, None).read(&waiting, 3).await.is_err());
     assert_eq!(read(&mut *source, &mut position).await, "1");
     assert_eq!(reread(&place, None).await, "1");
     assert_eq!(read(&mut *source, &mut position).await, "2");
+}
+
+/// The reading never ended, and no later one of its system began.
+#[tokio::test]
+async fn a_name_that_stays_taken_is_not_waited_for_for_ever() {
+    let place = Place::new().await;
+    let done = place.drop_folder().join(".done");
+    fs::create_dir_all(&done).unwrap();
+    fs::write(done.join("l.csv"), "A\n1\n").unwrap();
+    fs::create_dir(place.drop_folder().join("l.csv")).unwrap();
+    let mut again = again_of(&place, CSV, None);
+    let mut position = again.read(&Position::default(), 3).await.unwrap().next;
+    assert!(again.read(&position, 3).await.is_err());
+    // Its time is up.
+    position.0["waits"][1] = 0.into();
+    let batch = again.read(&position, 3).await.unwrap();
+    assert_eq!(batch.unread.as_deref(), Some("l.csv"));
+    assert!(!again.read(&batch.next, 3).await.unwrap().more);
 }
 
 #[tokio::test]

@@ -13,7 +13,8 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    DONE, Error, FileSource, Folder, Picked, Position, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking, reader, reading,
+    DONE, Error, FOLDER, FileSource, Folder, NAME_IS_TAKEN, Picked, Position, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking,
+    reader, reading,
     remote::Remote,
     state::{Stage, State},
     tries::is_on_the_disk,
@@ -23,17 +24,21 @@ use crate::{
     glob::matches,
     source::{self, Batch, Source},
 };
-use base::{error::Fault, private};
+use base::{clock, error::Fault, private};
 use entry::{Entry, Read, files};
 
 /// Between the two tries of a file.
 const PAUSE: Duration = Duration::from_secs(3);
+/// So long a file waits for its name, beyond the time in which the one that has it settles.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The content of a position: the last file begun, and how far it is unless it is at its end.
 #[derive(Default, Serialize, Deserialize)]
 struct Place {
     file: Option<Entry>,
     state: Option<State>,
+    /// The file behind it, if that waits for its name in the drop folder, and until when.
+    waits: Option<(Entry, i64)>,
 }
 
 impl Place {
@@ -47,6 +52,7 @@ pub struct Again {
     /// Reads them, wherever its folder is.
     files: FileSource,
     inbox: PathBuf,
+    settle: Duration,
     asked: source::Again,
     /// Still to be read, the next last.
     left: Option<Vec<Entry>>,
@@ -58,8 +64,8 @@ pub struct Again {
 
 impl Again {
     pub fn new(files: FileSource, asked: &source::Again) -> Self {
-        let inbox = files.folder.path().to_owned();
-        Self { files, inbox, asked: asked.clone(), left: None, beside: None, taken: None }
+        let (inbox, settle) = (files.folder.path().to_owned(), files.folder.settle());
+        Self { files, inbox, settle, asked: asked.clone(), left: None, beside: None, taken: None }
     }
 
     /// The next file behind a place.
@@ -154,9 +160,10 @@ impl Again {
             return self.batch(entry, batch).await;
         }
         while let Some(entry) = self.next(&place).await? {
-            place.file = Some(entry.clone());
             self.taken = Some(entry.clone());
-            let batch = match self.begin(&entry).await? {
+            let Some(picked) = self.begin(&entry).await? else { return self.wait_for_name(entry, place) };
+            place.file = Some(entry.clone());
+            let batch = match picked {
                 Picked::Nothing => continue,
                 Picked::Refused(state) => reader::refused(&self.files.seen.object, state),
                 Picked::Open(open) => self.files.batch(open, Batch::default(), max).await?,
@@ -164,6 +171,22 @@ impl Again {
             return self.batch(entry, batch).await;
         }
         Ok(Batch { next: place.position(), ..Batch::default() })
+    }
+
+    /// First the place is kept: a refused file that has gone back would take the name again at each try. A file that never leaves the
+    /// drop folder must not hold up this reading and all later ones, so in the end the one that waits is passed over, and told of.
+    fn wait_for_name(&mut self, entry: Entry, place: Place) -> Result<Batch, Error> {
+        self.taken = None;
+        let now = clock::millis();
+        match place.waits.filter(|(waiting, _)| *waiting == entry) {
+            None => {
+                let patience = i64::try_from(self.settle.saturating_add(PATIENCE).as_millis()).unwrap_or(i64::MAX);
+                let place = Place { file: place.file, state: None, waits: Some((entry, now.saturating_add(patience))) };
+                Ok(Batch { next: place.position(), more: true, ..Batch::default() })
+            }
+            Some((_, until)) if now < until => Err(Error::Unreachable(Fault::new(FOLDER, NAME_IS_TAKEN))),
+            Some(_) => Ok(passed_over(entry)),
+        }
     }
 
     /// Turns the reader to a file.
@@ -198,9 +221,15 @@ impl Again {
             batch.bad.clear();
         }
         let state = state.filter(|state| state.stage == Stage::Open);
-        batch.next = Place { file: Some(entry), state }.position();
+        batch.next = Place { file: Some(entry), state, waits: None }.position();
         Ok(batch)
     }
+}
+
+/// The batch that tells of a file that is not read.
+fn passed_over(entry: Entry) -> Batch {
+    let unread = Some(entry.own());
+    Batch { unread, next: Place { file: Some(entry), ..Place::default() }.position(), more: true, ..Batch::default() }
 }
 
 #[async_trait]
@@ -216,9 +245,7 @@ impl Source for Again {
             let folder = self.turn_to(&entry);
             blocking(&self.inbox, STEP_LIMIT, move || folder.names()).await?;
             if failed.as_ref() == Some(&entry) {
-                let unread = Some(entry.own());
-                let next = Place { file: Some(entry), state: None }.position();
-                return Ok(Batch { unread, next, more: true, ..Batch::default() });
+                return Ok(passed_over(entry));
             }
             failed = Some(entry);
             tokio::time::sleep(PAUSE).await;

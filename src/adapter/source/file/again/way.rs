@@ -7,13 +7,12 @@ use crate::{
     decode::beside::{is_of_disk, unless_gone},
     glob::matches,
     source::file::{
-        DONE, Error, FOLDER, Folder, NAME_IS_TAKEN, Picked, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking, reader, reading,
+        DONE, Error, Folder, Picked, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking, reader, reading,
         returned::Verdict,
         state::{Noted, State},
         unreachable,
     },
 };
-use base::error::Fault;
 
 /// What is done with a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -27,8 +26,8 @@ enum Way {
 }
 
 impl Again {
-    /// Opens a file, or sends it back into the drop folder.
-    pub(super) async fn begin(&mut self, entry: &Entry) -> Result<Picked, Error> {
+    /// Opens a file, or sends it back into the drop folder. None if it has to go back, and its name is taken there.
+    pub(super) async fn begin(&mut self, entry: &Entry) -> Result<Option<Picked>, Error> {
         let (folder, name) = (self.turn_to(entry), entry.name.clone());
         let file = folder.which(&name);
         let look = self.asked.look;
@@ -38,7 +37,7 @@ impl Again {
             found => unless_gone(found),
         };
         let found = reading(&self.inbox, file, VERIFY_LIMIT, identify).await?;
-        let Some((stamp, content)) = found else { return Ok(Picked::Nothing) };
+        let Some((stamp, content)) = found else { return Ok(Some(Picked::Nothing)) };
         let own = entry.own();
         let digest = self.files.seen.digest(&own, &content).await.map_err(|error| unreachable(&error))?;
         let last = self.files.seen.last(&own, &digest).await.map_err(|error| unreachable(&error))?;
@@ -57,18 +56,17 @@ impl Again {
                 if way == Way::Meant {
                     self.mean(&own, &begun).await?;
                 }
-                return Ok(Picked::Nothing);
+                return Ok(Some(Picked::Nothing));
             }
             // Read where it lies, it would be undone by the earlier file of its name, which has just gone back.
             if is_unknown {
-                self.taken = None;
-                return Err(Error::Unreachable(Fault::new(FOLDER, NAME_IS_TAKEN)));
+                return Ok(None);
             }
         }
         if matches!(way, Way::Pass | Way::Meant) {
-            return Ok(Picked::Nothing);
+            return Ok(Some(Picked::Nothing));
         }
-        self.files.verify(State { turn, ..begun }, stamp).await
+        self.files.verify(State { turn, ..begun }, stamp).await.map(Some)
     }
 
     /// Of a file whose content is known.
