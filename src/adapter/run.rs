@@ -1,5 +1,7 @@
 //! The loop of a polled system: its objects are read in turn and handed over.
 
+mod pause;
+
 use std::{
     panic::AssertUnwindSafe,
     sync::{
@@ -32,12 +34,9 @@ use base::{
         stage::{Stage, Step},
     },
 };
+use pause::{PAUSE, longer};
 use store::{control::Subject, ledger::books};
 
-/// First and longest pause after a source failed quickly.
-const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
-/// Where it takes long to fail, pauses grow to so many times as long as the turn.
-const SPARING: u32 = 10;
 /// Between two turns orders are heard so often.
 const LISTEN: Duration = Duration::from_millis(300);
 
@@ -72,6 +71,9 @@ impl Poller {
                 self.idle.store(true, Ordering::Release);
                 clock::pause(LISTEN, &self.shared.cancel).await;
                 continue;
+            }
+            if let Some(again) = &mut self.again {
+                again.before_turn(&self.spec, &self.shared).await;
             }
             let asked = self.shared.orders.turn(self.spec.slug.as_str());
             let asked_at = (std::mem::replace(&mut heard, asked) != asked).then(Instant::now);
@@ -198,12 +200,6 @@ impl Poller {
     }
 }
 
-/// The pause after one more turn that failed, and `took` so long. A query that runs into its time limit must not keep a system at work
-/// all day that is to be read once an hour.
-fn longer(pause: Duration, took: Duration, every: Duration) -> Duration {
-    (pause * 2).min((took * SPARING).min(every).max(PAUSE.1))
-}
-
 /// Why an object was not read to its end.
 enum Failure {
     Store(String),
@@ -295,21 +291,4 @@ async fn drain(
         }
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A query that was given up after a minute came again after 15 seconds, for ever.
-    #[test]
-    fn a_system_that_takes_long_to_fail_is_spared() {
-        let after = |failures: usize, took: u64, every: u64| {
-            let [took, every] = [took, every].map(Duration::from_secs);
-            (0..failures).fold(PAUSE.0, |pause, _| longer(pause, took, every)).as_secs()
-        };
-        assert_eq!([after(20, 60, 3600), after(20, 60, 300)], [600, 300], "but no longer than its schedule");
-        assert_eq!([after(20, 0, 3600), after(20, 60, 1)], [15, 15]);
-        assert_eq!(after(1, 7200, 3600), 2, "a long load that broke off goes on at once");
-    }
 }

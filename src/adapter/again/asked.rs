@@ -113,6 +113,22 @@ pub async fn after_restore(store: &Store, keys: &Keys, specs: &[Arc<AdapterSpec>
     Ok(())
 }
 
+/// Whether the reading of a system for the last restore has still to end.
+pub(super) async fn is_restoring(store: &Store, system: &str) -> Result<bool, Error> {
+    let Some(at) = restored::last(store).await? else { return Ok(false) };
+    let id = id_of(system, &restore_cause(at, system));
+    let rows = store.read("SELECT 1 FROM reread WHERE id = $1 AND state = 'open' LIMIT 1", &[id.as_str().into()]).await?;
+    Ok(!rows.is_empty())
+}
+
+fn restore_cause(at: i64, system: &str) -> String {
+    format!("restored/{at}/{system}")
+}
+
+fn id_of(system: &str, cause: &str) -> String {
+    Occurrence::derive(&system.into(), cause).as_str()[..12].to_owned()
+}
+
 /// The reading for a `restore` is known by its id alone: one that was under way in the copy may have passed what is lost.
 async fn write(
     store: &Store,
@@ -125,8 +141,8 @@ async fn write(
 ) -> Result<Option<String>, Error> {
     let (since, file) = (asked.since.clone().unwrap_or_default(), asked.file.clone().unwrap_or_default());
     let now = clock::millis();
-    let cause = restore.map_or_else(|| format!("again/{now}/{objects:?}/{since}/{file}"), |at| format!("restored/{at}/{system}"));
-    let id = Occurrence::derive(&system.into(), &cause).as_str()[..12].to_owned();
+    let cause = restore.map_or_else(|| format!("again/{now}/{objects:?}/{since}/{file}"), |at| restore_cause(at, system));
+    let id = id_of(system, &cause);
     let rows: Vec<Value> = objects.iter().enumerate().map(|(turn, object)| json!([object, turn])).collect();
     let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, refused, reason, asked_at, at) \
                SELECT $2, $3, value ->> 0, CAST(value ->> 1 AS BIGINT), $4, $5, $6, $8, 'open', 'null', 0, 0, 0, 0, '', $7, $7 FROM {rows} \

@@ -18,6 +18,7 @@ pub mod order;
 mod parts;
 mod passed;
 mod reader;
+mod restored;
 pub mod run;
 mod sources;
 pub mod stall;

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::{
     order::{self, Order},
+    restored,
     sources::parts,
     stall::Stall,
     unread::Unread,
@@ -67,13 +68,22 @@ type Failure = (String, bool);
 pub struct Again {
     context: SourceContext,
     reading: Option<Reading>,
+    /// The normal reading has had a turn.
+    has_begun: bool,
     /// Whether it keeps failing; noted by who takes its steps.
     pub stall: Stall,
 }
 
 impl Again {
     pub fn new(context: SourceContext) -> Self {
-        Self { context, reading: None, stall: Stall::default() }
+        Self { context, reading: None, has_begun: false, stall: Stall::default() }
+    }
+
+    /// Before a turn of the normal reading. After a restore, its first one is to find the files that came since the copy.
+    pub async fn before_turn(&mut self, spec: &AdapterSpec, shared: &Shared) {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            restored::put_back(spec, shared, &self.context).await;
+        }
     }
 
     /// Whether files of a system were refused whole: they go back to the normal reading.

@@ -93,6 +93,12 @@ pub trait Source: Send {
         Ok(())
     }
 
+    /// Of a source that is [read again](open_again): files that the store does not know go back to the normal reading. Gives no rows,
+    /// and may be repeated.
+    async fn put_back(&mut self) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Whether later objects of its datasets wait for it after this failure.
     fn keeps_turn(&self, error: &Error) -> bool {
         let _ = error;

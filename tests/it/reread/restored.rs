@@ -17,6 +17,7 @@ use crate::{
 on_both! {
     deletions_that_no_router_got_go_again
     a_restore_orders_one_reading
+    files_since_the_copy_come_before_those_that_wait
     a_lost_file_that_changed_nothing_keeps_a_late_one_old
 }
 
@@ -67,6 +68,29 @@ async fn a_restore_orders_one_reading(db: Db) {
     assert_eq!(readings().await, 2, "not at each start");
     store.write("UPDATE restored SET at = at + 1", &[]).await.unwrap();
     assert_eq!(readings().await, 3, "for another restore");
+}
+
+/// The one that waited said what the copy knew and was a duplicate; the one between was old news then, and receivers kept its amount.
+async fn files_since_the_copy_come_before_those_that_wait(db: Db) {
+    let place = Place::new(db, FILES).await;
+    let store = &place.road.store;
+    place.program(MENDED);
+    fs::create_dir_all(place.inbox()).unwrap();
+    let put = |name: &str, time, amount| fs::write(place.inbox().join(name), csv(&[Said("P000001", time, amount, "")])).unwrap();
+    put("a.csv", "2017-08-01 09:00:00", "1.00");
+    place.run().await;
+    assert_eq!(place.delivered(), "P000001");
+    put(".done/b.csv", "2017-09-01 09:00:00", "9.00");
+    // As a file that was moved there; one that was written there counts as grown.
+    let moved = fs::File::options().write(true).open(place.inbox().join(".done/b.csv")).unwrap();
+    moved.set_modified(std::time::UNIX_EPOCH).unwrap();
+    put("c.csv", "2017-10-01 09:00:00", "1.00");
+    store::restored::note(store).await.unwrap();
+    order::after_restore(store, &place.road.keys, &[place.spec()]).await.unwrap();
+    place.run().await;
+    assert!(place.delivered().contains("P000001"));
+    assert_eq!(place.amounts(), "1.00");
+    assert_eq!(order::list(store, None, 9).await.unwrap()[0].state, "done");
 }
 
 /// It was read again and went nowhere, so the receiver got the amount of the late file, and kept it.

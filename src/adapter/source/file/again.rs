@@ -95,20 +95,25 @@ impl Again {
         missing.fetch().await.map(drop)
     }
 
-    async fn list(&mut self) -> Result<Vec<Entry>, Error> {
+    /// All that were put away, in no order, and what the store knows of them.
+    async fn found(&mut self) -> Result<(Vec<Entry>, Read), Error> {
         let seen = &self.files.seen;
         let sql = "SELECT file, digest, at FROM file_seen WHERE system = $1 AND object = $2 ORDER BY at";
         let rows = seen.store.read(sql, &[seen.system.as_str().into(), seen.object.as_str().into()]).await;
         let known = Read::of(&rows.map_err(|error| unreachable(&error))?);
         let (inbox, globs) = (self.inbox.clone(), self.files.folder.globs().to_vec());
-        let (mut entries, known) = blocking(&self.inbox, STEP_LIMIT, move || {
+        blocking(&self.inbox, STEP_LIMIT, move || {
             let mut entries = Vec::new();
             for folder in [DONE, QUARANTINE] {
                 entries.extend(files(&inbox, folder, &globs, &known)?);
             }
             Ok((entries, known))
         })
-        .await?;
+        .await
+    }
+
+    async fn list(&mut self) -> Result<Vec<Entry>, Error> {
+        let (mut entries, known) = self.found().await?;
         for entry in &mut entries {
             if entry.folder == DONE && known.is_reused(&entry.name) {
                 Box::pin(self.date_by_content(entry, &known)).await?;
@@ -161,7 +166,7 @@ impl Again {
         }
         while let Some(entry) = self.next(&place).await? {
             self.taken = Some(entry.clone());
-            let Some(picked) = self.begin(&entry).await? else { return self.wait_for_name(entry, place) };
+            let Some(picked) = self.begin(&entry, true).await? else { return self.wait_for_name(entry, place) };
             place.file = Some(entry.clone());
             let batch = match picked {
                 Picked::Nothing => continue,
@@ -250,6 +255,25 @@ impl Source for Again {
             failed = Some(entry);
             tokio::time::sleep(PAUSE).await;
         }
+    }
+
+    /// Only files under names that the store does not know are opened: new files wait meanwhile, and the archive may be large.
+    async fn put_back(&mut self) -> Result<(), Error> {
+        let (mut entries, known) = self.found().await?;
+        entries.retain(|entry| entry.folder == DONE && known.at(&entry.name).is_none());
+        entries.sort();
+        for entry in entries {
+            self.taken = Some(entry.clone());
+            match Box::pin(self.begin(&entry, false)).await {
+                Ok(Some(_)) => {}
+                // Later files must not pass it: the reading sends them back in turn.
+                Ok(None) => break,
+                // The reading tells of a file that is at fault itself.
+                Err(error) if self.taken.is_some() && is_on_the_disk(&error) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// Files are chosen by the moment when they are listed.

@@ -80,7 +80,8 @@ impl Read {
         self.digests.get(digest.get(..DIGEST)?).copied()
     }
 
-    fn at(&self, name: &str) -> Option<i64> {
+    /// When a file was read, as far as its name in the archive tells.
+    pub fn at(&self, name: &str) -> Option<i64> {
         match with_digest(name) {
             Some((_, digest)) => self.digests.get(digest).copied(),
             None => self.named.get(name).copied(),

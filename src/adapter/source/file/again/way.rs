@@ -1,13 +1,15 @@
 //! What is done with a file that was put away: it is read where it lies, passed over, or sent back into the drop folder.
 
-use std::time::Duration;
+use std::{cmp::Ordering, time::Duration};
 
 use super::{Again, entry::Entry};
 use crate::{
     decode::beside::{is_of_disk, unless_gone},
     glob::matches,
     source::file::{
-        DONE, Error, Folder, Picked, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking, reader, reading,
+        DONE, Error, Folder, Picked, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking,
+        name::by_day,
+        reader, reading,
         returned::Verdict,
         state::{Noted, State},
         unreachable,
@@ -26,8 +28,9 @@ enum Way {
 }
 
 impl Again {
-    /// Opens a file, or sends it back into the drop folder. None if it has to go back, and its name is taken there.
-    pub(super) async fn begin(&mut self, entry: &Entry) -> Result<Option<Picked>, Error> {
+    /// Opens a file, or sends it back into the drop folder. None if it has to go back, and its name is taken there. Unless it
+    /// `opens`, one that stays is left alone.
+    pub(super) async fn begin(&mut self, entry: &Entry, opens: bool) -> Result<Option<Picked>, Error> {
         let (folder, name) = (self.turn_to(entry), entry.name.clone());
         let file = folder.which(&name);
         let look = self.asked.look;
@@ -63,7 +66,7 @@ impl Again {
                 return Ok(None);
             }
         }
-        if matches!(way, Way::Pass | Way::Meant) {
+        if !opens || matches!(way, Way::Pass | Way::Meant) {
             return Ok(Some(Picked::Nothing));
         }
         self.files.verify(State { turn, ..begun }, stamp).await.map(Some)
@@ -83,7 +86,9 @@ impl Again {
         }
         // After a restore, the files between the two have gone back before it.
         let home = Folder::new(self.inbox.clone(), self.files.folder.globs().to_vec(), Duration::ZERO);
-        let waiting = blocking(&self.inbox, STEP_LIMIT, move || home.names()).await.inspect_err(|_| self.taken = None)?;
+        let mut waiting = blocking(&self.inbox, STEP_LIMIT, move || home.names()).await.inspect_err(|_| self.taken = None)?;
+        // Those of later days are read behind it, and say nothing of it.
+        waiting.retain(|file| by_day(file, own) != Some(Ordering::Greater));
         let case = seen.case(own, digest, last, &waiting).await.map_err(|error| unreachable(&error))?;
         Ok(match case.verdict() {
             Verdict::News => Way::Back,
