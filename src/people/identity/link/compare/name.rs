@@ -65,14 +65,22 @@ pub(super) fn compare(one: &Name, other: &Name) -> Option<Level> {
     if one.former == other.term || other.former == one.term {
         return Some(HOMOPHONE);
     }
-    match (one.is_in_letters(), other.is_in_letters()) {
+    let level = match (one.is_in_letters(), other.is_in_letters()) {
         (false, false) if one.is_surname() && other.is_surname() => (one.sounds != other.sounds).then_some(NONE),
         (false, false) => in_characters(one, other),
         (true, true) => Some(in_letters(one, other)),
         _ if one.sorted == other.sorted && one.sorted != 0 => Some(LETTERS),
         (true, false) => in_two_scripts(one, other),
         (false, true) => in_two_scripts(other, one),
-    }
+    };
+    level.max(as_a_relative(one, other)).max(as_a_relative(other, one))
+}
+
+/// What a word for a relative behind the very same characters says, it says behind any other spelling of them.
+fn as_a_relative(short: &Name, long: &Name) -> Option<Level> {
+    let (name, rest) = long.parted_behind(short).filter(|_| !long.chars.starts_with(&short.chars))?;
+    let is_hint = matches!(rest, ['子' | '女', ..]) || (!long.has_parts() && name.len() < CUT && hints_at_another(name, rest));
+    if may_mean_another(rest) { Some(NONE) } else { is_hint.then_some(SURNAME) }
 }
 
 fn in_characters(one: &Name, other: &Name) -> Option<Level> {
@@ -443,6 +451,22 @@ mod tests {
         check("王丽", "王丽华", Some("dropped"));
         check("王丽", "王丽王丽", Some("dropped"));
         check("王子涵", "王子涵王子涵", Some("dropped"));
+    }
+
+    /// The word was taken for a character that the mother's name had dropped, and the newborn became its mother.
+    #[test]
+    fn a_word_for_a_relative_counts_behind_any_spelling() {
+        for mother in ["潘sheng2霞", "潘sheng霞", "潘?霞", "潘昇?", "潘昇xia", "潘升霞", "PAN SHENGXIA"] {
+            for (word, level) in
+                [("婴", "none"), ("B", "none"), ("之女", "none"), ("宝宝", "none"), ("女", "surname"), ("毛", "surname")]
+            {
+                check(mother, &format!("潘昇霞{word}"), Some(level));
+            }
+        }
+        check("潘昇霞", "潘sheng霞婴", Some("none"));
+        check("王?", "王建夫", None);
+        check("欧阳?", "欧阳建夫", Some("wild"));
+        check("王li", "王丽宝", Some("dropped"));
     }
 
     #[test]

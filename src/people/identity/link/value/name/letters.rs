@@ -1,6 +1,6 @@
 //! Whether letters spell characters, however they fall into syllables and in whichever way a character is read.
 
-use super::{Name, WILD};
+use super::{Name, UNREAD, WILD};
 use crate::identity::link::value::{characters, title::is_compound};
 
 impl Name {
@@ -20,6 +20,22 @@ impl Name {
             let letters = characters::letters(&self.sounds[start..end]);
             letters.is_some_and(|letters| other.is_spelt(&letters, start..start + between.len()))
         })
+    }
+
+    /// This name parted behind a shorter one with which it begins by ear: 潘昇霞 and 婴 for 潘sheng霞, 潘升霞 or PAN SHENGXIA. A sign for a
+    /// lost character fits only within a whole name: 王? may be all of 王建夫.
+    pub fn parted_behind(&self, short: &Self) -> Option<(&[char], &[char])> {
+        let length = short.sounds.len();
+        if self.in_letters || length < 2 || length >= self.chars.len() {
+            return None;
+        }
+        let (name, rest) = self.chars.split_at(length);
+        let is_whole = || length > 2 + usize::from(is_compound(&name[..2])) && !self.has_parts();
+        let fits = |at: usize| {
+            let (mine, theirs) = (self.sounds[at], short.sounds[at]);
+            mine == theirs || characters::has_other_sound(name[at], theirs) || ([mine, theirs].contains(&UNREAD) && is_whole())
+        };
+        (0..length).all(fits).then_some((name, rest))
     }
 
     /// Whether the letters are a reading of the characters at these places, and no more.
