@@ -118,6 +118,8 @@ impl Judge {
         marks(place, one)
             .any(|left| marks(place, other).any(|right| parts(left, right)) || self.may_be_her_baby(place, left, one, other))
             || marks(place, other).any(|right| self.may_be_her_baby(place, right, other, one))
+            || marks(place, one).any(|left| self.may_be_a_child(place, left, one, other))
+            || marks(place, other).any(|right| self.may_be_a_child(place, right, other, one))
             || self.may_be_father_and_son(place, one, other)
     }
 
@@ -143,6 +145,26 @@ impl Judge {
             && baby.each(place).all(is_marked)
             && !marks(place, mother).any(|it| it.agrees(mark))
             && self.borrows_a_womans_number(baby, mother)
+    }
+
+    /// Whether the bracket of 王丽(女), who is known by no other name, may mean a child of 王丽 and not her sex: the sex of one of the two is
+    /// another, or a birth certificate stands beside it that she has not, and no birthday that she has.
+    fn may_be_a_child(&self, place: usize, mark: Mark, child: &impl Holds, parent: &impl Holds) -> bool {
+        let Some(sexes) = mark.sexes() else { return false };
+        let is_marked = |value: &Value| matches!(value, Value::Name(it) if it.kin.is_own() && it.marks.contains(&mark));
+        if !child.each(place).all(is_marked) || marks(place, parent).any(|it| it == mark) {
+            return false;
+        }
+        let is_other_sex = |sex: usize| {
+            has_other_sex(sex, sexes, child) || (has_other_sex(sex, sexes, parent) && !self.are_proven(child, parent))
+        };
+        let has_certificate = |number: usize| {
+            let is_certificate = |value: &&Value| matches!(value, Value::Number(it) if it.is_of_birth());
+            child.each(number).filter(is_certificate).any(|left| parent.each(number).all(|right| left.term() != right.term()))
+        };
+        let is_born_alike = |date: usize| child.each(date).any(|left| parent.each(date).any(|right| left == right));
+        self.rules.of_kind(Kind::Category).is_some_and(is_other_sex)
+            || (self.number.is_some_and(has_certificate) && !self.rules.of_kind(Kind::Date).is_some_and(is_born_alike))
     }
 
     /// Whether the two have whole names, of one length or both with a dot, that are two persons', even if a shortened one is the same: that of
@@ -185,6 +207,12 @@ impl Judge {
 fn marks(place: usize, one: &impl Holds) -> impl Iterator<Item = Mark> {
     let names = one.each(place).filter_map(|value| if let Value::Name(name) = value { Some(name) } else { None });
     names.flat_map(|name| name.marks.iter().copied())
+}
+
+/// Whether records give the second of two sexes, and none gives the first.
+fn has_other_sex(place: usize, sexes: [&str; 2], one: &impl Holds) -> bool {
+    let has = |code: &str| Value::read(Kind::Category, code).is_some_and(|sex| one.each(place).any(|given| *given == sex));
+    has(sexes[1]) && !has(sexes[0])
 }
 
 /// A name in letters without the word for its generation, and whether that is the younger.
@@ -243,6 +271,26 @@ mod tests {
             }
         }
         check(&[of("金顺子", born, HOME), of("金美兰", born, HOME)], &["0", "1"]);
+    }
+
+    /// Name, home and telephone are the mother's, and outweighed what told the two apart.
+    #[test]
+    fn a_bracket_that_is_not_the_sex_may_mean_a_child() {
+        let of = |name, number, born, sex| [name, number, born, sex, HOME, "14005802577"];
+        let hers = "220171198203150243";
+        let mother = of("邝雨", hers, "1982-03-15", "女");
+        for (name, number, sex) in [
+            ("邝雨(女)", hers, "男"),
+            ("邝雨(女)", "", "男"),
+            ("邝雨(女)", "Q220123456", "女"),
+            ("邝雨(男)", "", ""),
+            ("邝雨(男)", "", "男"),
+            ("邝雨(男)", "", "女"),
+        ] {
+            println!("{name} {number} {sex}");
+            check(&[mother, of(name, number, "", sex)], &["0", "1"]);
+        }
+        check(&[mother, of("邝雨(女)", hers, "", "女")], &["0", "0"]);
     }
 
     #[test]

@@ -64,6 +64,11 @@ impl Mark {
         Self { is_counter: is_numeral(signs), is_wards, ..Self::of(stem, order) }
     }
 
+    /// Of `(男)` and `(女)`: the code of that sex, and of the other.
+    pub fn sexes(self) -> Option<[&'static str; 2]> {
+        (self.stem == u64::MAX).then_some(if self.order == 1 { ["1", "2"] } else { ["2", "1"] })
+    }
+
     /// Whether a ward would write so for a baby of who has that name. Beside 曾士琛 the C of 曾士C is an initial.
     pub fn may_count_twins_of(self, name: &[char]) -> bool {
         self.is_wards && self.stem == Self::of(name, 0).stem
