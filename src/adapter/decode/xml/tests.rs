@@ -133,6 +133,17 @@ fn a_hostile_document_is_refused_whole() {
     assert_eq!(read(&xml("limit = 1000"), list(&"<item/>".repeat(1000)).as_bytes()), Err(TOO_LARGE));
 }
 
+/// As JSP pages write it. All of it was refused.
+#[test]
+fn blanks_before_the_declaration_are_passed_over() {
+    let text = format!("\r\n\r\n \t{}", list("<item/>"));
+    check(&text, &[Ok(json!({}))]);
+    check(&format!("\u{feff}{text}"), &[Ok(json!({}))]);
+    assert_eq!(document(text.as_bytes(), &Rules::new(&"rows = 'list/item'".parse().unwrap()).unwrap()).unwrap().rows.len(), 1);
+    refused("\n<?xml version='1.0' encoding='KOI8-R'?><list/>", DECLARED);
+    refused("<list>\n<?xml version='1.0'?></list>", SYNTAX);
+}
+
 #[test]
 fn the_declared_charset_must_be_that_of_the_adapter() {
     let gbk = |declared: &str| {

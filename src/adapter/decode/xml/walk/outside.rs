@@ -28,12 +28,14 @@ impl Walker {
     pub(super) fn outside<'a>(&mut self, events: &mut impl Events<'a>) -> Result<Step, Fault> {
         let mut buffer = std::mem::take(&mut self.buffer);
         let event = events.next(&mut buffer, false);
+        // A JSP page leaves an empty line before the declaration for each of its directives.
+        let is_blank = matches!(&event, Ok(Event::Text(text)) if text.trim().is_empty());
         let step = match event {
             Err(error) => Err(broken(events.stop(), Some(&error), &self.rules)),
             Ok(event) => self.see(&event),
         };
         self.buffer = buffer;
-        self.begun = true;
+        self.begun |= !is_blank;
         step.map_err(|fault| fault.at_row(events.line()))
     }
 

@@ -82,7 +82,8 @@ impl<'a> Part<'a> {
         let content = self.content()?;
         let text = xml::as_text(&content, charset)?;
         // What it declares is no longer true.
-        let declared = text.strip_prefix("<?xml").filter(|_| charset != Charset::Utf8).and_then(|rest| rest.split_once("?>"));
+        let declared =
+            text.trim_start().strip_prefix("<?xml").filter(|_| charset != Charset::Utf8).and_then(|rest| rest.split_once("?>"));
         Ok(declared.map_or(&*text, |(_, rest)| rest).to_owned())
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn in_utf8<'a>(content_type: &str, bytes: &'a [u8]) -> Result<Cow<'a,
 
 /// The charset that the declaration names, and what follows the declaration.
 fn declaration(bytes: &[u8]) -> Option<(Option<&str>, &[u8])> {
-    let rest = bytes.strip_prefix(b"<?xml")?;
+    let rest = bytes.trim_ascii_start().strip_prefix(b"<?xml")?;
     let end = memchr::memmem::find(rest, b"?>")?;
     let inner = std::str::from_utf8(&rest[..end]).ok()?;
     Some((inner.split_once("encoding").and_then(|(_, value)| value.split(['"', '\'']).nth(1)), &rest[end + 2..]))
@@ -65,6 +65,12 @@ mod tests {
         }
         let lie = GBK.encode("<?xml version='1.0' encoding='UTF-8'?><r>王建国</r>").0;
         assert_eq!(read("charset=GBK", &lie), "<r>王建国</r>".as_bytes());
+    }
+
+    #[test]
+    fn the_declaration_is_found_behind_blanks() {
+        let answer = GBK.encode("\r\n\r\n<?xml version='1.0' encoding='GBK'?><r>王建国</r>").0;
+        assert_eq!(read("", &answer), "<r>王建国</r>".as_bytes());
     }
 
     #[test]

@@ -60,6 +60,8 @@ fn the_root_has_its_own_charset_and_encoding() {
     let (gbk, _, _) = encoding_rs::GBK.encode("<?xml version='1.0' encoding='GBK'?><r>王一</r>");
     let head = "Content-Type: application/xop+xml; type=\"text/xml; charset=utf-8\";\r\n\tcharset=GBK";
     assert_eq!(read("", &answer("b", &[(head, &*gbk)])), "<r>王一</r>");
+    let late = [b"\r\n".as_slice(), &*gbk].concat();
+    assert_eq!(read("", &answer("b", &[(head, late.as_slice())])), "<r>王一</r>");
     assert_eq!(read("", &answer("b", &[(head, "<r>王一</r>".as_bytes())])), crate::decode::ENCODING.to_string());
     let wide: Vec<u8> = "\u{feff}<r>王一</r>".encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert_eq!(read("", &answer("b", &[("Content-Type: text/xml;charset=utf-16", wide.as_slice())])), "<r>王一</r>");
