@@ -1,0 +1,65 @@
+//! When the engine looks at facts, and how often.
+
+use serde_json::json;
+
+use super::{World, payment};
+use crate::supervise::{engine::Engine, rule};
+use base::config::keys::Keys;
+
+#[tokio::test]
+async fn a_condition_is_asked_once_for_records_that_are_alike_to_it() {
+    let world = World::new().await;
+    for number in 0..120 {
+        let record = payment(&format!("2016{:02}", number % 12 + 1), "PAID", "622", "王丽");
+        world.tell("fund-payment", "assistance-payment", &format!("payment {number}"), &["p1"], record).await;
+    }
+    // It reads the month, of which there are twelve; who is paid is the same each time.
+    for (rule, most) in [("R1", 12), ("R8", 1)] {
+        let found = world.engine(Some(rule)).backtest().await.unwrap();
+        assert_eq!((found.looked, found.asked), (120, most), "{rule}");
+    }
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2016-10-20" })).await;
+    let found = world.engine(Some("R1")).backtest().await.unwrap();
+    assert_eq!((found.alerts.len(), found.asked), (20, 12), "every payment of November and December has its alert");
+}
+
+#[tokio::test]
+async fn supervision_rests_beside_a_load_and_only_there() {
+    let world = World::new().await;
+    let engine = world.engine(None);
+    world.tell("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-05-20" })).await;
+    let (one, other) = tokio::join!(Box::pin(engine.turn()), Box::pin(engine.turn()));
+    assert_ne!(one.unwrap().is_zero(), other.unwrap().is_zero(), "of two tasks one does the batch");
+    for (queue, messages, rests) in [("records.0", 10_000, false), ("deliver.a-bank", 500_000, false), ("records.1", 1, true)] {
+        let sql = "INSERT INTO queue_depth (queue, messages, at) VALUES ($1, $2, 0)";
+        world.store.write(sql, &[queue.into(), messages.into()]).await.unwrap();
+        world.tell("fund-payment", "assistance-payment", queue, &["p1"], payment("2017-07", "PAID", "6228", "王丽")).await;
+        assert_eq!(!engine.turn().await.unwrap().is_zero(), rests, "{queue}");
+        let due = world.store.read("SELECT object_id FROM fact WHERE due > 0", &[]).await.unwrap();
+        assert!(due.is_empty(), "it goes on all the same");
+    }
+}
+
+#[tokio::test]
+async fn a_new_rule_is_held_against_old_facts_and_a_changed_one_ends_its_alerts() {
+    let world = World::new().await;
+    for person in ["p1", "p2"] {
+        world.tell("urban-dibao", "assistance-payment", person, &[person], payment("201706", "PAID", person, "王丽")).await;
+        world.tell("funeral", "funeral-record", person, &[person], json!({ "died_on": "2017-05-20" })).await;
+    }
+    let notice = json!({ "kind": "REVIEW", "from_date": "2017-06-01", "to_date": "2017-06-02" });
+    world.tell("disclosure", "disclosure-notice", "short", &[], notice).await;
+    world.engine(Some("R2")).drain().await.unwrap();
+    assert!(world.open().await.is_empty());
+    world.engine(None).again().await.unwrap();
+    assert_eq!(world.open().await, ["R1 p1", "R1 p2", "R6 short"]);
+
+    let milder = |id, from, to| {
+        rule::Rule::parse(&std::fs::read_to_string(format!("../../config/rules/{id}.toml")).unwrap().replace(from, to), id)
+            .unwrap()
+    };
+    let rules = vec![milder("R1", "PAID", "SENT"), milder("R6", "6 * 86400", "86400")];
+    world.store.write("UPDATE fact SET body = 'damaged' WHERE subject = 'p1'", &[]).await.unwrap();
+    assert!(Engine::new(world.store.clone(), Keys::dry_run(), rules).again().await.is_err());
+    assert_eq!(world.texts("SELECT subject FROM alert WHERE state = 'open'").await, ["p1"]);
+}
