@@ -350,4 +350,14 @@ mod tests {
         let form = sniff(tree.as_bytes(), None).unwrap();
         assert_eq!((form.option("rows"), form.rows(tree.as_bytes()).unwrap().len()), (Some("q/body/r"), 2));
     }
+
+    /// It was looked for in the first line only, and the draft refused its own sample.
+    #[test]
+    fn a_wrong_declaration_is_found_behind_empty_lines() {
+        let row = "<r><name>李明</name></r>";
+        let tree = format!("\r\n\r\n<?xml version='1.0' encoding='UTF-8'?>\n<q>{row}{row}</q>");
+        let bytes = GB18030.encode(&tree).0;
+        let form = sniff(&bytes, None).unwrap();
+        assert_eq!((form.option("declared"), form.rows(&bytes).unwrap().len()), (Some("ignore"), 2));
+    }
 }

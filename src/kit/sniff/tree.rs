@@ -62,7 +62,7 @@ pub fn xml(bytes: &[u8]) -> Option<Form> {
     }
     let form = Form::new("xml", bytes).with("rows", rows_of(&text)?).with("facts", "group");
     let found = encoding(bytes);
-    let declared = text.lines().next().filter(|line| line.contains("encoding=")).map(str::to_lowercase);
+    let declared = text.trim_start().lines().next().filter(|line| line.contains("encoding=")).map(str::to_lowercase);
     let lies = declared.is_some_and(|line| line.contains("utf-8") != (found == "UTF-8") && !bytes.is_ascii());
     let form = if found == "UTF-8" { form } else { form.with("encoding", found) };
     Some(if lies { form.with("declared", "ignore") } else { form })
