@@ -28,7 +28,6 @@ impl Judge {
     /// names end so too, and so the surnames must differ: the mother has that one, and a twin of 金顺子 has hers.
     fn is_a_baby_named_since(&self, name: usize, one: &impl Holds, other: &impl Holds) -> bool {
         let Some(number) = self.number else { return false };
-        let is_certificate = |value: &&Value| matches!(value, Value::Number(it) if it.is_of_birth());
         let is_wards = |it: &Name| matches!(it.chars.as_slice(), [_, _, .., '婴' | '子' | '女' | 'B']);
         let is_whole = |it: &Name| it.kin.is_own() && !it.is_in_letters() && !it.is_partial() && !it.is_surname();
         let are_so = |left: &Value, right: &Value| match (left, right) {
@@ -40,7 +39,7 @@ impl Judge {
             }
             _ => false,
         };
-        one.each(number).filter(is_certificate).any(|left| other.each(number).any(|right| left.term() == right.term()))
+        certificates(number, one).any(|left| other.each(number).any(|right| left.term() == right.term()))
             && one.each(name).all(|left| other.each(name).all(|right| are_so(left, right)))
     }
 
@@ -147,8 +146,8 @@ impl Judge {
             && self.borrows_a_womans_number(baby, mother)
     }
 
-    /// Whether the bracket of 王丽(女), who is known by no other name, may mean a child of 王丽 and not her sex: the sex of one of the two is
-    /// another, or a birth certificate stands beside it that she has not, and no birthday that she has.
+    /// Whether the bracket of 王丽(女), who is known by no other name, may mean a child of 王丽 and not her sex: it does not give her
+    /// birthday, and the sex of one of the two is another, or a birth certificate stands beside it that she has not.
     fn may_be_a_child(&self, place: usize, mark: Mark, child: &impl Holds, parent: &impl Holds) -> bool {
         let Some(sexes) = mark.sexes() else { return false };
         let is_marked = |value: &Value| matches!(value, Value::Name(it) if it.kin.is_own() && it.marks.contains(&mark));
@@ -158,13 +157,11 @@ impl Judge {
         let is_other_sex = |sex: usize| {
             has_other_sex(sex, sexes, child) || (has_other_sex(sex, sexes, parent) && !self.are_proven(child, parent))
         };
-        let has_certificate = |number: usize| {
-            let is_certificate = |value: &&Value| matches!(value, Value::Number(it) if it.is_of_birth());
-            child.each(number).filter(is_certificate).any(|left| parent.each(number).all(|right| left.term() != right.term()))
-        };
-        let is_born_alike = |date: usize| child.each(date).any(|left| parent.each(date).any(|right| left == right));
-        self.rules.of_kind(Kind::Category).is_some_and(is_other_sex)
-            || (self.number.is_some_and(has_certificate) && !self.rules.of_kind(Kind::Date).is_some_and(is_born_alike))
+        let has_certificate =
+            |number: usize| certificates(number, child).any(|left| parent.each(number).all(|right| left.term() != right.term()));
+        let is_born_alike = |date: usize| child.stated(date).any(|left| parent.each(date).any(|right| left == right));
+        !self.rules.of_kind(Kind::Date).is_some_and(is_born_alike)
+            && (self.rules.of_kind(Kind::Category).is_some_and(is_other_sex) || self.number.is_some_and(has_certificate))
     }
 
     /// Whether the two have whole names, of one length or both with a dot, that are two persons', even if a shortened one is the same: that of
@@ -207,6 +204,11 @@ impl Judge {
 fn marks(place: usize, one: &impl Holds) -> impl Iterator<Item = Mark> {
     let names = one.each(place).filter_map(|value| if let Value::Name(name) = value { Some(name) } else { None });
     names.flat_map(|name| name.marks.iter().copied())
+}
+
+/// The numbers that are those of birth certificates.
+fn certificates(place: usize, one: &impl Holds) -> impl Iterator<Item = &Value> {
+    one.each(place).filter(|value| matches!(value, Value::Number(it) if it.is_of_birth()))
 }
 
 /// Whether records give the second of two sexes, and none gives the first.
@@ -291,6 +293,8 @@ mod tests {
             check(&[mother, of(name, number, "", sex)], &["0", "1"]);
         }
         check(&[mother, of("邝雨(女)", hers, "", "女")], &["0", "0"]);
+        // No child has her birthday: the sex is a slip.
+        check(&[mother, of("邝雨(女)", hers, "1982-03-15", "男")], &["0", "0"]);
     }
 
     #[test]
