@@ -16,7 +16,7 @@ use super::{
     publish::{all_ordered, ordered, publish_records},
     refused,
     seen::Columns,
-    source::{BadRow, Batch, Position},
+    source::{BadRow, Batch, NO_ROWS, Position},
     spec::{AdapterSpec, LastName, SourceKind},
 };
 use base::{
@@ -141,6 +141,11 @@ impl HandOver {
         self.columns.look(&batch.rows);
         if let (SourceKind::File, Some((object, _))) = (self.spec.kind, from) {
             nulls::tell(&self.spec.slug, object, &mapped.messages);
+            // Only a warning: it may be a summary, and a dead letter would hold the full load of an empty file.
+            if batch.seem_renamed > 0 {
+                let (system, files) = (&self.spec.slug, batch.seem_renamed);
+                tracing::warn!(%system, object, code = %NO_ROWS, files, "a file has no rows, but an element of another name looks like one");
+            }
         }
         let publish = Lap::begin();
         if !self.send(std::mem::take(&mut mapped.messages)).await? {

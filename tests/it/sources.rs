@@ -26,6 +26,7 @@ mod guest;
 mod holes;
 pub mod http;
 mod mariadb;
+mod renamed;
 mod returned;
 mod sftp;
 mod small;

@@ -126,6 +126,11 @@ pub trait RowReader: Send {
     fn passed_over(&self) -> u64 {
         0
     }
+
+    /// Known at the end: there was no row, but [what looks like one](xml::Document::seems_renamed) under another name.
+    fn seems_renamed(&self) -> bool {
+        false
+    }
 }
 
 /// One file format with its options.

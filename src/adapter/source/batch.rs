@@ -31,6 +31,8 @@ pub struct Batch {
     pub present: Vec<Data>,
     /// Rows of a file that was read to its end that are no records: totals, remarks below a table.
     pub passed_over: u64,
+    /// Files that were read to their end and have no rows, but what looks like one under another name.
+    pub seem_renamed: u64,
     /// The position after this batch.
     pub next: Position,
     /// What full load or delta the rows belong to, where the adapter tells them apart.

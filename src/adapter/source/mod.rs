@@ -30,6 +30,7 @@ mod watermark;
 mod web;
 mod window;
 
+pub(crate) use crate::decode::xml::PATH as NO_ROWS;
 pub use batch::{BadRow, Batch, FirstRead, Position};
 pub use web::{client::distrusted, sweep::BELOW_TOTAL};
 

@@ -106,6 +106,10 @@ impl<R: Read + Send> RowReader for Rows<R> {
             Some(Err(BadRow::new(self.walker.number() + 1, vec![fault], &[])))
         })
     }
+
+    fn seems_renamed(&self) -> bool {
+        self.walker.seems_renamed()
+    }
 }
 
 /// Rows of a document that lies in memory, some at a time: the parser borrows the text.
@@ -144,5 +148,9 @@ impl RowReader for Portions {
             self.read();
         }
         self.rows.pop_front()
+    }
+
+    fn seems_renamed(&self) -> bool {
+        self.walker.seems_renamed()
     }
 }

@@ -77,6 +77,9 @@ struct Options {
     limit: Option<u64>,
     /// No adapter writes it, see [`SIBLINGS`].
     siblings: Option<Vec<String>>,
+    /// That of the object.
+    #[serde(default)]
+    key: Vec<String>,
 }
 
 /// How rows are found, and what they may be.
@@ -97,8 +100,10 @@ pub struct Rules {
     lists: Vec<String>,
     /// Where they are not known, any other list may be somebody's.
     siblings: Option<Vec<String>>,
-    /// See [`Self::known_by`].
+    /// The fields by which a row is known under another name.
     key: Vec<String>,
+    /// See [`Self::known_by`].
+    by_key_alone: bool,
     row_bytes: u64,
     bytes: u64,
 }
@@ -136,7 +141,7 @@ impl Rules {
         }
         let (declared_lies, facts_end) = (declared == "ignore", facts == "group");
         if faults.is_empty() {
-            let Options { lists, siblings, .. } = given;
+            let Options { lists, siblings, key, .. } = given;
             Ok(Self {
                 path,
                 charset,
@@ -146,7 +151,8 @@ impl Rules {
                 facts_end,
                 lists,
                 siblings,
-                key: Vec::new(),
+                key,
+                by_key_alone: false,
                 row_bytes,
                 bytes,
             })
@@ -180,7 +186,7 @@ impl Rules {
     /// The same where a row of another name is known by these fields, and no list is a fault: see [`Document::seems_renamed`].
     #[must_use]
     pub fn known_by(mut self, fields: &[String]) -> Self {
-        self.key = fields.to_vec();
+        (self.key, self.by_key_alone) = (fields.to_vec(), true);
         self
     }
 

@@ -329,6 +329,14 @@ fn a_single_row_of_another_name_is_known_by_its_key() {
         assert_eq!(found.seems_renamed, is_told, "{rows}");
         // It may be a summary, and a bad row holds a full load.
         assert!(found.rows.iter().all(Result::is_ok), "{rows}");
-        assert!(read(&xml(options), list(rows).as_bytes()).unwrap().iter().all(Result::is_ok), "{rows}");
+        assert_eq!(as_file(&format!("{options}\nkey = {key:?}"), rows), (0, is_told), "{rows}");
     }
+    // A list is told once, as a bad row.
+    assert_eq!(as_file("siblings = []\nkey = ['no']", &"<row><no>1</no></row>".repeat(2)), (1, false));
+}
+
+/// The number of bad rows of a file, and whether it seems to have a row of another name.
+fn as_file(options: &str, rows: &str) -> (usize, bool) {
+    let mut rows = xml(options).rows(Box::new(Cursor::new(list(rows).into_bytes()))).unwrap();
+    (std::iter::from_fn(|| rows.next()).filter(Result::is_err).count(), rows.seems_renamed())
 }

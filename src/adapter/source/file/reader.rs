@@ -110,6 +110,7 @@ pub fn fill(folder: &Folder, object: &str, mut open: Open, mut batch: Batch, max
             None => {
                 open.state.stage = Stage::Read;
                 batch.passed_over += open.rows.passed_over();
+                batch.seem_renamed += u64::from(open.rows.seems_renamed());
                 batch.next = open.state.position();
                 return Ok((batch, None));
             }

@@ -194,7 +194,7 @@ pub fn files_of(table: &toml::Table) -> Result<Files, Vec<Fault>> {
     let key = table.remove("key");
     let name = table.remove("format").and_then(|format| format.as_str().map(str::to_owned)).unwrap_or_default();
     // Other formats leave it to the program whether a row has a key.
-    table.extend(key.filter(|_| name == "xlsx").map(|key| ("key".to_owned(), key)));
+    table.extend(key.filter(|_| name == "xlsx" || name == "xml").map(|key| ("key".to_owned(), key)));
     let limits = archive::Limits::take(&mut table, archives.is_some()).map_err(|more| faults.extend(more));
     let format = decode::open(&name, &table).map_err(|more| faults.extend(more));
     let (true, Ok(limits), Ok(format)) = (faults.is_empty(), limits, format) else { return Err(faults) };

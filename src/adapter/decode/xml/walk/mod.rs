@@ -129,7 +129,12 @@ impl Walker {
 
     /// See [`super::Document::seems_renamed`]; known at the end.
     pub fn seems_renamed(&self) -> bool {
-        self.keyed && !self.found
+        self.keyed && !self.found && !self.has_other_list()
+    }
+
+    /// Whether a list stands in the place of the rows that is a bad row.
+    fn has_other_list(&self) -> bool {
+        self.renamed && !self.found && !self.rules.by_key_alone
     }
 
     pub fn into_header(self) -> Map<String, Value> {
@@ -153,7 +158,7 @@ impl Walker {
                 Step::Skip => self.skip(events)?,
                 Step::End => {
                     self.over = true;
-                    if self.renamed && !self.found && self.rules.key.is_empty() {
+                    if self.has_other_list() {
                         return Ok(Some(Err(self.other_rows())));
                     }
                 }

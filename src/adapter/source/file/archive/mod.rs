@@ -136,7 +136,7 @@ impl Format for Archive {
 
     fn rows(&self, input: Box<dyn Input>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
         let archive = self.open(input).map_err(|fault| vec![fault])?;
-        Ok(Box::new(Rows { archive, inner: Arc::clone(&self.inner), at: 0, rows: None, passed_over: 0 }))
+        Ok(Box::new(Rows { archive, inner: Arc::clone(&self.inner), at: 0, rows: None, passed_over: 0, seems_renamed: false }))
     }
 }
 
@@ -200,6 +200,7 @@ struct Rows {
     at: usize,
     rows: Option<Box<dyn RowReader>>,
     passed_over: u64,
+    seems_renamed: bool,
 }
 
 impl Rows {
@@ -223,7 +224,10 @@ impl RowReader for Rows {
             if let Some(row) = self.rows.as_mut().and_then(|rows| rows.next()) {
                 return Some(row);
             }
-            self.passed_over += self.rows.take().map_or(0, |rows| rows.passed_over());
+            if let Some(ended) = self.rows.take() {
+                self.passed_over += ended.passed_over();
+                self.seems_renamed |= ended.seems_renamed();
+            }
             if self.at == self.archive.members.len() {
                 return None;
             }
@@ -240,5 +244,9 @@ impl RowReader for Rows {
 
     fn passed_over(&self) -> u64 {
         self.passed_over
+    }
+
+    fn seems_renamed(&self) -> bool {
+        self.seems_renamed
     }
 }

@@ -1,0 +1,51 @@
+//! A sender renames the rows of its XML, on a day on which it has only one.
+
+use simulate::write::zip::Archive;
+
+use super::*;
+use crate::support::{
+    eventually,
+    hub::{Backends, HubFolder, Plan},
+};
+
+const ADAPTER: &str = r#"
+system = { slug = "lists", name = "x", owner = "y" }
+source = { kind = "file", settle = "20ms" }
+schedule = { every = "1s" }
+object = [
+    { name = "PLAIN", program = "a.vrl", files = "*.xml", format = "xml", rows = "list/item", key = ["no"], datasets = ["person"] },
+    { name = "PACKED", program = "a.vrl", archive = "*.zip", files = "*.xml", format = "xml", rows = "list/item", key = ["no"], datasets = ["person"] },
+]
+"#;
+const RENAMED: &str = "<list><row><no>1</no></row></list>";
+const SUMMARY: &str = "<list><sum><count>0</count></sum></list>";
+
+/// The file passed for an empty one, without a word.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_only_row_of_a_file_is_warned_of_under_another_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let (dibao, stub) = (dir.path().join("none.db"), http::serve(axum::Router::new()).await);
+    let hub = HubFolder::write(Plan { dir: dir.path(), backends: Backends::Embedded, dibao: &dibao, stub, rate: 0 });
+    let (adapter, inbox) = (dir.path().join("adapters/lists"), hub.inbox("lists"));
+    for folder in [&adapter, &inbox] {
+        fs::create_dir_all(folder).unwrap();
+    }
+    fs::write(adapter.join("adapter.toml"), ADAPTER).unwrap();
+    fs::write(adapter.join("a.vrl"), ". = []").unwrap();
+    let mut packed = Archive::default();
+    packed.push("a.xml", RENAMED.as_bytes()).unwrap();
+    packed.push("b.xml", SUMMARY.as_bytes()).unwrap();
+    fs::write(inbox.join("a.zip"), packed.bytes()).unwrap();
+    fs::write(inbox.join("a.xml"), SUMMARY).unwrap();
+    let _running = hub.start(&["serve"]);
+    hub.listen().await;
+    let read = async |name: &str| eventually(Duration::from_secs(60), name, async || hub.has_put_away("lists", name)).await;
+    read("a.zip").await;
+    read("a.xml").await;
+    assert_eq!(hub.log_lines("CH-3456"), 1, "{}", hub.log_tail());
+    fs::write(dir.path().join("b.xml"), RENAMED).unwrap();
+    hub.hand_in("lists", &dir.path().join("b.xml"));
+    read("b.xml").await;
+    assert_eq!(hub.log_lines("CH-3456"), 2, "{}", hub.log_tail());
+    assert_eq!(hub.look().await.dead().await, Vec::<Value>::new());
+}
