@@ -20,6 +20,7 @@ use crate::store::{Db, on_both};
 on_both! {
     a_chain_goes_on_over_transactions_and_restarts
     a_rollback_leaves_the_chain_whole
+    a_chain_begins_at_its_first_row_after_an_outage
     two_writers_do_not_fork_a_chain
     every_tampering_is_found_at_its_row
     a_tail_that_is_cut_is_found
@@ -120,6 +121,21 @@ async fn a_rollback_leaves_the_chain_whole(db: Db) {
     assert!(append(&store, &mut chain, &entries(1502, 1)).await.is_err());
     append(&store, &mut chain, &entries(1502, 1)).await.unwrap();
     assert_eq!((verified(&store).await.rows, found(&verified(&store).await)), (1503, vec![]));
+}
+
+/// The store went away during the first commit, so the end could not be read either. The chain went on behind rows that it never had,
+/// and was broken for good.
+async fn a_chain_begins_at_its_first_row_after_an_outage(db: Db) {
+    let store = db.open().await;
+    let mut chain = Chain::open(&store, "c", key()).await.unwrap();
+    let mut tx = store.draft();
+    chain.append(&mut tx, &entries(0, 27)).await.unwrap();
+    store.write("ALTER TABLE ledger_head RENAME TO away", &[]).await.unwrap();
+    assert!(tx.commit().await.is_err() && chain.reload(&store).await.is_err());
+    store.write("ALTER TABLE away RENAME TO ledger_head", &[]).await.unwrap();
+    append(&store, &mut chain, &entries(0, 27)).await.unwrap();
+    let report = verified(&store).await;
+    assert_eq!((report.rows, found(&report)), (27, vec![]));
 }
 
 async fn two_writers_do_not_fork_a_chain(db: Db) {

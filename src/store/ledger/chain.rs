@@ -64,6 +64,8 @@ impl Chain {
 
     /// Reads the end again, after a transaction failed.
     pub async fn reload(&mut self, store: &Store) -> Result<(), crate::Error> {
+        // The store may still be away, and a chain without a head has nothing that would refuse an end which was never committed.
+        self.rolled_back();
         let sql = "SELECT seq, hash, signature FROM ledger_head WHERE chain = $1";
         let rows = store.read(sql, &[self.name.as_str().into()]).await?;
         self.go_on_from(rows.first());
