@@ -1,5 +1,6 @@
 //! The loop of a polled system: its objects are read in turn and handed over.
 
+mod notes;
 mod pause;
 
 use std::{
@@ -14,11 +15,7 @@ use std::{
 use futures_util::FutureExt;
 
 use super::{
-    again::{
-        audit,
-        order::{self, Asked},
-        run::{Again, Step as Reread, known},
-    },
+    again::run::{Again, Step as Reread, known},
     finish, load,
     seen::Turns,
     source::{self, Source, account},
@@ -257,18 +254,7 @@ async fn drain(
             idle.store(false, Ordering::Release);
         }
         // Before the position is stored, which forgets it.
-        if batch.begins_anew() {
-            order::rewind(&shared.store, spec.slug.as_str(), object).await?;
-        }
-        if batch.again.is_some() {
-            let since = batch.again.clone().filter(|_| !batch.begins_anew());
-            let asked = Asked { object: Some(object.to_owned()), since, ..Asked::default() };
-            let ordered = order::ask(&shared.store, &shared.keys, spec, &asked, "the hub").await;
-            ordered.map_err(|fault| Failure::Store(fault.to_string()))?;
-        }
-        if batch.is_below_total {
-            audit::note_below_total(&shared.store, spec.slug.as_str(), object).await?;
-        }
+        notes::keep(shared, spec, object, source, &batch).await?;
         if !(nothing && batch.next == position) {
             let turn = if turn.is_some() { turn } else { shared.hands.turn().await };
             if !hand_over.batch(&batch, Some((object, &position))).await? {

@@ -94,6 +94,9 @@ pub trait Source: Send {
         Ok(())
     }
 
+    /// Called after the reading is stored that the last batch [asked for](Batch::again).
+    fn ordered(&mut self) {}
+
     /// Of a source that is [read again](open_again): files that the store does not know go back to the normal reading. Gives no rows,
     /// and may be repeated.
     async fn put_back(&mut self) -> Result<(), Error> {

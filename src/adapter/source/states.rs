@@ -15,6 +15,8 @@ pub struct States {
     last: FxHashMap<u64, u64>,
     /// The row before, in this page.
     before: Option<u64>,
+    /// From where such a reading is wanted that the store does not have yet: a change is seen once, and its batch may be lost.
+    pub wanted: Option<String>,
 }
 
 impl States {

@@ -262,6 +262,8 @@ async fn a_row_that_goes_back_within_one_tick_arrives() {
         (position, since) = (batch.next, batch.again);
     }
     assert_eq!(place.look().await.missing, 0, "the audit of a busy table failed for what was on its way");
+    assert_eq!(polled.read(&position, 10).await.unwrap().again, since, "the store may not have taken the order");
+    polled.ordered();
     assert!(since.is_some() && polled.read(&position, 10).await.unwrap().again.is_none());
     place.ask(Asked { since, ..Asked::default() }).await.unwrap();
     place.run().await;

@@ -115,7 +115,8 @@ impl SqlSource {
         if self.has_text_times(&table) {
             place.widen(self.kind, self.overlap, self.overlap(&table));
         }
-        let (mut batch, begins) = (Batch::default(), !matches!(place.cursor, query::Cursor::After(..)));
+        let mut batch = Batch { again: self.states.wanted.clone(), ..Batch::default() };
+        let begins = !matches!(place.cursor, query::Cursor::After(..));
         let read = async {
             if self.is_list {
                 batch.more = self.list(&table, &mut place, &mut batch, max).await?;
@@ -182,6 +183,7 @@ impl SqlSource {
             } else if has_changed && batch.again.is_none() {
                 batch.again =
                     self.kind.units(&mark).and_then(|at| place::asked(self.kind, at.saturating_sub(self.overlap(table))));
+                self.states.wanted.clone_from(&batch.again);
             }
         }
         if full && place.cursor == before {
@@ -201,6 +203,10 @@ impl SqlSource {
 impl Source for SqlSource {
     fn begin_list(&mut self) {
         self.is_list = true;
+    }
+
+    fn ordered(&mut self) {
+        self.states.wanted = None;
     }
 
     fn since(&self, since: &str, known: &Position) -> Option<Position> {

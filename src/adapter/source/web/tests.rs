@@ -117,7 +117,20 @@ async fn a_row_that_goes_back_is_asked_for_once() {
     for expected in [(1, None), (1, None), (0, Some("2017-07-03 08:59:00")), (0, None)] {
         let batch = sweep.read(&position, 10).await.unwrap();
         assert_eq!((batch.rows.len(), batch.again.as_deref()), expected);
+        sweep.ordered();
         position = batch.next;
+    }
+}
+
+/// The store was away when the reading was to be ordered, and the next poll saw no change.
+#[tokio::test]
+async fn a_row_that_goes_back_is_asked_for_until_that_is_stored() {
+    let mut sweep = Sweep::new(Plan { cursor: true, overlap: 60_000, ..plan() }, Flipping(AtomicUsize::new(0)));
+    let mut position = Position::default();
+    for is_asked in [false, false, true, true] {
+        let batch = sweep.read(&position, 10).await.unwrap();
+        assert_eq!(batch.again.is_some(), is_asked);
+        position = if is_asked { position } else { batch.next };
     }
 }
 
@@ -145,6 +158,7 @@ async fn a_row_that_changed_between_two_passes_and_goes_back_is_asked_for() {
     for expected in [(2, false), (1, true), (0, true), (0, false)] {
         let batch = sweep.read(&position, 10).await.unwrap();
         assert_eq!((batch.rows.len(), batch.again.is_some()), expected);
+        sweep.ordered();
         position = batch.next;
     }
 }

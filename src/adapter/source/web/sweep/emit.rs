@@ -38,7 +38,8 @@ impl<P: Pages> Sweep<P> {
         let has_gaps = run.at.unsettled || run.at.hides_rows;
         let load = self.plan.loads.as_ref().map(|loads| Load { has_gaps, ..loads.changes() });
         let is_below_total = std::mem::take(&mut run.is_below_total);
-        let mut batch = Batch { load, is_below_total, has_shifted: run.has_shifted, ..Batch::default() };
+        let again = self.states.wanted.clone();
+        let mut batch = Batch { load, again, is_below_total, has_shifted: run.has_shifted, ..Batch::default() };
         let mut place = run.at.clone();
         let mut window = Window::from_json(&place.window);
         for (print, bad) in std::mem::take(&mut run.bad) {
@@ -62,6 +63,7 @@ impl<P: Pages> Sweep<P> {
                 batch.rows.push(self.row(item));
             } else if has_changed && batch.again.is_none() {
                 batch.again = self.again(&item);
+                self.states.wanted.clone_from(&batch.again);
             }
         }
         batch.more = !run.rows.is_empty() || run.next.is_some();

@@ -250,6 +250,10 @@ impl<P: Pages> Source for Sweep<P> {
         Ok(self.emit(&mut Run { at: place, rows, bad: pass.bad, ..Run::default() }, max.max(1)))
     }
 
+    fn ordered(&mut self) {
+        self.states.wanted = None;
+    }
+
     fn since(&self, since: &str, known: &Position) -> Option<Position> {
         let known: Place = serde_json::from_value(known.0.clone()).unwrap_or_default();
         let like = known.newest.or_else(|| self.plan.start.clone()).unwrap_or_default();

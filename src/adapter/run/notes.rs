@@ -1,0 +1,36 @@
+//! What a batch says beside its rows: that its source is to be read again, or has fewer rows than it counts.
+
+use super::Failure;
+use crate::{
+    again::{
+        audit,
+        order::{self, Asked},
+    },
+    hand_over::Shared,
+    source::{Batch, Source},
+    spec::AdapterSpec,
+};
+
+/// Puts it into the store.
+pub(super) async fn keep(
+    shared: &Shared,
+    spec: &AdapterSpec,
+    object: &str,
+    source: &mut dyn Source,
+    batch: &Batch,
+) -> Result<(), Failure> {
+    if batch.begins_anew() {
+        order::rewind(&shared.store, spec.slug.as_str(), object).await?;
+    }
+    if batch.again.is_some() {
+        let since = batch.again.clone().filter(|_| !batch.begins_anew());
+        let asked = Asked { object: Some(object.to_owned()), since, ..Asked::default() };
+        let ordered = order::ask(&shared.store, &shared.keys, spec, &asked, "the hub").await;
+        ordered.map_err(|fault| Failure::Store(fault.to_string()))?;
+        source.ordered();
+    }
+    if batch.is_below_total {
+        audit::note_below_total(&shared.store, spec.slug.as_str(), object).await?;
+    }
+    Ok(())
+}
