@@ -1,5 +1,7 @@
 //! A list that is again as it was, under another name: it was taken for a repeat, and the hub stayed at the list between.
 
+use std::io::Write as _;
+
 use adapter::source::{Again, file::NEWS_OR_COPY};
 
 use super::{
@@ -33,6 +35,28 @@ fn again_of(place: &Place, options: &str, file: Option<&str>) -> Box<dyn Source>
     let asked = Again { file: file.map(str::to_owned), ..Again::default() };
     let sources = source::open_again(&System::from("sample"), &SOURCE.parse().unwrap(), &[object], &place.context, &asked);
     sources.unwrap().remove(0).1
+}
+
+/// One look that failed ended the watch over all files that had been put away.
+#[tokio::test]
+async fn a_slow_writer_is_heard_after_a_fault_of_the_archive() {
+    let place = Place::new().await;
+    let (done, moved) = (place.drop_folder().join(".done"), place.drop_folder().join(".moved"));
+    let (mut source, mut position) = (place.open(SOURCE, CSV).unwrap(), Position::default());
+    let mut file = fs::File::create(place.drop_folder().join("a.csv")).unwrap();
+    file.write_all(b"A\n1\n").unwrap();
+    assert_eq!(read(&mut *source, &mut position).await, "1");
+    fs::rename(&done, &moved).unwrap();
+    std::os::unix::fs::symlink(&moved, &done).unwrap();
+    // Only root can give a link away.
+    let is_foreign = std::os::unix::fs::lchown(&done, Some(65_533), None).is_ok();
+    assert_eq!(source.read(&position, 3).await.is_err(), is_foreign);
+    fs::remove_file(&done).unwrap();
+    fs::rename(&moved, &done).unwrap();
+    assert_eq!(read(&mut *source, &mut position).await, "");
+    file.write_all(b"2\n").unwrap();
+    drop(file);
+    assert_eq!(read(&mut *source, &mut position).await, "12");
 }
 
 /// After a restore the correction was read where it lay, and the file that it had corrected after it.

@@ -21,7 +21,7 @@ const WATCHED: Duration = Duration::from_secs(3600);
 const CLOCKS_APART: i64 = 86_400;
 
 /// What was put away lately, by this process or the one before it.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Away {
     files: Vec<(Moved, Instant)>,
     /// The archive was looked through when this process began.

@@ -162,7 +162,8 @@ impl FileSource {
             self.find_grown().await?;
             self.away.begun = true;
         }
-        let (archive, mut away) = (self.folder.below(DONE), std::mem::take(&mut self.away));
+        // A copy: the files are still to be watched when this look fails.
+        let (archive, mut away) = (self.folder.below(DONE), self.away.clone());
         let (away, back) = blocking(self.folder.path(), STEP_LIMIT, move || {
             let back = away.bring_back(&archive)?;
             Ok((away, back))

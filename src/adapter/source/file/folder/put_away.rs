@@ -23,7 +23,7 @@ pub struct Handled {
 }
 
 /// Where a file is now, and as what.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Moved {
     pub file: PathBuf,
     pub as_read: Written,
