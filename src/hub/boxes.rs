@@ -176,6 +176,12 @@ impl DropBox for Files {
         }
     }
 
+    fn look_again(&self) {
+        if let Where::Server { looked, .. } = &self.place {
+            *looked.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        }
+    }
+
     fn is_at_rest(&self, name: &str) -> bool {
         self.lying.lock().unwrap_or_else(PoisonError::into_inner).is_at_rest(name)
     }

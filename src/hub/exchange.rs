@@ -134,6 +134,7 @@ async fn run_within(hub: Arc<Hub>, providers: Providers, first_look: Duration, c
         let began = Instant::now();
         has_begun = may_begin();
         if has_begun {
+            folders.iter().for_each(CancellationToken::cancel);
             house(&books, hub.config.exchange.detail_days).await;
         } else if let Err(error) = report::issue_due(&books).await {
             tracing::warn!(code = %error.fault().code, "the reports of the exchange are tried again");
@@ -158,7 +159,7 @@ async fn house(books: &Books, detail_days: u16) {
     }
 }
 
-/// `looked` is cancelled by the end of the first pass, however it ends: a folder that fails must not stop all deadlines.
+/// `looked` is cancelled by the end of the first pass in which the store does not fail: a folder that fails must not stop all deadlines.
 async fn lane(
     hub: Arc<Hub>,
     code: String,
@@ -175,7 +176,14 @@ async fn lane(
     while !cancel.is_cancelled() {
         let looking = looked.clone().drop_guard();
         let passed = drive::lane(&books, &hub.agreements, &code, provider.clone(), clock::millis()).await;
-        drop(looking);
+        // What lies in the folder may still be unread.
+        let is_in_vain = passed.is_err() && !looked.is_cancelled();
+        if let Some(folder) = provider.as_ref().and_then(|provider| provider.folder()).filter(|_| is_in_vain) {
+            folder.look_again();
+            looking.disarm();
+        } else {
+            drop(looking);
+        }
         match passed {
             // There may be more.
             Ok(counts) if counts.sent + counts.answered > 0 => {}
@@ -241,6 +249,8 @@ impl Provider for Fetched {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
     use affairs::exchange::{
         authorisation,
         files::{DropBox, line::Form},
@@ -255,8 +265,9 @@ mod tests {
     use super::*;
     use crate::plans::govern_keys;
 
-    /// A folder whose listing cancels the first token, and takes until the second is cancelled.
-    struct Slow(CancellationToken, CancellationToken);
+    /// A folder whose listing cancels the first token, and takes until the second is cancelled. It fails, or has a file at the looks
+    /// that are due.
+    struct Slow(CancellationToken, CancellationToken, Option<AtomicBool>);
 
     #[async_trait]
     impl Provider for Slow {
@@ -282,7 +293,14 @@ mod tests {
         async fn list(&self) -> Result<Vec<String>, Fault> {
             self.0.cancel();
             self.1.cancelled().await;
-            Err(Fault::new(NO_BOX, "away"))
+            let is_due = self.2.as_ref().ok_or_else(|| Fault::new(NO_BOX, "away"))?.swap(false, Ordering::SeqCst);
+            Ok(Vec::from_iter(is_due.then(|| "JLHD_CITIC_20170703_0001.RSP".to_owned())))
+        }
+
+        fn look_again(&self) {
+            if let Some(is_due) = &self.2 {
+                is_due.store(true, Ordering::SeqCst);
+            }
         }
 
         fn is_at_rest(&self, _: &str) -> bool {
@@ -290,7 +308,7 @@ mod tests {
         }
 
         async fn read(&self, _: &str) -> Result<Option<Vec<u8>>, Fault> {
-            Ok(None)
+            Ok(Some(b"no answer".to_vec()))
         }
 
         async fn remove(&self, _: &str, _: &[u8]) -> Result<(), Fault> {
@@ -307,7 +325,7 @@ mod tests {
     }
 
     /// After three weeks without a hub, reports blamed a bank whose answers had lain in its folder since the second day.
-    /// Then one that hung held the deadlines of all, and a short run never came to them.
+    /// Then one that hung held the deadlines of all, and a short run never came to them. And a store that failed passed for a look.
     #[tokio::test(flavor = "multi_thread")]
     async fn no_query_runs_out_before_the_first_look_into_the_folders() {
         let dir = tempfile::tempdir().unwrap();
@@ -330,14 +348,23 @@ mod tests {
         authorisation::put(&books, &serde_json::from_value(paper).unwrap()).await.unwrap().unwrap();
         request::begin(&books, &serde_json::from_value(asked).unwrap(), "operator").await.unwrap();
         let state = async || books.store.read("SELECT state FROM verification_query", &[]).await.unwrap()[0].text(0);
-        for (course, first_look) in [("fails", FIRST_LOOK), ("is stopped", FIRST_LOOK), ("hangs", Duration::ZERO)] {
+        let rename = async |from: &str, to: &str| books.store.write(&format!("ALTER TABLE {from} RENAME TO {to}"), &[]).await;
+        for course in ["fails", "is stopped", "hangs", "has no store"] {
+            let first_look = if course == "hangs" { Duration::ZERO } else { FIRST_LOOK };
             assert_eq!(books.store.write("UPDATE verification_query SET state = 'CREATED', due_at = 1", &[]).await.unwrap(), 1);
             let (asked, listed, cancel) = (CancellationToken::new(), CancellationToken::new(), CancellationToken::new());
-            let folder: Arc<dyn Provider> = Arc::new(Slow(asked.clone(), listed.clone()));
+            let has_file = (course == "has no store").then(|| AtomicBool::new(true));
+            let folder: Arc<dyn Provider> = Arc::new(Slow(asked.clone(), listed.clone(), has_file));
             let providers = Providers::from([("CITIC".to_owned(), folder)]);
             let role = tokio::spawn(run_within(Arc::clone(&hub), providers, first_look, cancel.clone()));
             asked.cancelled().await;
-            if course != "hangs" {
+            if course == "has no store" {
+                rename("verification_file_seen", "away").await.unwrap();
+                listed.cancel();
+                tokio::time::sleep(3 * EVERY).await;
+                assert_eq!(state().await, "CREATED", "{course}");
+                rename("away", "verification_file_seen").await.unwrap();
+            } else if course != "hangs" {
                 tokio::time::sleep(Duration::from_millis(300)).await;
                 assert_eq!(state().await, "CREATED", "{course}");
                 if course == "is stopped" {

@@ -64,6 +64,8 @@ pub trait DropBox: Send + Sync {
     async fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Fault>;
     /// Names of the finished files in `in`.
     async fn list(&self) -> Result<Vec<String>, Fault>;
+    /// The last listing was in vain: the next one is not put off.
+    fn look_again(&self) {}
     /// Whether nobody was writing a file at the last listing, as far as can be told.
     fn is_at_rest(&self, name: &str) -> bool;
     /// One file of `in`; none if it is gone or longer than [`MOST_BYTES`].
