@@ -30,10 +30,17 @@ const CHANGED_BEFORE: i64 = 7 * clock::DAY_MS;
 /// The task of a running hub.
 pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
     let (mut next_tick, mut has_news, mut reached_on) = (Instant::now(), false, None);
-    let mut since = last_ran(&desk.store).await.unwrap_or_else(|_| clock::millis()) - CHANGED_BEFORE;
     let failed = |error: Error| {
         tracing::warn!(code = %error.fault().code, "community services are looked at again");
         0
+    };
+    // Before anything is sent, which would move it.
+    let mut since = loop {
+        match last_ran(&desk.store).await.map_err(failed) {
+            Ok(at) => break at - CHANGED_BEFORE,
+            Err(_) if cancel.is_cancelled() => return,
+            Err(_) => clock::pause(PAUSE, &cancel).await,
+        }
     };
     while !cancel.is_cancelled() {
         // The clocks wait for no request, no partner and no person.

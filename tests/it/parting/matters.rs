@@ -6,7 +6,7 @@ use std::{
 };
 
 use affairs::service::{self, drive, persons};
-use base::config::keys::Keys;
+use base::{clock, config::keys::Keys};
 use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
@@ -23,6 +23,7 @@ use crate::{
 
 on_both! {
     matters_follow_a_merge_and_its_undoing
+    a_merge_of_weeks_ago_is_followed_after_a_start_without_the_store
     a_namesakes_request_gets_a_matter_of_its_own
     who_withdraws_may_ask_again_at_once
     citizen_and_item_are_corrected_in_one_word
@@ -82,6 +83,25 @@ async fn matters_follow_a_merge_and_its_undoing(db: Db) {
     come_to(&town, 1).await;
     town.desk.undo(&merged, "namesakes").await.unwrap();
     come_to(&town, 2).await;
+}
+
+/// The task could not learn when it had last run, and looked back one week.
+async fn a_merge_of_weeks_ago_is_followed_after_a_start_without_the_store(db: Db) {
+    let town = namesakes(db).await;
+    town.say(vec![request("a"), request("b")]).await;
+    assert_eq!(work(&town).await, 2);
+    merge(&town).await;
+    let (store, then) = (&town.desk.store, clock::millis() - 21 * clock::DAY_MS);
+    let sent = "INSERT INTO service_telling (id, matter, partner, body, state, at) VALUES ('t', 'm', 'p', '', 'sent', $1)";
+    for sql in ["UPDATE identity_event SET at = $1", sent] {
+        assert!(store.write(sql, &[then.into()]).await.unwrap() > 0, "{sql}");
+    }
+    store.write("ALTER TABLE service_telling RENAME TO away", &[]).await.unwrap();
+    let comes_back = async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        store.write("ALTER TABLE away RENAME TO service_telling", &[]).await.unwrap();
+    };
+    tokio::join!(Box::pin(come_to(&town, 1)), comes_back);
 }
 
 /// No department ever got it, and her platform was told the other's result. Here the matter itself goes with the split.
