@@ -12,7 +12,10 @@ use bus::{
 };
 use tokio::process::Child;
 
-use crate::support::hub::{Backends, Books, HubFolder, Plan, total};
+use crate::support::{
+    hub::{Backends, Books, HubFolder, Plan, total},
+    once,
+};
 use province::{Province, rows_of_lake};
 use stub::Stub;
 
@@ -51,6 +54,10 @@ async fn ends_well(hub: &HubFolder, child: &mut Child) {
 
 /// Every record had exactly one effect at each receiver, and everything that counts says the same. Gives the books.
 async fn all_is_well(hub: &HubFolder, stub: &Stub) -> Books {
+    once::without_second_try(Box::pin(all_agree(hub, stub))).await
+}
+
+async fn all_agree(hub: &HubFolder, stub: &Stub) -> Books {
     let books = hub.books().await;
     for column in ["gap", "in_flight", "parked"] {
         if total(&books, column) != 0 {

@@ -32,6 +32,17 @@ pub fn folder(name: &str, fill: impl FnOnce(&Path)) -> PathBuf {
     folder
 }
 
+/// Runs the checks of a result. A second try is there for limits of time: once these have failed, they fail in every try of the test.
+pub async fn without_second_try<T>(checks: impl Future<Output = T>) -> T {
+    let Ok(test) = env::var("NEXTEST_TEST_NAME") else { return checks.await };
+    let begun = folder("checks", |_| ()).join(test);
+    assert!(!begun.exists(), "the result of an earlier try was wrong");
+    File::create(&begun).unwrap();
+    let found = checks.await;
+    fs::remove_file(begun).unwrap();
+    found
+}
+
 fn tidy(home: &Path) {
     for path in fs::read_dir(home).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()) {
         if path.metadata().unwrap().modified().unwrap().elapsed().is_ok_and(|age| age > OLD) {
