@@ -15,7 +15,7 @@ use std::{
 use futures_util::FutureExt;
 
 use super::{
-    again::run::{Again, Step as Reread, known},
+    again::run::{Again, InVain, Step as Reread, known},
     finish, load,
     seen::Turns,
     source::{self, Source, account},
@@ -123,11 +123,11 @@ impl Poller {
                     clock::pause(left.min(LISTEN), &cancel).await;
                 }
                 // The next turn frees the name, and may be far off.
-                Err(reason) if drained && reason.contains(source::file::NAME_IS_TAKEN) => {
+                Err(InVain { awaits_turn: true, .. }) if drained => {
                     clock::pause(PAUSE.0, &cancel).await;
                     return;
                 }
-                Err(reason) => {
+                Err(InVain { reason, .. }) => {
                     tracing::warn!(system = %slug, reason, "the source is read again later");
                     // The last turn may be an hour old: another tells whether the source has gone away since.
                     if self.is_stalled() && !was_stalled {
@@ -141,7 +141,7 @@ impl Poller {
     }
 
     /// One step of what is to be read again, if anything is.
-    async fn read_again(&mut self) -> Result<Reread, String> {
+    async fn read_again(&mut self) -> Result<Reread, InVain> {
         let Some(again) = self.again.as_mut().filter(|_| self.shared.orders.again(self.spec.slug.as_str())) else {
             return Ok(Reread::Nothing);
         };
@@ -150,10 +150,10 @@ impl Poller {
         }
         // Who has just changed the adapter means those files too, and the normal reading does not know of it yet.
         if again.sends_back(&self.spec) && print(&self.spec.dir) != self.spec.print {
-            return Err("the changed adapter is taken up first; `civilhub check` says what keeps it from that".to_owned());
+            return Err("the changed adapter is taken up first; `civilhub check` says what keeps it from that".to_owned().into());
         }
         let step = AssertUnwindSafe(again.step(&self.spec.dir, &self.shared)).catch_unwind().await;
-        step.unwrap_or_else(|_| Err("a row made it panic".to_owned()))
+        step.unwrap_or_else(|_| Err("a row made it panic".to_owned().into()))
     }
 
     /// Reads every object to its end; why the last one failed that did. Later ones of its datasets wait for it while

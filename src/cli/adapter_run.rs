@@ -16,7 +16,7 @@ use super::{
 use adapter::{
     event::EventMaker,
     sample,
-    source::{self, Error, ObjectOptions, SourceContext},
+    source::{self, ObjectOptions, SourceContext},
     spec::{AdapterSpec, LastName, ObjectSpec, SourceKind},
 };
 use base::{
@@ -152,7 +152,7 @@ impl Mapping {
                     batch.rows.iter().for_each(|row| self.row(object, row));
                     batch.bad.iter().for_each(|bad| self.faults(&bad.faults));
                 }
-                Ok(Err(Error::Unreachable(fault) | Error::Refused(fault))) => self.faults(&[fault]),
+                Ok(Err(error)) => self.faults(&[error.fault()]),
                 Err(_) => {
                     let fault = Fault::new(source::UNREACHABLE, format!("`{name}` gave no row within {} s", LIMIT.as_secs()));
                     self.faults(&[fault.hint("put an index on the column of the watermark")]);

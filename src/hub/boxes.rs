@@ -71,12 +71,6 @@ pub(super) fn open(partner: &str, endpoint: &QueryEndpoint, form: Form, seed: [u
     Ok(Files { partner: partner.to_owned(), lying: Mutex::default(), form, place, key, bank })
 }
 
-fn server(error: source::Error) -> Fault {
-    match error {
-        source::Error::Unreachable(fault) | source::Error::Refused(fault) => fault,
-    }
-}
-
 /// Writes a file for the partner, and says whether its folder had to be made.
 fn put_into(folder: &Path, name: &str, bytes: &[u8]) -> std::io::Result<bool> {
     let is_new = !folder.exists();
@@ -96,10 +90,10 @@ impl Files {
                 Ok(())
             }
             Where::Server { place, .. } => {
-                let link = Link::open(place).await.map_err(server)?;
+                let link = Link::open(place).await.map_err(source::Error::fault)?;
                 let done = link.write(&format!("{}/out", base(place)), name, bytes).await;
                 link.close().await;
-                done.map_err(server)
+                done.map_err(source::Error::fault)
             }
         }
     }
@@ -164,10 +158,10 @@ impl DropBox for Files {
                     }
                     *looked = Some(Instant::now());
                 }
-                let link = Link::open(place).await.map_err(server)?;
+                let link = Link::open(place).await.map_err(source::Error::fault)?;
                 let listed = link.list(&format!("{}/in", base(place)), lying::finished).await;
                 link.close().await;
-                let (files, untold) = listed.map_err(server)?;
+                let (files, untold) = listed.map_err(source::Error::fault)?;
                 if let Some(fault) = untold {
                     tracing::warn!(partner = %self.partner, reason = %fault, "a file lies in the folder of a partner and is not taken");
                 }
@@ -197,10 +191,10 @@ impl DropBox for Files {
                 on_disk(folder, read).await
             }
             Where::Server { place, .. } => {
-                let link = Link::open(place).await.map_err(server)?;
+                let link = Link::open(place).await.map_err(source::Error::fault)?;
                 let bytes = fetch(&link, &format!("{}/in/{name}", base(place))).await;
                 link.close().await;
-                Ok(bytes.map_err(server)?.map(|(_, bytes)| bytes))
+                Ok(bytes.map_err(source::Error::fault)?.map(|(_, bytes)| bytes))
             }
         }
     }
@@ -216,14 +210,14 @@ impl DropBox for Files {
                 on_disk(folder, remove).await
             }
             Where::Server { place, .. } => {
-                let link = Link::open(place).await.map_err(server)?;
+                let link = Link::open(place).await.map_err(source::Error::fault)?;
                 let path = format!("{}/in/{name}", base(place));
                 let done = match fetch(&link, &path).await {
                     Ok(Some((look, bytes))) if bytes == taken => link.remove_unchanged(&path, look).await,
                     other => other.map(|_| ()),
                 };
                 link.close().await;
-                done.map_err(server)
+                done.map_err(source::Error::fault)
             }
         }
     }

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     hand_over::Shared,
-    source::{Batch, Position, Source, SourceContext, file::QUARANTINE, moment},
+    source::{self, Batch, Position, Source, SourceContext, file::QUARANTINE, moment},
     spec::{AdapterSpec, SourceKind},
 };
 use base::error::{Code, Fault, Faults};
@@ -61,7 +61,27 @@ pub enum Step {
     Ended,
 }
 
-/// Why a step was in vain, and whether it would be for ever.
+/// Why a step was in vain.
+#[derive(Debug)]
+pub struct InVain {
+    pub reason: String,
+    /// Only a turn of the normal reading helps.
+    pub awaits_turn: bool,
+}
+
+impl From<String> for InVain {
+    fn from(reason: String) -> Self {
+        Self { reason, awaits_turn: false }
+    }
+}
+
+impl From<source::Error> for InVain {
+    fn from(error: source::Error) -> Self {
+        Self { reason: error.to_string(), awaits_turn: matches!(error, source::Error::AwaitsTurn(_)) }
+    }
+}
+
+/// Why a reading did not begin, and whether it never will.
 type Failure = (String, bool);
 
 /// Reads one system again, as often as somebody asks for it.
@@ -97,7 +117,7 @@ impl Again {
     ///
     /// # Errors
     /// Why it does not get on; also noted with the order.
-    pub async fn step(&mut self, dir: &Path, shared: &Shared) -> Result<Step, String> {
+    pub async fn step(&mut self, dir: &Path, shared: &Shared) -> Result<Step, InVain> {
         let failed = |error: Error| error.to_string();
         let mut reading = match self.reading.take() {
             Some(reading) => reading,
@@ -109,7 +129,7 @@ impl Again {
                     Err((reason, end)) => {
                         order.fail(&shared.store, &reason, end).await.map_err(failed)?;
                         if !end {
-                            return Err(reason);
+                            return Err(reason.into());
                         }
                         let (system, object) = (order.system.as_str(), order.object.as_str());
                         tracing::warn!(system, object, reason, "the source is not read again");
@@ -124,10 +144,10 @@ impl Again {
                 Ok(Step::More)
             }
             Ok(step) => Ok(step),
-            Err(reason) => {
+            Err(in_vain) => {
                 // It begins anew from the stored position.
-                reading.order.fail(&shared.store, &reason, false).await.map_err(failed)?;
-                Err(reason)
+                reading.order.fail(&shared.store, &in_vain.reason, false).await.map_err(failed)?;
+                Err(in_vain)
             }
         }
     }
@@ -176,12 +196,12 @@ pub async fn known(store: &Store, system: &str, object: &str) -> Result<Position
 }
 
 impl Reading {
-    async fn step(&mut self, store: &Store) -> Result<Step, String> {
+    async fn step(&mut self, store: &Store) -> Result<Step, InVain> {
         let failed = |error: &dyn std::error::Error| error.to_string();
         let Some(source) = self.parts.get_mut(self.place.part) else {
-            return self.end(store).await;
+            return Ok(self.end(store).await?);
         };
-        let mut batch = source.read(&self.place.position, BATCH).await.map_err(|error| failed(&error))?;
+        let mut batch = source.read(&self.place.position, BATCH).await?;
         // The adapter was changed under this reading, and the source has passed over its rows.
         if batch.begins_anew() {
             // Its beginning is a value of the former column or list; from the start it would deliver what nobody has asked for.
@@ -206,7 +226,7 @@ impl Reading {
         if !self.work.take(&self.order, &batch, &position).await.map_err(|error| failed(&error))? {
             return Ok(Step::Nothing);
         }
-        self.parts[self.place.part].stored(&batch.next).await.map_err(|error| failed(&error))?;
+        self.parts[self.place.part].stored(&batch.next).await?;
         (self.place, self.order.position) = (next, position);
         Ok(Step::More)
     }

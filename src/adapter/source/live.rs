@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use url::{Url, form_urlencoded};
 
-use super::{Error, http_pull, secrets, sql, web::client::address};
+use super::{http_pull, secrets, sql, web::client::address};
 use base::error::Fault;
 
 /// How the names of parameters with a secret end, and how those begin that only seem so: `sslkey`, `sortKey`, `pageToken`.
@@ -80,7 +80,7 @@ pub async fn look(wanted: &Wanted<'_>, env: &BTreeMap<String, String>) -> Result
         let url = address("--from", url).map_err(own)?;
         let place = shown_path(wanted.address, &url, env);
         let mut seen =
-            http_pull::live::look(&url, &place, wanted.token_header, text("token")).await.map_err(|error| own(fault(error)))?;
+            http_pull::live::look(&url, &place, wanted.token_header, text("token")).await.map_err(|error| own(error.fault()))?;
         if let Some(toml::Value::String(path)) = seen.options.get_mut("path") {
             *path = with_variables(path, &place, &shown);
         }
@@ -98,11 +98,6 @@ pub async fn look(wanted: &Wanted<'_>, env: &BTreeMap<String, String>) -> Result
         sql::live::look(&real, wanted.tables).await?
     };
     Ok(Sight { source, variables, objects })
-}
-
-fn fault(error: Error) -> Fault {
-    let (Error::Unreachable(fault) | Error::Refused(fault)) = error;
-    fault
 }
 
 /// The address without its path, as it was typed.

@@ -52,6 +52,16 @@ pub enum Error {
     Unreachable(Fault),
     #[error("{0}")]
     Refused(Fault),
+    /// What is read again waits until the normal reading has had a turn.
+    #[error("{0}")]
+    AwaitsTurn(Fault),
+}
+
+impl Error {
+    pub fn fault(self) -> Fault {
+        let (Self::Unreachable(fault) | Self::Refused(fault) | Self::AwaitsTurn(fault)) = self;
+        fault
+    }
 }
 
 /// One legacy system, or one object of it.

@@ -80,9 +80,7 @@ pub async fn read(
     let (_, source) = sources.first_mut().ok_or_else(|| not_measured("the source was refused"))?;
     let mut position = Position::default();
     loop {
-        let batch = source.read(&position, BATCH).await.map_err(|error| match error {
-            Error::Unreachable(fault) | Error::Refused(fault) => fault,
-        })?;
+        let batch = source.read(&position, BATCH).await.map_err(Error::fault)?;
         batch.rows.into_iter().try_for_each(&mut *each)?;
         position = batch.next;
         if !batch.more {

@@ -139,7 +139,7 @@ async fn driver(slug: &str, name: &str, sources: &mut source::Sources) -> Findin
     let Some((_, first)) = sources.first_mut() else { return unread(slug, name) };
     match tokio::time::timeout(DRIVER_LIMIT, first.read(&Position::default(), 1)).await {
         Ok(Ok(_)) => Finding::ok(Sources, format!("source `{slug}` is read through {name}")),
-        Ok(Err(source::Error::Refused(fault) | source::Error::Unreachable(fault))) => Finding::fault(Sources, &fault),
+        Ok(Err(error)) => Finding::fault(Sources, &error.fault()),
         Err(_) => unread(slug, name),
     }
 }

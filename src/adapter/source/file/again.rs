@@ -13,8 +13,7 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    DONE, Error, FOLDER, FileSource, Folder, NAME_IS_TAKEN, Picked, Position, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking,
-    reader, reading,
+    DONE, Error, FOLDER, FileSource, Folder, Picked, Position, QUARANTINE, STEP_LIMIT, VERIFY_LIMIT, blocking, reader, reading,
     remote::Remote,
     state::{Stage, State},
     tries::is_on_the_disk,
@@ -189,7 +188,9 @@ impl Again {
                 let place = Place { file: place.file, state: None, waits: Some((entry, now.saturating_add(patience))) };
                 Ok(Batch { next: place.position(), more: true, ..Batch::default() })
             }
-            Some((_, until)) if now < until => Err(Error::Unreachable(Fault::new(FOLDER, NAME_IS_TAKEN))),
+            Some((_, until)) if now < until => {
+                Err(Error::AwaitsTurn(Fault::new(FOLDER, "a file of the same name waits in the drop folder")))
+            }
             Some(_) => Ok(passed_over(entry)),
         }
     }

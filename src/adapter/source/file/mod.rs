@@ -56,9 +56,6 @@ pub const FILE_CHANGED: Code = Code::new(2060);
 /// The drop folder cannot be read or written.
 pub const FOLDER: Code = Code::new(2061);
 
-/// Why a reading waits for a turn of the normal one.
-pub(crate) const NAME_IS_TAKEN: &str = "a file of the same name waits in the drop folder";
-
 /// Where files lie that were read to their end, and those that were refused whole.
 const DONE: &str = ".done";
 pub const QUARANTINE: &str = ".quarantine";

@@ -65,7 +65,7 @@ impl SqlSource {
                 tracing::warn!(system = %self.system, object = %self.object, rows = %count, "rows without a usable watermark");
                 unreadable(count, texts)
             }
-            Err(Error::Unreachable(why) | Error::Refused(why)) => uncounted(why),
+            Err(Error::Unreachable(why) | Error::Refused(why) | Error::AwaitsTurn(why)) => uncounted(why),
         };
         let faults = vec![fault.in_file(self.name.clone()).at_column(self.watermark.clone())];
         batch.bad.push(BadRow { object: self.object.clone(), origin: format!("unreadable/{told}"), faults, raw: String::new() });

@@ -21,7 +21,7 @@ impl SqlSource {
         }
         let why = match self.rest(table, place, batch, max).await {
             Ok(more) => return Ok(more),
-            Err(Error::Unreachable(why) | Error::Refused(why)) => why,
+            Err(error) => error.fault(),
         };
         // A database that is away is waited for. In one that answers, each try would go through the whole table and fail again, and no
         // later reading of the system would begin: the list ends, and a bad row holds its deletions.

@@ -28,10 +28,7 @@ pub async fn look(source: &toml::Table, wanted: &[String]) -> Result<Vec<Shown>,
         }
         Ok(shown)
     };
-    seen.await.map_err(|error: Error| {
-        let (Error::Unreachable(fault) | Error::Refused(fault)) = error;
-        vec![fault]
-    })
+    seen.await.map_err(|error: Error| vec![error.fault()])
 }
 
 async fn only(connection: &Connection) -> Result<String, Error> {

@@ -168,7 +168,7 @@ impl Line {
         let again = |pause, why: &str| Ok(Try::Again(pause, Fault::new(UNREACHABLE, why)));
         let response = match self.send(ask, token).await {
             Ok(response) => response,
-            Err(Error::Unreachable(fault)) => return Ok(Try::Again(None, fault)),
+            Err(Error::Unreachable(fault) | Error::AwaitsTurn(fault)) => return Ok(Try::Again(None, fault)),
             // The server was never asked: it has refused no login, and has not said that there are no more rows.
             Err(Error::Refused(fault)) => return Err(Error::Unreachable(fault.in_file(ask.shown))),
         };
