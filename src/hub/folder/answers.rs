@@ -1,6 +1,10 @@
 //! What a partner says of its files of deliveries: `.ACK` and `.ERR`.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use tokio_util::sync::CancellationToken;
 
@@ -28,6 +32,8 @@ struct Left {
     unusable: BTreeMap<String, String>,
     /// Their removal failed; each counts once.
     taken: BTreeMap<String, String>,
+    /// Files to put again, whose answers have gone: nothing else would tell of them if the store fails.
+    owed: BTreeSet<String>,
 }
 
 impl Folder {
@@ -59,6 +65,10 @@ impl Folder {
                 continue;
             }
             failed = self.take(&file, left).await.err().or(failed);
+        }
+        while let Some(stem) = left.owed.first() {
+            self.again(stem).await.map_err(|error| error.fault())?;
+            left.owed.pop_first();
         }
         // What is to be put again does not wait for the next delivery. One that was never put is the lane's, which asks the agreement.
         let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries > 0 \
@@ -107,7 +117,7 @@ impl Folder {
         left.taken.remove(file);
         // The complaint about the next copy has the same bytes, and this may have been it: rather a copy too many.
         if is_known && said == Said::Damaged {
-            self.again(&stem).await.map_err(failed)?;
+            left.owed.insert(stem);
         }
         Ok(())
     }

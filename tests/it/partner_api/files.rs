@@ -233,8 +233,8 @@ async fn an_accepted_batch_goes_on_the_road_of_every_record() {
 /// The server lets nothing be removed. Its first answer stopped all others, and the file that it asked for never came.
 #[tokio::test(flavor = "multi_thread")]
 async fn deliveries_travel_by_sftp_too() {
-    let more = "Match Address 127.0.0.1\nForceCommand /usr/lib/openssh/sftp-server -P remove";
-    let sshd = crate::support::sshd::Sshd::with(&[("SSHD_MORE", more)]).await;
+    let flags = tempfile::NamedTempFile::new().unwrap();
+    let sshd = crate::support::sshd::Sshd::with_flags(flags.path()).await;
     let server: toml::Table = sshd.source().parse().unwrap();
     let text = |name: &str| server[name].as_str().unwrap().to_owned();
     for folder in ["out", "in"] {
@@ -269,9 +269,21 @@ async fn deliveries_travel_by_sftp_too() {
     answer("ERR", &[line::write(Form::Csv, line::ERROR, &["E", "CH-6801", "half a file"]).unwrap()]);
     eventually(Duration::from_secs(20), "it is put again", async || is_put(2).await).await;
     std::fs::remove_file(out.join(&file)).unwrap();
+    // It may be the complaint about the second copy that is removed at last, while the store fails.
+    let fails = "CREATE TRIGGER fails BEFORE UPDATE ON partner_file BEGIN SELECT RAISE(ABORT, 'away'); END";
+    store.write(fails, &[]).await.unwrap();
+    std::fs::write(flags.path(), "").unwrap();
+    eventually(Duration::from_secs(20), "it is removed", async || listed(&out.with_file_name("in")).is_empty()).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    store.write("DROP TRIGGER fails", &[]).await.unwrap();
+    eventually(Duration::from_secs(20), "it is put once more", async || is_put(3).await).await;
+    std::fs::write(flags.path(), "-P remove").unwrap();
+    std::fs::remove_file(out.join(&file)).unwrap();
+    answer("ERR", &[line::write(Form::Csv, line::ERROR, &["E", "CH-6801", "half a file"]).unwrap()]);
+    eventually(Duration::from_secs(20), "and again", async || is_put(4).await).await;
     // In small letters it is listed behind the answer that stays.
     answer("ack", &[]);
-    let state = "SELECT COUNT(*) FROM partner_file WHERE state = 'ACKED' AND tries = 2";
+    let state = "SELECT COUNT(*) FROM partner_file WHERE state = 'ACKED' AND tries = 4";
     eventually(Duration::from_secs(20), "it is acknowledged", async || store.read(state, &[]).await.unwrap()[0].int(0) == 1)
         .await;
     side.running.stop().await;

@@ -109,13 +109,6 @@ async fn behind_a_removed_file_one_of_its_size_and_time_is_fetched() {
     }
 }
 
-/// A server whose program is started with what stands in a file; at first it refuses removals.
-async fn with_flags(flags: &Path) -> Sshd {
-    fs::write(flags, "-P remove").unwrap();
-    let more = format!("Match Address 127.0.0.1\nForceCommand /usr/lib/openssh/sftp-server $(cat {})", flags.display());
-    Sshd::with(&[("SSHD_MORE", more.as_str())]).await
-}
-
 async fn link_to(server: &Sshd) -> remote::Link {
     let source: toml::Table = server.source().parse().unwrap();
     let [address, key, host_key] = ["sftp", "sftp_key", "sftp_host_key"].map(|name| source[name].as_str().unwrap());
@@ -129,7 +122,7 @@ async fn link_to(server: &Sshd) -> remote::Link {
 async fn nothing_is_removed_without_need() {
     let dir = tempfile::tempdir().unwrap();
     let flags = dir.path().join("flags");
-    let server = with_flags(&flags).await;
+    let server = Sshd::with_flags(&flags).await;
     let folder = server.files().display().to_string();
     let path = format!("{folder}/a");
     link_to(&server).await.write(&folder, "a", b"first").await.unwrap();
@@ -146,7 +139,7 @@ async fn nothing_is_removed_without_need() {
 async fn a_file_that_could_not_be_removed_is_removed_later() {
     let place = Place::new().await;
     let flags = place.folder.path().join("flags");
-    let server = with_flags(&flags).await;
+    let server = Sshd::with_flags(&flags).await;
     let path = server.files().join("k1.csv");
     fs::write(&path, "A,B\n1,2\n").unwrap();
     let (mut source, mut position) = (open(&place, &format!("{}\nsftp_remove = true", server.source())), Position::default());

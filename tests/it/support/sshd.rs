@@ -25,6 +25,13 @@ impl Sshd {
         Self { dir, address }
     }
 
+    /// A server whose program is started with what stands in a file; at first it refuses removals.
+    pub async fn with_flags(flags: &Path) -> Self {
+        std::fs::write(flags, "-P remove").unwrap();
+        let more = format!("Match Address 127.0.0.1\nForceCommand /usr/lib/openssh/sftp-server $(cat {})", flags.display());
+        Self::with(&[("SSHD_MORE", more.as_str())]).await
+    }
+
     fn home(dir: &TempDir) -> String {
         dir.path().join("sshd").display().to_string()
     }
