@@ -21,7 +21,7 @@ use serde_json::json;
 use store::ledger::books;
 use stub::{Mood, Stub};
 
-use crate::support::{events::said, eventually};
+use crate::support::{events::said, eventually, once::without_second_try};
 
 /// Deliveries of one measurement, and how far they are apart: a steady stream below what the machine can do.
 const RECORDS: usize = 400;
@@ -151,7 +151,7 @@ async fn a_slow_partner_slows_only_itself() {
     let waiting = beside.hub.bus.depth(&Queue::Deliver("slow".into())).await.unwrap();
     assert_eq!(waiting.ready + waiting.unsettled, beside.next as u64, "the slow one's queue waits: {waiting:?}");
     alone.running.stop().await;
-    recovers(beside, &slow).await;
+    without_second_try(Box::pin(recovers(beside, &slow))).await;
 }
 
 /// Measures both in turn; whether the quick partner's p99 stays within bounds.

@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{deliveries, lake_queue, options, publish_all, records, settle_as, topology};
-use crate::support::{broker::Broker, eventually};
+use crate::support::{broker::Broker, eventually, once::without_second_try};
 
 /// A broker that is well again must carry messages within this time.
 const RECOVERY: Duration = Duration::from_secs(30);
@@ -58,7 +58,7 @@ impl Traffic {
     pub(super) async fn finish(self) {
         let all_seen = async || self.confirmed.lock().unwrap().is_subset(&self.seen.lock().unwrap());
         self.tasks[0].abort();
-        eventually(RECOVERY, "all that was confirmed has arrived", all_seen).await;
+        without_second_try(eventually(RECOVERY, "all that was confirmed has arrived", all_seen)).await;
         self.stop.cancel();
         for task in self.tasks {
             let _ = task.await;
@@ -135,7 +135,7 @@ async fn a_killed_broker_comes_back_with_everything(broker: &Broker) {
     for partition in 0..super::PARTITIONS {
         waiting += traffic.bus.depth(&Queue::Records(partition)).await.unwrap().ready;
     }
-    assert_eq!(waiting, 100);
+    without_second_try(async { assert_eq!(waiting, 100) }).await;
     traffic.finish().await;
 }
 
@@ -240,7 +240,10 @@ async fn what_is_returned_is_told_from_its_neighbours() {
         consumer.settle(&settle_as(&received, Settle::Ack)).await.unwrap();
     }
     let lost: Vec<_> = stored.difference(&there).collect();
-    assert!(lost.is_empty(), "{} of {} confirmed messages are in no queue", lost.len(), stored.len());
+    without_second_try(async {
+        assert!(lost.is_empty(), "{} of {} confirmed messages are in no queue", lost.len(), stored.len())
+    })
+    .await;
     bus.close().await;
 }
 

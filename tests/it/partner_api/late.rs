@@ -15,7 +15,7 @@ use store::{
 };
 
 use super::*;
-use crate::support::{broker::Broker, postgres::Postgres, unique};
+use crate::support::{broker::Broker, once::without_second_try, postgres::Postgres, unique};
 
 const LATE: &str = "audit-office";
 
@@ -263,12 +263,15 @@ async fn live_records_go_before_those_that_come_late() {
     running.wait_until_drained().await;
     println!("the rest took {} s", began.elapsed().as_secs());
     assert_eq!(order().await.state, "done");
-    assert!(beside <= quiet * 3 / 2 + if long { 0 } else { 100 }, "{beside} ms beside {quiet} ms");
     let found = letters(&hub, LATE).await;
     let late: Vec<&String> = found.iter().filter(|(.., backfill)| backfill.is_some()).map(|(number, ..)| number).collect();
     let once = late.iter().collect::<BTreeSet<_>>().len();
-    assert!(once == late.len() && once >= all, "{} came late, of {once} payments", late.len());
-    assert!(books::look(&hub.store, None).await.unwrap().iter().all(|line| line.gap == 0));
+    without_second_try(async {
+        assert!(once == late.len() && once >= all, "{} came late, of {once} payments", late.len());
+        assert!(books::look(&hub.store, None).await.unwrap().iter().all(|line| line.gap == 0));
+    })
+    .await;
+    assert!(beside <= quiet * 3 / 2 + if long { 0 } else { 100 }, "{beside} ms beside {quiet} ms");
     running.stop().await;
 }
 
