@@ -117,10 +117,20 @@ pub(super) async fn connect(
     })?;
     // Last: after a secret that nobody was shown, the next one would end the one in use at once.
     sites.connect(institution, partner, &networks, &secret, &user()).await.map_err(|error| {
-        output::remark(format_args!("do not hand this secret on: give the command again"));
+        output::remark(format_args!("{}", after_failure(&error)));
         error.fault()
     })?;
     Ok(answer)
+}
+
+/// A store that went away may have taken the secret; the next one would then end the one in use at once.
+fn after_failure(error: &store::Error) -> &'static str {
+    match error {
+        store::Error::Unreachable(_) => {
+            "keep this secret: it holds if the ledger has a `site-connect` of now, and only otherwise give the command again"
+        }
+        _ => "do not hand this secret on: give the command again",
+    }
 }
 
 async fn add(sites: &Sites, holder: &str, key: &dyn algorithm::Verify) -> anyhow::Result<keys::Key> {
