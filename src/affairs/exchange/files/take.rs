@@ -86,6 +86,10 @@ impl Visit<'_> {
         if !answered.waiting.is_empty() || !self.done(ending).await? {
             return Ok((answered.taken, 0));
         }
+        // The complaint about the next copy has the same bytes, and this may have been it: rather a copy too many.
+        if ending == "ERR" && self.is_about_damage().unwrap_or(false) {
+            self.turn("MADE", &["PUT"]).await?;
+        }
         Ok(self.overtaken(answered).await)
     }
 
@@ -161,6 +165,10 @@ impl Visit<'_> {
         pack::fields(self.folder.form(), line::ANSWER, &self.details()?).map_err(|fault| fault.in_file(self.file))
     }
 
+    fn is_about_damage(&self) -> Result<bool, Fault> {
+        pack::was_damaged(self.folder.form(), &self.details()?)
+    }
+
     async fn acknowledged(&self) -> Result<Result<(), Fault>, Error> {
         if let Err(fault) = self.details() {
             return Ok(Err(fault));
@@ -175,7 +183,7 @@ impl Visit<'_> {
 
     /// The bank cannot use a request file: what got lost on the way is put again, anything else ends its new queries.
     async fn refused(&self) -> Result<Result<(), Fault>, Error> {
-        let on_the_way = match self.details().and_then(|details| pack::was_damaged(self.folder.form(), &details)) {
+        let on_the_way = match self.is_about_damage() {
             Ok(damaged) => damaged,
             Err(fault) => return Ok(Err(fault.in_file(self.file))),
         };

@@ -187,13 +187,16 @@ async fn an_ack_or_err_that_was_refused_for_its_signature_counts_when_the_key_is
     }
 }
 
-/// It was passed over as a repeat, so the end of the authorisation cancelled a query that the bank had.
+/// They were passed over as repeats: the bank got no third copy, and the end of the authorisation cancelled a query that it had.
 #[tokio::test]
-async fn the_ack_of_a_second_copy_counts() {
+async fn what_a_bank_says_of_a_second_copy_counts() {
     let desk = before_the_reminder().await;
     desk.books.store.write("UPDATE verification_file SET remind_at = 0", &[]).await.unwrap();
-    say(&desk, "HD1", "ERR", &[b"E,CH-6801,half\r\n".to_vec()]).await;
-    assert_eq!(sent(&desk).await, 1);
+    for is_stuck in [true, false] {
+        STUCK.set(is_stuck);
+        say(&desk, "HD1", "ERR", &[b"E,CH-6801,half\r\n".to_vec()]).await;
+        assert_eq!(sent(&desk).await, 1, "{is_stuck}");
+    }
     say(&desk, "HD1", "ACK", &[]).await;
     assert_eq!(states(&desk).await, ["ACKED"]);
 }
