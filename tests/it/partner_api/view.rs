@@ -229,7 +229,11 @@ async fn a_replay_has_the_order_of_the_first_time() {
     .await;
     side.running.wait_until_drained().await;
     let all = json!({ "from": "2017-01-01T00:00:00+08:00", "to": "2099-01-01T00:00:00+08:00" });
-    assert_eq!(side.post("/v1/endpoints/default/replay", all, "rp").await.1["deliveries"], 30);
+    for _ in 0..2 {
+        assert_eq!(side.post("/v1/endpoints/default/replay", all.clone(), "rp").await.1["deliveries"], 30);
+        // As if the store had gone away before the answer was kept.
+        side.running.hub.store.write("DELETE FROM api_answer", &[]).await.unwrap();
+    }
     let sequences = async || -> Vec<Value> {
         let page = side.get("/v1/events?after=30").await;
         page["events"].as_array().unwrap().iter().map(|letter| letter["event"]["sequence"].clone()).collect()

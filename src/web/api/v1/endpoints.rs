@@ -235,7 +235,10 @@ pub async fn replay(
     let args =
         [caller.partner.as_str().into(), from.into(), rest.unwrap_or(to).into(), replay.as_str().into(), clock::millis().into()];
     // SQLite takes `ON CONFLICT` behind a SELECT only where the SELECT has a WHERE; it has.
-    let count = api.hub.store.write(sql, &args).await?;
+    api.hub.store.write(sql, &args).await?;
+    // Not the rows that were added: an earlier try may have added them, and lost its answer.
+    let sql = "SELECT COUNT(*) FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3";
+    let count = api.hub.store.read(sql, &args[..3]).await?.first().map_or(0, |row| row.int(0));
     let answer = json!({ "id": replay, "deliveries": count, "expired": expired, "more": rest.is_some(),
         "next_from": rest.map(clock::rfc3339_of) });
     Ok((StatusCode::ACCEPTED, Json(answer)).into_response())
