@@ -111,6 +111,7 @@ pub async fn ask(store: &Store, keys: &Keys, asked: &Asked, who: &str) -> Result
     let id =
         Occurrence::derive(&partner.as_str().into(), &format!("backfill/{now}/{agreement}/{since}")).as_str()[..12].to_owned();
     let mut tx = store.begin().await?;
+    tx.take_turn(&format!("back-fills of {partner}")).await?;
     let sql = "INSERT INTO backfill (id, partner, agreement, since, state, last, pack, slot, seen, sent, asked_at, at) \
                SELECT $1, $2, $3, $4, 'open', 0, 0, 0, 0, 0, $5, 0 \
                WHERE NOT EXISTS (SELECT 1 FROM backfill WHERE partner = $2 AND agreement = $3 AND since = $4 AND state = 'open')";

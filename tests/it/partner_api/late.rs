@@ -15,7 +15,7 @@ use store::{
 };
 
 use super::*;
-use crate::support::{broker::Broker, once::without_second_try, postgres::Postgres, unique};
+use crate::support::{broker::Broker, once::without_second_try, order::overlap, postgres::Postgres, unique};
 
 const LATE: &str = "audit-office";
 
@@ -301,4 +301,18 @@ async fn a_partner_that_takes_nothing_or_has_left_keeps_no_other_waiting() {
     eventually(Duration::from_secs(40), "the first goes on", async || order("finance").await.state == "done").await;
     assert_eq!(letters(&hub, "finance").await.len(), 40);
     running.stop().await;
+}
+
+/// Neither saw the order of the other, and the partner got everything twice.
+#[tokio::test(flavor = "multi_thread")]
+async fn of_two_who_ask_at_once_one_gets_an_order() {
+    let db = crate::store::Db::new(store::Backend::Postgres).await;
+    let (store, keys) = (db.open().await, base::config::keys::Keys::dry_run());
+    let ask = async |partner: &str| {
+        backfill::ask(&store, &keys, &Asked { partner: partner.to_owned(), ..Asked::default() }, "li").await.unwrap()
+    };
+    ask("finance").await;
+    let (one, other) =
+        Box::pin(overlap(&store, "SELECT 1 FROM ledger_head WHERE chain = 'operator'", ask(LATE), ask(LATE))).await;
+    assert_eq!((one.is_some(), other), (true, None));
 }

@@ -114,6 +114,7 @@ pub async fn create(
     let sealed = api.hub.keys.seal(fresh_secret()?.as_bytes());
     // One address at a time: a new one takes the place of the one before it.
     let mut tx = api.hub.store.begin().await?;
+    tx.take_turn(&format!("endpoints of {}", caller.partner)).await?;
     let replaced = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id <> $2";
     tx.execute(replaced, &[caller.partner.as_str().into(), id.as_str().into()]).await?;
     let sql = "INSERT INTO partner_endpoint (id, partner, url, state, secret, next_secret, at) VALUES ($1, $2, $3, 'active', $4, '', $5) \
