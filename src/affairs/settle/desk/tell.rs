@@ -78,12 +78,13 @@ async fn untold(store: &Store, keys: &Keys) -> Result<Vec<(Vec<u8>, Row)>, Error
     }
 }
 
-/// Marks rows as told, and counts and keeps as handed over those that were sent and that nobody marked before.
+/// Marks rows as told, and counts and keeps as handed over those that were sent and that nobody has marked since they were read.
 async fn mark(store: &Store, keys: &Keys, rows: &[Row], mut sent: Vec<Event>) -> Result<(), Error> {
-    let told: Vec<Value> = rows.iter().map(|row| json!([row.text(0), format!("{}/{}", row.text(6), row.text(9))])).collect();
+    let told: Vec<Value> =
+        rows.iter().map(|row| json!([row.text(0), format!("{}/{}", row.text(6), row.text(9)), row.text(16)])).collect();
     let mut tx = store.begin().await?;
-    let sql = "UPDATE settlement SET told = r.state FROM (SELECT value ->> 0 AS no, value ->> 1 AS state FROM {rows}) AS r \
-               WHERE settlement.settle_no = r.no AND settlement.told <> r.state RETURNING settle_no";
+    let sql = "UPDATE settlement SET told = r.state FROM (SELECT value ->> 0 AS no, value ->> 1 AS state, value ->> 2 AS was \
+               FROM {rows}) AS r WHERE settlement.settle_no = r.no AND settlement.told = r.was RETURNING settle_no";
     let marked = tx.read(sql, &[Value::Array(told).to_string().into()]).await?;
     let marked: BTreeSet<String> = marked.iter().map(|row| row.text(0)).collect();
     sent.retain(|event| marked.contains(&event.subject));
