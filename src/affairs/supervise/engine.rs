@@ -16,6 +16,7 @@ use super::{
     judge::judge_unit,
     pages::Pages,
     rule::Rule,
+    verdict::{self, Verdict},
 };
 use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash};
 use map::MapRuntime;
@@ -34,12 +35,6 @@ const PAUSE: Duration = Duration::from_secs(1);
 const LOAD: u64 = 10_000;
 const REST: u32 = 9;
 const LONGEST_REST: Duration = Duration::from_secs(30);
-/// What changed meanwhile has another time, and stays due.
-const DONE: &str = "UPDATE fact SET due = CAST(value ->> 2 AS BIGINT) FROM {rows} \
-     WHERE fact.object_id = value ->> 0 AND fact.due = CAST(value ->> 1 AS BIGINT)";
-/// So does what a router is changing now, on PostgreSQL: it locks facts in another order and alerts after them, and each would wait
-/// for the other.
-const UNLESS_HELD: &str = " AND EXISTS (SELECT 1 FROM fact f WHERE f.object_id = value ->> 0 FOR NO KEY UPDATE SKIP LOCKED)";
 /// The rules have heard of these splits.
 const FOLLOWED: &str = "UPDATE identity_event SET looked = 1 FROM {rows} WHERE identity_event.id = value ->> 0";
 /// On PostgreSQL one that is being told now is followed once more: the teller locks the same rows in an order of its own.
@@ -97,11 +92,22 @@ impl Engine {
         let _alone = self.batch.lock().await;
         self.follow_merges().await?;
         self.follow_splits().await?;
+        let Some(verdict) = self.verdict().await? else { return Ok(false) };
+        let is_whole = verdict.is_whole;
+        if !verdict.file(&self.store).await? {
+            tokio::time::sleep(HELD).await;
+        }
+        if is_whole { Ok(true) } else { Err(sealed::shut()) }
+    }
+
+    /// What the rules say of the facts that have been due longest, if any is.
+    pub(super) async fn verdict(&self) -> Result<Option<Verdict>, Error> {
+        let turn = verdict::turn(&self.store).await?;
         let sql = "SELECT object_id, due FROM fact WHERE due > 0 ORDER BY due, object_id LIMIT $1";
         let first: Vec<(String, i64)> =
             self.store.read(sql, &[DUE.into()]).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
         if first.is_empty() {
-            return Ok(false);
+            return Ok(None);
         }
         let due = due_beside(&self.store, first).await?;
         let objects: Vec<String> = due.keys().cloned().collect();
@@ -113,22 +119,10 @@ impl Engine {
         let now = clock::millis();
         let done = Arg::rows(due.iter().map(|(object, at)| (object, at, if batch.shut.contains(object) { now } else { 0 })));
         let is_whole = batch.shut.is_empty();
-        drop(batch);
         for (rule, fault) in &found.failed {
             tracing::warn!(code = %fault.code, object = rule.as_str(), "a rule fails: `civilhub supervise backtest` tells where");
         }
-        let mut tx = self.store.begin().await?;
-        alert::outdate(&mut tx, reopened.iter().collect()).await?;
-        alert::file(&mut tx, &found.alerts.into_values().collect::<Vec<_>>()).await?;
-        alert::gone(&mut tx, &gone).await?;
-        alert::end_unfound(&mut tx, unfound).await?;
-        let unless = if tx.backend() == Backend::Postgres { UNLESS_HELD } else { "" };
-        let marked = tx.execute(&format!("{DONE}{unless}"), &[done]).await?;
-        tx.commit().await?;
-        if marked == 0 {
-            tokio::time::sleep(HELD).await;
-        }
-        if is_whole { Ok(true) } else { Err(sealed::shut()) }
+        Ok(Some(Verdict { turn, reopened, alerts: found.alerts.into_values().collect(), gone, unfound, done, is_whole }))
     }
 
     /// Persons that turned out to be one: what is known of each is now known of both, and is due again.

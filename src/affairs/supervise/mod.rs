@@ -18,6 +18,7 @@ mod task;
 #[cfg(test)]
 mod tests;
 mod unit;
+mod verdict;
 pub mod work;
 
 use base::error::Code;

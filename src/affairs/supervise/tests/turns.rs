@@ -63,3 +63,23 @@ async fn a_new_rule_is_held_against_old_facts_and_a_changed_one_ends_its_alerts(
     assert!(Engine::new(world.store.clone(), Keys::dry_run(), rules).again().await.is_err());
     assert_eq!(world.texts("SELECT subject FROM alert WHERE state = 'open'").await, ["p1"]);
 }
+
+/// Each router has an engine. The slower one filed an alert that a correction had ended, or ended one that held again, for good.
+#[tokio::test]
+async fn a_verdict_on_earlier_facts_does_not_undo_a_later_one() {
+    let world = World::new().await;
+    let dies = |day: &str| world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": day }));
+    world.tell("urban-dibao", "assistance-payment", "june", &["p1"], payment("201706", "PAID", "622", "王丽")).await;
+    for (first, then, expected) in [("2017-05-20", "2017-08-20", vec![]), ("2017-09-20", "2017-05-20", vec!["R1 june"])] {
+        dies("2017-05-19").await;
+        if !expected.is_empty() {
+            assert_eq!(world.open().await, expected);
+        }
+        dies(first).await;
+        let slow = world.engine(None).verdict().await.unwrap().unwrap();
+        dies(then).await;
+        assert_eq!(world.open().await, expected);
+        slow.file(&world.store).await.unwrap();
+        assert_eq!(world.open().await, expected);
+    }
+}
