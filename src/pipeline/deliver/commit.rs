@@ -8,8 +8,8 @@ use super::{
     unconfirmed,
     worker::Worker,
 };
-use crate::replay;
-use base::envelope::{Delivery, DeliveryId, SubscriptionId, Written};
+use crate::replay::{self, orphans};
+use base::envelope::{Delivery, DeliveryId, Event, SubscriptionId, Written};
 use store::{
     Arg, Error, Tx,
     dead::{self, Letter, State, hold::Held},
@@ -48,14 +48,20 @@ impl Worker {
             return Ok(());
         }
         // What costs time is made up before anybody waits for this transaction.
+        let (parked, letters): (Vec<_>, Vec<_>) = items.iter().filter_map(|item| self.letter(item)).unzip();
         let mut tx = self.store.draft();
+        orphans::before_filing(&mut tx, &letters).await?;
         let entries: Vec<_> = items.iter().filter_map(|item| self.entry(item)).collect();
         chain.append(&mut tx, &entries).await?;
         let mut changes = self.receipts(&mut tx, items, chain.written()).await?;
-        changes.extend(self.park(&mut tx, items).await?);
+        // A letter that was set aside before a crash is counted already.
+        let filed = dead::file(&mut tx, &self.keys, &letters).await?;
+        let fresh = parked.into_iter().zip(&letters).filter(|(_, letter)| filed.ids.contains(&letter.id));
+        changes.extend(fresh.map(|(event, _)| (event, (0, 1))));
         arrival::add(&mut tx, &changes).await?;
         owed::add(&mut tx, &[(self.subscription.as_str(), changes.iter().map(|_| -1).sum())]).await?;
-        let followers = self.close_letters(&mut tx, items).await?;
+        let mut followers = self.close_letters(&mut tx, items).await?;
+        followers.extend(orphans::follow(&mut tx, &letters).await?);
         chain.append(&mut tx, &followers).await?;
         tx.commit().await
     }
@@ -87,27 +93,11 @@ impl Worker {
         Ok(delivered.iter().map(|item| (&*item.delivery.event, (-1, 0))).collect())
     }
 
-    async fn park<'a>(&self, tx: &mut Tx, items: &'a [Item]) -> Result<Vec<arrival::Change<'a, Written>>, Error> {
-        let mut parked = Vec::new();
-        for item in items {
-            if let Step::Parked(fault) = &item.state {
-                let event = &*item.delivery.event;
-                let letter = Letter::of_event(
-                    event,
-                    "deliver",
-                    self.subscription.as_str(),
-                    State::Parked,
-                    [fault.clone()].into_iter().chain(item.is_unconfirmed.then(unconfirmed)).collect(),
-                    &item.received.body,
-                );
-                parked.push((event, letter));
-            }
-        }
-        let letters: Vec<Letter> = parked.iter().map(|(_, letter)| letter.clone()).collect();
-        // A letter that was set aside before a crash is counted already.
-        let filed = dead::file(tx, &self.keys, &letters).await?;
-        let fresh = parked.iter().filter(|(_, letter)| filed.ids.contains(&letter.id));
-        Ok(fresh.map(|(event, _)| (*event, (0, 1))).collect())
+    fn letter<'a>(&self, item: &'a Item) -> Option<(&'a Event<Written>, Letter)> {
+        let Step::Parked(fault) = &item.state else { return None };
+        let (event, faults) =
+            (&*item.delivery.event, [fault.clone()].into_iter().chain(item.is_unconfirmed.then(unconfirmed)).collect());
+        Some((event, Letter::of_event(event, "deliver", self.subscription.as_str(), State::Parked, faults, &item.received.body)))
     }
 
     fn entry<'a>(&'a self, item: &'a Item) -> Option<Entry<Proof<'a>>> {

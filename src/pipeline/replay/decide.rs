@@ -105,6 +105,7 @@ pub async fn discard(store: &Store, key: Arc<SigningKey>, letters: &[String], re
     let mut count = 0;
     for step in letters.rchunks(STEP) {
         let mut tx = store.begin().await?;
+        super::orphans::take_turn(&mut tx).await?;
         let rows = mark(&mut tx, step, OPEN, "discarded", reason).await?;
         tx.execute(arrivals, &[per_occurrence(rows.iter())]).await?;
         let mut entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Discarded, reason)).collect();

@@ -28,6 +28,7 @@ use store::{
 };
 
 mod decide;
+pub(crate) mod orphans;
 
 pub use decide::{REPLAYABLE, discard, discardable, recall, recallable, replayable, request, request_first, stop};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Fate, Item, Router, proof, supervise, versions};
-use crate::replay;
+use crate::replay::{self, orphans};
 use base::envelope::Event;
 use people::identity::follow::{self, late};
 use store::{
@@ -45,7 +45,9 @@ async fn try_commit(
         return Ok(());
     }
     let Router { store, keys, registers, .. } = router;
+    let letters: Vec<Letter> = decided.iter().filter_map(|item| letter(item)).collect();
     let mut tx = store.draft();
+    orphans::before_filing(&mut tx, &letters).await?;
     let sent: Vec<(&str, i64)> =
         decided.iter().flat_map(|item| item.copies()).map(|copy| (copy.subscription.as_str(), 1)).collect();
     owed::add(&mut tx, &sent).await?;
@@ -62,13 +64,13 @@ async fn try_commit(
         let followed: Vec<&Event> = passed.iter().copied().filter(|event| register.follows(event.dataset_name())).collect();
         register.note(&mut tx, keys, &followed).await?;
     }
-    let letters: Vec<Letter> = decided.iter().filter_map(|item| letter(item)).collect();
     dead::file(&mut tx, keys, &letters).await?;
     let entries: Vec<_> = decided.iter().flat_map(|item| proof::entries(item)).collect();
     chain.append(&mut tx, &entries).await?;
     // Late: every lane that has a copy already waits for the rows of these records until the transaction ends.
     count(&mut tx, &decided).await?;
-    let followers = close_letters(&mut tx, &decided).await?;
+    let mut followers = close_letters(&mut tx, &decided).await?;
+    followers.extend(orphans::follow(&mut tx, &letters).await?);
     chain.append(&mut tx, &followers).await?;
     late::note(&mut tx, decided.iter().flat_map(|item| &item.persons).map(String::as_str).collect(), asked).await?;
     hand_over_withdrawals(&mut tx, &decided).await?;

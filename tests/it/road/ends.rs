@@ -16,6 +16,7 @@ use base::{
     envelope::{Delivery, Outcome, Target},
     error::{Code, Fault},
 };
+use futures_util::future::BoxFuture;
 use map::Row;
 use pipeline::deliver::webhook::KEY_HELD;
 use serde_json::{Value, json};
@@ -89,6 +90,8 @@ pub struct Script {
     pub log: Mutex<Vec<String>>,
     /// The last record of each payment.
     pub newest: Mutex<BTreeMap<String, Value>>,
+    /// What happens during the next call.
+    pub(super) meanwhile: Mutex<Option<BoxFuture<'static, ()>>>,
 }
 
 /// The receiver as a lane sees it.
@@ -97,6 +100,10 @@ pub(super) struct At(pub(super) Arc<Script>);
 #[async_trait]
 impl Target for At {
     async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
+        let meanwhile = self.0.meanwhile.lock().unwrap().take();
+        if let Some(meanwhile) = meanwhile {
+            meanwhile.await;
+        }
         let away = Fault::new(Code::new(9901), "away");
         if self.0.away.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |calls| calls.checked_sub(1)).is_ok() {
             return vec![Outcome::Unavailable { fault: away, retry_after: Some(Duration::from_millis(50)) }; batch.len()];

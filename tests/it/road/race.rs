@@ -1,12 +1,18 @@
-//! Two partitions have words of one object in hand: its partition key has changed between them.
+//! What others do while a batch is in hand: another partition has a word of the same object, whose partition key has changed, or an
+//! operator gives a letter up.
 
 use std::sync::Arc;
 
 use base::envelope::Event;
 use bus::{Bus, Confirm, Message, embedded::EmbeddedBus};
-use store::{Store, ledger::verify::verify};
+use futures_util::future::BoxFuture;
+use pipeline::replay;
+use store::{Store, dead::Filter, ledger::verify::verify};
 
-use super::{Road, ends::said};
+use super::{
+    Road,
+    ends::{Said, said},
+};
 use crate::{
     store::{Db, on_both},
     support::meddled::meddled,
@@ -14,6 +20,8 @@ use crate::{
 
 on_both! {
     an_object_that_another_partition_keeps_first_has_both_words
+    a_record_follows_a_letter_that_is_given_up_while_it_is_routed
+    a_delivery_follows_a_letter_that_is_given_up_during_its_batch
 }
 
 /// While the copies of a batch are published, somebody else keeps a later word of each object.
@@ -40,4 +48,54 @@ async fn an_object_that_another_partition_keeps_first_has_both_words(db: Db) {
     assert_eq!((sequences("fence").await, sequences("object_past").await), (vec![5], vec![2, 5]));
     let report = verify(&road.store, &road.keys.ledger.verifying_key()).await.unwrap();
     assert_eq!((report.rows, report.faults), (2, Vec::new()));
+}
+
+/// Gives up what is set aside now, whenever it is called.
+async fn giving_up(road: &Road) -> impl Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static + use<> {
+    let letters = replay::discardable(&road.store, &Filter::default()).await.unwrap();
+    let all = (road.store.clone(), Arc::clone(&road.keys.ledger), letters);
+    move || {
+        let (store, key, letters) = all.clone();
+        Box::pin(async move {
+            replay::discard(&store, key, &letters, "given up").await.unwrap();
+        })
+    }
+}
+
+/// It was set aside behind a letter that had gone, and held its key for good.
+async fn a_record_follows_a_letter_that_is_given_up_while_it_is_routed(db: Db) {
+    let mut road = Road::new(db, &["bank"]).await;
+    road.agree_on(&["bank"], "220105").await;
+    let mut all = vec![Said { division: "220202000000", ..said("P000001", 1, "1.00") }];
+    road.run(&all).await;
+    all.extend(["P000001", "P000002", "P000003", "P000004", "P000005"].map(|payment| said(payment, 2, "2.00")));
+    road.read(&all).await;
+    let give_up = giving_up(&road).await;
+    road.route_on(meddled(Arc::<EmbeddedBus>::clone(&road.bus), move |bus, messages| {
+        let given_up = give_up();
+        async move {
+            given_up.await;
+            bus.publish(messages).await
+        }
+    }))
+    .await;
+    road.settle().await;
+    assert_eq!(road.books().await, "6 received, 5 delivered, 1 rejected");
+}
+
+async fn a_delivery_follows_a_letter_that_is_given_up_during_its_batch(db: Db) {
+    let road = Road::new(db, &["bank"]).await;
+    let bank = road.receiver("bank");
+    bank.refuse(&["P000001/1"]);
+    let all = [said("P000001", 1, "1.00"), said("P000001", 2, "2.00"), said("P000002", 1, "1.00")];
+    road.run(&all[..1]).await;
+    road.read(&all).await;
+    road.route().await;
+    let give_up = giving_up(&road).await;
+    *bank.meanwhile.lock().unwrap() = Some(give_up());
+    road.settle().await;
+    assert_eq!(
+        (bank.log().as_str(), road.books().await.as_str()),
+        ("P000002/1 P000001/2", "3 received, 2 delivered, 1 rejected")
+    );
 }
