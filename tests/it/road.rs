@@ -48,7 +48,7 @@ use pipeline::{
     replay,
     router::Router,
 };
-use store::{Store, control::Orders, ledger::archive::Folder};
+use store::{Register, Store, control::Orders, ledger::archive::Folder};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -67,6 +67,7 @@ pub struct Road {
     registry: Arc<SchemaRegistry>,
     agreements: Arc<Agreements>,
     receivers: BTreeMap<&'static str, Arc<Script>>,
+    registers: Arc<[Box<dyn Register>]>,
     pub dir: TempDir,
     _db: Db,
 }
@@ -83,6 +84,7 @@ impl Road {
             registry: Arc::new(SchemaRegistry::load(&schemas, Arc::new(|_: &str, _: &str| Some(true))).unwrap()),
             agreements: Arc::default(),
             receivers: BTreeMap::new(),
+            registers: affairs::registers(),
             dir,
             _db: db,
         };
@@ -172,7 +174,7 @@ impl Road {
             batch: 32,
             linger: Duration::ZERO,
             prefetch: 64,
-            registers: affairs::registers(),
+            registers: Arc::clone(&self.registers),
         });
         for partition in 0..PARTITIONS {
             tasks.spawn(Arc::clone(&router).run(partition, cancel.clone()));

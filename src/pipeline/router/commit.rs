@@ -55,6 +55,7 @@ async fn try_commit(
     let news: Vec<&Item> =
         decided.iter().copied().filter(|item| item.event.backfill.is_none() && item.withdraws.is_none()).collect();
     versions::remember(&mut tx, keys, packer, &news).await?;
+    let news = versions::not_overtaken(&mut tx, news).await?;
     supervise::note(&mut tx, keys, &news).await?;
     // After the facts, as a split locks them.
     name_persons(&mut tx, &decided).await?;

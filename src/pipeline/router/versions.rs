@@ -26,11 +26,7 @@ const REPEAT: &str = "UPDATE fence SET sequence = CAST(value ->> 1 AS BIGINT), e
 
 /// Part of the batch's own transaction.
 pub(super) async fn remember(tx: &mut Tx, keys: &Keys, packer: &mut Packer, decided: &[&Item]) -> Result<(), Error> {
-    let raising: Vec<&Item> = decided
-        .iter()
-        .copied()
-        .filter(|item| matches!(item.fate, Fate::Dispatched(_) | Fate::Duplicate { later: true }))
-        .collect();
+    let raising: Vec<&Item> = decided.iter().copied().filter(|item| raises(item)).collect();
     keep_past(tx, &raising).await?;
     let (news, repeats): (Vec<&Item>, Vec<&Item>) = raising.into_iter().partition(|item| is_kept_anew(item));
     raise_fence(tx, keys, packer, &news).await?;
@@ -40,6 +36,29 @@ pub(super) async fn remember(tx: &mut Tx, keys: &Keys, packer: &mut Packer, deci
         .map(|(object, Item { event, turn, .. })| (object, event.sequence, event.said(), &event.id, turn.unwrap_or(0)))
         .collect();
     if rows.is_empty() { Ok(()) } else { tx.put(REPEAT, [rows.into()]).await }
+}
+
+/// Those of a batch that are still the last word, once it is [remembered](remember). An object whose partition key has changed has
+/// its words in two partitions, and the other may have kept a later one since the look-up.
+pub(super) async fn not_overtaken<'a>(tx: &mut Tx, mut decided: Vec<&'a Item>) -> Result<Vec<&'a Item>, Error> {
+    if !decided.iter().any(|item| item.renews && matches!(item.fate, Fate::Dispatched(_))) {
+        return Ok(decided);
+    }
+    let last: BTreeMap<&str, i64> = decided
+        .iter()
+        .filter(|item| item.renews && raises(item))
+        .map(|item| (item.object.as_str(), item.event.sequence))
+        .collect();
+    let sql =
+        "SELECT object_id FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0 AND sequence > CAST(value ->> 1 AS BIGINT)";
+    let rows = tx.read(sql, &[Arg::rows(last)]).await?;
+    let overtaken: BTreeSet<&str> = rows.iter().map(|row| row.str(0)).collect();
+    decided.retain(|item| !overtaken.contains(item.object.as_str()));
+    Ok(decided)
+}
+
+fn raises(item: &Item) -> bool {
+    matches!(item.fate, Fate::Dispatched(_) | Fate::Duplicate { later: true })
 }
 
 /// A repeat leaves the record where it lies: in a new pack it would be beyond the end of a back-fill that is under way.

@@ -3,11 +3,12 @@
 
 use std::sync::Arc;
 
-use base::envelope::Event;
+use async_trait::async_trait;
+use base::{config::keys::Keys, envelope::Event};
 use bus::{Bus, Confirm, Message, embedded::EmbeddedBus};
 use futures_util::future::BoxFuture;
 use pipeline::replay;
-use store::{Store, dead::Filter, ledger::verify::verify};
+use store::{Register, Store, Tx, dead::Filter, ledger::verify::verify};
 
 use super::{
     Road,
@@ -34,8 +35,26 @@ async fn overtaken(store: Store, bus: Arc<dyn Bus>, messages: Vec<Message>) -> V
     bus.publish(messages).await
 }
 
+/// Writes down the sequence of each event that it is shown.
+struct Noted;
+
+#[async_trait]
+impl Register for Noted {
+    fn follows(&self, _: &str) -> bool {
+        true
+    }
+
+    async fn note(&self, tx: &mut Tx, _: &Keys, events: &[&Event]) -> Result<(), store::Error> {
+        for event in events {
+            tx.put("INSERT INTO noted (sequence) VALUES ($1)", [event.sequence.into()]).await?;
+        }
+        Ok(())
+    }
+}
+
 async fn an_object_that_another_partition_keeps_first_has_both_words(db: Db) {
-    let road = Road::new(db, &["bank"]).await;
+    let road = Road { registers: Arc::new([Box::new(Noted)]), ..Road::new(db, &["bank"]).await };
+    road.store.write("CREATE TABLE noted (sequence BIGINT)", &[]).await.unwrap();
     road.read(&[said("P000001", 2, "2.00")]).await;
     let (real, store) = (Arc::<EmbeddedBus>::clone(&road.bus), road.store.clone());
     road.route_on(meddled(real, move |bus, messages| overtaken(store.clone(), bus, messages))).await;
@@ -48,6 +67,8 @@ async fn an_object_that_another_partition_keeps_first_has_both_words(db: Db) {
     assert_eq!((sequences("fence").await, sequences("object_past").await), (vec![5], vec![2, 5]));
     let report = verify(&road.store, &road.keys.ledger.verifying_key()).await.unwrap();
     assert_eq!((report.rows, report.faults), (2, Vec::new()));
+    road.run(&[said("P000001", 2, "2.00"), said("P000001", 6, "6.00")]).await;
+    assert_eq!(sequences("noted").await, [6], "facts and registers hear of no word that is overtaken");
 }
 
 /// Gives up what is set aside now, whenever it is called.
