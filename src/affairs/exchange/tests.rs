@@ -4,6 +4,7 @@ mod answers;
 mod asked;
 mod consent;
 mod folder;
+mod lone;
 mod numbers;
 mod reports;
 mod verdicts;

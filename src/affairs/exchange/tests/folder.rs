@@ -1,12 +1,9 @@
 //! Answers that lie in the folder of a bank.
 
-use std::{cell::Cell, sync::Arc};
+use std::sync::Arc;
 
-use async_trait::async_trait;
 use base::{
     clock,
-    envelope::Event,
-    error::Fault,
     govern::{Agreements, example, keys::GovernKeys},
 };
 use serde_json::json;
@@ -17,7 +14,7 @@ use super::{
         Provider, Reply, authorisation,
         drive::{house, lane, pass},
         files::{
-            DropBox, FILE_DIGEST, NO_BOX, Name, QUERIES,
+            FILE_DIGEST, Name, QUERIES,
             line::{self, Form},
             pack::pack,
             seen::Seen,
@@ -28,59 +25,10 @@ use super::{
         request::{begin, query_no},
         roll::Roll,
     },
-    Behaviour, Desk, Street, WIFE, ask, away, desk, paper,
+    Behaviour, Desk, Street, WIFE, ask, away, desk,
+    lone::{Lone, REMOVED, SIGNED, STUCK, TOLD},
+    paper,
 };
-
-thread_local! {
-    /// How often the test of this thread has had a file removed.
-    static REMOVED: Cell<usize> = const { Cell::new(0) };
-    /// How often it has had an `.ERR` put.
-    static TOLD: Cell<usize> = const { Cell::new(0) };
-    /// Whether signatures fit.
-    static SIGNED: Cell<bool> = const { Cell::new(true) };
-    /// Whether files cannot be removed.
-    static STUCK: Cell<bool> = const { Cell::new(false) };
-}
-
-/// A folder with one file.
-pub(super) struct Lone(String, Vec<u8>);
-
-#[async_trait]
-impl DropBox for Lone {
-    fn form(&self) -> Form {
-        Form::Csv
-    }
-
-    async fn put(&self, name: &str, _: &[u8]) -> Result<(), Fault> {
-        TOLD.set(TOLD.get() + usize::from(name.ends_with("ERR")));
-        Ok(())
-    }
-
-    async fn list(&self) -> Result<Vec<String>, Fault> {
-        Ok(vec![self.0.clone()])
-    }
-
-    fn is_at_rest(&self, _: &str) -> bool {
-        true
-    }
-
-    async fn read(&self, _: &str) -> Result<Option<Vec<u8>>, Fault> {
-        Ok(Some(self.1.clone()))
-    }
-
-    async fn remove(&self, _: &str, _: &[u8]) -> Result<(), Fault> {
-        REMOVED.set(REMOVED.get() + 1);
-        if STUCK.get() { Err(Fault::new(NO_BOX, "no right")) } else { Ok(()) }
-    }
-
-    fn sign(&self, _: &[u8]) -> String {
-        String::new()
-    }
-
-    fn is_signed(&self, _: &[u8], _: &str) -> bool {
-        SIGNED.get()
-    }
-}
 
 /// After an upgrade a `.rsp` that had lain unread took the place of the answer that came after it.
 #[tokio::test]
@@ -468,17 +416,6 @@ async fn what_is_in_a_file_is_not_taken_over_and_is_looked_at_once() {
     assert_eq!(sent(&desk).await, 0);
     let rows = desk.books.store.read("SELECT state, next_at FROM verification_query", &[]).await.unwrap();
     assert_eq!((rows[0].str(0), rows[0].int(1)), ("SENT", 0));
-}
-
-#[async_trait]
-impl Provider for Lone {
-    async fn ask(&self, _: &Event) -> Reply {
-        Reply::Acknowledged
-    }
-
-    fn folder(&self) -> Option<&dyn DropBox> {
-        Some(self)
-    }
 }
 
 /// Names and numbers went on leaving for a bank that an operator had paused.
