@@ -105,6 +105,7 @@ async fn what_concerns_the_receiver_stops_the_batch_at_once() {
         (Mood::Hang, guard::TIMED_OUT),
         (Mood::Trickle, guard::TIMED_OUT),
         (Mood::CloseMidAnswer, guard::BROKEN_ANSWER),
+        (Mood::HangUp, guard::BROKEN_ANSWER),
     ] {
         let (receiver, target) = partner(mood.clone()).await;
         let start = Instant::now();

@@ -42,6 +42,8 @@ pub enum Mood {
     Huge(usize),
     /// Half an answer, then the connection closes, after the effect has happened.
     CloseMidAnswer,
+    /// The same without a byte of an answer.
+    HangUp,
     /// As it says for the first calls, then well.
     First(usize, Box<Mood>),
 }
@@ -198,6 +200,10 @@ async fn answer(stream: &mut TcpStream, shared: &Shared, request: &Request, mood
         Mood::CloseMidAnswer => {
             effect(shared, request);
             let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nhalf").await;
+            return false;
+        }
+        Mood::HangUp => {
+            effect(shared, request);
             return false;
         }
         Mood::First(..) => unreachable!("resolved by the caller"),

@@ -36,11 +36,11 @@ use address::{check_url, permit};
 
 /// The partner's name has no address inside its networks.
 pub const ADDRESS_REFUSED: Code = Code::new(6001);
-/// No connection to the partner: refused, reset, no route, or TLS failed.
+/// No connection to the partner: refused, no route, or TLS failed.
 pub const NO_CONNECTION: Code = Code::new(6002);
 /// The partner did not answer within the time limit.
 pub const TIMED_OUT: Code = Code::new(6003);
-/// The partner's answer broke off.
+/// The partner's answer broke off, or it hung up without one.
 pub const BROKEN_ANSWER: Code = Code::new(6004);
 /// The HTTP client cannot be made: the certificate file is unreadable, or TLS cannot start.
 pub const NO_CLIENT: Code = Code::new(6023);
@@ -82,7 +82,7 @@ pub enum Error {
     /// No address of the name lies in the partner's networks.
     #[error("the partner's name has no address inside its networks")]
     AddressRefused,
-    /// Refused, reset, no route, or TLS failed.
+    /// Refused, no route, or TLS failed.
     #[error("no connection to the partner")]
     NoConnection,
     /// It shows one for another name, or of an authority that is not trusted.
@@ -212,14 +212,19 @@ fn classify(error: &reqwest::Error) -> Error {
         if inner.to_string().contains("invalid peer certificate") {
             return Error::Untrusted;
         }
+        // In TLS 1.3 a server turns our certificate down when the connection seems to stand.
+        if inner.to_string().contains("received fatal alert") {
+            return Error::NoConnection;
+        }
         cause = inner.source();
     }
     if error.is_timeout() {
         Error::TimedOut
-    } else if error.is_body() || error.is_decode() {
-        Error::BrokenAnswer
-    } else {
+    } else if error.is_connect() || error.is_builder() {
         Error::NoConnection
+    } else {
+        // The connection stood, so the request may have been read.
+        Error::BrokenAnswer
     }
 }
 
