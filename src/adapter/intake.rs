@@ -3,7 +3,11 @@
 //! Deliveries that come while others are on their way wait, and then go together: one trip to the bus and one transaction
 //! for all of them. Nine hundred townships report a flood at the same hour.
 
-use std::{collections::BTreeMap, panic::AssertUnwindSafe, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    panic::AssertUnwindSafe,
+    sync::{Arc, Mutex, PoisonError, Weak},
+};
 
 use async_trait::async_trait;
 use futures_util::FutureExt;
@@ -37,8 +41,23 @@ const TOGETHER: usize = 256;
 
 /// Takes deliveries of every pushing system.
 pub struct PushIntake {
-    systems: BTreeMap<System, mpsc::Sender<Waiting>>,
+    systems: BTreeMap<System, mpsc::Sender<Queued>>,
     orders: Orders,
+}
+
+/// A delivery before its turn. Its rows belong to the request and end with it, as its share of the memory does: during an outage every
+/// repeat of a sender would lie here.
+struct Queued {
+    batch: Weak<Mutex<Batch>>,
+    answer: oneshot::Sender<Result<(), String>>,
+}
+
+impl Queued {
+    fn take(self) -> Option<Waiting> {
+        let batch = self.batch.upgrade()?;
+        let batch = std::mem::take(&mut *batch.lock().unwrap_or_else(PoisonError::into_inner));
+        Some(Waiting { batch, answer: self.answer })
+    }
 }
 
 /// A delivery whose sender waits for the answer.
@@ -79,7 +98,8 @@ impl Intake for PushIntake {
         let Some(queue) = self.systems.get(system) else { return Err(unavailable("the system is not served here")) };
         let rows = batch.rows.len();
         let (answer, answered) = oneshot::channel();
-        queue.send(Waiting { batch, answer }).await.map_err(|_| unavailable("the hub is stopping"))?;
+        let batch = Arc::new(Mutex::new(batch));
+        queue.send(Queued { batch: Arc::downgrade(&batch), answer }).await.map_err(|_| unavailable("the hub is stopping"))?;
         match answered.await {
             Ok(Ok(())) => Ok(Accepted { rows }),
             Ok(Err(reason)) => Err(unavailable(&reason)),
@@ -88,10 +108,13 @@ impl Intake for PushIntake {
     }
 }
 
-async fn serve(mut hand_over: HandOver, mut queue: mpsc::Receiver<Waiting>) {
-    let mut waiting = Vec::new();
-    while queue.recv_many(&mut waiting, TOGETHER).await > 0 {
-        take(&mut hand_over, std::mem::take(&mut waiting)).await;
+async fn serve(mut hand_over: HandOver, mut queue: mpsc::Receiver<Queued>) {
+    let mut queued = Vec::new();
+    while queue.recv_many(&mut queued, TOGETHER).await > 0 {
+        let waiting: Vec<Waiting> = queued.drain(..).filter_map(Queued::take).collect();
+        if !waiting.is_empty() {
+            take(&mut hand_over, waiting).await;
+        }
     }
 }
 

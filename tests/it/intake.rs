@@ -20,7 +20,7 @@ use adapter::{
 };
 use base::config::keys::Keys;
 use bus::{Bus, Confirm, Message, Topology, embedded::EmbeddedBus};
-use futures_util::future::join_all;
+use futures_util::{FutureExt, future::join_all};
 use map::Row;
 use serde_json::json;
 use store::{Store, control::Orders};
@@ -30,12 +30,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     store::{Db, on_both},
-    support::meddled::meddled,
+    support::{eventually, meddled::meddled},
 };
 
 on_both! {
     deliveries_that_wait_go_together
     one_that_fails_fails_alone
+    what_a_sender_has_given_up_is_not_kept
 }
 
 const ADAPTER: &str = "[system]\nslug = \"bell\"\nname = \"x\"\nowner = \"y\"\n[source]\nkind = \"http_push\"\n\
@@ -136,4 +137,19 @@ async fn one_that_fails_fails_alone(db: Db) {
     let place = Place::new(db).await;
     assert_eq!(place.push(20).await, [POISON]);
     assert_eq!(place.counted().await, 19);
+}
+
+/// Each repeat during an outage stayed in memory: 150 of one delivery took 842 MiB.
+async fn what_a_sender_has_given_up_is_not_kept(db: Db) {
+    let (place, system) = (Place::new(db).await, "bell".into());
+    let impatient = async {
+        eventually(Duration::from_secs(20), "the first is on its way", async || place.trips.load(Ordering::SeqCst) == 1).await;
+        for number in 1..10 {
+            assert!(place.intake.accept(&system, delivery(number)).now_or_never().is_none());
+        }
+        place.intake.accept(&system, delivery(10)).await
+    };
+    let (first, last) = tokio::join!(place.intake.accept(&system, delivery(0)), impatient);
+    assert!(first.is_ok() && last.is_ok());
+    assert_eq!(place.counted().await, 2);
 }
