@@ -37,8 +37,10 @@ impl Window {
         }
         // Who asks while it is being made waits for it: each would take a connection that hospitals need, for seconds.
         let kept = self.lists.get_with((contract.county.clone(), today), Arc::default);
-        let list = kept.get_or_try_init(|| Box::pin(self.make_list(&contract.county))).await?;
-        Ok(list.clone())
+        // In a task of its own: a till that hangs up too soon finds the list when it asks again.
+        let (window, county) = (self.clone(), contract.county.clone());
+        let making = async move { kept.get_or_try_init(|| Box::pin(window.make_list(&county))).await.cloned() };
+        tokio::spawn(making).await.map_err(|_| Error::Unknown("the list could not be made".to_owned()))?
     }
 
     async fn make_list(&self, county: &str) -> Result<Value, Error> {
@@ -144,6 +146,30 @@ mod tests {
         let most = yuan(20_000);
         assert_eq!([0, 25_000, 30_000].map(|used| allowed(&rule, used, most)), [Some(most), Some(yuan(5_000)), None]);
         assert_eq!(allowed(&Rule { one_stop: false, ..rule }, 0, most), None);
+    }
+
+    /// Where it took longer than the tills of a county wait, none of them ever got one.
+    #[tokio::test]
+    async fn a_list_is_made_although_its_till_hangs_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Box::pin(store::Store::scratch(dir.path())).await.unwrap();
+        let window = Window::new(Desk::new(store, base::config::keys::Keys::dry_run(), Arc::new(Policy::built_in().unwrap())), 0);
+        let record = json!({ "type": "PHARMACY", "division_code": "220105", "designated": true, "status": "open",
+            "contract_from": "2017-01-01" });
+        window.contracts.insert("P1".to_owned(), Arc::new(Contract::read(&record)));
+        let caller = Caller { institution: "P1".to_owned(), partner: String::new(), persons_per_day: None };
+        tokio::select! {
+            biased;
+            _ = Box::pin(window.till_list(&caller)) => panic!("it has to ask the store"),
+            () = std::future::ready(()) => {}
+        }
+        let (_, kept) = window.lists.iter().next().unwrap();
+        let is_made = async {
+            while !kept.initialized() {
+                tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+            }
+        };
+        tokio::time::timeout(std::time::Duration::from_secs(20), is_made).await.unwrap();
     }
 
     #[test]
