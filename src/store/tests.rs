@@ -37,3 +37,18 @@ async fn a_full_disk_leaves_no_connection_inside_a_transaction() {
     store.write(row, &["x".repeat(1 << 20).into()]).await.unwrap();
     assert_eq!(store.read("SELECT COUNT(*) FROM push_counted", &[]).await.unwrap()[0].int(0), 2);
 }
+
+/// While a large push was mapped behind a commit, nothing else of the process was written.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_computes_after_a_commit_holds_up_no_writer() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::scratch(dir.path()).await.unwrap();
+    let first = tokio::spawn(async move {
+        let (tx, (written, hears)) = (store.begin().await.unwrap(), std::sync::mpsc::channel());
+        tokio::spawn(async move { written.send(store.write("CREATE TABLE later (a TEXT)", &[]).await.is_ok()) });
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        tx.commit().await.unwrap();
+        hears.recv_timeout(std::time::Duration::from_secs(10))
+    });
+    assert_eq!(first.await.unwrap(), Ok(true));
+}

@@ -18,7 +18,7 @@ pub struct Tx {
 struct Running {
     inner: Begun,
     began: Instant,
-    _writer: Option<Turn>,
+    writer: Option<Turn>,
 }
 
 enum Begun {
@@ -59,7 +59,7 @@ impl Tx {
             }
             Backend::Postgres => limited(Lent::begin(&self.store.writers)).await.map(Begun::Postgres),
         };
-        self.running = Some(Running { inner: self.store.noted(inner)?, began, _writer: writer });
+        self.running = Some(Running { inner: self.store.noted(inner)?, began, writer });
         for statement in std::mem::take(&mut self.waiting) {
             self.run(&statement).await?;
         }
@@ -150,7 +150,7 @@ impl Tx {
 
     pub async fn commit(mut self) -> Result<(), Error> {
         self.begin().await?;
-        let Some(Running { inner, began, _writer }) = self.running else { return Ok(()) };
+        let Some(Running { inner, began, writer }) = self.running else { return Ok(()) };
         let committed = match inner {
             Begun::Sqlite(transaction) => match limited(transaction.commit()).await {
                 Ok(()) => Box::pin(self.store.anchor.after()).await,
@@ -163,6 +163,12 @@ impl Tx {
             self.store.writes.worked();
         }
         record::transaction(began);
+        if let Some(turn) = writer {
+            // Who waits for the turn, and the return of the connection, are run next on this very thread and by no other. A caller
+            // that computes now would hold up every writer.
+            drop(turn);
+            tokio::task::yield_now().await;
+        }
         committed
     }
 
