@@ -68,6 +68,16 @@ fn per_occurrence<'a>(rows: impl Iterator<Item = &'a Row>) -> Arg {
 /// Closes letters that have gone through.
 pub async fn through(tx: &mut Tx, ids: impl Iterator<Item = &str>) -> Result<(), Error> {
     let ids: Vec<&str> = ids.collect();
+    if replayed::close(tx, &ids, Why::Through).await?.len() == ids.len() {
+        return Ok(());
+    }
+    // Their replay was stopped when the batch was in hand already; the closing has waited for whoever was still at that.
+    let sql = format!(
+        "UPDATE dead SET state = 'underway' WHERE id IN (SELECT value ->> 0 FROM {{rows}}) \
+         AND COALESCE(state IN ('parked', 'rejected'), FALSE) {RETURNING}"
+    );
+    let stopped = tx.read(&sql, &[json_ids(ids.iter().copied()).into()]).await?;
+    add_parked(tx, stopped.iter().filter(|row| row.str(5) == "deliver"), -1).await?;
     replayed::close(tx, &ids, Why::Through).await.map(drop)
 }
 

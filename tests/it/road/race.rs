@@ -1,5 +1,5 @@
 //! What others do while a batch is in hand: another partition has a word of the same object, whose partition key has changed, or an
-//! operator gives a letter up.
+//! operator gives a letter up or stops its replay.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use base::{config::keys::Keys, envelope::Event};
 use bus::{Bus, Confirm, Message, embedded::EmbeddedBus};
 use futures_util::future::BoxFuture;
 use pipeline::replay;
-use store::{Register, Store, Tx, dead::Filter, ledger::verify::verify};
+use store::{Register, Store, Tx, control::Actor, dead::Filter, ledger::verify::verify};
 
 use super::{
     Road,
@@ -23,6 +23,7 @@ on_both! {
     an_object_that_another_partition_keeps_first_has_both_words
     a_record_follows_a_letter_that_is_given_up_while_it_is_routed
     a_delivery_follows_a_letter_that_is_given_up_during_its_batch
+    a_replay_that_is_stopped_too_late_holds_nothing
 }
 
 /// While the copies of a batch are published, somebody else keeps a later word of each object.
@@ -119,4 +120,26 @@ async fn a_delivery_follows_a_letter_that_is_given_up_during_its_batch(db: Db) {
         (bank.log().as_str(), road.books().await.as_str()),
         ("P000002/1 P000001/2", "3 received, 2 delivered, 1 rejected")
     );
+}
+
+/// The letter stayed parked beside its receipt, and all later records of its key behind it.
+async fn a_replay_that_is_stopped_too_late_holds_nothing(db: Db) {
+    let road = Road::new(db, &["bank"]).await;
+    let bank = road.receiver("bank");
+    bank.refuse(&["P000001/1"]);
+    let all = [said("P000001", 1, "1.00"), said("P000001", 2, "2.00")];
+    road.run(&all[..1]).await;
+    bank.refuse(&[]);
+    assert_eq!(road.replay(Filter::default()).await, 1);
+    let (store, keys) = (road.store.clone(), road.keys.clone());
+    *bank.meanwhile.lock().unwrap() = Some(Box::pin(async move {
+        // As if the bus had not confirmed it yet.
+        while store.write("UPDATE dead SET state = 'replaying' WHERE state = 'underway'", &[]).await.unwrap() == 0 {
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+        replay::stop(&store, Actor::new("li", &keys)).await.unwrap();
+    }));
+    road.settle().await;
+    road.run(&all).await;
+    assert_eq!((bank.log().as_str(), road.books().await.as_str()), ("P000001/1 P000001/2", "2 received, 2 delivered"));
 }
