@@ -2,13 +2,21 @@
 //!
 //! A batch sees some members of a household only, so the evidence of such an alert is gathered over batches.
 
-use serde_json::Value;
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
 
 use super::{gather::Batch, judge::Found, rule::Rule, unit::Seen};
+use base::{
+    envelope::unlike_numbers,
+    sha::{framed, sha256},
+};
 use store::{Error, Rows, Store, facts::alert::Alert};
 
 /// Causes that one alert names, at most.
 pub(super) const MOST: usize = 50;
+/// What names a cause.
+const PARTS: [&str; 3] = ["dataset", "system", "subject"];
 
 /// Adds the causes that the evidence does not name yet.
 pub(super) fn join(evidence: &mut Value, more: &Value) {
@@ -56,6 +64,13 @@ pub(super) fn gathers(rules: &[Rule], alert: &Alert) -> bool {
     rules.iter().any(|rule| rule.form.reopens && rule.form.id == alert.rule)
 }
 
+/// The same for all evidence that names the same causes.
+pub(super) fn digest(evidence: &str) -> String {
+    let evidence = serde_json::from_str::<Value>(evidence).unwrap_or_default();
+    let causes: BTreeSet<String> = each(&evidence).map(|cause| json!(PARTS.map(|part| &cause[part])).to_string()).collect();
+    unlike_numbers(&sha256(&framed(&[], causes)))
+}
+
 /// Whether the rules cannot have shown its record by then. Alerts of earlier versions do not name all causes that they had.
 fn came_since(batch: &Batch, cause: &Value, closed_at: i64) -> bool {
     let mut since = batch.facts.iter().filter(|fact| fact.is_new || fact.at > closed_at);
@@ -72,7 +87,7 @@ fn is_of(cause: &Value, fact: &Seen) -> bool {
 
 /// A cause is an object of a source, whatever its newest record is.
 fn names(evidence: &Value, cause: &Value) -> bool {
-    each(evidence).any(|named| ["dataset", "system", "subject"].into_iter().all(|part| named[part] == cause[part]))
+    each(evidence).any(|named| PARTS.into_iter().all(|part| named[part] == cause[part]))
 }
 
 fn each(evidence: &Value) -> impl Iterator<Item = &Value> {

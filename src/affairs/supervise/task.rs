@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::NO_ALERT;
+use super::{NO_ALERT, causes};
 use base::{clock, domain::workday, error::Fault};
 use store::{Error, Row, Store, facts::alert};
 
@@ -26,6 +26,8 @@ pub struct Task {
     pub due_on: String,
     /// The division whose work it is.
     pub owner: String,
+    /// A digest of the causes that it names; none in lists.
+    pub causes: Option<String>,
 }
 
 pub(super) const COLUMNS: &str =
@@ -45,6 +47,7 @@ impl Task {
             officer: row.text(9),
             handed: row.text(10),
             owner: row.text(12),
+            causes: None,
             due_on: if due_on.is_empty() { last_day(&severity, at) } else { due_on },
             severity,
             at,
@@ -83,7 +86,9 @@ pub async fn date(store: &Store) -> Result<bool, Error> {
 /// # Errors
 /// There is none of this id, or the store failed.
 pub async fn task(store: &Store, id: &str) -> Result<Task, Fault> {
-    let rows = store.read(&format!("SELECT {COLUMNS} FROM alert WHERE id = $1"), &[id.into()]).await;
+    let rows = store.read(&format!("SELECT {COLUMNS}, evidence FROM alert WHERE id = $1"), &[id.into()]).await;
     let rows = rows.map_err(|error| error.fault())?;
-    rows.first().map(Task::of).ok_or_else(|| Fault::new(NO_ALERT, "there is no such alert"))
+    rows.first()
+        .map(|row| Task { causes: Some(causes::digest(row.str(13))), ..Task::of(row) })
+        .ok_or_else(|| Fault::new(NO_ALERT, "there is no such alert"))
 }

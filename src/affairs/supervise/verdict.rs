@@ -1,14 +1,14 @@
 //! What the rules have found in one batch of facts, and its way into the store.
 
 use store::{
-    Arg, Backend, Error, Rows, Store,
+    Arg, Backend, Error, Rows, Store, Tx,
     facts::alert::{self, Alert},
 };
 
 /// Every router has an engine, and a command may run beside them: the store counts their verdicts.
 const TURN: &str = "SELECT turn FROM identity_turn WHERE name = 'rules'";
 const NEXT_TURN: &str = "INSERT INTO identity_turn (name, turn) VALUES ('rules', 1) \
-     ON CONFLICT (name) DO UPDATE SET turn = identity_turn.turn + 1 WHERE identity_turn.turn = $1";
+     ON CONFLICT (name) DO UPDATE SET turn = identity_turn.turn + 1";
 /// What changed meanwhile has another time, and stays due.
 const DONE: &str = "UPDATE fact SET due = CAST(value ->> 2 AS BIGINT) FROM {rows} \
      WHERE fact.object_id = value ->> 0 AND fact.due = CAST(value ->> 1 AS BIGINT)";
@@ -19,6 +19,11 @@ const UNLESS_HELD: &str = " AND EXISTS (SELECT 1 FROM fact f WHERE f.object_id =
 /// How many verdicts are filed; read before the facts of the next.
 pub(super) async fn turn(store: &Store) -> Result<i64, Error> {
     Ok(store.read(TURN, &[]).await?.first().map_or(0, |row| row.int(0)))
+}
+
+/// Keeps verdicts that are under way from being filed, and others waiting. Before any alert is locked.
+pub(super) async fn overtake(tx: &mut Tx) -> Result<(), Error> {
+    tx.put(NEXT_TURN, Vec::new()).await
 }
 
 pub(super) struct Verdict {
@@ -39,7 +44,7 @@ impl Verdict {
     /// with nothing left due.
     pub async fn file(self, store: &Store) -> Result<bool, Error> {
         let mut tx = store.begin().await?;
-        if tx.execute(NEXT_TURN, &[self.turn.into()]).await? == 0 {
+        if tx.execute(&format!("{NEXT_TURN} WHERE identity_turn.turn = $1"), &[self.turn.into()]).await? == 0 {
             return Ok(false);
         }
         alert::outdate(&mut tx, self.reopened.iter().collect()).await?;

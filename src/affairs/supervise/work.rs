@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::NO_ALERT;
+use super::{NO_ALERT, causes, verdict};
 use base::{
     clock,
     config::keys::Keys,
@@ -10,7 +10,7 @@ use base::{
     telemetry::log::blank_numbers,
 };
 use store::{
-    Arg, Error, Row, Store,
+    Arg, Error, Row, Store, Tx,
     ledger::{Entry, Kind, chain},
 };
 
@@ -91,7 +91,7 @@ pub struct Doing<'a> {
 /// Does it, with its row in the ledger.
 ///
 /// # Errors
-/// The alert is not in a state for it, is in other hands than `task` says, or the store failed.
+/// The alert is not in a state for it, is in other hands or has other causes than `task` says, or the store failed.
 pub async fn act(store: &Store, keys: &Keys, task: &Task, doing: &Doing<'_>) -> Result<(), Fault> {
     let done = write(store, keys, task, doing).await.map_err(|error| error.fault())?;
     if done {
@@ -124,6 +124,13 @@ async fn set_aside(store: &Store, id: &str, note: &str) -> Result<bool, Error> {
     Ok(store.write(sql, &[id.into(), note.as_str().into(), clock::millis().into()]).await? > 0)
 }
 
+/// Who closes an alert answers the causes that it names: none may have come since it was shown, or come with a verdict that took it for open.
+async fn has_same_causes(tx: &mut Tx, task: &Task) -> Result<bool, Error> {
+    verdict::overtake(tx).await?;
+    let rows = tx.read("SELECT evidence FROM alert WHERE id = $1", &[task.id.as_str().into()]).await?;
+    Ok(task.causes.as_ref().is_none_or(|shown| rows.iter().all(|row| causes::digest(row.str(0)) == *shown)))
+}
+
 async fn write(store: &Store, keys: &Keys, task: &Task, doing: &Doing<'_>) -> Result<bool, Error> {
     let ((from, to), now) = (doing.deed.steps(), clock::millis());
     let (officer, handed) = match doing.deed {
@@ -137,6 +144,9 @@ async fn write(store: &Store, keys: &Keys, task: &Task, doing: &Doing<'_>) -> Re
          WHERE id = $1 AND state IN {from} AND officer = $7 AND handed = $8"
     );
     let mut tx = store.begin().await?;
+    if doing.deed == Deed::Close && !has_same_causes(&mut tx, task).await? {
+        return Ok(false);
+    }
     let id = Arg::from(task.id.as_str());
     let args = [
         id.clone(),

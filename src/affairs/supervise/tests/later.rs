@@ -308,3 +308,20 @@ async fn r5_holds_a_stay_against_deleted_tekun_where_the_window_grants_it() {
     world.tell("new", "assistance-case", "p1", &["p1"], json!({ "op": "delete", "time": "2018-03-01T00:00:00+08:00" })).await;
     assert_eq!(world.open().await, ["R5 below"]);
 }
+
+/// The closed alert named a death that nobody had looked at, so that it never opened for it.
+#[tokio::test]
+async fn who_closes_an_alert_answers_no_cause_that_came_meanwhile() {
+    let world = bereaved().await;
+    let shown = work::task(&world.store, &world.texts("SELECT id FROM alert").await[0]).await.unwrap();
+    dies(&world, "p4").await;
+    assert_eq!(world.open().await, ["review-death ud"]);
+    let doing = Doing { deed: Deed::Close, officer: "li.wei", to: "", note: "已复核" };
+    assert_eq!(work::act(&world.store, &Keys::dry_run(), &shown, &doing).await.unwrap_err().code, work::OVER);
+    // The rules have the next one in hand.
+    dies(&world, "p5").await;
+    let slow = world.engine(None).verdict().await.unwrap().unwrap();
+    decide(&world, Deed::Close).await;
+    slow.file(&world.store).await.unwrap();
+    assert_eq!(world.open().await, ["review-death ud"]);
+}

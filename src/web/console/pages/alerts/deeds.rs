@@ -47,6 +47,7 @@ pub(super) fn deeds(viewer: &Viewer, task: &Task) -> Part {
     let lang = viewer.lang;
     let button = |deed: Deed, label: &str| Button { name: "deed", value: deed.as_str(), label: label.to_owned() };
     let mut inputs = vec![Input::hidden("hands", format!("{}/{}", task.handed, task.officer)), Input::reason(lang)];
+    inputs.extend(task.causes.clone().map(|causes| Input::hidden("causes", causes)));
     let buttons = match task.state.as_str() {
         "open" => {
             let mut buttons = vec![button(Deed::Take, lang.t("由我办理", "I take it"))];
@@ -85,10 +86,13 @@ async fn work_on(console: &Console, act: &Act, id: &str) -> Result<(), Fault> {
     if !is_in_charge(&act.viewer, &task.owner, &task.handed) {
         return Err(Fault::new(FORBIDDEN, "the alert is the work of an office above yours"));
     }
-    // The deed is about the alert in the hands that the page has shown.
+    // The deed is about the alert in the hands, and with the causes, that the page has shown.
     if let Some((handed, officer)) = act.fields.get("hands").split_once('/') {
         handed.clone_into(&mut task.handed);
         officer.clone_into(&mut task.officer);
+    }
+    if !act.fields.get("causes").is_empty() {
+        task.causes = Some(act.fields.get("causes").to_owned());
     }
     if deed == Deed::Hand && townships(&act.viewer.division, &task.division).iter().all(|(digits, _)| digits != to) {
         return Err(
