@@ -5,6 +5,7 @@ mod kinds;
 mod older;
 mod restored;
 mod shipped;
+mod stopped;
 mod tables;
 mod words;
 

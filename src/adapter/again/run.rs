@@ -119,24 +119,23 @@ impl Again {
     /// Why it does not get on; also noted with the order.
     pub async fn step(&mut self, dir: &Path, shared: &Shared) -> Result<Step, InVain> {
         let failed = |error: Error| error.to_string();
-        let mut reading = match self.reading.take() {
+        let (under_way, system) = (self.reading.take(), dir.file_name().unwrap_or_default().to_string_lossy());
+        let Some(order) = order::next(&shared.store, &system).await.map_err(failed)? else { return Ok(Step::Nothing) };
+        // One that was stopped between two steps takes no further one.
+        let mut reading = match under_way.filter(|one| (&one.order.id, &one.order.object) == (&order.id, &order.object)) {
             Some(reading) => reading,
-            None => {
-                let system = dir.file_name().unwrap_or_default().to_string_lossy();
-                let Some(order) = order::next(&shared.store, &system).await.map_err(failed)? else { return Ok(Step::Nothing) };
-                match begin(dir, &order, shared, &self.context).await {
-                    Ok(reading) => reading,
-                    Err((reason, end)) => {
-                        order.fail(&shared.store, &reason, end).await.map_err(failed)?;
-                        if !end {
-                            return Err(reason.into());
-                        }
-                        let (system, object) = (order.system.as_str(), order.object.as_str());
-                        tracing::warn!(system, object, reason, "the source is not read again");
-                        return Ok(Step::Ended);
+            None => match begin(dir, &order, shared, &self.context).await {
+                Ok(reading) => reading,
+                Err((reason, end)) => {
+                    order.fail(&shared.store, &reason, end).await.map_err(failed)?;
+                    if !end {
+                        return Err(reason.into());
                     }
+                    let (system, object) = (order.system.as_str(), order.object.as_str());
+                    tracing::warn!(system, object, reason, "the source is not read again");
+                    return Ok(Step::Ended);
                 }
-            }
+            },
         };
         match reading.step(&shared.store).await {
             Ok(Step::More) => {

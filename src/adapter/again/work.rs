@@ -55,12 +55,27 @@ impl Work {
         self.reader.note_present(&order.object, batch, &mut parts);
         self.mark(order, &parts).await?;
         let going = parts.items.iter().filter(|item| matches!(item.fate, Fate::News | Fate::Late));
-        if !self.hand_over.publish(going.map(|item| item.event.clone()).collect()).await? {
+        if !self.hand_over.publish(going.clone().map(|item| item.event.clone()).collect()).await? {
             return Ok(false);
         }
         self.hand_over.columns.look(&batch.rows);
         let done = self.commit(order, batch, &parts, next).await;
-        self.settled(done).await.map(|()| true)
+        let done = self.settled(done).await;
+        if matches!(done, Err(Error::Taken(_))) {
+            let sent: Vec<_> = going.map(|item| (&item.event, item.turn.unwrap_or_else(dead::place))).collect();
+            self.count_apart(&sent).await?;
+        }
+        done.map(|()| true)
+    }
+
+    /// Counts what is on the bus, whatever becomes of its reading: one that was stopped does not come by again.
+    async fn count_apart(&self, sent: &[(&Event, i64)]) -> Result<(), Error> {
+        let (mut tx, mut days) = (self.reader.store.begin().await?, Days::new());
+        count(&mut tx, sent, &mut days).await?;
+        for (day, counts) in days {
+            handed_over::add(&mut tx, self.reader.spec.slug.as_str(), &day, counts).await?;
+        }
+        tx.commit().await
     }
 
     /// Deletions of full loads that no router has counted go once more, before any row that they would undo; but behind a list,

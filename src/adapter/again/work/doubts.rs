@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{Days, Work, count, number};
+use super::{Work, number};
 use crate::again::{judge::Fate, order::Order, parts::Parts};
 use base::{clock, envelope::Event};
-use store::{Error, Tx, dead::json_ids, ledger::handed_over};
+use store::{Error, Tx, dead::json_ids};
 
 /// Words of one transaction, of those that waited for the end of the reading.
 const DOUBTS: i64 = 512;
@@ -66,13 +66,9 @@ impl Work {
         if !self.hand_over.publish(events.clone()).await? {
             return Ok(true);
         }
-        let mut tx = self.reader.store.begin().await?;
-        let mut days = Days::new();
         let records: Vec<(&Event, i64)> = events.iter().zip(store::dead::place()..).collect();
-        count(&mut tx, &records, &mut days).await?;
-        for (day, counts) in days {
-            handed_over::add(&mut tx, self.reader.spec.slug.as_str(), &day, counts).await?;
-        }
+        self.count_apart(&records).await?;
+        let mut tx = self.reader.store.begin().await?;
         let objects: Vec<String> = rows.iter().map(|row| row.text(0)).collect();
         let sql = "UPDATE reread_word SET doubt = '' WHERE id = $2 AND object_id IN (SELECT value ->> 0 FROM {rows})";
         tx.execute(sql, &[json_ids(objects.iter().map(String::as_str)).into(), order.id.as_str().into()]).await?;
