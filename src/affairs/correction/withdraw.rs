@@ -52,7 +52,9 @@ pub(super) async fn tell(bus: &dyn Bus, books: &Books, agreements: &Agreements, 
         }
         let copy = withdrawal(&books.keys, agreements, dispute, one, copies.get(&one.wrong_delivery));
         let Some(delivery) = copy.deliveryid.clone() else { continue };
-        attempt(books, dispute, one, delivery.as_str()).await?;
+        if !attempt(books, dispute, one, delivery.as_str()).await? {
+            continue;
+        }
         let message = Message::delivery(&SubscriptionId::from(one.subscription.as_str()), &delivery, &copy);
         match bus.publish(vec![message]).await.first() {
             Some(Confirm::Stored) => mark(books, dispute, one, &copy, &words).await?,
@@ -89,17 +91,21 @@ fn newer<'a>(words: &'a [Version], dispute: &Dispute, to: &Receiver) -> Option<&
     words[since..].iter().rev().find_map(|word| word.to(&to.subscription))
 }
 
-/// From here on it may be on the bus.
-async fn attempt(books: &Books, dispute: &Dispute, to: &Receiver, delivery: &str) -> Result<(), Error> {
+/// From here on it may be on the bus. False if it is due no more: waived, or dealt with by another router.
+async fn attempt(books: &Books, dispute: &Dispute, to: &Receiver, delivery: &str) -> Result<bool, Error> {
     let sql = "UPDATE dispute_receiver SET delivery_id = $3 WHERE dispute_id = $1 AND subscription = $2 AND state = 'due'";
-    books.store.write(sql, &[dispute.id.as_str().into(), to.subscription.as_str().into(), delivery.into()]).await.map(|_| ())
+    books
+        .store
+        .write(sql, &[dispute.id.as_str().into(), to.subscription.as_str().into(), delivery.into()])
+        .await
+        .map(|rows| rows > 0)
 }
 
 /// The receiver gets a record after all: its receipt is what is waited for.
 async fn has_newer(books: &Books, dispute: &Dispute, to: &Receiver, delivery: &str) -> Result<(), Error> {
     let sql = "UPDATE dispute_receiver SET kind = 'version', state = 'sent', delivery_id = $3 \
-               WHERE dispute_id = $1 AND subscription = $2 AND state = $4 AND state IN ('due', 'sent')";
-    let args = [dispute.id.as_str().into(), to.subscription.as_str().into(), delivery.into(), to.state.as_str().into()];
+               WHERE dispute_id = $1 AND subscription = $2 AND state = $4 AND state IN ('due', 'sent') AND delivery_id = $5";
+    let args = [dispute.id.as_str(), &to.subscription, delivery, &to.state, &to.delivery_id].map(Arg::from);
     books.store.write(sql, &args).await.map(|_| ())
 }
 
@@ -161,9 +167,12 @@ async fn mark(books: &Books, dispute: &Dispute, to: &Receiver, copy: &Event, wor
     let persons = words.iter().find(|word| word.event_id == to.wrong_event).map(|word| word.persons.clone()).unwrap_or_default();
     let persons = today::filed_under(&books.store, &to.wrong_event, &persons).await?;
     let mut tx = books.store.begin().await?;
-    let sql = "UPDATE dispute_receiver SET state = 'sent', delivery_id = $3 WHERE dispute_id = $1 AND subscription = $2 AND state = 'due'";
+    // It is on the bus, also if its receiver has been waived since.
+    let sql = "UPDATE dispute_receiver SET state = CASE state WHEN 'due' THEN 'sent' ELSE state END, delivery_id = $3 \
+               WHERE dispute_id = $1 AND subscription = $2 AND state IN ('due', 'waived')";
     let args = [dispute.id.as_str().into(), to.subscription.as_str().into(), delivery.into()];
-    if tx.execute(sql, &args).await? == 0 {
+    let counted = "SELECT occurrence FROM arrival WHERE occurrence = $1 AND state <> 'early'";
+    if tx.execute(sql, &args).await? == 0 || !tx.read(counted, &[copy.occurrence.as_str().into()]).await?.is_empty() {
         // Another process was quicker, and has counted it.
         return Ok(());
     }
