@@ -16,14 +16,27 @@ use base::{
     govern::{Agreements, agreement::When, form::Form},
     schema::{PersonSlot, SchemaRegistry},
 };
-use store::{Error, Store};
+use store::{
+    Error, Store,
+    process::{self, Process},
+};
 
 /// Those of the partners of this hub.
 ///
 /// # Errors
-/// The store failed.
+/// The store failed, or the telling is left to another router.
 pub async fn partners(hub: Arc<Hub>) -> Result<Vec<SubscriptionId>, Error> {
+    if is_outdated(&hub.process, &process::routers(process::list(&hub.store).await?, hub.config.bus.kind)) {
+        return Err(Error::Taken("a younger router has other partner files".to_owned()));
+    }
     of(&hub).await
+}
+
+/// During a rollout the new routers give keys to partners that the old ones do not know, and a change is told only once.
+fn is_outdated(this: &Process, routers: &[Process]) -> bool {
+    let is_newer =
+        |other: &Process| other.started_at > this.started_at && other.plans.get("partners") != this.plans.get("partners");
+    routers.iter().any(|other| other.lives() && is_newer(other))
 }
 
 /// As [`partners`], for who has borrowed the hub.
@@ -87,6 +100,19 @@ mod tests {
              valid_to = \"{year}-12-31\"\ndivisions = [\"22\"]\n[agreement.fields]\n\"{field}\" = \"{form}\"\n"
         );
         std::fs::write(folder.join(format!("{slug}.toml")), text).unwrap();
+    }
+
+    /// It marked a split as told, and the partner that had just been added kept two citizens as one.
+    #[test]
+    fn an_old_router_leaves_the_telling_to_one_with_other_partners() {
+        let of = |started_at, files: &str| Process {
+            started_at,
+            plans: [("partners".to_owned(), files.to_owned())].into(),
+            ..Process::default()
+        };
+        let ended = Process { ended: true, ..of(3, "new") };
+        let others = [of(3, "new"), of(3, "old"), of(1, "older"), ended];
+        assert_eq!(others.map(|other| is_outdated(&of(2, "old"), &[other])), [true, false, false, false]);
     }
 
     /// The bank of the payroll, the department of finance and the ministry were told too.

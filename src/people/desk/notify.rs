@@ -122,8 +122,14 @@ fn deliveries(bus: &dyn Bus, told: &[(IdentityEvent, Receivers)], holders: &Hold
 
 /// What is to be told, and the notes of late records for which nothing need be: their merge is told now.
 async fn due(store: &Store) -> Result<(Vec<IdentityEvent>, Vec<String>), Error> {
-    let late = store.read(late::MERGES, &[Arg::Int(MOST)]).await?;
+    let mut late = store.read(late::MERGES, &[Arg::Int(MOST)]).await?;
     let mut outbox: Vec<IdentityEvent> = store.read(OUTBOX, &[Arg::Int(MOST)]).await?.iter().map(IdentityEvent::of).collect();
+    if !late.is_empty() {
+        // Another router may have told a merge between the two looks: its note would pass for one more to tell.
+        let still = store.read(late::MERGES, &[Arg::Int(MOST)]).await?;
+        let still: BTreeSet<&str> = still.iter().map(|row| row.str(0)).collect();
+        late.retain(|row| still.contains(row.str(0)));
+    }
     let known_until = outbox.get(MOST as usize - 1).map_or(i64::MAX, |last| last.at - 1);
     let first: BTreeSet<&str> = outbox.iter().map(|event| event.id.as_str()).collect();
     let (needless, again): (Vec<&Row>, Vec<&Row>) = late.iter().partition(|row| first.contains(row.str(6)));
