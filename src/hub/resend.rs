@@ -101,7 +101,9 @@ fn stands_by(all: &[Process], id: &str, partner: &str) -> bool {
     })
 }
 
-const SETTLE: &str = "UPDATE partner_resend SET state = value ->> 1 FROM {rows} WHERE partner_resend.id = value ->> 0";
+/// Of two processes that send during a rollout, the one whose copy has arrived is right.
+const SETTLE: &str = "UPDATE partner_resend SET state = value ->> 1 FROM {rows} \
+     WHERE partner_resend.id = value ->> 0 AND COALESCE(partner_resend.state <> 'sent', FALSE)";
 
 /// Those that may go, with their copies; the others are settled.
 async fn due<'a>(
@@ -143,6 +145,19 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+
+    /// The old process of a rollout, whose address was outdated, made a resend that had arrived a refused one.
+    #[tokio::test]
+    async fn what_is_sent_stays_so() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = store::Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) VALUES ('r', 'bank', 'd', 'open', 0)";
+        store.write(sql, &[]).await.unwrap();
+        for (said, expected) in [("refused", "refused"), ("sent", "sent"), ("refused", "sent")] {
+            store.write(SETTLE, &[Arg::rows([("r", said)])]).await.unwrap();
+            assert_eq!(store.read("SELECT state FROM partner_resend", &[]).await.unwrap()[0].str(0), expected);
+        }
+    }
 
     /// Each of them sent every resend; then none did, if the oldest could not use the partner's keys.
     #[test]

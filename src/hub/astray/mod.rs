@@ -95,11 +95,11 @@ async fn step(hub: &Hub, window: &mut Window, noted: &mut Noted, cancel: &Cancel
     if let Some(quiet) = &quiet {
         search::letters(&hub.store, quiet).await?;
     }
-    if !missing.is_empty() && turn(&hub.store, "", TURN_MS).await? {
-        return search::search(hub, missing, &heads, cancel).await;
+    if !missing.is_empty() {
+        // Otherwise another router searches, and no search of any kind is made beside it.
+        return if turn(&hub.store, "", TURN_MS).await? { search::search(hub, missing, &heads, cancel).await } else { Ok(()) };
     }
-    if missing.is_empty()
-        && let Some(quiet) = &quiet
+    if let Some(quiet) = &quiet
         && Box::pin(uncounted::look(hub, quiet, cancel)).await?
     {
         return Ok(());
