@@ -4,6 +4,8 @@
 //! transaction that stores their position. The other side is what the router and the lanes say became of every occurrence.
 //! A record that vanished between them is a gap.
 
+mod close;
+
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
@@ -15,6 +17,7 @@ use crate::{
     Backend, Error, Row, Store,
     process::{self, Process},
 };
+use close::close_all;
 
 /// Looks at a gap before it is one, the pause between them, and the time after which no further one begins.
 const LOOKS: usize = 4;
@@ -116,18 +119,9 @@ pub async fn books(store: &Store, date: Option<&str>, waiting: u64) -> Result<Ve
     for row in refused(store).await? {
         line(&mut lines, &row).rejected += row.int(2);
     }
-    let mut waiting = i64::try_from(waiting).unwrap_or(i64::MAX);
+    let waiting = i64::try_from(waiting).unwrap_or(i64::MAX);
     // In the order of days, and before a day is picked out: a day's line is the same alone and among all.
-    let mut early = BTreeMap::new();
-    for line in lines.values_mut() {
-        close(line, early.entry(line.system.clone()).or_default(), &mut waiting);
-    }
-    let mut later: BTreeMap<String, i64> = BTreeMap::new();
-    for line in lines.values_mut().rev() {
-        if let Some(uncounted) = early.get_mut(&line.system) {
-            set_back(line, later.entry(line.system.clone()).or_default(), uncounted);
-        }
-    }
+    close_all(&mut lines, waiting);
     Ok(lines.into_values().filter(|line| date.is_none_or(|date| date == line.date)).collect())
 }
 
@@ -210,103 +204,9 @@ async fn arrivals(store: &Store, lines: &mut Lines) -> Result<(), Error> {
     Ok(())
 }
 
-/// Fills in what is on its way to the router, and the gap. `early` counts records of the system that arrived on earlier days
-/// and that the source had not counted then.
-fn close(line: &mut Line, early: &mut i64, waiting: &mut i64) {
-    // A source that died between confirm and commit counts what it handed over when it reads it again, perhaps on another
-    // day; if it reads something newer instead, never. What arrived has been received, whoever counted it.
-    let counted_late = (line.handed_over - line.arrived).clamp(0, *early);
-    *early += (line.arrived - line.handed_over).max(0) - counted_late;
-    let handed_over = line.handed_over.max(line.arrived) - counted_late;
-    // What comes after all is not lost.
-    line.lost = line.lost.min(handed_over - line.arrived);
-    let on_the_bus = (handed_over - line.arrived - line.lost).min(*waiting);
-    *waiting -= on_the_bus;
-    line.in_flight += on_the_bus;
-    line.received = handed_over + line.refused;
-    let known = line.delivered + line.rejected + line.parked + line.superseded + line.duplicate + line.in_flight + line.lost;
-    line.gap = line.received - known;
-}
-
-/// A source that died between confirm and commit, and whose clock was set back over midnight before it went on, counts on an
-/// earlier day what had arrived on a later one. `later` counts such records of the days after this one, `uncounted` those of all days
-/// that no source has counted yet.
-fn set_back(line: &mut Line, later: &mut i64, uncounted: &mut i64) {
-    let counted = (line.gap.max(0) + line.lost).min(*later).min(*uncounted);
-    let of_gap = line.gap.clamp(0, counted);
-    line.received -= counted;
-    line.gap -= of_gap;
-    line.lost -= counted - of_gap;
-    *uncounted -= counted;
-    *later += (line.arrived - line.handed_over).max(0) - counted;
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn line(handed_over: i64, delivered: i64) -> Line {
-        Line { handed_over, arrived: delivered, delivered, ..Line::default() }
-    }
-
-    #[test]
-    fn a_day_closes() {
-        // (handed over, arrived and delivered, early, waiting) -> (received, in flight, gap, early, waiting)
-        for (given, expected) in [
-            ((5, 5, 0, 0), (5, 0, 0, 0, 0)),
-            // On the bus, as far as the bus says so.
-            ((5, 3, 0, 2), (5, 2, 0, 0, 0)),
-            ((5, 3, 0, 9), (5, 2, 0, 0, 7)),
-            // One is lost.
-            ((5, 3, 0, 1), (5, 1, 1, 0, 0)),
-            // The source died before it counted, and what waits belongs to somebody else.
-            ((0, 4, 0, 1), (4, 0, 0, 4, 1)),
-            // It counts on the next day what arrived on the day before; a true loss beside it still shows.
-            ((4, 0, 4, 0), (0, 0, 0, 0, 0)),
-            ((6, 1, 4, 0), (2, 0, 1, 0, 0)),
-            ((2, 2, 3, 0), (2, 0, 0, 3, 0)),
-        ] {
-            let (handed_over, delivered, mut early, mut waiting) = given;
-            let mut line = line(handed_over, delivered);
-            close(&mut line, &mut early, &mut waiting);
-            assert_eq!((line.received, line.in_flight, line.gap, early, waiting), expected, "{given:?}");
-        }
-    }
-
-    #[test]
-    fn a_clock_that_was_set_back_makes_no_gap() {
-        // (handed over, arrived) on two days -> (received, gap) of each
-        for (given, expected) in [
-            ([(4, 0), (0, 4)], [(0, 0), (4, 0)]),
-            // One of five is lost all the same.
-            ([(5, 0), (0, 4)], [(1, 1), (4, 0)]),
-            ([(5, 3), (7, 7)], [(5, 2), (7, 0)]),
-        ] {
-            let mut days = given.map(|(handed_over, arrived)| line(handed_over, arrived));
-            let (mut early, mut later) = (0, 0);
-            days.iter_mut().for_each(|day| close(day, &mut early, &mut 0));
-            days.iter_mut().rev().for_each(|day| set_back(day, &mut later, &mut early));
-            assert_eq!(days.map(|day| (day.received, day.gap)), expected, "{given:?}");
-        }
-    }
-
-    #[test]
-    fn what_is_written_off_hides_nothing_else() {
-        // Two are written off: (handed over, arrived, waiting, arrived on a later day) -> (lost, in flight, gap)
-        for (given, expected) in [
-            ((5, 3, 9, 0), (2, 0, 0)),
-            ((6, 3, 0, 0), (2, 0, 1)),
-            ((6, 3, 1, 0), (2, 1, 0)),
-            ((5, 4, 0, 0), (1, 0, 0)),
-            ((5, 3, 0, 1), (1, 0, 0)),
-        ] {
-            let (handed_over, arrived, mut waiting, mut later) = given;
-            let mut line = Line { lost: 2, ..line(handed_over, arrived) };
-            close(&mut line, &mut 0, &mut waiting);
-            set_back(&mut line, &mut later, &mut 9);
-            assert_eq!((line.lost, line.in_flight, line.gap), expected, "{given:?}");
-        }
-    }
 
     #[test]
     fn a_gap_is_what_every_look_has_seen() {
@@ -316,12 +216,5 @@ mod tests {
             assert_eq!((line.gap, line.in_flight), (expected, now - expected), "{before} then {now}");
         }
         assert_eq!(confirmed(gap(4), &[]).gap, 4, "a line that was not there before waits for the next look");
-    }
-
-    #[test]
-    fn refused_rows_are_received_and_rejected() {
-        let mut line = Line { refused: 2, rejected: 2, ..line(1, 1) };
-        close(&mut line, &mut 0, &mut 0);
-        assert_eq!((line.received, line.gap), (3, 0));
     }
 }

@@ -1,0 +1,167 @@
+//! The two sides of each day held against one another, and what one day makes up for on another.
+
+use std::collections::BTreeMap;
+
+use super::{Line, Lines};
+
+/// Days with a count of the system within which its source may still count what has arrived uncounted.
+const GRACE: u8 = 7;
+
+/// Records that have arrived, and that their source had not counted on that day.
+#[derive(Default)]
+struct Credit {
+    records: i64,
+    /// Those that it will never count: kept, they would hide as many that are lost.
+    lapsed: i64,
+    days: u8,
+}
+
+impl Credit {
+    fn pass(&mut self, day: &Line) {
+        self.days = if day.arrived > day.handed_over { 0 } else { self.days.saturating_add(u8::from(day.handed_over > 0)) };
+        if self.days >= GRACE {
+            self.lapsed += std::mem::take(&mut self.records);
+        }
+    }
+}
+
+/// Closes all days; so many records are `waiting` for a router.
+pub(super) fn close_all(lines: &mut Lines, mut waiting: i64) {
+    let (mut early, mut later) = (BTreeMap::<String, Credit>::new(), BTreeMap::<String, Credit>::new());
+    for line in lines.values_mut() {
+        let early = early.entry(line.system.clone()).or_default();
+        close(line, &mut early.records, &mut waiting);
+        early.pass(line);
+    }
+    let mut uncounted: BTreeMap<String, i64> =
+        early.into_iter().map(|(system, early)| (system, early.records + early.lapsed)).collect();
+    for line in lines.values_mut().rev() {
+        let later = later.entry(line.system.clone()).or_default();
+        set_back(line, &mut later.records, uncounted.entry(line.system.clone()).or_default());
+        later.pass(line);
+    }
+}
+
+/// Fills in what is on its way to the router, and the gap. `early` counts records of the system that arrived on earlier days
+/// and that the source had not counted then.
+fn close(line: &mut Line, early: &mut i64, waiting: &mut i64) {
+    // A source that died between confirm and commit counts what it handed over when it reads it again, perhaps on another
+    // day; if it reads something newer instead, never. What arrived has been received, whoever counted it.
+    let counted_late = (line.handed_over - line.arrived).clamp(0, *early);
+    *early += (line.arrived - line.handed_over).max(0) - counted_late;
+    let handed_over = line.handed_over.max(line.arrived) - counted_late;
+    // What comes after all is not lost.
+    line.lost = line.lost.min(handed_over - line.arrived);
+    let on_the_bus = (handed_over - line.arrived - line.lost).min(*waiting);
+    *waiting -= on_the_bus;
+    line.in_flight += on_the_bus;
+    line.received = handed_over + line.refused;
+    let known = line.delivered + line.rejected + line.parked + line.superseded + line.duplicate + line.in_flight + line.lost;
+    line.gap = line.received - known;
+}
+
+/// A source that died between confirm and commit, and whose clock was set back over midnight before it went on, counts on an
+/// earlier day what had arrived on a later one. `later` counts such records of the days after this one, `uncounted` those of all days
+/// that no source has counted yet.
+fn set_back(line: &mut Line, later: &mut i64, uncounted: &mut i64) {
+    let counted = (line.gap.max(0) + line.lost).min(*later).min(*uncounted);
+    let of_gap = line.gap.clamp(0, counted);
+    line.received -= counted;
+    line.gap -= of_gap;
+    line.lost -= counted - of_gap;
+    *uncounted -= counted;
+    *later += (line.arrived - line.handed_over).max(0) - counted;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn line(handed_over: i64, delivered: i64) -> Line {
+        Line { handed_over, arrived: delivered, delivered, ..Line::default() }
+    }
+
+    #[test]
+    fn a_day_closes() {
+        // (handed over, arrived and delivered, early, waiting) -> (received, in flight, gap, early, waiting)
+        for (given, expected) in [
+            ((5, 5, 0, 0), (5, 0, 0, 0, 0)),
+            // On the bus, as far as the bus says so.
+            ((5, 3, 0, 2), (5, 2, 0, 0, 0)),
+            ((5, 3, 0, 9), (5, 2, 0, 0, 7)),
+            // One is lost.
+            ((5, 3, 0, 1), (5, 1, 1, 0, 0)),
+            // The source died before it counted, and what waits belongs to somebody else.
+            ((0, 4, 0, 1), (4, 0, 0, 4, 1)),
+            // It counts on the next day what arrived on the day before; a true loss beside it still shows.
+            ((4, 0, 4, 0), (0, 0, 0, 0, 0)),
+            ((6, 1, 4, 0), (2, 0, 1, 0, 0)),
+            ((2, 2, 3, 0), (2, 0, 0, 3, 0)),
+        ] {
+            let (handed_over, delivered, mut early, mut waiting) = given;
+            let mut line = line(handed_over, delivered);
+            close(&mut line, &mut early, &mut waiting);
+            assert_eq!((line.received, line.in_flight, line.gap, early, waiting), expected, "{given:?}");
+        }
+    }
+
+    #[test]
+    fn a_clock_that_was_set_back_makes_no_gap() {
+        // (handed over, arrived) on two days -> (received, gap) of each
+        for (given, expected) in [
+            ([(4, 0), (0, 4)], [(0, 0), (4, 0)]),
+            // One of five is lost all the same.
+            ([(5, 0), (0, 4)], [(1, 1), (4, 0)]),
+            ([(5, 3), (7, 7)], [(5, 2), (7, 0)]),
+        ] {
+            let mut days = given.map(|(handed_over, arrived)| line(handed_over, arrived));
+            let (mut early, mut later) = (0, 0);
+            days.iter_mut().for_each(|day| close(day, &mut early, &mut 0));
+            days.iter_mut().rev().for_each(|day| set_back(day, &mut later, &mut early));
+            assert_eq!(days.map(|day| (day.received, day.gap)), expected, "{given:?}");
+        }
+    }
+
+    #[test]
+    fn what_is_written_off_hides_nothing_else() {
+        // Two are written off: (handed over, arrived, waiting, arrived on a later day) -> (lost, in flight, gap)
+        for (given, expected) in [
+            ((5, 3, 9, 0), (2, 0, 0)),
+            ((6, 3, 0, 0), (2, 0, 1)),
+            ((6, 3, 1, 0), (2, 1, 0)),
+            ((5, 4, 0, 0), (1, 0, 0)),
+            ((5, 3, 0, 1), (1, 0, 0)),
+        ] {
+            let (handed_over, arrived, mut waiting, mut later) = given;
+            let mut line = Line { lost: 2, ..line(handed_over, arrived) };
+            close(&mut line, &mut 0, &mut waiting);
+            set_back(&mut line, &mut later, &mut 9);
+            assert_eq!((line.lost, line.in_flight, line.gap), expected, "{given:?}");
+        }
+    }
+
+    #[test]
+    fn refused_rows_are_received_and_rejected() {
+        let mut line = Line { refused: 2, rejected: 2, ..line(1, 1) };
+        close(&mut line, &mut 0, &mut 0);
+        assert_eq!((line.received, line.gap), (3, 0));
+    }
+
+    /// Three records that a crash had left uncounted hid the next three that were lost, years later or earlier.
+    #[test]
+    fn what_no_source_has_counted_hides_no_loss_a_week_away() {
+        // Days between, and whether the system has records on them -> gap
+        for (between, records, expected) in [(6, 1, 0), (7, 1, 3), (20, 0, 0)] {
+            let mut days = [vec![(0, 3)], vec![(records, records); between], vec![(5, 2)]].concat();
+            for _ in 0..2 {
+                let day = |(day, &(handed_over, arrived)): (usize, &(i64, i64))| {
+                    ((format!("{day:02}"), String::new()), line(handed_over, arrived))
+                };
+                let mut lines: Lines = days.iter().enumerate().map(day).collect();
+                close_all(&mut lines, 0);
+                assert_eq!(lines.values().map(|line| line.gap).sum::<i64>(), expected, "{days:?}");
+                days.reverse();
+            }
+        }
+    }
+}
