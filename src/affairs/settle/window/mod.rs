@@ -18,7 +18,7 @@ use std::{num::NonZeroU32, sync::Arc};
 use moka::sync::Cache;
 use serde_json::{Map, Value};
 use time::Date;
-use tokio::sync::OnceCell;
+use tokio::sync::Mutex;
 
 use super::{
     desk::{Desk, Error, request::text},
@@ -111,7 +111,7 @@ pub struct Window {
     bill_days: u16,
     contracts: Cache<String, Arc<Option<Contract>>>,
     /// Lists for tills, by county and day: all pharmacies of a county ask in the same hour, and at midnight caps and claims change.
-    lists: Cache<(String, Date), Arc<OnceCell<Value>>>,
+    lists: Cache<(String, Date), Arc<Mutex<Option<Value>>>>,
 }
 
 impl Window {

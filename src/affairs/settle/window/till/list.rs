@@ -36,10 +36,16 @@ impl Window {
             return Err(Fault::new(NO_CONTRACT, "lists are for the tills of pharmacies").into());
         }
         // Who asks while it is being made waits for it: each would take a connection that hospitals need, for seconds.
-        let kept = self.lists.get_with((contract.county.clone(), today), Arc::default);
+        let mut kept = self.lists.get_with((contract.county.clone(), today), Arc::default).lock_owned().await;
+        if let Some(list) = &*kept {
+            return Ok(list.clone());
+        }
         // In a task of its own: a till that hangs up too soon finds the list when it asks again.
         let (window, county) = (self.clone(), contract.county.clone());
-        let making = async move { kept.get_or_try_init(|| Box::pin(window.make_list(&county))).await.cloned() };
+        let making = async move {
+            let list = Box::pin(window.make_list(&county)).await?;
+            Ok(kept.insert(list).clone())
+        };
         tokio::spawn(making).await.map_err(|_| Error::Unknown("the list could not be made".to_owned()))?
     }
 
@@ -158,18 +164,16 @@ mod tests {
             "contract_from": "2017-01-01" });
         window.contracts.insert("P1".to_owned(), Arc::new(Contract::read(&record)));
         let caller = Caller { institution: "P1".to_owned(), partner: String::new(), persons_per_day: None };
-        tokio::select! {
-            biased;
-            _ = Box::pin(window.till_list(&caller)) => panic!("it has to ask the store"),
-            () = std::future::ready(()) => {}
+        for _ in 0..20 {
+            tokio::select! {
+                biased;
+                _ = Box::pin(window.till_list(&caller)) => panic!("it has to ask the store"),
+                () = std::future::ready(()) => {}
+            }
         }
         let (_, kept) = window.lists.iter().next().unwrap();
-        let is_made = async {
-            while !kept.initialized() {
-                tokio::time::sleep(std::time::Duration::from_millis(10)).await;
-            }
-        };
-        tokio::time::timeout(std::time::Duration::from_secs(20), is_made).await.unwrap();
+        assert!(Arc::strong_count(&kept) < 5, "who has hung up still waits for a turn");
+        assert!(kept.lock().await.is_some());
     }
 
     #[test]
