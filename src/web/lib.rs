@@ -2,6 +2,7 @@
 
 pub mod api;
 pub mod console;
+mod heavy;
 mod whole;
 
 use std::sync::Arc;

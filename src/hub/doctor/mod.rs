@@ -162,18 +162,24 @@ pub async fn examine(file: Option<&Path>, data: Option<&Path>, pre: bool) -> Vec
         if faults.is_empty() {
             findings.push(Finding::ok(Category::Configuration, "every key is known and has a value of its kind"));
         }
-        findings.extend(look(&config, file, pre).await);
+        findings.extend(look(&config, plans::read(&config, file), pre).await);
     }
     in_order(findings)
 }
 
 /// Looks at what the hub of this process stands on, by the settings with which it runs: those of a new start may be others.
 pub async fn examine_running(config: &Config, file: Option<&Path>) -> Vec<Finding> {
-    in_order(look(config, file, false).await)
+    // It compiles every adapter, for seconds: not on a thread that answers hospitals.
+    let (settings, file) = (config.clone(), file.map(Path::to_owned));
+    let plans = tokio::task::spawn_blocking(move || plans::read(&settings, file.as_deref())).await;
+    match plans {
+        Ok(plans) => in_order(look(config, plans, false).await),
+        Err(error) => std::panic::resume_unwind(error.try_into_panic().unwrap_or_else(|_| Box::new("the hub is stopping"))),
+    }
 }
 
-async fn look(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Finding> {
-    let seen = run(checks(config, file, pre)).await;
+async fn look(config: &Config, plans: plans::Plans, pre: bool) -> Vec<Finding> {
+    let seen = run(checks(config, plans, pre)).await;
     seen.findings.into_iter().chain(clocks::judge(&seen.clocks)).chain(workdays(clock::today())).collect()
 }
 
@@ -200,7 +206,7 @@ fn workdays(today: time::Date) -> Option<Finding> {
     Some(Finding::warn(Category::Configuration, NO_WORKDAYS, message, hint))
 }
 
-fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
+fn checks(config: &Config, plans: plans::Plans, pre: bool) -> Vec<Check> {
     let mut checks = vec![keys::check(config, pre), process::check(), http::check(config, pre), database::check(config, pre)];
     if !pre {
         checks.push(processes::check(config));
@@ -210,7 +216,6 @@ fn checks(config: &Config, file: Option<&Path>, pre: bool) -> Vec<Check> {
     checks.extend(http::login(config));
     checks.extend(folders::checks(config, pre));
     checks.push(shelf::check(config));
-    let plans = plans::read(config, file);
     checks.extend(broker::check(config, &plans.queues(config), pre));
     checks.extend(reach::checks(&plans.partners));
     checks.extend(aid::check(config, &plans.partners));

@@ -82,6 +82,8 @@ pub struct Console {
     /// One writer of the console's chain at a time.
     writing: tokio::sync::Mutex<()>,
     findings: Mutex<Option<pages::Examined>>,
+    /// Held while the doctor looks.
+    examining: tokio::sync::Mutex<()>,
     texts: OnceLock<pages::Texts>,
     /// How the last verification of the ledger went.
     verified: Mutex<Option<pages::Verified>>,
@@ -103,6 +105,7 @@ impl Console {
             logins: guard::limiter(guard::LOGINS_PER_SECOND, guard::LOGINS_AT_ONCE),
             trying: tokio::sync::Semaphore::new(1),
             writing: tokio::sync::Mutex::default(),
+            examining: tokio::sync::Mutex::default(),
             findings: Mutex::default(),
             texts: OnceLock::new(),
             rules: OnceLock::new(),

@@ -27,6 +27,7 @@ pub async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> Result<R
     };
     let after = (asked.after.0.as_str(), asked.after.1.as_str());
     let limit = i64::from(asked.limit);
+    let _turn = crate::heavy::NOTICES.acquire().await;
     // One more tells whether there is a next page. Only today is shown: of yesterday's notices nothing is left.
     let hub = &api.hub;
     let mut notices = disclosure::standing(&hub.store, &hub.keys, clock::today(), &place, after, limit + 1).await?;

@@ -129,6 +129,11 @@ pub(in super::super) async fn examine(State(console): State<Arc<Console>>, act: 
     if let Err(fault) = act.viewer.need(Right::Inspect) {
         return view::fault(&act.viewer, &fault);
     }
+    let Ok(_alone) = console.examining.try_lock() else {
+        // A second click gets what the first one finds.
+        drop(console.examining.lock().await);
+        return Redirect::to("/console/doctor").into_response();
+    };
     let findings = doctor::examine_running(&console.hub.config, console.hub.file.as_deref()).await;
     *console.findings.lock().unwrap_or_else(PoisonError::into_inner) = Some(Examined { at: clock::millis(), findings });
     Redirect::to("/console/doctor").into_response()

@@ -103,6 +103,7 @@ pub fn routes(hub: Arc<Hub>) -> Router {
         .route("/console/", get(|| async { Redirect::to("/console") }))
         .route("/console/{*rest}", any(home::no_page))
         .layer(DefaultBodyLimit::max(MOST_BYTES))
+        .layer(middleware::from_fn(crate::heavy::files))
         .layer(middleware::from_fn(crate::whole::forms))
         .layer(middleware::from_fn(guard::headers))
         .with_state(Console::new(hub))

@@ -1,0 +1,49 @@
+//! Answers that take seconds and a third of a pod's memory are made one at a time: the same threads answer hospitals and probes.
+
+use axum::{extract::Request, middleware::Next, response::Response};
+use tokio::sync::Semaphore;
+
+/// Whole tables of the console.
+static FILES: Semaphore = Semaphore::const_new(1);
+/// Pages of the public notices, which anybody may ask for.
+pub(crate) static NOTICES: Semaphore = Semaphore::const_new(1);
+
+/// For who asks for a table as a file.
+pub(crate) async fn files(request: Request, next: Next) -> Response {
+    let query = request.uri().query().unwrap_or_default();
+    // The body of a form, also that of a login, comes as slowly as its sender likes.
+    let is_file = request.method().is_safe()
+        && url::form_urlencoded::parse(query.as_bytes()).any(|(name, value)| name == "as" && !value.is_empty());
+    let _turn = if is_file { FILES.acquire().await.ok() } else { None };
+    next.run(request).await
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::{Router, middleware, routing::get};
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::{TcpListener, TcpStream},
+    };
+
+    use super::*;
+
+    /// Two workbooks of the audit log at once took 467 MiB, and both threads for ten seconds.
+    #[tokio::test]
+    async fn a_file_has_the_turn_and_a_page_needs_none() {
+        let handler = || async { FILES.available_permits().to_string() };
+        let app: Router = Router::new().route("/", get(handler)).layer(middleware::from_fn(files));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(async move { axum::serve(listener, app).await });
+        for (query, free) in [("t=0&as=xlsx", '0'), ("t=0&as=", '1'), ("find=as", '1')] {
+            let (mut browser, mut answer) = (TcpStream::connect(address).await.unwrap(), String::new());
+            browser
+                .write_all(format!("GET /?{query} HTTP/1.1\r\nhost: hub\r\nconnection: close\r\n\r\n").as_bytes())
+                .await
+                .unwrap();
+            browser.read_to_string(&mut answer).await.unwrap();
+            assert!(answer.ends_with(free), "{query}: {answer}");
+        }
+    }
+}
