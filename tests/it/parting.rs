@@ -16,7 +16,7 @@ use affairs::settle::{
     window::{Call, Caller, Window},
 };
 use base::config::keys::Keys;
-use bus::{Confirm, embedded::EmbeddedBus};
+use bus::{Confirm, Queue, embedded::EmbeddedBus};
 use people::identity::{hand::Why, household};
 use serde_json::{Value, json};
 use time::macros::date;
@@ -27,7 +27,7 @@ use crate::{
         tills::sale,
     },
     store::{Db, on_both},
-    support::meddled::meddled,
+    support::{eventually, meddled::meddled},
 };
 use town::{Town, Word};
 
@@ -267,6 +267,36 @@ async fn a_split_waits_for_the_merge_that_the_bus_refused(db: Db) {
         vec![Confirm::Nacked]
     });
     assert!(town.tell_on(full.as_ref()).await.is_err());
+    town.agrees(&[(&events[0], "b/m:1")]).await;
+}
+
+/// The record came before the merge, and was kept too late for the list of the split: the receiver had it under the other citizen.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_merge_that_is_taken_back_before_it_is_told_keeps_no_record() {
+    let town = namesakes(Db::new(store::Backend::Postgres).await).await;
+    town.say(vec![payment("b", "m:1")]).await;
+    town.tell().await;
+    town.desk.undo(&merge(&town).await, "namesakes").await.unwrap();
+    let (holds, held) = tokio::sync::oneshot::channel();
+    let hold_commits = async {
+        let mut tx = town.desk.store.begin().await.unwrap();
+        tx.execute("LOCK TABLE arrival IN SHARE MODE", &[]).await.unwrap();
+        assert!(holds.send(tx).is_ok());
+    };
+    let queue = Queue::Deliver(town::RECEIVER.into());
+    let has =
+        async |messages| eventually(town::PATIENCE, "it is on its way", async || town.waiting(&queue).await == messages).await;
+    let tells = async {
+        has(1).await;
+        town.tell_once().await.unwrap();
+    };
+    let lets_go = async {
+        let tx = held.await.unwrap();
+        has(3).await;
+        tx.commit().await.unwrap();
+    };
+    let routes = town.overtaken(vec![payment("b", "m:1")], hold_commits);
+    let (events, (), ()) = tokio::join!(Box::pin(routes), Box::pin(tells), Box::pin(lets_go));
     town.agrees(&[(&events[0], "b/m:1")]).await;
 }
 

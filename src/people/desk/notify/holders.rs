@@ -13,10 +13,12 @@ use store::{
 const EVENTS: &str = "WITH names AS (SELECT value ->> 0 AS p, value ->> 0 AS k FROM {rows} \
         UNION SELECT r.new_key, r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 0) \
      SELECT e.event_id, n.p, e.records FROM names n CROSS JOIN person_event e WHERE e.person_key = n.k";
-/// The events that went by each split; by one of an earlier version of the hub, those that brought news of the records.
+/// The events that went by each split; by one of an earlier version of the hub, those that brought news of the records. None
+/// for a split that is told once more, under the id of its note.
 const LISTED: &str = "SELECT m.change, m.id, value ->> 2 FROM {rows} CROSS JOIN identity_moved m WHERE m.change = value ->> 0 AND m.kind = 'event' \
      UNION SELECT value ->> 0, h.event_id, value ->> 2 FROM {rows} CROSS JOIN source_record s CROSS JOIN said h WHERE s.person_key = value ->> 1 \
-     AND h.reference_id = s.reference_id AND NOT EXISTS (SELECT 1 FROM identity_moved m WHERE m.change = value ->> 0)";
+     AND h.reference_id = s.reference_id AND NOT EXISTS (SELECT 1 FROM identity_moved m WHERE m.change = value ->> 0) \
+     AND EXISTS (SELECT 1 FROM identity_event e WHERE e.id = value ->> 0)";
 
 /// What one receiver was sent under a key.
 #[derive(Default, Clone)]

@@ -1,7 +1,7 @@
 //! Records that a merge or a split has overtaken: they had their keys before it, and were kept after it.
 //!
 //! A router may wait for the bus for hours in between. It notes such changes with its batch; a merge is then told once more, and
-//! what is filed under the key is followed once more.
+//! what is filed under the key is followed once more. A split is told once more where the merge before it may have come behind the batch.
 
 use super::{events, moved};
 use crate::identity::{IdentityKeys, turn};
@@ -20,13 +20,21 @@ const NOTE: &str = "WITH since AS (SELECT id, at, kind, person_key, other_key FR
      SELECT c.id || $3, c.id, (SELECT MAX(at) FROM changed), c.k, COALESCE(r.new_key, ''), \
         CASE WHEN c.kind = 'person.split' OR r.new_key IS NULL THEN 'follow' ELSE 'tell' END \
      FROM changed c LEFT JOIN person_redirect r ON r.old_key = c.k WHERE c.k IN (SELECT value ->> 0 FROM {rows}) ON CONFLICT DO NOTHING";
+/// Splits that have brought back a key of the batch, after a merge that was not told yet. Told behind these records, the merge would
+/// move them to the other person, and the split would not list them unless they were kept by then.
+const BACK: &str = "INSERT INTO identity_late (id, change, at, person_key, led_to, step) \
+     SELECT s.id || ':back' || $3, s.id, (SELECT MAX(at) FROM identity_event WHERE turn > $2) + 1, s.other_key, s.person_key, 'tell' \
+     FROM identity_event s WHERE s.turn > $2 AND s.kind = 'person.split' AND (s.other_key || '') IN (SELECT value ->> 0 FROM {rows}) \
+     AND EXISTS (SELECT 1 FROM identity_event m WHERE m.other_key = s.other_key AND m.kind = 'person.merged' AND m.turn + 0 > $2) \
+     AND NOT EXISTS (SELECT 1 FROM person_redirect r WHERE r.old_key = s.other_key) ON CONFLICT DO NOTHING";
+const UNTOLD: &str = "SELECT turn FROM identity_event WHERE published = 0 ORDER BY at LIMIT 1";
 const AGAIN: &str = "INSERT INTO identity_late (id, change, at, person_key, led_to, step) VALUES ($1, $1, $2, $3, '', 'follow')";
 const NOTED: &str = "SELECT id FROM identity_late WHERE step = 'follow' ORDER BY at LIMIT $1";
 const ABOUT: &str = "SELECT COALESCE(r.new_key, l.person_key), e.event_id FROM identity_late l JOIN identity_event e ON e.id = l.change \
      LEFT JOIN person_redirect r ON r.old_key = l.person_key WHERE l.id = $1";
 const DONE: &str = "DELETE FROM identity_late WHERE id = $1";
 const PUT_LAST: &str = "UPDATE identity_late SET at = $2 WHERE id = $1";
-/// Merges to be told once more, as rows of the outbox, and their own ids.
+/// Changes to be told once more, as rows of the outbox, and their own ids.
 pub(crate) const MERGES: &str = "SELECT l.id, e.kind, l.led_to, l.person_key, e.event_id, l.at, e.id \
      FROM identity_late l CROSS JOIN identity_event e WHERE e.id = l.change AND l.step = 'tell' ORDER BY l.at, l.id LIMIT $1";
 pub(crate) const TOLD: &str =
@@ -37,6 +45,8 @@ pub(crate) const TOLD: &str =
 pub struct Asked {
     /// How many decisions the index had made: clocks of two machines cannot say what came first.
     turn: i64,
+    /// How many of them the receivers had heard of.
+    told: i64,
     at: i64,
 }
 
@@ -46,7 +56,10 @@ impl Asked {
     /// # Errors
     /// The store failed.
     pub async fn now(store: &Store) -> Result<Self, Error> {
-        Ok(Self { turn: turn::last(store).await?, at: clock::millis() })
+        let turn = turn::last(store).await?;
+        // The released version writes no turn.
+        let untold = store.read(UNTOLD, &[]).await?.first().map(|row| row.int(0)).filter(|untold| *untold > 0);
+        Ok(Self { turn, told: untold.map_or(turn, |untold| turn.min(untold - 1)), at: clock::millis() })
     }
 }
 
@@ -59,6 +72,7 @@ pub async fn note(tx: &mut Tx, persons: Rows, asked: Asked) -> Result<(), Error>
         return Ok(());
     }
     let batch = format!(":{}:{}", asked.turn, clock::now().unix_timestamp_nanos());
+    tx.put(BACK, [persons.clone().into(), asked.told.into(), batch.as_str().into()]).await?;
     tx.put(NOTE, [persons.into(), asked.turn.into(), batch.into(), (asked.at - turn::SLACK).into()]).await
 }
 
