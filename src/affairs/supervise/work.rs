@@ -124,7 +124,7 @@ async fn set_aside(store: &Store, id: &str, note: &str) -> Result<bool, Error> {
     Ok(store.write(sql, &[id.into(), note.as_str().into(), clock::millis().into()]).await? > 0)
 }
 
-/// Who closes an alert answers the causes that it names: none may have come since it was shown, or come with a verdict that took it for open.
+/// Who ends an alert answers the causes that it names: none may have come since it was shown, or come with a verdict that took it for open.
 async fn has_same_causes(tx: &mut Tx, task: &Task) -> Result<bool, Error> {
     verdict::overtake(tx).await?;
     let rows = tx.read("SELECT evidence FROM alert WHERE id = $1", &[task.id.as_str().into()]).await?;
@@ -144,7 +144,7 @@ async fn write(store: &Store, keys: &Keys, task: &Task, doing: &Doing<'_>) -> Re
          WHERE id = $1 AND state IN {from} AND officer = $7 AND handed = $8"
     );
     let mut tx = store.begin().await?;
-    if doing.deed == Deed::Close && !has_same_causes(&mut tx, task).await? {
+    if matches!(doing.deed, Deed::Close | Deed::SetAside) && !has_same_causes(&mut tx, task).await? {
         return Ok(false);
     }
     let id = Arg::from(task.id.as_str());

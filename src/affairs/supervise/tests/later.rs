@@ -316,8 +316,10 @@ async fn who_closes_an_alert_answers_no_cause_that_came_meanwhile() {
     let shown = work::task(&world.store, &world.texts("SELECT id FROM alert").await[0]).await.unwrap();
     dies(&world, "p4").await;
     assert_eq!(world.open().await, ["review-death ud"]);
-    let doing = Doing { deed: Deed::Close, officer: "li.wei", to: "", note: "已复核" };
-    assert_eq!(work::act(&world.store, &Keys::dry_run(), &shown, &doing).await.unwrap_err().code, work::OVER);
+    for deed in [Deed::Close, Deed::SetAside] {
+        let doing = Doing { deed, officer: "li.wei", to: "", note: "已复核" };
+        assert_eq!(work::act(&world.store, &Keys::dry_run(), &shown, &doing).await.unwrap_err().code, work::OVER);
+    }
     // The rules have the next one in hand.
     dies(&world, "p5").await;
     let slow = world.engine(None).verdict().await.unwrap().unwrap();
