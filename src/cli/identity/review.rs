@@ -235,7 +235,7 @@ async fn ask(desk: &Desk, about: Option<&str>, plain: bool) -> anyhow::Result<Ex
             Some(_) => continue,
         };
         let Some(reason) = line("reason: ")? else { break };
-        match desk.answer(&item.id, answer, &audit::with_user(&reason)).await {
+        match desk.answer_shown(&item.id, answer, &audit::with_user(&reason), &sides.stamp).await {
             Ok(_) => output::say!("{}", answer.as_str()),
             Err(fault) => output::report(&[fault]),
         }

@@ -107,11 +107,26 @@ impl Desk {
     /// # Errors
     /// As [`Self::answer`].
     pub async fn answer_despite(&self, id: &str, answer: Answer, reason: &str, despite: bool) -> Result<Item, Fault> {
+        Box::pin(self.decide(id, answer, reason, despite, None)).await
+    }
+
+    /// The same for the question as it was shown, under this stamp of its sides.
+    ///
+    /// # Errors
+    /// As [`Self::answer`]; or its persons have changed since.
+    pub async fn answer_shown(&self, id: &str, answer: Answer, reason: &str, stamp: &str) -> Result<Item, Fault> {
+        Box::pin(self.decide(id, answer, reason, false, Some(stamp).filter(|_| answer != Answer::Later))).await
+    }
+
+    async fn decide(&self, id: &str, answer: Answer, reason: &str, despite: bool, stamp: Option<&str>) -> Result<Item, Fault> {
         let stale = match answer {
             Answer::Accept | Answer::Correct => Box::pin(self.stale(id)).await.map_err(|error| error.fault())?,
             Answer::Reject | Answer::Later => BTreeMap::new(),
         };
         let mut tx = self.begin(reason).await?;
+        if let Some(stamp) = stamp {
+            self.index.hold_as_shown(&mut tx, id, stamp).await?;
+        }
         let item = self.index.answer(&mut tx, id, answer, reason, &stale, despite).await?;
         let parted = item.parted.iter().map(|parted| entry(item.event_id.clone(), split(parted, reason)));
         let settled = [&item].into_iter().chain(&item.alike).map(|one| answered(one, answer, reason));

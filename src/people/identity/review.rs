@@ -2,6 +2,7 @@
 
 mod answer;
 mod sides;
+mod stamp;
 mod waiting;
 
 use serde::Serialize;

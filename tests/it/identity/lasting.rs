@@ -235,3 +235,22 @@ async fn the_number_of_somebody_told_apart_takes_no_events() {
     Box::pin(desk.answer(&asked[0].id, Answer::Reject, "two cards were shown")).await.unwrap();
     assert_eq!(one(&desk.index, wang("2", NUMBERS[1], HOME, PHONES[1])).await.key, hers);
 }
+
+/// "One person" also merged the stranger whom a colleague had joined to one side while the page was open.
+#[tokio::test]
+async fn an_answer_is_about_the_persons_who_were_shown() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    let stranger = said("a", "9", ["李秀英", "", "1971-05-06", "2", "四平市铁西区英雄大路9号", PHONES[2]]);
+    let all = [wang("1", NUMBERS[1], HOME, PHONES[0]), stranger, wang("2", "", AWAY, PHONES[1])];
+    let known = desk.index.resolve(&all).await.unwrap();
+    let id = desk.index.reviews(Some("open"), None, 10).await.unwrap().remove(0).id;
+    let shown = Box::pin(desk.index.review(&id)).await.unwrap().stamp;
+    let merged = Box::pin(desk.merge(&known[1].key, &known[2].key, "by mistake", false)).await.unwrap();
+    for answer in [Answer::Accept, Answer::Reject] {
+        assert_eq!(desk.answer_shown(&id, answer, "one card", &shown).await.unwrap_err().code, store::TAKEN);
+    }
+    Box::pin(desk.undo(&merged.change, "strangers")).await.unwrap();
+    desk.answer_shown(&id, Answer::Accept, "one card", &shown).await.unwrap();
+    assert_eq!(persons(&database).await, ["12", "9"]);
+}

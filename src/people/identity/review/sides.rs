@@ -1,6 +1,6 @@
 //! One question with what both of its sides say, field by field.
 
-use super::{Answer, COLUMNS, Item, STAKE, no_review};
+use super::{Answer, COLUMNS, Item, STAKE, no_review, stamp};
 use crate::identity::{
     StoreIndex,
     person::{Filed, shown},
@@ -19,6 +19,8 @@ pub struct Sides {
     pub renumbered: Option<Filed>,
     /// Whether an answer can give the number to the first person, or back after it did.
     pub number_may_go: bool,
+    /// Stands for the two and their records as they are shown.
+    pub stamp: String,
 }
 
 /// One field of a question: what each side says, how they compare and what that weighs.
@@ -75,6 +77,8 @@ impl StoreIndex {
         let sql = format!("SELECT {COLUMNS}, {STAKE} FROM review_item WHERE id = $1");
         let rows = self.store.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
         let item = rows.first().map(Item::of).ok_or_else(no_review)?;
+        // Before the records: the page has at least what the stamp stands for.
+        let stamp = stamp::of(&self.store.read(stamp::SHOWN, &[id.into()]).await.map_err(|error| error.fault())?);
         let person = self.records(&item.person_key).await.map_err(|error| error.fault())?;
         let other = match item.is_about_one() {
             true => self.word(&item).await.map_err(|error| error.fault())?,
@@ -85,7 +89,7 @@ impl StoreIndex {
             false => None,
         };
         let number_may_go = Box::pin(self.number_may_go(&item)).await.map_err(|error| error.fault())?;
-        Ok(Sides { item, person, other, renumbered, number_may_go })
+        Ok(Sides { item, person, other, renumbered, number_may_go, stamp })
     }
 
     async fn number_may_go(&self, item: &Item) -> Result<bool, Error> {
@@ -134,9 +138,15 @@ mod tests {
                 let said = Said { name: Some(name.to_owned()), number: Some(number.to_owned()), ..Said::default() };
                 vec![Filed::word(String::new(), String::new(), String::new(), said)]
             };
-            let compared =
-                Sides { item, person: side("周桂兰"), other: side("周大海"), renumbered: None, number_may_go: false }
-                    .compare(false);
+            let compared = Sides {
+                item,
+                person: side("周桂兰"),
+                other: side("周大海"),
+                renumbered: None,
+                number_may_go: false,
+                stamp: String::new(),
+            }
+            .compare(false);
             assert_eq!(compared[0].person, compared[0].other);
             let told: Vec<_> = compared.iter().take(3).map(|one| (one.field, one.differs, one.level.as_str())).collect();
             assert_eq!(told, [("name", true, "surname"), ("id_number", false, level), ("birth_date", false, "")]);

@@ -215,7 +215,13 @@ fn decision(lang: Lang, sides: &Sides, lapse: Option<Lapse>) -> Part {
         buttons.retain(|button| matches!(button.value, "later" | "reject"));
     }
     let (caption, action) = (lang.t("决定", "Decide").to_owned(), format!("/console/reviews/{}", item.id));
-    Part::Form(Form { caption, action, method: "post", inputs: vec![Input::reason(lang)], buttons })
+    Part::Form(Form {
+        caption,
+        action,
+        method: "post",
+        inputs: vec![Input::hidden("shown", &sides.stamp), Input::reason(lang)],
+        buttons,
+    })
 }
 
 #[cfg(test)]

@@ -81,7 +81,7 @@ fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str, lapse: Optio
         person(lang.t("人员乙", "Second person"), item.other_key.as_str(), names.map(|one| &one.other)),
     ];
     rows.truncate(if item.is_about_one() { 1 } else { 2 });
-    let inputs = vec![Input::hidden("reason", reason), Input::hidden("confirmed", "yes")];
+    let inputs = vec![Input::hidden("reason", reason), Input::hidden("confirmed", "yes"), Input::hidden("shown", &sides.stamp)];
     let form = Form {
         caption: lang.t("确认", "Confirm").to_owned(),
         action: format!("/console/reviews/{}", item.id),
@@ -102,7 +102,9 @@ async fn decide(console: &Console, act: &Act, id: &str) -> Result<Decided, Fault
         _ => return Err(foreign()),
     };
     let reason = format!("{}: {}", act.viewer.name, act.fields.reason()?);
-    let sides = sides(console, &act.viewer, id).await?;
+    let mut sides = sides(console, &act.viewer, id).await?;
+    // Those whom the first page has compared count, also behind the confirmation.
+    sides.stamp = act.fields.some("shown").unwrap_or(sides.stamp);
     let believes = matches!(answer, Answer::Accept | Answer::Correct);
     if act.fields.get("confirmed").is_empty() {
         let lapse = if believes { console.desk()?.lapse(id).await } else { None };
@@ -112,5 +114,5 @@ async fn decide(console: &Console, act: &Act, id: &str) -> Result<Decided, Fault
         }
     }
     let _turn = console.writing.lock().await;
-    console.desk()?.answer(id, answer, &reason).await.map(|item| Decided::Done(item.change))
+    console.desk()?.answer_shown(id, answer, &reason, &sides.stamp).await.map(|item| Decided::Done(item.change))
 }
