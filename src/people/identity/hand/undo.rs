@@ -6,9 +6,10 @@
 use serde::Serialize;
 
 use super::{
-    NOTHING_LEFT, Why,
+    NOTHING_LEFT, TOLD_APART, Why,
     brought::{brought, give_back},
     change::{COLUMNS, Change, NO_CHANGE, later, no_change},
+    pair,
     part::Cut,
     questions,
     retired::redirects,
@@ -94,6 +95,17 @@ impl StoreIndex {
         (one, other): (&PersonKey, &PersonKey),
         why: &Why,
     ) -> Result<Undone, Fault> {
+        // One of the two may have become one with a third since, by evidence, whom a human has told apart from the other.
+        let sql = format!(
+            "SELECT reason FROM cannot_link WHERE lifted_at = 0 AND reason IN ('review', 'split') AND {} \
+             AND NOT (one_key IN ($3, $4) AND other_key IN ($3, $4))",
+            pair()
+        );
+        let keys = [one, other, &change.person_key, &change.other_key].map(|key| key.as_str().into());
+        if !tx.read(&sql, &keys).await.map_err(|error| error.fault())?.is_empty() {
+            let fault = Fault::new(TOLD_APART, "another decision of a human has told the two apart");
+            return Err(fault.hint("`identity merge` lifts that decision with `--despite`"));
+        }
         unask(tx, [one, other], change.at).await.map_err(|error| error.fault())?;
         let merged = self.merge(tx, one, other, &Why { event: why.event.clone(), despite: true }).await?;
         Box::pin(self.uncorrect(tx, change, &merged.person_key)).await?;
