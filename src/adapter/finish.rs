@@ -43,6 +43,12 @@ struct Ended {
 }
 
 impl Ended {
+    /// Whether so many may not vanish unless somebody says so.
+    fn is_too_many(&self, vanished: i64, known: i64) -> bool {
+        let few = self.max_drop > 0 && vanished <= FEW && vanished * 2 <= known;
+        !few && i128::from(vanished) * 1_000_000 > i128::from(self.max_drop) * i128::from(known)
+    }
+
     /// The load that a key must have come with to vanish, and no full file may have had it since; empty for any key.
     fn only_of(&self) -> Arg {
         Arg::from(if self.is_late { self.id.as_str() } else { "" })
@@ -54,7 +60,11 @@ pub async fn finish(hand_over: &mut HandOver, object: &str, next: Option<&Load>)
     let mut loads = ended(hand_over, object).await?;
     loads.retain(|load| !next.is_some_and(|next| parts::goes_on(load, next)));
     for load in loads {
-        let deleting = if load.state == "ended" { decide(hand_over, object, &load).await? } else { Some(load) };
+        let deleting = if load.state == "ended" {
+            decide(hand_over, object, &load).await?
+        } else {
+            released(hand_over, object, load).await?
+        };
         if let Some(load) = deleting
             && !delete(hand_over, object, &load).await?
         {
@@ -112,8 +122,7 @@ async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
         return Ok(None);
     }
     let (known, vanished) = count(hand_over, &load).await?;
-    let few = load.max_drop > 0 && vanished <= FEW && vanished * 2 <= known;
-    let too_many = !few && i128::from(vanished) * 1_000_000 > i128::from(load.max_drop) * i128::from(known);
+    let too_many = load.is_too_many(vanished, known);
     // It has rows and no time: nobody knows which keys are newer than it.
     let is_refused = is_undated && (load.has_rows || vanished < known);
     let state = match (vanished, too_many || is_refused || load.unread > 0) {
@@ -130,6 +139,24 @@ async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
     }
     settle(hand_over, object, &load, state, (known, vanished)).await?;
     Ok((state == "deleting").then_some(load))
+}
+
+/// Gives a load back whose deletions are to be made. Late files may have brought keys since it was counted: if these are too many by
+/// themselves, it is held again with today's numbers, for nobody has released those.
+async fn released(hand_over: &HandOver, object: &str, load: Ended) -> Result<Option<Ended>, Error> {
+    let (store, system) = (&hand_over.shared.store, &hand_over.spec.slug);
+    let this = "system = $1 AND object = $2 AND id = $3 AND state = 'deleting' AND deleted = 0";
+    let mut args: Vec<Arg> = vec![system.as_str().into(), object.into(), load.id.as_str().into()];
+    let rows = store.read(&format!("SELECT vanished FROM full_load WHERE {this}"), &args).await?;
+    let Some(counted) = rows.first().map(|row| row.int(0)) else { return Ok(Some(load)) };
+    let (known, vanished) = count(hand_over, &load).await?;
+    if !load.is_too_many(vanished - counted, known) {
+        return Ok(Some(load));
+    }
+    args.extend([known.into(), vanished.into()]);
+    store.write(&format!("UPDATE full_load SET state = 'held', known = $4, vanished = $5 WHERE {this}"), &args).await?;
+    tracing::warn!(%system, object, code = %LOAD_HELD, rows = vanished, "a full load is held again: more keys have vanished than were released");
+    Ok(None)
 }
 
 /// The time of a file that has none of its own: the day in its name, but later than the `newest` key, which it does not have either.

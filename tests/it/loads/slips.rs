@@ -21,6 +21,7 @@ on_both! {
     a_later_part_deletes_no_row_of_an_earlier_one
     of_parts_that_wait_together_the_last_decides
     a_release_does_not_wait_for_the_source
+    a_release_deletes_no_more_than_was_shown
     a_key_far_ahead_is_told_until_the_program_overtakes_it
 }
 
@@ -154,4 +155,20 @@ async fn a_file_of_refused_rows_is_held_whatever_its_keys(db: Db) {
     cards_of.put("full20170603.csv", cards([]));
     cards_of.read().await;
     assert_eq!(cards_of.deleted().await, names(["C00000", "C00001"]), "a list that is empty says so");
+}
+
+/// The list said 20, and the thirty cards that a late file had brought went with them.
+async fn a_release_deletes_no_more_than_was_shown(db: Db) {
+    let cards_of = Cards::new(db).await;
+    for (name, rows) in [("full20170601.csv", 0..20), ("full20170701.csv", 10..20), ("delta20170615.csv", 100..130)] {
+        cards_of.put(name, cards(rows));
+        cards_of.read().await;
+    }
+    for (shown, deleted) in [(20, 0), (80, 40)] {
+        let held = cards_of.loads("held").await.into_iter().find(|load| load.file.contains("full20170701")).unwrap();
+        assert_eq!(held.vanished, shown);
+        assert!(held::release(&cards_of.store, &held, "the county left", Actor::unrecorded("test")).await.unwrap());
+        cards_of.read().await;
+        assert_eq!(cards_of.deleted().await.len(), deleted);
+    }
 }
