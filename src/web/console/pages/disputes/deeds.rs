@@ -50,6 +50,10 @@ pub(in super::super::super) async fn reply(State(console): State<Arc<Console>>, 
         if said == Answer::Rejected && one.promised_at > 0 && act.fields.get("upheld").is_empty() {
             return Err(Fault::new(store::TAKEN, "it has been upheld meanwhile").hint("open the page again"));
         }
+        // Nor takes a record for the correction of which it has said nothing.
+        if said == Answer::Upheld && one.newer_record == "unknown" && act.fields.get("newer").is_empty() {
+            return Err(Fault::new(store::TAKEN, "a newer record has come meanwhile").hint("open the page again"));
+        }
         let books = books_of(&console, &act);
         let _turn = console.writing.lock().await;
         answer::answer_seen(&books, &console.hub.agreements, &one, said, &act.viewer.name, act.fields.reason()?).await.map(drop)

@@ -174,17 +174,21 @@ fn outcome(lang: Lang, one: &Dispute) -> &'static str {
 
 /// A choice and one button: of two buttons Enter would press the first, and a reason that was meant to be sealed would be in the ledger.
 fn answers(lang: Lang, one: &Dispute) -> Part {
-    let options = [
-        ("", lang.t("请选择", "choose")),
-        ("uphold", lang.t("确有错误，由来源系统更正", "It is wrong: its system corrects it")),
-        ("reject", lang.t("原值无误", "It is right")),
-    ];
+    // No copy tells whether the newer record has another value: who upholds says that it has.
+    let has_newer = one.newer_record == "unknown";
+    let upholds = match has_newer {
+        true => lang
+            .t("确有错误，来源系统此后发来的记录已经更正", "It was wrong: the record that its system has sent since corrects it"),
+        false => lang.t("确有错误，由来源系统更正", "It is wrong: its system corrects it"),
+    };
+    let options = [("", lang.t("请选择", "choose")), ("uphold", upholds), ("reject", lang.t("原值无误", "It is right"))];
     let options = options.map(|(value, text)| (value.to_owned(), text.to_owned(), value.is_empty())).to_vec();
     let choice = Input::Choice { name: "answer", label: lang.t("答复结论", "Outcome").to_owned(), options };
     let label = lang.t(
         "答复理由（原值无误：告知申请单位；确有错误：记入审计日志）",
         "Why (if it is right, who asked is told; if it is wrong, this goes into the ledger)",
     );
-    let inputs = vec![Input::hidden("upheld", if one.promised_at > 0 { "yes" } else { "" }), choice, Input::why(label)];
+    let shown = |name, is_so: bool| Input::hidden(name, if is_so { "yes" } else { "" });
+    let inputs = vec![shown("upheld", one.promised_at > 0), shown("newer", has_newer), choice, Input::why(label)];
     Form::post(lang.t("答复", "Answer"), format!("/console/disputes/{}", one.id), inputs, lang.t("提交答复", "Send the answer"))
 }
