@@ -10,6 +10,7 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 use async_trait::async_trait;
@@ -23,16 +24,25 @@ use object_store::{
     PutPayload, PutResult, RenameOptions, Result, local::LocalFileSystem, path::Path,
 };
 
-use super::entry::{self, LOG, POINTER, Pointer};
+use super::{
+    entry::{self, LOG, POINTER, Pointer},
+    hung::Calls,
+};
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(super) struct Disk {
     files: LocalFileSystem,
     /// The last commit that anybody has seen here. None (0) until the folder was read whole: a gap in the log must not pass for its end.
     last: Arc<AtomicU64>,
+    /// Those with which a try begins.
+    calls: Calls,
 }
 
 impl Disk {
+    pub(super) fn new(limit: Duration) -> Self {
+        Self { files: LocalFileSystem::default(), last: Arc::default(), calls: Calls::within(limit) }
+    }
+
     /// The entries of the log from a version on. None where only the whole folder can tell: entries are missing, or another program
     /// has written the last checkpoint in a form of its own.
     fn tail(&self, log: &Path, from: u64) -> io::Result<Option<Vec<ObjectMeta>>> {
@@ -91,7 +101,8 @@ impl fmt::Display for Disk {
 #[async_trait]
 impl ObjectStore for Disk {
     fn list_with_offset(&self, prefix: Option<&Path>, offset: &Path) -> BoxStream<'static, Result<ObjectMeta>> {
-        let listed = stream::once(self.clone().list_from(prefix.cloned(), offset.clone()));
+        let (calls, list) = (self.calls.clone(), self.clone().list_from(prefix.cloned(), offset.clone()));
+        let listed = stream::once(async move { calls.make(list).await });
         listed.map_ok(|entries| stream::iter(entries).map(Ok)).try_flatten().boxed()
     }
 
@@ -104,7 +115,8 @@ impl ObjectStore for Disk {
     }
 
     async fn put_opts(&self, location: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
-        self.files.put_opts(location, payload, options).await
+        let (files, location) = (self.files.clone(), location.clone());
+        self.calls.make(async move { files.put_opts(&location, payload, options).await }).await
     }
 
     async fn put_multipart_opts(&self, location: &Path, options: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
@@ -112,7 +124,8 @@ impl ObjectStore for Disk {
     }
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
-        self.files.get_opts(location, options).await
+        let (files, location) = (self.files.clone(), location.clone());
+        self.calls.make(async move { files.get_opts(&location, options).await }).await
     }
 
     async fn get_ranges(&self, location: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
@@ -141,7 +154,7 @@ mod tests {
 
     impl Log {
         async fn new() -> Self {
-            let log = Self(tempfile::tempdir().unwrap(), Disk::default());
+            let log = Self(tempfile::tempdir().unwrap(), Disk::new(Duration::MAX));
             fs::create_dir(log.file("")).unwrap();
             (0..10).map(entry::commit).chain([entry::checkpoint(5), "stray".to_owned()]).for_each(|name| log.put(&name, ""));
             log.put(POINTER, r#"{"version":5,"size":1}"#);

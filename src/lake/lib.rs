@@ -41,6 +41,7 @@ mod durable;
 mod entry;
 mod error;
 mod file;
+mod hung;
 mod location;
 mod maintain;
 mod merge;

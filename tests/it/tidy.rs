@@ -160,7 +160,7 @@ const MAY: &[(&str, &str)] = &[
     ("lake::columns", "error"),
     ("lake::compact", "columns counts error file merge small table write"),
     ("lake::counts", "location table"),
-    ("lake::disk", "entry"),
+    ("lake::disk", "entry hung"),
     ("lake::error", "said"),
     ("lake::file", "columns"),
     ("lake::location", "error storage"),

@@ -35,7 +35,7 @@ impl Table {
         let durable = Durable::of(&url);
         let mut builder = DeltaTableBuilder::from_url(url.clone()).map_err(|error| Error::table(dataset, error))?;
         if url.scheme() == "file" {
-            builder = builder.with_storage_backend(Arc::new(Disk::default()), url);
+            builder = builder.with_storage_backend(Arc::new(Disk::new(options.time_limit)), url);
         }
         let delta =
             builder.with_storage_options(options.storage.clone()).build().map_err(|error| Error::table(dataset, error))?;

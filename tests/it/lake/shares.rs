@@ -86,3 +86,28 @@ async fn a_batch_whose_table_is_replaced_before_its_commit_is_written_again() {
         assert_eq!((bench.counts().await["person"], bench.parquet_files("person")), (2, 2), "{is_copy}");
     }
 }
+
+/// Every try left a thread behind, and after some hours the process had none. A pipe hangs who opens it, as a share does.
+#[test]
+fn a_share_that_hangs_leaves_threads_to_others_and_the_lake_goes_on_after_it() {
+    const THREADS: usize = 8;
+    let runtime = tokio::runtime::Builder::new_multi_thread().max_blocking_threads(THREADS).enable_all().build().unwrap();
+    let is_well = runtime.block_on(async {
+        let (bench, patience) = (Bench::new(), Duration::from_secs(30));
+        bench.open(LakeOptions::default()).await.deliver(&people(0..1)).await;
+        let target = bench.open(LakeOptions { time_limit: Duration::from_secs(1), ..LakeOptions::default() }).await;
+        let (commit, kept) = (bench.root().join(format!("person/_delta_log/{:020}.json", 1)), bench.folder.path().join("kept"));
+        fs::rename(&commit, &kept).unwrap();
+        assert!(Command::new("mkfifo").arg(&commit).status().unwrap().success());
+        for _ in 0..THREADS {
+            assert_eq!(delivered(&target.deliver(&people(1..2)).await), 0);
+        }
+        let has_threads = tokio::time::timeout(patience, tokio::task::spawn_blocking(|| ())).await.is_ok();
+        let _opened = fs::File::options().read(true).write(true).open(&commit).unwrap();
+        fs::rename(&kept, &commit).unwrap();
+        let goes_on = async || delivered(&target.deliver(&people(1..2)).await) == 1;
+        crate::support::eventually(patience, "the lake takes the batch", goes_on).await;
+        (has_threads, bench.counts().await["person"])
+    });
+    assert_eq!(is_well, (true, 2));
+}
