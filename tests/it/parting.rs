@@ -1,5 +1,6 @@
 //! When one person turns out to be two, or two to be one: claims, households, and what receivers keep.
 
+mod again;
 mod chance;
 mod matters;
 mod renumbered;

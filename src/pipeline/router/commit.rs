@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Fate, Item, Router, proof, supervise, versions};
 use crate::replay::{self, orphans};
-use base::envelope::Event;
+use base::{clock, envelope::Event};
 use people::identity::follow::{self, late};
 use store::{
     Arg, Error, Tx,
@@ -73,6 +73,7 @@ async fn try_commit(
     let mut followers = close_letters(&mut tx, &decided).await?;
     followers.extend(orphans::follow(&mut tx, &letters).await?);
     chain.append(&mut tx, &followers).await?;
+    late::note_again(&mut tx, &again(&decided), asked).await?;
     late::note(&mut tx, decided.iter().flat_map(|item| &item.persons).map(String::as_str).collect(), asked).await?;
     hand_over_withdrawals(&mut tx, &decided).await?;
     tx.commit().await
@@ -136,6 +137,21 @@ async fn name_persons(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
         item.persons.iter().zip(&item.marks).map(|(person, mark)| (person.as_str(), item.event.id.as_str(), *mark))
     });
     follow::note(tx, named.collect()).await
+}
+
+/// The persons of what is dispatched perhaps for the second time.
+fn again<'a>(decided: &[&'a Item]) -> Vec<late::Again<'a>> {
+    let mut again = Vec::new();
+    for item in decided.iter().filter(|item| item.came_again && !item.copies().is_empty()) {
+        let (event, since) = (item.event.id.as_str(), clock::beginning_of(&item.event.bookdate).unwrap_or_default());
+        again.extend(item.persons.iter().zip(&item.marks).map(|(person, record)| late::Again {
+            person,
+            event,
+            record: *record,
+            since,
+        }));
+    }
+    again
 }
 
 fn letter(item: &Item) -> Option<Letter> {

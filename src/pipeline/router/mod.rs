@@ -103,6 +103,8 @@ pub(crate) struct Item {
     pub object: String,
     /// As it came, for the dead letters.
     pub body: bytes::Bytes,
+    /// The bus has brought it before: copies of it may be out.
+    pub came_again: bool,
     pub fate: Fate,
     pub persons: Vec<String>,
     /// The record of each of them in the person index.
@@ -139,6 +141,7 @@ impl Item {
             event,
             object,
             body: body.clone(),
+            came_again: false,
             fate,
             persons,
             marks,

@@ -115,10 +115,11 @@ async fn handle(
     let lap = Lap::begin();
     let mut items: Vec<Item> = Vec::with_capacity(part.len());
     for index in part.clone() {
-        items.push(match trial.culprit(index) {
+        let item = match trial.culprit(index) {
             Some(fault) => untouched(&batch[index], fault),
             None => check(&batch[index].body, &router.registry),
-        });
+        };
+        items.push(Item { came_again: batch[index].redelivered, ..item });
     }
     stage::of_first(items.first().map(|item| &item.event));
     let mut known = fence::look_up(&router.store, &items).await?;

@@ -224,6 +224,7 @@ fn receive(kept: &mut BTreeMap<String, String>, event: &Value) {
                 *text = text.replace(only.unwrap_or_else(|| key("person_key")), key("split_key"));
             }
         }
-        _ => drop(kept.insert(event["id"].as_str().unwrap().to_owned(), record.to_string())),
+        // A lane skips the second copy.
+        _ => drop(kept.entry(event["id"].as_str().unwrap().to_owned()).or_insert_with(|| record.to_string())),
     }
 }

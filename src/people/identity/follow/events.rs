@@ -48,7 +48,7 @@ impl Mark {
         record.as_bytes().first_chunk().copied().map_or(Self::NONE, Self)
     }
 
-    fn as_str(&self) -> &str {
+    pub(super) fn as_str(&self) -> &str {
         std::str::from_utf8(&self.0).unwrap_or_default()
     }
 }

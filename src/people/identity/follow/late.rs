@@ -2,11 +2,16 @@
 //!
 //! A router may wait for the bus for hours in between. It notes such changes with its batch; a merge is then told once more, and
 //! what is filed under the key is followed once more. A split is told once more where the merge before it may have come behind the batch.
+//!
+//! Nothing is noted of a try that died between its copies and its commit. Its copies are the ones that receivers keep, so a merge that
+//! may lie between two tries is told once more too.
 
-use super::{events, moved};
+use std::collections::BTreeSet;
+
+use super::{Mark, events, moved};
 use crate::identity::{IdentityKeys, turn};
 use base::clock;
-use store::{Error, Rows, Store, Tx};
+use store::{Arg, Error, Rows, Store, Tx};
 
 /// Notes that are followed in one go.
 const MOST: i64 = 100;
@@ -27,6 +32,14 @@ const BACK: &str = "INSERT INTO identity_late (id, change, at, person_key, led_t
      FROM identity_event s WHERE s.turn > $2 AND s.kind = 'person.split' AND (s.other_key || '') IN (SELECT value ->> 0 FROM {rows}) \
      AND EXISTS (SELECT 1 FROM identity_event m WHERE m.other_key = s.other_key AND m.kind = 'person.merged' AND m.turn + 0 > $2) \
      AND NOT EXISTS (SELECT 1 FROM person_redirect r WHERE r.old_key = s.other_key) ON CONFLICT DO NOTHING";
+/// The merges that have brought a record to its person since some time. Rows: person, event, mark of the record, and that time.
+const BETWEEN: &str = "SELECT r.old_key, value ->> 1, e.turn, e.event_id FROM {rows} CROSS JOIN person_redirect r CROSS JOIN identity_event e \
+     WHERE r.new_key = value ->> 0 AND e.other_key = r.old_key \
+     AND COALESCE(e.kind = 'person.merged' AND e.turn > 0 AND e.at >= CAST(value ->> 3 AS BIGINT), FALSE) \
+     AND EXISTS (SELECT 1 FROM identity_moved m WHERE m.change = e.id AND m.kind = 'record' AND substr(m.id, 1, length(value ->> 2)) = value ->> 2)";
+/// Without records: the event was sent under that key, and speaks of it no more.
+const SENT_UNDER: &str = "INSERT INTO person_event (person_key, event_id, records) SELECT value ->> 0, value ->> 1, '' FROM {rows} \
+     WHERE true ON CONFLICT DO NOTHING";
 const UNTOLD: &str = "SELECT turn FROM identity_event WHERE published = 0 ORDER BY at LIMIT 1";
 const AGAIN: &str = "INSERT INTO identity_late (id, change, at, person_key, led_to, step) VALUES ($1, $1, $2, $3, '', 'follow')";
 const NOTED: &str = "SELECT id FROM identity_late WHERE step = 'follow' ORDER BY at LIMIT $1";
@@ -74,6 +87,33 @@ pub async fn note(tx: &mut Tx, persons: Rows, asked: Asked) -> Result<(), Error>
     let batch = format!(":{}:{}", asked.turn, clock::now().unix_timestamp_nanos());
     tx.put(BACK, [persons.clone().into(), asked.told.into(), batch.as_str().into()]).await?;
     tx.put(NOTE, [persons.into(), asked.turn.into(), batch.into(), (asked.at - turn::SLACK).into()]).await
+}
+
+/// What an event that comes again says of one person.
+pub struct Again<'a> {
+    pub person: &'a str,
+    pub event: &'a str,
+    pub record: Mark,
+    /// No try was made before this time.
+    pub since: i64,
+}
+
+/// Notes the merges by which an earlier try may have sent these events under other keys.
+///
+/// # Errors
+/// The store failed.
+pub async fn note_again(tx: &mut Tx, again: &[Again<'_>], asked: Asked) -> Result<(), Error> {
+    if again.is_empty() {
+        return Ok(());
+    }
+    let rows = Arg::rows(again.iter().map(|one| (one.person, one.event, one.record.as_str(), one.since - turn::SLACK)));
+    let mut merges = tx.read(BETWEEN, &[rows]).await?;
+    // What the earlier try itself has merged was in its keys.
+    let own: BTreeSet<&str> = again.iter().map(|one| one.event).collect();
+    merges.retain(|merge| merge.int(2) > asked.turn || !own.contains(merge.str(3)));
+    let Some(first) = merges.iter().map(|merge| merge.int(2)).min() else { return Ok(()) };
+    tx.put(SENT_UNDER, [Arg::rows(merges.iter().map(|merge| (merge.str(0), merge.str(1))))]).await?;
+    note(tx, merges.iter().map(|merge| merge.str(0)).collect(), Asked { turn: first - 1, ..asked }).await
 }
 
 /// Each split has a note of its own: a batch that is kept at this very moment neither sees it nor is seen by it.
