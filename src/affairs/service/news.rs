@@ -148,12 +148,14 @@ const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no
      noted_at = excluded.noted_at WHERE excluded.sequence >= service_request.sequence";
 
 /// A case counts for matters that were open when it was applied for; one that existed before is none of them.
-/// A matter may have a key that was retired since: a request often lacks the number that its case brings.
+/// A matter may have a key that was retired since: a request often lacks the number that its case brings. So may the case, where
+/// a merge has overtaken its batch.
 /// The kind of a case says which items it answers, whichever system tells it; the system decides only where the kind names none.
 /// One that has ended hears only that the case which was refused is approved after all.
 /// Old news changes nothing, and words that nobody has looked at yet stay before the new ones.
-const CASES: &str = "WITH named AS (SELECT value, value ->> 'p' AS k FROM {rows} \
-        UNION ALL SELECT value, r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 'p') \
+const CASES: &str = "WITH today AS (SELECT value, \
+        COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = value ->> 'p'), value ->> 'p') AS k FROM {rows}), \
+     named AS (SELECT value, k FROM today UNION ALL SELECT value, r.old_key FROM today CROSS JOIN person_redirect r WHERE r.new_key = today.k) \
      INSERT INTO service_case (object_id, matter, system, dataset, case_no, status, said_at, sequence, news, words) \
      SELECT value ->> 'id', m.id, value ->> 'sys', value ->> 'set', value ->> 'no', value ->> 'st', CAST(value ->> 'at' AS BIGINT), \
      CAST(value ->> 'seq' AS BIGINT), 1, value ->> 'w' FROM named n CROSS JOIN service_matter m WHERE m.person = n.k AND m.system <> '' \

@@ -25,6 +25,7 @@ on_both! {
     matters_follow_a_merge_and_its_undoing
     a_merge_of_weeks_ago_is_followed_after_a_start_without_the_store
     a_namesakes_request_gets_a_matter_of_its_own
+    a_case_that_a_merge_overtakes_reaches_its_matter
     who_withdraws_may_ask_again_at_once
     citizen_and_item_are_corrected_in_one_word
     a_damaged_request_stops_only_itself
@@ -113,6 +114,17 @@ async fn a_namesakes_request_gets_a_matter_of_its_own(db: Db) {
     come_to(&town, 1).await;
     town.desk.undo(&merged, "namesakes").await.unwrap();
     come_to(&town, 2).await;
+}
+
+/// Its key was retired, the matter had the other one, and stayed without its case.
+async fn a_case_that_a_merge_overtakes_reaches_its_matter(db: Db) {
+    let town = namesakes(db).await;
+    town.say(vec![request("a")]).await;
+    work(&town).await;
+    let hers = json!({"category": "TA", "applicant_ref": "m:1", "applicant_name": "王芳", "status": "APPROVED",
+        "apply_date": clock::iso_date(clock::today())});
+    town.overtaken(vec![but(super::dibao(), &hers)], async { drop(merge(&town).await) }).await;
+    assert_eq!(town.texts("SELECT status FROM service_case", &[]).await, ["APPROVED"]);
 }
 
 /// The new matter took the claim of the old one, which the store refused for ever, and with it every later request.
