@@ -19,6 +19,7 @@ on_both! {
     a_diagnosis_of_the_insurance_is_admitted
     lines_are_sent_again_in_other_pieces
     a_day_without_patients_is_checked_by_soap
+    soap_passes_over_nothing_that_json_refuses
     a_bill_may_be_late_but_not_of_any_day
     statements_come_in_pages
     questions_have_a_limit_and_aid_has_none
@@ -156,6 +157,31 @@ async fn a_day_without_patients_is_checked_by_soap(db: Db) {
         let told = side.soap(FIRST, "checkDay", &format!("<request><date>20170703</date>{lines}</request>")).await;
         assert_eq!(tag(&told, "returnCode") == "00000", is_good, "{told}");
     }
+    side.running.stop().await;
+}
+
+/// A refund of a tenth took back the whole, a day was today, and one hospital was paid the bill of another.
+async fn soap_passes_over_nothing_that_json_refuses(db: Db) {
+    let side = Side::start(&db, 1).await;
+    let ask = async |operation: &str, fields: &str| side.soap(FIRST, operation, &format!("<request>{fields}</request>")).await;
+    let refusal = |told: String| [tag(&told, "returnCode"), tag(&told, "returnField")];
+    let patient = format!("<idCard>{}</idCard>", number(0));
+    let bill = |institution: &str| {
+        format!(
+            "<hospitalId>{institution}</hospitalId><visitNo>M1</visitNo>{patient}<serviceType>3</serviceType><inDate>20170703</inDate>\
+             <totalExpense>100</totalExpense><insuranceExpense>100</insuranceExpense>"
+        )
+    };
+    assert_eq!(refusal(ask("settle", &bill(SECOND)).await), ["06640", "/institution"]);
+    let reversal = format!("<settleNo>{}</settleNo><reason>退费</reason>", tag(&ask("settle", &bill(FIRST)).await, "settleNo"));
+    let part = format!("{reversal}<refund><amount>10.00</amount></refund>");
+    assert_eq!(refusal(ask("reverse", &part).await), ["07202", "/refund"]);
+    let part = side.soap(FIRST, "reverse", &format!("<request amount='10.00'>{reversal}</request>")).await;
+    assert_eq!(refusal(part), ["07202", "/@amount"]);
+    let then = format!("{patient}<query><date>20160101</date></query>");
+    assert_eq!(refusal(ask("checkIdentity", &then).await), ["07202", "/query"]);
+    let whole = format!("<request version='2'>{reversal}<refund><amount>0</amount><kind>all</kind></refund></request>");
+    assert_eq!(tag(&side.soap(FIRST, "reverse", &whole).await, "returnCode"), "00000");
     side.running.stop().await;
 }
 

@@ -180,6 +180,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::{super::names::given, *};
+    use affairs::settle::window::Call;
 
     /// As a client of Axis writes it: typed texts, an escaped document.
     const WHOLE: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?><soapenv:Envelope xmlns:soapenv=\"http://schemas.xmlsoap.org/soap/envelope/\" \
@@ -195,7 +196,7 @@ mod tests {
     fn texts_with_types_are_texts() {
         let asked = read(WHOLE.as_bytes()).unwrap();
         assert_eq!((asked.operation.as_str(), asked.institution.as_str(), asked.mac.as_str()), ("settle", "H1", "00"));
-        assert_eq!(given(&asked.payload).unwrap()["visit_no"], "Z1");
+        assert_eq!(given(Call::Settle, &asked.payload).unwrap()["visit_no"], "Z1");
     }
 
     /// It was told that text stands outside the root.
@@ -211,7 +212,7 @@ mod tests {
             let mut message = WHOLE.as_bytes().to_vec();
             message[place] = byte;
             if let Ok(asked) = read(&message) {
-                let _ = given(&asked.payload);
+                let _ = given(Call::Settle, &asked.payload);
             }
         }
     }

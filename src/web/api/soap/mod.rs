@@ -20,9 +20,15 @@ use axum::{
 };
 use serde_json::{Map, Value, json};
 
-use super::v1::{Api, problem::KINDS};
+use super::v1::{
+    Api,
+    problem::{KINDS, NOT_ALLOWED},
+};
 use adapter::source::http_push::body::{Unread, within};
-use affairs::settle::{desk::Error, window::Call};
+use affairs::settle::{
+    desk::Error,
+    window::{Call, Caller},
+};
 use base::error::{Code, Fault};
 use envelope::{Blame, Speech};
 use hub::tls::Peer;
@@ -78,16 +84,20 @@ async fn take(State(api): State<Api>, request: Request) -> Response {
     if api.seats.check_key(&format!("{}:{}", caller.partner, caller.institution)).is_err() {
         return speech.fault(Blame::Receiver, &Fault::new(super::v1::problem::RATE.code, "too many requests"));
     }
-    let answer = match (&api.window, Call::named(&asked.operation), names::given(&asked.payload)) {
-        (Some(window), Some(call), Ok(mut given)) => {
-            // Programs write every element that they know. Only a day says something by having no lines.
-            given.retain(|_, value| call == Call::CheckDay || !value.as_array().is_some_and(Vec::is_empty));
-            window.call(&caller, call, &given).await
-        }
-        (_, _, Err(fault)) => Err(Error::Refused(fault)),
-        _ => Err(Error::Unknown("the window is closed".to_owned())),
-    };
+    let answer = call(&api, &caller, &asked.operation, &asked.payload).await;
     speech.answer(&asked.operation, &names::document(&coded(answer)))
+}
+
+async fn call(api: &Api, caller: &Caller, operation: &str, payload: &str) -> Result<Value, Error> {
+    let closed = || Error::Unknown("the window is closed".to_owned());
+    let call = Call::named(operation).ok_or_else(closed)?;
+    let given = names::given(call, payload)?;
+    // One system may serve several hospitals: the bill of one would be paid to the other.
+    if given.get("institution").is_some_and(|named| *named != caller.institution) {
+        let fault = Fault::new(NOT_ALLOWED.code, "the document names another institution than the one that has signed");
+        return Err(fault.at_pointer("/institution").hint("sign with the code and the secret of that institution").into());
+    }
+    api.window.as_ref().ok_or_else(closed)?.call(caller, call, &given).await
 }
 
 fn unread(why: Unread) -> Fault {

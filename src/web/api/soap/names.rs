@@ -5,6 +5,7 @@ use serde_json::{Map, Value};
 
 use super::MESSAGE;
 use adapter::decode::xml::{self, Rules};
+use affairs::settle::window::Call;
 use base::{
     domain::{date, money},
     error::Fault,
@@ -51,13 +52,30 @@ const TELLING: [&str; 8] = ["id_number", "seq", "date", "first", "amount", "tota
 ///
 /// # Errors
 /// The document is none, or beyond the limits of XML that the hub reads.
-pub(super) fn given(payload: &str) -> Result<Map<String, Value>, Fault> {
+pub(super) fn given(call: Call, payload: &str) -> Result<Map<String, Value>, Fault> {
+    let element = request(payload)?;
+    let mut given = fields(&element);
+    if matches!(call, Call::Reverse | Call::CheckEligibility) {
+        // `<refund><amount>` would take back the whole, and `<query><date>` be today: the window refuses them as not known.
+        for (name, value) in element.iter().filter(|(name, _)| name.strip_prefix('@').is_none_or(|own| counts(&snake(own)))) {
+            let (name, found) = (snake(name), figures(value));
+            if !found.is_empty() && name != "lines" {
+                given.entry(name).or_insert(Value::Array(found));
+            }
+        }
+    }
+    // Programs write every element that they know. Only a day says something by having no lines.
+    given.retain(|_, value| call == Call::CheckDay || !value.as_array().is_some_and(Vec::is_empty));
+    Ok(given)
+}
+
+fn request(payload: &str) -> Result<Map<String, Value>, Fault> {
     let shape = || Fault::new(MESSAGE, "the text is no document of this service").expected("XML with the root `request`");
     let lists = toml::Value::Array(vec!["line".into()]);
     let table = toml::Table::from_iter([("rows".to_owned(), "request".into()), ("lists".to_owned(), lists)]);
     let rules = Rules::new(&table).map_err(|_| shape())?.inside();
     match xml::document(payload.trim_start().as_bytes(), &rules)?.rows.into_iter().next() {
-        Some(Ok(row)) => row.data.as_object().map(fields).ok_or_else(shape),
+        Some(Ok(row)) => row.data.as_object().cloned().ok_or_else(shape),
         Some(Err(bad)) => Err(bad.faults.into_iter().next().unwrap_or_else(shape)),
         None => Err(shape()),
     }
@@ -226,6 +244,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    fn given(payload: &str) -> Result<Map<String, Value>, Fault> {
+        super::given(Call::Settle, payload)
+    }
 
     #[test]
     fn names_of_the_period_and_ours_mean_the_same() {
