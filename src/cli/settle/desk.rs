@@ -113,10 +113,11 @@ async fn one(window: &Window, request: &Value) -> Result<Value, Fault> {
             Fault::new(affairs::settle::BAD_DAY, refusal.message).at_pointer(format!("/{field}")).expected(refusal.expected)
         })
     };
+    let bill = async || Box::pin(window.by_hand(object)).await.map_err(|error| error.fault());
     Ok(match object.get("op").and_then(Value::as_str).unwrap_or_default() {
         "quote" => shown(&desk.quote(&Request::read(object)?).await.map_err(|error| error.fault())?),
-        "preSettle" | "presettle" => shown(&desk.presettle(&Request::read(object)?).await.map_err(|error| error.fault())?),
-        "settle" => shown(&desk.settle(&Request::read(object)?).await.map_err(|error| error.fault())?),
+        "preSettle" | "presettle" => shown(&desk.presettle(&bill().await?).await.map_err(|error| error.fault())?),
+        "settle" => shown(&desk.settle(&bill().await?).await.map_err(|error| error.fault())?),
         "reenter" => shown(&Box::pin(window.reenter(object)).await.map_err(|error| error.fault())?),
         "reenterSales" => Box::pin(window.reenter_sales(object)).await.map_err(|error| error.fault())?,
         "reverse" => {
@@ -258,6 +259,35 @@ mod tests {
         assert_eq!(Box::pin(one(&window, &all)).await.unwrap()["reverses"], settled["settle_no"]);
     }
 
+    /// A till lost each batch with that sale, a number stood in plain in the key, and another patient's stay counted as settled.
+    #[tokio::test]
+    async fn a_bill_takes_no_number_that_is_anothers() {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = Box::pin(open(&Global { config: None, data: Some(dir.path().to_owned()) })).await.unwrap();
+        let window = Window::new(desk, 0);
+        let bill = |visit: &str| {
+            json!({ "op": "settle", "institution": "H1", "visit_no": visit, "id_number": "220171197001010053", "category": "TK",
+                "service": "pharmacy", "division": "220105", "admit_date": "2017-07-03", "total": 50, "in_scope": 50 })
+        };
+        let store = Box::pin(Global { config: None, data: Some(dir.path().to_owned()) }.store()).await.unwrap().1;
+        let site =
+            "INSERT INTO aid_site (institution, partner, networks, secret, old_secret, old_until, added_at, ended_at) \
+                    VALUES ('H1', 'p', '', '', '', 0, 0, 0)";
+        store.write(site, &[]).await.unwrap();
+        let mut hers = bill("V1");
+        let more = json!({ "op": "reenter", "id_number": "220171197001019015", "settled_on": "2017-07-03", "aid_pay": "50.00" });
+        hers.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        Box::pin(one(&window, &hers)).await.unwrap();
+        for (visit, code) in
+            [("OFFLINE-1-1", BAD_REQUEST), ("220171197001019015", BAD_REQUEST), ("V1", affairs::settle::ADMITTED)]
+        {
+            let mut bill = bill(visit);
+            bill["seq"] = json!(2);
+            assert_eq!(Box::pin(one(&window, &bill)).await.unwrap_err().code, code, "{visit}");
+        }
+        assert_eq!(Box::pin(one(&window, &bill("门诊_7"))).await.unwrap()["status"], "SETTLED");
+    }
+
     /// Money was taken back and paid in nobody's name.
     #[tokio::test]
     async fn what_an_officer_decides_stands_in_the_ledger_once() {
@@ -282,6 +312,7 @@ mod tests {
         let said: Vec<Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
         let row = |decision: &str, of: &str| json!({ "decision": decision, "of": of, "who": user() });
         let expected = [
+            row("settle-enter", &line.settle_no),
             row("settle-reconcile", &format!("H1 {}", line.settled_on)),
             row("difference-hub", &line.settle_no),
             row("statement-issued", month),

@@ -115,7 +115,7 @@ impl Desk {
         Self { store, keys, hash, policy, register, officer: None }
     }
 
-    /// The desk of an officer: the ledger names who takes a settlement back, reconciles a day, decides a difference, or issues or moves a statement.
+    /// The desk of an officer: the ledger names who enters a settlement or takes one back, reconciles a day, decides a difference, or issues or moves a statement.
     pub fn of_officer(self, name: String) -> Self {
         Self { officer: Some(name), ..self }
     }

@@ -48,6 +48,7 @@ impl Desk {
         let computed = self.compute(request, &rule, used)?;
         as_presettled(request, &before, &content, &computed)?;
         let settlement = self.insert(&mut tx, request, content, &computed, &rule.version).await?;
+        self.decided(&mut tx, "settle-enter", &settlement.settle_no).await?;
         tx.commit().await?;
         Ok(settlement)
     }

@@ -19,7 +19,7 @@ use crate::settle::{
     },
     figure::amount,
 };
-use base::{clock, error::Fault};
+use base::{clock, domain::resident_id::ResidentId, error::Fault};
 
 impl Window {
     /// Enters a lost settlement on its first day, with its visit, if it comes to the `aid_pay` that was paid. May be repeated, also
@@ -36,10 +36,7 @@ impl Window {
             return Err(bad("settled_on", "the day of the first settlement, today at the latest").into());
         }
         let request = Box::pin(self.as_it_was(given)).await?;
-        // Its till would find the key taken, and lose the whole batch at every try.
-        if request.visit_no.starts_with(OFFLINE) {
-            return Err(bad("visit_no", "no sale of a till: that is entered by `reenterSales`").into());
-        }
+        no_sale(&request.visit_no)?;
         check_number(&request.visit_no)?;
         // Under a misspelt code it would use the patient's cap, and be paid again when its institution repeats it. Whether the contract
         // held is not asked: it may have been ended since, or its record deleted.
@@ -85,6 +82,34 @@ impl Window {
         Box::pin(self.till_sales(&caller, given, Some(sent))).await
     }
 
+    /// A bill as an officer gives it, with category and division, unless the number of its visit is another's to use.
+    ///
+    /// # Errors
+    /// The bill has a fault, or the store fails.
+    pub async fn by_hand(&self, given: &Map<String, Value>) -> Result<Request, Error> {
+        let request = Request::read(given)?;
+        if self.desk.query(&request.idem_key()).await?.is_some() {
+            return Ok(request);
+        }
+        no_sale(&request.visit_no)?;
+        if ResidentId::parse(&request.visit_no).is_ok() {
+            return Err(bad("visit_no", "a number of the visit, not of the patient: it is passed on in plain").into());
+        }
+        let caller = Caller { institution: request.institution.clone(), partner: String::new(), persons_per_day: None };
+        self.visit_of(&caller, &request.visit_no, &request.person).await?;
+        Ok(request)
+    }
+
+    /// The visit of a patient. That of another would count as settled, and its own bill be refused.
+    async fn visit_of(&self, caller: &Caller, visit_no: &str, number: &str) -> Result<Option<Visit>, Error> {
+        let visit = self.visit(caller, visit_no).await?.filter(|visit| visit.state != "CANCELLED");
+        if visit.as_ref().is_some_and(|visit| visit.number != number) {
+            let fault = Fault::new(ADMITTED, "the number belongs to another admission").at_pointer("/visit_no");
+            return Err(fault.hint("where that was cancelled, the institution cancels it again").into());
+        }
+        Ok(visit)
+    }
+
     /// The partner of an institution that is connected, or once was.
     async fn partner_of(&self, institution: &str) -> Result<Option<String>, Error> {
         let rows = self.desk.store.read("SELECT partner FROM aid_site WHERE institution = $1", &[institution.into()]).await?;
@@ -96,11 +121,7 @@ impl Window {
         let caller = Caller { institution: text(given, "institution")?, partner: String::new(), persons_per_day: None };
         let (admitted, service) = (day(given, "admit_date")?, text(given, "service")?);
         let (number, snapshot) = self.desk.register.look_up(&text(given, "id_number")?, admitted).await?;
-        let visit = self.visit(&caller, &text(given, "visit_no")?).await?.filter(|visit| visit.state != "CANCELLED");
-        if visit.as_ref().is_some_and(|visit| visit.number != number) {
-            let fault = Fault::new(ADMITTED, "the number belongs to another admission").at_pointer("/visit_no");
-            return Err(fault.hint("where that was cancelled, the institution cancels it again").into());
-        }
+        let visit = self.visit_of(&caller, &text(given, "visit_no")?, &number).await?;
         let visit = visit.filter(|visit| visit.service == service && visit.admitted == admitted);
         let (category, division, person_key, mut all) = match visit {
             Some(visit) => (Some(visit.category), visit.division, visit.person_key, visit.details),
@@ -148,6 +169,14 @@ impl Window {
         tx.commit().await?;
         Ok(())
     }
+}
+
+/// Its till would find the key taken, and lose the whole batch at every try.
+fn no_sale(visit_no: &str) -> Result<(), Fault> {
+    if visit_no.starts_with(OFFLINE) {
+        return Err(bad("visit_no", "no sale of a till: that is entered by `reenterSales`"));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

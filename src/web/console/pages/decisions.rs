@@ -56,6 +56,7 @@ pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
         "disaster-figures-remove" => "撤销其他部门发布的灾情数字",
         "settle-reverse" => "冲正结算",
         "settle-adjust" => "调整已进入清算单的结算",
+        "settle-enter" => "代医药机构录入结算",
         "settle-reconcile" => "代医药机构对账",
         "difference-hub" => "对账差异：以枢纽为准",
         "difference-site" => "对账差异：以医药机构为准",
