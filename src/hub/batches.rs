@@ -16,9 +16,17 @@ use adapter::{
 use base::{
     clock,
     domain::division::normalise,
-    envelope::{Dataset, Event, Op, System, event::PROVINCE},
+    envelope::{
+        Dataset, Event, Op, System,
+        event::{LONGEST, PROVINCE},
+    },
+    error::Fault,
     govern::agreement::{Agreement, When},
-    schema::{DatasetSchema, SchemaRegistry},
+    json::{Limits, TOO_LARGE},
+    schema::{
+        DatasetSchema, SchemaRegistry,
+        fault::{MISSING, WRONG_LENGTH},
+    },
 };
 use map::{Mapped, Row};
 use store::ledger::handed_over;
@@ -28,6 +36,10 @@ const EVERY: Duration = Duration::from_secs(1);
 
 /// The version of a dataset in which the rows of a batch are passed on: a manifest names none.
 const VERSION: u32 = 1;
+/// The most faults that are told of one file.
+pub const MOST_FAULTS: usize = 100;
+/// Bytes of an event that are left to its attributes.
+const ATTRIBUTES: usize = 2 << 10;
 
 /// Where datasets without a field of the usual names say their place, and in how many digits. Only what their schemas promise: the
 /// code of a funeral home may look like that of a county by chance, whose receivers would get what is not theirs.
@@ -54,6 +66,25 @@ pub fn division(dataset: &str, record: &Value) -> String {
 /// What judges the rows of a batch: the version that they travel as, and the highest if they are only kept.
 pub fn schema<'a>(registry: &'a SchemaRegistry, dataset: &Dataset, is_passed_on: bool) -> Option<&'a DatasetSchema> {
     if is_passed_on { registry.version(dataset, VERSION) } else { registry.latest(dataset) }
+}
+
+/// Why a valid record gives no event that the router takes. The partner would not hear of that: its batch is handed over by then.
+pub fn no_event(record: &Value, key: &str) -> Option<Fault> {
+    let (name, most) = (&record[key], Limits::default().bytes - ATTRIBUTES);
+    if name.is_null() || *name == "" {
+        return Some(Fault::new(MISSING, "the field that names the object is missing").at_pointer(format!("/{key}")));
+    }
+    if name.as_str().map_or_else(|| name.to_string().len(), str::len) > LONGEST {
+        let message = format!("the field that names the object has more than {LONGEST} bytes");
+        return Some(Fault::new(WRONG_LENGTH, message).at_pointer(format!("/{key}")));
+    }
+    // As it travels: without the spaces and escapes of its line.
+    (record.to_string().len() > most).then(|| Fault::new(TOO_LARGE, format!("the record has more than {most} bytes")))
+}
+
+/// A fault of the row at a place, as its partner reads it.
+pub fn told(place: usize, fault: &Fault) -> Value {
+    json!({ "row": place + 1, "code": fault.code, "pointer": fault.place.pointer, "message": fault.message })
 }
 
 /// Runs until cancelled.
@@ -94,7 +125,15 @@ async fn step(hub: &Hub, allowed: &str, cancel: &CancellationToken) -> Result<bo
 
 async fn hand_over(hub: &Hub, row: &Found, bytes: &[u8], cancel: &CancellationToken) -> Result<bool, Error> {
     let day = clock::day_of(row.int(4));
-    let events = events(hub, row, bytes, &day);
+    let key = hub.agreements.partner(row.str(1)).and_then(|found| found.sends.get(row.str(2))).map_or("", String::as_str);
+    let records: Vec<Value> = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect();
+    // It may have been accepted before `[sends]` named this field. Rows that lack it would be one object, of which the last holds.
+    let unfit = records.iter().enumerate().filter_map(|(place, record)| Some(told(place, &no_event(record, key)?)));
+    let faults: Vec<Value> = unfit.take(MOST_FAULTS).collect();
+    if !faults.is_empty() {
+        return refuse(hub, row, faults).await.map(|()| true);
+    }
+    let events = events(hub, row, (records, key), &day);
     let messages = all_ordered(hub.bus.as_ref(), &events);
     if !publish_records(hub.bus.as_ref(), &hub.store, &hub.keys, messages, cancel).await? {
         return Ok(false);
@@ -111,6 +150,18 @@ async fn hand_over(hub: &Hub, row: &Found, bytes: &[u8], cancel: &CancellationTo
     Ok(true)
 }
 
+async fn refuse(hub: &Hub, batch: &Found, faults: Vec<Value>) -> Result<(), Error> {
+    let sql = "UPDATE partner_batch SET state = 'refused', faults = $2, body = '' WHERE id = $1 AND COALESCE(state = 'accepted', FALSE)";
+    hub.store.write(sql, &[batch.str(0).into(), (&Value::Array(faults)).into()]).await?;
+    let (partner, dataset) = (batch.str(1), batch.str(2));
+    tracing::warn!(
+        partner,
+        dataset,
+        "a batch that was accepted earlier does not fit `[sends]`, and is refused: ask for it again"
+    );
+    Ok(())
+}
+
 /// Nothing else shows that the receiver of a city was passed by.
 fn tell_unplaced(hub: &Hub, partner: &str, dataset: &str, events: &[Event]) {
     let rows = events.iter().filter(|event| event.division == PROVINCE).count();
@@ -124,12 +175,10 @@ fn tell_unplaced(hub: &Hub, partner: &str, dataset: &str, events: &[Event]) {
 }
 
 /// The records of a batch as events of a system that is called like the partner.
-fn events(hub: &Hub, batch: &Found, bytes: &[u8], day: &str) -> Vec<Event> {
+fn events(hub: &Hub, batch: &Found, (records, key): (Vec<Value>, &str), day: &str) -> Vec<Event> {
     let (id, partner, dataset, at) = (batch.text(0), batch.text(1), batch.text(2), batch.int(4));
-    let key = hub.agreements.partner(&partner).and_then(|found| found.sends.get(&dataset).cloned()).unwrap_or_default();
     let maker = EventMaker::of(System::from(partner.as_str()), &hub.keys);
     let moment = clock::rfc3339_of(at);
-    let records = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Value>(line).ok());
     let event = |(number, record): (usize, Value)| {
         let place = Row {
             object: dataset.clone(),
@@ -139,7 +188,7 @@ fn events(hub: &Hub, batch: &Found, bytes: &[u8], day: &str) -> Vec<Event> {
             data: Value::Null.into(),
             meta: Value::Null.into(),
         };
-        let name = record[key.as_str()].as_str().map_or_else(|| record[key.as_str()].to_string(), str::to_owned);
+        let name = record[key].as_str().map_or_else(|| record[key].to_string(), str::to_owned);
         let mapped = Mapped {
             dataset: dataset.as_str().into(),
             version: VERSION,
@@ -157,7 +206,7 @@ fn events(hub: &Hub, batch: &Found, bytes: &[u8], day: &str) -> Vec<Event> {
         };
         maker.make(mapped, &place, day)
     };
-    records.enumerate().map(event).collect()
+    records.into_iter().enumerate().map(event).collect()
 }
 
 #[cfg(test)]

@@ -39,6 +39,24 @@ async fn a_row_without_its_key_is_refused() {
     assert_eq!([&told["state"], &told["faults"][0]["pointer"]], ["refused", "/case_no"], "{told}");
 }
 
+/// It was only kept, and went on unchecked once `[sends]` was added.
+#[tokio::test(flavor = "multi_thread")]
+async fn so_is_one_that_was_accepted_before_its_key_was_named() {
+    let (side, mut row) = (sender().await, payment());
+    row.as_object_mut().unwrap().remove("case_no");
+    let sql = "INSERT INTO partner_batch (id, partner, dataset, manifest, state, faults, body, at) \
+               VALUES ('old', 'finance', 'assistance-payment', $2, 'accepted', '[]', $1, 1)";
+    let (hub, file) = (&side.running.hub, format!("{}\n{row}", payment()));
+    let manifest = json!({ "dataset": "assistance-payment", "rows": 2, "sha256": digest::sha256_hex(file.as_bytes()) });
+    hub.store.write(sql, &[hub.keys.seal(file.as_bytes()).into(), (&manifest).into()]).await.unwrap();
+    let is_judged = async || side.get("/v1/batches/old").await["state"] != "accepted";
+    eventually(Duration::from_secs(30), "the batch has its turn", is_judged).await;
+    let told = side.get("/v1/batches/old").await;
+    assert_eq!((&told["state"], &told["faults"][0]["row"]), (&json!("refused"), &json!(2)), "{told}");
+    hand_in(&side, &payment().to_string()).await;
+    arrives(side).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_row_with_two_amounts_is_refused() {
     let told = hand_in(&sender().await, &payment().to_string().replace('}', r#","amount":"4800.00"}"#)).await;

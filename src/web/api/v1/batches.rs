@@ -20,21 +20,14 @@ use super::{
 use adapter::decode::mark;
 use base::{
     clock,
-    envelope::{Dataset, event::LONGEST},
+    envelope::Dataset,
     error::Fault,
-    json::{Limits, TOO_LARGE, strict},
-    schema::{
-        DatasetSchema,
-        fault::{MISSING, WRONG_LENGTH},
-    },
+    json::{Limits, strict},
+    schema::DatasetSchema,
     signature::digest,
 };
+use hub::batches::{MOST_FAULTS, no_event, told};
 use store::{Arg, Row};
-
-/// The most faults that are told of one file.
-const MOST_FAULTS: usize = 100;
-/// Bytes of an event that are left to its attributes.
-const ATTRIBUTES: usize = 2 << 10;
 
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -186,8 +179,7 @@ fn check(api: &Api, caller: &Caller, manifest: &Manifest, bytes: &[u8]) -> Resul
     let key = api.hub.agreements.partner(&caller.partner).and_then(|partner| partner.sends.get(&manifest.dataset));
     let mut faults = Vec::new();
     for (number, line) in lines.iter().enumerate() {
-        let shown = |fault: Fault| json!({ "row": number + 1, "code": fault.code, "pointer": fault.place.pointer, "message": fault.message });
-        faults.extend(faults_of(line, schema, key).into_iter().map(shown));
+        faults.extend(faults_of(line, schema, key).iter().map(|fault| told(number, fault)));
         if faults.len() >= MOST_FAULTS {
             faults.truncate(MOST_FAULTS);
             break;
@@ -209,26 +201,16 @@ fn faults_of(line: &[u8], schema: &DatasetSchema, key: Option<&String>) -> Vec<F
     faults
 }
 
-/// Why a valid record gives no event that the router takes. The partner would not hear of that: its batch is handed over by then.
-fn no_event(record: &Value, key: &str) -> Option<Fault> {
-    let (name, most) = (&record[key], Limits::default().bytes - ATTRIBUTES);
-    if name.is_null() || *name == "" {
-        return Some(Fault::new(MISSING, "the field that names the object is missing").at_pointer(format!("/{key}")));
-    }
-    if name.as_str().map_or_else(|| name.to_string().len(), str::len) > LONGEST {
-        let message = format!("the field that names the object has more than {LONGEST} bytes");
-        return Some(Fault::new(WRONG_LENGTH, message).at_pointer(format!("/{key}")));
-    }
-    // As it travels: without the spaces and escapes of its line.
-    (record.to_string().len() > most).then(|| Fault::new(TOO_LARGE, format!("the record has more than {most} bytes")))
-}
-
 #[cfg(test)]
 mod tests {
     use std::{fs, sync::Arc};
 
     use super::*;
-    use base::schema::SchemaRegistry;
+    use base::{
+        envelope::event::LONGEST,
+        json::TOO_LARGE,
+        schema::{SchemaRegistry, fault::WRONG_LENGTH},
+    };
 
     /// The batch was accepted and handed over, and the router rejected the row as no event.
     #[test]
