@@ -270,8 +270,7 @@ mod tests {
                 "service": "pharmacy", "division": "220105", "admit_date": "2017-07-03", "total": 50, "in_scope": 50 })
         };
         let store = Box::pin(Global { config: None, data: Some(dir.path().to_owned()) }.store()).await.unwrap().1;
-        let site =
-            "INSERT INTO aid_site (institution, partner, networks, secret, old_secret, old_until, added_at, ended_at) \
+        let site = "INSERT INTO aid_site (institution, partner, networks, secret, old_secret, old_until, added_at, ended_at) \
                     VALUES ('H1', 'p', '', '', '', 0, 0, 0)";
         store.write(site, &[]).await.unwrap();
         let mut hers = bill("V1");

@@ -98,9 +98,15 @@ async fn rewrite(tx: &mut Tx, keys: &Keys, chosen: &BTreeSet<i64>) -> Result<(),
     let bodies: Vec<&[u8]> = records.values().map(Vec::as_slice).collect();
     let places = Packer::new(TIDY).keep(tx, keys, &bodies).await?;
     let moved: Value =
-        records.keys().zip(places).map(|((object, old), new)| json!([object, old.pack, old.slot, new.pack, new.slot])).collect();
+        records.keys().zip(&places).map(|((object, old), new)| json!([object, old.pack, old.slot, new.pack, new.slot])).collect();
     let sql = format!(
         "UPDATE fence SET pack = CAST(value ->> 3 AS BIGINT), slot = CAST(value ->> 4 AS BIGINT) FROM {{rows}} WHERE {same}"
     );
-    tx.execute(&sql, &[(&moved).into()]).await.map(drop)
+    if tx.execute(&sql, &[(&moved).into()]).await? == places.len() as u64 {
+        return Ok(());
+    }
+    // A router has brought a newer version meanwhile, and noted it of the old pack. Unnoted, the new one would keep it for ever.
+    let sql = "INSERT INTO latest_past (pack, records) SELECT CAST(value ->> 3 AS BIGINT), COUNT(*) FROM {rows} WHERE NOT EXISTS \
+               (SELECT 1 FROM fence WHERE object_id = value ->> 0 AND pack = CAST(value ->> 3 AS BIGINT)) GROUP BY 1";
+    tx.execute(sql, &[(&moved).into()]).await.map(drop)
 }

@@ -11,11 +11,12 @@ use pipeline::replay;
 use store::{
     Arg, Backend,
     dead::{self, Filter, Letter, State},
+    latest::{self, Packer},
 };
 use tokio_util::sync::CancellationToken;
 
 use super::{Db, count, on_both};
-use crate::support::eventually;
+use crate::support::{eventually, order::waiting};
 
 const DAY: i64 = 86_400_000;
 const NOW: i64 = 100 * DAY;
@@ -199,4 +200,26 @@ async fn postgres_does_not_read_the_copies_that_stay() {
         async |what: &str| count(&store, &format!("SELECT {what} FROM pg_stat_user_tables WHERE relname = 'partner_sent'")).await;
     eventually(Duration::from_secs(30), "the old copy is told as deleted", async || told("n_tup_del").await == 1).await;
     assert_eq!(told("seq_tup_read").await, 0);
+}
+
+/// The router noted the old pack, and the version stayed in the new one until another of its records changed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_version_that_passes_while_its_pack_is_written_anew_goes_too() {
+    let db = Db::new(Backend::Postgres).await;
+    let (store, keys, mut tx) = (db.open().await, Keys::dry_run(), db.open().await.begin().await.unwrap());
+    let event = Event::new("tekun", "e".into(), "person", serde_json::json!({ "name": "王建国" }));
+    let pack = Packer::new(0).keep(&mut tx, &keys, &[&event.to_bytes()]).await.unwrap()[0].pack;
+    let fence = "INSERT INTO fence (object_id, sequence, said, event_id, pack, slot) VALUES ($1, 1, 'upsert:x', 'e', $2, 0)";
+    tx.execute(fence, &[event.object_id().into(), pack.into()]).await.unwrap();
+    tx.execute("INSERT INTO latest_past (pack, records) VALUES ($1, 1)", &[pack.into()]).await.unwrap();
+    tx.commit().await.unwrap();
+    let mut router = store.begin().await.unwrap();
+    router.execute("UPDATE fence SET pack = 0", &[]).await.unwrap();
+    let deletes = async {
+        waiting(&store, 1).await;
+        router.commit().await.unwrap();
+    };
+    assert_eq!(tokio::join!(Box::pin(latest::tidy(&store, &keys)), Box::pin(deletes)).0.unwrap(), 1);
+    latest::tidy(&store, &keys).await.unwrap();
+    assert!(store.read("SELECT pack FROM latest", &[]).await.unwrap().is_empty());
 }
