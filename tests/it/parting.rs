@@ -2,6 +2,7 @@
 
 mod again;
 mod chance;
+mod late;
 mod matters;
 mod renumbered;
 mod replayed;

@@ -158,6 +158,7 @@ impl Known {
             level: QualityLevel::Warn,
             field: flag.field.to_owned(),
         }));
+        item.remarked = (!flags.is_empty()).then(|| event.to_bytes());
         item.state = state.as_ref().map(cases::Known::text);
         item.flags = flags;
         self.states.extend(state.map(|state| (object.clone(), state)));

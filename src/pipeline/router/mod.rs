@@ -103,6 +103,8 @@ pub(crate) struct Item {
     pub object: String,
     /// As it came, for the dead letters.
     pub body: bytes::Bytes,
+    /// With the remarks of the watch over cases, where it has any: so it is kept as the latest version.
+    pub remarked: Option<Vec<u8>>,
     /// The bus has brought it before: copies of it may be out.
     pub came_again: bool,
     pub fate: Fate,
@@ -141,6 +143,7 @@ impl Item {
             event,
             object,
             body: body.clone(),
+            remarked: None,
             came_again: false,
             fate,
             persons,

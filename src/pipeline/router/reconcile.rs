@@ -31,9 +31,25 @@ pub(crate) async fn reconcile(
     index: &dyn PersonIndex,
     hash: &KeyedHash,
 ) -> Result<(), Error> {
+    // What one receiver gets late is no news: its source may have corrected the person since.
+    let is_news = |item: &Item| records == Records::News && item.event.backfill.is_none();
+    let (mut news, mut known): (Vec<&mut Item>, Vec<&mut Item>) =
+        items.iter_mut().filter(|item| matches!(item.fate, Fate::Open)).partition(|item| is_news(item));
+    persons((&mut news, Records::News), registry, index, hash).await?;
+    persons((&mut known, Records::Known), registry, index, hash).await?;
+    news.into_iter().chain(known).for_each(unfound::of_death);
+    households::fill(items, records, index).await
+}
+
+async fn persons(
+    (items, records): (&mut [&mut Item], Records),
+    registry: &SchemaRegistry,
+    index: &dyn PersonIndex,
+    hash: &KeyedHash,
+) -> Result<(), Error> {
     let mut queries = Vec::new();
     let mut places: Vec<(usize, &PersonSlot, String)> = Vec::new();
-    for (number, item) in items.iter().enumerate().filter(|(_, item)| matches!(item.fate, Fate::Open)) {
+    for (number, item) in items.iter().enumerate() {
         let Some(schema) = registry.get(&item.event.dataschema) else { continue };
         for (slot, pointer, query) in questions(&item.event, schema) {
             queries.push(query);
@@ -46,7 +62,7 @@ pub(crate) async fn reconcile(
         Records::Known => index.recall(&queries).await?,
     };
     for (((number, slot, pointer), answer), query) in places.into_iter().zip(answers).zip(&queries) {
-        let item = &mut items[number];
+        let item = &mut *items[number];
         unfound::of_person(item, query, &answer);
         item.event.data.quality.extend(answer.remarks.into_iter().map(|remark| placed(remark, slot, &pointer)));
         item.proxies.extend(PROXIES.contains(&slot.fields.key.as_str()).then_some(item.persons.len()));
@@ -54,8 +70,7 @@ pub(crate) async fn reconcile(
         item.marks.push(answer.record);
         fill(&mut item.event, slot, &pointer, &answer.key, hash);
     }
-    items.iter_mut().filter(|item| matches!(item.fate, Fate::Open)).for_each(unfound::of_death);
-    households::fill(items, records, index).await
+    Ok(())
 }
 
 /// One question for each place in the record that says anything about a person.

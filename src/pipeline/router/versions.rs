@@ -101,7 +101,11 @@ async fn raise_fence(tx: &mut Tx, keys: &Keys, packer: &mut Packer, raising: &[&
     if last.is_empty() {
         return Ok(());
     }
-    let kept: Vec<&[u8]> = last.values().filter(|item| latest::keeps(&item.event)).map(|item| item.body.as_ref()).collect();
+    let kept: Vec<&[u8]> = last
+        .values()
+        .filter(|item| latest::keeps(&item.event))
+        .map(|item| item.remarked.as_deref().unwrap_or(&item.body))
+        .collect();
     let mut places = packer.keep(tx, keys, &kept).await?.into_iter();
     let (mut first, mut later) = (Rows::default(), Rows::default());
     for (object, Item { event, state, renews, turn, .. }) in last {

@@ -71,6 +71,8 @@ pub(super) struct Town {
     /// The receiver's records by their events, as text.
     kept: Mutex<BTreeMap<String, String>>,
     sent: Mutex<i64>,
+    /// What the sources have sent, by the ids of the events.
+    pub said: Mutex<BTreeMap<String, Event>>,
     _running: (DropGuard, tempfile::TempDir, Db),
 }
 
@@ -111,6 +113,7 @@ impl Town {
             gated,
             kept: Mutex::default(),
             sent: Mutex::default(),
+            said: Mutex::default(),
             _running: (cancel.drop_guard(), dir, db),
         }
     }
@@ -138,6 +141,7 @@ impl Town {
             }
         };
         let events: Vec<Event> = words.into_iter().map(event).collect();
+        self.said.lock().await.extend(events.iter().map(|event| (event.id.to_string(), event.clone())));
         self.bus.publish(events.iter().map(Message::record).collect()).await;
         // A deletion may name nobody.
         if events.iter().any(|event| event.kind.ends_with("upsert")) {

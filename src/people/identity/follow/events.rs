@@ -48,6 +48,12 @@ impl Mark {
         record.as_bytes().first_chunk().copied().map_or(Self::NONE, Self)
     }
 
+    /// The mark that a mention of this record has among those of an event, if it has any.
+    pub(in crate::identity) fn among(self, marks: &[&str]) -> Option<Self> {
+        let is_there = |mark: &Self| marks.contains(&mark.as_str());
+        [self, Self::NONE].into_iter().find(is_there).or_else(|| marks.contains(&UNKNOWN).then_some(self))
+    }
+
     pub(super) fn as_str(&self) -> &str {
         std::str::from_utf8(&self.0).unwrap_or_default()
     }

@@ -117,7 +117,9 @@ impl PersonIndex for StoreIndex {
     }
 
     async fn recall(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, Error> {
-        let known = self.known(batch).await?;
+        let mut known = self.known(batch).await?;
+        let judged = self.look_up(&known.open()).await?;
+        known.as_filed(&self.store, judged.unwrap_or_default()).await?;
         let rest = match self.look_up(&known.open()).await? {
             Some(rest) => rest,
             None => self.decide(&known.open(), &known.files).await?,

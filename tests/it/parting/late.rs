@@ -1,0 +1,83 @@
+//! Records that are read again, for a back-fill or a question, after their source has corrected the person in them.
+
+use base::envelope::{Event, Occurrence};
+use bus::{Bus, Message, Queue};
+use people::identity::review::Answer;
+use serde_json::json;
+
+use super::{
+    HOMES, NUMBERS, Town, but, dibao, payment, person,
+    town::{PATIENCE, RECEIVER},
+};
+use crate::{
+    store::{Db, on_both},
+    support::eventually,
+};
+
+on_both! {
+    a_payment_under_a_corrected_number_stays_its_payees
+    a_back_fill_brings_no_slip_back
+    a_number_in_doubt_has_its_remark_again
+    the_remark_on_an_illegal_step_is_kept_with_the_record
+}
+
+/// Sends an event through the router once more, as a back-fill does.
+async fn back_fill(town: &Town, event: &str) {
+    let event = town.said.lock().await[event].clone();
+    let (occurrence, backfill) = (Occurrence::derive(&event.id, "backfill/b"), Some(format!("b/{RECEIVER}/")));
+    let counted = || town.texts("SELECT occurrence FROM arrival WHERE state = 'dispatched'", &[]);
+    let before = counted().await.len();
+    town.bus.publish(vec![Message::record(&Event { occurrence, backfill, ..event })]).await;
+    eventually(PATIENCE, "the router is done", async || town.waiting(&Queue::Records(0)).await == 0).await;
+    assert_eq!(counted().await.len(), before + 1);
+}
+
+/// It went to the namesake who holds that number, who was shown it, and a reviewer was asked to take the correction back.
+async fn a_payment_under_a_corrected_number_stays_its_payees(db: Db) {
+    let town = Town::new(db).await;
+    let paid = but(payment("b", "m:1"), &json!({"payee_id_number": NUMBERS[0]}));
+    let event = town.say(vec![person("b", "m:1", [NUMBERS[0], HOMES[1], ""]), paid]).await.remove(1);
+    town.say(vec![person("b", "m:1", [NUMBERS[1], HOMES[1], ""])]).await;
+    let open = async || town.desk.index.reviews(Some("open"), None, 99).await.unwrap();
+    Box::pin(town.desk.answer(&open().await[0].id, Answer::Correct, "saw the card")).await.unwrap();
+    town.say(vec![person("a", "m:1", [NUMBERS[0], HOMES[0], ""])]).await;
+    let (questions, asked) = (open().await.len(), town.said.lock().await[&event].clone());
+    let about = town.router.with_persons(vec![asked]).await.unwrap().remove(0).1;
+    assert_eq!(about, [town.owner("b/m:1").await.as_str()]);
+    back_fill(&town, &event).await;
+    town.agrees(&[(&event, "b/m:1")]).await;
+    assert_eq!(open().await.len(), questions);
+}
+
+/// The name of the citizen was the misspelt one again.
+async fn a_back_fill_brings_no_slip_back(db: Db) {
+    let town = Town::new(db).await;
+    let hers = person("b", "m:1", [NUMBERS[0], HOMES[1], ""]);
+    let paid = but(payment("b", "m:1"), &json!({"payee_name": "王方", "payee_id_number": NUMBERS[0]}));
+    let event = town.say(vec![but(hers.clone(), &json!({"name": "王方"})), paid]).await.remove(1);
+    town.say(vec![hers]).await;
+    let words = || town.texts("SELECT said_id FROM source_record", &[]);
+    let corrected = words().await;
+    back_fill(&town, &event).await;
+    assert_eq!(words().await, corrected);
+}
+
+async fn a_number_in_doubt_has_its_remark_again(db: Db) {
+    let town = Town::new(db).await;
+    town.say(vec![person("b", "m:1", [NUMBERS[0], HOMES[1], ""])]).await;
+    let event = town.say(vec![person("b", "m:1", [NUMBERS[1], HOMES[1], ""])]).await.remove(0);
+    let asked = town.said.lock().await[&event].clone();
+    let remarks = town.router.with_persons(vec![asked]).await.unwrap().remove(0).0.data.quality;
+    assert!(remarks.iter().any(|remark| remark.rule == "two-valid-numbers"), "{remarks:?}");
+}
+
+/// A back-fill brought the same version without it, and at a receiver that one holds.
+async fn the_remark_on_an_illegal_step_is_kept_with_the_record(db: Db) {
+    let town = Town::new(db).await;
+    let case = |status| but(dibao(), &json!({"_of": "c", "status": status}));
+    let event = town.say(vec![case("TERMINATED"), case("IN_BENEFIT")]).await.remove(1);
+    let object = town.said.lock().await[&event].object_id();
+    let kept = store::latest::of(&town.desk.store, &town.desk.keys, &[object]).await.unwrap().remove(0);
+    assert!(kept.data.quality.iter().any(|remark| remark.rule == "illegal-step"), "{:?}", kept.data.quality);
+    assert_eq!(kept.data.record["applicant_key"], json!(null), "keys are those of the day on which it is read");
+}
