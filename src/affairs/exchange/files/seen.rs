@@ -1,6 +1,7 @@
 //! What the hub remembers of a bank's file, and the answers in it.
 //!
 //! An answer whose request cannot be opened waits in its file. The others are taken once: read again, they could undo a correction.
+//! A file whose reading was broken off is read again whole, and corrects nothing that was answered since it was first seen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +21,8 @@ use store::{Arg, Error, sealed::SEALED};
 
 /// Answers that are taken in one transaction.
 const CHUNK: usize = 200;
+/// What waits in a file that is being read; its fault too, or the released version would take it for done.
+const ALL: &str = "*";
 
 /// One content under one name.
 pub struct Seen<'a> {
@@ -84,14 +87,25 @@ impl Seen<'_> {
     }
 
     async fn take_as(&self, rows: &[Vec<String>], may_be_old: bool) -> Result<Answered, Error> {
-        let sql = "SELECT waiting FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
+        let sql = "SELECT waiting, at FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
         let noted = self.books.store.read(sql, &self.args()).await?;
-        let waiting: BTreeSet<String> = noted.iter().flat_map(|row| row.str(0).split_whitespace()).map(str::to_owned).collect();
+        if noted.is_empty() {
+            self.note_begun().await?;
+        }
+        let waiting: BTreeSet<&str> =
+            noted.iter().flat_map(|row| row.str(0).split_whitespace()).filter(|no| *no != ALL).collect();
         let (mut all, mut answered) = (answers(rows), Answered::default());
         all.retain(|told| waiting.is_empty() || waiting.contains(told.number()));
         answered.refused = self.refuse_torn(rows, &mut all).await?;
         let (not_yet, mut again) = (Fault::new(SEALED, "not taken yet, send it again").at_pointer("/query_no"), Vec::new());
-        for chunk in all.chunks(CHUNK) {
+        let later = match noted.first().filter(|first| !may_be_old && first.str(0) == ALL) {
+            Some(first) => self.answered_since(&all, first.int(1)).await?,
+            None => BTreeSet::new(),
+        };
+        let (old, new): (Vec<Told>, Vec<Told>) = all.into_iter().partition(|told| may_be_old || later.contains(told.number()));
+        for (chunk, may_be_old) in
+            old.chunks(CHUNK).map(|chunk| (chunk, true)).chain(new.chunks(CHUNK).map(|chunk| (chunk, false)))
+        {
             let values: Vec<Value> = chunk.iter().map(|told| told.value.clone()).collect();
             let each = self.each(&values, may_be_old).await?;
             for (told, taken) in chunk.iter().zip(each) {
@@ -111,6 +125,21 @@ impl Seen<'_> {
             answered.refused.extend(again);
         }
         Ok(answered)
+    }
+
+    async fn note_begun(&self) -> Result<(), Error> {
+        let sql = "INSERT INTO verification_file_seen (provider, name, digest, fault, waiting, at) VALUES ($1, $2, $3, $4, $4, $5) \
+                   ON CONFLICT DO NOTHING";
+        let mut args = self.args();
+        args.extend([Arg::from(ALL), Arg::from(clock::millis())]);
+        self.books.store.write(sql, &args).await.map(drop)
+    }
+
+    /// Those of the queries that have got their answer since a time.
+    async fn answered_since(&self, all: &[Told], since: i64) -> Result<BTreeSet<String>, Error> {
+        let sql = "SELECT query_no FROM verification_query WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND answered_at + 0 >= $2";
+        let numbers = all.iter().map(Told::number).filter(|number| !number.contains('\0'));
+        Ok(self.books.store.read(sql, &[Arg::rows(numbers), since.into()]).await?.iter().map(|row| row.text(0)).collect())
     }
 
     /// Takes the answers out of `all` that may lack an account: the rest of one would count as all that its person has.

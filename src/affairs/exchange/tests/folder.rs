@@ -174,6 +174,24 @@ async fn a_bank_hears_that_its_first_file_takes_no_correction_back() {
     }
 }
 
+/// It was read again as a new one, and took back the correction that had come meanwhile.
+#[tokio::test]
+async fn a_file_whose_reading_was_broken_off_undoes_no_later_answer() {
+    let desk = before_the_reminder().await;
+    let (first, second, store) = (balance(&desk, "1.00").await, balance(&desk, "900000.00").await, &desk.books.store);
+    let broken_off = async |table: &str, folder| {
+        let dies = format!("CREATE TRIGGER dies BEFORE UPDATE ON {table} BEGIN SELECT RAISE(ABORT, 'dies'); END");
+        store.write(&dies, &[]).await.unwrap();
+        assert!(take(&desk.books, "CITIC", folder, 0).await.is_err());
+        store.write("DROP TRIGGER dies", &[]).await.unwrap();
+    };
+    broken_off("verification_file", &first).await;
+    store.write("UPDATE verification_query SET answered_at = answered_at - 1", &[]).await.unwrap();
+    // This one had not come to its answer, which is the later.
+    broken_off("verification_query", &second).await;
+    assert_eq!([taken(&desk, &second).await, taken(&desk, &first).await], [(1, 0), (0, 1)]);
+}
+
 /// After a restore it came before its request was handed in again. Sent once more, it was removed unread, or before the store had
 /// its answer.
 #[tokio::test]
