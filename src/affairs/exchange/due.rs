@@ -185,7 +185,9 @@ pub(super) async fn take_back_in(
     code: Code,
 ) -> Result<usize, Error> {
     books.turn(tx).await?;
-    let sql = "UPDATE verification_query SET state = 'ACKED' WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT') AND acked = 1";
+    // One may have reached its mailbox just before a death.
+    let sql = "UPDATE verification_query SET state = 'ACKED' WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT') \
+               AND (acked = 1 OR EXISTS (SELECT 1 FROM mailbox m WHERE m.delivery_id = verification_query.delivery_id))";
     tx.execute(sql, &[request_no.into()]).await?;
     let sql = "UPDATE verification_query SET state = 'CANCELLED', fault = $2, acked = CASE state WHEN 'ACKED' THEN 1 ELSE 0 END \
                WHERE request_no = $1 AND ((state || '') IN ('CREATED', 'SENT') OR (state || '') = 'ACKED' \

@@ -181,8 +181,11 @@ async fn revoked_between_request_and_sending_nothing_leaves() {
 /// The bank could not see the query any more, and the report waited for its answer until the deadline.
 #[tokio::test]
 async fn nobody_waits_for_a_query_that_a_mailbox_withholds() {
-    // A delivery that the bank has acknowledged has no size.
-    for (size, cancelled, result) in [(0, 0, None), (9, 1, Some(json!("INVALID")))] {
+    // A delivery that the bank has acknowledged has no size. `SENT`: the hub died before it noted that the mailbox has it.
+    let invalid = || Some(json!("INVALID"));
+    for (size, state, cancelled, result) in
+        [(0, "ACKED", 0, None), (9, "ACKED", 1, invalid()), (0, "SENT", 0, None), (9, "SENT", 1, invalid())]
+    {
         let (desk, street) = (desk().await, Street::new(&[("ICBC", |_| Reply::Acknowledged)]));
         let (books, providers) = (&desk.books, street.providers());
         authorisation::put(books, &paper(json!({}))).await.unwrap().unwrap();
@@ -192,6 +195,7 @@ async fn nobody_waits_for_a_query_that_a_mailbox_withholds() {
         let sql =
             format!("INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('bank', 1, $1, {size}, '', 0)");
         books.store.write(&sql, &[query.deliveryid.as_ref().unwrap().as_str().into()]).await.unwrap();
+        books.store.write("UPDATE verification_query SET state = $1", &[state.into()]).await.unwrap();
         authorisation::revoke(books, "SQ1", "li", "by a call").await.unwrap();
         pass(books, &desk.agreements, &providers, clock::millis()).await.unwrap();
         let first = report::newest(books, "HD1").await.unwrap().map(|report| report["result"].clone());
