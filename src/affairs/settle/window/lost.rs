@@ -292,6 +292,14 @@ mod tests {
         let again = Box::pin(window.call(&hospital, Call::Settle, &bill)).await.unwrap();
         assert_eq!((again["settle_no"].as_str(), again["repeated"].as_bool()), (Some(first.settle_no.as_str()), Some(true)));
 
+        // No record entitles him. The repeat of an admission was refused for that, while its stay was open.
+        let stay =
+            json!({ "visit_no": "Z1", "id_number": "220171197001010053", "service": "inpatient", "admit_date": "2017-07-01" });
+        let admit = async |more: Value| Box::pin(window.call(&hospital, Call::Register, &object(stay.clone(), &more))).await;
+        let again = admit(json!({})).await.unwrap();
+        assert_eq!((again["category"].as_str(), again["repeated"].as_bool()), (Some("DB"), Some(true)));
+        assert!(admit(json!({ "admit_date": "2017-07-02" })).await.is_err());
+
         let early = Box::pin(window.desk.reverse(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 02)))).await;
         assert_eq!(early.unwrap_err().fault().code, BAD_DAY);
         let twin = Box::pin(window.desk.reverse(&first.settle_no, "wrong", false, Some(date!(2017 - 07 - 04)))).await;

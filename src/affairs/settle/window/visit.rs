@@ -35,6 +35,14 @@ pub(super) struct Visit {
     pub state: String,
 }
 
+impl Visit {
+    /// Whether it has the patient of a call, and this service and day.
+    fn is_of(&self, given: &Map<String, Value>, service: &str, admitted: Date) -> bool {
+        let number = given.get("id_number").and_then(Value::as_str).and_then(|number| standard(number.trim()).ok());
+        number.as_ref() == Some(&self.number) && self.service == service && self.admitted == admitted
+    }
+}
+
 /// Visits of sales without a line begin so.
 pub(super) const OFFLINE: &str = "OFFLINE-";
 
@@ -44,16 +52,29 @@ impl Window {
     /// Registers an admission: from now on the category of that day holds. The same again gets the same answer.
     pub(super) async fn register(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
         let admitted = day(given, "admit_date")?;
-        let contract = self.contract(caller, admitted).await?;
-        let (visit, repeated) = self.admit(caller, &contract, given, admitted).await?;
+        let (visit, repeated) = match self.standing(caller, given, admitted).await? {
+            Some(visit) => (visit, true),
+            None => self.admit(caller, &self.contract(caller, admitted).await?, given, admitted).await?,
+        };
         let mut answer = json!({
             "visit_no": visit.visit_no, "state": visit.state, "service": visit.service, "admit_date": clock::iso_date(visit.admitted),
             "snapshot": visit.details["snapshot"], "repeated": repeated,
         });
-        if !contract.pharmacy {
+        if visit.service != "pharmacy" {
             answer["category"] = visit.category.into();
         }
         Ok(answer)
+    }
+
+    /// This very admission, if it is registered. It is not judged again: refused for what has changed since, the hospital would charge
+    /// in full, while the stay is open.
+    async fn standing(&self, caller: &Caller, given: &Map<String, Value>, admitted: Date) -> Result<Option<Visit>, Error> {
+        let (Ok(visit_no), Ok(service)) = (text(given, "visit_no"), text(given, "service")) else { return Ok(None) };
+        if check_number(&visit_no).is_err() {
+            return Ok(None);
+        }
+        let visit = self.visit(caller, &visit_no).await?;
+        Ok(visit.filter(|visit| visit.state != "CANCELLED" && visit.is_of(given, &service, admitted)))
     }
 
     /// The visit, and whether it was there before.
@@ -114,10 +135,11 @@ impl Window {
         if !self.is_too_old(admitted) {
             return Ok(());
         }
-        let number = given.get("id_number").and_then(Value::as_str).and_then(|number| standard(number.trim()).ok());
-        let is_same =
-            |visit: &Visit| number.as_ref() == Some(&visit.number) && visit.service == service && visit.admitted == admitted;
-        if self.visit(caller, visit_no).await?.is_some_and(|visit| visit.state != "CANCELLED" || is_same(&visit)) {
+        if self
+            .visit(caller, visit_no)
+            .await?
+            .is_some_and(|visit| visit.state != "CANCELLED" || visit.is_of(given, service, admitted))
+        {
             return Ok(());
         }
         let fault = Fault::new(BAD_DAY, "the day of the bill is too long ago").at_pointer("/admit_date");
