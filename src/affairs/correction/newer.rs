@@ -42,7 +42,11 @@ pub(super) async fn look(books: &Books, agreements: &Agreements, dispute: &Dispu
     let mut words = versions::of(&books.store, &dispute.object_id, None).await?;
     let Some(fix) = words.pop().filter(|newest| newest.event_id != dispute.event_id) else { return Ok(Look::Nothing(last)) };
     let field = Field { dispute: &dispute.id, pointer: &dispute.pointer };
-    let verdict = compare::judge(books, agreements, &field, &dispute.said, &fix).await?;
+    let verdict = match compare::judge(books, agreements, &field, &dispute.said, &fix).await? {
+        // Copies go after seven days, and an owner has longer.
+        Verdict::Unknown if was_unchanged(books, dispute, &fix).await? => Verdict::Unchanged,
+        verdict => verdict,
+    };
     let news = |value: String| News { fix, before: words, value, last };
     Ok(match verdict {
         Verdict::Changed(value) => Look::Changed(news(value)),
@@ -50,6 +54,16 @@ pub(super) async fn look(books: &Books, agreements: &Agreements, dispute: &Dispu
         Verdict::Unknown => Look::Unknown(news(String::new())),
         Verdict::Pending => Look::Pending,
     })
+}
+
+/// Whether the newest record was found to have the disputed value still. What was looked at may be a repetition of it.
+async fn was_unchanged(books: &Books, dispute: &Dispute, newest: &Version) -> Result<bool, Error> {
+    let sql = "SELECT id FROM dispute WHERE id = $1 AND checked = 'unchanged' AND (checked_event = $3 OR checked_event IN ( \
+               SELECT event_id FROM fence WHERE object_id = $2 AND sequence > $4 \
+               UNION ALL SELECT event_id FROM object_past WHERE object_id = $2 AND sequence > $4))";
+    let args =
+        [dispute.id.as_str().into(), dispute.object_id.as_str().into(), newest.event_id.as_str().into(), newest.sequence.into()];
+    Ok(!books.store.read(sql, &args).await?.is_empty())
 }
 
 /// The newest record answers the dispute: from now on everyone who has the wrong value is looked after.

@@ -55,3 +55,24 @@ async fn a_withdrawal_whose_receiver_is_waived_meanwhile_stays_or_is_counted() {
         assert_eq!((broker.0.load(Ordering::SeqCst), counted), (expected, expected), "{when}");
     }
 }
+
+/// Once its copies were gone, a record that still had the wrong value closed the dispute as corrected.
+#[tokio::test]
+async fn none_is_due_by_a_record_that_was_found_unchanged() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    let id = world.open("p").await;
+    world.word("e2", 2, &["p"], &[("p", "张伟")]).await;
+    drive::step(&Broker(AtomicUsize::new(0), Confirm::Stored), &world.books, &world.agreements).await.unwrap();
+    world.books.store.write("DELETE FROM partner_sent", &[]).await.unwrap();
+    let uphold = || answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "");
+    assert_eq!(uphold().await.unwrap(), answer::Done::Unchanged);
+    for (repetition, sequence) in [("e2b", 3), ("e2c", 4)] {
+        world.word(repetition, sequence, &[], &[]).await;
+        drive::step(&Broker(AtomicUsize::new(0), Confirm::Stored), &world.books, &world.agreements).await.unwrap();
+        assert_eq!(uphold().await.unwrap(), answer::Done::Unchanged, "{repetition}");
+    }
+    world.word("e3", 5, &["p"], &[("p", "张玮")]).await;
+    world.books.store.write("DELETE FROM partner_sent", &[]).await.unwrap();
+    assert_eq!(uphold().await.unwrap(), answer::Done::Answered);
+}
