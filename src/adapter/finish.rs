@@ -15,9 +15,11 @@ mod ahead;
 mod delete;
 mod lists;
 mod parts;
+mod release;
 
 use delete::delete;
 use parts::OTHERS;
+use release::released;
 
 /// So many keys may vanish from a small source whatever share they are, but never more than half of it: one death in a township
 /// of sixteen is no broken export.
@@ -121,7 +123,7 @@ async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
     if !ahead::tell(hand_over, object, &load).await? {
         return Ok(None);
     }
-    let (known, vanished) = count(hand_over, &load).await?;
+    let [known, vanished, _] = count(hand_over, &load).await?;
     let too_many = load.is_too_many(vanished, known);
     // It has rows and no time: nobody knows which keys are newer than it.
     let is_refused = is_undated && (load.has_rows || vanished < known);
@@ -139,24 +141,6 @@ async fn decide(hand_over: &mut HandOver, object: &str, load: &Ended) -> Result<
     }
     settle(hand_over, object, &load, state, (known, vanished)).await?;
     Ok((state == "deleting").then_some(load))
-}
-
-/// Gives a load back whose deletions are to be made. Late files may have brought keys since it was counted: if these are too many by
-/// themselves, it is held again with today's numbers, for nobody has released those.
-async fn released(hand_over: &HandOver, object: &str, load: Ended) -> Result<Option<Ended>, Error> {
-    let (store, system) = (&hand_over.shared.store, &hand_over.spec.slug);
-    let this = "system = $1 AND object = $2 AND id = $3 AND state = 'deleting' AND deleted = 0";
-    let mut args: Vec<Arg> = vec![system.as_str().into(), object.into(), load.id.as_str().into()];
-    let rows = store.read(&format!("SELECT vanished FROM full_load WHERE {this}"), &args).await?;
-    let Some(counted) = rows.first().map(|row| row.int(0)) else { return Ok(Some(load)) };
-    let (known, vanished) = count(hand_over, &load).await?;
-    if !load.is_too_many(vanished - counted, known) {
-        return Ok(Some(load));
-    }
-    args.extend([known.into(), vanished.into()]);
-    store.write(&format!("UPDATE full_load SET state = 'held', known = $4, vanished = $5 WHERE {this}"), &args).await?;
-    tracing::warn!(%system, object, code = %LOAD_HELD, rows = vanished, "a full load is held again: more keys have vanished than were released");
-    Ok(None)
 }
 
 /// The time of a file that has none of its own: the day in its name, but later than the `newest` key, which it does not have either.
@@ -180,12 +164,16 @@ async fn newest_key(hand_over: &HandOver, load: &Ended) -> Result<i64, Error> {
     Ok(newest.unwrap_or_default())
 }
 
-/// Keys before the load, and those of them that neither it nor another part had and that are older than it.
-async fn count(hand_over: &HandOver, load: &Ended) -> Result<(i64, i64), Error> {
+/// Keys before the load; those of them that neither it nor another part had and that are older than it; and how many of these only a
+/// late file has had.
+async fn count(hand_over: &HandOver, load: &Ended) -> Result<[i64; 3], Error> {
+    let vanished = format!(
+        "(first_load <> $3 OR first_load = $5) AND load_id <> $3 AND sequence < $4 AND load_id NOT IN ({OTHERS}) \
+         AND ($5 = '' OR (first_load = $5 AND load_id = ''))"
+    );
     let sql = format!(
-        "SELECT MAX(id), COUNT(CASE WHEN first_load <> $3 OR first_load = $5 THEN 1 END), \
-         COUNT(CASE WHEN (first_load <> $3 OR first_load = $5) AND load_id <> $3 AND sequence < $4 AND load_id NOT IN ({OTHERS}) \
-         AND ($5 = '' OR (first_load = $5 AND load_id = '')) THEN 1 END) \
+        "SELECT MAX(id), COUNT(CASE WHEN first_load <> $3 OR first_load = $5 THEN 1 END), COUNT(CASE WHEN {vanished} THEN 1 END), \
+         COUNT(CASE WHEN load_id = '' AND first_load <> '' AND {vanished} THEN 1 END) \
          FROM (SELECT id, first_load, load_id, sequence FROM load_key WHERE system = $1 AND keys = $2 AND id > $6 \
          ORDER BY id LIMIT $7) AS slice"
     );
@@ -196,12 +184,11 @@ async fn count(hand_over: &HandOver, load: &Ended) -> Result<(i64, i64), Error> 
         load.sequence.into(),
         load.only_of(),
     ];
-    let (mut slices, mut known, mut vanished) = (Slices::new(&hand_over.shared.store, &sql, &args), 0, 0);
+    let (mut slices, mut counts) = (Slices::new(&hand_over.shared.store, &sql, &args), [0; 3]);
     while let Some(row) = slices.read().await? {
-        known += row.int(1);
-        vanished += row.int(2);
+        counts.iter_mut().zip(1..).for_each(|(count, column)| *count += row.int(column));
     }
-    Ok((known, vanished))
+    Ok(counts)
 }
 
 /// Stores the decision; older loads of the same keys that are still held have lost their meaning, and so have those of the other

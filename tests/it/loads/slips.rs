@@ -22,6 +22,7 @@ on_both! {
     of_parts_that_wait_together_the_last_decides
     a_release_does_not_wait_for_the_source
     a_release_deletes_no_more_than_was_shown
+    nor_as_many_others
     a_key_far_ahead_is_told_until_the_program_overtakes_it
 }
 
@@ -155,6 +156,23 @@ async fn a_file_of_refused_rows_is_held_whatever_its_keys(db: Db) {
     cards_of.put("full20170603.csv", cards([]));
     cards_of.read().await;
     assert_eq!(cards_of.deleted().await, names(["C00000", "C00001"]), "a list that is empty says so");
+}
+
+/// The ten that were shown were back, and ten of a late file went in their place. Held again, a load had no dead letter.
+async fn nor_as_many_others(db: Db) {
+    let cards_of = Cards::new(db).await;
+    let files = [("full20170601", 0..20), ("full20170701", 10..20), ("delta20170710", 0..10), ("delta20170615", 100..110)];
+    for (name, rows) in files {
+        cards_of.put(&format!("{name}.csv"), cards(rows));
+        cards_of.read().await;
+    }
+    for deleted in [0, 10] {
+        let held = cards_of.loads("held").await.into_iter().find(|load| load.file.contains("full20170701")).unwrap();
+        assert!(held::release(&cards_of.store, &held, "the county left", Actor::unrecorded("test")).await.unwrap());
+        cards_of.read().await;
+        assert_eq!(cards_of.deleted().await.len(), deleted);
+    }
+    assert_eq!(cards_of.store.read("SELECT id FROM dead WHERE code = 'CH-3510'", &[]).await.unwrap().len(), 2);
 }
 
 /// The list said 20, and the thirty cards that a late file had brought went with them.
