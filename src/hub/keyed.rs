@@ -27,15 +27,15 @@ use store::{
 /// The store failed, or the telling is left to another router.
 pub async fn partners(hub: Arc<Hub>) -> Result<Vec<SubscriptionId>, Error> {
     if is_outdated(&hub.process, &process::routers(process::list(&hub.store).await?, hub.config.bus.kind)) {
-        return Err(Error::Taken("a younger router has other partner files".to_owned()));
+        return Err(Error::Taken("another router has newer partner files".to_owned()));
     }
     of(&hub).await
 }
 
 /// During a rollout the new routers give keys to partners that the old ones do not know, and a change is told only once.
 fn is_outdated(this: &Process, routers: &[Process]) -> bool {
-    let is_newer =
-        |other: &Process| other.started_at > this.started_at && other.plans.get("partners") != this.plans.get("partners");
+    let since = |one: &Process| one.plans.get(process::RENEWED).and_then(|at| at.parse().ok()).unwrap_or(one.started_at);
+    let is_newer = |other: &Process| since(other) > since(this) && other.plans.get("partners") != this.plans.get("partners");
     routers.iter().any(|other| other.lives() && is_newer(other))
 }
 
@@ -113,6 +113,9 @@ mod tests {
         let ended = Process { ended: true, ..of(3, "new") };
         let others = [of(3, "new"), of(3, "old"), of(1, "older"), ended];
         assert_eq!(others.map(|other| is_outdated(&of(2, "old"), &[other])), [true, false, false, false]);
+        let mut renewed = of(1, "new");
+        renewed.plans.insert(process::RENEWED.to_owned(), "3".to_owned());
+        assert!(!is_outdated(&renewed, &[of(2, "old")]) && is_outdated(&of(2, "old"), &[renewed]));
     }
 
     /// The bank of the payroll, the department of finance and the ministry were told too.

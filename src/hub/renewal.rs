@@ -193,6 +193,7 @@ fn renewed(hub: &Hub, untouched: bool) -> Result<Renewed, Vec<Fault>> {
     }
     let mut renewed = hub.with(hub.config.clone(), Arc::new(registry), Arc::new(agreements), adapters);
     renewed.process.plans.extend(digests);
+    date_partners(&mut renewed, hub);
     // All adapters are good by now.
     renewed.left_out.clear();
     Ok((renewed, faults))
@@ -238,7 +239,15 @@ fn with_partners(hub: &Hub, digests: &BTreeMap<String, String>) -> Result<Renewe
     let (agreements, faults) = plans::changed_agreements(&hub.config, &hub.keys, &hub.registry, &hub.agreements)?;
     let mut renewed = hub.with(hub.config.clone(), Arc::clone(&hub.registry), Arc::new(agreements), hub.adapters.clone());
     renewed.process.plans.extend(digests.get(PARTNERS).map(|digest| (PARTNERS.to_owned(), digest.clone())));
+    date_partners(&mut renewed, hub);
     Ok((renewed, faults))
+}
+
+/// Of two processes with other partner files, others must know which has the newer.
+fn date_partners(renewed: &mut Hub, before: &Hub) {
+    if renewed.process.plans.get(PARTNERS) != before.process.plans.get(PARTNERS) {
+        renewed.process.plans.insert(store::process::RENEWED.to_owned(), base::clock::millis().to_string());
+    }
 }
 
 /// Of what a renewal reads, before it does. Others see what this process runs with: of all else that is what it read at its start.
@@ -397,6 +406,7 @@ mod tests {
             assert_eq!(forms.collect::<Vec<_>>(), [("broken", "plain"), ("narrowed", "masked")]);
             assert_eq!((Arc::ptr_eq(&renewed.registry, &hub.registry), renewal.is_partial), (!reads_all, false));
             assert_eq!(renewed.process.plans[PARTNERS], digest::plans(&hub.config, &hub.keys)[PARTNERS], "as after a start");
+            assert!(renewed.process.plans[store::process::RENEWED].parse::<i64>().unwrap() > hub.process.started_at);
         }
         hub.bus.close().await;
     }

@@ -17,6 +17,9 @@ use base::{
 /// The part of a process's plans that tells the keys with which it seals and signs.
 pub const KEYS: &str = "keys";
 
+/// The part of a process's plans that tells when it took up other partner files than those of its start.
+pub const RENEWED: &str = "partners.since";
+
 /// The part of a process's plans that is there, and empty, if it can send to this partner.
 pub fn sends_to(partner: &str) -> String {
     format!("sends.{partner}")
