@@ -258,15 +258,18 @@ async fn an_answer_is_about_the_persons_who_were_shown() {
 /// The one who was split off had become one with a third by her number. Taking the split back joined two whom a reviewer had told apart.
 #[tokio::test]
 async fn taking_a_split_back_overrules_no_other_decision() {
-    let database = Database::sqlite();
-    let desk = database.desk().await;
-    let all = [wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", "", HOME, PHONES[0]), wang("3", NUMBERS[2], AWAY, PHONES[1])];
-    let known = desk.index.resolve(&all).await.unwrap();
-    let mut tx = desk.store.begin().await.unwrap();
-    desk.index.tell_apart(&mut tx, &known[0].key, &known[2].key, "review").await.unwrap();
-    tx.commit().await.unwrap();
-    let parted = Box::pin(desk.split(&known[0].key, &["a/2".to_owned()], "a cousin")).await.unwrap();
-    one(&desk.index, wang("2", NUMBERS[2], HOME, PHONES[0])).await;
-    assert_eq!(persons(&database).await, ["1", "23"]);
-    assert_eq!(Box::pin(desk.undo(&parted.change, "no cousin")).await.unwrap_err().code.to_string(), "CH-5005");
+    for reason in ["review", "undone"] {
+        let database = Database::sqlite();
+        let desk = database.desk().await;
+        let all =
+            [wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", "", HOME, PHONES[0]), wang("3", NUMBERS[2], AWAY, PHONES[1])];
+        let known = desk.index.resolve(&all).await.unwrap();
+        let mut tx = desk.store.begin().await.unwrap();
+        desk.index.tell_apart(&mut tx, &known[0].key, &known[2].key, reason).await.unwrap();
+        tx.commit().await.unwrap();
+        let parted = Box::pin(desk.split(&known[0].key, &["a/2".to_owned()], "a cousin")).await.unwrap();
+        one(&desk.index, wang("2", NUMBERS[2], HOME, PHONES[0])).await;
+        assert_eq!(persons(&database).await, ["1", "23"]);
+        assert_eq!(Box::pin(desk.undo(&parted.change, "no cousin")).await.unwrap_err().code.to_string(), "CH-5005");
+    }
 }

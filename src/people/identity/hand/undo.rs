@@ -97,7 +97,7 @@ impl StoreIndex {
     ) -> Result<Undone, Fault> {
         // One of the two may have become one with a third since, by evidence, whom a human has told apart from the other.
         let sql = format!(
-            "SELECT reason FROM cannot_link WHERE lifted_at = 0 AND reason IN ('review', 'split') AND {} \
+            "SELECT reason FROM cannot_link WHERE lifted_at = 0 AND reason IN ('review', 'split', '{UNDONE}') AND {} \
              AND NOT (one_key IN ($3, $4) AND other_key IN ($3, $4))",
             pair()
         );
