@@ -13,7 +13,8 @@ pub(crate) async fn files(request: Request, next: Next) -> Response {
     let query = request.uri().query().unwrap_or_default();
     // The body of a form, also that of a login, comes as slowly as its sender likes.
     let is_file = request.method().is_safe()
-        && url::form_urlencoded::parse(query.as_bytes()).any(|(name, value)| name == "as" && !value.is_empty());
+        && url::form_urlencoded::parse(query.as_bytes())
+            .any(|(name, value)| matches!(&*name, "as" | "book") && !value.is_empty());
     let _turn = if is_file { FILES.acquire().await.ok() } else { None };
     next.run(request).await
 }
@@ -36,7 +37,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move { axum::serve(listener, app).await });
-        for (query, free) in [("t=0&as=xlsx", '0'), ("t=0&as=", '1'), ("find=as", '1')] {
+        for (query, free) in [("t=0&as=xlsx", '0'), ("book=1", '0'), ("t=0&as=", '1'), ("find=as", '1')] {
             let (mut browser, mut answer) = (TcpStream::connect(address).await.unwrap(), String::new());
             browser
                 .write_all(format!("GET /?{query} HTTP/1.1\r\nhost: hub\r\nconnection: close\r\n\r\n").as_bytes())
