@@ -47,7 +47,7 @@ pub(super) struct Batch<'a> {
     /// Who gave somebody else's number and gives another such instead, with its hash.
     reclaimed: FxHashMap<PersonNo, String>,
     pub(super) givers: givers::Givers,
-    /// Ids of the questions about new numbers of these records that a human has rejected.
+    /// Ids of the questions about new numbers of these records that a human has called a mistake.
     pub(super) rejected: FxHashSet<String>,
     /// Events, and the names in their lists.
     listed: FxHashSet<(EventId, String)>,

@@ -45,6 +45,11 @@ const REJECTED: &str = "SELECT r.id FROM {rows} CROSS JOIN review_item r WHERE r
 const REJECTED_WORDS: &str = "SELECT value ->> 0, value ->> 1, s.said_id, s.sealed FROM {rows} CROSS JOIN review_item r \
      CROSS JOIN statement s WHERE r.other_key = value ->> 2 AND s.said_id = r.said_id AND COALESCE(r.reference_id = value ->> 3 \
      AND r.reason = 'two-valid-numbers' AND r.fields = '[]' AND r.decision = 'rejected', FALSE)";
+/// What records said before a human corrected their number, from the same rows.
+const CORRECTED_WORDS: &str = "SELECT value ->> 0, value ->> 1, s.said_id, s.sealed FROM {rows} CROSS JOIN said h CROSS JOIN statement s \
+     WHERE h.reference_id = value ->> 3 AND s.said_id = h.said_id AND (EXISTS (SELECT 1 FROM review_item r WHERE r.person_key = value ->> 2 \
+        AND COALESCE(r.decision = 'corrected', FALSE)) OR EXISTS (SELECT 1 FROM review_item r WHERE r.other_key = value ->> 2 \
+        AND COALESCE(r.decision = 'corrected', FALSE)))";
 
 /// Brings everybody into a batch who may be meant by its queries.
 pub(super) async fn load<'a>(
@@ -91,7 +96,7 @@ pub(super) async fn load<'a>(
     Ok(batch)
 }
 
-/// Which of the new numbers of records on file a human has rejected.
+/// Which of the new numbers of records on file a human has rejected, or has corrected away before.
 async fn rejected(tx: &mut Tx, lore: &Lore, batch: &mut Batch<'_>, asked: &[(&Standard, Arc<Statement>)]) -> Result<(), Error> {
     let mut news = BTreeMap::new();
     for (asked, _) in asked {
@@ -108,7 +113,7 @@ async fn rejected(tx: &mut Tx, lore: &Lore, batch: &mut Batch<'_>, asked: &[(&St
     let ids = Arg::rows(news.keys());
     let words = Arg::rows(news.iter().map(|(id, (number, person, record))| (id.as_str(), *number, person.as_str(), *record)));
     batch.rejected = tx.read(REJECTED, &[ids]).await?.iter().map(|row| row.text(0)).collect();
-    for row in tx.read(REJECTED_WORDS, &[words]).await? {
+    for row in tx.read(&format!("{REJECTED_WORDS} UNION {CORRECTED_WORDS}"), &[words]).await? {
         if lore.open(row.str(2), row.str(3))?.gives(row.str(1)) {
             batch.rejected.insert(row.text(0));
         }

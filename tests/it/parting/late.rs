@@ -47,6 +47,10 @@ async fn a_payment_under_a_corrected_number_stays_its_payees(db: Db) {
     back_fill(&town, &event).await;
     town.agrees(&[(&event, "b/m:1")]).await;
     assert_eq!(open().await.len(), questions);
+    // So did its next version.
+    let paid = but(payment("b", "m:1"), &json!({"payee_id_number": NUMBERS[0], "amount": "2.00"}));
+    let next = town.say(vec![paid]).await.remove(0);
+    town.agrees(&[(&next, "b/m:1")]).await;
 }
 
 /// The name of the citizen was the misspelt one again.
