@@ -20,6 +20,8 @@ on_both! {
     lines_are_sent_again_in_other_pieces
     a_day_without_patients_is_checked_by_soap
     soap_passes_over_nothing_that_json_refuses
+    a_bill_that_is_run_again_has_its_first_amounts
+    a_kept_answer_tells_no_state_that_is_over
     a_bill_may_be_late_but_not_of_any_day
     statements_come_in_pages
     questions_have_a_limit_and_aid_has_none
@@ -182,6 +184,40 @@ async fn soap_passes_over_nothing_that_json_refuses(db: Db) {
     assert_eq!(refusal(ask("checkIdentity", &then).await), ["07202", "/query"]);
     let whole = format!("<request version='2'>{reversal}<refund><amount>0</amount><kind>all</kind></refund></request>");
     assert_eq!(tag(&side.soap(FIRST, "reverse", &whole).await, "returnCode"), "00000");
+    side.running.stop().await;
+}
+
+/// Its own settlement counted against the cap, and the patient was asked for what the county had paid.
+async fn a_bill_that_is_run_again_has_its_first_amounts(db: Db) {
+    let side = Side::start(&db, 1).await;
+    let bill = |visit: &str, total: u32| {
+        json!({ "visit_no": visit, "id_number": number(0), "service": "outpatient_chronic", "admit_date": "2017-07-03",
+            "total": total, "in_scope": total })
+    };
+    let aid = async |path: &str, bill, key| side.post(FIRST, &format!("/v1/aid/{path}"), bill, key).await.1["aid_pay"].clone();
+    assert_eq!(aid("settlements", bill("M1", 3000), "1").await, "1800.00");
+    assert_eq!(aid("presettlements", bill("M1", 2000), "2").await, "1200.00", "as after its reversal");
+    assert_eq!(aid("settlements", bill("M2", 3000), "3").await, "200.00");
+    assert_eq!(
+        [aid("presettlements", bill("M1", 3000), "4").await, aid("presettlements", bill("M2", 3000), "5").await],
+        ["1800.00", "200.00"]
+    );
+    assert_eq!(aid("presettlements", bill("M3", 3000), "6").await, "0.00");
+    side.running.stop().await;
+}
+
+/// A system that makes its key of the visit was told `REGISTERED` of a cancelled one, and `CANCELLED` of an open one.
+async fn a_kept_answer_tells_no_state_that_is_over(db: Db) {
+    let side = Side::start(&db, 2).await;
+    let stay = json!({ "visit_no": "Z3", "id_number": number(0), "service": "inpatient", "admit_date": "2017-07-03" });
+    let register = async |key| side.post(FIRST, "/v1/aid/visits", stay.clone(), key).await.0;
+    let cancel = async |key| side.post(FIRST, "/v1/aid/visits/Z3/cancel", json!({}), key).await.0;
+    assert_eq!([register("r").await, register("r").await, cancel("c").await, cancel("c").await], [201, 201, 200, 200]);
+    assert_eq!([register("r").await, register("anew").await, cancel("c").await], [409, 201, 409]);
+    let mut hers = stay.clone();
+    hers["id_number"] = json!(number(1));
+    assert_eq!(cancel("c2").await, 200);
+    assert_eq!([side.post(FIRST, "/v1/aid/visits", hers, "hers").await.0, register("r").await], [201, 409]);
     side.running.stop().await;
 }
 

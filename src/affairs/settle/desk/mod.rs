@@ -163,13 +163,17 @@ impl Desk {
         Ok(Answer::quoted(&self.compute(request, &rule, used)?, &rule))
     }
 
-    /// As [`Self::quote`]; the settlement that follows must be the same. May be repeated.
+    /// As [`Self::quote`]; the settlement that follows must be the same. May be repeated, also after that settlement.
     ///
     /// # Errors
     /// As the policy refuses.
     pub async fn presettle(&self, request: &Request) -> Result<Answer, Error> {
         let rule = self.one_stop(request)?;
-        let computed = self.compute(request, &rule, self.used(request).await?)?;
+        let (used, paid) = self.used_beside(request).await?;
+        let computed = self.compute(request, &rule, used)?;
+        if let Some(paid) = paid {
+            return Ok(Answer { aid_pay: paid.aid_pay, personal_pay: paid.personal_pay, ..Answer::quoted(&computed, &rule) });
+        }
         let sql = "INSERT INTO presettlement (institution, visit_no, request_hash, aid, at) VALUES ($1, $2, $3, $4, $5) \
                    ON CONFLICT (institution, visit_no) DO UPDATE SET request_hash = excluded.request_hash, aid = excluded.aid, at = excluded.at";
         let (content, aid) = (request.content(&self.hash), fen(computed.aid_pay));

@@ -2,7 +2,7 @@
 
 use std::ops::AddAssign;
 
-use super::{Desk, Error, Request, Used};
+use super::{Desk, Error, Request, Settlement, Used};
 use people::identity::zeros;
 use store::{Arg, Tx};
 
@@ -83,6 +83,22 @@ impl Desk {
             }
         }
         Ok(used)
+    }
+
+    /// The same without the settlement that the visit has, which a new one would replace; and that one, if it is of this very request.
+    pub(super) async fn used_beside(&self, request: &Request) -> Result<(Used, Option<Settlement>), Error> {
+        let sql = format!(
+            "SELECT aid, deductible, request_hash, person, year, service, {} FROM settlement WHERE institution = $1 AND visit_no = $2 \
+             AND reverses = '' AND status IN ('SETTLED', 'RECONCILED', 'CLEARED')",
+            Settlement::COLUMNS
+        );
+        let rows = self.store.read(&sql, &[request.institution.as_str().into(), request.visit_no.as_str().into()]).await?;
+        let (mut used, person) = (self.used(request).await?, request.person_hash(&self.hash));
+        let own = rows.iter().find(|row| row.str(3) == person && row.int(4) == request.year() && row.str(5) == request.service);
+        let Some(own) = own else { return Ok((used, None)) };
+        used += Used { aid: -own.int(0), deductible: -own.int(1) };
+        let is_same = |paid: &Settlement| paid.idem_key == request.idem_key() && own.str(2) == request.content(&self.hash);
+        Ok((used, Some(Settlement::read(own, 6)).filter(is_same)))
     }
 }
 

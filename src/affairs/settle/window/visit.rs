@@ -219,6 +219,20 @@ impl Window {
         self.first_visit(&rows)
     }
 
+    /// Whether what was once answered to a registration or a cancellation is still true of its visit.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn is_still(&self, caller: &Caller, given: &Map<String, Value>, answer: &Value) -> Result<bool, Error> {
+        let said = |field: &str| answer[field].as_str().unwrap_or_default();
+        let Some(visit) = self.visit(caller, said("visit_no")).await? else { return Ok(true) };
+        if visit.state == "CANCELLED" || said("state") == "CANCELLED" {
+            return Ok(visit.state == said("state"));
+        }
+        let is_same = clock::parse_day(said("admit_date")).is_some_and(|day| visit.is_of(given, said("service"), day));
+        Ok(is_same && visit.details.get("snapshot") == answer.get("snapshot"))
+    }
+
     async fn find(&self, tx: &mut Tx, caller: &Caller, visit_no: &str) -> Result<Option<Visit>, Error> {
         let sql = format!("SELECT {COLUMNS} FROM aid_visit WHERE institution = $1 AND visit_no = $2");
         let rows = tx.read(&sql, &[caller.institution.as_str().into(), visit_no.into()]).await?;

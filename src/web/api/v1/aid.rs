@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 
 use super::{
     Api, Caller, page,
-    problem::{AID_ASKED_OFTEN, BODY, INVALID, KINDS, NOT_ALLOWED, Problem, UNAVAILABLE},
+    problem::{AID_ASKED_OFTEN, BODY, CONFLICT, INVALID, KINDS, NOT_ALLOWED, Problem, UNAVAILABLE},
     questions::until_tomorrow,
     strict,
 };
@@ -95,6 +95,17 @@ pub(super) async fn still_settled(api: &Api, kept: &[u8]) -> Result<(), Problem>
     let kept: Value = serde_json::from_slice(kept).unwrap_or_default();
     let (Some(window), Some(key)) = (api.window.as_ref(), kept["idem_key"].as_str()) else { return Ok(()) };
     Box::pin(window.desk.not_taken_back(key)).await.map_err(told)
+}
+
+/// The same for the state of a visit, which may be cancelled and registered anew with the same body.
+pub(super) async fn still_so(api: &Api, caller: &Caller, bytes: &[u8], kept: &[u8]) -> Result<(), Problem> {
+    let kept: Value = serde_json::from_slice(kept).unwrap_or_default();
+    let mut given = read(bytes)?;
+    let (Some(window), Ok(site)) = (&api.window, site(api, caller, &mut given)) else { return Ok(()) };
+    if Box::pin(window.is_still(&site, &given, &kept)).await.map_err(told)? {
+        return Ok(());
+    }
+    Err(Problem::from(CONFLICT).detail("the visit was cancelled or registered since: ask under a new Idempotency-Key"))
 }
 
 /// What a part of the path means to a call.

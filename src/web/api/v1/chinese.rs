@@ -56,6 +56,10 @@ const DETAILS: &[(&str, &str)] = &[
         "the answer to this question holds no more: ask under a new Idempotency-Key",
         "该查询的原应答已失效：请使用新的幂等键重新查询",
     ),
+    (
+        "the visit was cancelled or registered since: ask under a new Idempotency-Key",
+        "该次就诊此后已取消或重新登记：请使用新的幂等键重新请求",
+    ),
     ("the body cannot be read at line {}, column {}", "请求体第 {} 行第 {} 列无法解析"),
     ("the body is no object", "请求体不是 JSON 对象"),
     ("the body is not UTF-8: send JSON in UTF-8, not in GBK", "请求体不是 UTF-8：JSON 请用 UTF-8 编码，不要用 GBK"),

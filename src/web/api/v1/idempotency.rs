@@ -83,7 +83,7 @@ pub struct Kept {
 
 impl Kept {
     /// Since it was given an authorisation may have been revoked, an agreement ended or narrowed, a record withdrawn, a
-    /// settlement reversed. Then the repeat is refused. It never reaches a handler, which would count and prove it twice.
+    /// settlement reversed, a visit cancelled. Then the repeat is refused. It never reaches a handler, which would count and prove it twice.
     pub async fn check(&self, api: &Api, caller: &Caller, path: &str, bytes: &[u8]) -> Result<(), Problem> {
         if !self.status.is_success() {
             return Ok(());
@@ -93,6 +93,9 @@ impl Kept {
         }
         if path.starts_with("/v1/aid/") {
             aid::may_repeat(api, caller, bytes)?;
+        }
+        if path.starts_with("/v1/aid/visits") {
+            return aid::still_so(api, caller, bytes, &self.body).await;
         }
         if path == "/v1/aid/settlements" { aid::still_settled(api, &self.body).await } else { Ok(()) }
     }
