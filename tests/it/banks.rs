@@ -257,6 +257,7 @@ async fn an_appeal_has_one_bank_asked_again_when_two_people_agree() {
     assert_eq!(appeal::ask(&books, &number, "CEB", word("clerk 1")).await.unwrap_err().code, appeal::NO_APPEAL, "not asked");
     let id = appeal::ask(&books, &number, "ICBC", word("clerk 1")).await.unwrap();
     assert_eq!(appeal::ask(&books, &number, "ICBC", word("clerk 2")).await.unwrap_err().code, appeal::NO_APPEAL, "one at a time");
+    assert_eq!(appeal::ask(&books, &number, "ICBC", word("clerk 1")).await.unwrap(), id, "its answer was lost");
     assert_eq!(appeal::decide(&books, &id, " Clerk 1", true).await.unwrap_err().code, appeal::FOUR_EYES);
     street.quiet(clock::millis()).await;
     assert_eq!(street.seen("ICBC").len(), persons, "nothing leaves before the second pair of eyes");

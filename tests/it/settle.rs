@@ -221,7 +221,7 @@ async fn the_home_county_pays(db: Db) {
     let number = &after[1].clearing_no;
     assert_eq!(code(desk.step(number, Step::Approve, None).await), NO_STATEMENT, "the institution comes first");
     assert_eq!(code(desk.step(number, Step::Confirm, Some("220105H00002")).await), NO_STATEMENT, "and only its own");
-    for step in [Step::Confirm, Step::Confirm, Step::Approve, Step::Pay, Step::Pay] {
+    for step in [Step::Confirm, Step::Confirm, Step::Approve, Step::Confirm, Step::Pay, Step::Approve, Step::Pay] {
         desk.step(number, step, None).await.unwrap();
     }
     let statuses =

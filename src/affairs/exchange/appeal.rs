@@ -91,7 +91,11 @@ async fn try_ask(books: &Books, request_no: &str, provider: &str, word: Word<'_>
         return Ok(Err(none("this provider was not asked")));
     }
     if row.int(3) > 0 {
-        return Ok(Err(none("an appeal about this provider waits for its decision")));
+        // Who has not heard the answer cannot look its number up.
+        let sql = "SELECT id, reason FROM verification_appeal WHERE request_no = $1 AND provider = $2 AND asked_by = $3 AND (state || '') = 'OPEN'";
+        let own = tx.read(sql, &[request_no.into(), provider.into(), word.by.trim().into()]).await?;
+        let same = own.iter().find(|row| books.open::<String>(row.str(1)).is_ok_and(|reason| reason == word.reason));
+        return Ok(same.map(|row| row.text(0)).ok_or_else(|| none("an appeal about this provider waits for its decision")));
     }
     let id = format!("AP-{}", request::hashed(&[request_no, provider, &row.int(2).to_string()]));
     let sql = "INSERT INTO verification_appeal (id, request_no, provider, state, reason, asked_by, decided_by, at, decided_at) \

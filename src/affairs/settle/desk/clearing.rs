@@ -191,7 +191,9 @@ impl Desk {
             [clearing_no.into(), before.into(), after.into(), clock::millis().into(), institution.unwrap_or_default().into()];
         let moved = tx.execute(sql, &args).await? == 1;
         let statement = find(&mut tx, clearing_no, institution).await?;
-        if !moved && statement.state != after {
+        // The next office may have made its step before the repeat comes.
+        let mut reached = [Step::Confirm, Step::Approve, Step::Pay].into_iter().skip_while(|earlier| *earlier != step);
+        if !moved && !reached.any(|step| step.states().1 == statement.state) {
             let fault = Fault::new(NO_STATEMENT, format!("the statement is `{}`", statement.state)).at_pointer("/clearing_no");
             return Err(fault
                 .expected(format!("`{before}`"))
