@@ -15,7 +15,7 @@ impl<P: Pages> Sweep<P> {
         let is_among_pages = place.page.is_some() || place.cursor.is_some();
         let is_lost = place.of.is_some_and(|known| known.0 != list || (is_among_pages && known.1 != pages));
         let place = if is_lost { Place { is_sought: true, ..Place::default() } } else { place };
-        Place { of: Some((list, pages)), ..place }
+        Place { of: Some((list, pages)), high: place.high.filter(|high| !self.is_far_ahead(*high)), ..place }
     }
 }
 

@@ -33,6 +33,12 @@ impl<P: Pages> Sweep<P> {
         Kind::Timestamp.text(at.saturating_sub(self.plan.overlap), "")
     }
 
+    /// A time beyond tomorrow is a mistake. As the newest it would tie every later poll to the hub's clock, and hide the rows of a
+    /// server whose own is behind that.
+    pub(super) fn is_far_ahead(&self, units: i64) -> bool {
+        !self.plan.kind.is_some_and(Kind::counts) && units > clock::millis() + clock::DAY_MS
+    }
+
     /// Emits from the run up to `max` rows, and moves the place on.
     pub(super) fn emit(&mut self, run: &mut Run, max: usize) -> Batch {
         let has_gaps = run.at.unsettled || run.at.hides_rows;
@@ -50,7 +56,7 @@ impl<P: Pages> Sweep<P> {
         while batch.rows.len() < max {
             let Some(item) = run.rows.pop() else { break };
             let units = item.units.or(place.high).unwrap_or_default();
-            if item.units.is_some() && place.high.is_none_or(|high| units >= high) {
+            if item.units.is_some() && !self.is_far_ahead(units) && place.high.is_none_or(|high| units >= high) {
                 place.high = Some(units);
                 place.newest = Some(item.updated.clone());
             }

@@ -128,6 +128,31 @@ async fn a_poll_without_rows_does_not_move_the_next_one() {
     assert_eq!(poll(&mut sweep, &mut position).await, (5, true));
 }
 
+/// One page with a row for each of these times.
+struct Stamped(Vec<&'static str>);
+
+#[async_trait]
+impl Pages for Stamped {
+    async fn page(&self, _: Option<&str>, _: &Mark) -> Result<Page, Error> {
+        let rows = self.0.iter().zip(0..).map(|(at, no)| (no, Ok(json!({ "no": no, "at": at }))));
+        Ok(Page::Rows(rows.collect(), Next::Cursor(None)))
+    }
+}
+
+/// Every later poll began by the hub's clock, and rows of a server that lags were never asked for.
+#[tokio::test]
+async fn a_row_of_a_far_year_does_not_move_the_next_poll() {
+    let (mut sweep, mut position) =
+        (sweep(true, Stamped(vec!["2017-07-03 09:00:00", "2972-07-03 09:00:00"])), Position::default());
+    assert_eq!(poll(&mut sweep, &mut position).await, (2, true));
+    assert_eq!(position.0["since"], "2017-07-03 09:00:00");
+    // As an earlier version has left it.
+    position.0["high"] = json!(i64::MAX / 2);
+    sweep.pages.0 = vec!["2017-07-03 09:30:00"];
+    assert_eq!(poll(&mut sweep, &mut position).await, (1, true));
+    assert_eq!(position.0["since"], "2017-07-03 09:30:00");
+}
+
 /// The calls of one poll.
 async fn calls(sweep: &mut Sweep<Busy>, position: &mut Position) -> usize {
     *position = sweep.read(position, 1000).await.unwrap().next;
