@@ -13,6 +13,11 @@ const TITLES: usize = 30;
 /// What else stands between fields.
 const DELIMITERS: [u8; 4] = *b",\t;|";
 
+/// A name without what its spellings differ in.
+pub(super) fn plain(name: &str) -> String {
+    nfkc(name).to_lowercase()
+}
+
 impl Csv {
     /// Reads up to the header, the first record that has all `columns`; the columns of the file.
     pub(super) fn start(&self, records: &mut Records) -> Result<Vec<String>, Vec<Fault>> {
@@ -56,7 +61,6 @@ impl Csv {
 
     /// Names as the adapter writes them, where only case or width of letters differs.
     fn spelled(&self, mut names: Vec<String>) -> Vec<String> {
-        let plain = |name: &str| nfkc(name).to_lowercase();
         for column in &self.columns {
             if !names.contains(column)
                 && let Some(name) = names.iter_mut().find(|name| plain(name) == plain(column))

@@ -262,6 +262,18 @@ fn files_that_were_joined_have_one_order_of_columns() {
     }
 }
 
+/// The first header was found in its own spelling, and the second only in that of the adapter.
+#[test]
+fn so_have_those_that_spell_their_names_otherwise() {
+    let (options, first) = ("columns = ['姓名', '补贴(元)', '扣款(元)']", "姓  名,补贴（元）,扣款（元）\n张三,300,1\n");
+    assert_eq!(verify(options, &gb(&format!("{first}姓  名,扣款（元）,补贴（元）\n李四,2,200\n"))), Err(vec![COLUMNS]));
+    assert_eq!(verify(options, &gb(&first.repeat(2))), Ok(2));
+    for (name, other) in [("姓名(全)", "姓名（全）"), ("ID_NO", "ＩＤ＿ＮＯ"), ("ID_NO", "id_no")] {
+        let joined = gb(&format!("{name},A,B\nx,1,2\n{other},B,A\ny,2,1\n"));
+        assert_eq!(verify(&format!("columns = ['{name}', 'A', 'B']"), &joined), Err(vec![COLUMNS]), "{other}");
+    }
+}
+
 /// It was refused for lacking each of the columns that stood in its first line.
 #[test]
 fn a_chinese_header_in_another_charset_is_refused_for_that() {

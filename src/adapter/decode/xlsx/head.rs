@@ -68,6 +68,7 @@ impl Search {
 pub fn again(plan: &Plan, cells: &[Cell<DataRef<'_>>]) -> Option<Names> {
     // Every row is asked: most are known by one character.
     let first = plan.columns.first()?.chars().next()?;
+    let first = [first.to_ascii_lowercase(), first.to_ascii_uppercase()];
     let may_be = cells.iter().filter_map(|cell| string(cell.get_value())).any(|text| text.contains(first));
     may_be.then(|| texts(plan, cells)).filter(|names| has_all(plan, names))
 }
@@ -140,12 +141,22 @@ fn string<'v>(value: &'v DataRef<'_>) -> Option<&'v str> {
     }
 }
 
-/// Places and texts of the cells that may be names. A number, such as a year, is one where the adapter asks for it.
+/// Places and texts of the cells that may be names. A number, such as a year, is one where the adapter asks for it. Where only
+/// the case differs, a name is written as the adapter does.
 fn texts(plan: &Plan, cells: &[Cell<DataRef<'_>>]) -> Names {
     let name = |value: &DataRef<'_>| match value {
         DataRef::Int(number) => Some(number.to_string()).filter(|text| plan.columns.contains(text)),
         DataRef::Float(number) => Some(number.to_string()).filter(|text| plan.columns.contains(text)),
         _ => string(value).map(|text| nfkc(text).into_owned()).filter(|text| !text.is_empty() && text.len() <= 256),
     };
-    cells.iter().filter_map(|cell| Some((cell.get_position().1, name(cell.get_value())?))).collect()
+    let mut names: Names = cells.iter().filter_map(|cell| Some((cell.get_position().1, name(cell.get_value())?))).collect();
+    for column in &plan.columns {
+        if names.iter().all(|(_, name)| name != column)
+            && let Some((_, name)) =
+                names.iter_mut().find(|(_, name)| name.eq_ignore_ascii_case(column) && !plan.columns.contains(name))
+        {
+            name.clone_from(column);
+        }
+    }
+    names
 }

@@ -67,6 +67,10 @@ fn a_year_may_name_a_column() {
 fn a_second_list_has_its_own_order_of_columns() {
     let text = "编号,补贴,扣款\nR1,300,1\n制表人：李明,,\n编号,扣款,补贴\nR2,2,200\n";
     assert_eq!(fields("columns = ['编号', '补贴']\nkey = ['编号']", text, &["补贴", "扣款"]), good(&["300|1", "200|2"]));
+    for [first, second] in [["BH,BT,KK", "bh,kk,bt"], ["bh,bt,kk", "BH,KK,BT"]] {
+        let text = format!("{first}\nR1,300,1\n{second}\nR2,2,200\n");
+        assert_eq!(fields("columns = ['BH', 'BT', 'KK']", &text, &["BT", "KK"]), good(&["300|1", "200|2"]), "{first}");
+    }
 }
 
 /// A download that broke off gave the rows before the break, and the last of them without its amount.
