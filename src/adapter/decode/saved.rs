@@ -82,6 +82,7 @@ fn csv_as_it_is_saved() {
         ("with titles", gbk(&format!("2017年名册,,,\r\n填报单位：民政局,,,\r\n{TABLE}")), SAME),
         ("with empty lines", with("\r\n", "\r\n\r\n"), SAME),
         ("with lines of commas", gbk(&format!("{TABLE},,,\r\n,,,\r\n")), SAME),
+        ("with empty rows in quotes", gbk(&format!("{TABLE}\"\",\"\",\"\",\"\"\r\n")), SAME),
         ("with empty columns", rows(&|line| format!("{line},,")), SAME),
         ("in quotes", rows(&|line| format!("\"{}\"", line.replace(',', "\",\""))), SAME),
         ("with spaces", rows(&|line| line.replace(',', " , ")), SAME),

@@ -68,9 +68,7 @@ impl<'a> Records<'a> {
     pub fn next(&mut self) -> io::Result<Option<Record>> {
         let first = loop {
             let Some(line) = self.next_line()? else { return Ok(None) };
-            // Spreadsheets write empty rows, too.
-            let no_value = |byte: &u8| *byte == self.delimiter || *byte == b' ';
-            if self.width < 2 || line.too_long || !line.bytes.iter().all(no_value) {
+            if self.width < 2 || line.too_long || !self.is_empty_row(&line.bytes) {
                 break line;
             }
         };
@@ -82,6 +80,17 @@ impl<'a> Records<'a> {
             return Ok(Some(single(first)));
         }
         self.joined(first).map(Some)
+    }
+
+    /// Spreadsheets write empty rows, too, some in quotes. A sender with a control line has counted those.
+    fn is_empty_row(&self, line: &[u8]) -> bool {
+        let is_blank = |byte: &u8| *byte == self.delimiter || *byte == b' ';
+        if !line.iter().all(|byte| is_blank(byte) || *byte == b'"') {
+            return false;
+        }
+        let may_be_quoted = !self.expect_trailer && self.dialect.is_none();
+        let is_empty = |field: &[u8]| field.trim_ascii().is_empty() || may_be_quoted && field.trim_ascii() == b"\"\"";
+        line.split(|byte| *byte == self.delimiter).all(is_empty)
     }
 
     /// A record whose first line ends inside quotes: joined with the lines up to the closing quote.
