@@ -154,23 +154,23 @@ impl Field {
         Ok(())
     }
 
-    /// Adds the value as text; nothing when blank, for all but text fields.
+    /// Adds the value as text; nothing when blank, for all but text fields. Says whether the width has cut its last character.
     ///
     /// # Errors
     /// The bytes are not of the charset.
-    pub fn value(&self, record: &[u8], charset: Charset, texts: &mut Texts) -> Result<(), Fault> {
+    pub fn value(&self, record: &[u8], charset: Charset, texts: &mut Texts) -> Result<bool, Fault> {
         if is_set(record, self.null) {
             texts.push(None);
-            return Ok(());
+            return Ok(false);
         }
         let bytes = self.of(record);
         let number = match (self.kind, bytes.len()) {
             (b'C' | b'V', _) => {
                 // Some writers pad with zero bytes.
                 let end = bytes.iter().rposition(|byte| !matches!(byte, b' ' | 0)).map_or(0, |last| last + 1);
-                let (whole, _) = charset.trim_cut(&bytes[..end]);
+                let (whole, is_cut) = charset.trim_cut(&bytes[..end]);
                 texts.push(Some(charset.decode(whole)?.trim_end_matches(' ')));
-                return Ok(());
+                return Ok(is_cut);
             }
             (b'I', 4) => Some(i32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]).to_string()),
             (b'Y', 8) => eight(bytes).map(|bytes| currency(i64::from_le_bytes(bytes))),
@@ -182,11 +182,11 @@ impl Field {
             _ => {
                 let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
                 texts.push(Some(charset.decode(&bytes[..end])?.trim()).filter(|text| !text.is_empty()));
-                return Ok(());
+                return Ok(false);
             }
         };
         texts.push(number.as_deref());
-        Ok(())
+        Ok(false)
     }
 }
 

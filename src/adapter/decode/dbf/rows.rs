@@ -2,7 +2,7 @@
 
 use std::io::{BufReader, Read};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{RECORD, header::Header, memo::Memos};
 use crate::decode::{BadRow, Decoded, Input, RowReader, charset::Charset, unreadable};
@@ -28,12 +28,16 @@ impl Rows {
             return Err(vec![fault.hint("the file is damaged")]);
         }
         let (mut texts, mut faults) = (Texts::with_capacity(self.names.len(), self.record.len()), Vec::new());
+        let mut cut = Vec::new();
         for field in self.header.fields.iter().filter(|field| field.kind != b'0') {
             let read = match &mut self.memos {
-                Some(memos) if field.is_memo() => field.memo(&self.record, memos, self.charset, &mut texts),
+                Some(memos) if field.is_memo() => field.memo(&self.record, memos, self.charset, &mut texts).map(|()| false),
                 _ => field.value(&self.record, self.charset, &mut texts),
             };
-            faults.extend(read.err().map(|fault| fault.at_column(field.name.clone())));
+            match read {
+                Ok(is_cut) => cut.extend(is_cut.then_some(field.name.as_str())),
+                Err(fault) => faults.push(fault.at_column(field.name.clone())),
+            }
         }
         if !faults.is_empty() {
             return Err(faults);
@@ -44,7 +48,8 @@ impl Rows {
         {
             fields.insert("_deleted".to_owned(), Value::Bool(true));
         }
-        Ok(Decoded { number: self.number, data, meta: no_facts() })
+        let meta = if cut.is_empty() { no_facts() } else { json!({ "_cut": cut }).into() };
+        Ok(Decoded { number: self.number, data, meta })
     }
 }
 

@@ -207,3 +207,13 @@ fn the_limit_of_memos_is_one_of_texts() {
     assert_eq!((text(0, 1).unwrap(), text(1, 2).unwrap()), (None, Some("ab".to_owned())));
     assert!(text(1, 1).unwrap_err().to_string().contains("`memo_limit`"));
 }
+
+/// 欧阳明月 was 欧阳明, and no program could know.
+#[test]
+fn a_name_that_its_width_has_cut_is_told() {
+    let name = GBK.encode("欧阳明月").0.into_owned();
+    let bytes = table(&[("XM", b'C', 7)], &[(false, &[&name]), (false, &[&name[..6]])]);
+    let mut rows = dbf("").rows(Box::new(Cursor::new(bytes))).unwrap();
+    let cut: Vec<Value> = std::iter::from_fn(|| rows.next()).map(|row| row.unwrap().meta["_cut"].clone()).collect();
+    assert_eq!(cut, [json!(["XM"]), Value::Null]);
+}
