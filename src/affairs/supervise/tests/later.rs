@@ -327,3 +327,17 @@ async fn who_closes_an_alert_answers_no_cause_that_came_meanwhile() {
     slow.file(&world.store).await.unwrap();
     assert_eq!(world.open().await, ["review-death ud"]);
 }
+
+/// The window had granted it before the cremation was known, and nobody was pointed to the money.
+#[tokio::test]
+async fn a_settlement_for_a_day_after_the_death_is_hit() {
+    let world = World::new().await;
+    world.tell("s", "assistance-case", "ud", &["p1"], case("UD", "IN_BENEFIT")).await;
+    for day in ["2017-06-20", "2017-06-21"] {
+        let sale = json!({ "category": "DB", "status": "SETTLED", "admit_date": day, "aid_pay": "100.00" });
+        world.tell("med-aid", "medical-settlement", day, &["p1"], sale).await;
+    }
+    assert!(world.open().await.is_empty());
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-06-20" })).await;
+    assert_eq!(world.open().await, ["R5 2017-06-21", "review-death ud"]);
+}
