@@ -341,3 +341,18 @@ async fn a_settlement_for_a_day_after_the_death_is_hit() {
     world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-06-20" })).await;
     assert_eq!(world.open().await, ["R5 2017-06-21", "review-death ud"]);
 }
+
+/// The day that stands in for its application made tekun overlap with every dibao before it.
+#[tokio::test]
+async fn a_case_without_a_beginning_covers_nobody_twice_before_it_is_known() {
+    let world = World::new().await;
+    let mut tekun = case("TK", "IN_BENEFIT");
+    tekun["quality"] = json!([{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }]);
+    for (person, last) in [("p1", "201706"), ("p2", "201707")] {
+        let mut dibao = case("UD", "IN_BENEFIT");
+        dibao["end_month"] = json!(last);
+        world.tell("tekun", "assistance-case", &format!("tk-{person}"), &[person], tekun.clone()).await;
+        world.tell("s", "assistance-case", last, &[person], dibao).await;
+    }
+    assert_eq!(world.open().await, ["R2 201707"]);
+}
