@@ -22,6 +22,7 @@ on_both! {
     soap_passes_over_nothing_that_json_refuses
     a_bill_that_is_run_again_has_its_first_amounts
     a_kept_answer_tells_no_state_that_is_over
+    who_has_moved_away_is_on_no_list_of_the_old_county
     a_bill_may_be_late_but_not_of_any_day
     statements_come_in_pages
     questions_have_a_limit_and_aid_has_none
@@ -218,6 +219,20 @@ async fn a_kept_answer_tells_no_state_that_is_over(db: Db) {
     hers["id_number"] = json!(number(1));
     assert_eq!(cancel("c2").await, 200);
     assert_eq!([side.post(FIRST, "/v1/aid/visits", hers, "hers").await.0, register("r").await], [201, 409]);
+    side.running.stop().await;
+}
+
+/// Its tills could learn that he gets aid elsewhere, and give him the limit a second time.
+async fn who_has_moved_away_is_on_no_list_of_the_old_county(db: Db) {
+    let side = Side::start(&db, 2).await;
+    let case = json!({ "case_no": "220105UD20180105000001", "category": "UD", "applicant_name": "王建国", "applicant_id_number": number(1),
+        "household_ref": "family:moved", "division_code": "220105001001", "apply_date": "2018-01-05", "status": "IN_BENEFIT",
+        "covered_count": 1, "near_relative": false, "history": [{ "step": "IN_BENEFIT", "at": "2018-02-01T09:00:00+08:00" }] });
+    publish(&side.running.hub, "assistance-case", "moved", case).await;
+    side.running.wait_until_drained().await;
+    let list = side.get(PHARMACY, "/v1/aid/till").await.1;
+    let list: serde_json::Value = serde_json::from_str(list["list"].as_str().unwrap()).unwrap();
+    assert_eq!(list["persons"].as_object().unwrap().len(), 1, "{list}");
     side.running.stop().await;
 }
 

@@ -54,8 +54,9 @@ impl Window {
         rand::rng().fill_bytes(&mut salt);
         let salt = hex::encode(salt);
         let mut persons = Map::new();
-        for numbers in self.desk.register.residents(&self.desk.policy.codes_of(county)).await?.chunks(BATCH) {
-            for (number, left) in self.left(numbers).await? {
+        let codes = self.desk.policy.codes_of(county);
+        for numbers in self.desk.register.residents(&codes).await?.chunks(BATCH) {
+            for (number, left) in self.left(numbers, &codes).await? {
                 persons.insert(short(&salt, &number), format!("{left:.2}").into());
             }
         }
@@ -77,8 +78,8 @@ impl Window {
         Ok(json!({ "list": list, "signature": signature, "public_key": text(key.verifying_key().as_bytes()) }))
     }
 
-    /// What those of the numbers who are entitled may still have at a till.
-    async fn left(&self, numbers: &[String]) -> Result<Vec<(String, Decimal)>, Error> {
+    /// What those of the numbers who are entitled in a county may still have at a till. Who has moved away has a record there still.
+    async fn left(&self, numbers: &[String], county: &[String]) -> Result<Vec<(String, Decimal)>, Error> {
         let today = clock::today();
         let asked: Vec<_> = numbers.iter().map(|number| (number.clone(), today)).collect();
         let snapshots = self.desk.register.all(&asked).await?;
@@ -89,6 +90,7 @@ impl Window {
         let used: FxHashMap<String, i64> =
             self.desk.store.read(sql, &args).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
         let left = |((number, snapshot), holders): ((&String, &Arc<Snapshot>), &Vec<String>)| {
+            county.iter().find(|code| snapshot.home.starts_with(code.as_str()))?;
             let rule = self.desk.policy.rule(snapshot.category?, "pharmacy", Some(&snapshot.home), today).ok()?;
             let used = holders.iter().filter_map(|holder| used.get(holder)).sum();
             allowed(&rule, used, self.desk.policy.pharmacy.max_unsynced_per_person).map(|left| (number.clone(), left))
