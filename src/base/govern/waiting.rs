@@ -56,8 +56,8 @@ fn leaving<R: Serialize + Clone>(all: &[Agreement], copy: &Event<R>, today: Date
         };
     }
     let record = tree(copy);
-    // The right to ask about one case, for another purpose, is none to what has waited.
-    let own = own.filter(|one| !is_gone || one.when == When::Recorded);
+    // The right to ask about one case is none to what was sent unasked.
+    let own = own.filter(|one| one.when == When::Recorded || !is_gone && is_on_request(copy));
     let own = own.filter(|one| one.divisions.iter().any(|digits| may_be_below(&copy.division, digits)));
     let in_force: Vec<&Agreement> =
         own.clone().filter(|one| one.is_valid(today) && one.may_want(&record) && one.may_own(&record)).collect();
@@ -67,6 +67,11 @@ fn leaving<R: Serialize + Clone>(all: &[Agreement], copy: &Event<R>, today: Date
         !ended.may_have_made(&record) || in_force.iter().any(|next| next.continues(ended, &copy.division, &record))
     };
     if ended.all(is_continued) { narrowed(in_force, copy, record) } else { None }
+}
+
+/// Whether it is one of those that wait under an agreement for requests: a query of a verification, or what is told of a matter.
+fn is_on_request<R>(copy: &Event<R>) -> bool {
+    copy.dataset_name() == "asset-query" || copy.system_name() == "community-services"
 }
 
 fn tree<R: Serialize>(copy: &Event<R>) -> Value {

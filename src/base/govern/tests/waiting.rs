@@ -102,9 +102,11 @@ fn what_is_not_its_own_any_more_does_not_leave() {
 
 /// The whole queue of an agreement that was taken out of the file went on under the right to ask about one case.
 #[test]
-fn an_agreement_for_requests_lets_nothing_of_another_purpose_leave() {
+fn an_agreement_for_requests_lets_only_its_own_copies_leave() {
     let asking = bank(&[("2027-12-31", "22", &format!("when = 'requested'\n{FIELDS}"))]);
     let mut copy = asking.on_request("bank", &event("upsert", record()), LAST_DAY).unwrap();
+    assert!(!leaves(&asking, &copy), "the record of a source was sent unasked");
+    "/systems/community-services".clone_into(&mut copy.event.source);
     assert!(leaves(&asking, &copy));
     copy.event.purpose = Some("statistics".to_owned());
     assert!(!leaves(&asking, &copy));
