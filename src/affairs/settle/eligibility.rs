@@ -1,7 +1,8 @@
 //! Who is entitled on the day of admission, by what the hub knows of the person and the household.
 //!
 //! Answers are kept in memory for [`BOUND`] at most, and say how old they are: a status that changed since is noticed after
-//! that, and a settlement under the old one by rule R5. The version of an answer is a digest of the records it stands on.
+//! that, and a settlement under an ended case of tekun or dibao, or after a death, by rule R5.
+//! The version of an answer is a digest of the records it stands on.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

@@ -1,4 +1,5 @@
 //! The citizen's own view: what the hub holds, from whom, which agreements let it out, who received it and when.
+//! Verifications are not in it: the ledger has them under their requests, and under no person.
 
 use std::collections::{BTreeMap, BTreeSet};
 

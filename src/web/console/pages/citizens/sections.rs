@@ -127,8 +127,8 @@ pub(super) async fn disclosures(console: &Console, lang: Lang, page: Page, citiz
         ]
     });
     let heads = lang.t("时间|对接单位|用途|数据|状态|数据记录", "at|receiver|purpose|dataset|state|record");
-    let none = lang.t("没有向任何单位提供过该人员的数据。", "Nobody received anything.");
-    let caption = lang.t("数据共享记录（最近的在前）", "Who received it, the newest first");
+    let none = lang.t("没有向任何单位提供过该人员的数据记录。", "Nobody received a record.");
+    let caption = lang.t("数据共享记录（最近的在前，不含核对查询）", "Who received it, the newest first, without verifications");
     let page = page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect(), none);
     Ok(page.cut_if(lang, citizen.deliveries.len() > MOST_DELIVERIES))
 }
