@@ -2,6 +2,7 @@
 
 mod again;
 mod chance;
+mod emptied;
 mod late;
 mod matters;
 mod renumbered;

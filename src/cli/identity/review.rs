@@ -221,12 +221,7 @@ async fn ask(desk: &Desk, about: Option<&str>, plain: bool) -> anyhow::Result<Ex
             saw(desk, &sides.item).await?;
         }
         print(&sides, desk.lapse(&item.id).await, plain);
-        let correct = match sides.renumbered {
-            Some(_) => " (c)orrect: the earlier number was a mistake,",
-            None if sides.item.is_claim() => " (c)orrect: two, and the number is the first one's,",
-            None => "",
-        };
-        let answer = match line(&format!("(a)ccept: one person, (r)eject: two,{correct} (l)ater, (s)kip, (q)uit? "))?.as_deref() {
+        let answer = match line(&format!("{}, (l)ater, (s)kip, (q)uit? ", choices(&sides.item)))?.as_deref() {
             Some("a" | "accept") => Answer::Accept,
             Some("r" | "reject") => Answer::Reject,
             Some("c" | "correct") => Answer::Correct,
@@ -241,6 +236,18 @@ async fn ask(desk: &Desk, about: Option<&str>, plain: bool) -> anyhow::Result<Ex
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn choices(item: &Item) -> &'static str {
+    if item.is_emptying() {
+        "(r)eject: the earlier number was right, (c)orrect: it was a mistake"
+    } else if item.is_renumbering() {
+        "(a)ccept: one person, (r)eject: two, (c)orrect: the earlier number was a mistake"
+    } else if item.is_claim() {
+        "(a)ccept: one person, (r)eject: two, (c)orrect: two, and the number is the first one's"
+    } else {
+        "(a)ccept: one person, (r)eject: two"
+    }
 }
 
 /// A line of the user; nothing at the end of the input.

@@ -20,6 +20,7 @@
 //! after a crash makes the same persons. Several routers may work at once: whoever has something to decide does so alone.
 
 mod batch;
+mod emptied;
 mod files;
 mod find;
 pub mod follow;
@@ -55,6 +56,7 @@ pub mod zeros;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
+pub use emptied::Emptied;
 pub use find::all_keys;
 pub use golden::{Golden, Word};
 pub use household::{Family, FamilyRef};
@@ -124,6 +126,12 @@ pub trait PersonIndex: Send + Sync {
     /// # Errors
     /// As [`PersonIndex::resolve`].
     async fn recall(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, store::Error>;
+
+    /// Puts to a human those of these mentions whose record had found its person by a number that its source has emptied.
+    ///
+    /// # Errors
+    /// The store failed; it may be said again.
+    async fn emptied(&self, mentions: &[Emptied]) -> Result<(), store::Error>;
 
     /// Files who lives with whom; answers the key of each family's household.
     ///

@@ -17,6 +17,8 @@ pub(super) const OTHER_REFERENCE_NAME: &str = "reference-held-by-other-name";
 pub(super) const UNCERTAIN: &str = "uncertain-match";
 /// Two persons fit and cannot both be it.
 pub(super) const AMBIGUOUS: &str = "ambiguous";
+/// A record no longer gives the number by which it found its person. It names a review only.
+pub(super) const NUMBER_EMPTIED: &str = "number-emptied";
 
 /// Every doubt that may stand beside a link.
 pub(super) const ALL: [&str; 5] = [OTHER_NAME, TWO_NUMBERS, OTHER_REFERENCE_NAME, UNCERTAIN, AMBIGUOUS];

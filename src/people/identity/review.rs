@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::{
     StoreIndex,
     hand::Parted,
-    remark::{OTHER_NAME, TWO_NUMBERS},
+    remark::{NUMBER_EMPTIED, OTHER_NAME, TWO_NUMBERS},
     why::why,
 };
 use base::{
@@ -118,6 +118,11 @@ impl Item {
     /// Whether a known record has raised it by another number: nothing is weighed then.
     pub fn is_renumbering(&self) -> bool {
         self.reason == TWO_NUMBERS && self.fields.as_array().is_none_or(Vec::is_empty)
+    }
+
+    /// Whether a known record has raised it by giving its number no more.
+    pub fn is_emptying(&self) -> bool {
+        self.reason == NUMBER_EMPTIED
     }
 
     /// Whether the one person gave a number that the other held.

@@ -1,6 +1,6 @@
 //! Why a human is asked, in words that need no knowledge of weights and levels.
 
-use super::remark::{AMBIGUOUS, OTHER_NAME, OTHER_REFERENCE_NAME, TWO_NUMBERS};
+use super::remark::{AMBIGUOUS, NUMBER_EMPTIED, OTHER_NAME, OTHER_REFERENCE_NAME, TWO_NUMBERS};
 
 /// What of a record is compared, as people call it.
 const FIELDS: [(&str, &str); 6] = [
@@ -23,6 +23,9 @@ pub fn why<'a>(reason: &str, fields: impl Iterator<Item = (&'a str, &'a str, boo
         TWO_NUMBERS => "Two valid identity numbers, and much else in common: one citizen with two numbers, or two alike.",
         OTHER_NAME => "One identity number under two names: a changed name, or somebody else's number.",
         OTHER_REFERENCE_NAME => "One account, family or case under several names: one person whose name changed, or several.",
+        NUMBER_EMPTIED => {
+            "A known record no longer gives its identity number: that was somebody else's, or was emptied by mistake."
+        }
         AMBIGUOUS => "The record fits two persons who cannot be one.",
         _ => "Perhaps one person.",
     };

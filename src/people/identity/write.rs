@@ -29,7 +29,7 @@ pub(super) const CHANGE_PERSONS: &str = "UPDATE person SET version = version + 1
 const ADD_NUMBERS: &str = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
      SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, 1, value ->> 4, $2 FROM {rows} \
      WHERE 1 = 1 ON CONFLICT DO NOTHING";
-const ADD_STATEMENTS: &str = "INSERT INTO statement (said_id, sealed) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE 1 = 1 \
+pub(super) const ADD_STATEMENTS: &str = "INSERT INTO statement (said_id, sealed) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE 1 = 1 \
      ON CONFLICT DO NOTHING";
 const ADD_LINKS: &str = "INSERT INTO source_record \
      (reference_id, system, reference, person_key, evidence, event_id, linked_at, said_id, said_at, remarks, first_key) \

@@ -7,6 +7,7 @@
 pub mod check;
 mod commit;
 mod dispatch;
+mod emptied;
 mod fence;
 mod households;
 mod measure;

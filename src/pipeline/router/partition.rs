@@ -5,7 +5,7 @@ use std::{ops::Range, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 
-use super::{Fate, Item, Router, check::check, commit::commit, dispatch, fence, measure, reconcile, withdraw};
+use super::{Fate, Item, Router, check::check, commit::commit, dispatch, emptied, fence, measure, reconcile, withdraw};
 use crate::attempt::{Trial, Watch};
 use base::{
     clock,
@@ -128,6 +128,7 @@ async fn handle(
     drop(known);
     let asked = late::Asked::now(&router.store).await?;
     reconcile::reconcile((&mut items, reconcile::Records::News), &router.registry, router.index.as_ref(), &router.hash).await?;
+    emptied::tell(router, &items).await?;
     let today = clock::today();
     let mut holdings = withdraw::look_up(router, &items, today).await?;
     let messages = dispatch::dispatch(&mut items, router, &mut holdings, today);

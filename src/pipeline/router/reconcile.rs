@@ -74,7 +74,7 @@ async fn persons(
 }
 
 /// One question for each place in the record that says anything about a person.
-fn questions<'s>(event: &Event, schema: &'s DatasetSchema) -> Vec<(&'s PersonSlot, String, PersonQuery)> {
+pub(super) fn questions<'s>(event: &Event, schema: &'s DatasetSchema) -> Vec<(&'s PersonSlot, String, PersonQuery)> {
     let mut questions = Vec::new();
     for slot in &schema.persons {
         for (pointer, object) in slot.each(&event.data.record) {

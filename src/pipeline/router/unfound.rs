@@ -16,7 +16,7 @@ use store::facts::alert;
 /// The number beside a name that only describes somebody is not taken for that person's.
 const NUMBER_NOT_USED: Code = Code::new(7412);
 /// By these the settlement window entitles, and ceases to.
-const ENTITLING: [&str; 4] = ["assistance-case", "household", "welfare-entitlement", "funeral-record"];
+pub(super) const ENTITLING: [&str; 4] = ["assistance-case", "household", "welfare-entitlement", "funeral-record"];
 /// States of a case or an entitlement that is over: nobody waits for aid by it.
 const ENDED: [&str; 5] = ["NOT_ACCEPTED", "REJECTED", "WITHDRAWN", "TERMINATED", "ended"];
 

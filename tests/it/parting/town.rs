@@ -13,7 +13,7 @@ use base::{
 use bus::{Bus, Message, Queue, Settle, Topology, embedded::EmbeddedBus};
 use people::{
     desk::{Desk, notify},
-    identity::{Family, FamilyRef, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex},
+    identity::{Emptied, Family, FamilyRef, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex},
 };
 use pipeline::router::Router;
 use serde_json::Value;
@@ -47,6 +47,10 @@ impl PersonIndex for Gated {
 
     async fn recall(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, Error> {
         self.index.recall(batch).await
+    }
+
+    async fn emptied(&self, mentions: &[Emptied]) -> Result<(), Error> {
+        self.index.emptied(mentions).await
     }
 
     async fn households(&self, families: &[Family]) -> Result<Vec<String>, Error> {

@@ -54,7 +54,7 @@ impl Mark {
         [self, Self::NONE].into_iter().find(is_there).or_else(|| marks.contains(&UNKNOWN).then_some(self))
     }
 
-    pub(super) fn as_str(&self) -> &str {
+    pub(in crate::identity) fn as_str(&self) -> &str {
         std::str::from_utf8(&self.0).unwrap_or_default()
     }
 }

@@ -1,10 +1,10 @@
-//! A record gives another number than before, and a human says that the earlier one was a mistake.
+//! A record gives another number than before, or none, and a human says that the earlier one was a mistake.
 //!
 //! It was most often somebody's: the record leaves that person by a split and finds its own by a merge, and each can be taken back.
 
 use super::{Change, Why, questions::unsay, undo::UNDONE};
 use crate::identity::{
-    StoreIndex,
+    StoreIndex, emptied,
     link::{Record, score::Belief},
     lore::Statement,
     remark::OTHER_NAME,
@@ -57,14 +57,15 @@ fn failed(error: Error) -> Fault {
 }
 
 impl StoreIndex {
-    /// Gives the record to the person of its new number. The question is about these two from then on.
+    /// Gives the record to the person of its new number, or to one of its own. The question is about these two from then on.
     pub(in crate::identity) async fn correct(&self, tx: &mut Tx, item: &mut Item, despite: bool) -> Result<(), Fault> {
         let old = PersonKey::from(one(tx, OWNER, &item.reference_id).await?);
         let word = self.lore.open(&item.said_id, &one(tx, WORD, &item.said_id).await?).map_err(failed)?;
-        let number = &word.number.as_ref().filter(|_| item.is_renumbering()).ok_or_else(no_correction)?.hash;
+        let number = word.number.as_ref().map(|number| number.hash.as_str());
         let all = self.words(tx, &old).await.map_err(failed)?;
-        let own = all.iter().find(|one| one.id == item.reference_id && !one.word.gives(number)).ok_or_else(no_correction)?;
-        let holder = self.fitting_holder(tx, number, &word).await.map_err(failed)?;
+        let own =
+            all.iter().find(|one| one.id == item.reference_id && self.waits(one, item, number)).ok_or_else(no_correction)?;
+        let holder = self.fitting_holder(tx, &word).await.map_err(failed)?;
         let (going, why) = (self.going(&all, own, &word), Why { event: item.event_id.clone(), despite: true });
         if going.len() < all.len() && holder.as_ref() != Some(&old) {
             let both: store::Rows = holder.iter().chain([&old]).collect();
@@ -90,8 +91,18 @@ impl StoreIndex {
             self.release(tx, &persons, mistake).await.map_err(failed)?;
             Box::pin(self.pass_on(tx, &persons, mistake)).await?;
         }
-        Box::pin(self.ask_holder(tx, &owner, number)).await.map_err(failed)?;
+        if let Some(number) = number {
+            Box::pin(self.ask_holder(tx, &owner, number)).await.map_err(failed)?;
+        }
         store::facts::look_again(tx, persons.iter().collect()).await.map_err(failed)
+    }
+
+    /// Whether a record is still on file with the number that the question would replace by `new`.
+    fn waits(&self, record: &Filed, item: &Item, new: Option<&str>) -> bool {
+        match new {
+            Some(new) => item.is_renumbering() && !record.word.gives(new),
+            None => emptied::question_id(&self.lore, &record.id, &record.word).as_ref() == Some(&item.id),
+        }
     }
 
     /// Takes back the rest of a correction whose split is taken back. Else the new number would be `person`'s, as if accepted.
@@ -132,7 +143,8 @@ impl StoreIndex {
     }
 
     /// Who holds the number under a fitting name; or, while somebody of another name does, the one who waits for it under this name.
-    async fn fitting_holder(&self, tx: &mut Tx, number: &str, word: &Statement) -> Result<Option<PersonKey>, Error> {
+    async fn fitting_holder(&self, tx: &mut Tx, word: &Statement) -> Result<Option<PersonKey>, Error> {
+        let Some(number) = word.number.as_ref().map(|number| number.hash.as_str()) else { return Ok(None) };
         let Some(holder) = self.seat_of_number(tx, number).await? else { return Ok(None) };
         if self.belief_in(word, &holder) != Belief::Clash {
             return Ok(Some(holder.key.clone()));

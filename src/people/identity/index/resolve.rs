@@ -9,7 +9,7 @@ use async_trait::async_trait;
 
 use super::StoreIndex;
 use crate::identity::{
-    PersonIndex, PersonQuery, Resolution,
+    Emptied, PersonIndex, PersonQuery, Resolution,
     batch::Batch,
     files::Files,
     follow::Mark,
@@ -125,6 +125,10 @@ impl PersonIndex for StoreIndex {
             None => self.decide(&known.open(), &known.files).await?,
         };
         Ok(known.with(rest))
+    }
+
+    async fn emptied(&self, mentions: &[Emptied]) -> Result<(), Error> {
+        self.ask_emptied(mentions).await
     }
 
     async fn households(&self, families: &[Family]) -> Result<Vec<String>, Error> {

@@ -74,6 +74,8 @@ impl StoreIndex {
                 let done = tx.execute(POSTPONE, &[id.into(), clock::millis().into(), blank_numbers(reason).into()]).await;
                 return done.map(|_| item).map_err(|error| error.fault());
             }
+            // It is the same person: without its number a later record could take it elsewhere.
+            Answer::Accept if item.is_emptying() => {}
             Answer::Accept => {
                 // Whoever took a merge back opened its question again: that is no word against another answer.
                 let despite = despite || self.is_undone(tx, &item.person_key, &item.other_key).await?;
@@ -157,8 +159,8 @@ impl StoreIndex {
         let sql = "UPDATE source_record SET said_id = $2, said_at = $3, remarks = '' WHERE reference_id = $1 AND said_id <> $2 \
              AND NOT EXISTS (SELECT 1 FROM said h WHERE h.reference_id = $1 AND h.said_id = $2 AND h.at <= $4 AND said_at >= $4)";
         let args = [item.reference_id.as_str().into(), item.said_id.as_str().into(), now.into()];
-        // Another number has not counted since it was asked about, even if the record gave it once before.
-        let since = if item.is_renumbering() { 0 } else { item.opened_at };
+        // Another number, or none, has not counted since it was asked about, even if the record gave it once before.
+        let since = if item.is_renumbering() || item.is_emptying() { 0 } else { item.opened_at };
         if tx.execute(sql, &[args.as_slice(), &[since.into()]].concat()).await? > 0 {
             let sql = "INSERT INTO said (reference_id, said_id, at, event_id) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING";
             let more = [item.event_id.as_str().into()];

@@ -4,9 +4,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::identity::{
-    StoreIndex,
+    StoreIndex, emptied,
     number::classify,
-    remark::{OTHER_REFERENCE_NAME, TWO_NUMBERS},
+    remark::{NUMBER_EMPTIED, OTHER_REFERENCE_NAME, TWO_NUMBERS},
 };
 use base::{
     domain::resident_id::ResidentId,
@@ -20,8 +20,8 @@ pub const CHANGED_BACK: Code = Code::new(5028);
 pub const WITHDRAWN: Code = Code::new(5029);
 
 /// A question that was weighed is about two persons: it rests on its record only while that is all there is of the first.
-const WAITING: &str = "SELECT r.id, r.event_id, f.sealed, w.sealed, r.reason, r.fields FROM review_item a CROSS JOIN review_item r \
-     CROSS JOIN statement w CROSS JOIN source_record s CROSS JOIN statement f \
+const WAITING: &str = "SELECT r.id, r.event_id, f.sealed, w.sealed, r.reason, r.fields, r.reference_id, f.said_id \
+     FROM review_item a CROSS JOIN review_item r CROSS JOIN statement w CROSS JOIN source_record s CROSS JOIN statement f \
      WHERE a.id = $1 AND r.person_key IN (a.person_key, a.other_key) AND r.closed_at = 0 \
      AND w.said_id = r.said_id AND s.reference_id = r.reference_id AND f.said_id = s.said_id \
      AND CASE WHEN r.fields = '[]' THEN r.id = a.id OR r.reason = $2 ELSE r.id = a.id AND s.person_key = r.person_key \
@@ -56,7 +56,7 @@ pub struct Waiting {
     pub id: String,
     /// The version of the record that raised it.
     pub event_id: String,
-    /// Whether a known record has raised it by another number.
+    /// Whether a known record has raised it by another number, or by none.
     pub is_renumbering: bool,
     ground: Ground,
 }
@@ -70,6 +70,8 @@ enum Ground {
         new: String,
         earlier: Option<String>,
     },
+    /// The number that was emptied; none once another answer has replaced it.
+    Emptied(Option<String>),
 }
 
 impl Waiting {
@@ -84,6 +86,8 @@ impl Waiting {
         match &self.ground {
             Ground::Record => None,
             Ground::Name(name) => (!has(record, &|text| text.trim() == name.as_str())).then_some(Lapse::Withdrawn),
+            Ground::Emptied(Some(earlier)) => gives(earlier).then_some(Lapse::ChangedBack),
+            Ground::Emptied(None) => Some(Lapse::Withdrawn),
             Ground::Number { new, .. } if gives(new) => None,
             Ground::Number { earlier: Some(earlier), .. } if gives(earlier) => Some(Lapse::ChangedBack),
             Ground::Number { .. } => has(record, &|text| ResidentId::parse(text).is_ok()).then_some(Lapse::Withdrawn),
@@ -112,12 +116,16 @@ impl StoreIndex {
     pub async fn waiting(&self, id: &str) -> Result<Vec<Waiting>, Error> {
         let mut all = Vec::new();
         for row in self.store.read(WAITING, &[id.into(), TWO_NUMBERS.into()]).await? {
-            let (filed, word) = (self.lore.unseal(row.str(2))?, self.lore.unseal(row.str(3))?);
-            let is_renumbering = row.str(4) == TWO_NUMBERS && row.str(5) == "[]";
-            let earlier = filed.number.as_deref().filter(|_| is_renumbering).map(standard);
+            let (filed, word) = (self.lore.open(row.str(7), row.str(2))?, self.lore.unseal(row.str(3))?);
+            let is_renumbering = matches!(row.str(4), TWO_NUMBERS | NUMBER_EMPTIED) && row.str(5) == "[]";
+            let earlier = filed.said.number.as_deref().filter(|_| is_renumbering).map(standard);
             let ground = match row.str(4) {
                 _ if row.str(5) != "[]" => None,
                 OTHER_REFERENCE_NAME => word.name.map(Ground::Name),
+                NUMBER_EMPTIED => {
+                    let stands = emptied::question_id(&self.lore, row.str(6), &filed).as_deref() == Some(row.str(0));
+                    Some(Ground::Emptied(earlier.filter(|_| stands)))
+                }
                 _ => word.number.map(|new| Ground::Number { new: standard(&new), earlier }),
             };
             all.push(Waiting {

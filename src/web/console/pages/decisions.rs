@@ -90,6 +90,7 @@ pub(super) fn answered_in(lang: Lang, decision: &str, body: &Value) -> String {
 /// How a question of the kind `kind` about two persons has ended, or one about a record of one person.
 pub(super) fn answered(lang: Lang, decision: &str, kind: &str, about_one: bool) -> String {
     let zh = match (decision, about_one) {
+        ("accepted" | "rejected", _) if kind == "number-emptied" => "认定原证件号无误",
         ("accepted", false) => "认定为同一人",
         ("accepted", true) => "认定记录正确",
         ("rejected", false) => "认定为非同一人",

@@ -89,6 +89,7 @@ pub(super) fn about(lang: Lang, reason: &str) -> String {
         "ambiguous" => "与多人相近",
         "number-held-by-other-name" => "证件号已属另一姓名",
         "reference-held-by-other-name" => "同一账号或编号下有不同姓名",
+        "number-emptied" => "记录中的证件号被清空",
         _ => return reason.to_owned(),
     };
     lang.t(zh, reason).to_owned()
@@ -200,6 +201,11 @@ fn decision(lang: Lang, sides: &Sides, lapse: Option<Lapse>) -> Part {
             button("correct", lang.t("原证件号有误", "The earlier number was wrong")),
             button("reject", lang.t("新证件号有误", "The new number is wrong")),
             button("accept", lang.t("一人有两个证件号", "One person with both numbers")),
+        ],
+        _ if item.is_emptying() => vec![
+            later,
+            button("correct", lang.t("原证件号有误", "The earlier number was wrong")),
+            button("reject", lang.t("原证件号无误", "The earlier number was right")),
         ],
         true => vec![
             later,

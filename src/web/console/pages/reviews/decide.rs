@@ -52,6 +52,11 @@ fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str, lapse: Optio
             lang.t("证件号将由人员甲退回人员乙", "The number goes back from the first person to the second"),
             lang.t("确认退回证件号", "Give the number back"),
         ),
+        Answer::Correct if sides.item.is_emptying() => (
+            "correct",
+            lang.t("该记录将不再归原证件号的持有人", "The record leaves who has its earlier number"),
+            lang.t("确认原证件号有误", "The earlier number was wrong"),
+        ),
         Answer::Correct => (
             "correct",
             lang.t(

@@ -1,0 +1,71 @@
+//! A source empties the number by which a record found its person. To the index that is no news, for many records name somebody by
+//! less than is on file. But the number may have been a namesake's, who would stay dead or entitled: a human is asked.
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+
+use super::{
+    Evidence, PersonQuery, StoreIndex,
+    follow::Mark,
+    lore::{Lore, Statement},
+    remark::{NUMBER_EMPTIED, OTHER_NAME},
+    standard::{Said, Standard},
+    turn, write,
+};
+use base::{clock, envelope::PersonKey};
+use store::{Arg, Error};
+
+/// Rows: person, mark and place in the batch. The person may have been merged since it was answered.
+const FILED: &str = "SELECT CAST(value ->> 2 AS BIGINT), s.reference_id, s.person_key, s.remarks, w.said_id, w.sealed \
+     FROM {rows} CROSS JOIN source_record s CROSS JOIN statement w \
+     WHERE s.person_key = COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = value ->> 0), value ->> 0) \
+     AND substr(s.reference_id, 1, length(value ->> 1)) = value ->> 1 AND w.said_id = s.said_id";
+
+/// A mention without a number, in a version of a record that has lost some.
+pub struct Emptied {
+    pub query: PersonQuery,
+    /// What the index has answered to it.
+    pub person: PersonKey,
+    pub record: Mark,
+    /// The numbers that the version before gave, for whomever, and this one does not.
+    pub lost: Vec<String>,
+}
+
+/// The id of the question about a record that is on file with this statement; none if that finds nobody by a number.
+pub(super) fn question_id(lore: &Lore, record: &str, filed: &Statement) -> Option<String> {
+    Some(write::review_id(lore, &[NUMBER_EMPTIED, record, &filed.number.as_ref()?.hash]))
+}
+
+impl StoreIndex {
+    /// Asks once about each of them whose record is on file with one of the lost numbers.
+    pub(super) async fn ask_emptied(&self, mentions: &[Emptied]) -> Result<(), Error> {
+        let mut tx = self.store.begin().await?;
+        turn::hold(&mut tx).await?;
+        let wanted = Arg::rows(mentions.iter().zip(0_i64..).map(|(one, at)| (&one.person, one.record.as_str(), at)));
+        let (mut words, mut questions) = (BTreeMap::new(), BTreeMap::new());
+        for row in tx.read(FILED, &[wanted]).await? {
+            let Some(mention) = usize::try_from(row.int(0)).ok().and_then(|at| mentions.get(at)) else { continue };
+            let (record, person, filed) = (row.str(1), row.str(2), self.lore.open(row.str(4), row.str(5))?);
+            let is_lost = mention.lost.iter().any(|number| filed.said.number.as_deref() == Some(number.trim()));
+            // A number that is known to be another's has tied it to nobody.
+            let id = question_id(&self.lore, record, &filed).filter(|_| is_lost && !row.str(3).contains(OTHER_NAME));
+            let Some(id) = id else { continue };
+            let word = without_number(&filed.said, &Standard::of(&mention.query, &self.lore.keys).said);
+            let word_id = word.id(&self.lore.keys);
+            let question = json!({"id": id, "r": NUMBER_EMPTIED, "k": person, "o": person, "s": mention.query.system,
+                "e": mention.query.event, "v": json!(Evidence::Reference).to_string(), "t": "0", "f": "[]",
+                "m": self.lore.weights.version, "ref": record, "i": word_id});
+            words.insert(word_id, self.lore.seal(&word)?);
+            questions.entry(id).or_insert(question);
+        }
+        write::over(&mut tx, write::ADD_STATEMENTS, words.into_iter().collect(), &[]).await?;
+        write::run(&mut tx, write::ADD_REVIEWS, questions.into_values().collect(), "id", &[clock::millis().into()]).await?;
+        tx.commit().await
+    }
+}
+
+/// Birthday and sex go with the number unless they are still said: adapters take them from it.
+fn without_number(filed: &Said, now: &Said) -> Said {
+    Said { number: None, birth_date: now.birth_date.clone(), sex: now.sex.clone(), ..filed.clone() }
+}
