@@ -24,6 +24,7 @@ on_both! {
     a_kept_answer_tells_no_state_that_is_over
     who_has_moved_away_is_on_no_list_of_the_old_county
     a_bill_may_be_late_but_not_of_any_day
+    the_same_prescription_on_another_day_is_no_repeat
     statements_come_in_pages
     questions_have_a_limit_and_aid_has_none
     the_office_hears_of_whom_no_number_finds
@@ -204,6 +205,23 @@ async fn a_bill_that_is_run_again_has_its_first_amounts(db: Db) {
         ["1800.00", "200.00"]
     );
     assert_eq!(aid("presettlements", bill("M3", 3000), "6").await, "0.00");
+    side.running.stop().await;
+}
+
+/// A hospital that numbers patients and not visits was told that the second was paid.
+async fn the_same_prescription_on_another_day_is_no_repeat(db: Db) {
+    let side = Side::start(&db, 1).await;
+    let send = async |path: &str, visit: &str, day: &str, key| {
+        let bill = json!({ "visit_no": visit, "id_number": number(0), "service": "outpatient_chronic", "admit_date": day,
+            "total": "60.00", "in_scope": "60.00" });
+        side.post(FIRST, &format!("/v1/aid/{path}"), bill, key).await.1
+    };
+    assert_eq!(send("settlements", "M1", "2017-07-03", "1").await["status"], "SETTLED");
+    assert_eq!(send("settlements", "M1", "2017-08-03", "2").await["code"], "CH-7210");
+    // Midnight came between the two steps.
+    send("presettlements", "M2", "2017-08-03", "3").await;
+    assert_eq!(send("settlements", "M2", "2017-08-04", "4").await["status"], "SETTLED");
+    assert_eq!(send("settlements", "M2", "2017-08-04", "5").await["repeated"], true);
     side.running.stop().await;
 }
 

@@ -29,6 +29,8 @@ pub struct Request {
     /// Where the patient is registered: this county pays.
     pub division: String,
     pub admit_date: Date,
+    /// The day that the bill of an outpatient or buyer names, where that is not the day of its visit.
+    pub other_day: Option<Date>,
     pub settled_on: Date,
     pub offline: bool,
     /// Made of a registered visit, which must still stand when it is settled.
@@ -73,6 +75,7 @@ impl Request {
             service: text(object, "service")?,
             division: normal,
             admit_date,
+            other_day: None,
             settled_on,
             offline: false,
             registered: false,
@@ -117,6 +120,12 @@ impl Request {
             money,
         ]);
         hash.hex(&parts.to_string())
+    }
+
+    /// What a repeat has in common with its settlement. Next month's prescription may have the same number and amounts.
+    pub(super) fn fingerprint(&self, hash: &KeyedHash) -> String {
+        let content = self.content(hash);
+        self.other_day.map(|day| hash.hex(&format!("{content}/{day}"))).unwrap_or(content)
     }
 
     pub(super) fn person_hash(&self, hash: &KeyedHash) -> String {

@@ -23,7 +23,7 @@ impl Desk {
     /// # Errors
     /// Refused by the policy, by the pre-settlement, by the key; or the outcome is unknown, and is to be asked by the key.
     pub async fn settle(&self, request: &Request) -> Result<Settlement, Error> {
-        let content = request.content(&self.hash);
+        let (content, fingerprint) = (request.content(&self.hash), request.fingerprint(&self.hash));
         let years = self.years(request).await?;
         let mut tx = self.store.begin().await?;
         let mut used = Used::default();
@@ -34,7 +34,7 @@ impl Desk {
         if let Some(first) = before.iter().find(|row| row.text(0) == "k") {
             drop(tx);
             self.not_taken_back(&request.idem_key()).await?;
-            return repeated(first, &content).map_err(Error::Refused);
+            return repeated(first, &fingerprint).map_err(Error::Refused);
         }
         // Only now: what was paid is answered again, whatever the policy has come to say of it.
         let rule = self.one_stop(request)?;
@@ -47,7 +47,7 @@ impl Desk {
         }
         let computed = self.compute(request, &rule, used)?;
         as_presettled(request, &before, &content, &computed)?;
-        let settlement = self.insert(&mut tx, request, content, &computed, &rule.version).await?;
+        let settlement = self.insert(&mut tx, request, fingerprint, &computed, &rule.version).await?;
         self.decided(&mut tx, "settle-enter", &settlement.settle_no).await?;
         tx.commit().await?;
         Ok(settlement)
@@ -115,7 +115,7 @@ impl Desk {
         &self,
         tx: &mut Tx,
         request: &Request,
-        content: String,
+        fingerprint: String,
         computed: &Computed,
         version: &str,
     ) -> Result<Settlement, Error> {
@@ -135,7 +135,7 @@ impl Desk {
         let args: Vec<Arg> = vec![
             settlement.settle_no.as_str().into(),
             settlement.idem_key.as_str().into(),
-            content.into(),
+            fingerprint.into(),
             request.institution.as_str().into(),
             request.visit_no.as_str().into(),
             request.person_hash(&self.hash).into(),
@@ -165,13 +165,13 @@ impl Desk {
     }
 }
 
-fn repeated(first: &Row, content: &str) -> Result<Settlement, Fault> {
-    if first.text(1) == content {
+fn repeated(first: &Row, fingerprint: &str) -> Result<Settlement, Fault> {
+    if first.text(1) == fingerprint {
         return Ok(Settlement::read(first, 2));
     }
     tracing::error!(code = %KEY_REUSED, "an idempotency key was used for another settlement");
     let fault = Fault::new(KEY_REUSED, "the key was used for a settlement with another content").at_pointer("/seq");
-    Err(fault.hint("ask by the key what was settled; a new settlement of the visit needs a reversal and the next seq"))
+    Err(fault.hint("ask by the key what was settled; a new settlement of the visit needs a reversal and the next seq, another visit its own number"))
 }
 
 /// A stay is settled as it was pre-settled; one-step services need no pre-settlement, but must equal one that was made.

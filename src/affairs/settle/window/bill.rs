@@ -72,6 +72,7 @@ impl Window {
         if let Some(left) = discharged(given, visit.admitted)? {
             details.insert("discharge_date".to_owned(), clock::iso_date(left).into());
         }
+        let other_day = days(given)?.into_iter().find(|day| *day != visit.admitted && !visit.service.starts_with("inpatient"));
         Ok(Request {
             institution: caller.institution.clone(),
             visit_no: visit.visit_no,
@@ -82,6 +83,7 @@ impl Window {
             service: visit.service,
             division: visit.division,
             admit_date: visit.admitted,
+            other_day,
             settled_on: clock::today(),
             offline: false,
             registered: true,
@@ -102,15 +104,10 @@ impl Window {
                 return Err(bad("id_number", "the patient of the registered visit, or none").into());
             }
             // Another visit under the same number would be paid by the rules, and from the year, of this one.
-            let said = |field: &str| given.get(field).and_then(Value::as_str).map(str::trim).filter(|text| !text.is_empty());
-            if said("service").is_some_and(|service| service != visit.service) {
+            if said(given, "service").is_some_and(|service| service != visit.service) {
                 return Err(bad("service", "that of the registered visit, or none").into());
             }
-            let mut days: Vec<_> = odd(given, "admit_date").iter().filter_map(|day| date::cn_date(day).ok()).collect();
-            if said("admit_date").is_some() {
-                days.push(day_or_today(given, "admit_date")?);
-            }
-            if days.iter().any(|day| day.year() != visit.admitted.year()) {
+            if days(given)?.iter().any(|day| day.year() != visit.admitted.year()) {
                 return Err(bad("admit_date", "that of the registered visit, or none").into());
             }
             return Ok(visit);
@@ -128,6 +125,18 @@ impl Window {
         let (visit, _) = self.admit(caller, &contract, given, admitted).await?;
         Ok(visit)
     }
+}
+
+fn said<'a>(given: &'a Map<String, Value>, field: &str) -> Option<&'a str> {
+    given.get(field).and_then(Value::as_str).map(str::trim).filter(|text| !text.is_empty())
+}
+
+/// The days of admission that a bill names.
+fn days(given: &Map<String, Value>) -> Result<Vec<Date>, Fault> {
+    if said(given, "admit_date").is_some() {
+        return Ok(vec![day_or_today(given, "admit_date")?]);
+    }
+    Ok(odd(given, "admit_date").iter().filter_map(|day| date::cn_date(day).ok()).collect())
 }
 
 /// The day of the discharge. Forms leave it blank for outpatients, and before the patient has left.
