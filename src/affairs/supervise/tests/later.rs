@@ -328,6 +328,30 @@ async fn who_closes_an_alert_answers_no_cause_that_came_meanwhile() {
     assert_eq!(world.open().await, ["review-death ud"]);
 }
 
+/// Only the end of tekun and of dibao counted.
+#[tokio::test]
+async fn a_stay_after_the_last_month_of_an_orphan_a_veteran_or_low_income_is_hit() {
+    let allowance = |kind| json!({ "kind": kind, "status": "ended", "from_month": "201703", "to_month": "201706" });
+    let mut low = case("LI", "IN_BENEFIT");
+    low["end_month"] = "201706".into();
+    for (category, dataset, mut ground) in [
+        ("TK", "welfare-entitlement", allowance("ORPHAN")),
+        ("YF", "welfare-entitlement", allowance("VETERAN")),
+        ("LI", "assistance-case", low),
+    ] {
+        let world = World::new().await;
+        world.tell("s", dataset, "ended", &["p1"], ground.clone()).await;
+        for (subject, day) in [("before", "2010-01-01"), ("within", "2017-06-30"), ("after", "2017-07-01")] {
+            let stay = json!({ "category": category, "status": "SETTLED", "admit_date": day });
+            world.tell("s", "medical-settlement", subject, &["p1"], stay).await;
+        }
+        assert_eq!(world.open().await, ["R5 after"], "{category}");
+        ground.as_object_mut().unwrap().retain(|field, _| field != "to_month" && field != "end_month");
+        world.tell("s", dataset, "renewed", &["p1"], ground).await;
+        assert!(world.open().await.is_empty(), "{category}");
+    }
+}
+
 /// The window had granted it before the cremation was known, and nobody was pointed to the money.
 #[tokio::test]
 async fn a_settlement_for_a_day_after_the_death_is_hit() {
