@@ -303,11 +303,16 @@ async fn a_store_that_is_locked_is_soon_shown_as_away() {
 }
 
 /// `make soak` does it for an hour, and holds the growth of memory against a limit: here the hub is still warming up.
-#[test]
-fn a_short_soak_at_half_of_the_top_speed() {
+#[tokio::test]
+async fn a_short_soak_at_half_of_the_top_speed() {
     let limits = ["--minutes", "0.2", "--records", "5000", "--persons", "1000", "--most-growth", "1000", "-o", "json"];
-    let done = crate::support::program::expect(0, &[&["bench", "soak"], limits.as_slice()].concat());
-    let report: serde_json::Value = serde_json::from_str(&done.stdout).unwrap();
-    assert_eq!((report["gap"].as_i64(), report["offered"].as_i64()), (Some(0), report["delivered"].as_i64()), "{report}");
+    let done = crate::support::program::run(&[&["bench", "soak"], limits.as_slice()].concat());
+    let balanced = async {
+        let report: serde_json::Value = serde_json::from_str(&done.stdout).expect(&done.stderr);
+        assert_eq!((report["gap"].as_i64(), report["offered"].as_i64()), (Some(0), report["delivered"].as_i64()), "{report}");
+        report
+    };
+    let report = crate::support::once::without_second_try(balanced).await;
+    assert_eq!(done.code, Some(0), "{report}");
     assert!(report["offered"].as_i64().unwrap() > 1_000, "{report}");
 }
