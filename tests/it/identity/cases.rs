@@ -223,9 +223,9 @@ async fn a_running_hub_links_by_the_table() {
     fs::write(folder.join("adapters/cases/p.vrl"), PROGRAM).unwrap();
     add_marriages(&mut hub, &folder).await;
     hub.set("CIVILHUB__HUB__SYSTEMS", "cases,marriage");
-    // The dataset asks for a birthday.
-    let cases: Vec<Case> =
-        cases().into_iter().filter(|case| case.records.values().all(|record| record.contains_key("birth_date"))).collect();
+    // The dataset asks for a birthday, and a month is none.
+    let has_day = |record: &BTreeMap<String, String>| record.get("birth_date").is_some_and(|born| born.len() > "1980-03".len());
+    let cases: Vec<Case> = cases().into_iter().filter(|case| case.records.values().all(has_day)).collect();
     assert!(cases.len() > 20);
     let file = dir.path().join("P1.ndjson");
     fs::write(&file, lines(&cases, "id")).unwrap();

@@ -35,7 +35,7 @@ fn of_two_days(one: Day, other: Day) -> Level {
         2
     } else if are_near(one.packed().into(), other.packed().into()) && !are_years_apart(one, other) {
         3
-    } else if same_year && (one.is_vague() || other.is_vague()) {
+    } else if same_year && (one.is_vague() || other.is_vague()) && !are_months_apart(one, other) {
         VAGUE
     } else if is_near(one, other) {
         5
@@ -50,6 +50,13 @@ fn of_two_days(one: Day, other: Day) -> Level {
 /// was guessed is off by less.
 fn are_years_apart(one: Day, other: Day) -> bool {
     one.is_vague() && other.is_vague() && one.year.abs_diff(other.year) > 2
+}
+
+/// A month without its day still says in which season somebody was born: the two calendars differ by two months at most. January and
+/// July may be what is left of a filling.
+fn are_months_apart(one: Day, other: Day) -> bool {
+    let tells = |day: Day| (1..=12).contains(&day.month) && !(day.is_vague() && matches!(day.month, 1 | 7));
+    tells(one) && tells(other) && one.month.abs_diff(other.month) > 2
 }
 
 /// Days of two calendars that are not exactly each other's, or a birthday in a neighbouring year.
@@ -143,6 +150,8 @@ mod tests {
         assert_eq!(level("1953-08-05", "1953-01-01"), "vague");
         assert_eq!([level("1953-11-25", "1953-07-01"), level("1953-07-01", "1953-07-01")], ["vague"; 2]);
         assert_eq!(level("1953-08-05", "1953-08"), "vague", "a day that is left out is no wrong digit");
+        let months = ["1953-01", "1953-07", "1953-09", "1953-08", "1953-03"].map(|month| level("1953-11-25", month));
+        assert_eq!(months, ["vague", "vague", "vague", "year", "year"]);
         assert_eq!(level("1953-08-25", "1953-09-11"), "near");
         assert_eq!(level("1953-08-25", "1953-12-11"), "year");
         assert_eq!(level("1953-08-25", "1966-12-11"), "none");

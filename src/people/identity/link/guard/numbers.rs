@@ -95,7 +95,7 @@ impl Judge {
     pub(super) fn have_two_documents(&self, one: &impl Holds, other: &impl Holds) -> bool {
         let are_of_one_kind =
             |place| one.each(place).any(|left| other.each(place).any(|right| self.compare(Kind::Number, left, right).is_some()));
-        self.are_proven(one, other) && !self.number.is_some_and(are_of_one_kind)
+        self.number.is_some_and(|place| shows_a_document(place, one) && shows_a_document(place, other) && !are_of_one_kind(place))
     }
 
     pub(super) fn are_proven(&self, one: &impl Holds, other: &impl Holds) -> bool {
@@ -154,6 +154,11 @@ fn are_years_apart(place: usize, one: &impl Holds, other: &impl Holds, years: u1
         _ => false,
     };
     one.each(place).all(|left| other.each(place).all(|right| are_far(left, right)))
+}
+
+/// A resident's number that is masked or cut proves nobody, but still tells the kind of its document.
+fn shows_a_document(place: usize, one: &impl Holds) -> bool {
+    proven(place, one).next().is_some() || one.each(place).any(|value| matches!(value, Value::Number(it) if it.is_masked()))
 }
 
 #[cfg(test)]

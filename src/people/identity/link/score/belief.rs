@@ -4,7 +4,7 @@ use super::Judge;
 use crate::identity::{
     link::{
         compare::Level,
-        guard::DROPPED,
+        guard::{DROPPED, ELSEWHERE},
         profile::Holds,
         rules::Speaks,
         value::{Kind, Value},
@@ -48,6 +48,7 @@ impl Judge {
             }
             if field.kind == Kind::Name && self.are_of_two_kinds(place, one, other) {
                 is_silent = true;
+                against |= self.share_a_document_alone(place, one, other);
                 continue;
             }
             match self.field(place, field, one, other) {
@@ -68,6 +69,19 @@ impl Judge {
             Belief::Sure if self.is_unread(one, other) => Belief::Unread,
             belief => belief,
         }
+    }
+
+    /// Whether names in two scripts that do not sound alike have homes in two counties, and neither birthday nor telephone in common.
+    fn share_a_document_alone(&self, name: usize, one: &impl Holds, other: &impl Holds) -> bool {
+        let level = |kind: Kind| {
+            let place = self.rules.of_kind(kind)?;
+            Some(self.field(place, &self.rules.fields[place], one, other)?.0)
+        };
+        one.each(name).chain(other.each(name)).all(|value| matches!(value, Value::Name(it) if it.kin.is_own()))
+            && level(Kind::Name).is_none_or(|level| level > DROPPED)
+            && level(Kind::Address) == Some(ELSEWHERE)
+            && level(Kind::Date).is_none()
+            && level(Kind::Phone) != Some(0)
     }
 
     /// Among the many who give such a number some have names that differ in one character.

@@ -65,6 +65,11 @@ impl Number {
         self.birth.or_else(|| if !self.is_filled && is_shown() { date(&self.chars) } else { None })
     }
 
+    /// Whether it is a resident's of which some digits are hidden. One that is filled up may stand for none.
+    pub fn is_masked(&self) -> bool {
+        self.form == 0 && self.length == 18 && !self.is_filled && self.chars().contains(&HIDDEN)
+    }
+
     /// Whether names beside it need not be pinyin: passports, permits, cards of foreigners.
     pub fn is_foreign(&self) -> bool {
         self.form > LENT || matches!(self.chars[0], b'8' | b'9')
