@@ -43,8 +43,6 @@ pub(super) struct Hot {
     pub(super) names: FxHashMap<i64, u32>,
     /// Who turned out to be whom.
     redirects: FxHashMap<u32, u32>,
-    /// Told apart by humans.
-    pub(super) apart: Vec<(u32, u32)>,
     seats: Cache<u32, Arc<Seat>>,
     /// The youngest person.
     pub(super) last: i64,
@@ -71,7 +69,6 @@ impl Hot {
             briefs: Vec::new(),
             names: FxHashMap::default(),
             redirects: FxHashMap::default(),
-            apart: Vec::new(),
             seats: Cache::builder().max_capacity(STATEMENTS).eviction_policy(EvictionPolicy::lru()).weigher(weight).build(),
             last: 0,
         }

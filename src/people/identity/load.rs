@@ -1,5 +1,6 @@
 //! Everybody who may be meant by a batch: from the hot index, and what is cold from the store.
 
+mod answers;
 mod seats;
 
 use std::{
@@ -29,6 +30,7 @@ use super::{
 use seats::seat;
 use store::{Arg, Error, Tx};
 
+pub(super) use answers::apart;
 pub(super) use seats::{PAGE, look, read};
 
 /// Persons brought in for each query, those who share most keys with it first: some more than are compared, since a link
@@ -39,17 +41,6 @@ const MOST: usize = 8;
 const ONE_BIRTHDAY: u32 = 3;
 
 const GIVERS: &str = "SELECT g.number_hash, g.surname FROM {rows} CROSS JOIN number_giver g WHERE g.number_hash = value ->> 0";
-const REJECTED: &str = "SELECT r.id FROM {rows} CROSS JOIN review_item r WHERE r.id = value ->> 0 AND r.decision = 'rejected'";
-/// What records said in the rejected questions about their new numbers: the released version gave those other ids. A row has today's
-/// id, the hash of the number, the person and the record.
-const REJECTED_WORDS: &str = "SELECT value ->> 0, value ->> 1, s.said_id, s.sealed FROM {rows} CROSS JOIN review_item r \
-     CROSS JOIN statement s WHERE r.other_key = value ->> 2 AND s.said_id = r.said_id AND COALESCE(r.reference_id = value ->> 3 \
-     AND r.reason = 'two-valid-numbers' AND r.fields = '[]' AND r.decision = 'rejected', FALSE)";
-/// What records said before a human corrected their number, from the same rows.
-const CORRECTED_WORDS: &str = "SELECT value ->> 0, value ->> 1, s.said_id, s.sealed FROM {rows} CROSS JOIN said h CROSS JOIN statement s \
-     WHERE h.reference_id = value ->> 3 AND s.said_id = h.said_id AND (EXISTS (SELECT 1 FROM review_item r WHERE r.person_key = value ->> 2 \
-        AND COALESCE(r.decision = 'corrected', FALSE)) OR EXISTS (SELECT 1 FROM review_item r WHERE r.other_key = value ->> 2 \
-        AND COALESCE(r.decision = 'corrected', FALSE)))";
 
 /// Brings everybody into a batch who may be meant by its queries.
 pub(super) async fn load<'a>(
@@ -92,33 +83,10 @@ pub(super) async fn load<'a>(
     batch.count_names(asked.iter().map(|(_, statement)| &**statement), &hot.names);
     batch.note_lists(asked.iter().map(|(asked, _)| *asked));
     givers(tx, &mut batch, &statements).await?;
-    rejected(tx, lore, &mut batch, asked).await?;
+    let seated = batch.seats.iter().map(|seat| seat.key.as_str()).zip(0..).collect();
+    apart(tx, &mut batch.engine, &seated).await?;
+    answers::rejected(tx, lore, &mut batch, asked).await?;
     Ok(batch)
-}
-
-/// Which of the new numbers of records on file a human has rejected, or has corrected away before.
-async fn rejected(tx: &mut Tx, lore: &Lore, batch: &mut Batch<'_>, asked: &[(&Standard, Arc<Statement>)]) -> Result<(), Error> {
-    let mut news = BTreeMap::new();
-    for (asked, _) in asked {
-        let Some(number) = asked.evidence() else { continue };
-        for record in asked.ids() {
-            if let Some((id, known)) = batch.renumbering(asked, record).zip(batch.by_reference.get(record)) {
-                news.insert(id, (number.hash.as_str(), batch.person(known.person).key.clone(), record));
-            }
-        }
-    }
-    if news.is_empty() {
-        return Ok(());
-    }
-    let ids = Arg::rows(news.keys());
-    let words = Arg::rows(news.iter().map(|(id, (number, person, record))| (id.as_str(), *number, person.as_str(), *record)));
-    batch.rejected = tx.read(REJECTED, &[ids]).await?.iter().map(|row| row.text(0)).collect();
-    for row in tx.read(&format!("{REJECTED_WORDS} UNION {CORRECTED_WORDS}"), &[words]).await? {
-        if lore.open(row.str(2), row.str(3))?.gives(row.str(1)) {
-            batch.rejected.insert(row.text(0));
-        }
-    }
-    Ok(())
 }
 
 /// Who else has given the numbers that are not their givers' own.
@@ -204,7 +172,7 @@ fn undisputed<'s>(
     move |number| names.get(number).is_some_and(Option::is_some)
 }
 
-/// Blocking keys, numbers and human decisions of the persons who were brought in.
+/// Blocking keys and numbers of the persons who were brought in.
 fn fill(batch: &mut Batch<'_>, hot: &Hot, statements: &[Arc<Statement>], at: impl Fn(u32) -> Option<PersonNo>) {
     let mut keys: Vec<u64> = statements.iter().flat_map(|statement| &statement.found.keys).copied().collect();
     keys.sort_unstable();
@@ -216,11 +184,6 @@ fn fill(batch: &mut Batch<'_>, hot: &Hot, statements: &[Arc<Statement>], at: imp
     }
     for (person, seat) in (0..).zip(&batch.seats) {
         batch.by_number.extend(seat.numbers.iter().map(|number| (number.clone(), person)));
-    }
-    for (one, other) in &hot.apart {
-        if let (Some(one), Some(other)) = (at(*one), at(*other)) {
-            batch.engine.tell_apart(one, other);
-        }
     }
 }
 

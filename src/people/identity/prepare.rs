@@ -40,8 +40,6 @@ const NAMES: &str =
     "SELECT CAST(n.hash AS TEXT), n.records, n.hash FROM name_count n WHERE n.hash > CAST($1 AS BIGINT) ORDER BY n.hash LIMIT $2";
 /// Before every hash of a name.
 const FIRST_NAME: &str = "-9223372036854775808";
-const APART: &str = "SELECT o.seq, t.seq FROM cannot_link l JOIN person o ON o.person_key = l.one_key \
-     JOIN person t ON t.person_key = l.other_key WHERE l.lifted_at = 0";
 
 /// Decisions of others that are taken over at once.
 const TURNS: i64 = 32;
@@ -144,7 +142,6 @@ async fn build(store: &Store, lore: &Lore, tell: &(dyn Fn(u64, u64) + Send + Syn
         Ok(())
     })
     .await?;
-    hot.apart = apart(&store.read(APART, &[]).await?);
     hot.turn = Some(turn);
     Ok(hot)
 }
@@ -162,14 +159,13 @@ async fn moved(store: &Store, lore: &Lore, hot: &mut Hot) -> Result<(), Error> {
     }
 }
 
-/// No more of it than who holds the numbers of some queries, and whom humans have told apart.
+/// No more of it than who holds the numbers of some queries.
 pub(super) async fn of_holders(tx: &mut Tx, lore: &Lore, asked: &[&Standard]) -> Result<Hot, Error> {
     let mut hot = Hot::new(&lore.rules);
     let numbers = Arg::rows(asked.iter().filter_map(|asked| Some(&asked.evidence()?.hash)));
     for row in tx.read(HOLDERS, &[numbers]).await? {
         hot.hold(&row.text(0), place(row.int(1)), false);
     }
-    hot.apart = apart(&tx.read(APART, &[]).await?);
     Ok(hot)
 }
 
@@ -208,7 +204,6 @@ pub(super) async fn catch_up(tx: &mut Tx, lore: &Lore, hot: &mut Hot, turn: i64)
         take_over(tx, lore, hot, &[Arg::Int(known), Arg::Int(next)]).await?;
         known = next;
     }
-    hot.apart = apart(&tx.read(APART, &[]).await?);
     hot.turn = Some(turn);
     Ok(())
 }
@@ -237,8 +232,4 @@ async fn take_over(tx: &mut Tx, lore: &Lore, hot: &mut Hot, turns: &[Arg]) -> Re
 /// How many records bear a name.
 fn count(row: &Row) -> u32 {
     u32::try_from(row.int(1)).unwrap_or(u32::MAX)
-}
-
-fn apart(rows: &[Row]) -> Vec<(u32, u32)> {
-    rows.iter().map(|row| (place(row.int(0)), place(row.int(1)))).collect()
 }

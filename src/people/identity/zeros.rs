@@ -152,7 +152,7 @@ impl StoreIndex {
 async fn file(tx: &mut Tx, (lore, hot): (&Lore, &Hot), numbers: &[u64]) -> Result<(), Error> {
     let places = Vec::from_iter(hot.givers(numbers.iter().copied()));
     let seats = load::read(tx, lore, &places).await?;
-    let joined = joined((lore, hot), &seats, numbers);
+    let joined = joined(tx, lore, &seats, numbers).await?;
     let keys = [Arg::rows(joined.iter().map(|[old, _]| &old.key))];
     let events: BTreeMap<String, String> = tx.read(EVENTS, &keys).await?.iter().map(|row| (row.text(0), row.text(1))).collect();
     turn::hold_to_change(tx).await?;
@@ -174,15 +174,11 @@ async fn file(tx: &mut Tx, (lore, hot): (&Lore, &Hot), numbers: &[u64]) -> Resul
 }
 
 /// Who turns out to be whom by these numbers. The seats are in the order of their age.
-fn joined<'s>((lore, hot): (&Lore, &Hot), seats: &'s [Arc<Seat>], numbers: &[u64]) -> Vec<[&'s Seat; 2]> {
+async fn joined<'s>(tx: &mut Tx, lore: &Lore, seats: &'s [Arc<Seat>], numbers: &[u64]) -> Result<Vec<[&'s Seat; 2]>, Error> {
     let mut engine = lore.engine();
-    let places: BTreeMap<u32, PersonNo> = seats.iter().map(|seat| (place(seat.seq), engine.seat(seat.linked()))).collect();
-    for (one, other) in &hot.apart {
-        if let (Some(one), Some(other)) = (places.get(&hot.root(*one)), places.get(&hot.root(*other))) {
-            engine.tell_apart(*one, *other);
-        }
-    }
+    let places: BTreeMap<&str, PersonNo> = seats.iter().map(|seat| (seat.key.as_str(), engine.seat(seat.linked()))).collect();
+    load::apart(tx, &mut engine, &places).await?;
     numbers.iter().for_each(|number| engine.join_bearers(*number));
     let retired = places.into_values().filter(|person| engine.root(*person) != *person);
-    retired.map(|person| [&*seats[person as usize], &*seats[engine.root(person) as usize]]).collect()
+    Ok(retired.map(|person| [&*seats[person as usize], &*seats[engine.root(person) as usize]]).collect())
 }

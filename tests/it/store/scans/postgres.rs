@@ -13,14 +13,9 @@ const BOUNDED: &[(&str, &str)] =
 const WHOLE: &[(&str, &str)] = &[
     // The beginning of a statement.
     ("affairs/settle/desk/reverse.rs", "presettlement"),
-    // At a start.
-    ("people/identity/prepare.rs", "cannot_link"),
     // Before the ledger is archived, and only beside very many parked records.
     ("store/ledger/archive/close.rs", "arrival"),
 ];
-
-/// It grows by hand, but is asked under the lock of the person index.
-const ASKED_OFTEN: &str = "cannot_link";
 
 const SETTINGS: [&str; 6] = [
     "jit = off",
@@ -74,8 +69,7 @@ async fn no_statement_reads_all_of_a_table_that_grows() {
     let store = db.open().await;
     // Within a transaction, where nobody else counts.
     let mut tx = store.begin().await.unwrap();
-    let small = SMALL.replace(ASKED_OFTEN, "");
-    tx.execute(&LARGE.replace("{shared}", SHARED).replace("{small}", &small), &[]).await.unwrap();
+    tx.execute(&LARGE.replace("{shared}", SHARED).replace("{small}", SMALL), &[]).await.unwrap();
     tx.execute(READ_WHOLE, &[]).await.unwrap();
     for setting in SETTINGS {
         tx.execute(&format!("SET LOCAL {setting}"), &[]).await.unwrap();
@@ -89,7 +83,7 @@ async fn no_statement_reads_all_of_a_table_that_grows() {
         planned += 1;
         for table in tables.split_whitespace() {
             let is_known = is_listed(BOUNDED, &file, table) || is_listed(WHOLE, &file, table);
-            if !is_known && (table == ASKED_OFTEN || !may_be_read_whole(&file, table)) {
+            if !is_known && !may_be_read_whole(&file, table) {
                 wrong.push(format!("{file} reads all of `{table}`: {sql}"));
             }
         }
