@@ -29,7 +29,7 @@ use bus::{
 };
 use people::identity::{IdentityKeys, StoreIndex, keys::WRONG_KEY, link::Model};
 use pipeline::attempt::probe::{Child, TIME_LIMIT};
-use store::{Store, process::Process};
+use store::{Store, ledger::books::Recent, process::Process};
 
 /// Everything the roles work with.
 pub struct Hub {
@@ -39,6 +39,8 @@ pub struct Hub {
     pub bus: Arc<dyn Bus>,
     /// What has left the queues, for the watch.
     pub departures: Arc<Departures>,
+    /// The books for pages; the watch keeps them up.
+    pub recent: Recent,
     pub registry: Arc<SchemaRegistry>,
     pub agreements: Arc<Agreements>,
     pub adapters: Vec<Arc<AdapterSpec>>,
@@ -100,6 +102,7 @@ impl Hub {
         index.check_keys().await.map_err(|error| vec![error.fault()])?;
         let child = child(&config, file);
         Ok(Arc::new(Self {
+            recent: Recent::default(),
             registry: Arc::new(plans.registry),
             agreements: Arc::new(plans.agreements),
             adapters: plans.adapters,
@@ -172,6 +175,7 @@ impl Hub {
     ) -> Self {
         Self {
             config,
+            recent: self.recent.clone(),
             registry,
             agreements,
             adapters,

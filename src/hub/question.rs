@@ -195,8 +195,8 @@ impl Hub {
 
     /// The record of this number, whichever system has it, and those of the case of this number.
     async fn of_number(&self, number: &str, dataset: &str) -> Result<BTreeSet<String>, Error> {
-        let systems = self.store.read("SELECT system FROM tally UNION SELECT system FROM tally_past", &[]).await?;
-        let mut objects: BTreeSet<String> = systems.iter().flat_map(|row| self.objects(&row.text(0), dataset, number)).collect();
+        let systems = store::ledger::books::systems(&self.store).await?;
+        let mut objects: BTreeSet<String> = systems.iter().flat_map(|system| self.objects(system, dataset, number)).collect();
         let case = KeyedHash::new(&self.keys.hmac).hex(number)[..32].to_owned();
         let sql = "SELECT f.object_id FROM fact_link k JOIN fact f ON f.object_id = k.object_id WHERE k.kind = 'case' AND k.value = $1 \
                    AND k.gone = 0 AND f.dataset = $2";

@@ -138,6 +138,15 @@ class Hub:
             store.execute(f"INSERT INTO handed_over VALUES ('fund-payment', '2017-01-01', {rows}, 0)"
                           f" ON CONFLICT (system, bookdate) DO UPDATE SET records = records + {rows}")
 
+    def age(self, days: int, systems: int) -> None:
+        """Gives the books so many balanced days before today."""
+        lines = [(f"-{day + 2} days", f"system-{system}") for day in range(days) for system in range(systems)]
+        with sqlite3.connect(self.data / "hub.db", timeout=60) as store:
+            store.executemany("INSERT INTO handed_over (bookdate, system, records, refused) VALUES (date('now', ?), ?, 1000, 0)", lines)
+            for what, records in [("delivered", 900), ("duplicate", 100), ("open", 0)]:
+                store.executemany("INSERT INTO tally (bookdate, system, what, records) VALUES (date('now', ?), ?, ?, ?)",
+                                  [(*line, what, records) for line in lines])
+
     def crowd(self, persons, alerts, looks, name="crowd"):
         """So many persons, alerts and rows of the audit log: each is a copy of one that is there, under a name of its own."""
         with sqlite3.connect(self.data / "hub.db", timeout=60) as store:

@@ -936,8 +936,17 @@ class Suite:
         """What shows the whole: the status page, metrics, the console's first page, and the books of the command line."""
         millions = int(os.environ.get("CIVILHUB_MILLION", "1"))
         self.hub.grow(millions * 1_000_000)
-        page, told, slow = self.login("ops"), [f"{millions} million events"], []
-        for path in ["/", "/metrics", "/console", "/console/books", "civilhub books"]:
+        return self.timed(f"{millions} million events", ["/", "/metrics", "/console", "/console/books", "civilhub books"])
+
+    def pages_over_five_years(self) -> str:
+        """The same pages when 28 systems have had records on every day."""
+        self.hub.age(5 * 365, 28)
+        time.sleep(70)  # the hub reads all of its books once a minute
+        return self.timed("five years", ["/", "/metrics", "/console", "/console/books"])
+
+    def timed(self, behind: str, paths: list[str]) -> str:
+        page, told, slow = self.login("ops"), [behind], []
+        for path in paths:
             times = []
             for _ in range(20):
                 began = time.perf_counter()
@@ -1006,7 +1015,7 @@ def main():
     arguments.add_argument("--all", action="store_true", help="no samples: axe over every row, every page on a phone, every list on paper")
     arguments.add_argument("case", nargs="*", help="only these")
     given = arguments.parse_args()
-    cases = given.case or CASES + (["pages_over_many_rows", "pages_over_millions_of_events"] if os.environ.get("CIVILHUB_MILLION") else [])
+    cases = given.case or CASES + (["pages_over_many_rows", "pages_over_millions_of_events", "pages_over_five_years"] if os.environ.get("CIVILHUB_MILLION") else [])
     failed = []
     provider = Provider()
     hub = Hub(provider)

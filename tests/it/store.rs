@@ -18,6 +18,7 @@ mod rows;
 mod scans;
 mod setup;
 mod uncounted;
+mod years;
 
 /// One database that nobody else uses.
 pub(crate) struct Db {

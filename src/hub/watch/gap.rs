@@ -15,9 +15,9 @@ pub(super) struct Unrouted {
 }
 
 impl Unrouted {
-    pub(super) async fn count(store: &Store, late: &mut Late) -> Result<Self, Error> {
+    pub(super) async fn count(store: &Store, recent: &books::Recent, late: &mut Late) -> Result<Self, Error> {
         let waiting = books::waiting(store).await?;
-        let lines = books::books(store, None, 0).await?;
+        let lines = recent.all(store).await?;
         let records = lines.iter().filter_map(|line| u64::try_from(line.gap).ok()).sum();
         let written_off = lines.iter().filter_map(|line| u64::try_from(line.written_off).ok()).sum();
         if let Err(error) = late.take_back(store, lines).await {

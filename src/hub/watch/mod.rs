@@ -130,7 +130,7 @@ impl Watch {
                 tracing::debug!(%error, "the hour could not be noted");
             }
             if looks.is_multiple_of(SUM_EVERY) {
-                unrouted = Unrouted::count(&hub.store, &mut late).await.ok();
+                unrouted = Unrouted::count(&hub.store, &hub.recent, &mut late).await.ok();
                 self.keep_root().await;
                 let data = hub.config.hub.data.clone();
                 // A large copy must not keep this process from saying that it lives.

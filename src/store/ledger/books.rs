@@ -5,6 +5,8 @@
 //! A record that vanished between them is a gap.
 
 mod close;
+mod counts;
+mod recent;
 
 use std::{
     collections::BTreeMap,
@@ -14,10 +16,14 @@ use std::{
 use serde::Serialize;
 
 use crate::{
-    Backend, Error, Row, Store,
+    Error, Store,
     process::{self, Process},
 };
 use close::close_all;
+
+pub(crate) use counts::TALLIES;
+pub use counts::{sum_up, systems};
+pub use recent::{DAYS, Recent};
 
 /// Looks at a gap before it is one, the pause between them, and the time after which no further one begins.
 const LOOKS: usize = 4;
@@ -82,47 +88,17 @@ impl Line {
 
 type Lines = BTreeMap<(String, String), Line>;
 
-/// What the tally of the store sums up.
-const COUNT: &str = "SELECT bookdate, system, CASE WHEN state NOT IN ('dispatched', 'early') THEN state WHEN parked > 0 THEN 'parked' \
-                     WHEN state = 'early' OR open > 0 THEN 'open' ELSE 'delivered' END AS what, COUNT(*) FROM arrival GROUP BY bookdate, system, what";
-
-/// The tables in which the database counts, each with the columns by which it does.
-pub(crate) const TALLIES: [(&str, &str); 3] =
-    [("tally", "bookdate, system, what"), ("dead_tally", "code, stage, state"), ("refused_tally", "bookdate, system")];
-
-/// Sums up what PostgreSQL has noted of records and dead letters, statement by statement; SQLite does so itself.
-pub async fn sum_up(store: &Store) -> Result<(), Error> {
-    if store.backend() == Backend::Postgres {
-        for (table, key) in TALLIES {
-            let sql = format!(
-                "WITH noted AS (DELETE FROM {table} RETURNING {key}, records) INSERT INTO {table} ({key}, records) \
-                 SELECT {key}, CAST(SUM(records) AS BIGINT) FROM noted GROUP BY {key} HAVING SUM(records) <> 0"
-            );
-            store.write(&sql, &[]).await?;
-        }
-    }
-    Ok(())
-}
-
 /// The books of one day, or of all days. `waiting` is the number of records on the bus that no router has counted yet.
 pub async fn books(store: &Store, date: Option<&str>, waiting: u64) -> Result<Vec<Line>, Error> {
-    let mut lines = Lines::new();
-    for row in store.read("SELECT bookdate, system, records, refused FROM handed_over", &[]).await? {
-        let line = line(&mut lines, &row);
-        (line.handed_over, line.refused) = (row.int(2), row.int(3));
-    }
-    arrivals(store, &mut lines).await?;
-    for row in store.read_if_there("written_off", "SELECT bookdate, system, records FROM written_off", &[]).await? {
-        let line = line(&mut lines, &row);
-        (line.lost, line.written_off) = (row.int(2), row.int(2));
-    }
-    for row in refused(store).await? {
-        line(&mut lines, &row).rejected += row.int(2);
-    }
-    let waiting = i64::try_from(waiting).unwrap_or(i64::MAX);
-    // In the order of days, and before a day is picked out: a day's line is the same alone and among all.
-    close_all(&mut lines, waiting);
-    Ok(lines.into_values().filter(|line| date.is_none_or(|date| date == line.date)).collect())
+    // Closed before a day is picked out: a day's line is the same alone and among all.
+    let mut lines = closed(counts::since(store, "").await?, waiting);
+    lines.retain(|line| date.is_none_or(|date| date == line.date));
+    Ok(lines)
+}
+
+fn closed(mut lines: Lines, waiting: u64) -> Vec<Line> {
+    close_all(&mut lines, i64::try_from(waiting).unwrap_or(i64::MAX));
+    lines.into_values().collect()
 }
 
 /// The books as they stand, for a look from outside. The queues are counted once a second while records go on, so beside a
@@ -142,10 +118,10 @@ pub async fn look(store: &Store, date: Option<&str>) -> Result<Vec<Line>, Error>
     Ok(lines)
 }
 
-/// A line with as much of its gap as an earlier look has seen too; the rest is on its way.
+/// A line with as much of its gap as an earlier look has seen too; the rest is on its way. Lines are in the order of day and system.
 fn confirmed(mut line: Line, before: &[Line]) -> Line {
-    let earlier = before.iter().find(|other| (&other.date, &other.system) == (&line.date, &line.system));
-    let seen = earlier.map_or(line.gap, |earlier| earlier.gap);
+    let earlier = before.binary_search_by_key(&(&line.date, &line.system), |other| (&other.date, &other.system));
+    let seen = earlier.map_or(line.gap, |at| before[at].gap);
     let sure = if line.gap > 0 { line.gap.min(seen.max(0)) } else { line.gap.max(seen.min(0)) };
     line.in_flight += line.gap - sure;
     line.gap = sure;
@@ -162,46 +138,6 @@ pub async fn waiting(store: &Store) -> Result<u64, Error> {
     // A store that no newer program has opened yet has no such table.
     let unheard: u64 = process::list(store).await.unwrap_or_default().iter().map(Process::unheard).sum();
     Ok(seen + unheard)
-}
-
-fn line<'a>(lines: &'a mut Lines, row: &Row) -> &'a mut Line {
-    let (date, system) = (row.text(0), row.text(1));
-    lines.entry((date.clone(), system.clone())).or_insert_with(|| Line { date, system, ..Line::default() })
-}
-
-/// Rows that could not be read, by day and system. One that was good when it was read again is counted as its record.
-async fn refused(store: &Store) -> Result<Vec<Row>, Error> {
-    let tally = "SELECT bookdate, system, CAST(SUM(records) AS BIGINT) FROM refused_tally GROUP BY bookdate, system HAVING SUM(records) <> 0";
-    let count = "SELECT bookdate, system, COUNT(*) FROM dead WHERE stage IN ('decode', 'map') AND state <> 'replayed' GROUP BY bookdate, system";
-    match store.read(tally, &[]).await {
-        // A store that no newer program has opened yet has no such table.
-        Err(Error::Failed(_)) => store.read(count, &[]).await,
-        rows => rows,
-    }
-}
-
-async fn arrivals(store: &Store, lines: &mut Lines) -> Result<(), Error> {
-    let tally = "SELECT bookdate, system, what, CAST(SUM(records) AS BIGINT) FROM tally GROUP BY bookdate, system, what \
-                 UNION ALL SELECT bookdate, system, what, records FROM tally_past";
-    let rows = match store.read(tally, &[]).await {
-        // A store that no newer program has opened yet has no such table.
-        Err(Error::Failed(_)) => store.read(COUNT, &[]).await?,
-        rows => rows?,
-    };
-    for row in rows {
-        let line = line(lines, &row);
-        let count = row.int(3);
-        line.arrived += count;
-        match row.text(2).as_str() {
-            "delivered" => line.delivered += count,
-            "rejected" => line.rejected += count,
-            "parked" => line.parked += count,
-            "superseded" => line.superseded += count,
-            "duplicate" => line.duplicate += count,
-            _ => line.in_flight += count,
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -23,11 +23,8 @@ use super::{
 use hub::{Hub, depths};
 use store::{
     Error,
-    ledger::books::{self, Line},
+    ledger::books::{self, DAYS, Line},
 };
-
-/// Days of the books that the page lists whole: it renews itself, and a year has ten thousand lines.
-const DAYS: usize = 7;
 
 /// What the page is made of.
 #[derive(Serialize)]
@@ -38,29 +35,41 @@ pub struct Status {
     pub dead: Vec<(String, String, String, i64)>,
 }
 
+/// How much of the books is read: the page renews itself, and a year has ten thousand lines.
+#[derive(Clone, Copy)]
+enum Days {
+    Last,
+    All,
+}
+
 struct Board {
     hub: Arc<Hub>,
+    days: Days,
     last: Shared<Status>,
 }
 
 impl Board {
     async fn status(&self) -> Option<Arc<Status>> {
-        self.last.get(Box::pin(async { look(&self.hub).await.ok() })).await
+        self.last.get(Box::pin(async { look(&self.hub, self.days).await.ok() })).await
     }
 }
 
 /// The page, and the same as JSON.
 pub fn routes(hub: Arc<Hub>) -> Router {
-    let board = Arc::new(Board { hub, last: Shared::default() });
-    Router::new().route("/", get(page)).route("/v1/status", get(json)).with_state(board)
+    let board = |days| Arc::new(Board { hub: Arc::clone(&hub), days, last: Shared::default() });
+    Router::new().route("/", get(page).with_state(board(Days::Last))).route("/v1/status", get(json).with_state(board(Days::All)))
 }
 
-async fn look(hub: &Hub) -> Result<Status, Error> {
+async fn look(hub: &Hub, days: Days) -> Result<Status, Error> {
     let waiting = books::waiting(&hub.store).await?;
     let sql = "SELECT code, stage, state, CAST(SUM(records) AS BIGINT) FROM dead_tally GROUP BY code, stage, state \
                HAVING SUM(records) <> 0 ORDER BY 4 DESC, code, stage, state";
     let dead = hub.store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.text(1), row.text(2), row.int(3))).collect();
-    Ok(Status { books: books::books(&hub.store, None, waiting).await?, queues: depths(hub).await, dead })
+    let books = match days {
+        Days::Last => hub.recent.last(&hub.store, waiting).await?,
+        Days::All => books::books(&hub.store, None, waiting).await?,
+    };
+    Ok(Status { books, queues: depths(hub).await, dead })
 }
 
 /// `GET /v1/status`

@@ -27,7 +27,7 @@ const WHOLE: &[(&str, &str)] = &[
     // In a verification.
     ("store/ledger/verify.rs", "ledger_checkpoint receipt"),
     // In a store that has no tally yet.
-    ("store/ledger/books.rs", "arrival"),
+    ("store/ledger/books/counts.rs", "arrival"),
     // The store of a trial.
     ("cli/partner/conformance.rs", "verification_query"),
     ("people/identity/rehearsal.rs", "source_record"),

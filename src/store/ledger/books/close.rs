@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Line, Lines};
 
 /// Days with a count of the system within which its source may still count what has arrived uncounted.
-const GRACE: u8 = 7;
+pub(super) const GRACE: u8 = 7;
 
 /// Records that have arrived, and that their source had not counted on that day.
 #[derive(Default)]

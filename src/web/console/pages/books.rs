@@ -65,7 +65,7 @@ async fn day(console: &Console, lang: Lang, asked: &str) -> Result<Page, store::
 
 async fn systems(console: &Console, lang: Lang, page: Page, date: &str) -> Result<Page, store::Error> {
     let store = &console.hub.store;
-    let lines = books::books(store, Some(date), books::waiting(store).await?).await?;
+    let lines = console.hub.recent.day(store, date, books::waiting(store).await?).await?;
     let gaps = lines.iter().filter(|line| line.gap != 0).count();
     let page = match gaps {
         0 => page.note("good", lang.t("对账平衡", "The books balance")),
