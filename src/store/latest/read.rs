@@ -34,7 +34,7 @@ pub async fn of(store: &Store, keys: &Keys, objects: &[String]) -> Result<Vec<Ev
     find(store, keys, objects, true).await
 }
 
-/// The same without what lies in a damaged pack, for who tells of each record that is not there.
+/// The same without what lies in a damaged or lost pack, for who tells of each record that is not there.
 ///
 /// # Errors
 /// The store failed.
@@ -45,7 +45,7 @@ pub async fn readable(store: &Store, keys: &Keys, objects: &[String]) -> Result<
 async fn find(store: &Store, keys: &Keys, objects: &[String], needs_all: bool) -> Result<Vec<Event>, Error> {
     let rows: Value = objects.iter().map(|object| json!([object])).collect();
     // A pack may be written anew between the two questions: then the fence names another.
-    for _ in 0..3 {
+    for is_last in [false, false, true] {
         let sql =
             "SELECT pack, slot FROM fence WHERE pack > 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY pack, slot";
         let found = store.read(sql, &[(&rows).into()]).await?;
@@ -53,28 +53,27 @@ async fn find(store: &Store, keys: &Keys, objects: &[String], needs_all: bool) -
         for row in &found {
             places.entry(row.int(0)).or_default().push(usize::try_from(row.int(1)).unwrap_or_default());
         }
-        if let Some(events) = read(store, keys, &places, needs_all).await? {
+        let (events, is_whole) = read(store, keys, &places, needs_all).await?;
+        if is_whole || is_last && !needs_all {
             return Ok(events);
         }
     }
     Err(Error::Failed("the latest version of a record is not where the fence says".to_owned()))
 }
 
-/// None if one of the packs is gone.
+/// The records, and whether every pack was there.
 async fn read(
     store: &Store,
     keys: &Keys,
     places: &BTreeMap<i64, Vec<usize>>,
     needs_all: bool,
-) -> Result<Option<Vec<Event>>, Error> {
-    let (mut events, packs) = (Vec::new(), places.keys().copied().collect::<Vec<_>>());
+) -> Result<(Vec<Event>, bool), Error> {
+    let (mut events, mut is_whole, packs) = (Vec::new(), true, places.keys().copied().collect::<Vec<_>>());
     for part in packs.chunks(STEP) {
         let rows: Value = part.iter().map(|pack| json!([pack])).collect();
         let sql = "SELECT pack, body FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) ORDER BY pack";
         let found = store.read(sql, &[(&rows).into()]).await?;
-        if found.len() < part.len() {
-            return Ok(None);
-        }
+        is_whole &= found.len() == part.len();
         for row in &found {
             let records = match opened(keys, &row.text(1)) {
                 Err(error) if !needs_all => {
@@ -87,7 +86,7 @@ async fn read(
             events.extend(slots.filter_map(|slot| serde_json::from_slice::<Event>(records.get(*slot)?).ok()));
         }
     }
-    Ok(Some(events))
+    Ok((events, is_whole))
 }
 
 /// What is still the latest version in the next pack after a place, up to a last pack; none if there is no such pack. A damaged
