@@ -123,9 +123,8 @@ impl Request {
     }
 
     /// What a repeat has in common with its settlement. Next month's prescription may have the same number and amounts.
-    pub(super) fn fingerprint(&self, hash: &KeyedHash) -> String {
-        let content = self.content(hash);
-        self.other_day.map(|day| hash.hex(&format!("{content}/{day}"))).unwrap_or(content)
+    pub(super) fn fingerprint(&self, content: &str, hash: &KeyedHash) -> String {
+        self.other_day.map_or_else(|| content.to_owned(), |day| hash.hex(&format!("{content}/{day}")))
     }
 
     pub(super) fn person_hash(&self, hash: &KeyedHash) -> String {

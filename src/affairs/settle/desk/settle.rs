@@ -23,7 +23,8 @@ impl Desk {
     /// # Errors
     /// Refused by the policy, by the pre-settlement, by the key; or the outcome is unknown, and is to be asked by the key.
     pub async fn settle(&self, request: &Request) -> Result<Settlement, Error> {
-        let (content, fingerprint) = (request.content(&self.hash), request.fingerprint(&self.hash));
+        let content = request.content(&self.hash);
+        let fingerprint = request.fingerprint(&content, &self.hash);
         let years = self.years(request).await?;
         let mut tx = self.store.begin().await?;
         let mut used = Used::default();

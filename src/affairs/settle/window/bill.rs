@@ -8,7 +8,7 @@ use super::{
     Caller, Window, day_or_today,
     fields::VISIT,
     shown,
-    visit::{Visit, details, not_registered},
+    visit::{Visit, details, not_registered, said},
     words,
 };
 use crate::settle::{
@@ -125,10 +125,6 @@ impl Window {
         let (visit, _) = self.admit(caller, &contract, given, admitted).await?;
         Ok(visit)
     }
-}
-
-fn said<'a>(given: &'a Map<String, Value>, field: &str) -> Option<&'a str> {
-    given.get(field).and_then(Value::as_str).map(str::trim).filter(|text| !text.is_empty())
 }
 
 /// The days of admission that a bill names.

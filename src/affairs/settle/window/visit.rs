@@ -269,12 +269,16 @@ pub(super) fn check_number(visit_no: &str) -> Result<(), Fault> {
     Ok(())
 }
 
+/// The text of a field, unless it is blank.
+pub(super) fn said<'a>(given: &'a Map<String, Value>, field: &str) -> Option<&'a str> {
+    given.get(field).and_then(Value::as_str).map(str::trim).filter(|text| !text.is_empty())
+}
+
 /// What an institution may say beside the bill, in the form of the record.
 pub(super) fn details(given: &Map<String, Value>, service: &str) -> Result<Map<String, Value>, Fault> {
     let mut details = Map::new();
-    let said = |name: &str| given.get(name).and_then(Value::as_str).map(str::trim).filter(|text| !text.is_empty());
     // A diagnosis is kept for inpatients only.
-    if let Some(code) = said("icd10").filter(|_| service.starts_with("inpatient")) {
+    if let Some(code) = said(given, "icd10").filter(|_| service.starts_with("inpatient")) {
         let code = diagnosis::icd10(code).ok_or_else(|| bad("icd10", "a code of ICD-10 such as I63.9 or I63.900x001"))?;
         details.insert("icd10".to_owned(), code.into());
     }
@@ -282,7 +286,7 @@ pub(super) fn details(given: &Map<String, Value>, service: &str) -> Result<Map<S
     // Another whole number may be a code of the institution's own; one with fen is an amount in the wrong field.
     let is_read = |number: &String| find(number).is_some() || number.trim_end_matches('0').trim_end_matches('.').contains('.');
     let number = given.get("insurance_type").filter(|code| code.is_number()).map(Value::to_string).filter(is_read);
-    if let Some(code) = said("insurance_type").or(number.as_deref()) {
+    if let Some(code) = said(given, "insurance_type").or(number.as_deref()) {
         let known = find(code).ok_or_else(|| bad("insurance_type", "a code of `insurance_type`"))?;
         details.insert("insurance_type".to_owned(), known);
     }
