@@ -3,8 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::json;
-
 use super::{
     Evidence, PersonQuery, StoreIndex,
     follow::Mark,
@@ -53,9 +51,18 @@ impl StoreIndex {
             let Some(id) = id else { continue };
             let word = without_number(&filed.said, &Standard::of(&mention.query, &self.lore.keys).said);
             let word_id = word.id(&self.lore.keys);
-            let question = json!({"id": id, "r": NUMBER_EMPTIED, "k": person, "o": person, "s": mention.query.system,
-                "e": mention.query.event, "v": json!(Evidence::Reference).to_string(), "t": "0", "f": "[]",
-                "m": self.lore.weights.version, "ref": record, "i": word_id});
+            let question = write::Question {
+                id: &id,
+                reason: NUMBER_EMPTIED,
+                persons: [person; 2],
+                evidence: Evidence::Reference,
+                weighed: None,
+                system: mention.query.system.as_str(),
+                event: mention.query.event.as_str(),
+                record,
+                statement: &word_id,
+            };
+            let question = question.row(&self.lore);
             words.insert(word_id, self.lore.seal(&word)?);
             questions.entry(id).or_insert(question);
         }

@@ -1,5 +1,6 @@
 //! The statements of one batch. Each is one round trip, and rows are sorted, so that locks are taken in one order.
 
+mod question;
 mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +20,8 @@ use super::{
 use rows::{claims, links, moved, names, numbers, persons, recast, retired, review_row, said, statements};
 use store::{Arg, Error, Rows, Tx};
 
-pub(super) use rows::{explained, golden_rows, retired_row, review_id};
+pub(super) use question::Question;
+pub(super) use rows::{golden_rows, retired_row, review_id};
 
 const ADD_PERSONS: &str = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \
      SELECT value ->> 0, 'active', value ->> 1, 1, $2, CAST(value ->> 2 AS BIGINT), \

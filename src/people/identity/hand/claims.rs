@@ -3,12 +3,11 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::back::{part, sole_claim};
 use crate::identity::{
-    Evidence, StoreIndex, batch::tenths, hot::place, link::score::Belief, load, remark::OTHER_NAME, seat::Seat, shared::OPEN,
-    write,
+    Evidence, StoreIndex, hot::place, link::score::Belief, load, remark::OTHER_NAME, seat::Seat, shared::OPEN, write,
 };
 use base::{clock, envelope::PersonKey, error::Fault};
 use store::{Arg, Error, Row, Tx};
@@ -95,8 +94,17 @@ impl StoreIndex {
         let engine = self.lore.engine();
         let score = engine.judge.score(&*giver.profile, &*holder.profile, true);
         let id = write::review_id(&self.lore, &[OTHER_NAME, giver.key.as_str(), holder.key.as_str(), number]);
-        let (evidence, fields) = (json!(Evidence::Number).to_string(), write::explained(&engine.judge, &score).to_string());
-        json!({"id": id, "r": OTHER_NAME, "k": giver.key, "o": holder.key, "s": record.str(1), "e": record.str(2), "v": evidence,
-            "t": tenths(score.bits).to_string(), "f": fields, "m": self.lore.weights.version, "ref": record.str(0), "i": record.str(3)})
+        let question = write::Question {
+            id: &id,
+            reason: OTHER_NAME,
+            persons: [giver.key.as_str(), holder.key.as_str()],
+            evidence: Evidence::Number,
+            weighed: Some((&engine.judge, &score)),
+            system: record.str(1),
+            event: record.str(2),
+            record: record.str(0),
+            statement: record.str(3),
+        };
+        question.row(&self.lore)
     }
 }

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use super::Question;
 use crate::identity::{
     Evidence,
     batch::{Batch, is_about_two, tenths},
     golden,
     intent::{Ask, Link},
-    link::score::{Judge, Score},
     lore::{self, Lore},
     remark::{OTHER_NAME, OTHER_REFERENCE_NAME, TWO_NUMBERS},
     seat::Seat,
@@ -137,18 +137,12 @@ pub(super) fn review_row(batch: &Batch<'_>, ask: &Ask<'_>, lore: &Lore) -> Value
         true => Evidence::Match { tenths: bits, model: lore.weights.version.clone() },
         false => Evidence::Number,
     };
-    let fields = score.map_or_else(|| json!([]), |score| explained(&batch.engine.judge, score));
-    json!({"id": id, "r": ask.reason, "k": person, "o": other, "s": asked.system, "e": asked.event, "v": text(&evidence),
-        "t": bits.to_string(), "f": fields.to_string(), "m": lore.weights.version, "ref": asked.id, "i": ask.statement.id})
+    let (persons, weighed) = ([person.as_str(), other.as_str()], score.map(|score| (&batch.engine.judge, score)));
+    let (system, event, record, statement) = (asked.system.as_str(), asked.event.as_str(), asked.id, &ask.statement.id);
+    Question { id: &id, reason: ask.reason, persons, evidence, weighed, system, event, record, statement }.row(lore)
 }
 
-/// Field, level and tenths of a bit, as a review keeps them.
-pub(in crate::identity) fn explained(judge: &Judge, score: &Score) -> Value {
-    let fields = judge.explain(score).into_iter();
-    fields.map(|(field, level, bits)| json!({"field": field, "level": level, "tenths": tenths(bits)})).collect()
-}
-
-fn text(evidence: &Evidence) -> String {
+pub(super) fn text(evidence: &Evidence) -> String {
     // An enum of numbers and texts has no failing case.
     serde_json::to_string(evidence).unwrap_or_default()
 }
