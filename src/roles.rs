@@ -32,7 +32,7 @@ use base::{
     error::{Fault, Faults},
     telemetry::{label, record},
 };
-use hub::{Hub, agreed, bulk::Bulk, exchange, lasting, renewal, tls::InUse, watch::Watch};
+use hub::{AT_START, Hub, agreed, bulk::Bulk, exchange, lasting, renewal, tls::InUse, watch::Watch};
 use lake::LakeTarget;
 use store::control::Orders;
 
@@ -67,7 +67,7 @@ impl Role {
 
     /// When it needs the programs of the adapters: rows are mapped where they are read or pushed.
     pub fn compiles(self) -> Compiled {
-        if self.covers(Self::Adapters) || self.covers(Self::Api) { Compiled::AtOnce } else { Compiled::WhenNeeded }
+        if self.covers(Self::Adapters) || self.covers(Self::Api) { AT_START } else { Compiled::WhenNeeded }
     }
 
     fn covers(self, role: Self) -> bool {

@@ -93,12 +93,20 @@ impl Lifts {
 
 impl Read<'_> {
     /// Maps the batch, a second time if any of its `records` needs another sequence.
+    ///
+    /// # Errors
+    /// The store failed, or a program does not compile. That is no fault of the rows, which stay with their source.
     pub async fn lifted<T>(
         &self,
         store: &Store,
         mut map: impl FnMut(&Lifts) -> T,
         records: fn(&T) -> Vec<(Place, &Event)>,
     ) -> Result<T, Error> {
+        let objects = self.batch.rows.chunk_by(|one, next| one.object == next.object);
+        let programs = objects.filter_map(|rows| self.spec.mapper(&rows[0].object));
+        if let Some(fault) = programs.filter_map(|program| program.ready().err()).flatten().next() {
+            return Err(Error::Unfit(Box::new(fault)));
+        }
         let mapped = map(&Lifts::default());
         let lifts = self.lifts(store, &records(&mapped)).await?;
         Ok(if lifts.0.is_empty() { mapped } else { map(&lifts) })

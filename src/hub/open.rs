@@ -8,7 +8,7 @@ use std::{
 
 use super::{
     alive,
-    plans::{Plans, Secrets, connected},
+    plans::{AT_START, Plans, Secrets, connected},
     policies::Policies,
     retention,
     sandbox::Sandbox,
@@ -60,10 +60,10 @@ pub struct Hub {
 impl Hub {
     /// Opens and migrates the store, connects the bus and declares its queues.
     pub fn open(config: Config, file: Option<&Path>) -> impl Future<Output = Result<Arc<Self>, Vec<Fault>>> {
-        Self::open_with(config, file, Compiled::AtOnce)
+        Self::open_with(config, file, AT_START)
     }
 
-    /// The same for any role. One that maps rows compiles at once: an adapter with a broken program must be left out, or it would
+    /// The same for any role. One that maps rows looks into the programs at once: an adapter with a broken program must be left out, or it would
     /// refuse every row.
     pub async fn open_with(mut config: Config, file: Option<&Path>, when: Compiled) -> Result<Arc<Self>, Vec<Fault>> {
         private::keep(&config.hub.data, &config.inbox()).map_err(|error| vec![private::unusable(&config.hub.data, &error)])?;

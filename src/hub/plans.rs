@@ -2,7 +2,7 @@
 
 use std::{path::Path, sync::Arc};
 
-use super::tables;
+use super::{proven, tables};
 use adapter::spec::{self, AdapterSpec, Compiled};
 use base::{
     config::{BAD_CONFIG, Config, keys::Keys},
@@ -11,6 +11,9 @@ use base::{
     govern::{Agreements, Known, kept::Kept, keys::GovernKeys},
     schema::SchemaRegistry,
 };
+
+/// How a hub that starts looks into mapping programs. To compile those that the product brings would be most of its start.
+pub const AT_START: Compiled = Compiled::Unless(proven::is_shipped);
 
 /// Whether the partners of `hub.partners` must have their addresses and secrets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use std::{
 use adapter::{
     again::options_of,
     source::{self, SourceContext},
-    spec::{AdapterSpec, Compiled},
+    spec::AdapterSpec,
 };
 use base::{
     config::Config,
@@ -201,7 +201,7 @@ fn renewed(hub: &Hub, untouched: bool) -> Result<Renewed, Vec<Fault>> {
 
 /// The adapters of now, if all are good. As at the start, only those that the hub connects count.
 fn adapters(hub: &Hub, registry: &SchemaRegistry) -> Result<Vec<Arc<AdapterSpec>>, Vec<Fault>> {
-    let (adapters, faults) = plans::adapters(&hub.config, &hub.config.hub.systems, Some(registry), Compiled::AtOnce);
+    let (adapters, faults) = plans::adapters(&hub.config, &hub.config.hub.systems, Some(registry), plans::AT_START);
     if !faults.is_empty() {
         return Err(faults);
     }
@@ -291,8 +291,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut config = with(dir.path(), &["bank"]);
         let keys = base::config::keys::Keys::dry_run();
-        let start =
-            |config: &Config| plans::Plans::load_with(config, &keys, plans::Secrets::Required, Compiled::AtOnce).map(drop);
+        let start = |config: &Config| plans::Plans::load_with(config, &keys, plans::Secrets::Required, plans::AT_START).map(drop);
         start(&config).unwrap();
         config.paths.partners = dir.path().join("config/nobody");
         fs::create_dir_all(&config.paths.partners).unwrap();

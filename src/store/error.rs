@@ -48,7 +48,7 @@ pub enum Error {
     Migration(String),
     #[error("{NO_ROOM}: the store cannot write to its disk: {0}")]
     NoRoom(String),
-    /// What is in the store does not fit this hub; the fault has a code of its own.
+    /// The store, what is in it or what is to go into it does not fit this hub; the fault has a code of its own.
     #[error("{0}")]
     Unfit(Box<Fault>),
 }

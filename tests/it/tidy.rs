@@ -138,7 +138,7 @@ const MAY: &[(&str, &str)] = &[
     ("hub::oidc", "role"),
     ("hub::open", "alive oidc plans policies retention sandbox"),
     ("hub::parts", "tables"),
-    ("hub::plans", "tables"),
+    ("hub::plans", "proven tables"),
     ("hub::renewal", "digest plans"),
     ("hub::retention", "held"),
     ("hub::upkeep", "expiry"),

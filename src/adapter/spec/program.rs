@@ -1,5 +1,5 @@
-//! [`Program`]: the mapping program of an object. Compiling those of all systems is most of a start, so who only wants to know what
-//! there is does without.
+//! [`Program`]: the mapping program of an object. Compiling those of all systems takes seconds, so who can does without, or waits
+//! for the first row.
 
 use std::sync::{Arc, OnceLock};
 
@@ -9,11 +9,13 @@ use base::error::Fault;
 use map::{MapContext, MapRuntime, Mapped, Mapper, Row};
 
 /// When the programs of an adapter are compiled.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy)]
 pub enum Compiled {
     /// While it is loaded: a fault of a program is one of the adapter.
     AtOnce,
-    /// With their first row, which then gets their faults.
+    /// The same, but a text that is known to compile in its context waits for its first row.
+    Unless(fn(&str, &MapContext) -> bool),
+    /// With their first row.
     WhenNeeded,
 }
 
@@ -32,8 +34,13 @@ struct Text {
 impl Program {
     /// `file` is its path as users should see it.
     pub(super) fn new(text: String, file: String, context: MapContext, when: Compiled) -> Result<Self, Vec<Fault>> {
+        let waits = match when {
+            Compiled::AtOnce => false,
+            Compiled::Unless(is_known) => is_known(&text, &context),
+            Compiled::WhenNeeded => true,
+        };
         let program = Self(Arc::new(Text { text, file, context, mapper: OnceLock::new() }));
-        if when == Compiled::AtOnce {
+        if !waits {
             program.mapper()?;
         }
         Ok(program)
@@ -42,6 +49,14 @@ impl Program {
     fn mapper(&self) -> Result<&Mapper, Vec<Fault>> {
         let Text { text, file, context, mapper } = &*self.0;
         mapper.get_or_init(|| Mapper::compile(text, file, context)).as_ref().map_err(Vec::clone)
+    }
+
+    /// Compiles it, unless that is done.
+    ///
+    /// # Errors
+    /// Every fault of the program.
+    pub(crate) fn ready(&self) -> Result<(), Vec<Fault>> {
+        self.mapper().map(drop)
     }
 
     /// Maps one row.

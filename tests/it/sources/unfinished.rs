@@ -1,7 +1,12 @@
 //! A hub with adapters that cannot work yet.
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, sync::Arc};
 
+use adapter::{
+    hand_over::{HandOver, Hands, Shared},
+    source::Batch,
+    spec::Compiled,
+};
 use base::config::{Config, keys::Keys};
 use civilhub::roles::{Role, Running};
 use hub::{Hub, Plans, Secrets};
@@ -40,16 +45,41 @@ async fn an_unfinished_adapter_stops_nobody() {
     running.stop().await;
 }
 
-#[test]
-fn only_roles_that_map_rows_look_into_programs() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut config = Config::load(None, Some(dir.path())).unwrap();
-    config.paths.adapters = dir.path().join("adapters");
-    config.paths.partners = dir.path().join("partners");
+/// Of a hub whose one adapter has a program that does not compile.
+fn with_broken_program(dir: &Path) -> Config {
+    let mut config = Config::load(None, Some(dir)).unwrap();
+    config.paths.adapters = dir.join("adapters");
+    config.paths.partners = dir.join("partners");
     fs::create_dir_all(&config.paths.partners).unwrap();
     copy(Path::new("adapters/funeral"), &config.paths.adapters.join("funeral"));
     fs::write(config.paths.adapters.join("funeral/hh.vrl"), ". = [").unwrap();
+    config
+}
+
+#[test]
+fn only_roles_that_map_rows_look_into_programs() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = with_broken_program(dir.path());
     let starts = |role: Role| Plans::load_with(&config, &Keys::dry_run(), Secrets::Optional, role.compiles()).is_ok();
     assert_eq!([Role::Router, Role::Deliver, Role::Exchange].map(starts), [true; 3]);
     assert_eq!([Role::All, Role::Adapters, Role::Api].map(starts), [false; 3]);
+}
+
+/// A start believes that the programs of the product compile, and somebody may have built it with a broken one.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_program_that_is_found_broken_at_its_first_row_refuses_none() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = with_broken_program(dir.path());
+    crate::support::tables::for_hub(&config);
+    let hub = Hub::open_with(config, None, Compiled::WhenNeeded).await.unwrap();
+    let (bus, store, keys) = (Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone());
+    let shared = Shared { bus, store, keys, cancel: Default::default(), orders: Default::default(), hands: Hands::of(1) };
+    let mut hand_over = HandOver::new(Arc::clone(&hub.adapters[0]), "HH", shared).await.unwrap();
+    let (object, origin, file, empty) = ("HH".to_owned(), "1".to_owned(), String::new(), serde_json::json!({}));
+    let rows = vec![map::Row { object, origin, file, number: 1, data: empty.clone().into(), meta: empty.into() }];
+    let failed = hand_over.batch(&Batch { rows, ..Batch::default() }, None).await.unwrap_err();
+    assert_eq!(failed.fault().code, map::PROGRAM_INVALID);
+    let kept = hub.store.read("SELECT code FROM dead UNION ALL SELECT system FROM handed_over", &[]).await.unwrap();
+    assert!(kept.is_empty());
+    hub.bus.close().await;
 }
