@@ -266,10 +266,8 @@ impl Running {
 /// Signs off and closes bus and store. A pool waits for each of its connections, and one to a silent server never comes back.
 async fn close(hub: &Arc<Hub>, role: Role, deadline: Instant) {
     let signed_off = timeout_at(deadline.into(), Box::pin(Watch::new(hub, role.name()).goodbye())).await;
-    let (disconnected, closed) = tokio::join!(
-        timeout_at((deadline + STOP_BUS).into(), hub.bus.close()),
-        timeout_at(deadline.into(), Box::pin(hub.store.close()))
-    );
+    let (disconnected, closed) =
+        tokio::join!(timeout_at((deadline + STOP_BUS).into(), hub.bus.close()), timeout_at(deadline.into(), hub.store.close()));
     if disconnected.is_err() {
         tracing::warn!("the bus did not close in time");
     }

@@ -15,6 +15,12 @@ impl<T: Send + Sync + 'static> Opaque<T> {
     }
 }
 
+impl<T: Default + Send + Sync + 'static> Default for Opaque<T> {
+    fn default() -> Self {
+        Self::new(T::default())
+    }
+}
+
 impl<T> Deref for Opaque<T> {
     type Target = T;
 

@@ -51,7 +51,7 @@ impl Global {
             return Err(fault.into());
         }
         let archive = hub::retention::archive(&config)?;
-        let opening = Box::pin(Store::open_with(&url, config.store.connections));
+        let opening = Store::open_with(&url, config.store.connections);
         let store = telling_if_slow(opening, QUIET, say_waiting).await.map_err(|error| error.fault())?.with_archive(archive);
         Ok((config, store))
     }

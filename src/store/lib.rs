@@ -19,6 +19,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::BoxFuture;
 use sqlx::AnyPool;
 
 mod anchor;
@@ -72,12 +73,18 @@ use ledger::archive::Files;
 use lent::Lent;
 use turns::Turns;
 
-use base::lately::{Lately, Word};
+use base::{
+    lately::{Lately, Word},
+    opaque::Opaque,
+};
 
 /// So long a write that worked tells that the next one will. A hub that runs writes every second.
 const FRESH: Duration = Duration::from_secs(3);
 /// Longest wait for a connection or for one statement.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
+
+/// An answer of the database that is still to come.
+pub type Pending<'a, T> = BoxFuture<'a, Result<T, Error>>;
 
 /// Which database is behind the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,18 +94,21 @@ pub enum Backend {
 }
 
 /// A handle to the database; clones share the pool.
+///
+/// Nearly every future of the hub holds one and waits for it. So its parts are [`Opaque`], and what waits for the database is a
+/// [`Pending`]: the types of sqlx stay in this crate.
 #[derive(Clone)]
 pub struct Store {
-    pool: AnyPool,
+    pool: Opaque<AnyPool>,
     /// Where transactions take their connection. With SQLite it is one and always the same: a connection drops its whole
     /// page cache when it sees that another one has written.
-    writers: AnyPool,
+    writers: Opaque<AnyPool>,
     /// PostgreSQL's connections for those that somebody waits for.
-    reserved: Option<AnyPool>,
+    reserved: Option<Opaque<AnyPool>>,
     backend: Backend,
-    writer: Arc<Turns>,
+    writer: Opaque<Turns>,
     /// Of SQLite.
-    anchor: Arc<Anchor>,
+    anchor: Opaque<Anchor>,
     hurried: bool,
     /// How writing goes.
     writes: Arc<Lately>,
@@ -119,7 +129,7 @@ impl Store {
     /// The same store for few and small transactions that somebody waits for. On SQLite, where all transactions queue, they
     /// go before those of bulk loads; on PostgreSQL they have connections of their own.
     pub fn hurried(&self) -> Self {
-        let own = |pool: &AnyPool| self.reserved.as_ref().unwrap_or(pool).clone();
+        let own = |pool: &Opaque<AnyPool>| self.reserved.as_ref().unwrap_or(pool).clone();
         Self { pool: own(&self.pool), writers: own(&self.writers), hurried: true, ..self.clone() }
     }
 
@@ -130,20 +140,22 @@ impl Store {
     }
 
     /// Reads outside a transaction.
-    pub async fn read(&self, sql: &str, args: &[Arg]) -> Result<Vec<Row>, Error> {
-        self.anchor.holds()?;
-        let query = bind(self, sql, args);
-        let rows = match self.backend {
-            Backend::Sqlite => limited(query.fetch_all(&self.pool)).await?,
-            Backend::Postgres => {
-                let work = async move {
-                    let mut lent = Lent::of(&self.pool).await?;
-                    query.fetch_all(lent.connection()?).await
-                };
-                limited(Box::pin(work)).await?
-            }
-        };
-        Ok(rows.into_iter().map(Row).collect())
+    pub fn read<'a>(&'a self, sql: &'a str, args: &'a [Arg]) -> Pending<'a, Vec<Row>> {
+        Box::pin(async move {
+            self.anchor.holds()?;
+            let query = bind(self, sql, args);
+            let rows = match self.backend {
+                Backend::Sqlite => limited(query.fetch_all(&*self.pool)).await?,
+                Backend::Postgres => {
+                    let work = async move {
+                        let mut lent = Lent::of(&self.pool).await?;
+                        query.fetch_all(lent.connection()?).await
+                    };
+                    limited(Box::pin(work)).await?
+                }
+            };
+            Ok(rows.into_iter().map(Row).collect())
+        })
     }
 
     /// The same of a table that a store lacks until a newer program has brought it up to date: commands that only look do not.
@@ -225,13 +237,15 @@ impl Store {
         done
     }
 
-    pub async fn close(&self) {
-        self.pool.close().await;
-        self.writers.close().await;
-        Box::pin(self.anchor.close()).await;
-        if let Some(reserved) = &self.reserved {
-            reserved.close().await;
-        }
+    pub fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            self.pool.close().await;
+            self.writers.close().await;
+            self.anchor.close().await;
+            if let Some(reserved) = &self.reserved {
+                reserved.close().await;
+            }
+        })
     }
 }
 

@@ -17,8 +17,8 @@ use sqlx::{
     migrate::{MigrateError, Migrator},
 };
 
-use super::{Backend, Error, Store, anchor, health, limited, pool, primary, rights, setup, steps, transfer};
-use base::{config::sqlite, private, servers};
+use super::{Backend, Error, Pending, Store, anchor, health, limited, pool, primary, rights, setup, steps, transfer};
+use base::{config::sqlite, opaque::Opaque, private, servers};
 
 /// How often, and after which pause, a migration that another process disturbed is tried.
 const MIGRATION_TRIES: u32 = 20;
@@ -65,7 +65,11 @@ impl Store {
 
     /// The same with at most so many connections to a PostgreSQL, two or more. They must be allowed: who is refused one by the server
     /// asks it again until the time is up, and takes none of those that have become free meanwhile.
-    pub async fn open_with(url: &str, connections: u16) -> Result<Self, Error> {
+    pub fn open_with(url: &str, connections: u16) -> Pending<'_, Self> {
+        Box::pin(Self::connect(url, connections))
+    }
+
+    async fn connect(url: &str, connections: u16) -> Result<Self, Error> {
         sqlx::any::install_default_drivers();
         let backend = match url.split_once(':').map(|(scheme, _)| scheme) {
             Some("sqlite") => Backend::Sqlite,
@@ -105,26 +109,26 @@ impl Store {
             && fs::copy(&blank, &file).is_err()
         {
             let first = Self::migrated(&file).await?;
-            Box::pin(first.close()).await;
+            first.close().await;
             keep(&file, &blank);
         }
         Self::migrated(&file).await
     }
 
     async fn migrated(file: &Path) -> Result<Self, Error> {
-        let store = Box::pin(Self::open(&sqlite::url(file))).await?;
-        Box::pin(store.migrate()).await?;
+        let store = Self::open(&sqlite::url(file)).await?;
+        store.migrate().await?;
         Ok(store)
     }
 
     fn over(backend: Backend, [pool, writers]: [AnyPool; 2], reserved: Option<AnyPool>) -> Self {
         Self {
-            pool,
-            writers,
-            reserved,
+            pool: Opaque::new(pool),
+            writers: Opaque::new(writers),
+            reserved: reserved.map(Opaque::new),
             backend,
-            writer: Arc::default(),
-            anchor: Arc::default(),
+            writer: Opaque::default(),
+            anchor: Opaque::default(),
             hurried: false,
             writes: Arc::default(),
             archive: None,
@@ -132,7 +136,11 @@ impl Store {
     }
 
     /// Brings the tables to the state this program needs; safe to repeat, and from several processes at once.
-    pub async fn migrate(&self) -> Result<(), Error> {
+    pub fn migrate(&self) -> Pending<'_, ()> {
+        Box::pin(self.bring_up_to_date())
+    }
+
+    async fn bring_up_to_date(&self) -> Result<(), Error> {
         let setup = match self.backend {
             Backend::Sqlite => None,
             Backend::Postgres => Some(limited(async { setup::Setup::of(&mut *self.pool.acquire().await?).await }).await?),

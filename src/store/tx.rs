@@ -1,15 +1,15 @@
 //! [`Tx`]: a write transaction.
 
-use std::time::Instant;
+use std::{borrow::BorrowMut, time::Instant};
 
-use super::{Arg, Backend, Error, Row, Store, arg::bind, error::READ_ONLY, lent::Lent, limited, turns::Turn};
+use super::{Arg, Backend, Error, Pending, Row, Store, arg::bind, error::READ_ONLY, lent::Lent, limited, turns::Turn};
 use base::telemetry::record;
 
 /// A write transaction.
 pub struct Tx {
     store: Store,
-    /// None while it is only being made up.
-    running: Option<Running>,
+    /// None while it is only being made up. Behind a trait object, as what is [opaque](base::opaque).
+    running: Box<dyn BorrowMut<Option<Running>> + Send>,
     waiting: Vec<Statement>,
     /// Only then its commit says something: PostgreSQL ends a transaction that wrote nothing without its standby.
     pub(super) wrote: bool,
@@ -36,34 +36,41 @@ struct Statement {
 
 impl Tx {
     pub(super) fn draft(store: Store) -> Self {
-        Self { store, running: None, waiting: Vec::new(), wrote: false }
+        Self { store, running: Box::new(None), waiting: Vec::new(), wrote: false }
+    }
+
+    fn running(&mut self) -> &mut Option<Running> {
+        (*self.running).borrow_mut()
     }
 
     /// Takes the turn to write, where there is one for all, and runs what was put in before.
     pub(super) async fn begin(&mut self) -> Result<(), Error> {
-        if self.running.is_some() {
-            return Ok(());
-        }
-        #[cfg(feature = "faults")]
-        be_late().await;
-        let began = Instant::now();
-        let writer = match self.store.backend {
-            Backend::Sqlite => Some(self.store.writer.take(self.store.hurried).await),
-            Backend::Postgres => None,
-        };
-        let inner = match self.store.backend {
-            Backend::Sqlite => {
-                let anchored = Box::pin(self.store.anchor.before(&self.store.pool)).await;
-                self.store.noted(anchored)?;
-                limited(self.store.writers.begin_with("BEGIN IMMEDIATE")).await.map(Begun::Sqlite)
+        if self.running().is_some() { Ok(()) } else { self.start().await }
+    }
+
+    fn start(&mut self) -> Pending<'_, ()> {
+        Box::pin(async move {
+            #[cfg(feature = "faults")]
+            be_late().await;
+            let began = Instant::now();
+            let writer = match self.store.backend {
+                Backend::Sqlite => Some(self.store.writer.take(self.store.hurried).await),
+                Backend::Postgres => None,
+            };
+            let inner = match self.store.backend {
+                Backend::Sqlite => {
+                    let anchored = self.store.anchor.before(&self.store.pool).await;
+                    self.store.noted(anchored)?;
+                    limited(self.store.writers.begin_with("BEGIN IMMEDIATE")).await.map(Begun::Sqlite)
+                }
+                Backend::Postgres => limited(Lent::begin(&self.store.writers)).await.map(Begun::Postgres),
+            };
+            *self.running() = Some(Running { inner: self.store.noted(inner)?, began, writer });
+            for statement in std::mem::take(&mut self.waiting) {
+                self.run(&statement).await?;
             }
-            Backend::Postgres => limited(Lent::begin(&self.store.writers)).await.map(Begun::Postgres),
-        };
-        self.running = Some(Running { inner: self.store.noted(inner)?, began, writer });
-        for statement in std::mem::take(&mut self.waiting) {
-            self.run(&statement).await?;
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     async fn run(&mut self, statement: &Statement) -> Result<(), Error> {
@@ -91,7 +98,7 @@ impl Tx {
     }
 
     async fn add(&mut self, statement: Statement) -> Result<(), Error> {
-        if self.running.is_some() {
+        if self.running().is_some() {
             return self.run(&statement).await;
         }
         self.waiting.push(statement);
@@ -99,26 +106,30 @@ impl Tx {
     }
 
     /// Returns the number of rows touched.
-    pub async fn execute(&mut self, sql: &str, args: &[Arg]) -> Result<u64, Error> {
-        let query = bind(&self.store, sql, args);
-        let done = limited(query.execute(self.connection().await?)).await;
-        let touched = self.noted(done)?.rows_affected();
-        self.wrote |= touched > 0;
-        Ok(touched)
+    pub fn execute<'a>(&'a mut self, sql: &'a str, args: &'a [Arg]) -> Pending<'a, u64> {
+        Box::pin(async move {
+            let query = bind(&self.store, sql, args);
+            let done = limited(query.execute(self.connection().await?)).await;
+            let touched = self.noted(done)?.rows_affected();
+            self.wrote |= touched > 0;
+            Ok(touched)
+        })
     }
 
     /// Reads inside the transaction; also for `… RETURNING`.
-    pub async fn read(&mut self, sql: &str, args: &[Arg]) -> Result<Vec<Row>, Error> {
-        let query = bind(&self.store, sql, args);
-        let rows = limited(query.fetch_all(self.connection().await?)).await;
-        Ok(self.noted(rows)?.into_iter().map(Row).collect())
+    pub fn read<'a>(&'a mut self, sql: &'a str, args: &'a [Arg]) -> Pending<'a, Vec<Row>> {
+        Box::pin(async move {
+            let query = bind(&self.store, sql, args);
+            let rows = limited(query.fetch_all(self.connection().await?)).await;
+            Ok(self.noted(rows)?.into_iter().map(Row).collect())
+        })
     }
 
     /// Notes a failure. A session that only reads is closed: it would stay so when the database takes writes again, or when its
     /// address leads to the primary.
     pub(super) fn noted<T>(&mut self, done: Result<T, Error>) -> Result<T, Error> {
         if matches!(&done, Err(Error::Unreachable(why)) if why == READ_ONLY)
-            && let Some(Running { inner: Begun::Postgres(lent), .. }) = &mut self.running
+            && let Some(Running { inner: Begun::Postgres(lent), .. }) = self.running()
         {
             lent.close();
         }
@@ -140,20 +151,24 @@ impl Tx {
     }
 
     async fn connection(&mut self) -> Result<&mut sqlx::AnyConnection, Error> {
-        Box::pin(self.begin()).await?;
-        match self.running.as_mut().map(|running| &mut running.inner) {
+        self.begin().await?;
+        match self.running().as_mut().map(|running| &mut running.inner) {
             Some(Begun::Sqlite(transaction)) => Ok(&mut **transaction),
             Some(Begun::Postgres(lent)) => Ok(lent.connection()?),
             None => Err(Error::Failed("the transaction has not begun".to_owned())),
         }
     }
 
-    pub async fn commit(mut self) -> Result<(), Error> {
+    pub fn commit(self) -> Pending<'static, ()> {
+        Box::pin(self.end())
+    }
+
+    async fn end(mut self) -> Result<(), Error> {
         self.begin().await?;
-        let Some(Running { inner, began, writer }) = self.running else { return Ok(()) };
+        let Some(Running { inner, began, writer }) = self.running().take() else { return Ok(()) };
         let committed = match inner {
             Begun::Sqlite(transaction) => match limited(transaction.commit()).await {
-                Ok(()) => Box::pin(self.store.anchor.after()).await,
+                Ok(()) => self.store.anchor.after().await,
                 failed => failed,
             },
             Begun::Postgres(lent) => limited(lent.commit()).await,

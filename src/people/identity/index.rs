@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use tokio::sync::{Mutex, OnceCell};
 
 use super::{IdentityKeys, hot::Hot, keys::WRONG_KEY, link::Model, lore::Lore, timings::Timings};
-use base::{envelope::PersonKey, error::Fault};
+use base::{envelope::PersonKey, error::Fault, opaque::Opaque};
 use store::{Arg, Error, Row, Store};
 
 /// The purpose under which the keys are checked.
@@ -50,9 +50,9 @@ impl IdentityEvent {
 /// The index: what each record says of its person, and who that is.
 pub struct StoreIndex {
     pub(super) store: Store,
-    pub(super) lore: Lore,
+    pub(super) lore: Opaque<Lore>,
     /// Whoever decides has it alone; so the batches of one router do not wait for one another in the store.
-    pub(super) hot: Mutex<Hot>,
+    pub(super) hot: Opaque<Mutex<Hot>>,
     /// It is being made from the store.
     pub(super) is_preparing: AtomicBool,
     /// Its size after the last decision.
@@ -76,8 +76,8 @@ impl StoreIndex {
     /// # Errors
     /// The model does not fit the rules.
     pub fn with_model(store: Store, keys: IdentityKeys, model: &Model) -> Result<Self, Fault> {
-        let lore = Lore::new(keys, model)?;
-        let hot = Mutex::new(Hot::new(&lore.rules));
+        let lore = Opaque::new(Lore::new(keys, model)?);
+        let hot = Opaque::new(Mutex::new(Hot::new(&lore.rules)));
         let (is_preparing, bytes) = Default::default();
         Ok(Self { store, lore, hot, is_preparing, bytes, keys_checked: OnceCell::new(), timings: Timings::default() })
     }

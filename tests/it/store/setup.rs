@@ -76,7 +76,7 @@ async fn a_step_that_loses_a_deadlock_is_tried_again_but_not_for_ever() {
         CREATE TRIGGER lose BEFORE INSERT ON _sqlx_migrations FOR EACH ROW EXECUTE FUNCTION lose()";
     sqlx::raw_sql(six_deadlocks).execute(&sqlx::PgPool::connect(&url).await.unwrap()).await.unwrap();
     let store = Store::open(&url).await.unwrap();
-    let migrate = async || tokio::time::timeout(Duration::from_secs(120), Box::pin(store.migrate())).await.unwrap();
+    let migrate = async || tokio::time::timeout(Duration::from_secs(120), store.migrate()).await.unwrap();
     assert!(migrate().await.unwrap_err().to_string().contains("deadlock"));
     migrate().await.unwrap();
     let locks = "SELECT COUNT(*) FROM pg_locks l JOIN pg_database d ON d.oid = l.database \

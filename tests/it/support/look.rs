@@ -15,7 +15,7 @@ pub struct Look(Store);
 impl Look {
     /// When the hub has made its tables.
     pub async fn at(url: &str) -> Self {
-        Self(Box::pin(Store::open_with(url, 2)).await.unwrap())
+        Self(Store::open_with(url, 2).await.unwrap())
     }
 
     /// The same for a hub that has its store in its data folder.
