@@ -3,6 +3,7 @@
 pub mod api;
 pub mod console;
 mod heavy;
+mod routing;
 mod whole;
 
 use std::sync::Arc;

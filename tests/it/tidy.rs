@@ -223,8 +223,8 @@ const MAY: &[(&str, &str)] = &[
     ("store::control", "ledger"),
     ("store::reseal", "ledger"),
     ("store::transfer", "health ledger process"),
-    ("web::api", "heavy whole"),
-    ("web::console", "api heavy whole"),
+    ("web::api", "heavy routing whole"),
+    ("web::console", "api heavy routing whole"),
 ];
 
 #[test]

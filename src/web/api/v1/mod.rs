@@ -34,14 +34,10 @@ pub mod service_requests;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use axum::{
-    Router,
-    extract::DefaultBodyLimit,
-    middleware,
-    routing::{delete, get, post, put},
-};
+use axum::{Router, extract::DefaultBodyLimit, middleware};
 use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter};
 
+use crate::routing::{delete, get, post, put};
 use affairs::settle::{desk::Desk, window::Window};
 use hub::Hub;
 use people::identity::StoreIndex;
@@ -121,28 +117,28 @@ pub fn routes(hub: Arc<Hub>) -> Router {
         .route("/v1/deliveries", get(deliveries::list))
         .route("/v1/deliveries/{id}", get(deliveries::show))
         .route("/v1/deliveries/{id}/resend", post(deliveries::resend))
-        .route("/v1/endpoints", get(endpoints::list).post(endpoints::create))
+        .route("/v1/endpoints", get(endpoints::list).merge(post(endpoints::create)))
         .route("/v1/endpoints/{id}", delete(endpoints::remove))
         .route("/v1/endpoints/{id}/rotate", post(endpoints::rotate))
         .route("/v1/endpoints/{id}/replay", post(endpoints::replay))
-        .route("/v1/keys", get(keys::list).post(keys::create))
+        .route("/v1/keys", get(keys::list).merge(post(keys::create)))
         .route("/v1/keys/{serial}", delete(keys::remove))
         .route("/v1/authorisations", post(authorisations::create))
         .route("/v1/authorisations/{no}", delete(authorisations::revoke))
-        .route("/v1/requests", get(requests::list).post(requests::create))
+        .route("/v1/requests", get(requests::list).merge(post(requests::create)))
         .route("/v1/requests/{id}", get(requests::show))
         .route("/v1/requests/{id}/appeals", post(requests::appeal))
         .route("/v1/answers", post(requests::answer))
         .route("/v1/queries/open", get(queries::open))
         .route("/v1/queries/{dataset}", post(questions::ask))
-        .route("/v1/batches", get(batches::list).post(batches::create))
+        .route("/v1/batches", get(batches::list).merge(post(batches::create)))
         .route("/v1/batches/{id}", get(batches::show))
         .route("/v1/batches/{id}/file", put(batches::upload))
         .route("/v1/bills/{date}", get(bills::show))
         .route("/v1/disasters", get(disasters::list))
         .route("/v1/disasters/{event}", get(disasters::show))
         .route("/v1/sandbox/trigger", post(sandbox::trigger))
-        .route("/v1/disputes", get(disputes::list).post(disputes::create))
+        .route("/v1/disputes", get(disputes::list).merge(post(disputes::create)))
         .route("/v1/disputes/{id}", get(disputes::show))
         .merge(aid::routes())
         .route("/v1/matters", get(matters::list))

@@ -34,13 +34,7 @@ mod topology;
 
 use std::sync::Arc;
 
-use axum::{
-    Router,
-    extract::DefaultBodyLimit,
-    middleware,
-    response::Redirect,
-    routing::{any, get, post},
-};
+use axum::{Router, extract::DefaultBodyLimit, middleware, response::Redirect};
 
 pub(super) use doctor::Examined;
 pub(super) use life::name as field_name;
@@ -48,6 +42,7 @@ pub(super) use plans::Texts;
 pub(super) use registers::Verified;
 
 use super::{Console, guard};
+use crate::routing::{any, get, post};
 use hub::Hub;
 
 /// Largest form.
@@ -63,8 +58,8 @@ pub fn routes(hub: Arc<Hub>) -> Router {
         .route("/console/monitor", get(monitor::overview))
         .route("/console/topology", get(topology::topology))
         .route("/console/map", get(map::map))
-        .route("/console/records", get(records::find).post(records::search))
-        .route("/console/records/{event}", get(life::one).post(life::unmask))
+        .route("/console/records", get(records::find).merge(post(records::search)))
+        .route("/console/records/{event}", get(life::one).merge(post(life::unmask)))
         .route("/console/failures", get(failures::groups))
         .route("/console/failures/group", get(failures::group))
         .route("/console/failures/replay", post(failures::replay))
@@ -73,33 +68,33 @@ pub fn routes(hub: Arc<Hub>) -> Router {
         .route("/console/sights", post(sights::ask))
         .route("/console/sights/{id}", post(sights::see))
         .route("/console/reviews", get(reviews::reviews))
-        .route("/console/reviews/{id}", get(reviews::review).post(reviews::answer))
+        .route("/console/reviews/{id}", get(reviews::review).merge(post(reviews::answer)))
         .route("/console/reviews/{id}/unmask", post(reviews::unmask_review))
         .route("/console/changes", get(changes::list))
-        .route("/console/changes/{id}", get(changes::one).post(changes::undo))
-        .route("/console/citizens", get(citizens::citizen).post(citizens::unmask_citizen))
+        .route("/console/changes/{id}", get(changes::one).merge(post(changes::undo)))
+        .route("/console/citizens", get(citizens::citizen).merge(post(citizens::unmask_citizen)))
         .route("/console/books", get(books::books))
         .route("/console/disasters", get(disasters::list))
-        .route("/console/disasters/{event}", get(disasters::one).post(disasters::act))
+        .route("/console/disasters/{event}", get(disasters::one).merge(post(disasters::act)))
         .route("/console/disasters/{event}/sheet", get(disasters::sheet))
-        .route("/console/disasters/{event}/ministry", get(disasters::ministry).post(disasters::send))
+        .route("/console/disasters/{event}/ministry", get(disasters::ministry).merge(post(disasters::send)))
         .route("/console/disasters/{event}/{report}", get(disasters::report))
         .route("/console/alerts", get(alerts::list))
-        .route("/console/alerts/{id}", get(alerts::one).post(alerts::act))
+        .route("/console/alerts/{id}", get(alerts::one).merge(post(alerts::act)))
         .route("/console/checks", get(checks::list))
-        .route("/console/checks/{request}", get(checks::sheet::one).post(checks::sheet::remind))
-        .route("/console/disputes", get(disputes::list).post(disputes::begin))
-        .route("/console/disputes/{id}", get(disputes::one).post(disputes::reply))
+        .route("/console/checks/{request}", get(checks::sheet::one).merge(post(checks::sheet::remind)))
+        .route("/console/disputes", get(disputes::list).merge(post(disputes::begin)))
+        .route("/console/disputes/{id}", get(disputes::one).merge(post(disputes::reply)))
         .route("/console/disputes/{id}/unmask", post(disputes::unmask))
-        .route("/console/password", get(password::page).post(password::change))
-        .route("/console/accounts", get(accounts::list).post(accounts::change))
-        .route("/console/ledger", get(registers::ledger).post(registers::check))
+        .route("/console/password", get(password::page).merge(post(password::change)))
+        .route("/console/accounts", get(accounts::list).merge(post(accounts::change)))
+        .route("/console/ledger", get(registers::ledger).merge(post(registers::check)))
         .route("/console/adapters", get(plans::adapters))
-        .route("/console/adapters/{slug}", get(plans::adapter).post(orders::of_system))
+        .route("/console/adapters/{slug}", get(plans::adapter).merge(post(orders::of_system)))
         .route("/console/partners", get(partners::list))
-        .route("/console/partners/{slug}", get(partners::sheet::one).post(orders::of_receiver))
+        .route("/console/partners/{slug}", get(partners::sheet::one).merge(post(orders::of_receiver)))
         .route("/console/catalogue", get(plans::catalogue))
-        .route("/console/doctor", get(doctor::doctor).post(doctor::examine))
+        .route("/console/doctor", get(doctor::doctor).merge(post(doctor::examine)))
         .route("/console/", get(|| async { Redirect::to("/console") }))
         .route("/console/{*rest}", any(home::no_page))
         .layer(DefaultBodyLimit::max(MOST_BYTES))
@@ -111,7 +106,7 @@ pub fn routes(hub: Arc<Hub>) -> Router {
 
 fn entrance() -> Router<Arc<Console>> {
     Router::new()
-        .route("/console/login", get(login::page).post(login::enter))
+        .route("/console/login", get(login::page).merge(post(login::enter)))
         .route("/console/login/oidc", get(oidc::begin))
         .route("/console/login/oidc/back", get(oidc::finish))
         .route("/console/login/oidc/logout", post(oidc::ended))
