@@ -2,10 +2,6 @@
 
 use std::process::ExitCode;
 
-/// A record is thousands of small allocations on several threads: a third of the time went into the system's allocator.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> ExitCode {
     // The heaps of many threads are a quarter larger with huge pages, and a record costs a tenth more: most of a page is never used.
     #[cfg(target_os = "linux")]

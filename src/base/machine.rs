@@ -2,6 +2,12 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+/// A record is thousands of small allocations on several threads: a third of the time went into the system's allocator. It stands
+/// here so that tests have it too, and optimised. libFuzzer counts memory by the system's.
+#[cfg(not(fuzzing))]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// As the service of the package has.
 const FILES: u64 = 65_536;
 
