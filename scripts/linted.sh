@@ -2,8 +2,10 @@
 # For RUSTC_WORKSPACE_WRAPPER: compiles a crate of the workspace as rustc does, with clippy's lints on the way and no warning.
 # A crate with features is then read again without them, as a newcomer builds it: cargo would read every dependency again for that.
 set -euo pipefail
+# A crate is optimised for the sake of those that stand on it. Its own tests would compile for longer than they run.
+if [[ " $* " == *' --test '* ]]; then exec clippy-driver "$@" -D warnings -C opt-level=0; fi
 clippy-driver "$@" -D warnings
-[[ " $* " == *' --cfg feature='* && " $* " != *' --test '* ]] || exit 0
+[[ " $* " == *' --cfg feature='* ]] || exit 0
 
 plain=()
 while [ $# -gt 0 ]; do
