@@ -63,8 +63,8 @@ impl Hub {
         Self::open_with(config, file, AT_START)
     }
 
-    /// The same for any role. One that maps rows looks into the programs at once: an adapter with a broken program must be left out, or it would
-    /// refuse every row.
+    /// The same for any role. One that maps rows looks into the programs at once: an adapter with a broken program is left out
+    /// then, and told of at the start.
     pub async fn open_with(mut config: Config, file: Option<&Path>, when: Compiled) -> Result<Arc<Self>, Vec<Fault>> {
         private::keep(&config.hub.data, &config.inbox()).map_err(|error| vec![private::unusable(&config.hub.data, &error)])?;
         if let Some(fault) = sqlite::file(&config.store_url()).and_then(|file| private::barred(&file)) {
