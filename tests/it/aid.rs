@@ -481,3 +481,20 @@ async fn an_institution_whose_contract_ended_admits_nobody() {
     assert_eq!(side.post(SECOND, "/v1/aid/visits", admission("2017-06-30"), "b").await.0, 201);
     side.running.stop().await;
 }
+
+/// The county moves both days of its one row. The stays of the old term were refused from then on.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_renewed_contract_still_holds_for_the_days_of_the_old_one() {
+    let db = Db::new(store::Backend::Sqlite).await;
+    let side = Side::start(&db, 1).await;
+    for (from, to) in [("2017-01-01", "2017-06-30"), ("2017-07-02", "2018-06-30")] {
+        let record = json!({ "institution_code": "med-aid:220171H00002", "name": "示范机构", "type": "HOSPITAL", "status": "open",
+            "division_code": "220171001000", "designated": true, "contract_from": from, "contract_to": to });
+        publish(&side.running.hub, "institution", SECOND, record).await;
+        side.running.wait_until_drained().await;
+    }
+    let admission = |day: &str| json!({ "visit_no": day, "id_number": number(0), "service": "inpatient", "admit_date": day });
+    assert_eq!(side.post(SECOND, "/v1/aid/visits", admission("2017-07-01"), "a").await.1["code"], "CH-7220");
+    assert_eq!(side.post(SECOND, "/v1/aid/visits", admission("2017-06-30"), "b").await.0, 201);
+    side.running.stop().await;
+}

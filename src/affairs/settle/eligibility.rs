@@ -24,7 +24,7 @@ use base::{
     error::Fault,
 };
 use people::identity::{IdentityKeys, number::is_dummy, zeros};
-use store::{Arg, Row, Store};
+use store::{Arg, Row, Store, facts::past};
 
 pub use super::snapshot::Answer;
 
@@ -187,7 +187,7 @@ impl Register {
         let homes = home::lived_in(kept.map(|row| Word { household: row.str(7), dataset: row.str(2), own: is_own(row) }));
         for row in others.into_iter().filter(|row| is_own(row) || homes.contains(row.str(7))) {
             let deleted_on = Some(row.text(8)).filter(|on| !on.is_empty());
-            let body = match (deleted_on.as_deref(), body(row)) {
+            let mut body = match (deleted_on.as_deref(), body(row)) {
                 (None, opened) => opened?,
                 // A day that is still to come must not let a deleted case give today.
                 (Some(on), Ok(case)) if ends_by_deletion(&case) && on <= clock::iso_date(clock::today()).as_str() => case,
@@ -195,10 +195,19 @@ impl Register {
                 (Some(_), _) => continue,
             };
             let mark = format!("{} {};", row.text(1), row.int(3));
-            let fact = Fact { dataset: row.text(2), own: is_own(row), division: row.text(5), body, mark, deleted_on };
-            if fact.dataset != "assistance-case" || fact.body["category"] == "TK" || !uncovered.contains(&row.str(7)) {
-                known.facts.push(fact);
-            }
+            let earlier = past::earlier_cases(&mut body);
+            let facts = std::iter::once(body).chain(earlier).map(|body| Fact {
+                dataset: row.text(2),
+                own: is_own(row),
+                division: body["division"].as_str().unwrap_or_else(|| row.str(5)).to_owned(),
+                body,
+                mark: mark.clone(),
+                deleted_on: deleted_on.clone(),
+            });
+            let is_covered = !uncovered.contains(&row.str(7));
+            known
+                .facts
+                .extend(facts.filter(|fact| is_covered || fact.dataset != "assistance-case" || fact.body["category"] == "TK"));
         }
         Ok(())
     }
@@ -221,6 +230,8 @@ mod tests {
     use time::macros::date;
 
     use super::*;
+    use base::{domain::keyed_hash::KeyedHash, envelope::Event};
+    use store::facts;
 
     const NUMBER: &str = "220171197001010053";
 
@@ -254,6 +265,29 @@ mod tests {
         let register = Register::new(store.clone(), Keys::dry_run());
         let found = Box::pin(register.all(&[(NUMBER.to_owned(), day)])).await.unwrap();
         (found[0].category, found[0].version.clone())
+    }
+
+    /// The household applied again under its old row, and had never got dibao before.
+    #[tokio::test]
+    async fn a_case_that_ended_under_the_same_key_counts_for_its_days() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = with_person(dir.path()).await;
+        let (keys, hash) = (Keys::dry_run(), KeyedHash::new(b"key"));
+        for (status, applied, changed) in [("TERMINATED", "2016-01-05", "2017-03-01"), ("IN_BENEFIT", "2017-08-01", "2017-08-20")]
+        {
+            let step = |step: &str, day: &str| json!({ "step": step, "at": format!("{day}T09:00:00+08:00") });
+            let history = [step("SUBMITTED", applied), step(status, changed)];
+            let case = json!({ "category": "RD", "status": status, "apply_date": applied, "history": history });
+            let fact = facts::Fact::of(&Event::new("toy", "e".into(), "assistance-case", case), "o", &["p".to_owned()], &hash);
+            let mut tx = store.draft();
+            facts::store(&mut tx, &keys, fact.as_slice()).await.unwrap();
+            tx.commit().await.unwrap();
+        }
+        for (day, category) in
+            [(date!(2017 - 02 - 28), Some("DB")), (date!(2017 - 03 - 01), None), (date!(2017 - 08 - 01), Some("DB"))]
+        {
+            assert_eq!(told(&store, day).await.0, category, "{day}");
+        }
     }
 
     /// Who had died in hospital, and was registered late, got a lower category or nothing.

@@ -49,7 +49,12 @@ pub(super) fn judge(facts: &[Fact], day: Date) -> (Option<(&'static str, &str)>,
     if facts.iter().any(died) {
         return (None, Some("the person died before this day"));
     }
-    let held = standing(facts, day).filter_map(|fact| Some((category(fact, &date)?, fact)));
+    let held: Vec<_> = standing(facts, day).filter_map(|fact| Some((category(fact, &date)?, fact))).collect();
+    // A case that is only known from a later day has taken the place of one that ended, and not its days.
+    let has_ended = |fact: &Fact| fact.body["status"] == "TERMINATED";
+    let is_later = |fact: &Fact| fact.body["known_from"].as_str().is_some_and(|on| date.as_str() < on);
+    let is_replaced = held.iter().any(|(_, fact)| has_ended(fact) && !is_later(fact));
+    let held = held.into_iter().filter(|(_, fact)| !(is_replaced && is_later(fact)));
     match held.min_by_key(|(category, fact)| (PRIORITY.iter().position(|known| known == category), Reverse(began(&fact.body)))) {
         Some((category, fact)) => (Some((category, fact.division.as_str())), None),
         None => (None, Some("no status of assistance holds on this day")),
@@ -85,8 +90,8 @@ fn category(fact: &Fact, date: &str) -> Option<&'static str> {
     };
     let holds = match fact.dataset.as_str() {
         "assistance-case" => in_benefit(&fact.body, date),
-        // What has ended was given until its last month.
-        _ => text("status") == "active" || text("status") == "ended" && !text(to).is_empty(),
+        // What has ended was given until its last month, or until the hub heard of the end.
+        _ => text("status") == "active" || text("status") == "ended" && !text(to).is_empty() || date < text("ended_on"),
     };
     (within && holds).then_some(category)
 }
@@ -221,6 +226,24 @@ mod tests {
             facts[0].deleted_on = Some("2017-08-01".to_owned());
             assert_eq!(days.map(|day| foremost(&facts, day)), [None, Some("TK"), Some("TK"), None]);
         }
+    }
+
+    /// A late bill of the months of dibao was paid in full.
+    #[test]
+    fn tekun_without_a_beginning_does_not_take_the_days_of_the_dibao_before_it() {
+        let tekun = json!({ "category": "TK", "status": "IN_BENEFIT", "apply_date": "2006-01-01", "known_from": "2017-07-01" });
+        let steps = json!([{ "step": "SUBMITTED", "at": "2016-01-05T09:00:00+08:00" }, { "step": "TERMINATED", "at": "2017-07-20T09:00:00+08:00" }]);
+        let dibao = json!({ "category": "RD", "status": "TERMINATED", "apply_date": "2016-01-05", "history": steps });
+        let facts = [tekun, dibao].map(|body| fact("assistance-case", true, body));
+        assert_eq!([date!(2017 - 06 - 30), date!(2017 - 07 - 01)].map(|day| foremost(&facts, day)), [Some("DB"), Some("TK")]);
+    }
+
+    /// A veteran who died in hospital and was registered late got nothing.
+    #[test]
+    fn an_allowance_gave_until_the_hub_heard_of_its_end() {
+        let facts =
+            [fact("welfare-entitlement", true, json!({ "kind": "VETERAN", "status": "ended", "ended_on": "2017-07-03" }))];
+        assert_eq!([date!(2017 - 07 - 02), date!(2017 - 07 - 03)].map(|day| foremost(&facts, day)), [Some("YF"), None]);
     }
 
     #[test]

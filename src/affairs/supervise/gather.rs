@@ -2,11 +2,9 @@
 //! certificate holds to their own.
 //!
 //! Persons who give one identity number under two names are looked at as one for as long as identity asks a human about
-//! them: an alert is a question to an office, and a misspelt name must not hide a death. An account that many are
-//! paid to, of a village or a home, says nothing of any of them: what holds more than [`FEW`] persons together holds nothing.
-//!
-//! A stored link has the hash of an account as it was written, and the router notes which bare number one with hyphens is. Here an
-//! account is its bare number. So what was stored before its spelling was noted follows all at once, and nothing is parted.
+//! them: an alert is a question to an office, and a misspelt name must not hide a death.
+
+mod links;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,13 +13,12 @@ use serde_json::{Value, json};
 
 use super::unit::{Link, Near, Own, Seen, Unit, unit};
 use base::{config::keys::Keys, domain::name};
+use links::{Links, hold};
 use people::identity::shared;
-use store::{Arg, Error, Store};
+use store::{Arg, Error, Store, facts::past};
 
 /// Further changed facts of the same persons that are taken up with them.
 const DUE_BESIDE: i64 = 4_096;
-/// Persons that one household, case, account or certificate holds together, at most.
-const FEW: i64 = 40;
 
 /// The units of a batch and their facts.
 #[derive(Debug, Default)]
@@ -34,8 +31,9 @@ pub(super) struct Batch {
 
 /// Everything about whom these objects concern, and about those of them that name nobody.
 pub(super) async fn around(store: &Store, keys: &Keys, objects: &[String]) -> Result<Batch, Error> {
-    let mut near = Near::default();
-    hold(store, links(store, objects, true).await?.values().flatten(), &mut near).await?;
+    let (mut near, mut links) = (Near::default(), Links::default());
+    links.read(store, objects, true).await?;
+    hold(store, links.all.values().flatten(), &mut near).await?;
     let (persons, nameless) = (concerned(store, objects, &near).await?, nameless(store, objects).await?);
     gather_with(store, keys, (&persons, &nameless), near).await
 }
@@ -81,18 +79,18 @@ async fn gather_with(
 ) -> Result<Batch, Error> {
     let own = own(store, persons).await?;
     let ids: BTreeSet<&String> = own.values().flat_map(|own| &own.objects).chain(objects).collect();
-    let links_of_own = links(store, ids.iter().copied(), false).await?;
-    let holding: BTreeSet<&Link> = links_of_own.values().flatten().collect();
+    let mut links = Links::default();
+    links.read(store, ids.iter().copied(), false).await?;
+    let holding: BTreeSet<&Link> = links.all.values().flatten().collect();
     hold(store, holding.iter().copied(), &mut near).await?;
     let beside = holding.into_iter().filter_map(|link| near.get(link)).flatten();
     let beside: BTreeSet<&String> = beside.filter(|id| !ids.contains(id)).collect();
-    let mut links = links(store, beside.iter().copied(), false).await?;
-    links.extend(links_of_own.iter().map(|(id, links)| (id.clone(), links.clone())));
+    links.read(store, beside.iter().copied(), false).await?;
     let ids: BTreeSet<&String> = ids.into_iter().chain(beside).collect();
     let facts = facts(store, keys, &ids, &links).await?;
     let places: FxHashMap<&str, usize> = facts.iter().enumerate().map(|(place, fact)| (fact.object_id.as_str(), place)).collect();
     let alone = objects.iter().map(|object| (String::new(), Own { objects: vec![object.clone()], ..Own::default() }));
-    let units = own.into_iter().chain(alone).map(|(person, own)| unit(person, &own, &facts, &places, &links_of_own, &near));
+    let units = own.into_iter().chain(alone).map(|(person, own)| unit(person, &own, &facts, &places, &links.all, &near));
     let (shut, units): (Vec<Unit>, _) = units.partition(|unit| unit.facts.iter().any(|(place, _)| facts[*place].is_shut));
     let shut = shut.iter().flat_map(|unit| &unit.facts).map(|(place, _)| facts[*place].object_id.clone()).collect();
     Ok(Batch { units, facts, shut })
@@ -116,76 +114,18 @@ async fn own(store: &Store, persons: &[String]) -> Result<BTreeMap<String, Own>,
     Ok(own)
 }
 
-/// The links of each object but those to persons; with those that it once had, if asked for.
-async fn links(
-    store: &Store,
-    objects: impl IntoIterator<Item = &String>,
-    with_gone: bool,
-) -> Result<FxHashMap<String, Vec<Link>>, Error> {
-    let sql = "SELECT l.object_id, l.kind, COALESCE(a.bare, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g \
-               CROSS JOIN fact_link l LEFT JOIN fact_account a ON a.written = l.value \
-               WHERE l.object_id = g.id AND l.kind <> 'person' AND l.gone <= $2";
-    let mut links: FxHashMap<String, Vec<Link>> = FxHashMap::default();
-    for row in store.read(sql, &[Arg::rows(objects), i64::from(with_gone).into()]).await? {
-        links.entry(row.text(0)).or_default().push((row.text(1), row.text(2)));
-    }
-    // The order of the links, and of what they hold, is that of the evidence: it must not be the one in which a database keeps them.
-    links.values_mut().for_each(|links| links.sort_unstable());
-    Ok(links)
-}
-
-/// Asks for those of the links that are not known yet.
-async fn hold(store: &Store, links: impl IntoIterator<Item = &Link>, near: &mut Near) -> Result<(), Error> {
-    let links: BTreeSet<&Link> = links.into_iter().filter(|link| !near.contains_key(*link)).collect();
-    if links.is_empty() {
-        return Ok(());
-    }
-    let spellings = spellings(store, &links).await?;
-    let bare = |link: &Link| spellings.get(link).unwrap_or(link).clone();
-    let asked: BTreeSet<&Link> = links.iter().copied().chain(spellings.keys()).collect();
-    let few = "SELECT n.kind, n.link FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
-               WHERE (SELECT COUNT(*) FROM (SELECT DISTINCT p.value FROM fact_link a CROSS JOIN fact_link p \
-               WHERE a.kind = n.kind AND a.value = n.link AND p.object_id = a.object_id AND p.kind = 'person' LIMIT $2) persons) < $2";
-    let few = store.read(few, &[Arg::rows(&asked), (FEW + 1).into()]).await?;
-    let mut few: BTreeSet<Link> = few.iter().map(|row| (row.text(0), row.text(1))).collect();
-    // An account of many is that in its other spellings too.
-    let many: BTreeSet<Link> = asked.into_iter().filter(|link| !few.contains(*link)).map(bare).collect();
-    few.retain(|link| !many.contains(&bare(link)));
-    let sql = "SELECT l.kind, l.value, l.object_id FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
-               CROSS JOIN fact_link l WHERE l.kind = n.kind AND l.value = n.link AND l.gone = 0";
-    near.extend(links.into_iter().map(|link| (link.clone(), Vec::new())));
-    let mut rows = store.read(sql, &[Arg::rows(few)]).await?;
-    rows.sort_unstable_by(|one, other| one.str(2).cmp(other.str(2)));
-    for row in rows {
-        near.entry(bare(&(row.text(0), row.text(1)))).or_default().push(row.text(2));
-    }
-    Ok(())
-}
-
-/// How those of the links that are accounts were written with hyphens, each spelling with its link.
-async fn spellings(store: &Store, links: &BTreeSet<&Link>) -> Result<FxHashMap<Link, Link>, Error> {
-    let accounts: Vec<&String> = links.iter().filter(|link| link.0 == "account").map(|link| &link.1).collect();
-    if accounts.is_empty() {
-        return Ok(FxHashMap::default());
-    }
-    let sql = "SELECT written, bare FROM fact_account WHERE bare IN (SELECT value ->> 0 FROM {rows})";
-    let rows = store.read(sql, &[Arg::rows(accounts)]).await?;
-    Ok(rows.iter().map(|row| (("account".to_owned(), row.text(0)), ("account".to_owned(), row.text(1)))).collect())
-}
-
-async fn facts(
-    store: &Store,
-    keys: &Keys,
-    ids: &BTreeSet<&String>,
-    links: &FxHashMap<String, Vec<Link>>,
-) -> Result<Vec<Seen>, Error> {
+async fn facts(store: &Store, keys: &Keys, ids: &BTreeSet<&String>, links: &Links) -> Result<Vec<Seen>, Error> {
     let sql = "SELECT object_id, dataset, system, subject, division, event_id, body, deleted, at, due, deleted_on FROM fact \
                WHERE object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY object_id";
     let read = store.read(sql, &[Arg::rows(ids.iter().copied())]).await?;
     let seen = |row: &store::Row| {
         let opened = store::sealed::json::<Value>(keys, row.str(6));
         let (is_shut, mut body) = (opened.is_err(), opened.unwrap_or_default());
-        complete(&mut body, links.get(&row.text(0)).map_or(&[][..], Vec::as_slice));
+        let [all, former] = [&links.all, &links.former].map(|links| links.get(row.str(0)).map_or(&[][..], Vec::as_slice));
+        let present: Vec<&Link> = all.iter().filter(|link| !former.contains(link)).collect();
+        let mut earlier = past::earlier_cases(&mut body);
+        earlier.iter_mut().chain([&mut body]).for_each(|body| complete(body, &present));
+        let former_accounts = past::former_accounts(&mut body);
         if row.int(7) != 0 && !row.str(10).is_empty() {
             body["deleted_on"] = Value::String(row.text(10));
         }
@@ -198,6 +138,8 @@ async fn facts(
             division: row.text(4),
             event_id: row.text(5),
             body,
+            earlier,
+            former_accounts,
             deleted: row.int(7) != 0,
             at: row.int(8),
             is_new: row.int(9) == row.int(8),
@@ -208,7 +150,7 @@ async fn facts(
 
 /// What conditions compare beside the fields of the record: account, household and certificates as keyed hashes, and how the
 /// name sounds.
-fn complete(body: &mut Value, links: &[Link]) {
+fn complete(body: &mut Value, links: &[&Link]) {
     let of = |kind: &str| links.iter().filter(|(of, _)| of == kind).map(|(_, value)| json!(value)).collect::<Vec<_>>();
     for kind in ["account", "household"] {
         if let Some(value) = of(kind).pop() {

@@ -39,11 +39,17 @@ pub(super) fn judge_unit(rules: &[&Rule], batch: &Batch, unit: &Unit, runtime: &
         .facts
         .iter()
         .map(|(place, tie)| (&batch.facts[*place], *tie))
-        .map(|(fact, tie)| (fact, shown(fact, tie, unit)))
+        .map(|(fact, tie)| (fact, shown(fact, &fact.body, tie, unit)))
         .collect();
     add_reversals(&mut facts);
+    add_former_holders(&mut facts);
+    let earlier = unit.facts.iter().flat_map(|&(place, tie)| {
+        let fact = &batch.facts[place];
+        fact.earlier.iter().map(move |body| (fact, shown(fact, body, tie, unit)))
+    });
+    let earlier: Vec<(&Seen, Value)> = earlier.collect();
     let mut by_dataset: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
-    for (fact, seen) in &facts {
+    for (fact, seen) in facts.iter().chain(&earlier) {
         by_dataset.entry(&fact.dataset).or_default().push(seen);
     }
     let mut input = Input::default();
@@ -90,14 +96,14 @@ fn ask(input: &mut Input, rule: &Rule, by_dataset: &BTreeMap<&str, Vec<&Value>>,
     input.put(&["fact"], fact)
 }
 
-/// A fact as conditions see it.
-fn shown(fact: &Seen, tie: Tie, unit: &Unit) -> Value {
-    let mut body = fact.body.clone();
+/// A fact, or what it was before, as conditions see it.
+fn shown(fact: &Seen, body: &Value, tie: Tie, unit: &Unit) -> Value {
+    let mut body = body.clone();
     let covered = tie.member && !body["household"].as_str().is_some_and(|household| unit.uncovered.contains(household));
     if let Value::Object(fields) = &mut body {
         fields.insert("id".to_owned(), json!(fact.object_id));
         fields.insert("system".to_owned(), json!(fact.system));
-        fields.insert("division".to_owned(), json!(fact.division));
+        fields.entry("division").or_insert_with(|| json!(fact.division));
         fields.insert("own".to_owned(), json!(tie.own));
         fields.insert("member".to_owned(), json!(tie.member));
         fields.insert("covered".to_owned(), json!(covered));
@@ -118,6 +124,23 @@ fn add_reversals(facts: &mut [(&Seen, Value)]) {
         if let Some(found) = reversals.get(&(fact.system.as_str(), fact.subject.as_str())) {
             seen["reversals"] = json!(found);
         }
+    }
+}
+
+/// Gives each payment the allowances that had its account in its month, and have another now.
+fn add_former_holders(facts: &mut [(&Seen, Value)]) {
+    let mut former: Vec<(&String, Value)> = Vec::new();
+    for (fact, seen) in &*facts {
+        for [account, until] in &fact.former_accounts {
+            let mut allowance = seen.clone();
+            allowance["account"] = json!(account);
+            former.push((until, allowance));
+        }
+    }
+    for (_, seen) in facts.iter_mut().filter(|(fact, _)| !former.is_empty() && fact.dataset == "assistance-payment") {
+        let is_then = |until: &str| seen["period"].as_str().is_some_and(|period| period <= until);
+        let holders = former.iter().filter(|(until, allowance)| allowance["account"] == seen["account"] && is_then(until));
+        seen["former_holders"] = holders.map(|(_, allowance)| allowance.clone()).collect();
     }
 }
 

@@ -16,10 +16,12 @@ pub(super) const LISTED: &str = "docs/supervision.md lists the datasets and thei
 const ADDED: [&str; 11] =
     ["id", "system", "division", "deleted", "deleted_on", "own", "member", "covered", "account", "household", "certificates"];
 /// And to those of one dataset.
-const ADDED_TO: [(&str, &str); 5] = [
+const ADDED_TO: [(&str, &str); 7] = [
     ("assistance-case", "known_from"),
+    ("assistance-payment", "former_holders"),
     ("assistance-payment", "quarter"),
     ("assistance-payment", "sound"),
+    ("welfare-entitlement", "ended_on"),
     ("welfare-entitlement", "sound"),
     ("medical-settlement", "reversals"),
 ];
@@ -84,6 +86,7 @@ fn within<'a>(dataset: &'a str, path: &[&'a str]) -> Reached<'a> {
         [] | [ANY, ..] => Reached::Any,
         [name, ..] if !known.contains(&name) => Reached::Nothing(dataset, name, known),
         ["reversals", ANY, ref rest @ ..] => within(dataset, rest),
+        ["former_holders", ANY, ref rest @ ..] => within("welfare-entitlement", rest),
         ["history", ANY, name, ..] if !matches!(name, "step" | "at" | ANY) => {
             Reached::Nothing("history", name, vec!["step", "at"])
         }

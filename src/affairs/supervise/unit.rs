@@ -25,6 +25,10 @@ pub(super) struct Seen {
     /// Its body cannot be opened.
     pub is_shut: bool,
     pub body: Value,
+    /// Of a case: those that ended under its key.
+    pub earlier: Vec<Value>,
+    /// Of an allowance: each with its last month.
+    pub former_accounts: Vec<[String; 2]>,
 }
 
 /// How a fact is the person's.
@@ -124,6 +128,8 @@ mod tests {
             is_new: false,
             is_shut: false,
             body: Value::Null,
+            earlier: Vec::new(),
+            former_accounts: Vec::new(),
         };
         let (facts, own) = (ids.iter().map(fact).collect::<Vec<_>>(), Own { keys: FxHashSet::default(), objects: ids.clone() });
         let began = Instant::now();

@@ -7,7 +7,7 @@
 
 pub mod alert;
 mod field;
-mod undated;
+pub mod past;
 
 use std::{
     borrow::Borrow,
@@ -37,12 +37,10 @@ pub struct Fact {
     pub event_id: String,
     pub sequence: i64,
     pub deleted: bool,
-    /// Of a deletion: the day of its record.
-    pub deleted_on: Option<String>,
+    /// The day of its record, if that is a deletion or of a dataset with a [past].
+    pub day: String,
     /// The fields that are kept, as JSON.
     pub body: Vec<u8>,
-    /// Of a case without a beginning: the day of this record, or of entering a home, as the body has it.
-    pub known_from: Option<String>,
     /// Kind and value.
     pub links: Vec<(&'static str, String)>,
     /// Of an account with hyphens: its hash as it is written, and without them.
@@ -67,6 +65,9 @@ impl Fact {
         // A payment must name an account, so zeros or strokes stand where there is none.
         let account = record["account_no"].as_str().filter(|account| account.contains(|c: char| !matches!(c, '0' | '-')));
         let hyphenated = account.filter(|account| account.contains('-'));
+        let is_deletion = event.op() == Some(Op::Delete);
+        // A record that rules do not ask for may be the correction of one that they did.
+        let deleted = is_deletion || !field::is_kept(event.dataset_name(), record);
         Some(Self {
             object_id: object_id.to_owned(),
             dataset: event.dataset_name().to_owned(),
@@ -75,11 +76,9 @@ impl Fact {
             division: event.division.clone(),
             event_id: event.id.as_str().to_owned(),
             sequence: event.sequence,
-            // A record that rules do not ask for may be the correction of one that they did.
-            deleted: event.op() == Some(Op::Delete) || !field::is_kept(event.dataset_name(), record),
-            deleted_on: (event.op() == Some(Op::Delete)).then(|| event.day()),
+            deleted,
+            day: if is_deletion || past::is_kept(event.dataset_name()) { event.day() } else { String::new() },
             body: serde_json::to_vec(&body).unwrap_or_default(),
-            known_from: body.get(field::KNOWN_FROM).and_then(|day| day.as_str()).map(str::to_owned),
             links: links(event, persons, account, hash),
             spelling: hyphenated.map(|written| (hash.hex(written), hash.hex(&written.replace('-', "")))),
             is_first: false,
@@ -169,13 +168,13 @@ pub async fn hold_of(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
 /// When the store fails.
 pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync]) -> Result<(), Error> {
     let facts: Vec<&Fact> = facts.iter().map(Borrow::<Fact>::borrow).collect();
-    let earlier = undated::known_earlier(tx, keys, &facts).await?;
+    let carried = past::carried(tx, keys, &facts).await?;
     let (mut last, mut kept, mut gone) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     for fact in facts {
-        let fact = earlier.get(&fact.object_id).unwrap_or(fact);
+        let fact = carried.get(&fact.object_id).unwrap_or(fact);
         last.insert(fact.object_id.as_str(), fact);
         if fact.deleted {
-            gone.entry(fact.object_id.as_str()).or_insert_with(|| fact.deleted_on.as_deref().unwrap_or_default());
+            gone.entry(fact.object_id.as_str()).or_insert(fact.day.as_str());
         } else {
             gone.remove(fact.object_id.as_str());
             kept.insert(fact.object_id.as_str(), fact);
@@ -278,7 +277,8 @@ mod tests {
         ] {
             event.time = time.to_owned();
             let fact = Fact::of(&event, "o", &["a".to_owned()], &KeyedHash::new(b"key")).unwrap();
-            assert_eq!([fact.deleted_on.as_deref(), fact.known_from.as_deref()], [Some("2017-07-01"); 2], "{time}");
+            let body: Value = serde_json::from_slice(&fact.body).unwrap();
+            assert_eq!([Some(fact.day.as_str()), body[field::KNOWN_FROM].as_str()], [Some("2017-07-01"); 2], "{time}");
         }
     }
 
@@ -289,7 +289,7 @@ mod tests {
         let db = Store::scratch(dir.path()).await.unwrap();
         let (keys, event) = (Keys::dry_run(), Event::new("toy", "e".into(), "funeral-record", serde_json::json!({})));
         let kept = Fact::of(&event, "o", &["a".to_owned()], &KeyedHash::new(b"key")).unwrap();
-        let gone = |month: u8| Fact { deleted: true, deleted_on: Some(format!("2017-{month:02}-01")), ..kept.clone() };
+        let gone = |month: u8| Fact { deleted: true, day: format!("2017-{month:02}-01"), ..kept.clone() };
         for (batch, day) in [
             (vec![kept.clone(), gone(1), gone(2)], "2017-01-01"),
             (vec![gone(3)], "2017-01-01"),

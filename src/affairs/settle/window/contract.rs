@@ -8,6 +8,7 @@ use time::Date;
 use super::{Caller, Window};
 use crate::settle::{NO_CONTRACT, desk::Error};
 use base::{clock, error::Fault};
+use store::facts::past::{self, Term};
 
 /// What the record of an institution says.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,8 +17,7 @@ pub(in crate::settle) struct Contract {
     /// Six digits of the county in which it lies.
     pub county: String,
     open: bool,
-    from: String,
-    to: String,
+    terms: Vec<Term>,
 }
 
 impl Contract {
@@ -32,14 +32,13 @@ impl Contract {
             pharmacy,
             county: text("division_code").get(..6)?.to_owned(),
             open: body["designated"] == true && text("status") == "open",
-            from: text("contract_from").to_owned(),
-            to: text("contract_to").to_owned(),
+            terms: past::terms(body),
         })
     }
 
     pub(in crate::settle) fn holds(&self, day: Date) -> bool {
         let day = clock::iso_date(day);
-        self.open && !self.from.is_empty() && self.from <= day && (self.to.is_empty() || day <= self.to)
+        self.open && self.terms.iter().any(|[from, to]| *from <= day && (to.is_empty() || day <= *to))
     }
 }
 

@@ -46,6 +46,47 @@ async fn what_an_earlier_version_stored_keeps_its_alerts_and_follows_the_next_re
     assert_eq!(world.texts("SELECT id FROM alert").await.len(), 2);
 }
 
+async fn allowance(world: &World, person: &str, account: Option<&str>, name: &str) {
+    let account = account.map(|account| format!("account:{}", KeyedHash::new(&Keys::dry_run().hmac).hex(account)));
+    let card = json!({ "kind": "SENIOR", "status": "active", "person_name": name, "account_ref": account });
+    world.tell("senior-allowance", "welfare-entitlement", person, &[person], card).await;
+}
+
+async fn allowance_paid(world: &World, subject: &str, account: &str, name: &str) {
+    let mut line = payment("201706", "PAID", account, name);
+    line["purpose"] = json!("SA");
+    world.tell("fund-payment", "assistance-payment", subject, &[subject], line).await;
+}
+
+/// The county emptied the account of the dead, and the alerts were gone with nothing recovered.
+#[tokio::test]
+async fn what_was_paid_to_an_account_stays_hit_when_the_allowance_has_it_no_more() {
+    let world = World::new().await;
+    allowance(&world, "p1", Some("622001"), "李刚").await;
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-30" })).await;
+    allowance_paid(&world, "his", "622001", "李刚").await;
+    for account in [None, Some("622002")] {
+        allowance(&world, "p1", account, "李刚").await;
+        assert_eq!(world.open().await, ["R1 his"], "{account:?}");
+    }
+}
+
+/// All that she had got on their account was paid after his death, and to another name.
+#[tokio::test]
+async fn a_widow_who_opens_an_account_of_her_own_is_not_hit_for_the_months_before() {
+    let world = World::new().await;
+    allowance(&world, "he", Some("622001"), "李刚").await;
+    allowance(&world, "she", Some("622001"), "王丽").await;
+    world.tell("funeral", "funeral-record", "d", &["he"], json!({ "died_on": "2017-04-30" })).await;
+    allowance_paid(&world, "hers", "622001", "王丽").await;
+    allowance(&world, "she", Some("622002"), "王丽").await;
+    assert_eq!(world.open().await, [""; 0]);
+    let mut later = payment("201708", "PAID", "622001", "王丽");
+    later["purpose"] = json!("SA");
+    world.tell("fund-payment", "assistance-payment", "later", &["a"], later).await;
+    assert_eq!(world.open().await, ["R1 later", "R8 later"], "from then on it is his");
+}
+
 #[tokio::test]
 async fn the_account_of_a_village_holds_nobody_together_in_any_spelling() {
     let world = World::new().await;

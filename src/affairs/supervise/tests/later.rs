@@ -366,6 +366,20 @@ async fn a_settlement_for_a_day_after_the_death_is_hit() {
     assert_eq!(world.open().await, ["R5 2017-06-21", "review-death ud"]);
 }
 
+/// Every settlement of the first time was hit when the household applied again under its old row.
+#[tokio::test]
+async fn a_case_that_ended_under_the_same_key_speaks_for_its_settlements() {
+    let world = World::new().await;
+    world.tell("s", "assistance-case", "rd", &["p1"], case("RD", "TERMINATED")).await;
+    for day in ["2016-06-20", "2017-02-20"] {
+        let bill = json!({ "category": "DB", "status": "SETTLED", "admit_date": day, "aid_pay": "100.00" });
+        world.tell("med-aid", "medical-settlement", day, &["p1"], bill).await;
+    }
+    let again = json!({ "category": "RD", "status": "IN_BENEFIT", "apply_date": "2017-06-01" });
+    world.tell("s", "assistance-case", "rd", &["p1"], again).await;
+    assert_eq!(world.open().await, ["R5 2017-02-20"]);
+}
+
 /// The day that stands in for its application made tekun overlap with every dibao before it.
 #[tokio::test]
 async fn a_case_without_a_beginning_covers_nobody_twice_before_it_is_known() {

@@ -8,7 +8,7 @@ use base::{
     clock,
     envelope::{Event, object_of, without_groups},
 };
-use store::{Error, Row, copies::Kept, dead, latest, ledger::trace::Step};
+use store::{Error, Row, copies::Kept, dead, facts::past, latest, ledger::trace::Step, sealed};
 
 /// Dead letters of one record whose bodies are shown.
 const MOST: i64 = 20;
@@ -93,7 +93,7 @@ pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[
     }));
     let sql = "SELECT body FROM fact WHERE object_id = $1 AND event_id = $2";
     for row in store.read(sql, &[object.as_str().into(), event.into()]).await? {
-        let bytes = keys.open(&row.text(0));
+        let bytes = sealed::json(keys, row.str(0)).ok().map(|body| past::without(body).to_string().into_bytes());
         held.extend(bytes.map(|bytes| Payload {
             side: Side::Before,
             step: received.clone(),

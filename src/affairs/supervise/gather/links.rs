@@ -1,0 +1,96 @@
+//! What holds facts together: a household, case, account or certificate.
+//!
+//! An account that many are paid to, of a village or a home, says nothing of any of them: what holds more than [`FEW`] persons
+//! together holds nothing. An allowance stays held to the accounts that it had: what was paid there was paid there.
+//!
+//! A stored link has the hash of an account as it was written, and the router notes which bare number one with hyphens is. Here an
+//! account is its bare number. So what was stored before its spelling was noted follows all at once, and nothing is parted.
+
+use std::collections::BTreeSet;
+
+use rustc_hash::FxHashMap;
+
+use crate::supervise::unit::{Link, Near};
+use store::{Arg, Error, Row, Store};
+
+/// Persons that one household, case, account or certificate holds together, at most.
+const FEW: i64 = 40;
+
+const OF_OBJECTS: &str = "SELECT l.object_id, l.kind, COALESCE(a.bare, l.value), l.gone FROM (SELECT value ->> 0 AS id FROM {rows}) g \
+     CROSS JOIN fact_link l LEFT JOIN fact_account a ON a.written = l.value WHERE l.object_id = g.id AND l.kind <> 'person' \
+     AND (l.gone <= $2 OR l.kind = 'account' AND (SELECT dataset FROM fact f WHERE f.object_id = l.object_id) = 'welfare-entitlement')";
+const HELD: &str = "SELECT l.kind, l.value, l.object_id FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
+     CROSS JOIN fact_link l WHERE l.kind = n.kind AND l.value = n.link \
+     AND (l.gone = 0 OR l.kind = 'account' AND (SELECT dataset FROM fact f WHERE f.object_id = l.object_id) = 'welfare-entitlement')";
+
+/// The links of objects but those to persons.
+#[derive(Default)]
+pub(super) struct Links {
+    pub all: FxHashMap<String, Vec<Link>>,
+    /// Those among them that their object states no more.
+    pub former: FxHashMap<String, Vec<Link>>,
+}
+
+impl Links {
+    /// Adds those that hold these objects; all that they once had, if asked for.
+    pub(super) async fn read(
+        &mut self,
+        store: &Store,
+        objects: impl IntoIterator<Item = &String>,
+        with_gone: bool,
+    ) -> Result<(), Error> {
+        let mut rows = store.read(OF_OBJECTS, &[Arg::rows(objects), i64::from(with_gone).into()]).await?;
+        // The order of the links, and of what they hold, is that of the evidence: it must not be the one in which a database keeps them.
+        rows.sort_unstable_by(|one, other| order(one).cmp(&order(other)));
+        rows.dedup_by(|one, other| (0..3).all(|column| one.str(column) == other.str(column)));
+        for row in rows {
+            let link = (row.text(1), row.text(2));
+            if row.int(3) != 0 {
+                self.former.entry(row.text(0)).or_default().push(link.clone());
+            }
+            self.all.entry(row.text(0)).or_default().push(link);
+        }
+        Ok(())
+    }
+}
+
+fn order(row: &Row) -> (&str, &str, &str, i64) {
+    (row.str(0), row.str(1), row.str(2), row.int(3))
+}
+
+/// Asks for those of the links that are not known yet.
+pub(super) async fn hold(store: &Store, links: impl IntoIterator<Item = &Link>, near: &mut Near) -> Result<(), Error> {
+    let links: BTreeSet<&Link> = links.into_iter().filter(|link| !near.contains_key(*link)).collect();
+    if links.is_empty() {
+        return Ok(());
+    }
+    let spellings = spellings(store, &links).await?;
+    let bare = |link: &Link| spellings.get(link).unwrap_or(link).clone();
+    let asked: BTreeSet<&Link> = links.iter().copied().chain(spellings.keys()).collect();
+    let few = "SELECT n.kind, n.link FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
+               WHERE (SELECT COUNT(*) FROM (SELECT DISTINCT p.value FROM fact_link a CROSS JOIN fact_link p \
+               WHERE a.kind = n.kind AND a.value = n.link AND p.object_id = a.object_id AND p.kind = 'person' LIMIT $2) persons) < $2";
+    let few = store.read(few, &[Arg::rows(&asked), (FEW + 1).into()]).await?;
+    let mut few: BTreeSet<Link> = few.iter().map(|row| (row.text(0), row.text(1))).collect();
+    // An account of many is that in its other spellings too.
+    let many: BTreeSet<Link> = asked.into_iter().filter(|link| !few.contains(*link)).map(bare).collect();
+    few.retain(|link| !many.contains(&bare(link)));
+    near.extend(links.into_iter().map(|link| (link.clone(), Vec::new())));
+    let mut rows = store.read(HELD, &[Arg::rows(few)]).await?;
+    rows.sort_unstable_by(|one, other| one.str(2).cmp(other.str(2)));
+    for row in rows {
+        near.entry(bare(&(row.text(0), row.text(1)))).or_default().push(row.text(2));
+    }
+    Ok(())
+}
+
+/// How those of the links that are accounts were written with hyphens, each spelling with its link.
+async fn spellings(store: &Store, links: &BTreeSet<&Link>) -> Result<FxHashMap<Link, Link>, Error> {
+    let accounts: Vec<&String> = links.iter().filter(|link| link.0 == "account").map(|link| &link.1).collect();
+    if accounts.is_empty() {
+        return Ok(FxHashMap::default());
+    }
+    let sql = "SELECT written, bare FROM fact_account WHERE bare IN (SELECT value ->> 0 FROM {rows})";
+    let rows = store.read(sql, &[Arg::rows(accounts)]).await?;
+    Ok(rows.iter().map(|row| (("account".to_owned(), row.text(0)), ("account".to_owned(), row.text(1)))).collect())
+}

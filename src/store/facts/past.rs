@@ -1,0 +1,107 @@
+//! What a fact takes over from the word before it. A source has one row for a case, an allowance or a contract, and writes the
+//! present over the past; but the hub is asked about earlier days. A deletion ends all that was known.
+
+mod take;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use serde_json::Value;
+
+use super::Fact;
+use crate::{Arg, Error, Tx, sealed};
+use base::{clock, config::keys::Keys};
+pub use take::{Term, earlier_cases, former_accounts, terms, without};
+
+const WORDS: &str =
+    "SELECT object_id, body, division, at FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {rows}) AND deleted = 0";
+/// Persons by their keys of today.
+const LINKS: &str = "SELECT l.object_id, l.kind, COALESCE(r.new_key, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g \
+     CROSS JOIN fact_link l LEFT JOIN person_redirect r ON r.old_key = l.value WHERE l.object_id = g.id AND l.gone = 0";
+
+/// The kinds of links that matter here.
+const PERSON: &str = "person";
+const ACCOUNT: &str = "account";
+
+/// The last word of an object.
+#[derive(Default)]
+struct Word<'a> {
+    body: Cow<'a, [u8]>,
+    division: Cow<'a, str>,
+    links: Cow<'a, [(&'static str, String)]>,
+    /// None of a word of the same batch.
+    stored_on: Option<String>,
+}
+
+/// Whether the facts of a dataset have a past.
+pub(super) fn is_kept(dataset: &str) -> bool {
+    take::of(dataset).is_some()
+}
+
+/// By object, the last words of a batch that take something over, with that in their bodies.
+pub(super) async fn carried(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result<BTreeMap<String, Fact>, Error> {
+    let (mut last, mut carried) = (stored(tx, keys, facts).await?, BTreeMap::new());
+    for &fact in facts {
+        let Some(take) = take::of(&fact.dataset) else { continue };
+        carried.remove(&fact.object_id);
+        let before = last.remove(&fact.object_id);
+        if fact.deleted {
+            continue;
+        }
+        let mut word = Word::of(fact);
+        if let Some(before) = before {
+            let mut fields = word.fields();
+            take(&before, fact, &mut fields);
+            word.body = fields.to_string().into_bytes().into();
+            carried.insert(fact.object_id.clone(), Fact { body: word.body.to_vec(), ..fact.clone() });
+        }
+        last.insert(fact.object_id.clone(), word);
+    }
+    Ok(carried)
+}
+
+/// A fact that cannot be opened says nothing: it must not hold up the record that replaces it.
+async fn stored<'a>(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result<BTreeMap<String, Word<'a>>, Error> {
+    let objects: BTreeSet<&String> =
+        facts.iter().filter(|fact| !fact.is_first && is_kept(&fact.dataset)).map(|fact| &fact.object_id).collect();
+    let mut words = BTreeMap::new();
+    if objects.is_empty() {
+        return Ok(words);
+    }
+    let objects = [Arg::rows(objects)];
+    for row in tx.read(WORDS, &objects).await? {
+        let body = sealed::open(keys, row.str(1)).unwrap_or_default().into();
+        let word = Word { body, division: row.text(2).into(), stored_on: Some(clock::day_of(row.int(3))), ..Word::default() };
+        words.insert(row.text(0), word);
+    }
+    for row in tx.read(LINKS, &objects).await? {
+        let kind = [PERSON, ACCOUNT].into_iter().find(|kind| *kind == row.str(1));
+        if let Some((word, kind)) = words.get_mut(row.str(0)).zip(kind) {
+            word.links.to_mut().push((kind, row.text(2)));
+        }
+    }
+    Ok(words)
+}
+
+impl<'a> Word<'a> {
+    fn of(fact: &'a Fact) -> Self {
+        Self { body: (&fact.body).into(), division: (&fact.division).into(), links: (&fact.links).into(), stored_on: None }
+    }
+
+    fn fields(&self) -> Value {
+        serde_json::from_slice(&self.body).unwrap_or_default()
+    }
+
+    fn linked(&self, kind: &'static str) -> impl Iterator<Item = &String> {
+        self.links.iter().filter(move |link| link.0 == kind).map(|link| &link.1)
+    }
+
+    /// A row that names nobody of before was corrected, or given to another: its past is not theirs.
+    fn is_of_the_same(&self, fact: &Fact) -> bool {
+        self.linked(PERSON).any(|person| fact.links.iter().any(|link| link.1 == *person))
+    }
+}

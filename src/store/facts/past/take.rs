@@ -1,0 +1,120 @@
+//! What is taken over in each dataset, and how it is read.
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::{ACCOUNT, Word};
+use crate::facts::{Fact, field::KNOWN_FROM};
+
+/// The fields of a body that hold its past.
+const CASES: &str = "earlier_cases";
+const ACCOUNTS: &str = "earlier_accounts";
+const TERMS: &str = "earlier_terms";
+/// The field with the day on which an allowance stopped giving.
+const ENDED_ON: &str = "ended_on";
+
+/// Completes the fields of a fact by the word before it.
+type Take = fn(&Word, &Fact, &mut Value);
+
+/// The first and the last day of a contract; no last one is the empty text.
+pub type Term = [String; 2];
+
+pub(super) fn of(dataset: &str) -> Option<Take> {
+    match dataset {
+        "assistance-case" => Some(case),
+        "welfare-entitlement" => Some(allowance),
+        "institution" => Some(contract),
+        _ => None,
+    }
+}
+
+/// Takes out of a case those that ended under its key before, each with its `division`. They count as records of their own.
+pub fn earlier_cases(case: &mut Value) -> Vec<Value> {
+    take_out(case, CASES)
+}
+
+/// Takes out of an allowance the accounts that it had before, each with the last month in which it did.
+pub fn former_accounts(allowance: &mut Value) -> Vec<[String; 2]> {
+    take_out(allowance, ACCOUNTS)
+}
+
+/// All terms that the fact of an institution knows, the present one last.
+pub fn terms(institution: &Value) -> Vec<Term> {
+    let mut terms: Vec<Term> = serde_json::from_value(institution[TERMS].clone()).unwrap_or_default();
+    let present = ["contract_from", "contract_to"].map(|field| text(institution, field).to_owned());
+    terms.extend(Some(present).filter(|[from, _]| !from.is_empty()));
+    terms
+}
+
+/// A body as one may see it who may see its record: the past may be another county's.
+pub fn without(mut body: Value) -> Value {
+    for field in [CASES, ACCOUNTS, TERMS] {
+        take_out::<Value>(&mut body, field);
+    }
+    body
+}
+
+/// One without a beginning is known from its first record on. One that begins anew keeps those that had ended.
+fn case(before: &Word, fact: &Fact, new: &mut Value) {
+    let mut old = before.fields();
+    // Where a body does not say, as those of earlier versions, the case was known when it was stored.
+    let since = old[KNOWN_FROM].as_str().or(before.stored_on.as_deref());
+    if let Some(since) = since.filter(|since| *since < text(new, KNOWN_FROM)) {
+        new[KNOWN_FROM] = since.into();
+    }
+    let mut earlier = earlier_cases(&mut old);
+    let is_void =
+        old["apply_date"] == new["apply_date"] && matches!(text(new, "status"), "REJECTED" | "NOT_ACCEPTED" | "WITHDRAWN");
+    if old["status"] == "TERMINATED" && !is_void {
+        old["division"] = before.division.as_ref().into();
+        earlier.push(old);
+    }
+    // An application within the days of another corrects that. Of the ends of one application the last word holds.
+    earlier.retain(|case| {
+        let ended = case["history"].as_array().and_then(|steps| text(steps.last()?, "at").get(..10));
+        let is_again = case["apply_date"] == new["apply_date"];
+        if is_again { new["status"] != "TERMINATED" } else { ended.is_some_and(|day| day <= text(new, "apply_date")) }
+    });
+    if !earlier.is_empty() && before.is_of_the_same(fact) {
+        new[CASES] = earlier.into();
+    }
+}
+
+/// Most sources state no last month and no earlier account, but the hub has seen until when it gave, and where to.
+fn allowance(before: &Word, fact: &Fact, new: &mut Value) {
+    if !before.is_of_the_same(fact) {
+        return;
+    }
+    let mut old = before.fields();
+    let ended_on = if old["status"] == "active" { Some(fact.day.as_str()) } else { old[ENDED_ON].as_str() };
+    if let Some(day) = ended_on.filter(|_| new["status"] != "active") {
+        new[ENDED_ON] = day.into();
+    }
+    let month = fact.day.get(..7).unwrap_or_default().replace('-', "");
+    let mut accounts = former_accounts(&mut old);
+    accounts.extend(before.linked(ACCOUNT).map(|account| [account.clone(), month.clone()]));
+    accounts.retain(|[account, _]| fact.links.iter().all(|link| link.1 != *account));
+    if !accounts.is_empty() {
+        new[ACCOUNTS] = json!(accounts);
+    }
+}
+
+/// The bills of December come in January. A word that begins within a term corrects it, and one that was struck off stays so.
+fn contract(before: &Word, _: &Fact, new: &mut Value) {
+    let (mut old, begins) = (before.fields(), text(new, "contract_from"));
+    let was_open = old["designated"] == true && old["status"] == "open";
+    let mut earlier = if was_open { terms(&old) } else { take_out(&mut old, TERMS) };
+    earlier.retain(|[from, to]| from.as_str() < begins && !to.is_empty() && to.as_str() <= begins);
+    if !earlier.is_empty() {
+        new[TERMS] = json!(earlier);
+    }
+}
+
+fn text<'v>(body: &'v Value, field: &str) -> &'v str {
+    body[field].as_str().unwrap_or_default()
+}
+
+fn take_out<T: DeserializeOwned>(body: &mut Value, field: &str) -> Vec<T> {
+    let list = body.as_object_mut().and_then(|fields| fields.remove(field));
+    list.and_then(|list| serde_json::from_value(list).ok()).unwrap_or_default()
+}

@@ -1,0 +1,113 @@
+//! Words of one object, in one batch or in several.
+
+use serde_json::json;
+
+use super::*;
+use crate::{Store, facts::field::KNOWN_FROM};
+use base::{domain::keyed_hash::KeyedHash, envelope::Event};
+
+/// A word of the first of a month in 2017.
+fn word(dataset: &str, month: u8, record: Value) -> Fact {
+    let mut event = Event::new("toy", "e".into(), dataset, record);
+    event.time = format!("2017-{month:02}-01T00:00:00+08:00");
+    event.data.quality = serde_json::from_value(event.data.record["quality"].clone()).unwrap_or_default();
+    Fact::of(&event, "o", &["p".to_owned()], &KeyedHash::new(b"key")).unwrap()
+}
+
+fn gone(fact: Fact) -> Fact {
+    Fact { deleted: true, ..fact }
+}
+
+/// Stores batch after batch, and holds what is `read` of the fact against what stands beside each.
+async fn check<const N: usize>(batches: [(Vec<Fact>, &str); N], read: fn(Value) -> Vec<Value>) {
+    let dir = tempfile::tempdir().unwrap();
+    let (db, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+    for (number, (batch, expected)) in batches.into_iter().enumerate() {
+        let mut tx = db.draft();
+        crate::facts::store(&mut tx, &keys, &batch).await.unwrap();
+        tx.commit().await.unwrap();
+        let rows = db.read("SELECT body FROM fact", &[]).await.unwrap();
+        let days = read(sealed::json(&keys, rows[0].str(0)).unwrap());
+        assert_eq!(days.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" "), expected, "batch {number}");
+    }
+}
+
+#[tokio::test]
+async fn the_first_day_outlasts_changes_in_one_batch_or_several_and_no_deletion() {
+    let remarks = json!([{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }]);
+    let of = |month| word("assistance-case", month, json!({ "quality": remarks }));
+    let batches = [
+        (vec![of(1), of(2)], "2017-01-01"),
+        (vec![of(3)], "2017-01-01"),
+        (vec![of(4), gone(of(5)), of(6)], "2017-06-01"),
+        (vec![gone(of(7))], "2017-06-01"),
+        (vec![of(8)], "2017-08-01"),
+    ];
+    check(batches, |body| vec![body[KNOWN_FROM].clone()]).await;
+}
+
+#[tokio::test]
+async fn a_case_that_begins_anew_keeps_one_end_of_each_application_and_a_correction_does_not() {
+    let of = |status: &str, applied: &str| {
+        let history = [json!({ "step": status, "at": format!("{applied}-12-01T09:00:00+08:00") })];
+        word("assistance-case", 1, json!({ "status": status, "apply_date": format!("{applied}-01-01"), "history": history }))
+    };
+    let anothers = Fact { links: vec![(PERSON, "q".to_owned())], ..of("IN_BENEFIT", "2020") };
+    let batches = [
+        (vec![of("IN_BENEFIT", "2014"), of("IN_BENEFIT", "2015"), of("TERMINATED", "2015"), of("TERMINATED", "2015")], ""),
+        (vec![of("VERIFYING", "2015"), of("REJECTED", "2015")], "2015-01-01"),
+        (vec![of("IN_BENEFIT", "2015"), of("TERMINATED", "2015")], ""),
+        (vec![of("IN_BENEFIT", "2016"), of("TERMINATED", "2016")], "2015-01-01"),
+        (vec![of("REJECTED", "2017")], "2015-01-01 2016-01-01"),
+        (vec![of("TERMINATED", "2018"), of("REJECTED", "2018")], "2015-01-01 2016-01-01"),
+        (vec![of("TERMINATED", "2019"), of("TERMINATED", "2016")], "2015-01-01"),
+        (vec![anothers], ""),
+        (vec![of("TERMINATED", "2021"), gone(of("TERMINATED", "2021")), of("IN_BENEFIT", "2022")], ""),
+    ];
+    check(batches, |mut body| earlier_cases(&mut body).iter().map(|case| case["apply_date"].clone()).collect()).await;
+}
+
+#[tokio::test]
+async fn an_allowance_keeps_its_accounts_while_it_is_the_same_persons() {
+    let of = |month, account: &str| word("welfare-entitlement", month, json!({ "account_ref": format!("account:{account}") }));
+    let anothers = Fact { links: vec![(PERSON, "q".to_owned())], ..of(6, "d") };
+    let batches = [
+        (vec![of(1, "a"), of(2, "a")], ""),
+        (vec![of(3, "b"), of(4, "c")], "a 201703 b 201704"),
+        (vec![of(5, "a")], "b 201704 c 201705"),
+        (vec![anothers], ""),
+    ];
+    check(batches, |mut body| former_accounts(&mut body).into_iter().flatten().map(Value::from).collect()).await;
+}
+
+#[tokio::test]
+async fn an_allowance_has_ended_on_the_day_of_the_first_word_that_says_so() {
+    let of = |month, status: &str| word("welfare-entitlement", month, json!({ "status": status }));
+    let batches = [
+        (vec![of(1, "ended"), of(2, "ended")], ""),
+        (vec![of(3, "active"), of(4, "suspended")], "2017-04-01"),
+        (vec![of(5, "ended")], "2017-04-01"),
+        (vec![of(6, "active")], ""),
+    ];
+    check(batches, |body| vec![body["ended_on"].clone()]).await;
+}
+
+#[tokio::test]
+async fn a_renewal_keeps_the_terms_before_it_and_a_correction_or_deletion_does_not() {
+    let with = |status: &str, from: &str, to: &str| {
+        word("institution", 1, json!({ "designated": true, "status": status, "contract_from": from, "contract_to": to }))
+    };
+    let of = |from: &str, to: &str| with("open", from, to);
+    let year = |year: u16| of(&format!("{year}-01-01"), &format!("{year}-12-31"));
+    let batches = [
+        (vec![year(2015), year(2016)], "2015-01-01 2016-01-01"),
+        (vec![year(2018)], "2015-01-01 2016-01-01 2018-01-01"),
+        (vec![year(2017)], "2015-01-01 2016-01-01 2017-01-01"),
+        (vec![of("2017-03-01", "2018-03-01")], "2015-01-01 2016-01-01 2017-03-01"),
+        (vec![of("2018-03-01", "")], "2015-01-01 2016-01-01 2017-03-01 2018-03-01"),
+        (vec![of("2016-06-01", "")], "2015-01-01 2016-06-01"),
+        (vec![year(2019), gone(year(2019)), year(2020)], "2020-01-01"),
+        (vec![with("closed", "2021-01-01", "2021-12-31"), year(2022)], "2020-01-01 2022-01-01"),
+    ];
+    check(batches, |body| terms(&body).into_iter().map(|[from, _]| from.into()).collect()).await;
+}
