@@ -25,6 +25,7 @@ on_both! {
     who_has_moved_away_is_on_no_list_of_the_old_county
     a_bill_may_be_late_but_not_of_any_day
     the_same_prescription_on_another_day_is_no_repeat
+    a_second_stay_under_the_patients_number_is_not_the_first
     statements_come_in_pages
     questions_have_a_limit_and_aid_has_none
     the_office_hears_of_whom_no_number_finds
@@ -222,6 +223,20 @@ async fn the_same_prescription_on_another_day_is_no_repeat(db: Db) {
     send("presettlements", "M2", "2017-08-03", "3").await;
     assert_eq!(send("settlements", "M2", "2017-08-04", "4").await["status"], "SETTLED");
     assert_eq!(send("settlements", "M2", "2017-08-04", "5").await["repeated"], true);
+    side.running.stop().await;
+}
+
+/// It was pre-settled by the day and category of the first, and every refusal said to reverse that.
+async fn a_second_stay_under_the_patients_number_is_not_the_first(db: Db) {
+    let side = Side::start(&db, 1).await;
+    let stay = |day: &str| json!({ "visit_no": "Z1", "id_number": number(0), "service": "inpatient", "admit_date": day });
+    let bill = |day: &str| json!({ "visit_no": "Z1", "admit_date": day, "total": "4000.00", "in_scope": "4000.00" });
+    assert_eq!(side.post(FIRST, "/v1/aid/visits", stay("2017-03-03"), "1").await.0, 201);
+    side.post(FIRST, "/v1/aid/presettlements", bill("2017-03-03"), "2").await;
+    assert_eq!(side.post(FIRST, "/v1/aid/settlements", bill("2017-03-03"), "3").await.1["status"], "SETTLED");
+    assert_eq!(side.post(FIRST, "/v1/aid/presettlements", bill("2017-03-03"), "4").await.0, 200);
+    assert_eq!(side.post(FIRST, "/v1/aid/visits", stay("2017-09-03"), "5").await.1["code"], "CH-7222");
+    assert_eq!(side.post(FIRST, "/v1/aid/presettlements", bill("2017-09-03"), "6").await.1["code"], "CH-7222");
     side.running.stop().await;
 }
 

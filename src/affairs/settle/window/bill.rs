@@ -7,8 +7,9 @@ use time::Date;
 use super::{
     Caller, Window, day_or_today,
     fields::VISIT,
+    refusal::{not_registered, number_taken},
     shown,
-    visit::{Visit, details, not_registered, said},
+    visit::{Visit, details, said},
     words,
 };
 use crate::settle::{
@@ -107,8 +108,14 @@ impl Window {
             if said(given, "service").is_some_and(|service| service != visit.service) {
                 return Err(bad("service", "that of the registered visit, or none").into());
             }
-            if days(given)?.iter().any(|day| day.year() != visit.admitted.year()) {
-                return Err(bad("admit_date", "that of the registered visit, or none").into());
+            let days = days(given)?;
+            let is_over = visit.state == "SETTLED" && visit.service.starts_with("inpatient");
+            // A settlement may be a repeat, whatever day it names.
+            if is_over && settled_as.is_none() && days.iter().any(|day| *day > visit.admitted) {
+                return Err(number_taken().into());
+            }
+            if days.iter().any(|day| day.year() != visit.admitted.year()) {
+                return Err(bad("admit_date", "that of the registered visit; another visit needs a number of its own").into());
             }
             return Ok(visit);
         }

@@ -10,6 +10,7 @@ mod day;
 mod fields;
 mod lines;
 mod lost;
+mod refusal;
 mod till;
 mod visit;
 

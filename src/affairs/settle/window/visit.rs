@@ -3,9 +3,13 @@
 use serde_json::{Map, Value, json};
 use time::Date;
 
-use super::{Caller, Window, contract::Contract};
+use super::{
+    Caller, Window,
+    contract::Contract,
+    refusal::{not_registered, number_taken},
+};
 use crate::settle::{
-    ADMITTED, BAD_DAY, NOT_ELIGIBLE, NOT_REGISTERED,
+    ADMITTED, BAD_DAY, NOT_ELIGIBLE,
     desk::{
         Error,
         request::{bad, day, text},
@@ -162,7 +166,7 @@ impl Window {
         };
         let same = |one: &Visit| (one.number.clone(), one.service.clone(), one.admitted);
         if same(&first) != same(&visit) {
-            return Err(Fault::new(ADMITTED, "the number belongs to another admission").at_pointer("/visit_no").into());
+            return Err(number_taken().into());
         }
         Ok((first, true))
     }
@@ -291,9 +295,4 @@ pub(super) fn details(given: &Map<String, Value>, service: &str) -> Result<Map<S
         details.insert("insurance_type".to_owned(), known);
     }
     Ok(details)
-}
-
-pub(super) fn not_registered() -> Fault {
-    let fault = Fault::new(NOT_REGISTERED, "the visit is not registered").at_pointer("/visit_no");
-    fault.hint("register the admission first; for outpatients and pharmacies the settlement may name the patient itself")
 }

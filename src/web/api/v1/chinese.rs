@@ -123,7 +123,10 @@ const OF_AID: &[(&str, &str)] = &[
     ("the discharge lies before the admission", "出院日期早于入院日期"),
     ("the day of the bill is too long ago{}", "账单已超过报送期限：请联系县级民政部门"),
     ("the patient has an open stay at this hospital under another number{}", "该患者在本院另有未结算的住院：请先结算或取消"),
-    ("the number belongs to another admission", "该就诊号已用于另一次入院"),
+    (
+        "the number belongs to another admission{}",
+        "该就诊号已用于另一次入院：请另编就诊号（如住院号加住院次数），不要冲正之前的结算",
+    ),
     ("the visit is settled{}", "该就诊已结算：请先冲正"),
     ("the visit was cancelled meanwhile", "该就诊已被取消"),
     ("the stay was not pre-settled{}", "住院须先预结算"),

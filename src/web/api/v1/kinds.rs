@@ -126,7 +126,7 @@ kinds! {
     /// Not entitled.
     AID_NOT_ELIGIBLE = settle::NOT_ELIGIBLE, UNPROCESSABLE_ENTITY false "the person is not entitled on this day" "入院当日不符合救助条件" "the day of admission decides" "以入院当日的身份为准";
     /// Admitted already.
-    AID_ADMITTED = settle::ADMITTED, CONFLICT false "the patient is admitted already, or the number of the visit is taken" "已登记入院或就诊号重复" "settle or cancel the earlier admission" "先结算或取消之前的入院登记";
+    AID_ADMITTED = settle::ADMITTED, CONFLICT false "the patient is admitted already, or the number of the visit is taken" "已登记入院或就诊号重复" "settle or cancel an admission that is open; each stay has a number of its own" "未结的入院登记须先结算或取消；每次住院须用不同的就诊号（如住院号加住院次数），不要冲正之前的结算";
     /// Not registered.
     AID_NOT_REGISTERED = settle::NOT_REGISTERED, CONFLICT false "the visit is not registered" "未登记入院" "register the admission first" "先办理入院登记";
     /// Expense lines.

@@ -1,0 +1,16 @@
+//! What is said of the number of a visit, at its admission as with its bill.
+
+use crate::settle::{ADMITTED, NOT_REGISTERED};
+use base::error::Fault;
+
+/// Hospitals give a patient one number for all stays. To free it, a clerk would reverse a settlement that was right.
+pub(super) fn number_taken() -> Fault {
+    let fault = Fault::new(ADMITTED, "the number belongs to another admission").at_pointer("/visit_no");
+    fault
+        .hint("give each stay a number of its own, such as the patient's with the count of stays; do not reverse the earlier one")
+}
+
+pub(super) fn not_registered() -> Fault {
+    let fault = Fault::new(NOT_REGISTERED, "the visit is not registered").at_pointer("/visit_no");
+    fault.hint("register the admission first; for outpatients and pharmacies the settlement may name the patient itself")
+}
