@@ -156,6 +156,7 @@ on_every_store! {
     strangers_with_numbers_of_their_own_are_not_read
     a_namesake_is_read_where_a_record_has_no_number
     a_brother_is_read_when_his_name_stands_beside_the_number
+    a_start_reads_what_is_said_of_a_person_once
     one_new_record_does_not_bring_in_the_persons_of_the_known
     a_router_that_stands_by_keeps_up
     routers_forget_whom_the_store_has_lost

@@ -21,9 +21,12 @@ const PAGE: i64 = 5_000;
 const TURN: &str = "SELECT turn, (SELECT COALESCE(MAX(seq), 0) FROM person) FROM identity_turn WHERE name = 'index'";
 const RECORDS: &str = "SELECT MAX(reference_id), COUNT(*) \
      FROM (SELECT reference_id FROM source_record WHERE reference_id > $1 ORDER BY reference_id LIMIT $2) AS slice";
-const STATEMENTS: &str = "SELECT s.reference_id, t.sealed, p.seq FROM source_record s \
-     JOIN statement t ON t.said_id = s.said_id JOIN person p ON p.person_key = s.person_key \
-     WHERE s.reference_id > $1 ORDER BY s.reference_id LIMIT $2";
+/// What is said of the next persons, each statement once, and by how many records: every bill of a patient is one, for years.
+const STATEMENTS: &str = "SELECT s.person_key, (SELECT t.sealed FROM statement t WHERE t.said_id = s.said_id), \
+     (SELECT p.seq FROM person p WHERE p.person_key = s.person_key), COUNT(*) FROM source_record s \
+     WHERE s.person_key > $1 AND s.person_key <= (SELECT MAX(person_key) FROM \
+        (SELECT person_key FROM source_record WHERE person_key > $1 ORDER BY person_key LIMIT $2) AS slice) \
+     GROUP BY s.person_key, s.said_id ORDER BY s.person_key";
 /// What turned out to be somebody else's, by whose it was. Both tables have the bound: PostgreSQL may merge them, and would begin
 /// each page at the first row of one that has none.
 const MOVED: &str = "SELECT m.said_id, t.sealed, p.seq, m.person_key FROM statement_moved m JOIN statement t ON t.said_id = m.said_id \
@@ -126,9 +129,12 @@ async fn build(store: &Store, lore: &Lore, tell: &(dyn Fn(u64, u64) + Send + Syn
     let mut done = 0;
     pages(store, STATEMENTS, "", |rows| {
         for row in rows {
-            hot.put(&lore.found(&row.text(1))?, place(row.int(2)));
+            // The oldest records have no statement.
+            if let Some(sealed) = row.optional_str(1) {
+                hot.put(&lore.found(sealed)?, place(row.int(2)));
+            }
+            done += row.int(3).unsigned_abs();
         }
-        done += rows.len() as u64;
         tell(done, all.max(done));
         Ok(())
     })

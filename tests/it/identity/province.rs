@@ -1,8 +1,10 @@
 //! What keeps the index cheap among millions: who is not read, and processes that never read all. A person whose statements are damaged
 //! shows whether anybody reads them.
 
+use std::sync::Mutex;
+
 use people::identity::{Evidence, PersonIndex, PersonQuery, Resolution, StoreIndex};
-use store::Store;
+use store::{Arg, Store};
 
 use super::{
     Database, count,
@@ -20,6 +22,23 @@ async fn cold(database: &Database) -> StoreIndex {
 async fn damage(store: &Store, system: &str) {
     let sql = "UPDATE statement SET sealed = 'damaged' WHERE said_id IN (SELECT said_id FROM source_record WHERE system = $1)";
     assert!(store.write(sql, &[system.into()]).await.unwrap() > 0);
+}
+
+/// A patient has a record for each bill. Each was opened at every start, which took longer from year to year.
+pub(super) async fn a_start_reads_what_is_said_of_a_person_once(database: &Database) {
+    let patient = |system: &str, name| said(system, "1", [name, "", "1970-01-01", "", HOME, "14005802577"]);
+    let names = ["张国强", "王秀英", "赵德福"];
+    let known = database.index().await.resolve(&names.map(|name| patient(name, name))).await.unwrap();
+    let bills = "INSERT INTO source_record (reference_id, system, reference, person_key, evidence, event_id, linked_at, said_id) \
+                 SELECT reference_id || (value ->> 0), system, reference, person_key, evidence, event_id, linked_at, said_id \
+                 FROM {rows} CROSS JOIN source_record";
+    database.open().await.write(bills, &[Arg::rows(1..6_000_i64)]).await.unwrap();
+    let (index, told) = (database.index().await, Mutex::new(Vec::new()));
+    index.prepare(&|done, all| told.lock().unwrap().push((done, all))).await.unwrap();
+    assert_eq!(told.into_inner().unwrap(), [(6_000, 18_000), (12_000, 18_000), (18_000, 18_000)]);
+    for (name, known) in names.into_iter().zip(known) {
+        assert_eq!(one(&index, patient(&format!("new {name}"), name)).await.key, known.key);
+    }
 }
 
 /// Among 200,000 persons two thirds of the time went into reading them.
