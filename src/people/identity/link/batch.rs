@@ -146,10 +146,15 @@ fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
     // 王丽 may be 王丽(大) or 王丽(小), as it shows when both are known.
     let has_mark =
         |record: &Record| record.values.iter().flatten().any(|value| matches!(value, Value::Name(it) if !it.marks.is_empty()));
+    // Who is known by number and telephone gets the home of that telephone, before a namesake's record finds none against it.
+    let phone = rules.of_kind(Kind::Phone);
+    let line = |record: &Record| Some((sorted(record.values[name?].as_ref()?), record.values[phone?].as_ref()?.term()));
+    let lines: FxHashSet<_> = records.iter().filter(|record| has_number(record) && !has_home(record)).filter_map(line).collect();
+    let is_reached = |record: &Record| line(record).is_some_and(|line| lines.contains(&line));
     let rank = |place: &usize| {
         let record = &records[*place];
         let support = held(record).map_or(0, |held| support[&held]);
-        let says = (support, has_home(record), has_number(record), has_mark(record), record.filled());
+        let says = (support, has_home(record), has_number(record), has_mark(record), is_reached(record), record.filled());
         (waits(record) || is_nameless(record), Reverse(says), hash(&terms(record)), raws[*place].id.as_str())
     };
     let mut places: Vec<usize> = (0..records.len()).collect();

@@ -164,7 +164,7 @@ impl Engine {
 
 #[cfg(test)]
 mod tests {
-    use crate::identity::link::tests::{HOME, check};
+    use crate::identity::link::tests::{HOME, check, ids_of};
 
     /// Any twin made the number worthless, even one whom the mask did not fit.
     #[test]
@@ -173,5 +173,14 @@ mod tests {
         let (own, twins) = ("220171200908025012", "220171200908025039");
         check(&[of("邝士波", own), of("邝士国", twins), of("邝?波", own)], &["0", "1", "0"]);
         check(&[of("邝士波", own), of("邝士国", twins), of("邝士?", own)], &["0", "1", "2"]);
+    }
+
+    /// One number stood under two persons.
+    #[test]
+    fn a_name_with_a_gap_does_not_go_to_the_twin_of_who_holds_its_number() {
+        let (own, born, phone) = ("220171200908025012", "2009-08-02", "14005802577");
+        let at_home = |name, number| [name, number, born, "男", HOME, phone];
+        let ids = ids_of(&[["邝士波", own, born, "男", "", ""], at_home("邝士国", ""), at_home("邝士?", own)]);
+        assert_ne!(ids[1], ids[2]);
     }
 }

@@ -28,7 +28,7 @@ pub struct Record {
 }
 
 impl Record {
-    /// Standardises; a good number gives birth date and sex where the source does not.
+    /// Standardises; a number gives the birth date and sex that it shows where the source does not.
     pub fn of(rules: &Rules, texts: &[Option<String>]) -> Self {
         Self::read(rules, texts, true)
     }
@@ -137,15 +137,17 @@ impl Record {
             _ => None,
         };
         let is_wanted = derives && self.values[place].is_none();
+        // Without a name the few digits of a mask would count twice, and link.
+        let is_named = self.values.iter().flatten().any(|value| matches!(value, Value::Name(_)) && !score::is_part(value));
         let Some(Value::Number(number)) = &mut self.values[number] else { return };
         if let Some(stated) = stated {
             number.compare_birth(stated);
         }
         let derived = match kind {
-            _ if !is_wanted => None,
-            Kind::Date => number.birth.map(|birth| Value::Date(Day::of(birth))),
+            _ if !is_wanted || (number.is_masked() && !is_named) => None,
+            Kind::Date => number.shown_birth().map(|birth| Value::Date(Day::of(birth))),
             Kind::Category => {
-                number.sex().filter(|_| number.class != Class::Odd).and_then(|sex| Value::read(Kind::Category, sex))
+                number.shown_sex().filter(|_| number.class != Class::Odd).and_then(|sex| Value::read(Kind::Category, sex))
             }
             _ => None,
         };

@@ -31,7 +31,23 @@ pub(super) fn check(people: &[[&str; 6]], expected: &[&str]) -> Clusters {
     clusters
 }
 
+/// The ids of their clusters, where more than one partition is right.
+pub(super) fn ids_of(people: &[[&str; 6]]) -> Vec<String> {
+    let raws: Vec<Raw> = people.iter().enumerate().map(|(place, fields)| raw(&place.to_string(), *fields)).collect();
+    cluster(&raws).ids(&raws).into_iter().map(str::to_owned).collect()
+}
+
 pub(super) const HOME: &str = "长春市双阳区鹿乡镇信家村3组250号";
+
+/// The hash of the two without a number said whether the namesake came first, and made all three one.
+#[test]
+fn a_number_without_a_home_does_not_join_namesakes_of_two_counties() {
+    for name in ["王建华", "邝士波", "李德福", "孙长海", "赵国强", "周永贵"] {
+        let of = |number, home, phone| [name, number, "1978-07-11", "男", home, phone];
+        let there = of("", "梨树县郭家店镇青堆子村2组9号", "14005802588");
+        check(&[of("", HOME, "14005802577"), there, of("220322197807112319", "", "14005802588")], &["0", "1", "1"]);
+    }
+}
 
 #[test]
 fn slips_do_not_part_a_person() {

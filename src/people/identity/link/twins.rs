@@ -20,9 +20,10 @@ impl Engine {
         let both = judge.score(self.people.profile(chosen), self.people.profile(rival), true);
         // A county has many of one surname and birthday: who live apart share no telephone. Nor does a mask hide anything of namesakes.
         let may_live_together = judge.level(&both, Kind::Address).is_none_or(|level| level <= PLACE);
+        let has_twins_number = judge.level(&both, Kind::Number) == Some(SIBLING) || judge.is_within(other, Kind::Number, 0);
         (both.two_numbers || both.other_veto)
             && !judge.is_within(&both, Kind::Name, 0)
-            && (both.at_home || (may_live_together && judge.level(&both, Kind::Number) == Some(SIBLING)))
+            && (both.at_home || (may_live_together && has_twins_number))
     }
 
     /// Whether the birthday is the same, and what is shown of name, sex and home says nothing against it.

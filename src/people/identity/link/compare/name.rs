@@ -272,7 +272,7 @@ fn missing_one(missing: char) -> Level {
     if missing != WILD && is_rare(missing) { HOMOPHONE } else { DROPPED }
 }
 
-/// One sign may stand for two characters; for more at the start of a name or in a long one with parts, and then little is left to
+/// One sign may stand for two characters; for more before the end of a name or in a long one with parts, and then little is left to
 /// compare. Behind a short name more would be a word for a relative. Nothing, when neither name has a sign or the rest sounds otherwise.
 fn around_a_gap(short: &Name, long: &Name) -> Option<Option<Level>> {
     let gap = short.chars.iter().zip(&short.sounds).position(|(c, sound)| *c == WILD && !is_pinyin(*sound))?;
@@ -280,7 +280,7 @@ fn around_a_gap(short: &Name, long: &Name) -> Option<Option<Level>> {
     let is_two = long.chars.len() == short.chars.len() + 1;
     let is_same =
         |mine: usize, theirs: usize| short.chars[mine] == long.chars[theirs] || short.sounds[mine] == long.sounds[theirs];
-    let is_around = (is_two || gap == 0 || long.has_parts())
+    let is_around = (is_two || gap == 0 || behind > 0 || long.has_parts())
         && (0..gap).all(|at| is_same(at, at))
         && (1..=behind).all(|back| is_same(short.chars.len() - back, long.chars.len() - back));
     is_around.then_some((is_two && gap + behind >= 2).then_some(PARTLY_UNKNOWN))
@@ -372,6 +372,7 @@ mod tests {
         check("阎某", "闫娟", None);
         check("史某某", "*英", None);
         check("****格", "乌兰其其格", None);
+        check("乌***格", "乌兰其其格", None);
         check("阿**", "阿依古丽·买买提", None);
         check("****花", "乌兰其其格", Some("none"));
         check("王**", "王丽监护人", Some("surname"));

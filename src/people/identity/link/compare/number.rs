@@ -63,6 +63,8 @@ pub(super) fn compare(one: &Number, other: &Number) -> Option<Level> {
     Some(match (one.class, other.class) {
         // As little as a number of which fifteen digits are left.
         _ if of_one_group && (is_rounded(one, other) || is_rounded(other, one)) => TWO_EDITS,
+        // Both have lost their check digit, and differ where twins do.
+        (Class::Bad, Class::Bad) if may_be_twins(left, right) => TWO_EDITS,
         (Class::Bad, _) | (_, Class::Bad) => match edits(left, right, 2) {
             Some(1) => ONE_EDIT,
             Some(_) if !of_one_group => TWO_EDITS,
@@ -79,6 +81,11 @@ pub(super) fn compare(one: &Number, other: &Number) -> Option<Level> {
     })
 }
 
+fn may_be_twins(left: &[u8], right: &[u8]) -> bool {
+    let mut places = left.iter().zip(right).enumerate().filter(|(_, (one, other))| one != other).map(|(at, _)| at);
+    left.len() == right.len() && places.next().is_some_and(|at| SEQUENCE.contains(&at)) && places.next().is_none()
+}
+
 /// Masked numbers agree where both show digits, or contradict.
 fn hidden(left: &[u8], right: &[u8]) -> Option<Level> {
     if left.len() != right.len() {
@@ -86,6 +93,7 @@ fn hidden(left: &[u8], right: &[u8]) -> Option<Level> {
     }
     let shown = || left.iter().zip(right).filter(|(one, other)| **one != HIDDEN && **other != HIDDEN);
     let hides = |part: Range<usize>| left[part.clone()].contains(&HIDDEN) || right[part].contains(&HIDDEN);
+    let is_other = |at: &usize| left[*at] != right[*at] && left[*at] != HIDDEN && right[*at] != HIDDEN;
     match (shown().count(), shown().filter(|(one, other)| one != other).count()) {
         // Only the birth date is hidden: who was born there with that sequence number and check digit is hardly two.
         (10.., 0) if left.len() == 18 && !hides(SEQUENCE) => Some(ONE_EDIT),
@@ -93,6 +101,8 @@ fn hidden(left: &[u8], right: &[u8]) -> Option<Level> {
         (_, 0) => None,
         // Where a program hides the birth date the rest is as good as ever: more than a slip is another number.
         (10, 2..) if left.len() == 18 && hides(DATE) => Some(CONFLICT),
+        // Whatever else is hidden: another sequence has another check digit.
+        _ if left.len() == 18 && (GROUP..18).filter(is_other).count() > 1 => Some(CONFLICT),
         _ => Some(DIFFERS),
     }
 }
@@ -122,6 +132,8 @@ mod tests {
         check("110105********002X", "11010519491231002X", Some("one-edit"));
         check("110105********003X", "11010519491231002X", Some("differs"));
         check("110105********1053", "11010519491231002X", Some("conflict"));
+        check("1101**********0046", "11010519491231002X", Some("conflict"));
+        check("1101**********003X", "11010519491231002X", Some("differs"));
         check("220171197001010000", "220171197001018011", Some("two-edits"));
         check("220171195006013000", "220171195006013027", Some("two-edits"));
         check("220171195006013000", "220171195006015022", Some("conflict"));
@@ -130,6 +142,8 @@ mod tests {
         check("220171198203151104", "220171198203151115", Some("two-edits"));
         check("220171198203151100", "220171198203151115", Some("two-edits"));
         check("2.201711982031511E17", "220171198203151115", Some("two-edits"));
+        check("220171198203151", "220171198203151115", Some("two-edits"));
+        check("22017119820315111", "22017119820315113", Some("two-edits"));
         check("220171700315000", "220171700315000", Some("two-edits"));
         check("220105**3456", "330105123456", Some("differs"));
         check("**************002X", "11010519491231002X", None);

@@ -3,7 +3,7 @@
 use super::{
     compare::Level,
     profile::Holds,
-    score::{Judge, Score, two_numbers},
+    score::{Belief, Judge, Score, two_numbers},
     value::Kind,
 };
 
@@ -76,7 +76,10 @@ impl Judge {
         let is_slip = || same_name && number == Some(SIBLING) && score.at_home && !score.two_numbers;
         let by_number = self.number.is_some_and(vetoes) && (!is_slip() || self.good_numbers_contradict(one, other));
         let clash = (0..self.rules.fields.len()).any(clashes);
-        let by_name = (clash || (score.other_veto && number != Some(0))) && !self.is_vouched(score, one, other);
+        // An old or damaged number is believed no more than a strong one, which is asked before any weighing.
+        let is_anothers = || !same_name && !self.are_proven(one, other) && self.belief(one, other) == Belief::Clash;
+        let has_other_name = if number == Some(0) { is_anothers() } else { score.other_veto };
+        let by_name = (clash || has_other_name) && !self.is_vouched(score, one, other);
         let by_birthday =
             number != Some(0) && (self.are_two_birthdays(score, one, other) || self.may_be_namesakes(score, one, other));
         // A record with a number never leaves its person again, and one document says nothing of another kind.

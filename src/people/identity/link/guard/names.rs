@@ -1,6 +1,6 @@
 //! Names that differ or are known in part: a slip, a new name, or a relative's.
 
-use super::{ANOTHER, DROPPED, HOMOPHONE, LETTERS, LOOK_ALIKE, ONE_CHARACTER, PLACE, SURNAME, SWAPPED, WILD};
+use super::{ANOTHER, DROPPED, HOMOPHONE, LETTERS, LOOK_ALIKE, LUNAR, ONE_CHARACTER, PLACE, SURNAME, SWAPPED, WILD};
 use crate::identity::link::{
     compare::{Level, TWO_EDITS},
     profile::Holds,
@@ -19,9 +19,10 @@ impl Judge {
         let is_same = has_number && is_same_sex && (is(Kind::Phone, 0) || is(Kind::Address, PLACE));
         let (Some(name), Some(date)) = (self.rules.of_kind(Kind::Name), self.rules.of_kind(Kind::Date)) else { return false };
         let is_known = is(Kind::Name, ONE_CHARACTER) || (is(Kind::Name, SURNAME) && named(name, one).max(named(name, other)) > 1);
+        let is_one_day = |left, right| left == right || self.compare(Kind::Date, left, right) == Some(LUNAR);
         is_same
             && (is_known || (score.levels[name] == Some(ANOTHER) && self.is_a_baby_named_since(name, one, other)))
-            && one.stated(date).any(|left| other.stated(date).any(|right| left == right))
+            && one.stated(date).any(|left| other.stated(date).any(|right| is_one_day(left, right)))
     }
 
     /// Whether both give one birth certificate, and one of them a name that a ward may have made of the mother's: 王丽婴, 王丽子. Own
@@ -250,6 +251,14 @@ fn length(value: &Value) -> usize {
 #[cfg(test)]
 mod tests {
     use crate::identity::link::tests::{HOME, check};
+
+    #[test]
+    fn a_lunar_birthday_vouches_for_a_new_name_as_the_day_itself_does() {
+        let of = |name, born| [name, "220102198206241324", born, "女", HOME, "14005802577"];
+        let she = of("王欣燕", "1982-06-24");
+        check(&[she, she, of("王立华", "1982-05-04")], &["0"; 3]);
+        check(&[she, she, of("王立华", "1982-05-14")], &["0", "0", "2"]);
+    }
 
     #[test]
     fn a_name_behind_brackets_is_read() {

@@ -183,6 +183,40 @@ mod tests {
         }
     }
 
+    /// Without a column of birthdays nothing spoke against a son of one name, or a twin sister.
+    #[test]
+    fn birthday_and_sex_count_where_a_mask_shows_them() {
+        let of = |name, number, born, sex| [name, number, born, sex, HOME, "14005802577"];
+        for number in ["220182200304125000", "22018220030412****"] {
+            check(&[of("王建华", "220182197807116550", "1978-07-11", "男"), of("王建华", number, "", "")], &["0", "1"]);
+        }
+        check(&[of("王建华", "", "1978-07-11", "男"), of("王建桦", "220182********6569", "1978-07-11", "")], &["0", "1"]);
+    }
+
+    /// The stumps were equal, or a slip apart, and that excused the other name.
+    #[test]
+    fn twins_stay_two_in_a_narrow_column() {
+        let twins =
+            [("1978-07-11", "22010219780711655", "22010219780711657"), ("2007-07-20", "22240520070720651", "22240520070720653")];
+        for ((born, his, others), width) in twins.into_iter().flat_map(|twins| (14..=17).map(move |width| (twins, width))) {
+            let of = |name, number: &'static str| [name, &number[..width], born, "男", HOME, "14005802577"];
+            check(&[of("徐福长", his), of("徐福海", others), of("徐福长", his)], &["0", "1", "0"]);
+        }
+    }
+
+    /// With eighteen good digits on both sides they were two.
+    #[test]
+    fn an_old_or_damaged_number_does_not_make_a_wife_her_husband() {
+        let of = |name, number, born, sex| [name, number, born, sex, HOME, "14005802577"];
+        let he = of("王强", "220102197807116559", "1978-07-11", "男");
+        for name in ["王丽", "王强华"] {
+            check(&[he, of(name, "220102780711655", "", "女")], &["0", "1"]);
+        }
+        check(&[he, of("王丽", "220102780711655", "", "男")], &["0", "0"]);
+        let damaged = "220102197807116550";
+        check(&[of("王强", damaged, "1978-07-11", "男"), of("王丽", damaged, "1982-06-24", "女")], &["0", "1"]);
+    }
+
     /// Only a whole number showed its birthday, so the other county did not count.
     #[test]
     fn a_masked_or_cut_number_of_another_county_is_a_namesakes() {

@@ -4,7 +4,7 @@ use super::Judge;
 use crate::identity::{
     link::{
         compare::Level,
-        guard::{DROPPED, ELSEWHERE},
+        guard::{DROPPED, ELSEWHERE, YEAR},
         profile::Holds,
         rules::Speaks,
         value::{Kind, Value},
@@ -64,11 +64,20 @@ impl Judge {
         }
         // Another birthday or sex beside another name, or one that says little: it is the number that is wrong.
         match belief {
-            Belief::Slip if against || self.share_a_made_up_number(one, other) => Belief::Clash,
+            Belief::Slip if against || self.state_two_birthdays(one, other) || self.share_a_made_up_number(one, other) => {
+                Belief::Clash
+            }
             Belief::Sure if is_silent && against => Belief::Clash,
             Belief::Sure if self.is_unread(one, other) => Belief::Unread,
             belief => belief,
         }
+    }
+
+    /// One that was taken from the number agrees, and would hide it.
+    fn state_two_birthdays(&self, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(date) = self.rules.of_kind(Kind::Date) else { return false };
+        let levels = |left| other.stated(date).filter_map(move |right| self.compare(Kind::Date, left, right));
+        one.stated(date).flat_map(levels).min() >= Some(YEAR)
     }
 
     /// Whether names in two scripts that do not sound alike have homes in two counties, and neither birthday nor telephone in common.
@@ -136,7 +145,7 @@ mod tests {
     use super::*;
     use crate::identity::link::{
         Record,
-        tests::{HOME, check},
+        tests::{HOME, check, ids_of},
     };
 
     /// The mother went for the name that her baby was given later.
@@ -148,6 +157,16 @@ mod tests {
         }
         check(&[["邝雨", "220171198203150243", "1982-03-15", "女", HOME, ""], of("邝雨"), of("邝雨之女")], &["0", "0", "2"]);
         check(&[of("陆小禾"), of("邝雨之女")], &["0", "0"]);
+    }
+
+    #[test]
+    fn a_record_without_a_birthday_does_not_make_brothers_under_one_number_one() {
+        let of = |name, born| [name, "220182197807116550", born, "男", HOME, "14005802577"];
+        for (his, brothers) in [("王建华", "王建军"), ("王建军", "王建华"), ("邝士波", "邝士国"), ("邝士国", "邝士波")]
+        {
+            let ids = ids_of(&[of(his, "1978-07-11"), of(brothers, "1981-04-12"), of(brothers, "")]);
+            assert_ne!(ids[0], ids[1], "{his}");
+        }
     }
 
     /// Who gave it first gathered all of a like name, and then all of a name like theirs.

@@ -56,7 +56,13 @@ impl Number {
     /// `1` for men, `2` for women, if the number is good and says so.
     pub fn sex(&self) -> Option<&'static str> {
         let tells = self.class != Class::Bad && self.form == 0 && self.chars[0] != b'9';
-        tells.then(|| if self.chars[16] % 2 == 1 { "1" } else { "2" })
+        tells.then(|| sex_of(self.chars[16]))
+    }
+
+    /// The same, also where a mask leaves that digit.
+    pub fn shown_sex(&self) -> Option<&'static str> {
+        let is_shown = self.is_masked() && self.chars[0] != b'9' && self.chars[16].is_ascii_digit();
+        self.sex().or_else(|| is_shown.then(|| sex_of(self.chars[16])))
     }
 
     /// The day inside it, also where the digits behind are masked or cut. Nothing of one that is filled up.
@@ -135,10 +141,16 @@ impl Number {
         }
     }
 
-    /// Marks the number as odd when its birth date is far from the stated one.
+    /// Marks the number as odd when its birth date is far from the stated one. The first fifteen digits of who was born from 2001 to
+    /// 2012 may read as an old number of 1920: the stated day tells which they are.
     pub fn compare_birth(&mut self, stated: Day) {
-        if self.is_far_from(stated) {
-            self.class = Class::Odd;
+        if !self.is_far_from(stated) {
+            return;
+        }
+        let stump = (self.class == Class::Old).then(|| Self::of_stump(&[&self.chars[..6], &self.chars[8..17]].concat()));
+        match stump.flatten().filter(|stump| stump.shown_birth() == stated.date()) {
+            Some(stump) => *self = stump,
+            None => self.class = Class::Odd,
         }
     }
 
@@ -154,6 +166,10 @@ impl Number {
         };
         far && !is_filling
     }
+}
+
+fn sex_of(digit: u8) -> &'static str {
+    if digit % 2 == 1 { "1" } else { "2" }
 }
 
 fn date(chars: &[u8; LONGEST]) -> Option<Date> {

@@ -87,7 +87,22 @@ impl Number {
         let has_run = || chars[..length].windows(FILLING).any(|run| goes_by(run, 0) || goes_by(run, 1));
         // Or a birthday between zeros.
         let is_filled = || has_run() || (length == 18 && chars.starts_with(b"000000"));
-        (number.class != Class::Bad || !is_filled()).then_some(number)
+        match number.class {
+            Class::Bad if is_filled() => None,
+            Class::Bad => Self::of_stump(number.chars()).or(Some(number)),
+            _ => Some(number),
+        }
+    }
+
+    /// What a narrow column leaves of a number: county and birthday, and too little of the sequence to tell twins apart.
+    pub(super) fn of_stump(digits: &[u8]) -> Option<Self> {
+        if !(14..=16).contains(&digits.len()) || !digits.iter().all(u8::is_ascii_digit) {
+            return None;
+        }
+        let mut chars = [0; LONGEST];
+        chars[..18].fill(HIDDEN);
+        chars[..digits.len()].copy_from_slice(digits);
+        date(&chars).map(|_| Self::of_any(chars, 18))
     }
 
     fn of_any(mut chars: [u8; LONGEST], length: usize) -> Self {
