@@ -176,6 +176,10 @@ impl DropBox for Files {
         }
     }
 
+    fn pass_over(&self, name: &str) {
+        self.lying.lock().unwrap_or_else(PoisonError::into_inner).pass_over(name, clock::machine().unix_timestamp());
+    }
+
     fn is_at_rest(&self, name: &str) -> bool {
         self.lying.lock().unwrap_or_else(PoisonError::into_inner).is_at_rest(name)
     }

@@ -19,6 +19,8 @@ struct File {
     at_rest: bool,
     /// Whether it is known to be left.
     told: bool,
+    /// When it was read in vain, while that is not long ago.
+    passed: Option<i64>,
 }
 
 /// The last listing.
@@ -52,13 +54,22 @@ impl Lying {
             let at_rest = now - since >= REST || is_first && now - stamp.1 >= REST;
             let told = now - since >= LEFT;
             left |= told && !same.is_some_and(|file| file.told);
-            self.files.insert(name, File { stamp, since, at_rest, told });
+            // Size and second may be those of another content.
+            let passed = same.and_then(|file| file.passed).filter(|passed| (0..LEFT).contains(&(now - passed)));
+            self.files.insert(name, File { stamp, since, at_rest, told, passed });
         }
         left
     }
 
     pub(super) fn finished(&self) -> Vec<String> {
-        self.files.keys().filter(|name| finished(name)).cloned().collect()
+        self.files.iter().filter(|(name, file)| finished(name) && file.passed.is_none()).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Leaves a file out of the finished ones: what is refused stays until its sender removes it, and each reading may be a login.
+    pub(super) fn pass_over(&mut self, name: &str, now: i64) {
+        if let Some(file) = self.files.get_mut(name).filter(|file| file.at_rest) {
+            file.passed = Some(now);
+        }
     }
 
     pub(super) fn is_at_rest(&self, name: &str) -> bool {
@@ -105,6 +116,21 @@ mod tests {
             let mut lying = Lying::default();
             let told = [1000, 1599, 1600, 1601].map(|now| lying.note(one(name, (1, 0)), now));
             assert_eq!(told, [false, false, is_told, false], "{name}");
+        }
+    }
+
+    /// A hundred refused files were read and hashed at every look, for a quarter of a core.
+    #[test]
+    fn a_refused_file_is_read_again_when_it_changes_or_after_ten_minutes() {
+        let mut lying = Lying::default();
+        for (now, size, is_read) in
+            [(10, 1, true), (11, 1, false), (609, 1, false), (610, 1, true), (611, 2, true), (612, 2, true)]
+        {
+            lying.note(one("a.RSP", (size, 0)), now);
+            assert_eq!(lying.finished().len(), usize::from(is_read), "{now}");
+            if is_read {
+                lying.pass_over("a.RSP", now);
+            }
         }
     }
 

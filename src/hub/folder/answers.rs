@@ -96,6 +96,7 @@ impl Folder {
         let Some(bytes) = self.files.read(file).await? else { return Ok(()) };
         let digest = base::signature::digest::sha256_hex(&bytes);
         if left.unusable.get(file) == Some(&digest) {
+            self.files.pass_over(file);
             return Ok(());
         }
         let said = match self.said(&name, &ending, &bytes) {

@@ -66,6 +66,8 @@ pub trait DropBox: Send + Sync {
     async fn list(&self) -> Result<Vec<String>, Fault>;
     /// The last listing was in vain: the next one is not put off.
     fn look_again(&self) {}
+    /// A file was read in vain: it need not be listed for a while, unless it changes.
+    fn pass_over(&self, _name: &str) {}
     /// Whether nobody was writing a file at the last listing, as far as can be told.
     fn is_at_rest(&self, name: &str) -> bool;
     /// One file of `in`; none if it is gone or longer than [`MOST_BYTES`].

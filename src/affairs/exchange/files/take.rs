@@ -48,7 +48,10 @@ pub async fn take(books: &Books, bank: &str, folder: &dyn DropBox, now: i64) -> 
             // Refused before, for a key of the bank that the partner file has by now.
             Some(fault) if fault == FILE_SIGNATURE.to_string() && visit.details().is_ok() => visit.look(&ending, true).await?,
             // Refused before: a whole one of the same name has another digest.
-            Some(_) => (0, 0),
+            Some(_) => {
+                folder.pass_over(&file);
+                continue;
+            }
             None => visit.look(&ending, false).await?,
         };
         counts.answered += answered;
