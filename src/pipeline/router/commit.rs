@@ -48,6 +48,9 @@ async fn try_commit(
     let letters: Vec<Letter> = decided.iter().filter_map(|item| letter(item)).collect();
     let mut tx = store.draft();
     orphans::before_filing(&mut tx, &letters).await?;
+    // Hashed and packed before a read of earlier versions begins the transaction: on SQLite all other writers wait from then on.
+    let entries: Vec<_> = decided.iter().flat_map(|item| proof::entries(item)).collect();
+    chain.append(&mut tx, &entries).await?;
     let sent: Vec<(&str, i64)> =
         decided.iter().flat_map(|item| item.copies()).map(|copy| (copy.subscription.as_str(), 1)).collect();
     owed::add(&mut tx, &sent).await?;
@@ -66,8 +69,6 @@ async fn try_commit(
         register.note(&mut tx, keys, &followed).await?;
     }
     dead::file(&mut tx, keys, &letters).await?;
-    let entries: Vec<_> = decided.iter().flat_map(|item| proof::entries(item)).collect();
-    chain.append(&mut tx, &entries).await?;
     // Late: every lane that has a copy already waits for the rows of these records until the transaction ends.
     count(&mut tx, &decided).await?;
     let mut followers = close_letters(&mut tx, &decided).await?;
