@@ -12,8 +12,13 @@ use affairs::service::{
     act::{self, Said, Who},
     link, list,
     matter::Matter,
+    partners,
 };
-use base::{config::Config, error::Faults, govern::Agreements};
+use base::{
+    config::{Config, keys::Keys},
+    error::Faults,
+    govern::Agreements,
+};
 use hub::Secrets;
 use look::{items, matters, number, show, view};
 
@@ -145,6 +150,16 @@ fn with_files(config: &Config) -> Option<Vec<String>> {
     Agreements::slugs_in(&config.paths.partners).inspect_err(|fault| output::remark(format_args!("warning {fault}"))).ok()
 }
 
+/// Without those whose agreement has ended, as far as the files can be read.
+fn in_force(config: &Config, keys: &Keys, mut slugs: Vec<String>) -> Vec<String> {
+    let agreements =
+        hub::registry(config).ok().and_then(|registry| hub::agreements(config, keys, Secrets::Optional, &registry).ok());
+    for lapsed in agreements.iter().flat_map(|agreements| partners::lapsed(agreements, base::clock::today())) {
+        slugs.retain(|slug| slug != lapsed);
+    }
+    slugs
+}
+
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     if let Command::Items { department, format } = &args.command {
         return items(department.as_deref(), *format);
@@ -167,7 +182,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             let dept = number(department.as_deref())?;
             let state = if state == "all" { String::new() } else { state };
             let stem = base::domain::division::stem(&division).to_owned();
-            let partners = if stranded { with_files(&config) } else { None };
+            let partners = stranded.then(|| with_files(&config)).flatten().map(|slugs| in_force(&config, &desk.keys, slugs));
             matters(&desk, &list::Filter { dept, state, stem, overdue, stranded, partners, limit }, format).await
         }
         Command::Show { matter, format } => show(&desk, &matter, format).await,
@@ -219,5 +234,17 @@ mod tests {
         assert!(with_files(&config).unwrap().iter().any(|slug| slug == "dept-hrss"));
         config.paths.partners.set_file_name("nobody");
         assert_eq!(with_files(&config), None);
+    }
+
+    #[test]
+    fn a_department_whose_agreement_has_ended_has_nobody_to_work() {
+        let (folder, mut config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
+        let office = include_str!("../../config/partners/dept-hrss.toml");
+        for (slug, until) in [("old", "2017-12-31"), ("new", "2099-12-31")] {
+            let file = office.replace("hrss", slug).replace("valid_to = ", &format!("valid_to = \"{until}\" # "));
+            std::fs::write(folder.path().join(format!("dept-{slug}.toml")), file).unwrap();
+        }
+        config.paths.partners = folder.path().to_owned();
+        assert_eq!(in_force(&config, &Keys::dry_run(), with_files(&config).unwrap()), ["dept-new"]);
     }
 }

@@ -42,7 +42,15 @@ pub async fn run(bus: Arc<dyn Bus>, desk: Desk, cancel: CancellationToken) {
             Err(_) => clock::pause(PAUSE, &cancel).await,
         }
     };
+    let mut released_on = None;
     while !cancel.is_cancelled() {
+        // Agreements begin with a day, or with this task. What was held goes before what is new.
+        let today = Some(clock::today());
+        if released_on != today && tell::release(&desk).await.map_err(failed).is_err() {
+            clock::pause(PAUSE, &cancel).await;
+            continue;
+        }
+        released_on = today;
         // The clocks wait for no request, no partner and no person.
         let mut done = step(bus.as_ref(), &desk).await.unwrap_or_else(failed);
         has_news |= done > 0;

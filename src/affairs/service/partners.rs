@@ -8,6 +8,7 @@ use std::{
 use time::Date;
 
 use base::{
+    clock,
     envelope::Event,
     govern::{Agreements, partner::Partner},
 };
@@ -33,6 +34,16 @@ pub(super) fn served(agreements: &Agreements, today: Date) -> impl Iterator<Item
     })
 }
 
+/// Departments and platforms that have a file, and no agreement about requests in force.
+pub fn lapsed(agreements: &Agreements, today: Date) -> impl Iterator<Item = &str> {
+    let partners = agreements.partners().iter().filter(|one| one.may(WORK) || one.may(PLATFORM));
+    partners.filter(move |one| is_lapsed(one, today)).map(|one| one.slug.as_str())
+}
+
+fn is_lapsed(partner: &Partner, today: Date) -> bool {
+    !partner.agreements.iter().any(|one| one.dataset == "service-request" && one.is_valid(today))
+}
+
 /// Whether a record is a request of another platform than the partner is: its agreement is one about its own.
 pub fn is_anothers(agreements: &Agreements, partner: &str, event: &Event) -> bool {
     let number = event.data.record["request_no"].as_str().unwrap_or_default();
@@ -41,7 +52,8 @@ pub fn is_anothers(agreements: &Agreements, partner: &str, event: &Event) -> boo
         && platform(agreements, event.system_name(), number).is_none_or(|own| own.slug != partner)
 }
 
-/// The platform that has this number of a system, if it hears how far its requests are. Of several, the one that names most of it.
+/// The platform that has this number of a system, if it hears how far its requests are. Of several, the one that names most of it;
+/// then a successor before the one whose agreement has ended.
 pub fn platform<'a>(agreements: &'a Agreements, system: &str, number: &str) -> Option<&'a Partner> {
     let is_own = |code: &str| match code.split_once('/') {
         Some((of, begin)) => of == system && number.starts_with(begin),
@@ -49,7 +61,9 @@ pub fn platform<'a>(agreements: &'a Agreements, system: &str, number: &str) -> O
     };
     let platforms = agreements.partners().iter().filter(|one| one.may(PLATFORM));
     let codes = platforms.flat_map(|one| one.codes.iter().map(move |code| (one, code.as_str())));
-    codes.filter(|(_, code)| is_own(code)).min_by_key(|(_, code)| Reverse(code.len())).map(|(one, _)| one)
+    let today = clock::today();
+    let own = codes.filter(|(_, code)| is_own(code));
+    own.min_by_key(|(one, code)| (Reverse(code.len()), is_lapsed(one, today))).map(|(one, _)| one)
 }
 
 /// Warnings of offices and platforms that claim just the same: nothing but the names of their files decides between them.
@@ -58,7 +72,7 @@ pub fn ties(agreements: &Agreements, today: Date) -> Vec<String> {
     for (partner, no, stem) in served(agreements, today) {
         claims.entry(format!("the matters of department `{no}` in `{stem}`")).or_default().insert(partner.slug.as_str());
     }
-    for partner in agreements.partners().iter().filter(|one| one.may(PLATFORM)) {
+    for partner in agreements.partners().iter().filter(|one| one.may(PLATFORM) && !is_lapsed(one, today)) {
         for code in &partner.codes {
             claims.entry(format!("the requests of `{code}`")).or_default().insert(partner.slug.as_str());
         }
@@ -98,6 +112,22 @@ mod tests {
                 assert_eq!(department(&agreements, "01", division, day).unwrap().slug, format!("dept-{slug}"));
                 assert_eq!(platform(&agreements, "smart-community", number).unwrap().slug, format!("platform-{slug}"));
             }
+        }
+    }
+
+    /// The old file stays for a while, and had all requests if it came first.
+    #[test]
+    fn a_platform_follows_one_whose_agreement_has_ended() {
+        for (old, new) in [("aa", "bb"), ("bb", "aa")] {
+            let folder = tempfile::tempdir().unwrap();
+            for (slug, until) in [(old, "2017-12-31"), (new, "2099-12-31")] {
+                let platform = DONGZHAN.replace("dongzhan", slug).replace("valid_to = ", &format!("valid_to = \"{until}\" # "));
+                std::fs::write(folder.path().join(format!("platform-{slug}.toml")), platform).unwrap();
+            }
+            let agreements = Agreements::load(folder.path(), &GovernKeys::new([7; 32])).unwrap();
+            assert_eq!(platform(&agreements, "smart-community", "DZ-1").unwrap().slug, format!("platform-{new}"));
+            assert_eq!(Vec::from_iter(lapsed(&agreements, clock::today())), [format!("platform-{old}")]);
+            assert!(ties(&agreements, clock::today()).is_empty());
         }
     }
 

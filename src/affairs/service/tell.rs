@@ -2,16 +2,17 @@
 //!
 //! What is to be told is written by [`super::telling`]. It is published later, in order; then books, ledger and
 //! its state are one transaction. A death between the two publishes it again under the same delivery id.
+//! While a partner has no agreement in force it is held: renewals come late, and no back-fill makes up for a telling.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
-    Desk, SYSTEM,
+    Desk, SYSTEM, partners,
     telling::{Said, event},
 };
 use base::{clock, govern::Outgoing};
@@ -112,16 +113,32 @@ fn copy(desk: &Desk, id: String, partner: &str, sealed: &str) -> Result<Due, Err
     Ok(Due { id, partner: partner.to_owned(), matter: said.matter, person: said.person, copy })
 }
 
-const SENT: &str = "UPDATE service_telling SET state = value ->> 's', body = '' FROM {rows} \
-     WHERE service_telling.id = value ->> 'id' AND COALESCE(state = 'due', FALSE)";
+/// What was held for others than those who are still without an agreement is due again. Of one whose file is gone it is void then.
+pub(super) async fn release(desk: &Desk) -> Result<(), Error> {
+    let lapsed: BTreeSet<&str> = partners::lapsed(&desk.agreements, clock::today()).collect();
+    let held = desk.store.read("SELECT DISTINCT partner FROM service_telling WHERE state = 'held'", &[]).await?;
+    for partner in held.iter().map(|row| row.str(0)).filter(|partner| !lapsed.contains(partner)) {
+        let sql = "UPDATE service_telling SET state = 'due' WHERE state = 'held' AND partner = $1";
+        desk.store.write(sql, &[partner.into()]).await?;
+    }
+    Ok(())
+}
+
+const SENT: &str = "UPDATE service_telling SET state = value ->> 1, body = CASE value ->> 1 WHEN 'held' THEN body ELSE '' END \
+     FROM {rows} WHERE service_telling.id = value ->> 0 AND COALESCE(state = 'due', FALSE)";
 
 /// State, books and ledger, in one transaction.
 async fn mark(desk: &Desk, due: &[Due]) -> Result<(), Error> {
     let mut chain = Chain::open(&desk.store, SYSTEM, Arc::clone(&desk.keys.ledger)).await?;
     let mut tx = desk.store.begin().await?;
-    let states: Value =
-        due.iter().map(|one| json!({ "id": one.id, "s": if one.copy.is_some() { "sent" } else { "void" } })).collect();
-    if tx.execute(SENT, &[(&states).into()]).await? != due.len() as u64 {
+    let lapsed: BTreeSet<&str> = partners::lapsed(&desk.agreements, clock::today()).collect();
+    let state = |one: &Due| match one.copy {
+        Some(_) => "sent",
+        None if lapsed.contains(one.partner.as_str()) => "held",
+        None => "void",
+    };
+    let states = Arg::rows(due.iter().map(|one| (&one.id, state(one))));
+    if tx.execute(SENT, &[states]).await? != due.len() as u64 {
         return Err(Error::Taken("another process has told it".to_owned()));
     }
     // One by its occurrence, as the books have it.

@@ -1,5 +1,6 @@
 mod courses;
 mod histories;
+mod lapsed;
 mod officers;
 mod unions;
 

@@ -151,25 +151,6 @@ async fn a_corrected_division_moves_a_matter_that_only_its_platform_calls_begun(
     }
 }
 
-/// Only what waited for its dispatch was listed.
-#[tokio::test]
-async fn a_matter_under_way_is_stranded_without_a_partner_file() {
-    let dir = tempfile::tempdir().unwrap();
-    let desk = desk(dir.path()).await;
-    let stranded = async |partners: Option<&str>| {
-        let partners = partners.map(|slug| vec![slug.to_owned()]);
-        let filter = list::Filter { stranded: true, partners, limit: 9, ..list::Filter::default() };
-        list::list(&desk.store, &filter).await.unwrap().len()
-    };
-    look(&desk, &[("ACCEPTED", 3), ("PROCESSING", 4)]).await;
-    assert_eq!([stranded(None).await, stranded(Some("dept-hrss")).await, stranded(Some("dept-hrss-2")).await], [0, 0, 1]);
-    desk.store.write("UPDATE service_request SET division = '230102001001', news = 1", &[]).await.unwrap();
-    look(&desk, &[]).await;
-    assert_eq!(stranded(None).await, 1, "no office is there");
-    look(&desk, &[("COMPLETED", 5)]).await;
-    assert_eq!(stranded(Some("dept-hrss")).await, 0);
-}
-
 /// The department told its steps at night: the citizen's 1 of that day was dropped, and counted as 5.
 #[tokio::test]
 async fn a_score_that_is_told_before_the_end_it_judges_holds() {
