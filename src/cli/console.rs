@@ -1,4 +1,4 @@
-//! `civilhub console user add|list|reset|disable|enable|bind`
+//! `civilhub console user add|list|reset|disable|enable|assign|bind`
 
 use std::{io::Read, path::PathBuf, process::ExitCode};
 
@@ -50,6 +50,15 @@ enum User {
     Disable { name: String },
     /// Open a closed or locked account again, as it was.
     Enable { name: String },
+    /// Another role and division, as when an officer moves. Its sessions end.
+    Assign {
+        name: String,
+        #[arg(long, value_enum)]
+        role: Role,
+        /// Only this division and those below: 4, 6, 9 or 12 digits; 220000 for the province.
+        #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        division: String,
+    },
     /// Give an account of the login provider to a person of today's `oidc.issuer`, as after the provider has moved. Its sessions end.
     Bind {
         name: String,
@@ -107,6 +116,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         User::Enable { name } => {
             account::enable(&store, &crate::cli::keys_of(&config, &store).await?, &name, &by).await?;
             output::say!("`{name}` is open again");
+        }
+        User::Assign { name, role, division } => {
+            account::assign(&store, &crate::cli::keys_of(&config, &store).await?, &name, (role, &division), &by).await?;
+            output::say!("`{name}` is {} for {division}, its sessions have ended", role.as_str());
         }
         User::Bind { name, subject } => {
             let (keys, issuer) = (crate::cli::keys_of(&config, &store).await?, config.oidc.issuer.as_str());

@@ -75,7 +75,7 @@ pub async fn add(store: &Store, keys: &Keys, new: &New<'_>, by: &str) -> Result<
     ];
     match noted(store, keys, ("add", by), sql, &args).await.map_err(|error| error.fault())? {
         0 => Err(Fault::new(WRONG_ACCOUNT, "there is an account of this name")
-            .hint("`civilhub console user reset` gives it another password")),
+            .hint("`civilhub console user reset` gives it another password, `assign` another role or division")),
         _ => Ok(totp::base32(&secret)),
     }
 }
@@ -115,6 +115,17 @@ pub async fn enable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<
     changed(noted(store, keys, ("enable", by), sql, &[name.into()]).await)
 }
 
+/// Another role and division for an account of the hub, as when an officer moves. Its sessions end; under its name it still cannot
+/// approve what it has asked for.
+///
+/// # Errors
+/// There is no such account of the hub, or no such division; the store failed.
+pub async fn assign(store: &Store, keys: &Keys, name: &str, (role, division): (Role, &str), by: &str) -> Result<(), Fault> {
+    let sql = "UPDATE console_user SET role = $2, division = $3 WHERE name = $1 AND origin = ''";
+    let args = [name.into(), role.as_str().into(), seen_from(division)?.into()];
+    changed(noted(store, keys, ("assign", by), sql, &args).await)
+}
+
 /// Gives an account of the provider to the person whom `issuer` calls `subject`, and ends its sessions; a closed one stays closed.
 /// Only the operator can know that this is the same person: under another issuer, neither a name nor a subject proves it.
 ///
@@ -140,7 +151,7 @@ async fn noted(store: &Store, keys: &Keys, (deed, by): (&str, &str), sql: &str, 
     let mut tx = store.begin().await?;
     let rows = tx.read(&format!("{sql} RETURNING name, role, division"), args).await?;
     let Some(row) = rows.first() else { return Ok(0) };
-    if matches!(deed, "reset" | "disable" | "bind") {
+    if matches!(deed, "reset" | "disable" | "assign" | "bind") {
         tx.execute("DELETE FROM console_session WHERE name = $1", &[row.str(0).into()]).await?;
     }
     note(keys, &mut tx, (deed, by), row).await?;
@@ -219,6 +230,27 @@ mod tests {
             assert_eq!(seen_from(digits).is_ok(), good, "{digits}");
         }
         assert_eq!(["220100", "220104000000", "220000"].map(|code| seen_from(code).ok()), [Some("2201"), Some("220104"), None]);
+    }
+
+    #[tokio::test]
+    async fn an_officer_who_moves_keeps_her_name_and_loses_her_sessions() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let new = New { name: "wang.fang", role: Role::Reviewer, division: "220104", password: "a password of twelve" };
+        add(&store, &keys, &new, "root").await.unwrap();
+        super::super::session::begin(&store, "wang.fang", ("", String::new())).await.unwrap();
+        for (name, division, is_done) in
+            [("wang.fang", "220105", true), ("wang.fang", "999999", false), ("nobody", "220105", false)]
+        {
+            assert_eq!(
+                assign(&store, &keys, name, (Role::Auditor, division), "root").await.is_ok(),
+                is_done,
+                "{name} {division}"
+            );
+        }
+        let account = list(&store).await.unwrap().remove(0);
+        assert_eq!((account.role.as_str(), account.division.as_str()), ("auditor", "220105"));
+        assert!(store.read("SELECT name FROM console_session", &[]).await.unwrap().is_empty());
     }
 
     #[test]

@@ -39,7 +39,7 @@ pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
         "account-password" => "修改本人密码",
         "account-provided" => "统一身份认证首次登录，建立账号",
         "account-bind" => "重新绑定统一身份",
-        "account-role" => "统一身份认证变更角色或区划",
+        "account-assign" | "account-role" => "变更账号的角色或区划",
         "key-add" => "登记对接单位公钥",
         "key-retire" => "停用对接单位公钥",
         "key-data" => "导出对接单位数据密钥",
