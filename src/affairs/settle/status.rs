@@ -90,8 +90,13 @@ fn category(fact: &Fact, date: &str) -> Option<&'static str> {
     };
     let holds = match fact.dataset.as_str() {
         "assistance-case" => in_benefit(&fact.body, date),
-        // What has ended was given until its last month, or until the hub heard of the end.
-        _ => text("status") == "active" || text("status") == "ended" && !text(to).is_empty() || date < text("ended_on"),
+        _ if text("status") == "active" || date < text("ended_on") => true,
+        // What has ended was given until its last month. One that was planned, such as that of coming of age, does not outlast the end.
+        _ => {
+            text("status") == "ended"
+                && !text(to).is_empty()
+                && text("ended_on").get(..7).is_none_or(|end| date.get(..7) <= Some(end))
+        }
     };
     (within && holds).then_some(category)
 }
@@ -244,6 +249,9 @@ mod tests {
         let facts =
             [fact("welfare-entitlement", true, json!({ "kind": "VETERAN", "status": "ended", "ended_on": "2017-07-03" }))];
         assert_eq!([date!(2017 - 07 - 02), date!(2017 - 07 - 03)].map(|day| foremost(&facts, day)), [Some("YF"), None]);
+        let adopted = json!({ "kind": "ORPHAN", "status": "ended", "to_month": "203301", "ended_on": "2017-07-03" });
+        let facts = [fact("welfare-entitlement", true, adopted)];
+        assert_eq!([date!(2017 - 07 - 31), date!(2017 - 08 - 01)].map(|day| foremost(&facts, day)), [Some("TK"), None]);
     }
 
     #[test]

@@ -352,6 +352,21 @@ async fn a_stay_after_the_last_month_of_an_orphan_a_veteran_or_low_income_is_hit
     }
 }
 
+/// The veterans' system states no last month.
+#[tokio::test]
+async fn a_stay_after_the_month_in_which_an_allowance_ended_is_hit() {
+    let world = World::new().await;
+    for status in ["active", "ended"] {
+        world.tell("s", "welfare-entitlement", "yf", &["p1"], json!({ "kind": "VETERAN", "status": status })).await;
+    }
+    for day in ["2017-07-31", "2017-08-01"] {
+        world
+            .tell("s", "medical-settlement", day, &["p1"], json!({ "category": "YF", "status": "SETTLED", "admit_date": day }))
+            .await;
+    }
+    assert_eq!(world.open().await, ["R5 2017-08-01"]);
+}
+
 /// The window had granted it before the cremation was known, and nobody was pointed to the money.
 #[tokio::test]
 async fn a_settlement_for_a_day_after_the_death_is_hit() {
