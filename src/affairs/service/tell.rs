@@ -46,6 +46,8 @@ struct Due {
     person: String,
     /// `None`: no agreement allows it any more.
     copy: Option<Outgoing>,
+    /// Its partner had no agreement at all when that was asked.
+    is_held: bool,
 }
 
 /// Publishes the oldest that are due, then notes it. Answers how many there were.
@@ -106,11 +108,19 @@ async fn opened(desk: &Desk, partner: &str, rows: Vec<Row>) -> Result<Vec<Due>, 
 fn copy(desk: &Desk, id: String, partner: &str, sealed: &str) -> Result<Due, Error> {
     let said = serde_json::from_slice::<Said>(&store::sealed::open(&desk.keys, sealed)?);
     let Ok(said) = said else {
-        return Ok(Due { id, partner: partner.to_owned(), matter: String::new(), person: String::new(), copy: None });
+        return Ok(Due {
+            id,
+            partner: partner.to_owned(),
+            matter: String::new(),
+            person: String::new(),
+            copy: None,
+            is_held: false,
+        });
     };
-    let event = event(&id, &said);
-    let copy = desk.agreements.on_request(partner, &event, clock::today());
-    Ok(Due { id, partner: partner.to_owned(), matter: said.matter, person: said.person, copy })
+    let (event, today) = (event(&id, &said), clock::today());
+    let copy = desk.agreements.on_request(partner, &event, today);
+    let is_held = copy.is_none() && partners::lapsed(&desk.agreements, today).any(|slug| slug == partner);
+    Ok(Due { id, partner: partner.to_owned(), matter: said.matter, person: said.person, copy, is_held })
 }
 
 /// What was held for others than those who are still without an agreement is due again. Of one whose file is gone it is void then.
@@ -131,10 +141,9 @@ const SENT: &str = "UPDATE service_telling SET state = value ->> 1, body = CASE 
 async fn mark(desk: &Desk, due: &[Due]) -> Result<(), Error> {
     let mut chain = Chain::open(&desk.store, SYSTEM, Arc::clone(&desk.keys.ledger)).await?;
     let mut tx = desk.store.begin().await?;
-    let lapsed: BTreeSet<&str> = partners::lapsed(&desk.agreements, clock::today()).collect();
     let state = |one: &Due| match one.copy {
         Some(_) => "sent",
-        None if lapsed.contains(one.partner.as_str()) => "held",
+        None if one.is_held => "held",
         None => "void",
     };
     let states = Arg::rows(due.iter().map(|one| (&one.id, state(one))));
