@@ -39,6 +39,10 @@ pub(super) fn compare(one: &Number, other: &Number) -> Option<Level> {
     }
     let (left, right) = (one.chars(), other.chars());
     if left.contains(&HIDDEN) || right.contains(&HIDDEN) {
+        // The same fifteen digits, and a birthday beside one of them only.
+        if one.as_stump().as_ref() == Some(other) || other.as_stump().as_ref() == Some(one) {
+            return Some(TWO_EDITS);
+        }
         // Cut or not, a number that passes the check has no slip in its first digits. One that is filled up has the office's county.
         let is_valid = |number: &Number| number.class == Class::Strong || number.uncut().is_some_and(|it| !it.may_be_made_up());
         let are_valid = || is_valid(one) && is_valid(other);
@@ -143,6 +147,7 @@ mod tests {
         check("220171198203151100", "220171198203151115", Some("two-edits"));
         check("2.201711982031511E17", "220171198203151115", Some("two-edits"));
         check("220171198203151", "220171198203151115", Some("two-edits"));
+        check("222405200707206", "222405200707206***", Some("two-edits"));
         check("22017119820315111", "22017119820315113", Some("two-edits"));
         check("220171700315000", "220171700315000", Some("two-edits"));
         check("220105**3456", "330105123456", Some("differs"));

@@ -147,11 +147,15 @@ impl Number {
         if !self.is_far_from(stated) {
             return;
         }
-        let stump = (self.class == Class::Old).then(|| Self::of_stump(&[&self.chars[..6], &self.chars[8..17]].concat()));
-        match stump.flatten().filter(|stump| stump.shown_birth() == stated.date()) {
+        match self.as_stump().filter(|stump| stump.shown_birth() == stated.date()) {
             Some(stump) => *self = stump,
             None => self.class = Class::Odd,
         }
+    }
+
+    /// What else the fifteen digits of an old number may be.
+    pub fn as_stump(&self) -> Option<Self> {
+        (self.class == Class::Old).then(|| Self::of_stump(&[&self.chars[..6], &self.chars[8..17]].concat()))?
     }
 
     /// Whether it passes the check and has a birth date far from this one. What is written for a day that nobody knew contradicts
