@@ -73,8 +73,10 @@ impl Sender {
                 Step::Busy => clock::pause(PAUSE, &cancel).await,
                 Step::Idle => {
                     looks = looks.wrapping_add(1);
-                    if looks.is_multiple_of(TIDY_EVERY) {
-                        self.tidy(&cancel).await;
+                    if looks.is_multiple_of(TIDY_EVERY)
+                        && let Err(error) = self.tidy(&cancel).await
+                    {
+                        tracing::debug!(%error, "the latest versions are tidied later");
                     }
                     clock::pause(EVERY, &cancel).await;
                 }
@@ -82,14 +84,12 @@ impl Sender {
         }
     }
 
-    async fn tidy(&self, cancel: &CancellationToken) {
-        loop {
-            match latest::tidy(&self.store, &self.keys).await {
-                Ok(packs) if packs > 0 && !cancel.is_cancelled() => clock::pause(PAUSE, cancel).await,
-                Ok(_) => return,
-                Err(error) => return tracing::debug!(%error, "the latest versions are tidied later"),
-            }
+    async fn tidy(&self, cancel: &CancellationToken) -> Result<(), Error> {
+        let mut round = latest::Round::begin(&self.store).await?;
+        while !cancel.is_cancelled() && round.step(&self.store, &self.keys).await? > 0 {
+            clock::pause(PAUSE, cancel).await;
         }
+        Ok(())
     }
 
     /// Sends some more of the oldest order that can go on.

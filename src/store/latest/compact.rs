@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::{Packer, Place, ROOM, STEP, leave_out, micros, number, opened};
-use crate::{Error, Store, Tx, process};
+use crate::{Arg, Error, Store, Tx, process};
 use base::{config::keys::Keys, envelope::event::attributes_of};
 
 /// Packs with fewer records are joined when there are so many of them.
@@ -15,27 +15,51 @@ const MONTH: i64 = 30 * 86_400 * 1_000_000;
 /// The lane of packs that are written anew; those below are partitions.
 const TIDY: u16 = 254;
 
-/// Writes packs anew of which half is past, or anything after a month, and joins small ones. Returns how many it took: there may be
-/// more. While somebody is sent what they hold they stay where they are.
-///
-/// # Errors
-/// The store failed; nothing was changed.
-pub async fn tidy(store: &Store, keys: &Keys) -> Result<usize, Error> {
-    let mut tx = store.begin().await?;
-    hold(&mut tx).await?;
-    if !tx.read("SELECT id FROM backfill WHERE state = 'open' LIMIT 1", &[]).await?.is_empty() {
-        return Ok(0);
+/// One round of compaction. What is worn is found once: a month's payments that all change wear thousands of packs, and each step
+/// would go through the notes of all.
+#[derive(Debug)]
+pub struct Round {
+    /// The oldest last.
+    worn: Vec<i64>,
+}
+
+impl Round {
+    /// Finds the packs of which half is past, or anything after a month.
+    ///
+    /// # Errors
+    /// The store failed.
+    pub async fn begin(store: &Store) -> Result<Self, Error> {
+        sum_up(store).await?;
+        // Of a pack that is gone only the note is left, which goes like the others.
+        let sql = "SELECT p.pack FROM (SELECT pack, SUM(records) AS gone FROM latest_past GROUP BY pack) p \
+                   LEFT JOIN latest l ON l.pack = p.pack WHERE p.gone * 2 >= COALESCE(l.records, 0) OR p.pack < $1 ORDER BY p.pack DESC";
+        let old = (micros() - MONTH) << 8;
+        Ok(Self { worn: store.read(sql, &[old.into()]).await?.iter().map(|row| row.int(0)).collect() })
     }
-    let worn = worn(&mut tx).await?;
-    let small = "SELECT pack FROM latest WHERE records > 0 AND records < $1 ORDER BY pack LIMIT $2";
-    let small = tx.read(small, &[SMALL.into(), number(ROOM).into()]).await?;
-    let small = small.iter().map(|row| row.int(0)).filter(|_| number(small.len()) >= SMALL);
-    let chosen: BTreeSet<i64> = worn.into_iter().take(STEP).chain(small).collect();
-    if !chosen.is_empty() {
-        rewrite(&mut tx, keys, &chosen).await?;
+
+    /// Writes some worn packs anew, and joins small ones. Returns how many it took: there may be more. While somebody is sent what
+    /// they hold they stay where they are.
+    ///
+    /// # Errors
+    /// The store failed; nothing was changed.
+    pub async fn step(&mut self, store: &Store, keys: &Keys) -> Result<usize, Error> {
+        let mut tx = store.begin().await?;
+        hold(&mut tx).await?;
+        if !tx.read("SELECT id FROM backfill WHERE state = 'open' LIMIT 1", &[]).await?.is_empty() {
+            return Ok(0);
+        }
+        let small = "SELECT pack FROM latest WHERE records > 0 AND records < $1 ORDER BY pack LIMIT $2";
+        let small = tx.read(small, &[SMALL.into(), number(ROOM).into()]).await?;
+        let small = small.iter().map(|row| row.int(0)).filter(|_| number(small.len()) >= SMALL);
+        let left = self.worn.len().saturating_sub(STEP);
+        let chosen: BTreeSet<i64> = self.worn[left..].iter().copied().chain(small).collect();
+        if !chosen.is_empty() {
+            rewrite(&mut tx, keys, &chosen).await?;
+        }
+        tx.commit().await?;
+        self.worn.truncate(left);
+        Ok(chosen.len())
     }
-    tx.commit().await?;
-    Ok(chosen.len())
 }
 
 /// Who is about to read all packs in their order, and who writes some anew, wait for one another.
@@ -46,30 +70,28 @@ pub async fn hold(tx: &mut Tx) -> Result<(), Error> {
     tx.execute("UPDATE backfill SET at = at + 1 WHERE id = ''", &[]).await.map(drop)
 }
 
-/// Packs with too much that is past. What is noted of the others is summed up.
-async fn worn(tx: &mut Tx) -> Result<Vec<i64>, Error> {
+/// Makes one note of those of a pack, so that they are never many more than the packs.
+async fn sum_up(store: &Store) -> Result<(), Error> {
+    let mut tx = store.begin().await?;
+    hold(&mut tx).await?;
+    let sql = "DELETE FROM latest_past WHERE pack IN (SELECT pack FROM latest_past GROUP BY pack HAVING COUNT(*) > 1) \
+               RETURNING pack, records";
     let mut past: BTreeMap<i64, i64> = BTreeMap::new();
-    for row in tx.read("DELETE FROM latest_past RETURNING pack, records", &[]).await? {
+    for row in tx.read(sql, &[]).await? {
         *past.entry(row.int(0)).or_default() += row.int(1);
     }
-    let asked: Value = past.keys().map(|pack| json!([pack])).collect();
-    let sql = "SELECT pack, records FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) ORDER BY pack";
-    let heads = tx.read(sql, &[(&asked).into()]).await?;
-    let old = (micros() - MONTH) << 8;
-    let is_worn = |pack: i64, records: i64| past.get(&pack).is_some_and(|gone| gone * 2 >= records) || pack < old;
-    let (worn, good): (Vec<_>, Vec<_>) =
-        heads.iter().map(|row| (row.int(0), row.int(1))).partition(|&(pack, records)| is_worn(pack, records));
-    // Those that are not taken now are noted again, too.
-    let rest = good.iter().chain(worn.iter().skip(STEP)).map(|(pack, _)| json!([pack, past.get(pack)]));
     let sql =
         "INSERT INTO latest_past (pack, records) SELECT CAST(value ->> 0 AS BIGINT), CAST(value ->> 1 AS BIGINT) FROM {rows}";
-    tx.execute(sql, &[Value::Array(rest.collect()).to_string().into()]).await?;
-    Ok(worn.into_iter().map(|(pack, _)| pack).collect())
+    tx.execute(sql, &[Arg::rows(past)]).await?;
+    tx.commit().await
 }
 
 /// Puts what is still the latest version into new packs.
 async fn rewrite(tx: &mut Tx, keys: &Keys, chosen: &BTreeSet<i64>) -> Result<(), Error> {
     let rows: Value = chosen.iter().map(|pack| json!([pack])).collect();
+    // First: what a router notes from here on stays, also of a pack that is damaged and is put back.
+    let sql = "DELETE FROM latest_past WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows})";
+    tx.execute(sql, &[(&rows).into()]).await?;
     let sql = "DELETE FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) RETURNING pack, body";
     // By object: everybody takes the rows of the fence in this order.
     let mut records: BTreeMap<(String, Place), Vec<u8>> = BTreeMap::new();

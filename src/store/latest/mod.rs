@@ -2,7 +2,7 @@
 //!
 //! Records lie together in packs, compressed and sealed. A batch writes few long rows at the end of one table, and none at a random
 //! place; the fence, whose rows change anyway, says where the latest version of an object lies. Versions that are past stay in their
-//! packs until these are written anew without them ([`tidy`]), a month at the longest.
+//! packs until these are written anew without them ([`Round`]), a month at the longest.
 
 use crate::{
     Arg, Error, Tx,
@@ -19,7 +19,7 @@ mod compact;
 mod damaged;
 mod read;
 
-pub use compact::{hold, tidy};
+pub use compact::{Round, hold};
 pub use damaged::{BARE, Replaced, note_damaged};
 pub use read::{Slots, kept, last, next, of, quiet_for, readable, unkept};
 
@@ -159,6 +159,10 @@ mod tests {
         tx.commit().await.unwrap();
     }
 
+    async fn tidy(store: &Store, keys: &Keys) -> Result<usize, Error> {
+        Round::begin(store).await?.step(store, keys).await
+    }
+
     async fn all(store: &Store, keys: &Keys) -> Vec<String> {
         let (mut found, mut after) = (Vec::new(), 0);
         let last = last(store).await.unwrap();
@@ -199,6 +203,38 @@ mod tests {
         let other = Keys { aes: [8; 32], ..keys };
         // As a failed statement it counted against the record in hand, which was parked while keys were changed.
         assert_eq!(of(&store, &other, &asked).await.unwrap_err().fault().code, crate::sealed::SEALED);
+    }
+
+    /// Each step took out and put back the notes of all packs, so that a large change cost its square.
+    #[tokio::test]
+    async fn a_round_touches_only_the_notes_of_what_it_writes_anew() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys, mut packer) = (store(dir.path()).await, Keys::dry_run(), Packer::new(0));
+        let (packs, each) = (3 * STEP, 40);
+        let objects = |pack: usize, count: usize| (pack * each..).take(count);
+        for pack in 0..packs {
+            say(&store, &keys, &mut packer, &objects(pack, each).map(|object| event(object, 1)).collect::<Vec<_>>()).await;
+        }
+        // Two thirds of the packs lose half of their records, in two batches; the others lose one.
+        let changed = |pack: usize| objects(pack, if pack < 2 * STEP { each / 2 } else { 1 });
+        for half in 0..2 {
+            let batch = (0..packs).flat_map(changed).filter(|object| object % 2 == half).map(|object| event(object, 2));
+            say(&store, &keys, &mut packer, &batch.collect::<Vec<_>>()).await;
+        }
+        let before = all(&store, &keys).await;
+        store.write("INSERT INTO latest_past (pack, records) VALUES (9000000000000000000, 1)", &[]).await.unwrap();
+        let mut round = Round::begin(&store).await.unwrap();
+        let count = async |table: &str| store.read(&format!("SELECT COUNT(*) FROM {table}"), &[]).await.unwrap()[0].int(0);
+        assert_eq!(count("latest_past").await, number(packs + 1), "one note a pack, and one of a pack that is gone");
+        store.write("CREATE TABLE touched (pack BIGINT)", &[]).await.unwrap();
+        let watch = "CREATE TRIGGER touch AFTER DELETE ON latest_past BEGIN INSERT INTO touched VALUES (old.pack); END";
+        store.write(watch, &[]).await.unwrap();
+        for taken in [STEP, STEP, 1, 0] {
+            assert_eq!(round.step(&store, &keys).await.unwrap(), taken);
+        }
+        assert_eq!(tidy(&store, &keys).await.unwrap(), 0);
+        assert_eq!([count("touched").await, count("latest_past").await], [2 * STEP + 1, STEP].map(number));
+        assert_eq!(all(&store, &keys).await, before);
     }
 
     /// No lost delivery was sent again, and no past version removed, once it was met.

@@ -219,7 +219,8 @@ async fn a_version_that_passes_while_its_pack_is_written_anew_goes_too() {
         waiting(&store, 1).await;
         router.commit().await.unwrap();
     };
-    assert_eq!(tokio::join!(Box::pin(latest::tidy(&store, &keys)), Box::pin(deletes)).0.unwrap(), 1);
-    latest::tidy(&store, &keys).await.unwrap();
+    let tidy = async || latest::Round::begin(&store).await.unwrap().step(&store, &keys).await.unwrap();
+    assert_eq!(tokio::join!(Box::pin(tidy()), Box::pin(deletes)).0, 1);
+    tidy().await;
     assert!(store.read("SELECT pack FROM latest", &[]).await.unwrap().is_empty());
 }
