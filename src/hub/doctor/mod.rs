@@ -7,6 +7,7 @@ mod advice;
 mod aid;
 mod broker;
 mod clocks;
+mod contracts;
 mod database;
 mod embedded;
 mod finding;
@@ -219,6 +220,7 @@ fn checks(config: &Config, plans: plans::Plans, pre: bool) -> Vec<Check> {
     checks.extend(broker::check(config, &plans.queues(config), pre));
     checks.extend(reach::checks(&plans.partners));
     checks.extend(aid::check(config, &plans.partners));
+    checks.extend(contracts::check(config, &plans.partners).filter(|_| !pre));
     checks.extend(sources::checks(config, &plans.adapters));
     checks.extend((!pre).then(|| orders::check(config, &plans.adapters, &plans.partners)));
     checks.extend((!pre).then(|| left::check(config, &plans.adapters, &plans.partners)));

@@ -1,14 +1,17 @@
 //! Who is under contract, by the record of the institution.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use serde_json::Value;
 use time::Date;
 
 use super::{Caller, Window};
 use crate::settle::{NO_CONTRACT, desk::Error};
-use base::{clock, error::Fault};
-use store::facts::past::{self, Term};
+use base::{clock, config::keys::Keys, error::Fault};
+use store::{
+    Store,
+    facts::past::{self, Term},
+};
 
 /// What the record of an institution says.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +43,39 @@ impl Contract {
         let day = clock::iso_date(day);
         self.open && self.terms.iter().any(|[from, to]| *from <= day && (to.is_empty() || day <= *to))
     }
+
+    /// The first of these days on which it holds and after which it does not.
+    fn ends(&self, days: &[Date]) -> Option<Date> {
+        days.iter().copied().find(|day| self.holds(*day) && day.next_day().is_some_and(|next| !self.holds(next)))
+    }
+}
+
+/// By their last day, the codes of the hospitals and pharmacies whose contract ends within so many days, today included, and is not
+/// renewed from the next day on.
+///
+/// # Errors
+/// The store failed, or the keys do not open a record.
+pub async fn contracts_ending(
+    store: &Store,
+    keys: &Keys,
+    today: Date,
+    within: usize,
+) -> Result<BTreeMap<Date, Vec<String>>, store::Error> {
+    // Of several systems that name an institution the latest word holds, as at the window.
+    let sql = "SELECT subject, body FROM fact WHERE dataset = 'institution' AND deleted = 0 ORDER BY subject, sequence";
+    let mut contracts = BTreeMap::new();
+    for row in store.read(sql, &[]).await? {
+        let body: Value = store::sealed::json(keys, row.str(1))?;
+        contracts.extend(Contract::read(&body).map(|contract| (row.text(0), contract)));
+    }
+    let days: Vec<Date> = std::iter::successors(Some(today), |day| day.next_day()).take(within).collect();
+    let mut ending: BTreeMap<Date, Vec<String>> = BTreeMap::new();
+    for (code, contract) in contracts {
+        if let Some(last) = contract.ends(&days) {
+            ending.entry(last).or_default().push(code);
+        }
+    }
+    Ok(ending)
 }
 
 impl Window {

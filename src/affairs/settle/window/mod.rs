@@ -29,6 +29,7 @@ use crate::settle::BAD_DAY;
 use base::{clock, domain::date, error::Fault};
 pub use bill::whole;
 use contract::Contract;
+pub use contract::contracts_ending;
 
 /// Statements of a page, unless fewer are asked for.
 const STATEMENTS: u16 = 500;
