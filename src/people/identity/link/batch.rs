@@ -100,14 +100,16 @@ fn forget_made_up_numbers(rules: &Rules, records: &mut [Record]) {
     }
 }
 
+fn is_evidence(value: &Value) -> bool {
+    matches!(value, Value::Number(number) if number.class.is_evidence())
+}
+
 /// Good numbers first, those that most records have under the same name before others; then what has a home, a whole number, and says
 /// most. What is left to compare depends on the contents only, and on the id where even those are equal.
 fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
     let (number, name) = (rules.of_kind(Kind::Number), rules.of_kind(Kind::Name));
-    let held = |record: &Record| {
-        let sound = name.and_then(|name| record.values[name].as_ref()).map_or(0, sorted);
-        record.strong(number).map(|number| (number, sound))
-    };
+    let sound = |record: &Record| name.and_then(|name| record.values[name].as_ref()).map_or(0, sorted);
+    let held = |record: &Record| record.strong(number).map(|number| (number, sound(record)));
     let mut support: FxHashMap<(u64, u64), u32> = FxHashMap::default();
     for record in records {
         if let Some(held) = held(record) {
@@ -125,9 +127,11 @@ fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
     let is_whole = |record: &Record| matches!(name.and_then(|name| record.values[name].as_ref()), Some(Value::Name(name)) if name.has_parts());
     let whole: FxHashSet<(u64, u64)> = records.iter().filter(|record| is_whole(record)).filter_map(held).collect();
     let waits = |record: &Record| {
-        held(record).is_some_and(|(number, sound)| {
-            let first = owner[&number].1;
-            first != sound && (!is_whole(record) || whole.contains(&(number, first)))
+        // An old number has the term of the new one. Beside an odd one stands a birthday that shows who else there is.
+        let given = number.and_then(|number| record.values[number].as_ref()).filter(|given| is_evidence(given));
+        let given = given.and_then(|given| owner.get_key_value(&given.term()));
+        given.is_some_and(|(&number, &(_, first))| {
+            first != sound(record) && (!is_whole(record) || whole.contains(&(number, first)))
         })
     };
     // So does a record without a name whose number ends in 000: by then it shows whether twins give that.

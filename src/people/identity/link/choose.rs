@@ -73,6 +73,7 @@ impl Engine {
     pub(super) fn is_as_likely(&self, [best, other]: [&Score; 2], [chosen, rival]: [PersonNo; 2]) -> bool {
         (self.judge.is_rival(best, other) && self.are_two(chosen, rival))
             || self.may_be_either_twin([best, other], [chosen, rival])
+            || self.may_be_either_brother([best, other], [chosen, rival])
     }
 
     /// Whether everything but the two valid numbers says that it is one person. With another home it is mostly a namesake, with

@@ -60,9 +60,13 @@ impl Engine {
 
     /// Whether a near name under one number is rather that of somebody else than of the holder and the claimant, who may be one.
     fn is_no_slip(&mut self, record: &Record, than: [PersonNo; 2]) -> bool {
-        // A birthday that was taken from a relative's number hides who is meant, unless it is a twin's.
+        // A birthday that was taken from a relative's number, by the source too, hides who is meant, unless it is a twin's.
+        let mut bare = record.without_number(self.judge.number);
+        if let Some(number) = self.judge.number {
+            bare.forget_birthday_of(number);
+        }
         self.fits_another(record, &than, Verdict::Link)
-            || (record.derived != 0 && self.fits_another(&record.without_number(self.judge.number), &than, Verdict::Link))
+            || (bare.filled() < record.filled() && self.fits_another(&bare, &than, Verdict::Link))
             || self.holder_fits_another(than)
     }
 

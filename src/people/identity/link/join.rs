@@ -51,12 +51,13 @@ impl Engine {
     }
 
     /// Whether `person` fits a neighbour as well as `chosen`, and cannot be both: more words of one twin do not tell whose a record is.
-    fn has_rival(&self, person: PersonNo, chosen: PersonNo, score: &Score) -> bool {
+    pub(super) fn has_rival(&self, person: PersonNo, chosen: PersonNo, score: &Score) -> bool {
         let near = self.near.ranked.iter().take(self.judge.rules.decide.compare).map(|near| self.root(near.person));
         near.filter(|rival| ![person, chosen].contains(rival)).any(|rival| {
             let there = self.judge.score(self.people.profile(person), self.people.profile(rival), true);
             (self.verdict(&there) == Verdict::Link && self.judge.is_rival(score, &there) && self.are_two(rival, chosen))
                 || self.may_be_either_twin([score, &there], [chosen, rival])
+                || self.may_be_either_brother([score, &there], [chosen, rival])
         })
     }
 

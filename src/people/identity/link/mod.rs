@@ -15,6 +15,7 @@ mod allow;
 mod back;
 pub mod batch;
 pub mod blocks;
+mod brothers;
 mod choose;
 mod columns;
 pub(super) mod common;

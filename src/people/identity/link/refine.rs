@@ -100,7 +100,8 @@ impl Engine {
                 continue;
             }
             let score = self.judge.score(&*self.person(left).profile, &*self.person(right).profile, true);
-            if self.verdict(&score) == Verdict::Link && !self.are_told_apart(left, right) {
+            let is_sure = self.verdict(&score) == Verdict::Link && !self.are_told_apart(left, right);
+            if is_sure && !self.is_either_brother([left, right], &score) {
                 survivors.insert(self.merge(left, right));
             }
         }

@@ -151,7 +151,7 @@ impl Judge {
         matches!(self.level(score, Kind::Date), Some(0 | LUNAR | VAGUE))
     }
 
-    fn has_number_for_it(&self, score: &Score) -> bool {
+    pub(in crate::identity::link) fn has_number_for_it(&self, score: &Score) -> bool {
         self.number.is_some_and(|place| score.by_field[place] > 0.0)
     }
 

@@ -1,0 +1,70 @@
+//! The number of one and the very name of another who lives there. A list of a household has its members row by row, and nothing
+//! tells which of the two was taken from the wrong one. A strong number is asked about before any weighing; the others are here.
+
+use super::{engine::Engine, guard::NEAR, people::PersonNo, record::Record, score::Score, value::Kind};
+
+impl Engine {
+    /// Whether somebody who fits `chosen` by the first score, for its number, has the name of the `rival` of the second.
+    pub(super) fn may_be_either_brother(&self, [best, other]: [&Score; 2], [chosen, rival]: [PersonNo; 2]) -> bool {
+        if !self.is_excused_by_number(best) || !self.is_named_at_home(other) {
+            return false;
+        }
+        // Else the rival may be the same slip once more.
+        let both = self.judge.score(self.people.profile(chosen), self.people.profile(rival), true);
+        both.two_numbers || both.conflict || self.judge.level(&both, Kind::Date) > Some(NEAR)
+    }
+
+    pub(super) fn is_named_at_home(&self, score: &Score) -> bool {
+        score.at_home && self.judge.is_within(score, Kind::Name, 0)
+    }
+
+    /// Whether one of two persons has such a rival. The passes over a whole file do not see him: by the number he is plainly another.
+    pub(super) fn is_either_brother(&mut self, [one, other]: [PersonNo; 2], score: &Score) -> bool {
+        self.is_excused_by_number(score)
+            && [(one, other), (other, one)].into_iter().any(|(person, chosen)| {
+                self.candidates(&Record::only(&self.judge.rules, self.people.profile(person)));
+                self.has_rival(person, chosen, score)
+            })
+    }
+
+    fn is_excused_by_number(&self, score: &Score) -> bool {
+        score.other_veto && self.judge.has_number_for_it(score) && !self.judge.is_within(score, Kind::Name, 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::identity::link::tests::{HOME, check, ids_of};
+
+    const HIS: &str = "220171197807116551";
+    const OLD: &str = "220171780711655";
+    const BROTHERS: &str = "220171198102241314";
+
+    fn of(name: &'static str, number: &'static str, born: &'static str) -> [&'static str; 6] {
+        [name, number, born, "男", HOME, "14005802577"]
+    }
+
+    /// Only a strong number without a birthday beside it was doubted, and most sources fill that in from the number.
+    #[test]
+    fn the_name_of_a_brother_is_no_slip_under_any_form_of_the_number() {
+        for (number, born) in [(OLD, ""), (OLD, "1978-07-11"), (HIS, "1978-07-11")] {
+            for own in [BROTHERS, ""] {
+                let family = [of("徐福长", HIS, "1978-07-11"), of("徐福海", own, "1981-02-24"), of("徐福海", number, born)];
+                let ids = ids_of(&family);
+                assert!(ids[0] != ids[1] && ids[0] != ids[2], "{number} {born} {own}: {ids:?}");
+            }
+        }
+        let family = [of("徐福长", HIS, "1978-07-11"), of("徐福海", BROTHERS, "1981-02-24"), of("徐福海", OLD, "")];
+        assert!(!check(&family, &["0", "1", "2"]).engine.questions.is_empty());
+    }
+
+    #[test]
+    fn a_name_that_nobody_at_home_bears_is_a_slip() {
+        for number in [OLD, HIS] {
+            let (he, slip) = (of("徐福长", HIS, "1978-07-11"), of("徐福常", number, "1978-07-11"));
+            check(&[he, of("徐福海", BROTHERS, "1981-02-24"), slip], &["0", "1", "0"]);
+            let stranger = ["徐福海", BROTHERS, "1981-02-24", "男", "梨树县郭家店镇青堆子村2组9号", ""];
+            check(&[he, stranger, of("徐福海", number, "1978-07-11")], &["0", "1", "0"]);
+        }
+    }
+}
