@@ -7,7 +7,7 @@ use super::{rule::Rule, work::CHAIN};
 use base::{clock, config::keys::Keys, error::Code, telemetry::log::blank_numbers};
 use store::{
     Arg, Error, Store,
-    facts::alert::NUMBER_NOT_USED,
+    facts::alert::{KEY_REUSED, NUMBER_NOT_USED},
     ledger::{Entry, Kind, chain},
 };
 
@@ -15,8 +15,8 @@ use store::{
 pub const REMOVED: Code = Code::new(7307);
 
 /// What the hub finds by itself, without a file.
-pub const OWN: [&str; 6] =
-    ["illegal-step", "step-skipped", "publicity-short", "unknown-state", NUMBER_NOT_USED, "service-overdue"];
+pub const OWN: [&str; 7] =
+    ["illegal-step", "step-skipped", "publicity-short", "unknown-state", NUMBER_NOT_USED, KEY_REUSED, "service-overdue"];
 
 /// The act in the history of an alert, and the decision in the ledger.
 pub const RETIRED: &str = "rule-retired";

@@ -1,48 +1,32 @@
-//! Records that no longer give an identity number which their version before gave. Only the router has both versions.
+//! Records that no longer give an identity number which their version before gave.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use super::{Fate, Item, Router, reconcile::questions, unfound::ENTITLING};
-use base::{
-    envelope::{Event, Op},
-    schema::SchemaRegistry,
+use super::{
+    Item, Router,
+    before::{mentions, versions},
+    unfound::ENTITLING,
 };
-use people::identity::{Emptied, PersonQuery};
-use store::{Error, latest};
+use base::{envelope::Event, schema::SchemaRegistry};
+use people::identity::Emptied;
+use store::Error;
 
-/// Tells the person index of them, once they have their persons. Before the commit: after it the version before is gone.
+/// Tells the person index of them, once they have their persons.
 pub(super) async fn tell(router: &Router, items: &[Item]) -> Result<(), Error> {
-    let news = || items.iter().filter(|item| is_watched(item));
-    let lacks_one = |item: &&Item| item.renews && !numberless(item, &router.registry, &[]).is_empty();
-    let objects: BTreeSet<&String> = news().filter(lacks_one).map(|item| &item.object).collect();
-    if objects.is_empty() {
-        return Ok(());
-    }
-    let wanted: Vec<String> = objects.iter().copied().cloned().collect();
-    let stored = latest::readable(&router.store, &router.keys, &wanted).await?;
-    let mut given: BTreeMap<_, _> = stored.into_iter().map(|last| (last.object_id(), numbers(&last, &router.registry))).collect();
+    let registry = &router.registry;
+    let lacks_one = |item: &Item| gives_aid(&item.event) && !numberless(item, registry, &[]).is_empty();
     let mut emptied = Vec::new();
-    for item in news().filter(|item| objects.contains(&item.object)) {
-        let now = numbers(&item.event, &router.registry);
-        let mut lost = given.insert(item.object.clone(), now.clone()).unwrap_or_default();
+    for (place, before) in versions(router, items, lacks_one).await? {
+        let (mut lost, now) = (numbers(&before, registry), numbers(&items[place].event, registry));
         lost.retain(|number| !now.contains(number));
         if !lost.is_empty() {
-            emptied.extend(numberless(item, &router.registry, &lost));
+            emptied.extend(numberless(&items[place], registry, &lost));
         }
     }
     if emptied.is_empty() { Ok(()) } else { router.index.emptied(&emptied).await }
 }
 
-/// News on which aid depends. Cases and households may name their persons by nothing but the reference of a register.
-fn is_watched(Item { event, fate, .. }: &Item) -> bool {
-    let gives_aid = event.dataset_name() == "person" || ENTITLING.contains(&event.dataset_name());
-    gives_aid && matches!(fate, Fate::Open) && event.backfill.is_none() && event.op() != Some(Op::Delete)
-}
-
-/// In the order in which the index has answered them.
-fn mentions(event: &Event, registry: &SchemaRegistry) -> Vec<PersonQuery> {
-    let asked = registry.get(&event.dataschema).map(|schema| questions(event, schema));
-    asked.into_iter().flatten().map(|(.., query)| query).collect()
+/// Cases and households may name their persons by nothing but the reference of a register.
+fn gives_aid(event: &Event) -> bool {
+    event.dataset_name() == "person" || ENTITLING.contains(&event.dataset_name())
 }
 
 fn numbers(event: &Event, registry: &SchemaRegistry) -> Vec<String> {

@@ -4,6 +4,7 @@
 //! their confirms awaited, then fence, counts and ledger are committed in one transaction, then the bus is acked. A death
 //! between any two steps repeats work but not effects: ids are derived, and every effect is refused the second time.
 
+mod before;
 pub mod check;
 mod commit;
 mod dispatch;
@@ -14,6 +15,7 @@ mod measure;
 mod partition;
 mod proof;
 mod reconcile;
+mod reused;
 mod supervise;
 mod unfound;
 mod versions;
@@ -124,7 +126,7 @@ pub(crate) struct Item {
     pub renews: bool,
     /// Of that word the hub has a hash only.
     pub was_bare: bool,
-    /// What the watch over cases found, and a number that finds nobody.
+    /// What the watch over cases found, a number that finds nobody, and a key that was given again.
     pub flags: Vec<cases::Flag>,
     /// The persons whom their numbers do not find.
     unfound: Vec<String>,

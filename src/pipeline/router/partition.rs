@@ -5,7 +5,7 @@ use std::{ops::Range, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 
-use super::{Fate, Item, Router, check::check, commit::commit, dispatch, emptied, fence, measure, reconcile, withdraw};
+use super::{Fate, Item, Router, check::check, commit::commit, dispatch, emptied, fence, measure, reconcile, reused, withdraw};
 use crate::attempt::{Trial, Watch};
 use base::{
     clock,
@@ -129,6 +129,7 @@ async fn handle(
     let asked = late::Asked::now(&router.store).await?;
     reconcile::reconcile((&mut items, reconcile::Records::News), &router.registry, router.index.as_ref(), &router.hash).await?;
     emptied::tell(router, &items).await?;
+    reused::flag(router, &mut items).await?;
     let today = clock::today();
     let mut holdings = withdraw::look_up(router, &items, today).await?;
     let messages = dispatch::dispatch(&mut items, router, &mut holdings, today);

@@ -128,6 +128,10 @@ pub async fn gone(tx: &mut Tx, ids: &[String]) -> Result<(), Error> {
 /// The rule of the alert about a person whom the number in a record does not find. The router files it.
 pub const NUMBER_NOT_USED: &str = "number-not-used";
 
+/// The rule of the alert about a record that has taken the place of another, and the field of its evidence that names that one's event.
+pub const KEY_REUSED: &str = "key-reused";
+pub const REPLACED: &str = "replaced";
+
 /// Those alerts on these objects are gone that the last version has not raised, or whose person holds a resident's number by now.
 ///
 /// # Errors

@@ -60,6 +60,7 @@ const STEPS: [(&str, &str); affairs::supervise::removed::OWN.len()] = [
     ("publicity-short", "公示不足七日"),
     ("unknown-state", "案件状态无法识别"),
     ("number-not-used", "姓名疑为称谓，身份证号未被采用"),
+    ("key-reused", "编号重复使用，原记录已被覆盖"),
 ];
 
 /// Chains of the ledger of which there is one.

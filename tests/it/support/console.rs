@@ -9,9 +9,8 @@ use base::clock;
 use sha2::{Digest, Sha256};
 use store::Store;
 
-/// Where the search in the header leads an account of this role and division: the links of its tables, or the address of a redirect.
-/// Each search has a session of its own, so that none is told to slow down.
-pub async fn search(store: &Store, listen: SocketAddr, (role, division): (&str, &str), word: &str) -> Vec<String> {
+/// The cookie of a new account of this role and division. Each call has a session of its own, so that none is told to slow down.
+async fn session(store: &Store, (role, division): (&str, &str)) -> String {
     static SESSIONS: AtomicU32 = AtomicU32::new(0);
     let serial = SESSIONS.fetch_add(1, Ordering::Relaxed);
     let (name, cookie) = (format!("officer{serial}"), format!("{serial:064}"));
@@ -21,10 +20,23 @@ pub async fn search(store: &Store, listen: SocketAddr, (role, division): (&str, 
     let sql = "INSERT INTO console_session (id, name, csrf, created_at, seen_at) VALUES ($1, $2, 'own', $3, $3)";
     let id = hex::encode(Sha256::digest(cookie.as_bytes()));
     store.write(sql, &[id.into(), name.into(), clock::millis().into()]).await.unwrap();
+    format!("civilhub_session={cookie}")
+}
 
+/// A page as such an account sees it.
+pub async fn page(store: &Store, listen: SocketAddr, account: (&str, &str), path: &str) -> String {
+    let request = super::http::builder().build().unwrap().get(format!("http://{listen}{path}"));
+    let answer = request.header("cookie", session(store, account).await).send().await.unwrap();
+    let (status, page) = (answer.status().as_u16(), answer.text().await.unwrap());
+    assert_eq!(status, 200, "{page}");
+    page
+}
+
+/// Where the search in the header leads it: the links of its tables, or the address of a redirect.
+pub async fn search(store: &Store, listen: SocketAddr, account: (&str, &str), word: &str) -> Vec<String> {
     let form = url::form_urlencoded::Serializer::new(String::new()).append_pair("csrf", "own").append_pair("q", word).finish();
     let client = super::http::builder().redirect(reqwest::redirect::Policy::none()).build().unwrap();
-    let request = client.post(format!("http://{listen}/console/find")).header("cookie", format!("civilhub_session={cookie}"));
+    let request = client.post(format!("http://{listen}/console/find")).header("cookie", session(store, account).await);
     let answer = request.header("content-type", "application/x-www-form-urlencoded").body(form).send().await.unwrap();
     if let Some(location) = answer.headers().get("location") {
         return vec![location.to_str().unwrap().to_owned()];

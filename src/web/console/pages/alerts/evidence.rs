@@ -14,6 +14,12 @@ use crate::console::{
     words::Lang,
 };
 use base::error::Fault;
+use store::{Row, facts::alert::REPLACED};
+
+const REPLACED_ZH: &str =
+    "这条记录已被同一编号的新记录覆盖，不再生效。若新记录不是对它的更正，请来源系统用另一个编号重新报送这条记录。";
+const REPLACED_EN: &str = "This record counts no longer: another of its number has taken its place. Unless that was a correction, have \
+    the source send it again under a number of its own.";
 
 /// What shows it, in the order of time: each record with what it says.
 pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Result<Part, Fault> {
@@ -22,8 +28,9 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
     let found = store.read(sql, &[id.into()]).await.map_err(|error| error.fault())?;
     let Some(row) = found.first() else { return Err(not_there()) };
     let mut objects = vec![json!([row.text(0)])];
-    let shown: Vec<Value> = serde_json::from_str(&row.text(1)).unwrap_or_default();
-    for one in &shown {
+    let shown: Value = serde_json::from_str(row.str(1)).unwrap_or_default();
+    let replaced = shown[REPLACED].as_str();
+    for one in shown.as_array().into_iter().flatten() {
         let text = |name: &str| one[name].as_str().unwrap_or_default();
         let names = console.hub.objects(text("system"), text("dataset"), text("subject"));
         objects.extend(names.iter().map(|object| json!([object])));
@@ -31,7 +38,7 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
     let sql = "SELECT object_id, dataset, system, event_id, body, at, deleted, deleted_on FROM fact \
                WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
     let facts = store.read(sql, &[Value::Array(objects).to_string().into()]).await.map_err(|error| error.fault())?;
-    let events: Vec<&str> = facts.iter().map(|fact| fact.str(3)).chain([row.str(4)]).collect();
+    let events: Vec<&str> = facts.iter().map(|fact| fact.str(3)).chain([row.str(4)]).chain(replaced).collect();
     let places = divisions(store, &events).await.map_err(|error| error.fault())?;
     let sees = |event: &str| viewer.sees(places.get(event).map_or("", String::as_str));
     let mut steps: BTreeMap<(String, String), Step> = BTreeMap::new();
@@ -54,21 +61,30 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
     }
     // Rules keep nothing of some records: then the record itself is all there is to look at.
     if !steps.keys().any(|(_, object)| *object == row.text(0)) {
-        let at = moment(row.int(5)).get(..10).unwrap_or_default().to_owned();
-        let step = Step {
-            at: at.clone(),
-            what: format!("{} · {}", console.system(lang, &row.text(3)), console.dataset(lang, &row.text(2))),
-            health: Health::Bad,
-            lines: Vec::new(),
-            proof: String::new(),
-            bodies: Vec::new(),
-            href: format!("/console/records/{}?object={}", row.text(4), row.text(0)),
-        };
-        steps.insert((at, row.text(0)), within(lang, step, sees(row.str(4))));
+        let step = version(console, lang, row, row.str(4));
+        steps.insert((step.at.clone(), row.text(0)), within(lang, step, sees(row.str(4))));
+    }
+    if let Some(event) = replaced {
+        let lines = vec![lang.t(REPLACED_ZH, REPLACED_EN).to_owned()];
+        let step = Step { at: lang.t("此前", "before").to_owned(), lines, ..version(console, lang, row, event) };
+        steps.insert(Default::default(), within(lang, step, sees(event)));
     }
     Ok(Part::Steps {
         caption: lang.t("为什么预警", "Why there is an alert").to_owned(), steps: steps.into_values().collect()
     })
+}
+
+/// A version of the record of an alert, of which nothing is told but where it is.
+fn version(console: &Console, lang: Lang, alert: &Row, event: &str) -> Step {
+    Step {
+        at: moment(alert.int(5)).get(..10).unwrap_or_default().to_owned(),
+        what: format!("{} · {}", console.system(lang, alert.str(3)), console.dataset(lang, alert.str(2))),
+        health: Health::Bad,
+        lines: Vec::new(),
+        proof: String::new(),
+        bodies: Vec::new(),
+        href: format!("/console/records/{event}?object={}", alert.str(0)),
+    }
 }
 
 /// Rules keep the last word of a deleted record, and an alert that is over goes on naming it: it must not read as if it held.

@@ -1,0 +1,145 @@
+//! Records that take the place of another happening, because their source has given its number again, as one does that counts anew
+//! each year. The hub cannot tell that from a correction for sure, so the record passes and the office is told.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use super::{
+    Item, Router,
+    before::{mentions, versions},
+};
+use base::{
+    cases::Flag,
+    domain::{name, unnamed::nameless},
+    envelope::Event,
+    error::Code,
+    schema::SchemaRegistry,
+};
+use store::{Error, facts::alert};
+
+/// A record has replaced that of somebody else on another day, or of an earlier stay in hospital.
+const KEY_REUSED: Code = Code::new(7413);
+
+/// Datasets of what happens once, each with the field that says when. A request has none that all its versions state. Rows that
+/// stand for years, like a family's case, may well get another head and another day.
+const HAPPENINGS: [(&str, Option<&str>); 6] = [
+    ("adoption-registration", Some("registered_on")),
+    ("funeral-record", Some("cremated_at")),
+    ("marriage-registration", Some("registered_at")),
+    ("medical-settlement", Some("settled_at")),
+    ("service-request", None),
+    ("shelter-rescue", Some("enter_at")),
+];
+
+/// Flags them, each with the event that it has replaced.
+pub(super) async fn flag(router: &Router, items: &mut [Item]) -> Result<(), Error> {
+    let mut changed = versions(router, items, |item| day_field(&item.event).is_some()).await?;
+    changed.retain(|(place, before)| is_another(before, &items[*place].event, &router.registry));
+    let found: Vec<_> = changed.into_iter().map(|(place, before)| (place, json!({ alert::REPLACED: before.id }))).collect();
+    for (place, evidence) in found {
+        items[place].flags.push(Flag { code: KEY_REUSED, rule: alert::KEY_REUSED, severity: "high", field: "", evidence });
+    }
+    Ok(())
+}
+
+fn is_another(before: &Event, now: &Event, registry: &SchemaRegistry) -> bool {
+    let are_strangers = || {
+        let [before, now] = [before, now].map(|event| names_and_numbers(event, registry));
+        !before.is_empty() && !now.is_empty() && before.is_disjoint(&now)
+    };
+    day(before) != day(now) && (is_later_stay(before, now) || are_strangers())
+}
+
+/// Many hospitals keep a patient's number for life. No stay begins after its own bill was settled.
+fn is_later_stay(before: &Event, now: &Event) -> bool {
+    let [admitted, again] = [before, now].map(|event| stated(event, "admit_date"));
+    admitted != again && stated(before, "settled_at").is_some_and(|settled| again > Some(settled))
+}
+
+/// Names by their sound, for a correction respells them. Who was nobody may be identified.
+fn names_and_numbers(event: &Event, registry: &SchemaRegistry) -> BTreeSet<String> {
+    let heard = |text: Option<String>| text.filter(|text| nameless(text).is_none()).map(|text| name::sound(&text));
+    mentions(event, registry).into_iter().flat_map(|person| [heard(person.name), person.number]).flatten().collect()
+}
+
+fn day_field(event: &Event) -> Option<&'static (&'static str, Option<&'static str>)> {
+    HAPPENINGS.iter().find(|(dataset, _)| *dataset == event.dataset_name())
+}
+
+/// When it happened; where the record does not say, the day of this version.
+fn day(event: &Event) -> String {
+    day_field(event).and_then(|(_, field)| stated(event, (*field)?)).map_or_else(|| event.day(), str::to_owned)
+}
+
+fn stated<'e>(event: &'e Event, field: &str) -> Option<&'e str> {
+    event.data.record[field].as_str()?.get(..10)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{path::Path, sync::Arc};
+
+    use serde_json::Value;
+
+    use super::*;
+
+    const NUMBERS: [&str; 2] = ["220171197001010053", "220171193506200081"];
+
+    fn registry() -> SchemaRegistry {
+        let schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
+        SchemaRegistry::load(&schemas, Arc::new(|_: &str, _: &str| Some(true))).unwrap()
+    }
+
+    fn event(dataset: &str, day: &str, record: Value) -> Event {
+        Event { time: format!("{day}T10:00:00+08:00"), ..Event::new("toy", "e".into(), dataset, record) }
+    }
+
+    fn happening(dataset: &str, (name, number): (&str, &str), day: &str) -> Event {
+        let record = json!({ "name": name, "id_number": number, "applicant_name": name, "applicant_id_number": number,
+            "person_name": name, "person_id_number": number, "male": { "name": name, "id_number": number },
+            "adopters": [{ "name": name, "id_number": number }] });
+        let mut event = event(dataset, day, record);
+        if let Some((_, Some(field))) = day_field(&event) {
+            event.data.record[*field] = day.into();
+            event.time = "2019-01-01T10:00:00+08:00".to_owned();
+        }
+        event
+    }
+
+    #[test]
+    fn a_correction_keeps_the_day_a_name_or_a_number() {
+        let registry = registry();
+        for (dataset, field) in HAPPENINGS {
+            let schema = registry.latest(&dataset.into()).unwrap();
+            assert!(
+                field.is_none_or(|field| schema.fields.iter().any(|known| known.pointer == format!("/{field}"))),
+                "{dataset}"
+            );
+            let before = happening(dataset, ("孙玉兰", NUMBERS[0]), "2017-07-03");
+            for (who, day, is_reused) in [
+                (("赵铁柱", NUMBERS[1]), "2018-07-03", true),
+                (("赵铁柱", NUMBERS[1]), "2017-07-03", false),
+                (("赵铁柱", NUMBERS[0]), "2018-07-03", false),
+                (("孙玉岚", NUMBERS[1]), "2018-07-03", false),
+            ] {
+                assert_eq!(is_another(&before, &happening(dataset, who, day), &registry), is_reused, "{dataset} {who:?} {day}");
+            }
+            let nobody = happening(dataset, ("无名氏", ""), "2017-07-02");
+            assert!(!is_another(&nobody, &before, &registry), "{dataset}");
+        }
+    }
+
+    #[test]
+    fn a_stay_that_begins_after_the_last_bill_is_another_of_the_same_patient() {
+        let registry = registry();
+        let stay = |admitted: &str, settled: &str| {
+            let record = json!({ "person_id_number": NUMBERS[0], "admit_date": admitted, "settled_at": format!("{settled}T09:00:00+08:00") });
+            event("medical-settlement", settled, record)
+        };
+        let before = stay("2017-06-20", "2017-07-01");
+        assert!(is_another(&before, &stay("2017-09-02", "2017-09-10"), &registry));
+        assert!(!is_another(&before, &stay("2017-06-21", "2017-07-05"), &registry), "corrected, and settled anew");
+        assert!(!is_another(&stay("2071-06-20", "2017-07-01"), &stay("2071-06-20", "2017-07-05"), &registry));
+    }
+}

@@ -1,0 +1,60 @@
+//! Sources that give a number again.
+
+use base::envelope::Event;
+use serde_json::{Value, json};
+
+use super::side::{Side, number};
+use crate::{
+    store::{Db, on_both},
+    support::{console, events},
+};
+
+on_both! {
+    a_death_that_takes_the_place_of_another_is_told
+}
+
+fn death(key: &str, (name, person): (&str, usize), day: &str, division: &str) -> Event {
+    let at = format!("{day}T10:00:00+08:00");
+    let record = json!({ "cremation_no": key, "name": name, "id_number": number(person), "died_on": day, "cremated_at": at,
+        "home_code": "220171" });
+    let sequence = day.replace('-', "").parse().unwrap();
+    Event { division: division.to_owned(), ..events::said("funeral", "funeral-record", (key, sequence), &at, record) }
+}
+
+/// The earlier one was paid again, and nobody knew why.
+async fn a_death_that_takes_the_place_of_another_is_told(db: Db) {
+    const HERE: &str = "220171001001";
+    let side = Side::start(&db, 0).await;
+    let (hub, listen) = (&side.running.hub, side.running.listen.unwrap());
+    let first = [
+        death("H001", ("孙玉兰", 1), "2017-01-03", HERE),
+        death("H002", ("周建华", 2), "2017-01-03", HERE),
+        death("H003", ("吴桂英", 3), "2017-01-03", "220102001001"),
+    ];
+    for event in &first {
+        events::publish(hub, event).await;
+    }
+    side.running.wait_until_drained().await;
+    let one_batch = [death("H004", ("郑文斌", 4), "2017-01-04", HERE), death("H004", ("冯淑珍", 5), "2018-01-04", HERE)];
+    let later = [
+        death("H001", ("赵铁柱", 6), "2018-01-03", HERE),
+        death("H002", ("周建华", 7), "2017-01-05", HERE),
+        death("H003", ("韩立国", 8), "2018-01-03", HERE),
+    ];
+    let all = later.iter().chain(&one_batch).chain(&later);
+    assert!(hub.bus.publish(all.map(bus::Message::record).collect()).await.iter().all(|one| *one == bus::Confirm::Stored));
+    side.running.wait_until_drained().await;
+
+    let sql = "SELECT subject, evidence, id FROM alert WHERE rule = 'key-reused' AND state = 'open' ORDER BY subject";
+    let alerts = hub.store.read(sql, &[]).await.unwrap();
+    let told: Vec<_> = alerts.iter().map(|row| (row.str(0), serde_json::from_str::<Value>(row.str(1)).unwrap())).collect();
+    let replaced = [&first[0], &first[2], &one_batch[0]].map(|event| (event.subject.as_str(), json!({ "replaced": event.id })));
+    assert_eq!(told, replaced, "once each, and not for a corrected number and day");
+
+    for (alert, before, is_own) in [(&alerts[0], &first[0], true), (&alerts[1], &first[2], false)] {
+        let page = console::page(&hub.store, listen, ("viewer", "220171"), &format!("/console/alerts/{}", alert.str(2))).await;
+        assert!(page.contains("已被同一编号的新记录覆盖"), "{page}");
+        assert_eq!(page.contains(before.id.as_str()), is_own, "the record of another county stays with that");
+    }
+    side.running.stop().await;
+}
