@@ -45,6 +45,8 @@ pub const FIELDS: [(&str, &[&str]); 13] = [
 
 /// The field with the day from which a case without a beginning is known.
 pub(super) const KNOWN_FROM: &str = "known_from";
+/// The field with the day on which an allowance stopped giving.
+pub(super) const ENDED_ON: &str = "ended_on";
 
 /// Kinds of questions whose answers ask for a review of a case: most answers are of banks, and no rule looks at them.
 const REVIEWED: [&str; 2] = ["WAGE", "VEHICLE"];
@@ -55,8 +57,9 @@ pub(super) fn is_kept(dataset: &str, record: &Value) -> bool {
     dataset != "asset-query" || record["kinds"].as_array().is_none_or(|kinds| kinds.iter().any(asked))
 }
 
-/// What only the remarks beside a record tell: whether the period of a payment is the last month of a quarter that it is for, and
-/// from which day a case is known whose day of application is a stand-in. Who enters a home may have been supported for years.
+/// What only the event around a record tells: whether the period of a payment is the last month of a quarter that it is for, and
+/// from which day a case is known whose day of application is a stand-in. Who enters a home may have been supported for years. An
+/// allowance that has ended before its planned last month did so by the day of the record.
 pub(super) fn remarked(event: &Event) -> Option<(&'static str, Cow<'_, Value>)> {
     let has = |rule: &str| event.data.quality.iter().any(|remark| remark.rule == rule);
     match event.dataset_name() {
@@ -64,6 +67,10 @@ pub(super) fn remarked(event: &Event) -> Option<(&'static str, Cow<'_, Value>)> 
         "assistance-case" if has("apply-date-unknown") => Some((KNOWN_FROM, Cow::Owned(event.day().into()))),
         "assistance-case" if has("apply-date-from-admission") => {
             Some((KNOWN_FROM, Cow::Borrowed(event.data.record.get("apply_date")?)))
+        }
+        "welfare-entitlement" if event.data.record["status"] == "ended" => {
+            let (planned, day) = (event.data.record["to_month"].as_str()?, event.day());
+            (*planned > *day.get(..7)?.replace('-', "")).then(|| (ENDED_ON, Cow::Owned(day.into())))
         }
         _ => None,
     }

@@ -4,14 +4,15 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{ACCOUNT, Word};
-use crate::facts::{Fact, field::KNOWN_FROM};
+use crate::facts::{
+    Fact,
+    field::{ENDED_ON, KNOWN_FROM},
+};
 
 /// The fields of a body that hold its past.
 const CASES: &str = "earlier_cases";
 const ACCOUNTS: &str = "earlier_accounts";
 const TERMS: &str = "earlier_terms";
-/// The field with the day on which an allowance stopped giving.
-const ENDED_ON: &str = "ended_on";
 
 /// Completes the fields of a fact by the word before it.
 type Take = fn(&Word, &Fact, &mut Value);

@@ -92,6 +92,14 @@ async fn an_allowance_has_ended_on_the_day_of_the_first_word_that_says_so() {
     check(batches, |body| vec![body["ended_on"].clone()]).await;
 }
 
+/// An orphan who was adopted before the first load was entitled until coming of age.
+#[tokio::test]
+async fn a_planned_last_month_does_not_outlast_an_end_that_the_hub_has_not_seen() {
+    let of = |month, to: &str| word("welfare-entitlement", month, json!({ "status": "ended", "to_month": to }));
+    let batches = [(vec![of(2, "201702")], ""), (vec![of(3, "203301")], "2017-03-01"), (vec![of(4, "203301")], "2017-03-01")];
+    check(batches, |body| vec![body["ended_on"].clone()]).await;
+}
+
 #[tokio::test]
 async fn a_renewal_keeps_the_terms_before_it_and_a_correction_or_deletion_does_not() {
     let with = |status: &str, from: &str, to: &str| {
