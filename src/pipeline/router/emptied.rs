@@ -14,8 +14,8 @@ pub(super) async fn tell(router: &Router, items: &[Item]) -> Result<(), Error> {
     let registry = &router.registry;
     let lacks_one = |item: &Item| gives_aid(&item.event) && !numberless(item, registry, &[]).is_empty();
     let mut emptied = Vec::new();
-    for (place, before) in versions(router, items, lacks_one).await? {
-        let (mut lost, now) = (numbers(&before, registry), numbers(&items[place].event, registry));
+    for (place, mut lost) in versions(router, items, lacks_one, |before| numbers(before, registry)).await? {
+        let now = numbers(&items[place].event, registry);
         lost.retain(|number| !now.contains(number));
         if !lost.is_empty() {
             emptied.extend(numberless(&items[place], registry, &lost));

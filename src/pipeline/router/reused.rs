@@ -12,7 +12,7 @@ use super::{
 use base::{
     cases::Flag,
     domain::{name, unnamed::nameless},
-    envelope::Event,
+    envelope::{Event, EventId},
     error::Code,
     schema::SchemaRegistry,
 };
@@ -32,29 +32,50 @@ const HAPPENINGS: [(&str, Option<&str>); 6] = [
     ("shelter-rescue", Some("enter_at")),
 ];
 
+/// What tells one happening from another.
+struct Happening {
+    event: EventId,
+    /// Where the record does not say, the day of this version.
+    day: String,
+    who: BTreeSet<String>,
+    /// The news of a request need not repeat its applicant. Elsewhere a record that names nobody is of somebody unknown.
+    is_silent: bool,
+    admitted: Option<String>,
+    settled: Option<String>,
+}
+
 /// Flags them, each with the event that it has replaced.
 pub(super) async fn flag(router: &Router, items: &mut [Item]) -> Result<(), Error> {
-    let mut changed = versions(router, items, |item| day_field(&item.event).is_some()).await?;
-    changed.retain(|(place, before)| is_another(before, &items[*place].event, &router.registry));
-    let found: Vec<_> = changed.into_iter().map(|(place, before)| (place, json!({ alert::REPLACED: before.id }))).collect();
-    for (place, evidence) in found {
-        items[place].flags.push(Flag { code: KEY_REUSED, rule: alert::KEY_REUSED, severity: "high", field: "", evidence });
+    let gist = |event: &Event| Happening::of(event, &router.registry);
+    for (place, before) in versions(router, items, |item| day_field(&item.event).is_some(), gist).await? {
+        if gist(&items[place].event).is_another_than(&before) {
+            let evidence = json!({ alert::REPLACED: before.event });
+            items[place].flags.push(Flag { code: KEY_REUSED, rule: alert::KEY_REUSED, severity: "high", field: "", evidence });
+        }
     }
     Ok(())
 }
 
-fn is_another(before: &Event, now: &Event, registry: &SchemaRegistry) -> bool {
-    let are_strangers = || {
-        let [before, now] = [before, now].map(|event| names_and_numbers(event, registry));
-        !before.is_empty() && !now.is_empty() && before.is_disjoint(&now)
-    };
-    day(before) != day(now) && (is_later_stay(before, now) || are_strangers())
-}
+impl Happening {
+    fn of(event: &Event, registry: &SchemaRegistry) -> Self {
+        let stated = |field: &str| event.data.record[field].as_str()?.get(..10).map(str::to_owned);
+        let (field, who) = (day_field(event).and_then(|(_, field)| *field), names_and_numbers(event, registry));
+        Self {
+            event: event.id.clone(),
+            day: field.and_then(stated).unwrap_or_else(|| event.day()),
+            is_silent: field.is_none() && who.is_empty(),
+            who,
+            admitted: stated("admit_date"),
+            settled: stated("settled_at"),
+        }
+    }
 
-/// Many hospitals keep a patient's number for life. No stay begins after its own bill was settled.
-fn is_later_stay(before: &Event, now: &Event) -> bool {
-    let [admitted, again] = [before, now].map(|event| stated(event, "admit_date"));
-    admitted != again && stated(before, "settled_at").is_some_and(|settled| again > Some(settled))
+    fn is_another_than(&self, before: &Self) -> bool {
+        let are_strangers = !before.who.is_empty() && !self.is_silent && self.who.is_disjoint(&before.who);
+        // Many hospitals keep a patient's number for life. No stay begins after its own bill was settled.
+        let is_later_stay = self.admitted != before.admitted && before.settled.is_some() && self.admitted > before.settled;
+        self.day != before.day && (are_strangers || is_later_stay)
+    }
 }
 
 /// Names by their sound, for a correction respells them. Who was nobody may be identified.
@@ -65,15 +86,6 @@ fn names_and_numbers(event: &Event, registry: &SchemaRegistry) -> BTreeSet<Strin
 
 fn day_field(event: &Event) -> Option<&'static (&'static str, Option<&'static str>)> {
     HAPPENINGS.iter().find(|(dataset, _)| *dataset == event.dataset_name())
-}
-
-/// When it happened; where the record does not say, the day of this version.
-fn day(event: &Event) -> String {
-    day_field(event).and_then(|(_, field)| stated(event, (*field)?)).map_or_else(|| event.day(), str::to_owned)
-}
-
-fn stated<'e>(event: &'e Event, field: &str) -> Option<&'e str> {
-    event.data.record[field].as_str()?.get(..10)
 }
 
 #[cfg(test)]
@@ -89,6 +101,10 @@ mod tests {
     fn registry() -> SchemaRegistry {
         let schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");
         SchemaRegistry::load(&schemas, Arc::new(|_: &str, _: &str| Some(true))).unwrap()
+    }
+
+    fn is_another(before: &Event, now: &Event, registry: &SchemaRegistry) -> bool {
+        Happening::of(now, registry).is_another_than(&Happening::of(before, registry))
     }
 
     fn event(dataset: &str, day: &str, record: Value) -> Event {
@@ -127,6 +143,7 @@ mod tests {
             }
             let nobody = happening(dataset, ("无名氏", ""), "2017-07-02");
             assert!(!is_another(&nobody, &before, &registry), "{dataset}");
+            assert_eq!(is_another(&before, &nobody, &registry), dataset != "service-request", "{dataset}");
         }
     }
 
