@@ -1,5 +1,6 @@
 //! One-stop settlement as hospitals and pharmacies see it: over HTTP, in JSON and in SOAP, on both stores.
 
+mod emptied;
 mod habits;
 mod lost;
 mod reused;

@@ -1,0 +1,33 @@
+//! The question about an emptied number, as a reviewer sees it.
+
+use serde_json::json;
+
+use super::side::{Side, number, publish};
+use crate::{
+    store::{Db, on_both},
+    support::console,
+};
+
+on_both! {
+    the_reviewer_is_asked_whether_the_earlier_number_was_right
+}
+
+async fn the_reviewer_is_asked_whether_the_earlier_number_was_right(db: Db) {
+    let side = Side::start(&db, 0).await;
+    let (hub, listen) = (&side.running.hub, side.running.listen.unwrap());
+    let emptied = json!({ "cremation_no": "H001", "name": "孙玉兰", "died_on": "2017-05-20",
+        "cremated_at": "2017-05-23T10:00:00+08:00", "home_code": "220171" });
+    let mut first = emptied.clone();
+    first["id_number"] = number(1).into();
+    for record in [first, emptied] {
+        publish(hub, "funeral-record", "H001", record).await;
+        side.running.wait_until_drained().await;
+    }
+    let asked = hub.store.read("SELECT id FROM review_item WHERE reason = 'number-emptied'", &[]).await.unwrap();
+    let page = console::page(&hub.store, listen, ("reviewer", "220171"), &format!("/console/reviews/{}", asked[0].str(0))).await;
+    let buttons = page.split("name=\"answer\" value=\"").skip(1).map(|rest| rest.split('<').next().unwrap());
+    let buttons: Vec<_> = buttons.map(|rest| (rest.split('"').next().unwrap(), rest.rsplit('>').next().unwrap())).collect();
+    assert_eq!(buttons, [("later", "暂缓处理"), ("correct", "原证件号有误"), ("reject", "原证件号无误")]);
+    assert!(!page.contains(&number(1)), "masked until it is asked for");
+    side.running.stop().await;
+}
