@@ -122,7 +122,9 @@ pub async fn enable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<
 /// There is no such account of the hub, or no such division; the store failed.
 pub async fn assign(store: &Store, keys: &Keys, name: &str, (role, division): (Role, &str), by: &str) -> Result<(), Fault> {
     let sql = "UPDATE console_user SET role = $2, division = $3 WHERE name = $1 AND origin = ''";
-    let args = [name.into(), role.as_str().into(), seen_from(division)?.into()];
+    // The province is named: a division that was left out by mistake must not open all of it.
+    let division = if division::stem(division) == "22" { "" } else { seen_from(division)? };
+    let args = [name.into(), role.as_str().into(), division.into()];
     changed(noted(store, keys, ("assign", by), sql, &args).await)
 }
 
@@ -251,6 +253,8 @@ mod tests {
         let account = list(&store).await.unwrap().remove(0);
         assert_eq!((account.role.as_str(), account.division.as_str()), ("auditor", "220105"));
         assert!(store.read("SELECT name FROM console_session", &[]).await.unwrap().is_empty());
+        assign(&store, &keys, "wang.fang", (Role::Auditor, "220000"), "root").await.unwrap();
+        assert_eq!(list(&store).await.unwrap()[0].division, "", "as an account that was made for the province");
     }
 
     #[test]
