@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde_json::{Value, json};
 
-use base::envelope::Event;
+use base::{clock, envelope::Event};
 
 /// Fields by dataset, as the page on supervision lists them. Nothing else of a record is kept.
 pub const FIELDS: [(&str, &[&str]); 13] = [
@@ -69,11 +69,16 @@ pub(super) fn remarked(event: &Event) -> Option<(&'static str, Cow<'_, Value>)> 
             Some((KNOWN_FROM, Cow::Borrowed(event.data.record.get("apply_date")?)))
         }
         "welfare-entitlement" if event.data.record["status"] == "ended" => {
-            let (planned, day) = (event.data.record["to_month"].as_str()?, event.day());
+            let (planned, day) = (event.data.record["to_month"].as_str()?, said_on(event));
             (*planned > *day.get(..7)?.replace('-', "")).then(|| (ENDED_ON, Cow::Owned(day.into())))
         }
         _ => None,
     }
+}
+
+/// The day of a record, and today at the latest: what it ends must not go on giving until a mistyped year.
+pub(super) fn said_on(event: &Event) -> String {
+    event.day().min(clock::iso_date(clock::today()))
 }
 
 /// The fields that are kept of a dataset.

@@ -68,6 +68,11 @@ impl Fact {
         let is_deletion = event.op() == Some(Op::Delete);
         // A record that rules do not ask for may be the correction of one that they did.
         let deleted = is_deletion || !field::is_kept(event.dataset_name(), record);
+        let day = match event.dataset_name() {
+            _ if is_deletion => event.day(),
+            dataset if past::is_kept(dataset) => field::said_on(event),
+            _ => String::new(),
+        };
         Some(Self {
             object_id: object_id.to_owned(),
             dataset: event.dataset_name().to_owned(),
@@ -77,7 +82,7 @@ impl Fact {
             event_id: event.id.as_str().to_owned(),
             sequence: event.sequence,
             deleted,
-            day: if is_deletion || past::is_kept(event.dataset_name()) { event.day() } else { String::new() },
+            day,
             body: serde_json::to_vec(&body).unwrap_or_default(),
             links: links(event, persons, account, hash),
             spelling: hyphenated.map(|written| (hash.hex(written), hash.hex(&written.replace('-', "")))),

@@ -1,5 +1,7 @@
 //! What is taken over in each dataset, and how it is read.
 
+use std::cmp::Ordering;
+
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -64,20 +66,30 @@ fn case(before: &Word, fact: &Fact, new: &mut Value) {
         new[KNOWN_FROM] = since.into();
     }
     let mut earlier = earlier_cases(&mut old);
-    let is_void =
-        old["apply_date"] == new["apply_date"] && matches!(text(new, "status"), "REJECTED" | "NOT_ACCEPTED" | "WITHDRAWN");
-    if old["status"] == "TERMINATED" && !is_void {
+    // A family keeps its case under another head. Tekun is a person's own, and most of it has one day of application.
+    let is_of_the_same = before.is_of_the_same(fact) || old["apply_date"] == new["apply_date"] && new["category"] != "TK";
+    if old["status"] == "TERMINATED" && !is_corrected(&old, new) {
         old["division"] = before.division.as_ref().into();
         earlier.push(old);
     }
-    // An application within the days of another corrects that. Of the ends of one application the last word holds.
-    earlier.retain(|case| {
-        let ended = case["history"].as_array().and_then(|steps| text(steps.last()?, "at").get(..10));
-        let is_again = case["apply_date"] == new["apply_date"];
-        if is_again { new["status"] != "TERMINATED" } else { ended.is_some_and(|day| day <= text(new, "apply_date")) }
+    // An earlier day of application corrects all that began later. Of the ends of one application the last word holds.
+    earlier.retain(|case| match text(case, "apply_date").cmp(text(new, "apply_date")) {
+        Ordering::Equal => new["status"] != "TERMINATED",
+        order => order.is_lt(),
     });
-    if !earlier.is_empty() && before.is_of_the_same(fact) {
+    if !earlier.is_empty() && is_of_the_same {
         new[CASES] = earlier.into();
+    }
+}
+
+/// Whether the next word of an ended case says that it was never granted, or only puts its day of application right. A new
+/// application may well lie before the end: that is the day on which the row was last touched.
+fn is_corrected(ended: &Value, next: &Value) -> bool {
+    let end = ended["history"].as_array().and_then(|steps| text(steps.last()?, "at").get(..10));
+    match text(next, "status") {
+        "REJECTED" | "NOT_ACCEPTED" | "WITHDRAWN" => ended["apply_date"] == next["apply_date"],
+        "TERMINATED" => end.is_none_or(|end| text(next, "apply_date") < end),
+        _ => false,
     }
 }
 
@@ -101,10 +113,14 @@ fn allowance(before: &Word, fact: &Fact, new: &mut Value) {
 }
 
 /// The bills of December come in January. A word that begins within a term corrects it, and one that was struck off stays so.
-fn contract(before: &Word, _: &Fact, new: &mut Value) {
+fn contract(before: &Word, fact: &Fact, new: &mut Value) {
     let (mut old, begins) = (before.fields(), text(new, "contract_from"));
     let was_open = old["designated"] == true && old["status"] == "open";
     let mut earlier = if was_open { terms(&old) } else { take_out(&mut old, TERMS) };
+    // A term without an end lasts until one that has an end, or is entered ahead.
+    if !text(new, "contract_to").is_empty() || fact.day.as_str() < begins {
+        earlier.iter_mut().filter(|[_, to]| to.is_empty()).for_each(|[_, to]| begins.clone_into(to));
+    }
     earlier.retain(|[from, to]| from.as_str() < begins && !to.is_empty() && to.as_str() <= begins);
     if !earlier.is_empty() {
         new[TERMS] = json!(earlier);

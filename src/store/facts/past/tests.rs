@@ -67,6 +67,23 @@ async fn a_case_that_begins_anew_keeps_one_end_of_each_application_and_a_correct
     check(batches, |mut body| earlier_cases(&mut body).iter().map(|case| case["apply_date"].clone()).collect()).await;
 }
 
+/// The stays of those years had no category any more, and R5 accused their settlements.
+#[tokio::test]
+async fn an_ended_case_outlasts_another_head_and_an_application_before_its_last_change() {
+    let of = |status: &str, applied: &str, changed: &str| {
+        let history = [json!({ "step": status, "at": format!("{changed}T09:00:00+08:00") })];
+        word("assistance-case", 1, json!({ "category": "UD", "status": status, "apply_date": applied, "history": history }))
+    };
+    let of_the_widow = |fact: Fact| Fact { links: vec![(PERSON, "q".to_owned())], ..fact };
+    let batches = [
+        (vec![of("TERMINATED", "2010-01-01", "2016-03-10"), of("TERMINATED", "2010-02-01", "2016-03-10")], ""),
+        (vec![of("IN_BENEFIT", "2016-03-09", "2016-04-01")], "2010-02-01"),
+        (vec![of_the_widow(of("IN_BENEFIT", "2016-03-09", "2016-08-01"))], "2010-02-01"),
+        (vec![of_the_widow(of("TERMINATED", "2016-03-09", "2016-12-01"))], "2010-02-01"),
+    ];
+    check(batches, |mut body| earlier_cases(&mut body).iter().map(|case| case["apply_date"].clone()).collect()).await;
+}
+
 #[tokio::test]
 async fn an_allowance_keeps_its_accounts_while_it_is_the_same_persons() {
     let of = |month, account: &str| word("welfare-entitlement", month, json!({ "account_ref": format!("account:{account}") }));
@@ -92,6 +109,18 @@ async fn an_allowance_has_ended_on_the_day_of_the_first_word_that_says_so() {
     check(batches, |body| vec![body["ended_on"].clone()]).await;
 }
 
+/// An orphan whose end was dated 2062 was entitled until then.
+#[test]
+fn an_end_that_is_dated_ahead_is_of_today() {
+    let mut event = Event::new("toy", "e".into(), "welfare-entitlement", json!({ "status": "ended", "to_month": "290101" }));
+    event.time = "2962-11-01T00:00:00+08:00".to_owned();
+    let before = clock::iso_date(clock::today());
+    let fact = Fact::of(&event, "o", &["p".to_owned()], &KeyedHash::new(b"key")).unwrap();
+    let today = before..=clock::iso_date(clock::today());
+    let body: Value = serde_json::from_slice(&fact.body).unwrap();
+    assert!(today.contains(&fact.day) && today.contains(&body["ended_on"].as_str().unwrap().to_owned()), "{fact:?}");
+}
+
 /// An orphan who was adopted before the first load was entitled until coming of age.
 #[tokio::test]
 async fn a_planned_last_month_does_not_outlast_an_end_that_the_hub_has_not_seen() {
@@ -114,6 +143,9 @@ async fn a_renewal_keeps_the_terms_before_it_and_a_correction_or_deletion_does_n
         (vec![of("2017-03-01", "2018-03-01")], "2015-01-01 2016-01-01 2017-03-01"),
         (vec![of("2018-03-01", "")], "2015-01-01 2016-01-01 2017-03-01 2018-03-01"),
         (vec![of("2016-06-01", "")], "2015-01-01 2016-06-01"),
+        (vec![of("2016-07-01", "")], "2015-01-01 2016-07-01"),
+        (vec![of("2017-02-01", "")], "2015-01-01 2016-07-01 2017-02-01"),
+        (vec![Fact { day: "2018-01-03".to_owned(), ..year(2018) }], "2015-01-01 2016-07-01 2017-02-01 2018-01-01"),
         (vec![year(2019), gone(year(2019)), year(2020)], "2020-01-01"),
         (vec![with("closed", "2021-01-01", "2021-12-31"), year(2022)], "2020-01-01 2022-01-01"),
     ];
