@@ -1,18 +1,22 @@
 //! Records that no longer give an identity number which their version before gave.
 
 use super::{
-    Item, Router,
+    Fate, Item, Router,
     before::{mentions, versions},
     unfound::ENTITLING,
 };
-use base::{envelope::Event, schema::SchemaRegistry};
+use base::{
+    envelope::{Event, Op},
+    schema::SchemaRegistry,
+};
 use people::identity::Emptied;
 use store::Error;
 
 /// Tells the person index of them, once they have their persons.
 pub(super) async fn tell(router: &Router, items: &[Item]) -> Result<(), Error> {
     let registry = &router.registry;
-    let lacks_one = |item: &Item| gives_aid(&item.event) && !numberless(item, registry, &[]).is_empty();
+    let is_news = |item: &Item| matches!(item.fate, Fate::Open) && item.event.op() != Some(Op::Delete);
+    let lacks_one = |item: &Item| is_news(item) && gives_aid(&item.event) && !numberless(item, registry, &[]).is_empty();
     let mut emptied = Vec::new();
     for (place, mut lost) in versions(router, items, lacks_one, |before| numbers(before, registry)).await? {
         let now = numbers(&items[place].event, registry);

@@ -1,22 +1,22 @@
 //! Records that take the place of another happening, because their source has given its number again, as one does that counts anew
-//! each year. The hub cannot tell that from a correction for sure, so the record passes and the office is told.
+//! each year. The hub cannot tell that from a correction for sure, so the younger record holds and the office is told.
 
 use std::collections::BTreeSet;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
-    Item, Router,
+    Fate, Item, Router,
     before::{mentions, versions},
 };
 use base::{
     cases::Flag,
     domain::{name, unnamed::nameless},
-    envelope::{Event, EventId},
+    envelope::{Event, EventId, Op},
     error::Code,
     schema::SchemaRegistry,
 };
-use store::{Error, facts::alert};
+use store::{Arg, Error, Store, facts::alert};
 
 /// A record has replaced that of somebody else on another day, or of an earlier stay in hospital.
 const KEY_REUSED: Code = Code::new(7413);
@@ -33,6 +33,7 @@ const HAPPENINGS: [(&str, Option<&str>); 6] = [
 ];
 
 /// What tells one happening from another.
+#[derive(Clone)]
 struct Happening {
     event: EventId,
     /// Where the record does not say, the day of this version.
@@ -42,18 +43,43 @@ struct Happening {
     is_silent: bool,
     admitted: Option<String>,
     settled: Option<String>,
+    total: Value,
 }
 
-/// Flags them, each with the event that it has replaced.
+/// Flags the one of two happenings that came last, with the event of the one that does not count. That is itself where it is the
+/// older, as when past years are loaded after the running one.
 pub(super) async fn flag(router: &Router, items: &mut [Item]) -> Result<(), Error> {
     let gist = |event: &Event| Happening::of(event, &router.registry);
-    for (place, before) in versions(router, items, |item| day_field(&item.event).is_some(), gist).await? {
-        if gist(&items[place].event).is_another_than(&before) {
-            let evidence = json!({ alert::REPLACED: before.event });
-            items[place].flags.push(Flag { code: KEY_REUSED, rule: alert::KEY_REUSED, severity: "high", field: "", evidence });
+    let (mut replaced, mut late) = (Vec::new(), Vec::new());
+    for (place, held) in versions(router, items, |item| day_field(&item.event).is_some(), gist).await? {
+        let came = gist(&items[place].event);
+        match (&items[place].fate, items[place].event.op() == Some(Op::Delete)) {
+            (Fate::Open, false) if came.is_another_than(&held) => replaced.push((place, held.event)),
+            // A row that was entered under a taken number, and deleted for that.
+            (Fate::Open, true) if !came.who.is_empty() && came.is_stranger_to(&held) => replaced.push((place, held.event)),
+            (Fate::Superseded, false) if held.is_another_than(&came) => late.push((place, came.event)),
+            _ => {}
         }
     }
+    // One that has held before was told of when it was replaced.
+    let mut told = have_held(&router.store, late.iter().map(|(place, _)| &items[*place]).collect()).await?;
+    told.extend(replaced.iter().map(|(_, event)| event.to_string()));
+    late.retain(|(_, event)| !told.contains(event.as_str()));
+    for (place, event) in replaced.into_iter().chain(late) {
+        let evidence = json!({ alert::REPLACED: event });
+        items[place].flags.push(Flag { code: KEY_REUSED, rule: alert::KEY_REUSED, severity: "high", field: "", evidence });
+    }
     Ok(())
+}
+
+/// The events among these that were once the last word of their object.
+async fn have_held(store: &Store, items: Vec<&Item>) -> Result<BTreeSet<String>, Error> {
+    if items.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let sql = "SELECT event_id FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0 AND event_id = value ->> 1";
+    let rows = store.read(sql, &[Arg::rows(items.iter().map(|item| (&item.object, &item.event.id)))]).await?;
+    Ok(rows.iter().map(|row| row.text(0)).collect())
 }
 
 impl Happening {
@@ -67,14 +93,25 @@ impl Happening {
             who,
             admitted: stated("admit_date"),
             settled: stated("settled_at"),
+            total: event.data.record["total"].clone(),
         }
     }
 
     fn is_another_than(&self, before: &Self) -> bool {
-        let are_strangers = !before.who.is_empty() && !self.is_silent && self.who.is_disjoint(&before.who);
-        // Many hospitals keep a patient's number for life. No stay begins after its own bill was settled.
-        let is_later_stay = self.admitted != before.admitted && before.settled.is_some() && self.admitted > before.settled;
-        self.day != before.day && (are_strangers || is_later_stay)
+        self.day != before.day && (self.is_stranger_to(before) || self.is_later_visit_than(before))
+    }
+
+    fn is_stranger_to(&self, before: &Self) -> bool {
+        !before.who.is_empty() && !self.is_silent && self.who.is_disjoint(&before.who)
+    }
+
+    /// Many hospitals keep a patient's number for life. No stay begins when its own bill is settled; outpatients have only their bill.
+    fn is_later_visit_than(&self, before: &Self) -> bool {
+        let is_later = match (&self.admitted, &before.admitted) {
+            (None, None) => self.total != before.total,
+            (now, then) => now != then && *now >= before.settled,
+        };
+        before.settled.is_some() && is_later
     }
 }
 
@@ -91,8 +128,6 @@ fn day_field(event: &Event) -> Option<&'static (&'static str, Option<&'static st
 #[cfg(test)]
 mod tests {
     use std::{path::Path, sync::Arc};
-
-    use serde_json::Value;
 
     use super::*;
 
@@ -156,7 +191,15 @@ mod tests {
         };
         let before = stay("2017-06-20", "2017-07-01");
         assert!(is_another(&before, &stay("2017-09-02", "2017-09-10"), &registry));
+        assert!(is_another(&before, &stay("2017-07-01", "2017-07-10"), &registry), "admitted again on the day of discharge");
         assert!(!is_another(&before, &stay("2017-06-21", "2017-07-05"), &registry), "corrected, and settled anew");
         assert!(!is_another(&stay("2071-06-20", "2017-07-01"), &stay("2071-06-20", "2017-07-05"), &registry));
+        let visit = |total: &str, settled: &str| {
+            let record =
+                json!({ "person_id_number": NUMBERS[0], "total": total, "settled_at": format!("{settled}T09:00:00+08:00") });
+            event("medical-settlement", settled, record)
+        };
+        let later = [visit("95.00", "2017-09-01"), visit("80.00", "2017-06-11"), visit("95.00", "2017-06-10")];
+        assert_eq!(later.map(|now| is_another(&visit("80.00", "2017-06-10"), &now, &registry)), [true, false, false]);
     }
 }

@@ -1,7 +1,7 @@
 //! What a batch leaves for supervision: the facts that rules ask for, and the findings of the watch over cases.
 
 use super::{Fate, Item};
-use base::{cases, config::keys::Keys, domain::keyed_hash::KeyedHash, envelope::Op};
+use base::{cases, config::keys::Keys, domain::keyed_hash::KeyedHash};
 use store::{
     Error, Rows, Tx,
     facts::{self, Fact, alert},
@@ -15,12 +15,13 @@ pub(super) fn fact(item: &Item, hash: &KeyedHash) -> Option<Fact> {
     Some(Fact { is_first: !item.renews, ..Fact::of(&item.event, &item.object, item.subjects(), hash)? })
 }
 
-/// Stores facts and alerts of the records that passed; part of the batch's own transaction.
+/// Stores facts and alerts of the records that passed, and the alerts of old news; part of the batch's own transaction.
 pub(super) async fn note(tx: &mut Tx, keys: &Keys, decided: &[&Item]) -> Result<(), Error> {
     let passed = || decided.iter().filter(|item| matches!(item.fate, Fate::Dispatched(_)));
     let kept: Vec<&Fact> = passed().filter_map(|item| item.fact.as_ref()).collect();
     facts::store(tx, keys, &kept).await?;
-    let alerts: Vec<alert::Alert> = passed().flat_map(|item| found(item)).collect();
+    let late = decided.iter().filter(|item| matches!(item.fate, Fate::Superseded));
+    let alerts: Vec<alert::Alert> = passed().chain(late).flat_map(|item| found(item)).collect();
     let anew: Rows = passed().flat_map(|item| taken_now(item)).collect();
     alert::outdate(tx, anew).await?;
     alert::file(tx, &alerts).await
@@ -29,8 +30,7 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, decided: &[&Item]) -> Result<
 /// The alerts about an illegal step that this very record takes: who closed one has answered an earlier step. One that a history
 /// tells is no news, for every later record of the case tells it again.
 fn taken_now(item: &Item) -> Vec<String> {
-    let is_upsert = item.event.op() != Some(Op::Delete);
-    let steps = item.flags.iter().filter(|flag| is_upsert && flag.code == cases::ILLEGAL_STEP && flag.field == "status");
+    let steps = item.flags.iter().filter(|flag| flag.code == cases::ILLEGAL_STEP && flag.field == "status");
     steps.map(|flag| id_of(flag, &item.object)).collect()
 }
 
@@ -40,9 +40,6 @@ fn id_of(flag: &cases::Flag, object: &str) -> String {
 
 fn found(item: &Item) -> Vec<alert::Alert> {
     let (event, object) = (&item.event, &item.object);
-    if event.op() == Some(Op::Delete) {
-        return Vec::new();
-    }
     let made = |flag: &cases::Flag| alert::Alert {
         id: id_of(flag, object),
         rule: flag.rule.to_owned(),

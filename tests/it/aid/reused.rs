@@ -11,7 +11,11 @@ use crate::{
 
 on_both! {
     a_death_that_takes_the_place_of_another_is_told
+    a_death_of_a_year_that_is_loaded_late_is_told
+    a_deleted_row_that_takes_the_death_of_another_along_is_told
 }
+
+const HERE: &str = "220171001001";
 
 fn death(key: &str, (name, person): (&str, usize), day: &str, division: &str) -> Event {
     let at = format!("{day}T10:00:00+08:00");
@@ -23,7 +27,6 @@ fn death(key: &str, (name, person): (&str, usize), day: &str, division: &str) ->
 
 /// The earlier one was paid again, and nobody knew why.
 async fn a_death_that_takes_the_place_of_another_is_told(db: Db) {
-    const HERE: &str = "220171001001";
     let side = Side::start(&db, 0).await;
     let (hub, listen) = (&side.running.hub, side.running.listen.unwrap());
     let first = [
@@ -56,5 +59,61 @@ async fn a_death_that_takes_the_place_of_another_is_told(db: Db) {
         assert!(page.contains("已被同一编号的新记录覆盖"), "{page}");
         assert_eq!(page.contains(before.id.as_str()), is_own, "the record of another county stays with that");
     }
+    side.running.stop().await;
+}
+
+/// It was counted as old news, and the dead stayed entitled.
+async fn a_death_of_a_year_that_is_loaded_late_is_told(db: Db) {
+    let side = Side::start(&db, 0).await;
+    let (hub, listen) = (&side.running.hub, side.running.listen.unwrap());
+    let replaced = death("H003", ("吴桂英", 3), "2017-01-03", "220102001001");
+    let running = [
+        death("H001", ("赵铁柱", 6), "2018-01-03", HERE),
+        death("H002", ("周建华", 7), "2017-01-05", HERE),
+        replaced.clone(),
+        death("H003", ("韩立国", 8), "2018-01-03", HERE),
+    ];
+    let past = [
+        death("H001", ("孙玉兰", 1), "2017-01-03", HERE),
+        death("H002", ("周建华", 2), "2017-01-03", HERE),
+        Event { occurrence: "0a".into(), ..replaced },
+    ];
+    for year in [&running[..], &past] {
+        for event in year {
+            events::publish(hub, event).await;
+            side.running.wait_until_drained().await;
+        }
+    }
+
+    let sql = "SELECT subject, event_id, division, id FROM alert WHERE rule = 'key-reused' ORDER BY subject";
+    let alerts = hub.store.read(sql, &[]).await.unwrap();
+    let told: Vec<_> = alerts.iter().map(|row| [row.str(0), row.str(1), row.str(2)]).collect();
+    let expected = [["H001", past[0].id.as_str(), HERE], ["H003", running[3].id.as_str(), HERE]];
+    assert_eq!(told, expected, "not of a version that was corrected, and what has held is not told of anew");
+    let page = console::page(&hub.store, listen, ("viewer", "220171"), &format!("/console/alerts/{}", alerts[0].str(3))).await;
+    assert!([&past[0], &running[0]].iter().all(|event| page.contains(event.id.as_str())), "{page}");
+    side.running.stop().await;
+}
+
+/// The clerk had taken a used number, and deleted the row again. The first death was gone, and so was its alert of R1.
+async fn a_deleted_row_that_takes_the_death_of_another_along_is_told(db: Db) {
+    let side = Side::start(&db, 0).await;
+    let hub = &side.running.hub;
+    let deleted = |event: Event| Event { kind: "funeral-record.delete".to_owned(), ..event };
+    let key_alone = events::said("funeral", "funeral-record", ("H003", 20_170_104), "2017-01-04T10:00:00+08:00", json!({}));
+    let all = [
+        death("H001", ("孙玉兰", 1), "2017-01-03", HERE),
+        death("H002", ("周建华", 2), "2017-01-03", HERE),
+        death("H003", ("吴桂英", 3), "2017-01-03", HERE),
+        deleted(death("H001", ("马长林", 4), "2017-01-04", HERE)),
+        deleted(death("H002", ("周建华", 2), "2017-01-04", HERE)),
+        deleted(key_alone),
+    ];
+    for event in &all {
+        events::publish(hub, event).await;
+        side.running.wait_until_drained().await;
+    }
+    let alerts = hub.store.read("SELECT evidence FROM alert WHERE rule = 'key-reused' AND state = 'open'", &[]).await.unwrap();
+    assert_eq!(alerts.iter().map(|row| row.text(0)).collect::<Vec<_>>(), [json!({ "replaced": all[0].id }).to_string()]);
     side.running.stop().await;
 }

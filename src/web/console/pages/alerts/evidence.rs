@@ -60,7 +60,7 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
         steps.insert((at, fact.text(0)), within(lang, step, sees(&event)));
     }
     // Rules keep nothing of some records: then the record itself is all there is to look at.
-    if !steps.keys().any(|(_, object)| *object == row.text(0)) {
+    if !steps.keys().any(|(_, object)| *object == row.text(0)) && replaced != Some(row.str(4)) {
         let step = version(console, lang, row, row.str(4));
         steps.insert((step.at.clone(), row.text(0)), within(lang, step, sees(row.str(4))));
     }
