@@ -186,7 +186,7 @@ impl Known {
                 Fate::Duplicate { later }
             }
             Some(last) if last.sequence > news.sequence => scale::below(last.sequence, event),
-            Some(last) if last.sequence == news.sequence && event.is_struck_off_beside(last.area) => Fate::Superseded,
+            Some(last) if event.is_struck_off_beside(last.area, last.sequence) => Fate::Superseded,
             // It was set aside before the last word came.
             Some(last) if last.sequence == news.sequence && letter.is_some() && last.turn > news.turn => Fate::Superseded,
             // An equal sequence with other content is a second change within the source's clock tick: the later one holds.
@@ -324,6 +324,21 @@ mod tests {
             fence(&mut items, &mut Known::default());
             assert_eq!(items[0].state.as_deref(), Some("REVIEW_PUBLICITY 2017-07-01"));
             assert_eq!(items[1].flags.first().map(|flag| flag.rule), expected, "{ended}");
+        }
+    }
+
+    /// Who had moved lost tekun in a month whose archive lacked the new county.
+    #[test]
+    fn a_deletion_that_speaks_for_its_county_ends_nothing_in_another() {
+        for (county, sequence, is_remarked, expected) in
+            [("220171", 1, false, 'u'), ("220171", 2, false, 'o'), ("220171", 2, true, 'u'), ("220104", 2, true, 'o')]
+        {
+            let mut items = [item(1, (0, 1, 1, false)), item(2, (0, sequence, 2, true))];
+            (items[0].event.division, items[1].event.division) = ("220104001000".to_owned(), format!("{county}002000"));
+            let remark = Quality { rule: "deleted-in-its-county".to_owned(), level: QualityLevel::Fix, field: String::new() };
+            items[1].event.data.quality.extend(is_remarked.then_some(remark));
+            fence(&mut items, &mut Known::default());
+            assert_eq!(letter(&items[1].fate), expected, "{county} {sequence} {is_remarked}");
         }
     }
 

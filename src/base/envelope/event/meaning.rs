@@ -94,11 +94,16 @@ impl<R> Event<R> {
         before != 0 && area != 0 && area / level != before / level
     }
 
-    /// Whether it is a deletion in another county than an [area](Self::area): who moves is struck off there in the same moment.
-    pub fn is_struck_off_beside(&self, area: i64) -> bool {
+    /// Whether it is a deletion in another county than the [area](Self::area) of a word with this sequence. Who moves is struck off
+    /// there in the same moment; a later one may follow a move that nobody has seen, unless its source keeps the counties apart.
+    pub fn is_struck_off_beside(&self, area: i64, sequence: i64) -> bool {
+        let is_of_one_county = || self.data.quality.iter().any(|remark| remark.rule == "deleted-in-its-county");
         let county = self.division.get(..6).and_then(|digits| digits.parse::<i64>().ok()).unwrap_or(0);
         let are_counties = [county, area / 1_000_000].iter().all(|code| code % 100 != 0);
-        self.op() == Some(Op::Delete) && are_counties && county != area / 1_000_000
+        self.op() == Some(Op::Delete)
+            && are_counties
+            && county != area / 1_000_000
+            && (self.sequence == sequence || is_of_one_county())
     }
 
     pub fn op(&self) -> Option<Op> {
