@@ -160,7 +160,7 @@ impl Lore {
         keys::keys(&self.rules.keys, record, &mut found);
         found.sort_unstable();
         found.dedup();
-        let is_tied = |place: usize| matches!(&record.values[place], Some(Value::Number(number)) if number.class.is_evidence());
+        let is_tied = |place: usize| record.values[place].as_ref().is_some_and(Value::is_good_number);
         let uncut = zeros::given(&self.rules, record).map(|number| number.term());
         Found { keys: found, sound: Sound::of(record), is_loose: !self.number.is_some_and(is_tied), uncut }
     }

@@ -149,6 +149,18 @@ async fn the_table_holds_in_any_order_of_arrival() {
     }
 }
 
+#[tokio::test]
+async fn a_brother_who_is_known_keeps_his_name_from_the_others_number() {
+    let mut cases: Vec<Case> = serde_json::from_str(include_str!("../../fixtures/same_person_whole.json")).unwrap();
+    cases.retain(|case| case.about == "the name of one brother under the other's old number");
+    let database = Database::sqlite();
+    let index = database.index().await;
+    for (id, record) in &cases[0].records {
+        index.resolve(&[query(0, id, record)]).await.unwrap();
+    }
+    assert_eq!(wrong(&cases, &found(&database.open().await).await), "");
+}
+
 /// The files of a system that tells of people and nothing else.
 const ADAPTER: &str = r#"
 [system]

@@ -88,8 +88,8 @@ impl Engine {
             let fits = self.verdict(&there) == Verdict::Link;
             let own = || self.fit(record, from_person);
             let is_either = || {
-                (self.may_be_masked_twin(&there) && self.may_be_either_twin([&own(), &there], [from, to]))
-                    || (self.is_named_at_home(&there) && self.may_be_either_brother([&own(), &there], [from, to]))
+                (self.may_be_masked_twin(&there) || self.is_named_at_home(&there))
+                    && self.may_be_either([&own(), &there], [from, to])
             };
             if fits
                 && there.at_home

@@ -100,10 +100,6 @@ fn forget_made_up_numbers(rules: &Rules, records: &mut [Record]) {
     }
 }
 
-fn is_evidence(value: &Value) -> bool {
-    matches!(value, Value::Number(number) if number.class.is_evidence())
-}
-
 /// Good numbers first, those that most records have under the same name before others; then what has a home, a whole number, and says
 /// most. What is left to compare depends on the contents only, and on the id where even those are equal.
 fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
@@ -128,7 +124,7 @@ fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
     let whole: FxHashSet<(u64, u64)> = records.iter().filter(|record| is_whole(record)).filter_map(held).collect();
     let waits = |record: &Record| {
         // An old number has the term of the new one. Beside an odd one stands a birthday that shows who else there is.
-        let given = number.and_then(|number| record.values[number].as_ref()).filter(|given| is_evidence(given));
+        let given = number.and_then(|number| record.values[number].as_ref()).filter(|given| given.is_good_number());
         let given = given.and_then(|given| owner.get_key_value(&given.term()));
         given.is_some_and(|(&number, &(_, first))| {
             first != sound(record) && (!is_whole(record) || whole.contains(&(number, first)))

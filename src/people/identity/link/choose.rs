@@ -71,9 +71,12 @@ impl Engine {
 
     /// Whether a rival fits as well as the chosen person, by their scores, and the two cannot both be it.
     pub(super) fn is_as_likely(&self, [best, other]: [&Score; 2], [chosen, rival]: [PersonNo; 2]) -> bool {
-        (self.judge.is_rival(best, other) && self.are_two(chosen, rival))
-            || self.may_be_either_twin([best, other], [chosen, rival])
-            || self.may_be_either_brother([best, other], [chosen, rival])
+        (self.judge.is_rival(best, other) && self.are_two(chosen, rival)) || self.may_be_either([best, other], [chosen, rival])
+    }
+
+    /// Whether a record may be that of either of two twins or brothers, however few bits the second has.
+    pub(super) fn may_be_either(&self, scores: [&Score; 2], persons: [PersonNo; 2]) -> bool {
+        self.may_be_either_twin(scores, persons) || self.may_be_either_brother(scores, persons)
     }
 
     /// Whether everything but the two valid numbers says that it is one person. With another home it is mostly a namesake, with

@@ -56,8 +56,7 @@ impl Engine {
         near.filter(|rival| ![person, chosen].contains(rival)).any(|rival| {
             let there = self.judge.score(self.people.profile(person), self.people.profile(rival), true);
             (self.verdict(&there) == Verdict::Link && self.judge.is_rival(score, &there) && self.are_two(rival, chosen))
-                || self.may_be_either_twin([score, &there], [chosen, rival])
-                || self.may_be_either_brother([score, &there], [chosen, rival])
+                || self.may_be_either([score, &there], [chosen, rival])
         })
     }
 

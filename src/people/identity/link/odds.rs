@@ -96,7 +96,7 @@ impl Engine {
             for &other in others.get(&person).into_iter().flatten() {
                 trials.add(self.doubt_of(&hidden, self.people.profile(other), [person, other]), false);
             }
-            if known.records > 1 && matches!(&record.values[number], Some(Value::Number(it)) if it.class.is_evidence()) {
+            if known.records > 1 && record.values[number].as_ref().is_some_and(Value::is_good_number) {
                 trials.own += 1;
                 let rest = Rest { profile: &known.profile, without: record };
                 if !self.judge.is_plainly(&hidden, &rest) {

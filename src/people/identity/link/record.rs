@@ -132,6 +132,12 @@ impl Record {
         if matches!(&self.values[place], Some(Value::Date(day)) if is_filling(day)) {
             self.values[place] = None;
         }
+        if let (Some(Value::Date(day)), Some(born)) = (&mut self.values[place], born)
+            && day.date() != Some(born)
+            && day.is_short_for(Day::of(born))
+        {
+            *day = Day::of(born);
+        }
         let stated = match &self.values[place] {
             Some(Value::Date(day)) => Some(*day),
             _ => None,

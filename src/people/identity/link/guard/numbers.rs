@@ -15,7 +15,7 @@ impl Judge {
     /// A damaged number beside them is compared more kindly, and would hide it.
     pub(super) fn good_numbers_contradict(&self, one: &impl Holds, other: &impl Holds) -> bool {
         let Some(place) = self.number else { return false };
-        let is_good = |value: &&Value| matches!(value, Value::Number(number) if number.class.is_evidence());
+        let is_good = |value: &&Value| value.is_good_number();
         let levels = |left| other.each(place).filter(is_good).filter_map(move |right| self.compare(Kind::Number, left, right));
         one.each(place).filter(is_good).flat_map(levels).min() >= Some(CONFLICT)
     }

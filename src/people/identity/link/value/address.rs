@@ -37,13 +37,7 @@ impl Address {
     /// Reads an address. Nothing, when it is shorter than two characters.
     pub fn read(text: &str) -> Option<Self> {
         let chars = spelling::standard(text);
-        // A postal code may stand first.
-        let mut rest = chars
-            .strip_prefix("邮编")
-            .unwrap_or(&chars)
-            .split_at_checked(6)
-            .filter(|(code, _)| code.bytes().all(|c| c.is_ascii_digit()))
-            .map_or(&*chars, |(_, rest)| rest);
+        let mut rest = &*without_code(&chars);
         for part in COUNTRY {
             rest = rest.strip_prefix(part).unwrap_or(rest);
         }
@@ -90,6 +84,16 @@ impl Address {
     pub fn is_origin_of(&self, number: &Number) -> bool {
         let county = number.text().get(..6).filter(|_| number.form == 0).and_then(division::find);
         county.is_some_and(|county| self.district == short(hash(place::name_today(place::stem(county.name)))))
+    }
+}
+
+/// A postal code may stand first, or the code of the county in the place of its name.
+fn without_code(address: &str) -> Cow<'_, str> {
+    let split = address.strip_prefix("邮编").unwrap_or(address).split_at_checked(6);
+    let Some((code, rest)) = split.filter(|(code, _)| code.bytes().all(|c| c.is_ascii_digit())) else { return address.into() };
+    match division::find(code).filter(|found| found.level == 3 && !rest.contains(['省', '市', '县'])) {
+        Some(county) => format!("{}{rest}", county.name).into(),
+        None => rest.into(),
     }
 }
 
@@ -256,6 +260,31 @@ mod tests {
         }
         assert_ne!(read("南关区民康路某小区3栋").site, read("南关区民康路3号").site);
         crate::identity::link::tests::check(&[["王丽", "", "", "女", "长春市南关区不详", ""]; 2], &["0", "1"]);
+    }
+
+    /// The last word was the place, and that of every estate or village; the code was taken for a postal one.
+    #[test]
+    fn a_word_that_many_places_have_is_not_the_place() {
+        for (one, other) in [
+            ("阳光小区回迁楼3栋501", "锦绣小区回迁楼3栋501"),
+            ("东安社区廉租房3栋501", "西林社区廉租房3栋501"),
+            ("阳光小区南苑3栋501", "锦绣小区南苑3栋501"),
+            ("太平村附3号", "永安村附3号"),
+        ] {
+            assert_ne!(read(one).site.place, read(other).site.place, "{one}");
+        }
+        assert_eq!(read("220182太平村3组"), read("榆树市太平村3组"));
+        assert_eq!(read("220182吉林省榆树市太平村3组"), read("榆树市太平村3组"));
+    }
+
+    #[test]
+    fn a_village_as_a_brigade_or_without_the_word() {
+        let village = read("前郭县小城子镇兴隆村14社49号");
+        for text in ["兴隆大队14社49号", "兴隆大队十四社49号", "兴隆村大队14社49号"] {
+            assert_eq!(read(&format!("前郭县小城子镇{text}")), village, "{text}");
+        }
+        assert_eq!(read("前郭县小城子镇兴隆14社49号").also, village.site);
+        assert_ne!(read("交警大队3号").site, read("交警村3号").site);
     }
 
     #[test]

@@ -6,7 +6,10 @@ use smallvec::SmallVec;
 use time::{Date, Month, OffsetDateTime};
 
 use super::{half_width, lunar, spelling::DIGITS};
-use base::domain::date::{cn_date, day_of};
+use base::{
+    clock,
+    domain::date::{cn_date, day_of},
+};
 
 /// Further from one another than this, two birth dates are not two calendars' names of one day.
 pub const FAR_DAYS: i64 = 60;
@@ -38,8 +41,8 @@ impl Day {
         let (year, month, day) = if zoned || is_spelt { moment().or_else(written) } else { written().or_else(moment) }?;
         let [month, day] = [month, day].map(|part| u8::try_from(part).unwrap_or(0));
         // What systems write when they know nothing: the first day that they can count, or the last.
-        let is_filling = (year, month, day) <= (1900, 1, 1) || year >= 2100;
-        (!is_filling).then(|| Self::new(u16::try_from(year).unwrap_or(0), month, day))
+        let is_filling = (year, month, day) <= (1900, 1, 1) || (year, month, day) >= (2099, 12, 31);
+        (!is_filling).then(|| Self::new(u16::try_from(in_the_past(year)).unwrap_or(0), month, day))
     }
 
     fn new(year: u16, month: u8, day: u8) -> Self {
@@ -83,6 +86,12 @@ impl Day {
         self.packed() == 19_700_101
     }
 
+    /// Whether it is another day without its century: one of another, or six digits that were taken for a year and a month.
+    pub fn is_short_for(self, other: Self) -> bool {
+        let short = if self.day == 0 { self.packed() / 100 } else { self.packed() % 1_000_000 };
+        short == other.packed() % 1_000_000
+    }
+
     /// Lunar year, month and day as one number; 0 when unknown.
     pub fn lunar(self) -> u32 {
         u32::from(self.lunar.0) * 10_000 + u32::from(self.lunar.1) * 100 + u32::from(self.lunar.2)
@@ -95,8 +104,18 @@ impl Day {
     }
 }
 
-/// Year, month and day; 0 for what is not said.
-fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
+/// Programs put years of two digits up to 49 into this century, also those of who was born in the last.
+fn in_the_past(year: u32) -> u32 {
+    if (2027..2050).contains(&year) && year > clock::today().year().unsigned_abs() { year - 100 } else { year }
+}
+
+/// A year of two digits.
+fn with_century(year: u32) -> u32 {
+    if year < 32 { 2000 + year } else { 1900 + year }
+}
+
+/// The runs of digits up to the day, each with its length.
+fn groups(text: &str) -> Option<SmallVec<[(u32, usize); 4]>> {
     let mut groups: SmallVec<[(u32, usize); 4]> = SmallVec::new();
     let mut open = false;
     for (at, c) in text.char_indices().map(|(at, c)| (at, half_width(c))) {
@@ -121,18 +140,25 @@ fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
         }
         open = c.is_ascii_digit();
     }
-    // Oracle in Chinese writes 05-8月 -53: the second is the month, whatever it is.
-    if matches!(groups[..], [(..=31, _), _, (32.., _)]) && text.split_once('月').is_some_and(|(before, _)| before.contains('-'))
-    {
-        groups.swap(0, 1);
-    }
-    Some(match groups[..] {
+    Some(groups)
+}
+
+/// Year, month and day; 0 for what is not said.
+fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
+    // Oracle in Chinese writes 05-8月 -53.
+    let is_oracles = || text.split_once('月').is_some_and(|(before, _)| before.contains('-'));
+    let has_unit = || text.contains('年');
+    Some(match groups(text)?[..] {
         [(value, 8)] => (value / 10_000, value / 100 % 100, value % 100),
-        [(value @ 320_000.., 6)] if (1..=12).contains(&(value / 100 % 100)) => {
-            (1900 + value / 10_000, value / 100 % 100, value % 100)
-        }
+        // Which of month and day has lost its zero, or which digit is missing, cannot be told.
+        [(value @ 1_900_000..2_100_000, 7)] => (value / 1_000, 0, 0),
+        [(value, 6)] if is_short_day(value) => (with_century(value / 10_000), value / 100 % 100, value % 100),
         [(value, 6)] => (value / 100, value % 100, 0),
         [(year, 4)] => (year, 0, 0),
+        [(day @ ..=31, _), (month, _), (year, 4)] if is_oracles() => (year, month, day),
+        [(day @ ..=31, _), (month @ ..=12, _), (year, 2)] if is_oracles() => (with_century(year), month, day),
+        [(year, 2), (month @ ..=12, _), (day @ ..=31, _)] if has_unit() => (with_century(year), month, day),
+        [(year, 2), (month @ 1..=12, digits)] if has_unit() || (year >= 32 && digits == 2) => (with_century(year), month, 0),
         [(year, 4), (month, _)] => (year, month, 0),
         [(year, 4), (month, _), (day, _)] => (year, month, day),
         // Which is the month cannot be told up to the twelfth; comparing forgives it.
@@ -147,6 +173,13 @@ fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
         }
         _ => return None,
     })
+}
+
+/// Whether six digits are a day with a year of two, and neither a year and a month nor what fills a form.
+fn is_short_day(value: u32) -> bool {
+    let is_month = (1900..2100).contains(&(value / 100)) && value % 100 <= 12;
+    let is_day = (1..=31).contains(&(value % 100)) && !is_month && value % 10_000 != 101 && value != 111_111;
+    (1..=12).contains(&(value / 100 % 100)) && (value >= 320_000 || is_day)
 }
 
 /// Whether the digits that end `before` are an age, which must not fill the place of a missing day or month: 1953年8月(73岁), 1953(73).
@@ -173,8 +206,15 @@ fn in_words(text: &str) -> Option<(u32, u32, u32)> {
         words().take(first).filter_map(|word| without_ordinal(word).parse().ok()).find(|number| range.contains(number))
     };
     // Behind the third word the time of day may stand.
-    let year = number(1000..=9999, usize::MAX).or_else(|| Some(1900 + number(32..=99, 3)?))?;
+    let short = || number(32..=99, 3).or_else(|| oracles_year(text)).map(with_century);
+    let year = number(1000..=9999, usize::MAX).or_else(short)?;
     Some((year, month, number(1..=31, usize::MAX).unwrap_or(0)))
+}
+
+/// The 23 of `05-AUG-23`.
+fn oracles_year(text: &str) -> Option<u32> {
+    let day = text.split(' ').next()?;
+    day.get(7..).filter(|_| matches!(day.as_bytes(), [_, _, b'-', _, _, _, b'-', _, _]))?.parse().ok()
 }
 
 /// The 5 of `5th`.
@@ -238,7 +278,20 @@ mod tests {
         assert_eq!(Day::read("19482025").unwrap().packed(), 19_482_025);
         assert!(Day::read("0000-00-00").is_none() && Day::read("1900-01-01").is_none() && Day::read("9999-12-31").is_none());
         assert!(["999999", "99-99-99", "999912"].iter().all(|text| Day::read(text).is_none()));
-        assert!(Day::read("unknown").is_none() && Day::read("5.8.23").is_none() && Day::read("05-AUG-23").is_none());
+        assert!(Day::read("unknown").is_none() && Day::read("5.8.23").is_none());
+    }
+
+    /// A baby under its mother's name and number had no birthday, and became her. Who was born in 1937 was born in the future.
+    #[test]
+    fn a_year_of_two_digits() {
+        let read = |text: &str| Day::read(text).map(Day::packed);
+        for text in ["19-3月 -26", "19-MAR-26", "19-MAR-26 10:30:00", "260319", "26年3月19日"] {
+            assert_eq!(read(text), Some(20_260_319), "{text}");
+        }
+        assert_eq!(["85.07", "85年7月", "198507"].map(read), [Some(19_850_700); 3]);
+        assert_eq!(["1985715", "200315", "200305"].map(read), [19_850_000, 20_200_315, 20_030_500].map(Some));
+        assert_eq!(["2049-10-22", "22-10月-49"].map(read), [Some(19_491_022); 2]);
+        assert_eq!(["26.03.19", "73.5", "000101", "111111", "2099-12-31"].map(read), [None; 5]);
     }
 
     #[test]

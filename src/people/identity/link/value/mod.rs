@@ -110,6 +110,11 @@ pub enum Value {
 }
 
 impl Value {
+    /// Whether it is a number that is [evidence](crate::identity::number::Class::is_evidence) of its bearer.
+    pub fn is_good_number(&self) -> bool {
+        matches!(self, Self::Number(number) if number.class.is_evidence())
+    }
+
     /// Reads what a source wrote. Nothing, when it says nothing.
     pub fn read(kind: Kind, text: &str) -> Option<Self> {
         let text = text.trim();

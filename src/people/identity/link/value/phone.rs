@@ -4,8 +4,9 @@ use std::ops::RangeInclusive;
 
 use super::{half_width, inside::differ};
 
-/// Typed where a form insists on a number. The first was the operator's own for topping up.
-const FILLERS: [&[u8]; 2] = [&[1, 3, 8, 0, 0, 1, 3, 8, 0, 0, 0], &[1, 3, 9, 0, 0, 1, 3, 9, 0, 0, 0]];
+/// Typed where a form insists on a number; the first was the operator's own for topping up. The last two are what a column of 32 bits
+/// makes of every mobile number.
+const FILLERS: [u64; 4] = [13_800_138_000, 13_900_139_000, i32::MAX as u64, u32::MAX as u64];
 /// Digits of a number with the prefix of the country.
 const LONGEST: usize = 15;
 /// What stands for digits that a source hides.
@@ -88,7 +89,7 @@ impl Phone {
         };
         // No line begins with 0, and none behind an area code with 1: 0431-00000000 fills a form.
         let is_line = local.len() >= 7 && local[0] > u8::from(area != 0);
-        is_line.then(|| (local.iter().fold(0, |sum, digit| sum * 10 + u64::from(*digit)), [area, extension]))
+        is_line.then(|| (whole(local), [area, extension]))
     }
 }
 
@@ -170,6 +171,10 @@ fn without_power(text: &str) -> Option<&str> {
     }
 }
 
+fn whole(digits: &[u8]) -> u64 {
+    digits.iter().fold(0, |sum, digit| sum * 10 + u64::from(*digit))
+}
+
 /// Clerks note behind a number when they checked it, and check many in a day.
 fn is_day(digits: &[u8]) -> bool {
     matches!(digits, [2, 0, 0..=3, _, 0, 1..=9, 0..=3, _] | [2, 0, 0..=3, _, 1, 0..=2, 0..=3, _])
@@ -194,7 +199,7 @@ pub fn are_near(mut one: u64, mut other: u64) -> bool {
 fn is_filler(digits: &[u8]) -> bool {
     let end = &digits[digits.len().saturating_sub(8)..];
     let steps = |step: u8| end.windows(2).all(|pair| (pair[0] + step) % 10 == pair[1]);
-    FILLERS.contains(&digits) || digits.first() == Some(&1) && [0, 1, 9].into_iter().any(steps)
+    FILLERS.contains(&whole(digits)) || digits.first() == Some(&1) && [0, 1, 9].into_iter().any(steps)
 }
 
 #[cfg(test)]
@@ -247,6 +252,7 @@ mod tests {
         for text in fillers {
             assert!(Phone::read(text).is_none(), "{text}");
         }
+        assert!(["2147483647", "4294967295"].iter().all(|text| Phone::read(text).is_none()));
         assert!(["0431-00000000", "0432-0000001", "0431-11111111"].iter().all(|text| Phone::read(text).is_none()));
         assert!(["139****7722", "139XXXX7722", "1.40524E+10", "8.58008e+07"].iter().all(|text| Phone::read(text).is_none()));
         for text in ["1.4000001234E10", "1.4000001234e+10", "14000001234 20230105", "14000001234/20231231"] {

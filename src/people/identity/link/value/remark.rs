@@ -1,9 +1,9 @@
 //! What clerks and programs write around a name without brackets: `12床王丽`, `王丽-自费`, `MR KIM MINJUN`; and the name that somebody had before.
 
-use super::kin;
+use super::{kin, spelling::DIGITS};
 
 /// Labels before a name.
-const LABELS: [&str; 3] = ["姓名", "患者", "申请人"];
+const LABELS: [&str; 5] = ["姓名", "患者", "申请人", "户主姓名", "户主"];
 /// Forms of address before a name in letters. MRS JOHN SMITH is his wife.
 const TITLES: [&str; 3] = ["MR ", "MS ", "MISS "];
 /// Remarks behind a name that are about its bearer, the longer first. 户主 and 家属 may mean another.
@@ -12,21 +12,38 @@ const REMARKS: [&str; 12] =
 /// What stands before a former name in its brackets.
 const FORMER: [&str; 2] = ["曾用名", "原名"];
 
-/// A folded name without label, bed, form of address and remark. Two characters at least stay.
+/// A folded name without label, bed or serial number, form of address and remark. Two characters at least stay.
 pub(super) fn without_remarks(chars: &[char]) -> &[char] {
     let is_name = |rest: &&[char]| rest.len() >= 2;
     // 王丽非本人 is not 王丽非 herself.
     let is_denied = before(chars, "非本人").filter(is_name).is_some();
-    let bare = REMARKS.iter().find_map(|remark| before(chars, remark)).filter(|_| !is_denied);
+    let bare = REMARKS.iter().find_map(|remark| before(chars, remark)).filter(|_| !is_denied).or_else(|| first_of_some(chars));
     let chars = bare.map(trimmed).filter(is_name).unwrap_or(chars);
     let digits = chars.iter().take_while(|c| c.is_ascii_digit()).count();
-    let bed = || behind(&chars[digits..], "床").filter(|_| digits > 0);
+    let bed = || ["床", "·"].iter().find_map(|sign| behind(&chars[digits..], sign)).filter(|_| digits > 0);
     let label = || LABELS.iter().find_map(|label| behind(chars, label));
     // Before one word it may be a part of the name.
     let title = || TITLES.iter().find_map(|title| behind(chars, title)).filter(|rest| trimmed(rest).contains(&' '));
     // 患者妈妈 is the relative of somebody who is not named.
     let is_named = |rest: &&[char]| kin::read(chars.to_vec()).0.len() > chars.len() - rest.len();
     bed().or_else(label).or_else(title).filter(is_named).map(trimmed).filter(is_name).unwrap_or(chars)
+}
+
+/// The 王丽 of 王丽等3人.
+fn first_of_some(chars: &[char]) -> Option<&[char]> {
+    let counted = before(chars, "人")?;
+    let digits = counted.iter().rev().take_while(|c| c.is_ascii_digit() || DIGITS.contains(c)).count();
+    before(&counted[..counted.len() - digits], "等").filter(|_| digits > 0)
+}
+
+/// 李婷(曾用名李淑兰) where the brackets are left out.
+pub(super) fn with_former_in_brackets(mut chars: Vec<char>) -> Vec<char> {
+    let is_former = |at: &usize| FORMER.iter().any(|word| behind(&chars[*at..], word).is_some_and(|name| name.len() >= 2));
+    if let Some(at) = (2..chars.len()).find(is_former).filter(|_| !chars.contains(&'(')) {
+        chars.insert(at, '(');
+        chars.push(')');
+    }
+    chars
 }
 
 /// The former name in 李婷(曾用名李淑兰).
@@ -76,6 +93,10 @@ mod tests {
         {
             assert_eq!(Name::read(text), Name::read("王丽"), "{text}");
         }
+        for text in ["12、王丽", "3.王丽", "户主:王丽", "王丽等3人", "王丽等三人"] {
+            assert_eq!(Name::read(text), Name::read("王丽"), "{text}");
+        }
+        assert_eq!(Name::read("王丽 曾用名:王丽华"), Name::read("王丽(曾用名王丽华)"));
         assert_eq!(Name::read("3床王丽之子-自费"), Name::read("王丽之子"));
         for text in ["MR KIM MINJUN", "Mr. Kim Minjun", "KIM<<MINJUN<<<<"] {
             assert_eq!(Name::read(text), Name::read("KIM MINJUN"), "{text}");
@@ -88,7 +109,7 @@ mod tests {
         assert_ne!(Name::read("王丽户主"), Name::read("王丽"));
         assert_eq!(Name::read("王医保").unwrap().chars.len(), 3);
         assert!(Name::read("姓名:不详").is_none());
-        for text in ["患者家属", "患者之子", "12床之女"] {
+        for text in ["患者家属", "患者之子", "12床之女", "户主之子", "户主王丽之子"] {
             assert!(!Name::read(text).unwrap().kin.is_own(), "{text}");
         }
     }

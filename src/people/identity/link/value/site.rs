@@ -19,8 +19,9 @@ const CALLED_AFTER: [&str; 3] = ["社区", "小区", "街道"];
 const KINDS: [&str; 9] = ["路", "街", "大街", "大路", "大道", "村", "花园", "家园", "小区"];
 /// What any street, estate or community has, so that it is a name only together with theirs: 民康路家属楼, 阳光小区高层.
 #[rustfmt::skip]
-const COMMON: [&str; 22] = [
+const COMMON: [&str; 31] = [
     "家属楼", "家属院", "住宅楼", "居民楼", "综合楼", "平房", "高层", "多层", "车库",
+    "回迁楼", "廉租房", "公租房", "保障房", "安置房", "东苑", "西苑", "南苑", "北苑",
     "附近", "对面", "交汇", "交汇处", "交叉口", "东侧", "西侧", "南侧", "北侧", "东门", "西门", "南门", "北门",
 ];
 /// What a town, village or street ends in, the longer first. Estates are called after any county: 龙山花园小区.
@@ -73,6 +74,10 @@ impl Site {
         let is_hamlet = lies_in(&['村']) && (numbers.is_empty() || is_group(numbers));
         if is_hamlet || (is_ward(numbers) && lies_in(&['街', '道', '镇', '乡'])) {
             return Self::of(around, numbers);
+        }
+        // Groups are a village's, though it is often named without the word: 大岭镇兴隆14社.
+        if let Some(name) = parts.last().filter(|name| is_group(numbers) && !name.ends_with(ENDS)) {
+            return Self::of(&[&format!("{name}村")], numbers);
         }
         // A hamlet or street counts its own houses: its village tells it from another of that name, and has no such door.
         let of_village = || Self { place: Self::of(around, "").place, ..Self::of(parts, numbers) };
@@ -260,6 +265,7 @@ fn goes_on(c: char, rest: &str) -> bool {
     match c {
         '路' | '街' | '道' | '巷' | '村' | '屯' if CALLED_AFTER.iter().any(|kind| rest.starts_with(kind)) => true,
         '路' | '街' | '道' | '巷' if is_side(rest) || is_lane(rest) => true,
+        '村' | '屯' if is_side(rest) && !says_nothing(rest) => true,
         _ if DISTRICTS.contains(&c) && KINDS.contains(&rest) => true,
         '区' => rest.starts_with("社区"),
         '街' => rest.starts_with(['道', '镇', '乡', '村']),

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{characters, half_width, sieve::Sieve};
+use super::{characters, half_width, sieve::Sieve, site::is_group};
 use base::domain::text::is_ideograph;
 
 /// Each at the place of its value; 十 has its own rule.
@@ -46,7 +46,18 @@ pub(super) fn standard(text: &str) -> String {
     if DIGITS.into_iter().any(|digit| signs.passes(digit)) {
         text = numerals(text);
     }
-    with_numbered_name(if signs.passes('第') { without_ordinals(text) } else { text })
+    text = with_numbered_name(if signs.passes('第') { without_ordinals(text) } else { text });
+    if signs.passes('队') { without_brigade(text) } else { text }
+}
+
+/// Villages were brigades, and the old still call them so: 兴隆大队14社. Those of the police have no groups, those of a farm a number.
+fn without_brigade(text: String) -> String {
+    let is_named = |name: &str| name.ends_with(|c: char| is_ideograph(c) && !DIGITS.contains(&c));
+    let is_counted = |rest: &str| rest.starts_with(|c: char| c.is_ascii_digit()) && is_group(rest);
+    match text.split_once("大队") {
+        Some((name, rest)) if is_named(name) && is_counted(rest) => format!("{}村{rest}", name.trim_end_matches('村')),
+        _ => text,
+    }
 }
 
 /// 某村 for `**村` and `XX村`: without its signs it would be a name, and `1**号` a house. Between digits a sign only keeps them apart.

@@ -8,7 +8,7 @@ use super::{
     escaped::{spaced, unescaped},
     hash, join,
     kin::{self, Kin, Mark},
-    remark::{former, without_remarks},
+    remark::{former, with_former_in_brackets, without_remarks},
     title::{sex_of, without_title},
 };
 use base::domain::unnamed::{Unnamed, nameless};
@@ -63,7 +63,7 @@ impl Name {
         }
         let is_normal = text.chars().all(|c| matches!(c, '一'..='\u{9fff}')) || is_nfkc_quick(text.chars()) == IsNormalized::Yes;
         let folded = if is_normal { fold(text.chars()) } else { fold(text.chars().map(dotted).nfkc()) };
-        let folded = unbracketed(folded);
+        let folded = with_former_in_brackets(unbracketed(folded));
         let bare = without_remarks(&folded);
         let bare = match (bare.len() < folded.len()).then(|| nameless(&bare.iter().collect::<String>())).flatten() {
             Some(Unnamed::Unknown) => return None,
