@@ -132,11 +132,12 @@ impl Place {
         self.road.settle().await;
     }
 
-    /// The same, and no router gets any of it.
-    async fn lose(&self) {
+    /// The same, and no router gets any of it: it lies on the bus that is answered.
+    async fn lose(&self) -> Arc<bus::embedded::EmbeddedBus> {
         let lost = bus::embedded::EmbeddedBus::open(&self.road.dir.path().join("lost")).unwrap();
         lost.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
-        self.read(lost).await;
+        self.read(Arc::<bus::embedded::EmbeddedBus>::clone(&lost)).await;
+        lost
     }
 
     /// Reads up to a bus.

@@ -50,6 +50,8 @@ pub struct Filed {
 #[derive(Default)]
 pub struct Heard {
     arrived: FxHashSet<String>,
+    /// Occurrences that a lane has counted and no router, each with its day of the books.
+    early: FxHashMap<String, String>,
     words: FxHashMap<String, Word>,
     /// Objects of which a word waits for the end of this reading, and when its file was first read.
     doubted: FxHashMap<String, i64>,
@@ -94,7 +96,7 @@ impl Heard {
         let asked = Value::Array(asked.collect()).to_string();
         let zero = "CAST(0 AS BIGINT)";
         let sql = format!(
-            "SELECT 'arrived', occurrence, '', {zero}, {zero} FROM arrival \
+            "SELECT CASE WHEN state = 'early' THEN state ELSE 'arrived' END, occurrence, bookdate, {zero}, {zero} FROM arrival \
              WHERE occurrence IN (SELECT value ->> 0 FROM {{rows}} UNION SELECT value ->> 1 FROM {{rows}}) \
              UNION ALL SELECT CASE WHEN {BARE} THEN 'bare' ELSE 'word' END, object_id, said, sequence, county \
              FROM fence WHERE object_id IN (SELECT value ->> 2 FROM {{rows}}) \
@@ -108,6 +110,7 @@ impl Heard {
             let (kind, name) = (row.text(0), row.text(1));
             match kind.as_str() {
                 "arrived" => drop(heard.arrived.insert(name)),
+                "early" => drop(heard.early.insert(name, row.text(2))),
                 "rejected" => drop(rejected.insert(name)),
                 kind => {
                     if kind == "doubted" {
@@ -269,6 +272,11 @@ impl Heard {
 
     pub fn has_arrived(&self, occurrence: &str) -> bool {
         self.arrived.contains(occurrence)
+    }
+
+    /// The day of the books of a record that some receiver has, and that no router has committed: after a restore none will.
+    pub fn half_routed(&self, occurrence: &str) -> Option<&String> {
+        self.early.get(occurrence)
     }
 
     /// The last word of an object.

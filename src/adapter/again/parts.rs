@@ -39,6 +39,22 @@ pub struct Item {
     pub output: usize,
 }
 
+impl Item {
+    /// It goes on as the occurrence that it was, and so completes what a router has begun. Receivers that have it know the repeat.
+    pub fn resume(&mut self, bookdate: &str) {
+        self.event.occurrence.clone_from(&self.first);
+        bookdate.clone_into(&mut self.event.bookdate);
+        if self.fate == Fate::Quiet {
+            self.fate = Fate::Late;
+        }
+    }
+
+    /// The normal reading counts it then.
+    pub fn is_resumed(&self) -> bool {
+        self.event.occurrence == self.first
+    }
+}
+
 /// What had not arrived when it was looked for: the occurrence of a record and its object, or the letter of a row.
 #[derive(Debug, Clone)]
 pub struct Missing {

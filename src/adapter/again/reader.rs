@@ -192,7 +192,7 @@ impl Reader {
 
     /// Decides the fate of a record; the letters of rejected records whose place it takes.
     fn judge(&self, item: &mut Item, batch: &Batch, letter: &str, heard: &mut Heard, missing: &mut Vec<Missing>) -> Vec<String> {
-        let (event, row, read_at) = (&mut item.event, &batch.rows[item.row], batch.first_read.map(|first| first.at));
+        let (event, row, read_at) = (&item.event, &batch.rows[item.row], batch.first_read.map(|first| first.at));
         let letter = heard.letters.get(letter);
         let rejected = heard.rejected(&item.object, event);
         item.turn = letter.filter(|_| row.origin.starts_with(OF_LETTER)).map(|letter| letter.place);
@@ -227,6 +227,12 @@ impl Reader {
             }
             _ => Differs::No,
         };
+        if let Some(day) =
+            heard.half_routed(item.first.as_str()).filter(|_| matches!(item.fate, Fate::News | Fate::Late | Fate::Quiet))
+        {
+            item.resume(day);
+        }
+        let event = &mut item.event;
         if item.fate == Fate::Late && last.is_some_and(|last| last.sequence == event.sequence && !last.is_repeated_by(event)) {
             // To the router the later of two words of one moment is news.
             event.sequence = event.sequence.saturating_sub(1);

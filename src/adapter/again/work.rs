@@ -62,7 +62,10 @@ impl Work {
         let done = self.commit(order, batch, &parts, next).await;
         let done = self.settled(done).await;
         if matches!(done, Err(Error::Taken(_))) {
-            let sent: Vec<_> = going.map(|item| (&item.event, item.turn.unwrap_or_else(dead::place))).collect();
+            let sent: Vec<_> = going
+                .filter(|item| !item.is_resumed())
+                .map(|item| (&item.event, item.turn.unwrap_or_else(dead::place)))
+                .collect();
             self.count_apart(&sent).await?;
         }
         done.map(|()| true)
@@ -129,7 +132,7 @@ impl Work {
         let letters = self.letters(batch, parts);
         let mut tx = self.reader.store.begin().await?;
         let mut days = Days::new();
-        let counted = parts.items.iter().filter(|item| !matches!(item.fate, Fate::Quiet | Fate::Doubt));
+        let counted = parts.items.iter().filter(|item| !matches!(item.fate, Fate::Quiet | Fate::Doubt) && !item.is_resumed());
         let counted: Vec<(&Event, i64)> = counted.map(|item| (&item.event, item.turn.unwrap_or_else(dead::place))).collect();
         count(&mut tx, &counted, &mut days).await?;
         let mut entries = refused::close(&mut tx, &system, parts.over.iter().map(String::as_str), WHY).await?;

@@ -3,10 +3,17 @@
 use std::{fs, io::Write, time::SystemTime};
 
 use adapter::again::{order::Asked, run::Again};
-use base::clock;
+use base::{
+    clock,
+    envelope::{DeliveryId, Event},
+};
+use bus::Queue;
 use store::{
     control::Orders,
-    ledger::archive::{close::close, forget::forget},
+    ledger::{
+        archive::{close::close, forget::forget},
+        arrival,
+    },
 };
 use tokio_util::sync::CancellationToken;
 
@@ -20,6 +27,7 @@ on_both! {
     what_an_older_store_does_not_know
     unchanged_records_are_delivered_when_asked_for
     unchanged_records_that_were_lost_on_their_way_can_be_asked_for_again
+    what_a_lane_has_counted_and_no_router_is_completed
     a_reading_that_is_killed_goes_on
     a_look_counts_a_dead_letter_once
 }
@@ -198,6 +206,33 @@ async fn unchanged_records_that_were_lost_on_their_way_can_be_asked_for_again(db
         place.run().await;
         assert_eq!(place.delivered(), expected);
     }
+}
+
+/// So a copy may have it. It passed for arrived: the hub never kept it, and it was in flight for ever.
+async fn what_a_lane_has_counted_and_no_router_is_completed(db: Db) {
+    let place = Place::new(db, FILES).await;
+    let store = &place.road.store;
+    fs::create_dir_all(place.inbox()).unwrap();
+    fs::write(place.inbox().join("a.csv"), csv(&ROWS[..2])).unwrap();
+    place.run().await;
+    assert_eq!(place.delivered(), "P000001 P000002");
+    fs::write(place.inbox().join("b.csv"), csv(&[Said("P000007", "2017-07-03 09:00:07", "7.00", "")])).unwrap();
+    let lost = place.lose().await;
+    for message in lost.peek(&Queue::Records(0), 2).await.unwrap() {
+        let event: Event = serde_json::from_slice(&message.body).unwrap();
+        let delivery = DeliveryId::derive(&event.occurrence, &"bank".into());
+        let mut tx = store.begin().await.unwrap();
+        arrival::add(&mut tx, &[(&event, (-1, 0))]).await.unwrap();
+        let sql = "INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ($1, 'bank', 1, '')";
+        tx.execute(sql, &[delivery.as_str().into()]).await.unwrap();
+        tx.commit().await.unwrap();
+    }
+    assert_eq!(place.look().await.missing, 1);
+    place.ask(Asked::default()).await.unwrap();
+    place.run().await;
+    assert_eq!(place.delivered(), "", "the bank has it");
+    assert_eq!(place.road.books().await, "3 received, 3 delivered");
+    assert_eq!(store.read("SELECT object_id FROM fence", &[]).await.unwrap().len(), 3);
 }
 
 /// It dies after the bus has what is news and before that is counted; the router is done by the time it begins again.
