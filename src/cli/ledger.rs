@@ -49,9 +49,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             let (keys, ever) = (keys.signers(), [keys.signers(), keys.retired.to_vec()].concat());
             let roots = root.as_deref().map(roots).transpose()?.unwrap_or_default();
             let mut report = verify::verify_by(&store, &keys).await.map_err(|error| error.fault())?;
-            for root in roots {
-                report.faults.extend(root.compare(&store, &ever).await.map_err(|error| error.fault())?);
-            }
+            report.faults.extend(store::ledger::root::compare(&roots, &store, &ever).await.map_err(|error| error.fault())?);
             if format.is_json() {
                 output::json(&report)?;
             } else {

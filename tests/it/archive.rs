@@ -127,7 +127,7 @@ async fn what_is_old_leaves_the_store_and_is_found(db: Db) {
     assert_eq!((count(&store).await, keep_400_days(&store).await.unwrap()), (10, 0));
     let report = verified(&store).await;
     assert_eq!((report.chains, report.rows, report.faults.len()), (2, 5_010, 0));
-    assert_eq!(root.compare(&store, &[key().verifying_key()]).await.unwrap(), []);
+    assert_eq!(store::ledger::root::compare(&[root], &store, &[key().verifying_key()]).await.unwrap(), []);
     let told = |steps: &[trace::Step]| serde_json::to_value(steps).unwrap();
     for id in [event.as_str(), occurrence.as_str(), delivery.as_str()] {
         assert_eq!(told(&trace::trace(&store, id).await.unwrap()), told(&before), "{id}");

@@ -235,7 +235,10 @@ async fn a_tail_that_is_cut_is_found(db: Db) {
     let mut kept = Root::take(&store, &keys()).await.unwrap().0;
     assert_eq!(kept.key, hex::encode(key().verifying_key().as_bytes()), "by it others check the signature");
     assert_eq!(
-        found(&Report { faults: kept.compare(&store, &[key().verifying_key()]).await.unwrap(), ..Report::default() }),
+        found(&Report {
+            faults: store::ledger::root::compare(std::slice::from_ref(&kept), &store, &[key().verifying_key()]).await.unwrap(),
+            ..Report::default()
+        }),
         [""; 0]
     );
     store.write("DELETE FROM ledger WHERE seq > 600", &[]).await.unwrap();
@@ -247,8 +250,10 @@ async fn a_tail_that_is_cut_is_found(db: Db) {
     // With the checkpoint gone as well nothing in the store contradicts it: only what was kept elsewhere does.
     store.write("DELETE FROM ledger_checkpoint", &[]).await.unwrap();
     assert_eq!(found(&verified(&store).await), [""; 0]);
-    let against =
-        async |root: &Root| Report { faults: root.compare(&store, &[key().verifying_key()]).await.unwrap(), ..Report::default() };
+    let against = async |root: &Root| Report {
+        faults: store::ledger::root::compare(std::slice::from_ref(root), &store, &[key().verifying_key()]).await.unwrap(),
+        ..Report::default()
+    };
     assert_eq!(found(&against(&kept).await), ["CH-8102 c:1200"]);
     store.write("DELETE FROM ledger", &[]).await.unwrap();
     store.write("DELETE FROM ledger_head", &[]).await.unwrap();

@@ -4,6 +4,8 @@
 //! The hub keeps roots in the store, where every machine finds them and where they go back in time with a restore. Against one who
 //! removes those too only a root helps that is kept elsewhere, and sealed there by somebody's time stamp.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use ed25519_dalek::{Signature, Signer, SigningKey, Verifier, VerifyingKey};
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +17,9 @@ use super::{
 };
 use crate::{Error, Store};
 use base::{clock, config::keys::Keys, error::Fault};
+
+/// A chain, and the number of a row in it.
+type Place<'a> = (&'a str, i64);
 
 /// Where a chain ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,33 +88,33 @@ impl Root {
         let line = |end: &End| format!("{} {} {}\n", end.chain, end.seq, end.hash);
         format!("civilhub ledger root\n{}\n{}", self.at, self.chains.iter().map(line).collect::<String>())
     }
+}
 
-    /// What the store has no more, or has otherwise, than when the root was taken.
-    ///
-    /// # Errors
-    /// When the store fails.
-    pub async fn compare(&self, store: &Store, keys: &[VerifyingKey]) -> Result<Vec<Fault>, Error> {
-        if !self.is_signed(keys) {
-            let fault = Fault::new(FORGED, format!("the signature of the root of {} does not match", self.at));
-            return Ok(vec![fault.hint("the root was changed, or `keys.toml` is not the one of this store")]);
-        }
-        let mut faults = Vec::new();
-        for end in &self.chains {
-            let found = match hash_at(store, &end.chain, end.seq).await {
-                // The verification of the chain names the part, and must get to tell of the others.
-                Err(Error::Unfit(_)) => continue,
-                found => found?,
-            };
-            let fault = match found {
-                Some(hash) if hash == end.hash => continue,
-                Some(_) => Fault::new(BROKEN, format!("the row is not the one that stood here at {}", self.at)),
-                None => Fault::new(CUT, format!("the chain had this row at {} and has it no more", self.at)),
-            };
-            let hint = "compare with a backup of that time; keep the store as evidence";
-            faults.push(fault.in_file(&end.chain).at_row(end.seq.unsigned_abs()).hint(hint));
-        }
-        Ok(faults)
+/// What the store has no more, or has otherwise, than when these roots were taken.
+///
+/// # Errors
+/// When the store fails.
+pub async fn compare(roots: &[Root], store: &Store, keys: &[VerifyingKey]) -> Result<Vec<Fault>, Error> {
+    let (signed, forged): (Vec<&Root>, Vec<&Root>) = roots.iter().partition(|root| root.is_signed(keys));
+    let forgery = |root: &Root| {
+        let fault = Fault::new(FORGED, format!("the signature of the root of {} does not match", root.at));
+        fault.hint("the root was changed, or `keys.toml` is not the one of this store")
+    };
+    let mut faults: Vec<Fault> = forged.into_iter().map(forgery).collect();
+    let ends = || signed.iter().flat_map(|root| root.chains.iter().map(move |end| (&root.at, end)));
+    let hashes = hashes(store, ends().map(|(_, end)| (end.chain.as_str(), end.seq)).collect()).await?;
+    for (at, end) in ends() {
+        let fault = match hashes.get(&(end.chain.as_str(), end.seq)) {
+            Some(Some(hash)) if *hash != end.hash => {
+                Fault::new(BROKEN, format!("the row is not the one that stood here at {at}"))
+            }
+            Some(None) => Fault::new(CUT, format!("the chain had this row at {at} and has it no more")),
+            _ => continue,
+        };
+        let hint = "compare with a backup of that time; keep the store as evidence";
+        faults.push(fault.in_file(&end.chain).at_row(end.seq.unsigned_abs()).hint(hint));
     }
+    Ok(faults)
 }
 
 /// Keeps the root of now in the store, if one is due. None replaces an earlier one, which may know of a chain that is gone. Of
@@ -174,14 +179,36 @@ pub(crate) async fn sign_anew(store: &Store, before: &VerifyingKey, key: &Signin
     Ok(count)
 }
 
-/// The hash of a row, in the store or in the archive.
-async fn hash_at(store: &Store, chain: &str, seq: i64) -> Result<Option<String>, Error> {
-    if let Some(line) = page::behind(store, chain, seq - 1, 1).await?.into_iter().find(|line| line.seq == seq) {
-        return Ok(Some(line.hash));
+/// The hashes of rows in the store or in the archive, of which each file is read once; none for a row that is gone. One that cannot
+/// be read is left out: the verification of its chain names it, and must get to tell of the others.
+async fn hashes<'a>(store: &Store, rows: BTreeSet<Place<'a>>) -> Result<BTreeMap<Place<'a>, Option<String>>, Error> {
+    let mut hashes = BTreeMap::new();
+    for (chain, seq) in rows {
+        let Some(lines) = readable(page::behind(store, chain, seq - 1, 1).await)? else { continue };
+        hashes.insert((chain, seq), lines.into_iter().find(|line| line.seq == seq).map(|line| line.hash));
     }
-    let (parts, _) = archive::listed(store).await?;
-    let Some(part) = parts.iter().find(|part| part.chain == chain && (part.first..=part.last).contains(&seq)) else {
-        return Ok(None);
-    };
-    Ok(part.lines(store).await?.into_iter().find(|line| line.seq == seq).map(|line| line.hash))
+    // Only now: rows may have left the store meanwhile.
+    for part in archive::listed(store).await?.0 {
+        let is_in_part = |(chain, seq): &Place<'_>| *chain == part.chain && (part.first..=part.last).contains(seq);
+        let wanted: Vec<Place<'a>> =
+            hashes.iter().filter(|(place, hash)| hash.is_none() && is_in_part(place)).map(|(place, _)| *place).collect();
+        if wanted.is_empty() {
+            continue;
+        }
+        let lines = readable(part.lines(store).await)?;
+        for place in wanted {
+            match &lines {
+                Some(lines) => hashes.insert(place, lines.iter().find(|line| line.seq == place.1).map(|line| line.hash.clone())),
+                None => hashes.remove(&place),
+            };
+        }
+    }
+    Ok(hashes)
+}
+
+fn readable<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
+    match read {
+        Err(Error::Unfit(_)) => Ok(None),
+        read => read.map(Some),
+    }
 }
