@@ -74,7 +74,7 @@ pub async fn keep(hub: &Hub, cancel: &CancellationToken) -> Result<i64, Error> {
     Ok(archived)
 }
 
-fn before(age: Duration) -> i64 {
+pub(crate) fn before(age: Duration) -> i64 {
     clock::millis() - i64::try_from(age.as_millis()).unwrap_or(i64::MAX / 2)
 }
 

@@ -40,19 +40,28 @@ const MANY_COMMITS: i64 = 10_000;
 const GAP_MS: i64 = 7 * clock::DAY_MS;
 
 pub(super) fn check(config: &Config) -> Check {
-    let (url, ledger, receipts) = (config.store_url(), config.retention.ledger.is_none(), config.retention.receipts.is_none());
+    let (url, ledger, keeps_receipts) = (config.store_url(), config.retention.ledger, config.retention.receipts.is_none());
     Check::asking(Database, "the age of the ledger", async move {
-        if !ledger && !receipts {
-            return Ok(Vec::new());
-        }
-        let before = clock::millis() - AGE_MS;
-        let counts = ask(&url, |store| async move {
-            let rows = if ledger { close::older(&store, before).await? } else { 0 };
-            let records = if receipts { delivered_before(&store, before).await? } else { 0 };
-            Ok((rows, records))
-        });
-        counts.await.map(|(rows, records)| advice(rows).into_iter().chain(advice_on_receipts(records)).collect())
+        ask(&url, |store| async move { filling(&store, ledger, keeps_receipts).await }).await
     })
+}
+
+/// `ledger` is the age at which its rows are to leave.
+async fn filling(store: &Store, ledger: Option<Duration>, keeps_receipts: bool) -> Result<Vec<Finding>, store::Error> {
+    let before = clock::millis() - AGE_MS;
+    let of_ledger = match ledger {
+        Some(age) => close::held_back(store, crate::retention::before(age)).await?.as_deref().map(held_back),
+        None => advice(close::older(store, before).await?),
+    };
+    let records = if keeps_receipts { delivered_before(store, before).await? } else { 0 };
+    Ok(of_ledger.into_iter().chain(advice_on_receipts(records)).collect())
+}
+
+fn held_back(day: &str) -> Finding {
+    let message = format!("a record of {day} is still on its way: nothing since then goes to the archive");
+    let hint =
+        format!("`civilhub books --date {day}` names its system; resume the partner that it waits for, or read the system again");
+    Finding::warn(Database, FILLS, message, hint)
 }
 
 /// Records of the days before a moment whose receipts the store still has.
@@ -178,6 +187,19 @@ mod tests {
         assert!(advice(MANY - 1).is_none());
         assert!(advice(MANY).unwrap().message.contains("some 276 MB"), "it said 0 GB");
         assert!(advice(90_000_000).unwrap().message.contains("some 24 GB"));
+    }
+
+    /// The store grew without bound although retention was set, and nobody was told.
+    #[tokio::test]
+    async fn a_record_that_holds_the_archive_back_is_told_by_its_day() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, age) = (Store::scratch(folder.path()).await.unwrap(), Some(Duration::from_hours(400 * 24)));
+        for (day, is_told) in [(clock::iso_date(clock::today()), false), ("2017-07-03".to_owned(), true)] {
+            let sql = "INSERT INTO tally (bookdate, system, what, records) VALUES ($1, 'a', 'open', 1)";
+            store.write(sql, &[day.as_str().into()]).await.unwrap();
+            let told: Vec<bool> = filling(&store, age, false).await.unwrap().iter().map(|it| it.message.contains(&day)).collect();
+            assert_eq!(told, if is_told { vec![true] } else { Vec::new() }, "{day}");
+        }
     }
 
     #[tokio::test]

@@ -37,8 +37,9 @@ const CHAINS: &str = "SELECT chain FROM ledger_head WHERE chain LIKE 'router.%' 
 pub async fn close(store: &Store, keys: &Keys, before: i64, cancel: &CancellationToken) -> Result<i64, Error> {
     super::reach(store).await?;
     let (mut moved, mut before) = (0, before);
-    if let Some(day) = open_since(store).await? {
-        before = before.min(held_since(&day));
+    if let Some(day) = held_back(store, before).await? {
+        tracing::warn!("an old record is still on its way, and what came since stays in the store: see `civilhub doctor`");
+        before = held_since(&day);
     }
     let trusted = Trusted::of(store, keys.signers()).await?;
     for row in store.read(CHAINS, &[]).await? {
@@ -69,13 +70,17 @@ pub async fn older(store: &Store, before: i64) -> Result<i64, Error> {
     Ok(rows)
 }
 
-/// The first day of the books with a delivery on its way.
-async fn open_since(store: &Store) -> Result<Option<String>, Error> {
+/// The first day of the books with a delivery on its way, if it began before a moment.
+///
+/// # Errors
+/// The store failed.
+pub async fn held_back(store: &Store, before: i64) -> Result<Option<String>, Error> {
     // Of a record that is parked for one receiver another one may still be on its way.
     let sql = "SELECT MIN(bookdate) FROM (SELECT bookdate FROM tally WHERE what = 'open' GROUP BY bookdate HAVING SUM(records) > 0 \
                UNION ALL SELECT bookdate FROM arrival WHERE parked > 0 AND open > parked \
                AND occurrence IN (SELECT occurrence FROM dead WHERE state IN ('parked', 'replaying', 'underway'))) AS days";
-    Ok(store.read(sql, &[]).await?.first().and_then(|row| row.optional_text(0)))
+    let rows = store.read_if_there("tally", sql, &[]).await?;
+    Ok(rows.first().and_then(|row| row.optional_text(0)).filter(|day| held_since(day) < before))
 }
 
 /// When such a day begins. One of a direct publisher may be in no calendar, as with day and month changed: then it is any of its year.
