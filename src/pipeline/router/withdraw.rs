@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 use serde_json::json;
 use time::Date;
 
-use super::{Fate, Item, Router, dispatch};
+use super::{Fate, Item, Router, before::STEP, dispatch};
 use base::{
     envelope::{Event, Op, PartitionKey},
     error::Fault,
@@ -44,7 +44,7 @@ pub(crate) struct Holdings {
 
 /// Asks the store nothing unless a record that was there before passes by a partner that withdraws, or its deletion fits by a null.
 pub(crate) async fn look_up(router: &Router, items: &[Item], today: Date) -> Result<Holdings, Error> {
-    let (mut holdings, mut known) = (Holdings::default(), Vec::new());
+    let (mut holdings, mut known) = (Holdings::default(), BTreeSet::new());
     if !router.agreements.withdraws() && !items.iter().any(is_deletion) {
         return Ok(holdings);
     }
@@ -54,11 +54,11 @@ pub(crate) async fn look_up(router: &Router, items: &[Item], today: Date) -> Res
             known.extend(item.renews.then(|| item.object.clone()));
         }
     }
-    if known.is_empty() {
-        return Ok(holdings);
+    let mut leaving = Vec::new();
+    for objects in Vec::from_iter(known).chunks(STEP) {
+        holdings.read_versions(router, objects).await?;
+        leaving.extend(holdings.keep_leaving(objects, items, &router.agreements, today));
     }
-    holdings.read_versions(router, &known).await?;
-    let leaving = holdings.leaving(items, &router.agreements, today);
     if leaving.is_empty() {
         return Ok(holdings);
     }
@@ -93,18 +93,21 @@ impl Holdings {
         Ok(())
     }
 
-    /// The objects whose holders are needed. Of one with several words they are asked for in any case: a batch that comes again is
-    /// cut otherwise, and must make the same withdrawals.
-    fn leaving(&self, items: &[Item], agreements: &Agreements, today: Date) -> Vec<String> {
+    /// Those of the sorted `objects` whose holders are needed; the others are forgotten. Of one with several words they are asked for in
+    /// any case: a batch that comes again is cut otherwise, and must make the same withdrawals.
+    fn keep_leaving(&mut self, objects: &[String], items: &[Item], agreements: &Agreements, today: Date) -> BTreeSet<String> {
         let (mut met, mut leaving) = (BTreeSet::new(), BTreeSet::new());
-        for item in items.iter().filter(|item| is_news(item)) {
+        for item in items.iter().filter(|item| is_news(item) && objects.binary_search(&item.object).is_ok()) {
             let Some(holding) = self.objects.get(&item.object) else { continue };
             let is_leaving = |slug: &str| holding.may_leave(item, slug, agreements, today);
             if !met.insert(&item.object) || item.renews && agreements.left_out(&item.event, today).into_iter().any(is_leaving) {
                 leaving.insert(item.object.clone());
             }
         }
-        leaving.into_iter().collect()
+        for object in objects.iter().filter(|object| !leaving.contains(*object)) {
+            self.objects.remove(object);
+        }
+        leaving
     }
 
     /// Takes from the copies of a deletion those for partners that do not have the record, and gives the withdrawals that a record
