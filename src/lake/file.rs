@@ -27,8 +27,9 @@ use time::OffsetDateTime;
 use super::columns::INGEST_DATE;
 use base::{clock, envelope::unlike_numbers};
 
-/// Rows per row group: bounds what a reader, and the compaction, holds at a time.
+/// Rows and bytes of a row group at most: what a reader holds at a time, and a merge holds twice while it writes one out.
 const ROW_GROUP: usize = 65_536;
+const ROW_GROUP_BYTES: usize = 4 << 20;
 /// Bytes of a page and of a dictionary. Writer and reader hold several for each column; with the usual megabyte a merge took a hundred.
 const PAGE: usize = 128 << 10;
 /// Parquet prescribes this form. Java's reader answers any other with a warning and a stack trace.
@@ -41,6 +42,7 @@ pub(super) fn properties() -> WriterProperties {
     WriterProperties::builder()
         .set_compression(Compression::ZSTD(ZstdLevel::default()))
         .set_max_row_group_row_count(Some(ROW_GROUP))
+        .set_max_row_group_bytes(Some(ROW_GROUP_BYTES))
         .set_data_page_size_limit(PAGE)
         .set_dictionary_page_size_limit(PAGE)
         .set_created_by(WRITER.to_owned())
