@@ -330,11 +330,15 @@ mod tests {
     /// Who had moved lost tekun in a month whose archive lacked the new county.
     #[test]
     fn a_deletion_that_speaks_for_its_county_ends_nothing_in_another() {
-        for (county, sequence, is_remarked, expected) in
-            [("220171", 1, false, 'u'), ("220171", 2, false, 'o'), ("220171", 2, true, 'u'), ("220104", 2, true, 'o')]
-        {
+        for (county, sequence, is_remarked, expected) in [
+            ("220171", 1, false, 'u'),
+            ("220171", 2, false, 'o'),
+            ("220171", 2, true, 'u'),
+            ("220381", 2, true, 'o'),
+            ("220184", 2, true, 'o'),
+        ] {
             let mut items = [item(1, (0, 1, 1, false)), item(2, (0, sequence, 2, true))];
-            (items[0].event.division, items[1].event.division) = ("220104001000".to_owned(), format!("{county}002000"));
+            (items[0].event.division, items[1].event.division) = ("220381001000".to_owned(), format!("{county}002000"));
             let remark = Quality { rule: "deleted-in-its-county".to_owned(), level: QualityLevel::Fix, field: String::new() };
             items[1].event.data.quality.extend(is_remarked.then_some(remark));
             fence(&mut items, &mut Known::default());

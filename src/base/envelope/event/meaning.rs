@@ -9,7 +9,7 @@ use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 use super::{BACKFILL, Event, Op};
 use crate::{
     clock,
-    domain::date,
+    domain::{date, division},
     envelope::id::{Dataset, System, bytes_of, first_version, object_of},
 };
 
@@ -97,13 +97,18 @@ impl<R> Event<R> {
     /// Whether it is a deletion in another county than the [area](Self::area) of a word with this sequence. Who moves is struck off
     /// there in the same moment; a later one may follow a move that nobody has seen, unless its source keeps the counties apart.
     pub fn is_struck_off_beside(&self, area: i64, sequence: i64) -> bool {
-        let is_of_one_county = || self.data.quality.iter().any(|remark| remark.rule == "deleted-in-its-county");
+        // A county that has got another code is the same one.
+        let newest = |county: i64| division::stem_in(&county.to_string(), i32::MAX).to_owned();
         let county = self.division.get(..6).and_then(|digits| digits.parse::<i64>().ok()).unwrap_or(0);
+        let is_of_its_county = || {
+            self.data.quality.iter().any(|remark| remark.rule == "deleted-in-its-county")
+                && newest(county) != newest(area / 1_000_000)
+        };
         let are_counties = [county, area / 1_000_000].iter().all(|code| code % 100 != 0);
         self.op() == Some(Op::Delete)
             && are_counties
             && county != area / 1_000_000
-            && (self.sequence == sequence || is_of_one_county())
+            && (self.sequence == sequence || is_of_its_county())
     }
 
     pub fn op(&self) -> Option<Op> {
