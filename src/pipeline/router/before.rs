@@ -33,12 +33,16 @@ pub(super) async fn versions<T: Clone>(
     for (place, item) in items.iter().enumerate().filter(|(_, item)| is_word(item) && objects.contains(&item.object)) {
         versions.extend(last.get(&item.object).filter(|_| wanted.contains(&place)).map(|before| (place, before.clone())));
         match item.fate {
-            Fate::Open if item.event.op() == Some(Op::Delete) => drop(last.remove(&item.object)),
+            Fate::Open if is_deletion(item) => drop(last.remove(&item.object)),
             Fate::Open => drop(last.insert(item.object.clone(), gist(&item.event))),
             _ => {}
         }
     }
     Ok(versions)
+}
+
+pub(super) fn is_deletion(item: &Item) -> bool {
+    item.event.op() == Some(Op::Delete)
 }
 
 /// Whom a version speaks of, in the order in which the index answers them.

@@ -2,20 +2,17 @@
 
 use super::{
     Fate, Item, Router,
-    before::{mentions, versions},
+    before::{is_deletion, mentions, versions},
     unfound::ENTITLING,
 };
-use base::{
-    envelope::{Event, Op},
-    schema::SchemaRegistry,
-};
+use base::{envelope::Event, schema::SchemaRegistry};
 use people::identity::Emptied;
 use store::Error;
 
 /// Tells the person index of them, once they have their persons.
 pub(super) async fn tell(router: &Router, items: &[Item]) -> Result<(), Error> {
     let registry = &router.registry;
-    let is_news = |item: &Item| matches!(item.fate, Fate::Open) && item.event.op() != Some(Op::Delete);
+    let is_news = |item: &Item| matches!(item.fate, Fate::Open) && !is_deletion(item);
     let lacks_one = |item: &Item| is_news(item) && gives_aid(&item.event) && !numberless(item, registry, &[]).is_empty();
     let mut emptied = Vec::new();
     for (place, mut lost) in versions(router, items, lacks_one, |before| numbers(before, registry)).await? {

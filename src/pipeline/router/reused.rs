@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 
 use super::{
     Fate, Item, Router,
-    before::{mentions, versions},
+    before::{is_deletion, mentions, versions},
 };
 use base::{
     cases::Flag,
     domain::{name, unnamed::nameless},
-    envelope::{Event, EventId, Op},
+    envelope::{Event, EventId},
     error::Code,
     schema::SchemaRegistry,
 };
@@ -53,10 +53,17 @@ pub(super) async fn flag(router: &Router, items: &mut [Item]) -> Result<(), Erro
     let (mut replaced, mut late) = (Vec::new(), Vec::new());
     for (place, held) in versions(router, items, |item| day_field(&item.event).is_some(), gist).await? {
         let came = gist(&items[place].event);
-        match (&items[place].fate, items[place].event.op() == Some(Op::Delete)) {
+        // A file may have the wrong row deleted, and behind it the right one once more.
+        let is_back = || {
+            let mut later = items[place + 1..].iter().filter(|item| item.object == items[place].object);
+            later.any(|item| matches!(item.fate, Fate::Open) && !is_deletion(item) && !gist(&item.event).is_stranger_to(&held))
+        };
+        match (&items[place].fate, is_deletion(&items[place])) {
             (Fate::Open, false) if came.is_another_than(&held) => replaced.push((place, held.event)),
             // A row that was entered under a taken number, and deleted for that.
-            (Fate::Open, true) if !came.who.is_empty() && came.is_stranger_to(&held) => replaced.push((place, held.event)),
+            (Fate::Open, true) if !came.who.is_empty() && came.is_stranger_to(&held) && !is_back() => {
+                replaced.push((place, held.event));
+            }
             (Fate::Superseded, false) if held.is_another_than(&came) => late.push((place, came.event)),
             _ => {}
         }

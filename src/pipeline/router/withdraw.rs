@@ -11,9 +11,13 @@ use rustc_hash::FxHashMap;
 use serde_json::json;
 use time::Date;
 
-use super::{Fate, Item, Router, before::STEP, dispatch};
+use super::{
+    Fate, Item, Router,
+    before::{STEP, is_deletion},
+    dispatch,
+};
 use base::{
-    envelope::{Event, Op, PartitionKey},
+    envelope::{Event, PartitionKey},
     error::Fault,
     govern::{Agreements, Outgoing},
 };
@@ -182,10 +186,6 @@ impl Holding {
 /// What one receiver gets late changes nothing for the others.
 fn is_news(item: &Item) -> bool {
     matches!(item.fate, Fate::Open) && item.event.backfill.is_none()
-}
-
-fn is_deletion(item: &Item) -> bool {
-    item.event.op() == Some(Op::Delete)
 }
 
 /// The deletion of the version that a partner has. Unless that is the last one the hub has it no more, and the subject says what is gone.

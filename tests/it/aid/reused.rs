@@ -113,6 +113,14 @@ async fn a_deleted_row_that_takes_the_death_of_another_along_is_told(db: Db) {
         events::publish(hub, event).await;
         side.running.wait_until_drained().await;
     }
+    let right = death("H004", ("冯淑珍", 5), "2017-01-03", HERE);
+    events::publish(hub, &right).await;
+    side.running.wait_until_drained().await;
+    let again = [deleted(death("H004", ("郑文斌", 6), "2017-01-04", HERE)), death("H004", ("冯淑珍", 5), "2017-01-05", HERE)];
+    assert!(
+        hub.bus.publish(again.iter().map(bus::Message::record).collect()).await.iter().all(|one| *one == bus::Confirm::Stored)
+    );
+    side.running.wait_until_drained().await;
     let alerts = hub.store.read("SELECT evidence FROM alert WHERE rule = 'key-reused' AND state = 'open'", &[]).await.unwrap();
     assert_eq!(alerts.iter().map(|row| row.text(0)).collect::<Vec<_>>(), [json!({ "replaced": all[0].id }).to_string()]);
     side.running.stop().await;
