@@ -132,8 +132,10 @@ impl Record {
         if matches!(&self.values[place], Some(Value::Date(day)) if is_filling(day)) {
             self.values[place] = None;
         }
+        // An old number has no century of its own.
+        let is_old = matches!(&self.values[number], Some(Value::Number(number)) if number.class == Class::Old);
         if let (Some(Value::Date(day)), Some(born)) = (&mut self.values[place], born)
-            && day.date() != Some(born)
+            && day.date().is_none_or(|day| day != born && !is_old)
             && day.is_short_for(Day::of(born))
         {
             *day = Day::of(born);

@@ -33,7 +33,9 @@ fn of_two_days(one: Day, other: Day) -> Level {
         1
     } else if same_year && (one.month, one.day) == (other.day, other.month) {
         2
-    } else if are_near(one.packed().into(), other.packed().into()) && !are_years_apart(one, other) {
+    } else if (are_near(one.packed().into(), other.packed().into()) && !are_years_apart(one, other))
+        || (one.year.abs_diff(other.year) == 100 && !one.is_vague() && one.is_short_for(other))
+    {
         3
     } else if same_year && (one.is_vague() || other.is_vague()) && !are_months_apart(one, other) {
         VAGUE

@@ -273,6 +273,7 @@ mod tests {
         ] {
             assert_ne!(read(one).site.place, read(other).site.place, "{one}");
         }
+        assert!(["太平村东3组", "太平村委3组", "太平村西侧3组"].iter().all(|text| read(text).site == read("太平村3组").site));
         assert_eq!(read("220182太平村3组"), read("榆树市太平村3组"));
         assert_eq!(read("220182吉林省榆树市太平村3组"), read("榆树市太平村3组"));
     }

@@ -148,10 +148,11 @@ fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
     // Oracle in Chinese writes 05-8月 -53.
     let is_oracles = || text.split_once('月').is_some_and(|(before, _)| before.contains('-'));
     let has_unit = || text.contains('年');
-    Some(match groups(text)?[..] {
+    let groups = groups(text)?;
+    let day = match groups[..] {
         [(value, 8)] => (value / 10_000, value / 100 % 100, value % 100),
         // Which of month and day has lost its zero, or which digit is missing, cannot be told.
-        [(value @ 1_900_000..2_100_000, 7)] => (value / 1_000, 0, 0),
+        [(value @ 1_900_000..2_100_000, 7)] if value % 1_000 != 101 => (value / 1_000, 0, 0),
         [(value, 6)] if is_short_day(value) => (with_century(value / 10_000), value / 100 % 100, value % 100),
         [(value, 6)] => (value / 100, value % 100, 0),
         [(year, 4)] => (year, 0, 0),
@@ -172,13 +173,20 @@ fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
             (1900 + year, month, day)
         }
         _ => return None,
-    })
+    };
+    let has_century =
+        groups.iter().any(|(value, digits)| *digits == 4 || *digits == 8 || (*digits == 6 && !is_short_day(*value)));
+    Some(day).filter(|day| has_century || !is_short_filling(*day))
 }
 
-/// Whether six digits are a day with a year of two, and neither a year and a month nor what fills a form.
+/// What is left of 1900-01-01, 0001-01-01 or 0000-00-00 where the year has two digits.
+fn is_short_filling(day: (u32, u32, u32)) -> bool {
+    matches!(day, (2000 | 2001, ..=1, ..=1))
+}
+
+/// Whether six digits are a day with a year of two, and neither begin with a year of four nor fill a form.
 fn is_short_day(value: u32) -> bool {
-    let is_month = (1900..2100).contains(&(value / 100)) && value % 100 <= 12;
-    let is_day = (1..=31).contains(&(value % 100)) && !is_month && value % 10_000 != 101 && value != 111_111;
+    let is_day = (1..=31).contains(&(value % 100)) && !(1900..2100).contains(&(value / 100)) && value != 111_111;
     (1..=12).contains(&(value / 100 % 100)) && (value >= 320_000 || is_day)
 }
 
@@ -207,8 +215,8 @@ fn in_words(text: &str) -> Option<(u32, u32, u32)> {
     };
     // Behind the third word the time of day may stand.
     let short = || number(32..=99, 3).or_else(|| oracles_year(text)).map(with_century);
-    let year = number(1000..=9999, usize::MAX).or_else(short)?;
-    Some((year, month, number(1..=31, usize::MAX).unwrap_or(0)))
+    let on = |year| (year, month, number(1..=31, usize::MAX).unwrap_or(0));
+    number(1000..=9999, usize::MAX).map(on).or_else(|| short().map(on).filter(|day| !is_short_filling(*day)))
 }
 
 /// The 23 of `05-AUG-23`.
@@ -289,7 +297,8 @@ mod tests {
             assert_eq!(read(text), Some(20_260_319), "{text}");
         }
         assert_eq!(["85.07", "85年7月", "198507"].map(read), [Some(19_850_700); 3]);
-        assert_eq!(["1985715", "200315", "200305"].map(read), [19_850_000, 20_200_315, 20_030_500].map(Some));
+        assert_eq!(["1985715", "200305"].map(read), [19_850_000, 20_030_500].map(Some));
+        assert_eq!(["01-1月 -00", "01-JAN-00", "01-JAN-01", "00年00月00日", "1970101"].map(read), [None; 5]);
         assert_eq!(["2049-10-22", "22-10月-49"].map(read), [Some(19_491_022); 2]);
         assert_eq!(["26.03.19", "73.5", "000101", "111111", "2099-12-31"].map(read), [None; 5]);
     }

@@ -250,7 +250,9 @@ pub(super) fn parts(names: &str, mut is_in_jilin: bool) -> SmallVec<[&str; 8]> {
             (start, length) = (end, 0);
         }
     }
-    parts.extend(names.get(start..).filter(|rest| !rest.is_empty()));
+    // Every village has its 东, 内 and 附3号.
+    let is_in_village = parts.last().is_some_and(|last| last.ends_with(['村', '屯']));
+    parts.extend(names.get(start..).filter(|rest| !(rest.is_empty() || is_in_village && is_side(rest))));
     parts
 }
 
@@ -265,7 +267,6 @@ fn goes_on(c: char, rest: &str) -> bool {
     match c {
         '路' | '街' | '道' | '巷' | '村' | '屯' if CALLED_AFTER.iter().any(|kind| rest.starts_with(kind)) => true,
         '路' | '街' | '道' | '巷' if is_side(rest) || is_lane(rest) => true,
-        '村' | '屯' if is_side(rest) && !says_nothing(rest) => true,
         _ if DISTRICTS.contains(&c) && KINDS.contains(&rest) => true,
         '区' => rest.starts_with("社区"),
         '街' => rest.starts_with(['道', '镇', '乡', '村']),
