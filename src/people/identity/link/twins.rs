@@ -14,7 +14,7 @@ impl Engine {
     pub(super) fn may_be_either_twin(&self, [best, other]: [&Score; 2], [chosen, rival]: [PersonNo; 2]) -> bool {
         let judge = &self.judge;
         let is_told = judge.number.is_some_and(|number| best.by_field[number] > other.by_field[number]);
-        if is_told || self.masked_level(best) != self.masked_level(other) || !self.may_be_masked_twin(other) {
+        if is_told || self.masked_level(best) < self.masked_level(other) || !self.may_be_masked_twin(other) {
             return false;
         }
         let both = judge.score(self.people.profile(chosen), self.people.profile(rival), true);

@@ -55,7 +55,7 @@ struct Pairs {
 /// Nothing, when too little is known of one, or the two are written in scripts that do not tell of one another.
 pub(super) fn compare(one: &Name, other: &Name) -> Option<Level> {
     if one.kin != other.kin {
-        return Some(NONE);
+        return Some(if one.may_describe_the_child_of(other) { DROPPED } else { NONE });
     }
     if one.term == other.term {
         // A partly unknown name equals another one by chance, and a whole family has the surname.

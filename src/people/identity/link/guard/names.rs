@@ -1,6 +1,9 @@
 //! Names that differ or are known in part: a slip, a new name, or a relative's.
 
-use super::{ANOTHER, DROPPED, HOMOPHONE, LETTERS, LOOK_ALIKE, LUNAR, ONE_CHARACTER, PLACE, SURNAME, SWAPPED, WILD};
+use super::{
+    ANOTHER, DROPPED, HOMOPHONE, LETTERS, LOOK_ALIKE, LUNAR, ONE_CHARACTER, PLACE, SURNAME, SWAPPED, WILD,
+    children::are_son_and_daughter,
+};
 use crate::identity::link::{
     compare::{Level, TWO_EDITS},
     profile::Holds,
@@ -64,7 +67,7 @@ impl Judge {
             _ => false,
         };
         matches!(score.levels[name], Some(SWAPPED | LETTERS))
-            && self.level(score, Kind::Number) != Some(0)
+            && !self.is_within(score, Kind::Number, 1)
             && one.each(name).any(|left| other.each(name).any(|right| is_it(left, right)))
     }
 
@@ -93,11 +96,11 @@ impl Judge {
             && !one.each(name).chain(other.each(name)).any(has_changed)
     }
 
-    /// Whether both are known as the same relative of somebody only.
+    /// Whether both are known as a relative of somebody.
     pub(in super::super) fn are_relatives(&self, one: &impl Holds, other: &impl Holds) -> bool {
         let Some(place) = self.rules.of_kind(Kind::Name) else { return false };
         let is_relative = |value: &Value| matches!(value, Value::Name(name) if !name.kin.is_own());
-        one.each(place).next().is_some_and(is_relative) && other.each(place).any(is_relative)
+        one.each(place).any(is_relative) && other.each(place).any(is_relative)
     }
 
     pub(super) fn are_counted_otherwise(&self, one: &impl Holds, other: &impl Holds) -> bool {
@@ -121,6 +124,7 @@ impl Judge {
             || marks(place, one).any(|left| self.may_be_a_child(place, left, one, other))
             || marks(place, other).any(|right| self.may_be_a_child(place, right, other, one))
             || self.may_be_father_and_son(place, one, other)
+            || are_son_and_daughter(place, one, other)
     }
 
     /// Whether JR is all that parts two names. One man is written with and without it, so a birthday that both give says that it is he.
@@ -213,7 +217,7 @@ fn certificates(place: usize, one: &impl Holds) -> impl Iterator<Item = &Value> 
 }
 
 /// Whether records give the second of two sexes, and none gives the first.
-fn has_other_sex(place: usize, sexes: [&str; 2], one: &impl Holds) -> bool {
+pub(super) fn has_other_sex(place: usize, sexes: [&str; 2], one: &impl Holds) -> bool {
     let has = |code: &str| Value::read(Kind::Category, code).is_some_and(|sex| one.each(place).any(|given| *given == sex));
     has(sexes[1]) && !has(sexes[0])
 }

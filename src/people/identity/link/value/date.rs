@@ -148,18 +148,18 @@ fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
     // Oracle in Chinese writes 05-8月 -53.
     let is_oracles = || text.split_once('月').is_some_and(|(before, _)| before.contains('-'));
     let has_unit = || text.contains('年');
-    let groups = groups(text)?;
-    let day = match groups[..] {
+    let short = |year, month, day| Some((with_century(year), month, day)).filter(|day| !is_short_filling(*day));
+    Some(match groups(text)?[..] {
         [(value, 8)] => (value / 10_000, value / 100 % 100, value % 100),
         // Which of month and day has lost its zero, or which digit is missing, cannot be told.
         [(value @ 1_900_000..2_100_000, 7)] if value % 1_000 != 101 => (value / 1_000, 0, 0),
-        [(value, 6)] if is_short_day(value) => (with_century(value / 10_000), value / 100 % 100, value % 100),
+        [(value, 6)] if is_short_day(value) => short(value / 10_000, value / 100 % 100, value % 100)?,
         [(value, 6)] => (value / 100, value % 100, 0),
         [(year, 4)] => (year, 0, 0),
         [(day @ ..=31, _), (month, _), (year, 4)] if is_oracles() => (year, month, day),
-        [(day @ ..=31, _), (month @ ..=12, _), (year, 2)] if is_oracles() => (with_century(year), month, day),
-        [(year, 2), (month @ ..=12, _), (day @ ..=31, _)] if has_unit() => (with_century(year), month, day),
-        [(year, 2), (month @ 1..=12, digits)] if has_unit() || (year >= 32 && digits == 2) => (with_century(year), month, 0),
+        [(day @ ..=31, _), (month @ ..=12, _), (year, 2)] if is_oracles() => short(year, month, day)?,
+        [(year, 2), (month @ ..=12, _), (day @ ..=31, _)] if has_unit() => short(year, month, day)?,
+        [(year, 2), (month @ 1..=12, digits)] if has_unit() || (year >= 32 && digits == 2) => short(year, month, 0)?,
         [(year, 4), (month, _)] => (year, month, 0),
         [(year, 4), (month, _), (day, _)] => (year, month, day),
         // Which is the month cannot be told up to the twelfth; comparing forgives it.
@@ -173,10 +173,7 @@ fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
             (1900 + year, month, day)
         }
         _ => return None,
-    };
-    let has_century =
-        groups.iter().any(|(value, digits)| *digits == 4 || *digits == 8 || (*digits == 6 && !is_short_day(*value)));
-    Some(day).filter(|day| has_century || !is_short_filling(*day))
+    })
 }
 
 /// What is left of 1900-01-01, 0001-01-01 or 0000-00-00 where the year has two digits.

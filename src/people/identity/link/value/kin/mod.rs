@@ -234,6 +234,11 @@ fn count(chars: &[char]) -> usize {
     chars.iter().filter(|c| c.is_alphabetic()).count()
 }
 
+/// The child that a ward may have meant by the last character of 王丽婴 or 王丽子.
+pub(super) fn ending_in(last: char) -> Option<Kin> {
+    described(&[last]).filter(|_| "婴子女".contains(last))
+}
+
 /// Whether a text names somebody as the relative of another.
 pub fn names_a_relative(text: &str) -> bool {
     !read(text.chars().collect()).1.is_own()

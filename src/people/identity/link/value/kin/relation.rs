@@ -120,6 +120,22 @@ impl Kin {
         matches!(self.0 & 0xff, CHILD | SOMEBODY)
     }
 
+    /// Of a son or daughter: the code of that sex, and of the other.
+    pub fn sexes(self) -> Option<[&'static str; 2]> {
+        match self.0 & (SEX | 0xff) {
+            SON => Some(["1", "2"]),
+            DAUGHTER => Some(["2", "1"]),
+            _ => None,
+        }
+    }
+
+    /// Whether both may be words for one child: 之婴 and 之女, 二宝 and 之次女.
+    pub fn may_be_one_child(self, other: Self) -> bool {
+        let (one, another) = (self.0 & 0xff, other.0 & 0xff);
+        let are_children = [one, another].iter().all(|kin| (SON..=CHILD).contains(kin));
+        are_children && self.0 >> ORDER == other.0 >> ORDER && (one == another || one.max(another) == CHILD)
+    }
+
     /// Whether a number of this sex is that of the one who is meant: of husband and wife only one can have it.
     pub fn has_own_number(self, sex: Option<&str>) -> bool {
         matches!((self.0 & 0xff, sex), (WIFE, Some("2")) | (HUSBAND, Some("1")))

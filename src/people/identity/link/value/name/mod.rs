@@ -181,6 +181,23 @@ impl Name {
         (*one != WILD && *other != WILD).then(|| [*one.min(other), *one.max(other)])
     }
 
+    /// Whether the two name one mother, and may mean one child of hers in different words.
+    pub fn may_describe_the_child_of(&self, other: &Self) -> bool {
+        let both = (self.kin != other.kin).then(|| self.as_described().zip(other.as_described())).flatten();
+        both.is_some_and(|((mother, child), (same, word))| {
+            mother == same && !mother.contains(&UNREAD) && child.may_be_one_child(word)
+        })
+    }
+
+    /// The sounds of who is named, and who may be meant.
+    fn as_described(&self) -> Option<(&[u16], Kin)> {
+        match (self.chars.as_slice(), self.sounds.as_slice()) {
+            _ if !self.kin.is_own() => Some((&self.sounds, self.kin)),
+            ([_, _, .., last], [named @ .., _]) => Some((named, kin::ending_in(*last)?)),
+            _ => None,
+        }
+    }
+
     /// 王欣雨 and 王雨欣, in any script: behind one surname the last two syllables have changed places.
     pub fn is_reversed(&self, other: &Self) -> bool {
         let ([surname @ .., first, last], [same @ .., before, behind]) = (&self.sounds[..], &other.sounds[..]) else {
