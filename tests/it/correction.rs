@@ -5,18 +5,12 @@ mod offices;
 use std::{path::Path, sync::Arc, time::Duration};
 
 use affairs::correction::{drive, list};
-use axum::http::{HeaderMap, HeaderValue};
 use base::{
     clock,
     config::{Config, keys::Keys},
     envelope::Event,
     govern::{Agreements, keys::GovernKeys},
-    signature::{
-        algorithm::{self, Algorithm, Sign},
-        sign::Signer,
-    },
 };
-use civilhub::roles::{Role, Running};
 use hub::Hub;
 use serde_json::{Value, json};
 use store::{
@@ -24,11 +18,10 @@ use store::{
     ledger::{archive::close::close, verify},
 };
 use tempfile::TempDir;
-use tokio_util::sync::CancellationToken;
-use web::api::v1::keys as partner_keys;
 
 use crate::support::{
-    described, events, eventually,
+    called::Called,
+    events, eventually,
     hub::{Backends, HubFolder, Plan, total},
     meddled::mute,
     postgres::Postgres,
@@ -58,10 +51,7 @@ struct World {
     dir: TempDir,
     url: String,
     hub: Arc<Hub>,
-    running: Running,
-    api: Running,
-    router: CancellationToken,
-    keys: Vec<(String, Box<dyn Sign>)>,
+    called: Called,
 }
 
 const NUMBER: &str = "220171UD2017070100000001";
@@ -83,26 +73,8 @@ impl World {
         for (slug, text) in partners() {
             std::fs::write(config.paths.partners.join(format!("{slug}.toml")), text).unwrap();
         }
-        let partitions = config.bus.partitions;
-        crate::support::tables::for_hub(&config);
-        let hub = Hub::open(config, None).await.unwrap();
-        let mut keys = Vec::new();
-        for (slug, _) in partners() {
-            let (secret, public) = algorithm::generate(Algorithm::Ed25519).unwrap();
-            let added = partner_keys::add(&hub.store, slug, public.as_ref(), store::control::Actor::unrecorded("test"))
-                .await
-                .unwrap()
-                .unwrap();
-            keys.push((added.id(), algorithm::secret(&secret).unwrap()));
-        }
-        let running = Running::start(&hub, Role::Deliver).await.unwrap();
-        let api = Running::start(&hub, Role::Api).await.unwrap();
-        let router = CancellationToken::new();
-        let road = Arc::new(hub.router());
-        for partition in 0..partitions {
-            tokio::spawn(Arc::clone(&road).run(partition, router.clone()));
-        }
-        Self { dir, url: url.unwrap_or_default(), hub, running, api, router, keys }
+        let (hub, called) = Called::start(config, partners().into_iter().map(|(slug, _)| slug.to_owned()).collect()).await;
+        Self { dir, url: url.unwrap_or_default(), hub, called }
     }
 
     async fn step(&self) -> usize {
@@ -125,25 +97,7 @@ impl World {
     }
 
     async fn call(&self, who: usize, method: &'static str, path: &str, body: &str, key: &str) -> (u16, Value) {
-        let url = format!("http://{}{path}", self.api.listen.unwrap()).parse().unwrap();
-        let (keyid, key_of) = &self.keys[who];
-        let mut headers = HeaderMap::new();
-        if method == "POST" {
-            headers.insert("idempotency-key", HeaderValue::from_str(key).unwrap());
-        }
-        let signer = Signer { key: key_of.as_ref(), keyid };
-        signer.sign(&url, method, body.as_bytes(), clock::now().unix_timestamp(), &mut headers).unwrap();
-        let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
-        let answer = crate::support::http::client()
-            .request(method.clone(), url)
-            .headers(headers)
-            .body(body.to_owned())
-            .send()
-            .await
-            .unwrap();
-        let (status, value) = (answer.status().as_u16(), answer.json().await.unwrap());
-        described::check(method.as_str(), path, body.as_bytes(), status, &value);
-        (status, value)
+        self.called.call(partners()[who].0, method, path, body, key).await
     }
 
     async fn dispute(&self, who: usize, body: Value, key: &str) -> (u16, Value) {
@@ -160,7 +114,7 @@ impl World {
     async fn grow_old(&self) {
         let (store, later) = (&self.hub.store, clock::millis() + 40 * 86_400_000);
         eventually(Duration::from_secs(20), "all is delivered and archived", async || {
-            close(store, &self.hub.keys, later, &self.router).await.unwrap();
+            close(store, &self.hub.keys, later, &self.called.router).await.unwrap();
             store
                 .read("SELECT seq FROM ledger WHERE chain LIKE 'router.%' OR chain LIKE 'deliver.%'", &[])
                 .await
@@ -231,8 +185,7 @@ impl World {
         let open = store.read("SELECT occurrence FROM arrival WHERE open <> 0 OR state = 'early'", &[]).await.unwrap();
         assert!(open.is_empty(), "something is open in the books");
         self.hides(secrets).await;
-        self.router.cancel();
-        self.running.stop().await;
+        self.called.stop().await;
     }
 }
 

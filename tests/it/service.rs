@@ -5,31 +5,19 @@ mod held_up;
 mod matters;
 mod strangers;
 
-use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use affairs::service::{
     drive,
     list::{self, Filter},
 };
-use axum::http::{HeaderMap, HeaderValue};
-use base::{
-    clock,
-    config::Config,
-    envelope::Event,
-    signature::{
-        algorithm::{self, Algorithm, Sign},
-        sign::Signer,
-    },
-};
-use civilhub::roles::{Role, Running};
+use base::{clock, config::Config, envelope::Event};
 use hub::Hub;
 use serde_json::{Value, json};
 use store::ledger::verify;
 use tempfile::TempDir;
-use tokio_util::sync::CancellationToken;
-use web::api::v1::keys as partner_keys;
 
-use crate::support::{described, events, eventually, postgres::Postgres};
+use crate::support::{called::Called, events, eventually, postgres::Postgres};
 
 /// Gets every record, so that none is without an agreement.
 const STATISTICS: &str = "slug = \"statistics\"\nname = \"测试\"\n[transport]\nkind = \"mailbox\"\n[[agreement]]\nid = \"all\"\n\
@@ -45,10 +33,7 @@ struct World {
     dir: TempDir,
     url: String,
     hub: Arc<Hub>,
-    running: Running,
-    api: Running,
-    router: CancellationToken,
-    keys: BTreeMap<String, (String, Box<dyn Sign>)>,
+    called: Called,
 }
 
 impl World {
@@ -81,26 +66,8 @@ impl World {
             }
         }
         std::fs::write(config.paths.partners.join("statistics.toml"), STATISTICS).unwrap();
-        let partitions = config.bus.partitions;
-        crate::support::tables::for_hub(&config);
-        let hub = Hub::open(config, None).await.unwrap();
-        let mut keys = BTreeMap::new();
-        for slug in slugs {
-            let (secret, public) = algorithm::generate(Algorithm::Ed25519).unwrap();
-            let added = partner_keys::add(&hub.store, &slug, public.as_ref(), store::control::Actor::unrecorded("test"))
-                .await
-                .unwrap()
-                .unwrap();
-            keys.insert(slug, (added.id(), algorithm::secret(&secret).unwrap()));
-        }
-        let running = Running::start(&hub, Role::Deliver).await.unwrap();
-        let api = Running::start(&hub, Role::Api).await.unwrap();
-        let router = CancellationToken::new();
-        let road = Arc::new(hub.router());
-        for partition in 0..partitions {
-            tokio::spawn(Arc::clone(&road).run(partition, router.clone()));
-        }
-        Self { dir, url: url.unwrap_or_default(), hub, running, api, router, keys }
+        let (hub, called) = Called::start(config, slugs).await;
+        Self { dir, url: url.unwrap_or_default(), hub, called }
     }
 
     /// A platform says something of a request; hours count from a morning two days ago. Returns when the hub has noted it.
@@ -139,21 +106,8 @@ impl World {
     }
 
     async fn call(&self, who: &str, method: &'static str, path: &str, body: &Value, key: &str) -> (u16, Value) {
-        let url = format!("http://{}{path}", self.api.listen.unwrap()).parse().unwrap();
-        let (keyid, secret) = &self.keys[who];
         let body = if method == "GET" { String::new() } else { body.to_string() };
-        let mut headers = HeaderMap::new();
-        if method == "POST" {
-            headers.insert("idempotency-key", HeaderValue::from_str(key).unwrap());
-        }
-        let signer = Signer { key: secret.as_ref(), keyid };
-        signer.sign(&url, method, body.as_bytes(), clock::now().unix_timestamp(), &mut headers).unwrap();
-        let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
-        let answer =
-            crate::support::http::client().request(method.clone(), url).headers(headers).body(body.clone()).send().await.unwrap();
-        let (status, value) = (answer.status().as_u16(), answer.json().await.unwrap());
-        described::check(method.as_str(), path, body.as_bytes(), status, &value);
-        (status, value)
+        self.called.call(who, method, path, &body, key).await
     }
 
     async fn get(&self, who: &str, path: &str) -> (u16, Value) {
@@ -223,8 +177,7 @@ impl World {
                 assert!(["王建国", "2201711970", "13800000000", "入户调查"].iter().all(|secret| !row.text(0).contains(secret)));
             }
         }
-        self.router.cancel();
-        self.running.stop().await;
+        self.called.stop().await;
     }
 }
 

@@ -61,7 +61,10 @@ impl Traffic {
         without_second_try(eventually(RECOVERY, "all that was confirmed has arrived", all_seen)).await;
         self.stop.cancel();
         for task in self.tasks {
-            let _ = task.await;
+            // The publisher is aborted; a panic of either is a fault.
+            if let Err(ended) = task.await {
+                assert!(ended.is_cancelled(), "{ended}");
+            }
         }
         println!("{} confirmed, {} seen", self.confirmed.lock().unwrap().len(), self.seen.lock().unwrap().len());
         self.bus.close().await;
@@ -240,10 +243,7 @@ async fn what_is_returned_is_told_from_its_neighbours() {
         consumer.settle(&settle_as(&received, Settle::Ack)).await.unwrap();
     }
     let lost: Vec<_> = stored.difference(&there).collect();
-    without_second_try(async {
-        assert!(lost.is_empty(), "{} of {} confirmed messages are in no queue", lost.len(), stored.len())
-    })
-    .await;
+    assert!(lost.is_empty(), "{} of {} confirmed messages are in no queue", lost.len(), stored.len());
     bus.close().await;
 }
 

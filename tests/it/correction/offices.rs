@@ -38,7 +38,7 @@ async fn a_dispute_and_a_question_come_to_the_county_of_their_record() {
         eventually(Duration::from_secs(20), "the old question comes too", async || work("220171").await == (1, 2)).await;
         assert_eq!([work("").await, work("2201").await, work("220172").await], [(1, 2), (1, 2), (0, 0)]);
         // The search of the console did not know its number.
-        let (id, listen) = (opened["id"].as_str().unwrap(), world.api.listen.unwrap());
+        let (id, listen) = (opened["id"].as_str().unwrap(), world.called.api.listen.unwrap());
         for division in ["", "220171"] {
             assert_eq!(console::search(store, listen, ("viewer", division), id).await, [format!("/console/disputes/{id}")]);
         }

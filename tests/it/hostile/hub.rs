@@ -12,7 +12,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use time::Date;
 
-use super::{pull::Server, soap::Service};
+use super::{pages::Server, pull, soap};
 use crate::support::{
     eventually,
     look::Look,
@@ -37,7 +37,6 @@ pub struct Hub {
     look: Look,
     pub url: String,
     pub server: Server,
-    pub service: Service,
     began: Date,
 }
 
@@ -60,7 +59,7 @@ impl Hub {
         fs::create_dir(at("data")).unwrap();
         crate::support::tables::sqlite(&at("data/hub.db"));
         super::sql::create(&at("dibao.sqlite")).await;
-        let (server, service) = (Server::start().await, Service::start().await);
+        let server = Server::start(pull::routes().merge(soap::routes())).await;
         let mut command =
             command(&["serve", "--config", at("civilhub.toml").to_str().unwrap(), "--data", at("data").to_str().unwrap()]);
         command.envs([
@@ -68,7 +67,7 @@ impl Hub {
             ("ASSIST_HALL_URL", server.url.clone()),
             ("ASSIST_HALL_TOKEN", "hostile".to_owned()),
             ("DISASTER_REPORT_SECRET", PUSH_SECRET.to_owned()),
-            ("CHILD_ADOPTION_URL", service.url.clone()),
+            ("CHILD_ADOPTION_URL", format!("{}/ws", server.url)),
             ("CHILD_ADOPTION_USER", "hostile".to_owned()),
             ("CHILD_ADOPTION_PASSWORD", "hostile".to_owned()),
             ("INTERNET_PLUS_TOKEN", "hostile-mailbox-token-of-a-test".to_owned()),
@@ -80,7 +79,7 @@ impl Hub {
         let mut running = Running::start(command, &at("hub.log"));
         let listen = running.wait_for("listen=", Duration::from_secs(60));
         let look = Look::in_folder(&at("data")).await;
-        Self { url: format!("http://{listen}"), folder, running, look, server, service, began }
+        Self { url: format!("http://{listen}"), folder, running, look, server, began }
     }
 
     pub fn path(&self, name: &str) -> PathBuf {

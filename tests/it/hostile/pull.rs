@@ -1,10 +1,6 @@
 //! `assist-hall`: pages of a server that answers with anything.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex},
-    time::Instant,
-};
+use std::collections::HashMap;
 
 use adapter::decode::jsonfile;
 use axum::{
@@ -15,35 +11,18 @@ use axum::{
 use base::json;
 use encoding_rs::GBK;
 
-use super::hub::{Expected, Hub};
+use super::{
+    hub::{Expected, Hub},
+    pages::{ANSWER_TOO_LARGE, Pages, takes},
+};
 
 const SYSTEM: &str = "assist-hall";
 const PAGE: &str = "/api/accept?page=1";
-/// As in the private module of the client.
-const ANSWER_TOO_LARGE: base::error::Code = base::error::Code::new(2081);
 const ROWS: &str = "/api/accept";
 
-type Pages = Arc<Mutex<Vec<Vec<u8>>>>;
-
-/// The legacy server; a page that it does not have is empty.
-pub struct Server {
-    pub url: String,
-    pages: Pages,
-}
-
-impl Server {
-    pub async fn start() -> Self {
-        let pages = Pages::default();
-        let app = Router::new().route("/api/accept", get(page)).with_state(Arc::clone(&pages));
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        tokio::spawn(async move { axum::serve(listener, app).await.unwrap() });
-        Self { url, pages }
-    }
-
-    fn show(&self, pages: Vec<Vec<u8>>) {
-        *self.pages.lock().unwrap() = pages;
-    }
+/// A page that the server does not have is empty.
+pub fn routes() -> Router<Pages> {
+    Router::new().route("/api/accept", get(page))
 }
 
 async fn page(State(pages): State<Pages>, Query(query): Query<HashMap<String, String>>) -> Vec<u8> {
@@ -69,24 +48,10 @@ fn good(number: u32) -> String {
     with(number, "")
 }
 
-/// Shows pages and waits for what they must lead to; the dead letters of `shown` are those of all cases so far.
-async fn takes(hub: &mut Hub, pages: Vec<Vec<u8>>, shown: (&str, &[Expected]), delivered: i64) {
-    let (before, started) = (hub.delivered(SYSTEM).await, Instant::now());
-    let bytes: usize = pages.iter().map(Vec::len).sum();
-    hub.server.show(pages);
-    hub.comes(SYSTEM, shown.0, shown.1, before + delivered).await;
-    println!(
-        "{SYSTEM:16} {:28} {bytes:>9} bytes {:>5} ms  {:?}, {delivered} delivered",
-        shown.0,
-        started.elapsed().as_millis(),
-        shown.1.last()
-    );
-}
-
 pub async fn all(hub: &mut Hub) {
     rows(hub).await;
     pages(hub).await;
-    takes(hub, vec![list(&[good(119)])], (ROWS, &of_rows()), 1).await;
+    takes(hub, SYSTEM, vec![list(&[good(119)])], (ROWS, &of_rows()), 1).await;
 }
 
 fn of_rows() -> Vec<Expected> {
@@ -116,7 +81,7 @@ async fn rows(hub: &mut Hub) {
         with(9, r#","score":9007199254740993"#),
         good(10),
     ];
-    takes(hub, vec![list(&rows)], (ROWS, &of_rows()), 3).await;
+    takes(hub, SYSTEM, vec![list(&rows)], (ROWS, &of_rows()), 3).await;
 }
 
 /// Pages that are no JSON at all. Each time the page after it is read all the same.
@@ -135,6 +100,6 @@ async fn pages(hub: &mut Hub) {
     let mut told = Vec::new();
     for (number, (bytes, expected)) in (100..).zip(cases) {
         told.push(expected);
-        takes(hub, vec![bytes, list(&[good(number)])], (PAGE, &told), 1).await;
+        takes(hub, SYSTEM, vec![bytes, list(&[good(number)])], (PAGE, &told), 1).await;
     }
 }

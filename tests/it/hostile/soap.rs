@@ -1,10 +1,5 @@
 //! `child-adoption`: answers of a SOAP service that tries everything XML can do.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Instant,
-};
-
 use adapter::{
     decode::{self, jsonfile, xml},
     source::soap,
@@ -13,35 +8,18 @@ use axum::{Router, extract::State, routing::post};
 use base::domain::{codes, date};
 use encoding_rs::GBK;
 
-use super::hub::{Expected, Hub};
+use super::{
+    hub::{Expected, Hub},
+    pages::{ANSWER_TOO_LARGE, Pages, takes},
+};
 
 const SYSTEM: &str = "child-adoption";
 const ROWS: &str = "queryChild";
 const PAGE: &str = "queryChild?page=1";
-/// As in the private module of the client.
-const ANSWER_TOO_LARGE: base::error::Code = base::error::Code::new(2081);
 
-type Pages = Arc<Mutex<Vec<Vec<u8>>>>;
-
-/// The legacy service; a page that it does not have is empty.
-pub struct Service {
-    pub url: String,
-    pages: Pages,
-}
-
-impl Service {
-    pub async fn start() -> Self {
-        let pages = Pages::default();
-        let app = Router::new().route("/ws", post(answer)).with_state(Arc::clone(&pages));
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}/ws", listener.local_addr().unwrap());
-        tokio::spawn(async move { axum::serve(listener, app).await.unwrap() });
-        Self { url, pages }
-    }
-
-    fn show(&self, pages: Vec<Vec<u8>>) {
-        *self.pages.lock().unwrap() = pages;
-    }
+/// A page that the service does not have is empty.
+pub fn routes() -> Router<Pages> {
+    Router::new().route("/ws", post(answer))
 }
 
 async fn answer(State(pages): State<Pages>, body: String) -> Vec<u8> {
@@ -86,23 +64,10 @@ fn good(number: u32) -> String {
     with(number, "")
 }
 
-async fn takes(hub: &mut Hub, pages: Vec<Vec<u8>>, shown: (&str, &[Expected]), delivered: i64) {
-    let (before, started) = (hub.delivered(SYSTEM).await, Instant::now());
-    let bytes: usize = pages.iter().map(Vec::len).sum();
-    hub.service.show(pages);
-    hub.comes(SYSTEM, shown.0, shown.1, before + delivered).await;
-    println!(
-        "{SYSTEM:16} {:28} {bytes:>9} bytes {:>5} ms  {:?}, {delivered} delivered",
-        shown.0,
-        started.elapsed().as_millis(),
-        shown.1.last()
-    );
-}
-
 pub async fn all(hub: &mut Hub) {
     let told = rows(hub).await;
     pages(hub).await;
-    takes(hub, vec![list(&[good(119)])], (ROWS, &told), 1).await;
+    takes(hub, SYSTEM, vec![list(&[good(119)])], (ROWS, &told), 1).await;
 }
 
 /// Rows that cannot be taken, in the midst of good ones.
@@ -125,7 +90,7 @@ async fn rows(hub: &mut Hub) -> Vec<Expected> {
     answer.extend(hostile.iter().map(|(row, _)| row.clone()));
     answer.push(good(14));
     let expected: Vec<Expected> = hostile.into_iter().map(|(_, expected)| expected).collect();
-    takes(hub, vec![list(&answer)], (ROWS, &expected), 2).await;
+    takes(hub, SYSTEM, vec![list(&answer)], (ROWS, &expected), 2).await;
     expected
 }
 
@@ -151,6 +116,6 @@ async fn pages(hub: &mut Hub) {
         if !told.iter().any(|(code, ..)| *code == expected.0) {
             told.push(expected);
         }
-        takes(hub, vec![bytes, list(&[good(number)])], (PAGE, &told), 1).await;
+        takes(hub, SYSTEM, vec![bytes, list(&[good(number)])], (PAGE, &told), 1).await;
     }
 }

@@ -56,8 +56,7 @@ async fn a_department_that_is_down_and_a_death_between_two_steps_hold_up_nobody(
         // The bureau that is down has its own in its queue, once for each time that the bus took it.
         let waits = world.hub.bus.depth(&Queue::Deliver("dept-health".into())).await.unwrap();
         assert_eq!(waits.ready + waits.unsettled, 2);
-        world.router.cancel();
-        world.running.stop().await;
+        world.called.stop().await;
     }
 }
 
@@ -208,8 +207,7 @@ async fn what_is_damaged_keeps_no_other_matter_untold_and_stops_no_clock() {
     store.write("UPDATE service_matter SET version = 9 WHERE id = $1", &[damaged.into()]).await.unwrap();
     assert_eq!(drive::tick(&desk, later).await.unwrap(), 1);
     assert!(drive::tick(&desk, later).await.is_err());
-    world.router.cancel();
-    world.running.stop().await;
+    world.called.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,6 +10,7 @@ use std::{
 use tokio::{net::TcpSocket, process::Command};
 
 pub mod broker;
+pub mod called;
 pub mod certificates;
 pub mod cluster;
 pub mod collector;

@@ -207,12 +207,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_comes_is_read_or_refused(junk in prop::collection::vec(any::<u8>(), 0..300), place in 0..WHOLE.len(), byte in any::<u8>()) {
-            let _ = read(&junk);
+        fn junk_is_refused_and_one_wrong_byte_changes_one_thing(junk in prop::collection::vec(any::<u8>(), 0..300), place in 0..WHOLE.len(), byte in any::<u8>()) {
+            prop_assert!(read(&junk).is_err());
             let mut message = WHOLE.as_bytes().to_vec();
             message[place] = byte;
             if let Ok(asked) = read(&message) {
-                let _ = given(Call::Settle, &asked.payload);
+                let texts = |one: Asked| [one.operation, one.institution, one.timestamp, one.mac, one.payload];
+                let (whole, fields) = (texts(read(WHOLE.as_bytes()).unwrap()), given(Call::Settle, &asked.payload));
+                let changed: Vec<bool> = texts(asked).iter().zip(&whole).map(|(now, before)| now != before).collect();
+                prop_assert!(changed.iter().filter(|is| **is).count() <= 1, "{changed:?}");
+                prop_assert!(changed[4] || fields.unwrap()["visit_no"] == "Z1");
             }
         }
     }

@@ -1,0 +1,73 @@
+//! A hub in the process of the test, with routers, lanes and the API, and partners that sign their calls to it.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use axum::http::{HeaderMap, HeaderValue};
+use base::{
+    clock,
+    config::Config,
+    signature::{
+        algorithm::{self, Algorithm, Sign},
+        sign::Signer,
+    },
+};
+use civilhub::roles::{Role, Running};
+use hub::Hub;
+use serde_json::Value;
+use store::control::Actor;
+use tokio_util::sync::CancellationToken;
+use web::api::v1::keys;
+
+use super::{described, http, tables};
+
+/// What runs beside the hub. The test drives the loops of offices by itself.
+pub struct Called {
+    pub api: Running,
+    pub router: CancellationToken,
+    lanes: Running,
+    keys: BTreeMap<String, (String, Box<dyn Sign>)>,
+}
+
+impl Called {
+    /// Each of the partners gets a key.
+    pub async fn start(config: Config, partners: Vec<String>) -> (Arc<Hub>, Self) {
+        let partitions = config.bus.partitions;
+        tables::for_hub(&config);
+        let hub = Hub::open(config, None).await.unwrap();
+        let mut keys = BTreeMap::new();
+        for slug in partners {
+            let (secret, public) = algorithm::generate(Algorithm::Ed25519).unwrap();
+            let added = keys::add(&hub.store, &slug, public.as_ref(), Actor::unrecorded("test")).await.unwrap().unwrap();
+            keys.insert(slug, (added.id(), algorithm::secret(&secret).unwrap()));
+        }
+        let lanes = Running::start(&hub, Role::Deliver).await.unwrap();
+        let api = Running::start(&hub, Role::Api).await.unwrap();
+        let (router, road) = (CancellationToken::new(), Arc::new(hub.router()));
+        for partition in 0..partitions {
+            tokio::spawn(Arc::clone(&road).run(partition, router.clone()));
+        }
+        (hub, Self { api, router, lanes, keys })
+    }
+
+    /// Status and body, which are held against the description of the API. `key` is the idempotency key of a `POST`.
+    pub async fn call(&self, partner: &str, method: &'static str, path: &str, body: &str, key: &str) -> (u16, Value) {
+        let url = format!("http://{}{path}", self.api.listen.unwrap()).parse().unwrap();
+        let (keyid, secret) = &self.keys[partner];
+        let mut headers = HeaderMap::new();
+        if method == "POST" {
+            headers.insert("idempotency-key", HeaderValue::from_str(key).unwrap());
+        }
+        let signer = Signer { key: secret.as_ref(), keyid };
+        signer.sign(&url, method, body.as_bytes(), clock::now().unix_timestamp(), &mut headers).unwrap();
+        let request = http::client().request(method.parse().unwrap(), url).headers(headers);
+        let answer = request.body(body.to_owned()).send().await.unwrap();
+        let (status, value) = (answer.status().as_u16(), answer.json().await.unwrap());
+        described::check(method, path, body.as_bytes(), status, &value);
+        (status, value)
+    }
+
+    pub async fn stop(self) {
+        self.router.cancel();
+        self.lanes.stop().await;
+    }
+}
