@@ -12,7 +12,7 @@ use ed25519_dalek::{Signature, Verifier, VerifyingKey};
 use serde::Serialize;
 
 use super::{
-    archive::{Part, index::Index},
+    archive::{Part, index::Index, widened},
     chain::{GENESIS, head_text},
     damage::{self, Found},
     line::Line,
@@ -146,8 +146,9 @@ async fn beside(store: &Store, part: &Part, lines: &[Line]) -> Result<Vec<Fault>
         faults.push(hidden(&part.chain, part.last, "`ledger_shelf` or `ledger_mark`"));
     }
     // Bills and searches choose parts by their times, and the next part follows from the hash.
-    let ends_otherwise = lines.last().is_some_and(|line| line.at != part.until || line.hash != part.hash);
-    if ends_otherwise || first.is_some_and(|line| line.at != part.since) {
+    let noted = Some((part.since, part.until));
+    let times = lines.iter().fold(noted.filter(|_| first.is_none()), |times, line| Some(widened(times, line.at)));
+    if times != noted || lines.last().is_some_and(|line| line.hash != part.hash) {
         faults.push(hidden(&part.chain, part.last, "`ledger_part`"));
     }
     let mut seq = lines.first().map_or(part.last, |line| line.seq - 1);

@@ -7,6 +7,7 @@ use super::{
     Part,
     file::Writer,
     index::{self, Index},
+    widened,
 };
 use crate::{
     Error, Store,
@@ -104,13 +105,24 @@ async fn end(store: &Store, chain: &str) -> Result<End, Error> {
 /// The last row of the next part, which is never inside a pack; none while there is too little.
 async fn last_of_next(store: &Store, chain: &str, end: i64, before: i64) -> Result<Option<i64>, Error> {
     let is_full = at(store, chain, end + MOST).await?.is_some_and(|at| at < before);
-    if !is_full && at(store, chain, end + 1).await?.is_none_or(|at| at >= before - MONTH) {
+    if !is_full && !has_older(store, chain, end, before - MONTH).await? {
         return Ok(None);
     }
     let sql = "SELECT MAX(seq) FROM ledger WHERE chain = $1 AND seq > $2 AND seq <= $3 AND at < $4";
     let rows = store.read(sql, &[chain.into(), end.into(), (end + MOST).into(), before.into()]).await?;
     // Where they are all gone, who writes the part says so.
     Ok(rows.first().map(|row| row.int(0).max(end + 1)))
+}
+
+/// Whether the next part would have a row from before a moment. Its first tells, unless that was written by a clock that was ahead.
+async fn has_older(store: &Store, chain: &str, end: i64, moment: i64) -> Result<bool, Error> {
+    match at(store, chain, end + 1).await? {
+        Some(first) if first > clock::millis() => {
+            let sql = "SELECT seq FROM ledger WHERE chain = $1 AND seq > $2 AND seq <= $3 AND at < $4 LIMIT 1";
+            Ok(!store.read(sql, &[chain.into(), end.into(), (end + MOST).into(), moment.into()]).await?.is_empty())
+        }
+        first => Ok(first.is_some_and(|first| first < moment)),
+    }
 }
 
 /// Writes the next part of a chain and notes it. None where the chain is broken, or does not lead to what the hub has signed: its
@@ -139,7 +151,7 @@ async fn next(
             let signature = (line.seq == last).then(|| sign(key, chain, line.seq, &line.hash));
             file.add(&line, signature.as_deref()).map_err(failed)?;
             index.add(&line);
-            times = Some((times.map_or(line.at, |(since, _)| since), line.at));
+            times = Some(widened(times, line.at));
             hash = line.hash;
         }
     }
@@ -244,6 +256,12 @@ mod tests {
         for (day, since) in [("2026-03-25", "2026-03-25"), ("2026-13-45", "2026-01-01"), ("2026-00-00", "2026-01-01")] {
             assert_eq!(clock::day_of(held_since(day)), since);
         }
+    }
+
+    /// One start with a clock of 2022 ended a part there, and the bills of its other days were empty.
+    #[test]
+    fn the_times_of_a_part_hold_all_its_rows() {
+        assert_eq!([7, 9, 2, 8].into_iter().fold(None, |times, at| Some(widened(times, at))), Some((2, 9)));
     }
 
     /// The log said that the chain was broken.

@@ -57,7 +57,7 @@ pub struct Part {
     pub before: String,
     /// That of the last row.
     pub hash: String,
-    /// When the first and the last row were written, in milliseconds since 1970.
+    /// The earliest and the latest time of its rows, in milliseconds since 1970.
     pub since: i64,
     pub until: i64,
     pub file: String,
@@ -68,6 +68,11 @@ pub struct Part {
     /// Rows that [`index`] has of its events; 0 if none were noted.
     #[serde(skip)]
     pub mark_rows: i64,
+}
+
+/// The times of a part with one more row. A clock may have been wrong for any of them.
+pub(super) fn widened(times: Option<(i64, i64)>, at: i64) -> (i64, i64) {
+    times.map_or((at, at), |(since, until)| (since.min(at), until.max(at)))
 }
 
 const COLUMNS: &str = "p.chain, p.first, p.last, p.before, p.hash, p.since, p.until, p.file, p.bytes, p.digest, p.mark_rows";
