@@ -83,6 +83,7 @@ mod tests {
                 [sequence.to_string().into(), code.into(), sequence.into(), keys.seal(record.to_string().as_bytes()).into()];
             store.write(sql, &args).await.unwrap();
         }
+        store.write(sql, &["damaged".into(), "H7".into(), 0_i64.into(), "not sealed".into()]).await.unwrap();
         let told = async |today| -> Vec<String> {
             ending(&store, &keys, today).await.unwrap().into_iter().map(|finding| finding.message).collect()
         };

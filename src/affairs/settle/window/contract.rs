@@ -54,7 +54,7 @@ impl Contract {
 /// renewed from the next day on.
 ///
 /// # Errors
-/// The store failed, or the keys do not open a record.
+/// The store failed.
 pub async fn contracts_ending(
     store: &Store,
     keys: &Keys,
@@ -65,7 +65,8 @@ pub async fn contracts_ending(
     let sql = "SELECT subject, body FROM fact WHERE dataset = 'institution' AND deleted = 0 ORDER BY subject, sequence";
     let mut contracts = BTreeMap::new();
     for row in store.read(sql, &[]).await? {
-        let body: Value = store::sealed::json(keys, row.str(1))?;
+        // The window tells of such a one; here it would hide all others.
+        let Ok(body) = store::sealed::json::<Value>(keys, row.str(1)) else { continue };
         contracts.extend(Contract::read(&body).map(|contract| (row.text(0), contract)));
     }
     let days: Vec<Date> = std::iter::successors(Some(today), |day| day.next_day()).take(within).collect();
