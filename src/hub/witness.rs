@@ -16,6 +16,8 @@ use store::{Error, Store, restored};
 
 /// The store has gone back, and nobody has said so.
 pub const WENT_BACK: Code = Code::new(8008);
+/// The data folder has seen another store, with more in it.
+const ANOTHER: Code = Code::new(8009);
 
 const FILE: &str = "store.seen";
 /// Between two looks of a process that runs.
@@ -47,6 +49,11 @@ impl Seen {
         self.made == before.made && self.restored <= before.restored && self.rows < before.rows
     }
 
+    /// A move to PostgreSQL takes all rows along.
+    fn takes_the_place_of(&self, before: &Self) -> bool {
+        self.made != before.made && self.rows < before.rows
+    }
+
     async fn write(&self, data: &Path) {
         let (data, text) = (data.to_owned(), serde_json::to_vec(self).unwrap_or_default());
         on_disk(move || replace(&data, &text).is_ok()).await;
@@ -66,7 +73,6 @@ pub async fn at_start(store: &Store, data: &Path) -> Result<(), Error> {
             "the store has gone back and is taken as restored: go through `What to repeat` in docs/backup.md now"
         );
         Box::pin(restored::note(store)).await?;
-        // Whatever the clock says: an earlier restore may be dated after this one.
         Box::pin(Seen::of(store)).await?.write(data).await;
     }
     Ok(())
@@ -99,6 +105,9 @@ pub async fn has_gone_back(store: &Store, data: &Path) -> Result<bool, Error> {
     let before = on_disk(move || serde_json::from_slice::<Seen>(&fs::read(file).ok()?).ok()).await.flatten();
     let now = Box::pin(Seen::of(store)).await?;
     let is_back = before.as_ref().is_some_and(|before| now.is_behind(before));
+    if before.as_ref().is_some_and(|before| now.takes_the_place_of(before)) {
+        tracing::error!(code = %ANOTHER, "the store is not the one that this data folder has seen: if that is lost, stop and restore it");
+    }
     if !is_back && before.as_ref() != Some(&now) {
         now.write(data).await;
     }
@@ -141,7 +150,9 @@ mod tests {
         }
         store.write("UPDATE restored SET at = at + 86400000", &[]).await.unwrap();
         assert!(!restores(&store, data, 5).await, "`civilhub restored` was said, with a clock that was ahead");
+        let ahead = restored::last(&store).await.unwrap();
         assert!(restores(&store, data, 4).await && !restores(&store, data, 4).await);
+        assert!(restored::last(&store).await.unwrap() > ahead, "no system would be read again");
         store.write("DELETE FROM restored", &[]).await.unwrap();
         assert!(restores(&store, data, 3).await, "a copy from before all restores");
     }
@@ -155,6 +166,14 @@ mod tests {
         assert!(!restores(&store, data, 5).await);
         fs::write(data.join(FILE), "").unwrap();
         assert!(!restores(&store, data, 3).await && restores(&store, data, 2).await);
+    }
+
+    /// A hub whose `hub.db` was moved away began anew without a word, and gave out the cursors of its partners again.
+    #[test]
+    fn a_new_store_in_the_place_of_one_with_rows_is_told() {
+        let seen = |made: &str, rows| Seen { made: made.to_owned(), restored: 0, rows };
+        let told = [seen("new", 2), seen("new", 9), seen("old", 2)].map(|now| now.takes_the_place_of(&seen("old", 9)));
+        assert_eq!(told, [true, false, false]);
     }
 
     /// With the rights of a folder that the hub cannot close, the doctor would warn of it for good.

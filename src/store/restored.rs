@@ -16,7 +16,9 @@ const SECONDS_A_FILE: i64 = 12;
 /// # Errors
 /// The store failed; nothing was changed.
 pub async fn note(store: &Store) -> Result<i64, Error> {
-    let (at, now) = (clock::millis(), clock::in_china(clock::now()));
+    // Readings are known by the last restore, and an earlier one may be dated by a clock that was ahead.
+    let at = clock::millis().max(last(store).await?.map_or(0, |last| last + 1));
+    let now = clock::in_china(clock::now());
     let seq = FILES + (now - now.truncate_to_day()).whole_seconds() / SECONDS_A_FILE;
     let mut tx = store.begin().await?;
     let args = [at.into(), clock::iso_date(now.date()).replace('-', "").into(), seq.into()];
