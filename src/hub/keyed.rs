@@ -63,7 +63,7 @@ fn entitles(terms: &Value, registry: &SchemaRegistry) -> bool {
     let shows_key = |slot: &PersonSlot| {
         let path = slot.object.split('/').filter(|name| !matches!(*name, "" | "*"));
         let field = path.chain([slot.fields.key.as_str()]).collect::<Vec<_>>().join(".");
-        matches!(terms["fields"][field.as_str()].as_str().and_then(Form::parse), Some(Form::Plain | Form::Encrypted))
+        terms["fields"][field.as_str()].as_str().and_then(Form::parse).is_some_and(Form::is_readable)
     };
     let versions = registry.iter().filter(|schema| terms["dataset"] == schema.dataset.as_str());
     // Under an agreement for requests nothing goes out by itself.

@@ -15,7 +15,7 @@ use super::{
     versions::{self, To, Version},
 };
 use base::{
-    envelope::{Event, Op},
+    envelope::Event,
     govern::{
         Agreements,
         agreement::{Agreement, When},
@@ -154,7 +154,7 @@ pub(super) async fn judge(
                 && !given_up.contains(&to.subscription);
             continue;
         };
-        let is_deleted = copy.op() == Some(Op::Delete);
+        let is_deleted = copy.is_deletion();
         if !is_deleted && !field.is_in(form, copy) {
             continue;
         }
@@ -177,7 +177,7 @@ pub(super) async fn judge(
 /// Whether a copy there would tell.
 fn comparable(said: &Said, form: Form, to: &To) -> bool {
     form == Form::Plain && said.plain.is_some()
-        || matches!(form, Form::Plain | Form::Masked | Form::Hashed)
+        || matches!(form, Form::Plain | Form::Screened | Form::Masked | Form::Hashed)
             && said.by.get(&to.subscription).is_some_and(|(known, _)| known == form.as_str())
 }
 
@@ -195,7 +195,7 @@ fn one(said: &Said, form: Form, to: &To, deleted: bool, hash: &str) -> Option<bo
     match form {
         Form::Encrypted | Form::Coarse => None,
         _ if known != hash => Some(true),
-        Form::Plain | Form::Hashed => Some(false),
+        Form::Plain | Form::Screened | Form::Hashed => Some(false),
         Form::Masked => None,
     }
 }

@@ -6,11 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::{ledger, population, report::millis};
 use crate::integer;
-use base::{
-    clock,
-    config::keys::Keys,
-    envelope::{Event, Op},
-};
+use base::{clock, config::keys::Keys, envelope::Event};
 use store::{Error, Tx};
 
 /// Stores the disaster reports among events that passed: part of the router's transaction.
@@ -26,7 +22,7 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
     // Lists and figures lie under keys that may differ.
     ledger::note(tx, keys, &last_words(&reports, |event| event.subject.as_str())).await?;
     let last = last_words(&reports, key_of);
-    let (gone, kept): (Vec<&Event>, Vec<&Event>) = last.into_iter().partition(|event| event.op() == Some(Op::Delete));
+    let (gone, kept): (Vec<&Event>, Vec<&Event>) = last.into_iter().partition(|event| event.is_deletion());
     if !kept.is_empty() {
         let rows: Vec<Value> = kept.into_iter().map(row).collect();
         tx.execute(UPSERT, &[Value::Array(rows).to_string().into()]).await?;

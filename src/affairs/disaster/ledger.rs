@@ -9,13 +9,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{NO_REASON, NO_REPORT};
-use base::{
-    clock,
-    config::keys::Keys,
-    domain::text::mask,
-    envelope::{Event, Op},
-    error::Fault,
-};
+use base::{clock, config::keys::Keys, domain::text::mask, envelope::Event, error::Fault};
 use store::{Error, Store, Tx};
 
 /// One list of one report.
@@ -37,7 +31,7 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, reports: &[&Event]) -> Result
     tx.execute(sql, &[Value::Array(ids).to_string().into()]).await?;
     // A report may have several lists of one kind, such as one for each village: they are kept as one.
     let mut lists: BTreeMap<(&str, &str), Vec<&Value>> = BTreeMap::new();
-    for event in reports.iter().filter(|event| event.op() != Some(Op::Delete)) {
+    for event in reports.iter().filter(|event| !event.is_deletion()) {
         for list in event.data.record["ledgers"].as_array().into_iter().flatten() {
             let kind = list["kind"].as_str().unwrap_or_default();
             lists.entry((event.subject.as_str(), kind)).or_default().extend(list["persons"].as_array().into_iter().flatten());

@@ -9,10 +9,7 @@ use serde_json::{Value, json};
 
 use super::whole;
 use crate::integer;
-use base::{
-    domain::division,
-    envelope::{Event, Op},
-};
+use base::{domain::division, envelope::Event};
 use store::{Error, Store, Tx};
 
 /// Persons of a household, where the registry counts households only: rather too many than too few.
@@ -20,8 +17,7 @@ const HOUSEHOLD: i64 = 3;
 
 /// Keeps the people of the units among events that passed.
 pub(super) async fn note(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
-    let units =
-        events.iter().copied().filter(|event| event.dataset_name() == "grassroots-unit" && event.op() != Some(Op::Delete));
+    let units = events.iter().copied().filter(|event| event.dataset_name() == "grassroots-unit" && !event.is_deletion());
     let rows: BTreeMap<&str, Value> = units.filter_map(row).collect();
     if rows.is_empty() {
         return Ok(());

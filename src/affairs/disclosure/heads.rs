@@ -13,7 +13,7 @@ use base::{
     clock,
     config::keys::Keys,
     domain::{division, keyed_hash::KeyedHash, text::nfkc},
-    envelope::{Event, Op},
+    envelope::Event,
 };
 use store::{Arg, Error, Row, Store, Tx};
 
@@ -48,7 +48,7 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(
     let (mut rows, mut deleted) = (BTreeMap::<String, Value>::new(), BTreeSet::new());
     for event in cases {
         let object = event.object_id();
-        if event.op() == Some(Op::Delete) {
+        if event.is_deletion() {
             deleted.insert(object.clone());
         } else {
             deleted.remove(&object);

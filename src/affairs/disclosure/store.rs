@@ -6,12 +6,7 @@ use serde_json::{Value, json};
 use time::Date;
 
 use super::{Item, Notice, heads, item, title};
-use base::{
-    clock,
-    config::keys::Keys,
-    domain::division,
-    envelope::{Event, Op},
-};
+use base::{clock, config::keys::Keys, domain::division, envelope::Event};
 use store::{Arg, Error, Pages, Row, Store, Tx};
 
 const UPSERT: &str = "INSERT INTO public_notice (object_id, kind, division, from_date, to_date, hotline, body, sequence) \
@@ -37,7 +32,7 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
         }
     }
     heads::note(tx, keys, &cases).await?;
-    let (gone, kept): (Vec<_>, Vec<_>) = last.iter().partition(|(_, event)| event.op() == Some(Op::Delete));
+    let (gone, kept): (Vec<_>, Vec<_>) = last.iter().partition(|(_, event)| event.is_deletion());
     if !kept.is_empty() {
         let rows: Vec<Value> = kept.iter().map(|(object, event)| row(keys, object, event)).collect();
         tx.execute(UPSERT, &[Value::Array(rows).to_string().into()]).await?;

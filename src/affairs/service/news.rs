@@ -7,12 +7,7 @@ use time::{Date, OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::request::word;
 use crate::integer;
-use base::{
-    clock,
-    config::keys::Keys,
-    domain::date,
-    envelope::{Event, Op},
-};
+use base::{clock, config::keys::Keys, domain::date, envelope::Event};
 use store::{Error, Tx};
 
 /// Datasets of cases, with a row for each of their states in `config/service_cases.csv`.
@@ -50,7 +45,7 @@ async fn note_requests(tx: &mut Tx, keys: &Keys, requests: &BTreeMap<String, Vec
         let (mut said, mut gone) = (Vec::new(), Vec::new());
         for (object, versions) in requests {
             match versions.get(round) {
-                Some(event) if event.op() == Some(Op::Delete) => gone.push(json!([object, event.sequence])),
+                Some(event) if event.is_deletion() => gone.push(json!([object, event.sequence])),
                 Some(event) => said.push(row(keys, object, event)),
                 None => {}
             }
@@ -68,7 +63,7 @@ async fn note_requests(tx: &mut Tx, keys: &Keys, requests: &BTreeMap<String, Vec
 async fn note_cases(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
     let (mut last, mut versions) = (BTreeMap::<String, Value>::new(), BTreeMap::<String, Value>::new());
     for event in events {
-        let (object, is_deleted) = (event.object_id(), event.op() == Some(Op::Delete));
+        let (object, is_deleted) = (event.object_id(), event.is_deletion());
         versions.insert(object.clone(), json!([object, event.sequence, i64::from(is_deleted), time_of(event)]));
         if is_deleted || is_undated_and_over(event) {
             continue;

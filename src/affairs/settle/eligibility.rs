@@ -20,7 +20,10 @@ use crate::home::{self, Word};
 use base::{
     clock,
     config::keys::Keys,
-    domain::{resident_id::ResidentId, text::mask},
+    domain::{
+        resident_id::{NO_SUCH_DIVISION, ResidentId},
+        text::mask,
+    },
     error::Fault,
 };
 use people::identity::{IdentityKeys, number::is_dummy, zeros};
@@ -216,9 +219,8 @@ impl Register {
 /// An identity number of eighteen digits.
 pub(super) fn standard(number: &str) -> Result<String, Fault> {
     let read = ResidentId::parse(number).map_err(|refusal| {
-        // Records of cases and settlements have residents' numbers only. The clerk must not look for a slip in a good card;
-        // the division is judged last, so its check character is right.
-        let is_card = refusal.message.starts_with("the division") && number.trim().len() == 18 && number.trim().starts_with('9');
+        // Records of cases and settlements have residents' numbers only. The clerk must not look for a slip in a good card.
+        let is_card = refusal.message == NO_SUCH_DIVISION && number.trim().len() == 18 && number.trim().starts_with('9');
         let message = if is_card { FOREIGNER.into() } else { refusal.message };
         Fault::new(BAD_REQUEST, message).at_pointer("/id_number").expected(refusal.expected)
     })?;

@@ -41,6 +41,9 @@ pub struct ResidentId {
     upgraded: bool,
 }
 
+/// Why a number is refused whose check character and birth date are right.
+pub const NO_SUCH_DIVISION: &str = "the division of the identity number never existed";
+
 impl ResidentId {
     /// Validates a number of 18 characters or upgrades one of 15 digits. Full-width characters, spaces, a
     /// lower-case `x` and a spreadsheet's apostrophe are put right first.
@@ -87,7 +90,7 @@ impl ResidentId {
             return Err(refuse("the birth date of the identity number does not exist"));
         }
         if !division::is_issuing_place(&self.as_str()[..6]) {
-            return Err(refuse("the division of the identity number never existed"));
+            return Err(refuse(NO_SUCH_DIVISION));
         }
         Ok(self)
     }

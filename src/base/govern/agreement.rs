@@ -6,10 +6,7 @@ use serde_json::{Value, json};
 use time::Date;
 
 use super::{form::Form, plan::Plan};
-use crate::{
-    clock,
-    envelope::{Event, Op},
-};
+use crate::{clock, envelope::Event};
 
 /// One agreement of one partner.
 #[derive(Debug, Clone)]
@@ -154,7 +151,7 @@ impl Agreement {
     /// A deletion often names nothing but its key: a field of `where` that it does not have counts as fitting, since a
     /// partner that keeps a deleted record is worse than one that hears of a key it does not know.
     pub fn judge(&self, event: &Event, today: Date) -> Verdict {
-        self.judge_partial(event, event.op() == Some(Op::Delete), today)
+        self.judge_partial(event, event.is_deletion(), today)
     }
 
     /// The same; of a record that is `partial`, a field that it does not have counts as fitting.

@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::Value;
 use time::Date;
 
-use super::keys::PartnerKeys;
+use super::{keys::PartnerKeys, screen};
 use crate::{clock, envelope::DeliveryId};
 
 /// The form of a delivered field.
@@ -13,6 +13,8 @@ use crate::{clock, envelope::DeliveryId};
 pub enum Form {
     /// As it is.
     Plain,
+    /// As it is, but hashed where it holds an identity or mobile number.
+    Screened,
     /// Readable for recognition only: `张*`, `220171********0053`, the last four of an account.
     Masked,
     /// HMAC-SHA256 with the partner's own key, 64 hex digits; the same value gives the same hash in every field.
@@ -25,17 +27,23 @@ pub enum Form {
 
 impl Form {
     /// Every form, in the order of the documentation.
-    pub const ALL: [Self; 5] = [Self::Plain, Self::Masked, Self::Hashed, Self::Encrypted, Self::Coarse];
+    pub const ALL: [Self; 6] = [Self::Plain, Self::Screened, Self::Masked, Self::Hashed, Self::Encrypted, Self::Coarse];
 
     /// As written in partner files.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Plain => "plain",
+            Self::Screened => "screened",
             Self::Masked => "masked",
             Self::Hashed => "hashed",
             Self::Encrypted => "encrypted",
             Self::Coarse => "coarse",
         }
+    }
+
+    /// Whether the partner gets an ordinary value whole: it opens an encrypted one with its data key.
+    pub fn is_readable(self) -> bool {
+        matches!(self, Self::Plain | Self::Screened | Self::Encrypted)
     }
 
     /// The form of this name, if there is one.
@@ -93,6 +101,7 @@ impl Kind {
 pub(super) fn apply(form: Form, kind: Kind, path: &str, value: &Value, context: &Context<'_>) -> Option<Value> {
     match form {
         Form::Plain => Some(value.clone()),
+        Form::Screened => Some(value.as_str().map_or_else(|| value.clone(), |text| screen::screened(text, context.keys).into())),
         // Absence is no secret, and a hash of nothing would be a trap for joins.
         _ if value.is_null() => Some(Value::Null),
         Form::Masked => Some(value.as_str().map_or_else(|| hidden().into(), |text| mask(kind, text).into())),
@@ -107,11 +116,12 @@ pub(super) fn apply(form: Form, kind: Kind, path: &str, value: &Value, context: 
 
 /// Whether a scalar looks like one that [`apply`] gives. A copy does not say in which forms it was made.
 pub(super) fn looks_like(form: Form, kind: Kind, value: &Value) -> bool {
-    let Some(text) = value.as_str() else { return form == Form::Plain || value.is_null() };
+    let Some(text) = value.as_str() else { return matches!(form, Form::Plain | Form::Screened) || value.is_null() };
     let is_of = |signs: &dyn Fn(u8) -> bool| text.bytes().all(signs);
     let is_hex = || is_of(&|sign| sign.is_ascii_hexdigit());
     match form {
         Form::Plain => true,
+        Form::Screened => !screen::gives_away(text),
         Form::Masked => mask(kind, text) == text || mask(kind, &text.replace('*', "0")) == text,
         Form::Hashed => text.len() == 64 && is_hex(),
         // Nonce and tag alone have so many.
@@ -212,6 +222,9 @@ pub fn may_be_made_in(form: Form, field: &str, value: &Value) -> bool {
     let is_in = |form: Form| value.is_string() && looks_like(form, Kind::of(field), value);
     match form {
         Form::Plain => !(is_in(Form::Hashed) || is_in(Form::Masked) && value.as_str().is_some_and(|text| text.contains('*'))),
+        Form::Screened => {
+            looks_like(form, Kind::of(field), value) && (is_in(Form::Hashed) || may_be_made_in(Form::Plain, field, value))
+        }
         form => looks_like(form, Kind::of(field), value),
     }
 }

@@ -45,11 +45,7 @@ fn disability_no(agreement: &Agreement) -> Option<&str> {
     readable(agreement, |field| field.ends_with("disability_no"))
 }
 
-/// A field whose value the partner gets whole: it opens an encrypted one with its data key.
+/// A field whose value the partner gets whole.
 fn readable(agreement: &Agreement, is_meant: impl Fn(&str) -> bool) -> Option<&str> {
-    agreement
-        .fields
-        .iter()
-        .find(|(field, form)| matches!(**form, Form::Plain | Form::Encrypted) && is_meant(field.as_str()))
-        .map(|(field, _)| field.as_str())
+    agreement.fields.iter().find(|(field, form)| form.is_readable() && is_meant(field.as_str())).map(|(field, _)| field.as_str())
 }

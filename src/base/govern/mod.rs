@@ -23,6 +23,7 @@ pub mod network;
 mod outgoing;
 pub mod partner;
 pub mod plan;
+mod screen;
 #[cfg(test)]
 mod tests;
 mod waiting;

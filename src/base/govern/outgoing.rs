@@ -2,8 +2,14 @@
 
 use time::Date;
 
-use super::{agreement::Agreement, form::Context, keys::PartnerKeys, plan::Reason};
-use crate::envelope::{ContentHash, Data, DeliveryId, Event, Op, SubscriptionId};
+use super::{
+    agreement::Agreement,
+    form::{Context, Form},
+    keys::PartnerKeys,
+    plan::Reason,
+    screen::screened,
+};
+use crate::envelope::{ContentHash, Data, DeliveryId, Event, SubscriptionId};
 
 /// One event for one partner, as the partner may see it.
 #[derive(Debug, Clone)]
@@ -31,7 +37,7 @@ pub(super) struct Receiver {
 pub(super) fn project(event: &Event, agreement: &Agreement, receiver: &Receiver, today: Date) -> Outgoing {
     let delivery = DeliveryId::derive(&event.occurrence, &receiver.subscription);
     let context = Context { keys: &receiver.keys, delivery: &delivery, today };
-    let deleted = event.op() == Some(Op::Delete);
+    let deleted = event.is_deletion();
     let (record, withheld) = agreement.plan.project(&event.data.record, deleted, &context);
     // A deletion withholds all but its key, also inner fields and those that the record lacks, which `withheld` does not name.
     let is_shown = |field: &str| agreement.plan.shows(field, &withheld) && (!deleted || record.get(field).is_some());
@@ -39,6 +45,8 @@ pub(super) fn project(event: &Event, agreement: &Agreement, receiver: &Receiver,
     let data = Data { quality, record };
     // Partners recognise an object by `dataschema`: one that sees nothing of a later version would have it twice.
     let widens = event.widens && !agreement.is_of_first;
+    let screens = || agreement.fields.values().any(|form| *form == Form::Screened);
+    let authorization = event.authorization.as_ref().map(|no| if screens() { screened(no, &receiver.keys) } else { no.clone() });
     let event = Event {
         specversion: event.specversion,
         id: event.id.clone(),
@@ -56,7 +64,7 @@ pub(super) fn project(event: &Event, agreement: &Agreement, receiver: &Receiver,
         occurrence: event.occurrence.clone(),
         bookdate: event.bookdate.clone(),
         purpose: Some(agreement.purpose.clone()),
-        authorization: event.authorization.clone(),
+        authorization,
         traceparent: event.traceparent.clone(),
         deliveryid: Some(delivery.clone()),
         subscription: Some(receiver.subscription.clone()),

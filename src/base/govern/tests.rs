@@ -8,9 +8,7 @@ use serde_json::{Map, Value, json};
 use time::macros::date;
 
 use super::{form::Form, partner::Within, plan::Reason, *};
-use crate::envelope::{
-    ContentHash, Data, DeliveryId, EventId, Occurrence, PartitionKey, Quality, QualityLevel, System, event::SpecVersion,
-};
+use crate::envelope::{ContentHash, DeliveryId, EventId, Quality, QualityLevel, System};
 
 mod filter;
 mod halves;
@@ -84,37 +82,18 @@ fn agreements() -> Agreements {
 }
 
 fn event(op: &str, record: Value) -> Event {
-    let content = ContentHash::of(&record);
-    let id = EventId::derive(&System::from("urban-dibao"), "pay", "1", &content, 7);
+    let id = EventId::derive(&System::from("urban-dibao"), "pay", "1", &ContentHash::of(&record), 7);
     let quality = |field: &str| Quality { rule: "trimmed".to_owned(), level: QualityLevel::Fix, field: field.to_owned() };
-    Event {
-        specversion: SpecVersion::V1,
-        occurrence: Occurrence::derive(&id, "file#1"),
-        id,
-        source: "/systems/urban-dibao".to_owned(),
+    let mut event = Event {
         kind: format!("assistance-payment.{op}"),
         subject: "P1".to_owned(),
         time: "2017-07-03T09:00:00+08:00".to_owned(),
-        dataschema: "assistance-payment/v1".to_owned(),
-        widens: false,
-        datacontenttype: "application/json".to_owned(),
         division: "220102003001".to_owned(),
-        sequence: 1,
-        partitionkey: PartitionKey::from("p"),
-        contenthash: content,
         bookdate: "2017-07-03".to_owned(),
-        purpose: None,
-        authorization: None,
-        traceparent: None,
-        deliveryid: None,
-        subscription: None,
-        dueat: None,
-        backfill: None,
-        data: Data {
-            record,
-            quality: vec![quality("payee_name"), quality("/members/0/name"), quality("secret_note"), quality("note")],
-        },
-    }
+        ..Event::new("urban-dibao", id, "assistance-payment", record)
+    };
+    event.data.quality = ["payee_name", "/members/0/name", "secret_note", "note"].map(quality).into();
+    event
 }
 
 fn record() -> Value {
@@ -168,6 +147,23 @@ fn a_copy_names_its_delivery_and_gives_no_hash_of_the_whole() {
     assert_ne!(first.event.contenthash, event.contenthash);
     assert_eq!(first.event.to_bytes(), again.event.to_bytes(), "a repeat has the same bytes");
     assert!(!String::from_utf8(first.event.to_bytes()).unwrap().contains("220171197001010053"));
+}
+
+/// A source that files families and authorisations under identity numbers gave those to the lake.
+#[test]
+fn a_screened_field_shows_no_number_of_a_person() {
+    let (_guard, dir) = folder(&[("bank-jlbank.toml", &BANK.replace("payee_ref = \"plain", "payee_ref = \"screened"))]);
+    let copy = |agreements: &Agreements, number: &str| {
+        let record = json!({ "payment_no": "P1", "bank_code": "JLBANK", "payee_ref": format!("family:{number}") });
+        let event = Event { authorization: Some(number.to_owned()), ..event("upsert", record) };
+        let copy = agreements.outgoing(&event, TODAY).remove(0).event;
+        (copy.data.record["payee_ref"].as_str().unwrap().to_owned(), copy.authorization.unwrap())
+    };
+    let (screening, number) = (Agreements::load(&dir, &keys()).unwrap(), "220171197001010053");
+    let hash = keys().partner("bank-jlbank").hash(number);
+    assert_eq!(copy(&screening, number), (format!("family:{hash}"), hash));
+    assert_eq!(copy(&screening, "17"), ("family:17".to_owned(), "17".to_owned()));
+    assert_eq!(copy(&agreements(), number), (format!("family:{number}"), number.to_owned()));
 }
 
 #[test]

@@ -26,7 +26,7 @@ impl Agreements {
     /// Whether an event is a deletion that fits a partner by nothing but a null.
     pub fn fits_by_null(&self, slug: &str, event: &Event, today: Date) -> bool {
         let mut applying = self.of(slug).filter(|agreement| agreement.judge(event, today) == Verdict::Applies).peekable();
-        event.op() == Some(Op::Delete) && applying.peek().is_some() && applying.all(|agreement| agreement.rests_on_null(event))
+        event.is_deletion() && applying.peek().is_some() && applying.all(|agreement| agreement.rests_on_null(event))
     }
 
     /// The partners that are not to have the object of an event after it, and are told so only if they were sent it.

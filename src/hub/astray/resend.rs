@@ -18,7 +18,7 @@ use adapter::spec::{self, AdapterSpec, SourceKind};
 use affairs::correction::withdraw;
 use base::{
     clock,
-    envelope::{Event, Op},
+    envelope::Event,
     error::{Code, Fault},
     govern::{Agreements, Outgoing},
 };
@@ -51,7 +51,7 @@ pub(super) async fn take_care(hub: &Hub, mut missed: Vec<Missed>, cancel: &Cance
         }
     }
     let (ones, events): (Vec<Missed>, Vec<Event>) = again.into_iter().unzip();
-    let deletions = events.iter().filter(|event| event.op() == Some(Op::Delete)).count();
+    let deletions = events.iter().filter(|event| event.is_deletion()).count();
     if deletions > 0 {
         tracing::warn!(records = deletions, "deletions are sent again with their subject and without their key fields");
     }
@@ -91,7 +91,7 @@ pub(super) async fn take_care(hub: &Hub, mut missed: Vec<Missed>, cancel: &Cance
 /// A deletion that is made anew has no record to choose an agreement by: it keeps its purpose, as long as the partner has that.
 fn copy_of(agreements: &Agreements, event: &Event, to: &str, purpose: &str) -> Option<Outgoing> {
     let today = clock::today();
-    let kept = if event.op() == Some(Op::Delete) { agreements.for_purpose(to, purpose, event, today) } else { None };
+    let kept = if event.is_deletion() { agreements.for_purpose(to, purpose, event, today) } else { None };
     kept.or_else(|| agreements.outgoing(event, today).into_iter().find(|copy| copy.subscription.as_str() == to))
 }
 

@@ -85,7 +85,6 @@ impl Known {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use base::envelope::Op;
 
     #[test]
     fn a_withdrawal_goes_again_as_a_deletion_unless_its_record_came_back() {
@@ -104,7 +103,7 @@ mod tests {
         let mut known = Known { last, went: BTreeSet::new(), records: BTreeMap::new(), gone: BTreeMap::new() };
         let key = ("o1".to_owned(), "bank".to_owned());
         known.gone.insert(key.clone(), true);
-        assert!(matches!(known.way(&one), Way::Again(event) if event.op() == Some(Op::Delete)));
+        assert!(matches!(known.way(&one), Way::Again(event) if event.is_deletion()));
         // A repeat has raised the fence above the version that is kept.
         known.records.insert("o1".to_owned(), Event { sequence: 1, ..one.stands.clone() });
         assert!(matches!(known.way(&one), Way::Again(event) if event.sequence == 1));

@@ -19,12 +19,7 @@ use serde_json::Value;
 pub use field::{FIELDS, fields_of};
 
 use crate::{Arg, Backend, Error, Rows, Tx};
-use base::{
-    clock,
-    config::keys::Keys,
-    domain::keyed_hash::KeyedHash,
-    envelope::{Event, Op},
-};
+use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash, envelope::Event};
 
 /// One row before it is stored.
 #[derive(Debug, Clone, PartialEq)]
@@ -65,7 +60,7 @@ impl Fact {
         // A payment must name an account, so zeros or strokes stand where there is none.
         let account = record["account_no"].as_str().filter(|account| account.contains(|c: char| !matches!(c, '0' | '-')));
         let hyphenated = account.filter(|account| account.contains('-'));
-        let is_deletion = event.op() == Some(Op::Delete);
+        let is_deletion = event.is_deletion();
         // A record that rules do not ask for may be the correction of one that they did.
         let deleted = is_deletion || !field::is_kept(event.dataset_name(), record);
         let day = match event.dataset_name() {

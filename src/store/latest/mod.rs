@@ -9,11 +9,7 @@ use crate::{
     pack::{Pack, cut},
     process::{self, Process},
 };
-use base::{
-    clock,
-    config::keys::Keys,
-    envelope::{Event, Op},
-};
+use base::{clock, config::keys::Keys, envelope::Event};
 
 mod compact;
 mod damaged;
@@ -33,7 +29,7 @@ const ELSEWHERE: [&str; 2] = ["asset-query", "asset-report"];
 
 /// Whether the latest version of such a record is kept.
 pub fn keeps(event: &Event) -> bool {
-    event.op() != Some(Op::Delete) && !ELSEWHERE.contains(&event.dataset_name())
+    !event.is_deletion() && !ELSEWHERE.contains(&event.dataset_name())
 }
 
 /// Behind what the fence has of a word that is to be delivered once more: the router takes its repeat for news. That repeat may be lost

@@ -117,6 +117,7 @@ pub(super) fn office(lang: Lang, slug: &str) -> String {
 pub(super) fn form(lang: Lang, form: &str) -> &str {
     let zh = match form {
         "plain" => "原文",
+        "screened" => "原文（个人号码除外）",
         "masked" => "脱敏",
         "hashed" => "哈希值",
         "coarse" => "概略值",

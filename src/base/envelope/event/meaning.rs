@@ -22,6 +22,18 @@ impl Event {
             record.insert("source_refs".to_owned(), source);
         }
     }
+
+    /// Whether it is a bank's answer to a line of a payroll. The payer's own row is none: that may be sent anew after a return, and
+    /// then the return is old news. It knows when it was sent, or not what the bank said.
+    pub fn is_bank_answer(&self) -> bool {
+        let (record, remarks) = (&self.data.record, &self.data.quality);
+        self.dataset_name() == "assistance-payment"
+            && self.op() == Some(Op::Upsert)
+            && matches!(record["status"].as_str(), Some("PAID" | "RETURNED"))
+            && record["return_code"].is_string()
+            && record["sent_at"].is_null()
+            && remarks.iter().all(|remark| remark.field != "return_code")
+    }
 }
 
 impl<R> Event<R> {
@@ -83,7 +95,7 @@ impl<R> Event<R> {
 
     /// Its division as a number; 0 of a deletion, which often does not know it.
     pub fn area(&self) -> i64 {
-        Some(&self.division).filter(|_| self.op() != Some(Op::Delete)).and_then(|digits| digits.parse().ok()).unwrap_or(0)
+        Some(&self.division).filter(|_| !self.is_deletion()).and_then(|digits| digits.parse().ok()).unwrap_or(0)
     }
 
     /// Whether it puts its object into another [area](Self::area) than a word before it: other partners and offices may have to get
@@ -105,14 +117,15 @@ impl<R> Event<R> {
                 && newest(county) != newest(area / 1_000_000)
         };
         let are_counties = [county, area / 1_000_000].iter().all(|code| code % 100 != 0);
-        self.op() == Some(Op::Delete)
-            && are_counties
-            && county != area / 1_000_000
-            && (self.sequence == sequence || is_of_its_county())
+        self.is_deletion() && are_counties && county != area / 1_000_000 && (self.sequence == sequence || is_of_its_county())
     }
 
     pub fn op(&self) -> Option<Op> {
         self.kind.rsplit_once('.').and_then(|(_, op)| Op::parse(op))
+    }
+
+    pub fn is_deletion(&self) -> bool {
+        self.op() == Some(Op::Delete)
     }
 
     /// Routing key on the bus: `<dataset>.<county>.<op>`.

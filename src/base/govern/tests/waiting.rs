@@ -124,7 +124,7 @@ fn what_an_agreement_shows_no_more_is_taken_out_of_a_copy() {
         for (before, made) in forms.iter().map(|(form, agreements)| (form, copy(agreements))).filter(|(_, made)| *made != bare) {
             assert_eq!(less(&of(""), &made).as_ref(), Some(&bare), "{field} {before}");
             for (form, now) in &forms {
-                let stays = form == before || *form == Form::Plain;
+                let stays = form == before || matches!(form, Form::Plain | Form::Screened);
                 assert_eq!(less(now, &made).as_ref(), (!stays).then_some(&bare), "{field}: {before}, then {form}");
             }
         }

@@ -1,0 +1,72 @@
+//! The form `screened`: a source's own number of a family, a paper or a visit, unless that is the number of a person.
+
+use super::keys::PartnerKeys;
+use crate::domain::{phone, resident_id::ResidentId};
+
+/// The text as it is, or its hash. A reference keeps its kind, so that `child:<hash>` still leads to the number `<hash>`.
+pub(super) fn screened(text: &str, keys: &PartnerKeys) -> String {
+    if !gives_away(text) {
+        return text.to_owned();
+    }
+    let (kind, number) = parted(text);
+    format!("{kind}{}", keys.hash(number))
+}
+
+/// Whether an identity or mobile number stands in the text. Many registers number with 15 or 18 digits, so the length does not tell.
+pub(super) fn gives_away(text: &str) -> bool {
+    let (_, number) = parted(text);
+    let is_hash = number.len() == 64 && number.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_mobile = |word: &str| word.len() == 11 && phone::mobile(word).is_ok();
+    let mut words = number.split(|c: char| !c.is_ascii_alphanumeric());
+    !is_hash && (has_valid_number(number) || words.any(is_mobile))
+}
+
+fn parted(text: &str) -> (&str, &str) {
+    let kind = text.find(|c: char| !c.is_ascii_lowercase()).filter(|end| text[*end..].starts_with(':'));
+    text.split_at(kind.map_or(0, |end| end + 1))
+}
+
+/// Digits may follow the number, as a member's serial follows the head's. Then only the last century counts: county, day of issue
+/// and a long serial pass the check one time in eleven.
+fn has_valid_number(text: &str) -> bool {
+    text.split(|c: char| !c.is_ascii_digit() && !matches!(c, 'X' | 'x')).any(|run| {
+        let run = run.trim_start_matches(['X', 'x']);
+        let number = if run.len() > 18 && &run[6..8] == "19" { &run[..18] } else { run };
+        matches!(number.len(), 15 | 18) && ResidentId::parse(number).is_ok()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::govern::keys::GovernKeys;
+
+    const NUMBER: &str = "220171197001010053";
+
+    #[test]
+    fn the_number_of_a_person_is_found_wherever_it_stands() {
+        for text in [NUMBER, "220171700101005", "220171200909090027", "DB220171197001010053", "22017119700101005302"] {
+            assert!(gives_away(text), "{text}");
+            assert!(gives_away(&format!("family:{text}-2")), "{text}");
+        }
+        assert!(["13804310000", "visitor:13804310000-1", "低保220171197001010053号"].into_iter().all(gives_away));
+    }
+
+    #[test]
+    fn numbers_of_registers_stay() {
+        let hash = format!("account:a{NUMBER}{}", "b".repeat(45));
+        for text in ["", ":", "x", "party:220171000000101-2", "220171012017070002", "22017120090909002701", "A13804310000", &hash]
+        {
+            assert!(!gives_away(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_reference_and_a_number_still_join_but_not_those_of_two_partners() {
+        let [lake, bank] = ["lake", "bank"].map(|slug| GovernKeys::new([7; 32]).partner(slug));
+        let hidden = screened(NUMBER, &lake);
+        assert_eq!((&hidden, screened(&format!("child:{NUMBER}"), &lake)), (&lake.hash(NUMBER), format!("child:{hidden}")));
+        assert_ne!(screened(NUMBER, &bank), hidden);
+        assert_eq!(screened("family:17", &lake), "family:17");
+    }
+}
