@@ -3,10 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Fate, Item, Router, reconcile::questions};
-use base::{
-    envelope::{Event, Op},
-    schema::SchemaRegistry,
-};
+use base::{envelope::Event, schema::SchemaRegistry};
 use people::identity::PersonQuery;
 use store::{Error, latest};
 
@@ -33,16 +30,12 @@ pub(super) async fn versions<T: Clone>(
     for (place, item) in items.iter().enumerate().filter(|(_, item)| is_word(item) && objects.contains(&item.object)) {
         versions.extend(last.get(&item.object).filter(|_| wanted.contains(&place)).map(|before| (place, before.clone())));
         match item.fate {
-            Fate::Open if is_deletion(item) => drop(last.remove(&item.object)),
+            Fate::Open if item.event.is_deletion() => drop(last.remove(&item.object)),
             Fate::Open => drop(last.insert(item.object.clone(), gist(&item.event))),
             _ => {}
         }
     }
     Ok(versions)
-}
-
-pub(super) fn is_deletion(item: &Item) -> bool {
-    item.event.op() == Some(Op::Delete)
 }
 
 /// Whom a version speaks of, in the order in which the index answers them.

@@ -2,7 +2,7 @@
 
 use super::{
     Fate, Item, Router,
-    before::{is_deletion, mentions, versions},
+    before::{mentions, versions},
     unfound::ENTITLING,
 };
 use base::{envelope::Event, schema::SchemaRegistry};
@@ -12,7 +12,7 @@ use store::Error;
 /// Tells the person index of them, once they have their persons.
 pub(super) async fn tell(router: &Router, items: &[Item]) -> Result<(), Error> {
     let registry = &router.registry;
-    let is_news = |item: &Item| matches!(item.fate, Fate::Open) && !is_deletion(item);
+    let is_news = |item: &Item| matches!(item.fate, Fate::Open) && !item.event.is_deletion();
     let lacks_one = |item: &Item| is_news(item) && gives_aid(&item.event) && !numberless(item, registry, &[]).is_empty();
     let mut emptied = Vec::new();
     for (place, mut lost) in versions(router, items, lacks_one, |before| numbers(before, registry)).await? {

@@ -1,6 +1,7 @@
 //! Fence: drops what is older than, or equal to, what the source object already said.
 
 mod ahead;
+mod answer;
 mod scale;
 
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -9,7 +10,7 @@ use super::{BEHIND, Fate, Item};
 use crate::replay::occurrence_again;
 use base::{
     cases,
-    envelope::{Event, Occurrence, Op, Quality, event::QualityLevel},
+    envelope::{Event, Occurrence, Quality, event::QualityLevel},
     error::Fault,
 };
 use store::{
@@ -107,16 +108,19 @@ pub(crate) fn fence(items: &mut [Item], known: &mut Known) {
         let key = item.event.partitionkey.clone();
         let key = key.as_str();
         if matches!(item.fate, Fate::Open) {
+            let mut is_raised = false;
             item.fate = if known.parked.contains(key) || known.letters.is_held(key, item.letter.as_ref()) {
                 behind()
             } else {
                 item.was_bare = known.bare.contains(&item.object);
+                is_raised = known.put_behind_its_line(item);
                 let (fate, renews) = known.judge(item);
                 item.renews = renews;
                 fate
             };
             if matches!(item.fate, Fate::Open) {
                 known.watch(item);
+                item.remarked = (is_raised || !item.flags.is_empty()).then(|| item.event.to_bytes());
             }
         }
         if let Some(letter) = &item.letter {
@@ -146,7 +150,7 @@ impl Known {
     /// What is new of a case is held against the state it was in. Findings travel with the record, and are filed with its batch.
     fn watch(&mut self, item: &mut Item) {
         let (object, event) = (&item.object, &mut item.event);
-        if event.op() == Some(Op::Delete) {
+        if event.is_deletion() {
             self.states.remove(object);
             return;
         }
@@ -158,7 +162,6 @@ impl Known {
             level: QualityLevel::Warn,
             field: flag.field.to_owned(),
         }));
-        item.remarked = (!flags.is_empty()).then(|| event.to_bytes());
         item.state = state.as_ref().map(cases::Known::text);
         item.flags = flags;
         self.states.extend(state.map(|state| (object.clone(), state)));

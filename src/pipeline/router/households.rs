@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::{Fate, Item, reconcile::Records};
-use base::envelope::{Event, Op, PersonKey};
+use base::envelope::{Event, PersonKey};
 use people::identity::{Family, FamilyRef, PersonIndex};
 use store::Error;
 
@@ -15,7 +15,7 @@ pub(super) async fn fill(items: &mut [Item], records: Records, index: &dyn Perso
     for Item { event, .. } in items.iter_mut().filter(is_household) {
         // What is only read again may have been overtaken since.
         let is_news = records == Records::News && event.backfill.is_none();
-        let deletes = event.op() == Some(Op::Delete);
+        let deletes = event.is_deletion();
         is_deleted.extend(is_news.then(|| (name(event), deletes)));
         match family(event).filter(|_| !deletes) {
             Some(family) if is_news => news.push((event, family)),

@@ -106,7 +106,7 @@ pub(crate) struct Item {
     pub object: String,
     /// As it came, for the dead letters.
     pub body: bytes::Bytes,
-    /// With the remarks of the watch over cases, where it has any: so it is kept as the latest version.
+    /// With the remarks of the fence and of the watch over cases, where it has any: so it is kept as the latest version.
     pub remarked: Option<Vec<u8>>,
     /// The bus has brought it before: copies of it may be out.
     pub came_again: bool,

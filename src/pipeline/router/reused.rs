@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{
     Fate, Item, Router,
-    before::{is_deletion, mentions, versions},
+    before::{mentions, versions},
 };
 use base::{
     cases::Flag,
@@ -56,9 +56,11 @@ pub(super) async fn flag(router: &Router, items: &mut [Item]) -> Result<(), Erro
         // A file may have the wrong row deleted, and behind it the right one once more.
         let is_back = || {
             let mut later = items[place + 1..].iter().filter(|item| item.object == items[place].object);
-            later.any(|item| matches!(item.fate, Fate::Open) && !is_deletion(item) && !gist(&item.event).is_stranger_to(&held))
+            later.any(|item| {
+                matches!(item.fate, Fate::Open) && !item.event.is_deletion() && !gist(&item.event).is_stranger_to(&held)
+            })
         };
-        match (&items[place].fate, is_deletion(&items[place])) {
+        match (&items[place].fate, items[place].event.is_deletion()) {
             (Fate::Open, false) if came.is_another_than(&held) => replaced.push((place, held.event)),
             // A row that was entered under a taken number, and deleted for that.
             (Fate::Open, true) if !came.who.is_empty() && came.is_stranger_to(&held) && !is_back() => {

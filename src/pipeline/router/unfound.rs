@@ -4,12 +4,7 @@
 use serde_json::json;
 
 use super::Item;
-use base::{
-    cases::Flag,
-    domain::unnamed::nameless,
-    envelope::{Op, Quality},
-    error::Code,
-};
+use base::{cases::Flag, domain::unnamed::nameless, envelope::Quality, error::Code};
 use people::identity::{PersonQuery, Resolution, number::is_anothers};
 use store::facts::alert;
 
@@ -44,7 +39,7 @@ fn flag(item: &mut Item) {
     let flag =
         Flag { code: NUMBER_NOT_USED, rule: alert::NUMBER_NOT_USED, severity: "medium", field: "name", evidence: json!({}) };
     // What one receiver gets late was flagged when it came, and a deletion gives no alert.
-    if item.event.backfill.is_none() && item.event.op() != Some(Op::Delete) && !item.flags.contains(&flag) {
+    if item.event.backfill.is_none() && !item.event.is_deletion() && !item.flags.contains(&flag) {
         item.flags.push(flag);
     }
 }

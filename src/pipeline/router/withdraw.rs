@@ -11,11 +11,7 @@ use rustc_hash::FxHashMap;
 use serde_json::json;
 use time::Date;
 
-use super::{
-    Fate, Item, Router,
-    before::{STEP, is_deletion},
-    dispatch,
-};
+use super::{Fate, Item, Router, before::STEP, dispatch};
 use base::{
     envelope::{Event, PartitionKey},
     error::Fault,
@@ -49,11 +45,14 @@ pub(crate) struct Holdings {
 /// Asks the store nothing unless a record that was there before passes by a partner that withdraws, or its deletion fits by a null.
 pub(crate) async fn look_up(router: &Router, items: &[Item], today: Date) -> Result<Holdings, Error> {
     let (mut holdings, mut known) = (Holdings::default(), BTreeSet::new());
-    if !router.agreements.withdraws() && !items.iter().any(is_deletion) {
+    if !router.agreements.withdraws() && !items.iter().any(|item| item.event.is_deletion()) {
         return Ok(holdings);
     }
     for item in items {
-        if is_news(item) && (item.renews || is_deletion(item)) && !router.agreements.left_out(&item.event, today).is_empty() {
+        if is_news(item)
+            && (item.renews || item.event.is_deletion())
+            && !router.agreements.left_out(&item.event, today).is_empty()
+        {
             holdings.objects.entry(item.object.clone()).or_default();
             known.extend(item.renews.then(|| item.object.clone()));
         }
@@ -164,7 +163,9 @@ impl Holdings {
 impl Holding {
     /// Whether a word may take the object from a partner that it leaves out.
     fn may_leave(&self, item: &Item, slug: &str, agreements: &Agreements, today: Date) -> bool {
-        is_deletion(item) || self.is_damaged || self.last.as_ref().is_some_and(|last| agreements.may_cover(slug, last, today))
+        item.event.is_deletion()
+            || self.is_damaged
+            || self.last.as_ref().is_some_and(|last| agreements.may_cover(slug, last, today))
     }
 
     /// What the store will say once a word is committed.
