@@ -34,7 +34,7 @@ pub enum Fate {
     Quiet,
     /// It goes on and is the last word of its object.
     News,
-    /// It goes on to be counted on the day of its row, to be kept, or for its time; the router will find that it is no news.
+    /// It goes on to be counted on the day of its row, to be kept, or for its time; the router will tell whether it is news.
     Late,
     /// It went on before, and the process died before it was counted.
     Counted,
@@ -59,6 +59,8 @@ pub struct Beside {
     pub moved: bool,
     /// The hub has nothing but a hash of its last word.
     pub bare: bool,
+    /// It is a bank's answer, which may follow a word of a later time.
+    pub answers: bool,
 }
 
 /// Judges a word of an object by its last one.
@@ -67,6 +69,7 @@ pub fn judge(last: Option<&Word>, (sequence, said): (i64, &str), beside: Beside)
     let fresh = if beside.heard && !beside.mended { Fate::Quiet } else { Fate::News };
     let Some(last) = last else { return fresh };
     match last.sequence.cmp(&sequence) {
+        Ordering::Greater if beside.answers && last.said != said => Fate::Late,
         Ordering::Greater => old,
         _ if last.said == said && !beside.moved => match (beside.deliver, beside.bare) {
             (true, _) if !last.own => Fate::News,
@@ -110,6 +113,8 @@ mod tests {
             (Some(word(5, "b")), none, Fate::News),
             (Some(word(5, "b")), heard, Fate::Doubt),
             (Some(word(6, "b")), none, Fate::Quiet),
+            (Some(word(6, "b")), Beside { answers: true, ..heard }, Fate::Late),
+            (Some(word(6, "a")), Beside { answers: true, ..heard }, Fate::Quiet),
             (Some(word(4, "b")), none, Fate::News),
             (Some(word(6, "b")), mended, Fate::Late),
             (Some(word(5, "a")), mended, Fate::Late),

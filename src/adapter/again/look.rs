@@ -145,7 +145,8 @@ impl Sight {
     pub async fn look_again(&mut self, store: &Store) -> Result<(), Error> {
         let rows: Vec<Value> = self.suspects.iter().map(|one| json!([one.place, one.object])).collect();
         let sql = "SELECT value ->> 0 FROM {rows} WHERE NOT EXISTS (SELECT 1 FROM arrival WHERE occurrence = value ->> 0 \
-                   AND state <> 'early') AND NOT EXISTS (SELECT 1 FROM fence WHERE object_id = value ->> 1) AND NOT EXISTS (SELECT 1 FROM dead WHERE id = value ->> 0)";
+                   AND state <> 'early') AND NOT EXISTS (SELECT 1 FROM fence WHERE object_id = value ->> 1) \
+                   AND NOT EXISTS (SELECT 1 FROM dead WHERE id = value ->> 0)";
         let left = store.read(sql, &[Value::Array(rows).to_string().into()]).await?;
         let left: FxHashSet<String> = left.iter().map(|row| row.text(0)).collect();
         let found = self.suspects.iter().filter(|one| !left.contains(&one.place)).count();

@@ -44,9 +44,12 @@ impl Item {
     pub fn resume(&mut self, bookdate: &str) {
         self.event.occurrence.clone_from(&self.first);
         bookdate.clone_into(&mut self.event.bookdate);
-        if self.fate == Fate::Quiet {
-            self.fate = Fate::Late;
-        }
+        self.fate = match self.fate {
+            Fate::Quiet => Fate::Late,
+            // A router took it for the later word. Kept back, it might never go; a later word of its moment follows it.
+            Fate::Doubt => Fate::News,
+            fate => fate,
+        };
     }
 
     /// The normal reading counts it then.

@@ -210,6 +210,7 @@ impl Reader {
             followed: batch.first_read.is_some_and(|first| !first.is_overtaken),
             deliver: self.deliver,
             moved: last.is_some_and(|last| event.moves_from(last.area)),
+            answers: event.is_bank_answer(),
             bare: last.is_some_and(|last| last.bare) && latest::keeps(event),
         };
         item.fate = match heard.has_arrived(event.occurrence.as_str()) {
@@ -227,9 +228,7 @@ impl Reader {
             }
             _ => Differs::No,
         };
-        if let Some(day) =
-            heard.half_routed(item.first.as_str()).filter(|_| matches!(item.fate, Fate::News | Fate::Late | Fate::Quiet))
-        {
+        if let Some(day) = heard.half_routed(item.first.as_str()).filter(|_| item.fate != Fate::Counted) {
             item.resume(day);
         }
         let event = &mut item.event;

@@ -24,6 +24,7 @@ use store::{
     ledger::{Entry, Kind, handed_over},
 };
 
+mod behind;
 mod doubts;
 
 /// Stands in the ledger and beside closed letters.
@@ -51,7 +52,7 @@ impl Work {
             return Ok(false);
         }
         record::rows_read(&self.reader.spec.slug, batch.rows.len() + batch.bad.len());
-        let mut parts = self.reader.read(batch).await?;
+        let Some(mut parts) = Box::pin(self.read_behind_routers(batch)).await? else { return Ok(false) };
         self.reader.note_present(&order.object, batch, &mut parts);
         self.mark(order, &parts).await?;
         let going = parts.items.iter().filter(|item| matches!(item.fate, Fate::News | Fate::Late));

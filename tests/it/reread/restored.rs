@@ -1,8 +1,9 @@
 //! The store is from a copy, and the bus has nothing of what waited for a router then.
 
-use std::fs;
+use std::{fs, time::Duration};
 
 use adapter::again::order::{self, Asked};
+use base::clock;
 use store::{
     control::Actor,
     ledger::{books::books, lost},
@@ -11,13 +12,14 @@ use store::{
 use super::{FILES, MENDED, Place, ROWS, Said, csv};
 use crate::{
     store::{Db, on_both},
-    support::process::runs_with,
+    support::{eventually, process::runs_with},
 };
 
 on_both! {
     deletions_that_no_router_got_go_again
     a_restore_orders_one_reading
     files_since_the_copy_come_before_those_that_wait
+    what_waits_for_a_router_is_not_taken_for_lost
     a_lost_file_that_changed_nothing_keeps_a_late_one_old
 }
 
@@ -91,6 +93,32 @@ async fn files_since_the_copy_come_before_those_that_wait(db: Db) {
     assert!(place.delivered().contains("P000001"));
     assert_eq!(place.amounts(), "1.00");
     assert_eq!(order::list(store, None, 9).await.unwrap()[0].state, "done");
+}
+
+/// The reading for a restore came upon files that had just gone back, and both corrections were delivered twice.
+async fn what_waits_for_a_router_is_not_taken_for_lost(db: Db) {
+    let place = Place::new(db, FILES).await;
+    let store = &place.road.store;
+    place.program(MENDED);
+    fs::create_dir_all(place.inbox()).unwrap();
+    for (name, amount) in [("a.csv", "2.00"), ("b.csv", "3.00")] {
+        fs::write(place.inbox().join(name), csv(&[Said("P000001", "2017-08-01 09:00:00", amount, "")])).unwrap();
+    }
+    let noted = "INSERT INTO queue_depth (queue, messages, at, oldest_at) VALUES ('records.0', 2, $1, $1)";
+    store.write(noted, &[clock::millis().into()]).await.unwrap();
+    place.ask(Asked::default()).await.unwrap();
+    let routers = async {
+        let is_read = async || store.read("SELECT 1 FROM file_seen", &[]).await.unwrap().len() == 2;
+        eventually(Duration::from_secs(30), "both files are read", is_read).await;
+        // They are late by more than the reading needs.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        place.road.settle().await;
+        store.write("DELETE FROM queue_depth", &[]).await.unwrap();
+    };
+    tokio::join!(place.read(place.road.bus.clone()), routers);
+    place.road.settle().await;
+    assert_eq!((place.delivered().as_str(), place.amounts().as_str()), ("P000001 P000001", "3.00"));
+    assert_eq!(place.road.books().await, "2 received, 2 delivered");
 }
 
 /// It was read again and went nowhere, so the receiver got the amount of the late file, and kept it.

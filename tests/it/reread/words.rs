@@ -28,6 +28,7 @@ on_both! {
     unchanged_records_are_delivered_when_asked_for
     unchanged_records_that_were_lost_on_their_way_can_be_asked_for_again
     what_a_lane_has_counted_and_no_router_is_completed
+    the_same_beside_a_word_of_its_moment_that_was_heard_late
     a_reading_that_is_killed_goes_on
     a_look_counts_a_dead_letter_once
 }
@@ -208,6 +209,39 @@ async fn unchanged_records_that_were_lost_on_their_way_can_be_asked_for_again(db
     }
 }
 
+/// What lies in the drop folder is read; the bank gets it, and no router commits it.
+async fn only_the_lane_gets_it(place: &Place) {
+    let lost = place.lose().await;
+    for message in lost.peek(&Queue::Records(0), 2).await.unwrap() {
+        let event: Event = serde_json::from_slice(&message.body).unwrap();
+        let delivery = DeliveryId::derive(&event.occurrence, &"bank".into());
+        let mut tx = place.road.store.begin().await.unwrap();
+        arrival::add(&mut tx, &[(&event, (-1, 0))]).await.unwrap();
+        let sql = "INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ($1, 'bank', 1, '')";
+        tx.execute(sql, &[delivery.as_str().into()]).await.unwrap();
+        tx.commit().await.unwrap();
+    }
+}
+
+/// It was held in doubt, went under another occurrence or not at all, and its own stayed in flight.
+async fn the_same_beside_a_word_of_its_moment_that_was_heard_late(db: Db) {
+    let place = Place::new(db, FILES).await;
+    place.program(MENDED);
+    fs::create_dir_all(place.inbox()).unwrap();
+    let put =
+        |name: &str, amount| fs::write(place.inbox().join(name), csv(&[Said("P000001", "2017-07-03 09:00:07", amount, "")]));
+    put("a.csv", "1.00").unwrap();
+    place.read(place.road.bus.clone()).await;
+    put("b.csv", "2.00").unwrap();
+    only_the_lane_gets_it(&place).await;
+    place.road.settle().await;
+    assert_eq!(place.delivered(), "P000001");
+    place.ask(Asked::default()).await.unwrap();
+    place.run().await;
+    assert_eq!(place.delivered(), "", "the bank has it");
+    assert_eq!(place.road.books().await, "2 received, 2 delivered");
+}
+
 /// So a copy may have it. It passed for arrived: the hub never kept it, and it was in flight for ever.
 async fn what_a_lane_has_counted_and_no_router_is_completed(db: Db) {
     let place = Place::new(db, FILES).await;
@@ -217,16 +251,7 @@ async fn what_a_lane_has_counted_and_no_router_is_completed(db: Db) {
     place.run().await;
     assert_eq!(place.delivered(), "P000001 P000002");
     fs::write(place.inbox().join("b.csv"), csv(&[Said("P000007", "2017-07-03 09:00:07", "7.00", "")])).unwrap();
-    let lost = place.lose().await;
-    for message in lost.peek(&Queue::Records(0), 2).await.unwrap() {
-        let event: Event = serde_json::from_slice(&message.body).unwrap();
-        let delivery = DeliveryId::derive(&event.occurrence, &"bank".into());
-        let mut tx = store.begin().await.unwrap();
-        arrival::add(&mut tx, &[(&event, (-1, 0))]).await.unwrap();
-        let sql = "INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ($1, 'bank', 1, '')";
-        tx.execute(sql, &[delivery.as_str().into()]).await.unwrap();
-        tx.commit().await.unwrap();
-    }
+    only_the_lane_gets_it(&place).await;
     assert_eq!(place.look().await.missing, 1);
     place.ask(Asked::default()).await.unwrap();
     place.run().await;
