@@ -129,6 +129,8 @@ on_every_store! {
 
 on_every_store! {
     corrected:
+    payees_without_a_name_are_several
+    a_record_that_turns_into_the_baby_is_not_believed
     a_number_that_is_only_masked_stays
     more_systems_win_a_number_once_a_human_has_parted_the_two
     more_systems_win_a_number_from_a_stranger

@@ -150,6 +150,7 @@ impl<'a> Batch<'a> {
             let covers = known.statement.as_ref().is_some_and(|known| known.said.covers(&standard.said));
             !covers
                 && (self.engine.is_anothers(&statement.record, self.root(known.person))
+                    || (standard.is_account && is_another_payee(statement, known))
                     || self.takes_place(standard, statement, known))
         };
         match known.filter(is_anothers) {
@@ -195,6 +196,16 @@ impl<'a> Batch<'a> {
             && self.moves.is_empty()
             && self.asks.is_empty()
     }
+}
+
+/// Whether one of two payees has no name, and no number says who that is: a home has one account for all its foundlings. Under any other
+/// reference somebody may have been identified.
+fn is_another_payee(statement: &Statement, known: &Known) -> bool {
+    known.statement.as_ref().is_some_and(|before| {
+        let has_number = statement.number.as_ref().is_some_and(|number| before.gives(&number.hash));
+        let is_renamed = before.said.name.is_some() && before.said.name != statement.said.name;
+        is_renamed && (before.name.is_none() || statement.name.is_none()) && !has_number
+    })
 }
 
 fn remembered(known: &Known, asked: Word<'_>) -> Decision {

@@ -7,6 +7,7 @@ use super::{
     Evidence, PersonQuery, StoreIndex,
     follow::Mark,
     lore::{Lore, Statement},
+    number,
     remark::{NUMBER_EMPTIED, OTHER_NAME},
     standard::{Said, Standard},
     turn, write,
@@ -30,9 +31,14 @@ pub struct Emptied {
     pub lost: Vec<String>,
 }
 
-/// The id of the question about a record that is on file with this statement; none if that finds nobody by a number.
+/// The id of the question about a record that is on file with this statement; none if its number could find nobody. The
+/// birthday beside it does not count: that may have been corrected with the number.
 pub(super) fn question_id(lore: &Lore, record: &str, filed: &Statement) -> Option<String> {
-    Some(write::review_id(lore, &[NUMBER_EMPTIED, record, &filed.number.as_ref()?.hash]))
+    let hash = filed.number.as_ref().map(|number| number.hash.clone()).or_else(|| {
+        let (text, class) = number::classify(filed.said.number.as_deref()?, None, filed.said.name.as_deref());
+        class.is_evidence().then(|| lore.keys.number_hash(&text))
+    })?;
+    Some(write::review_id(lore, &[NUMBER_EMPTIED, record, &hash]))
 }
 
 impl StoreIndex {

@@ -112,6 +112,8 @@ pub struct Standard {
     pub has_reference: bool,
     /// The reference is no more than a place in a list.
     pub is_in_list: bool,
+    /// The reference is an account, which says nothing of who is paid into it.
+    pub is_account: bool,
     /// Keyed hash that stands for (system, reference, name): an account or a family may be the reference of several persons.
     pub named_id: String,
     /// Any number that was given, of whatever class.
@@ -142,6 +144,7 @@ impl Standard {
         };
         let reference = query.reference.trim();
         let (has_reference, is_in_list) = (!reference.is_empty(), is_place_in_list(reference));
+        let is_account = reference.starts_with("account:");
         let reference_id = match has_reference {
             true => keys.reference_id(query.system.as_str(), reference),
             false => mention_id(query, number.as_ref(), &said, keys),
@@ -159,6 +162,7 @@ impl Standard {
             reference_id,
             has_reference,
             is_in_list,
+            is_account,
             named_id,
             number,
             said: Arc::new(said),

@@ -34,6 +34,8 @@ pub fn why<'a>(reason: &str, fields: impl Iterator<Item = (&'a str, &'a str, boo
         let called = FIELDS.iter().find(|(name, _)| *name == field).map_or(field, |(_, called)| *called);
         match (level, speaks_for) {
             ("equal", _) => same.push(called),
+            // A disputed number weighs as one with a slip.
+            ("one-edit", _) if reason == OTHER_NAME && field == "id_number" => same.push(called),
             (_, true) => similar.push(called),
             (_, false) => other.push(called),
         }
@@ -57,6 +59,7 @@ mod tests {
             why("uncertain-match", fields.into_iter()),
             "Perhaps one person. Same: name, xm. Similar: birth date. Different: address."
         );
+        assert!(why(OTHER_NAME, [("id_number", "one-edit", true)].into_iter()).ends_with(" Same: identity number."));
         assert!(why(OTHER_REFERENCE_NAME, std::iter::empty()).ends_with("or several."));
     }
 }

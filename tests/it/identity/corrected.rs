@@ -256,3 +256,31 @@ async fn a_number_that_five_surnames_give_joins_no_strangers() {
         assert_eq!(found[0].key, found[1].key, "what else they say still counts");
     }
 }
+
+/// All foundlings of a home, and whoever else was paid into its account, were one person.
+pub(super) async fn payees_without_a_name_are_several(database: &Database) {
+    let index = database.index().await;
+    let paid = |account, name| said("fund-payment", account, [name, "", "", "", "", ""]);
+    for (account, names) in [("account:1", ["无名氏1", "无名氏2", "党小花"]), ("account:2", ["吴大勇", "弃婴1", "弃婴2"])]
+    {
+        let keys = async || index.resolve(&names.map(|name| paid(account, name))).await.unwrap().into_iter().map(|one| one.key);
+        let first: Vec<_> = keys().await.collect();
+        assert!(first[0] != first[1] && first[1] != first[2] && first[0] != first[2], "{names:?}");
+        assert!(keys().await.eq(first));
+    }
+    assert_eq!(index.reviews(Some("open"), None, 10).await.unwrap().len(), 2, "one for each account");
+    let unknown = one(&index, paid("rescue:1", "无名氏")).await;
+    assert_eq!(one(&index, paid("rescue:1", "党小草")).await.key, unknown.key, "she has been identified");
+}
+
+/// The mother got its birthday unasked, and by that its records of other systems.
+pub(super) async fn a_record_that_turns_into_the_baby_is_not_believed(database: &Database) {
+    let index = database.index().await;
+    let born = |system, reference, day| said(system, reference, ["王大山", NUMBERS[0], day, "1", HOME, ""]);
+    let parent = one(&index, born("a", "1", "1970-01-01")).await;
+    assert_eq!(rules(&one(&index, born("a", "1", "2026-03-04")).await), ["reference-held-by-other-name"]);
+    assert_ne!(one(&index, born("b", "2", "2026-03-04")).await.key, parent.key);
+    let slip = one(&index, born("a", "1", "1971-03-04")).await;
+    assert_eq!(slip.key, parent.key);
+    assert!(!rules(&slip).contains(&"reference-held-by-other-name"));
+}

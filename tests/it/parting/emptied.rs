@@ -12,6 +12,7 @@ use crate::store::{Db, on_both};
 on_both! {
     who_was_taken_for_dead_lives_again
     a_claim_leaves_the_namesake_whose_number_was_emptied
+    the_birthday_may_be_corrected_with_it
     a_number_that_was_right_stays_and_is_asked_about_once
     a_number_that_is_entered_again_is_not_taken_away
     what_has_lost_no_number_raises_nothing
@@ -67,6 +68,17 @@ async fn a_claim_leaves_the_namesake_whose_number_was_emptied(db: Db) {
     town.desk.answer(&asked(&town).await[0].id, Answer::Correct, "she has no card").await.unwrap();
     town.say(vec![person("a", "m:1", [NUMBERS[0], HOMES[0], PHONES[0]])]).await;
     assert_eq!(claims(&town).await, [false, false]);
+    assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(town.owner("a/m:1").await));
+}
+
+/// Beside the new birthday the number was odd, and nobody was asked.
+async fn the_birthday_may_be_corrected_with_it(db: Db) {
+    let town = Town::new(db).await;
+    town.say(vec![person("a", "m:1", [NUMBERS[0], HOMES[0], PHONES[0]]), registered([NUMBERS[0], HOMES[1], ""])]).await;
+    town.say(vec![but(registered(["", HOMES[1], ""]), &json!({"birth_date": "2005-03-04"}))]).await;
+    let [question] = asked(&town).await.try_into().unwrap();
+    town.desk.answer(&question.id, Answer::Correct, "she has no card").await.unwrap();
+    assert_ne!(town.owner("b/m:1").await, town.owner("a/m:1").await);
     assert_eq!(town.desk.index.by_number(NUMBERS[0]).await.unwrap(), Some(town.owner("a/m:1").await));
 }
 

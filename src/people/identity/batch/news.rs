@@ -19,6 +19,9 @@ impl<'a> Batch<'a> {
     pub(super) fn by_news(&mut self, asked: Word<'a>, statement: &Arc<Statement>, known: &Known) -> Decision {
         let Some(before) = &known.statement else { return self.stay(asked, statement, known) };
         let (person, statement) = (self.root(known.person), self.lore.followed_by(&before.said, &asked));
+        if self.speaks_of_a_child(asked, before, &statement) {
+            return self.doubt(asked, &statement, (OTHER_REFERENCE_NAME, person, person));
+        }
         let mut tied = if statement.said.covers(&before.said) { Vec::new() } else { self.tied(person, before) };
         let stays = tied.contains(&before.record.id) || self.sayers(person, before).any(|heard| heard.pinned);
         let links = self.links.len();
@@ -39,6 +42,14 @@ impl<'a> Batch<'a> {
             self.pin(self.root(person), &tied);
         }
         decision
+    }
+
+    /// Whether a record gives its number again, now beside a birthday a generation away: a ward has put the baby into its mother's file.
+    /// Believed, that would bring the baby's other records to her.
+    fn speaks_of_a_child(&self, asked: Word<'_>, before: &Statement, now: &Statement) -> bool {
+        let is_odd_now = before.number.is_some() && now.number.is_none() && asked.said.number == before.said.number;
+        let (judge, before, now) = (&self.engine.judge, &*before.record, &*now.record);
+        is_odd_now && judge.are_a_generation_apart(&judge.score(before, now, true), before, now)
     }
 
     fn stay(&mut self, asked: Word<'a>, statement: &Arc<Statement>, known: &Known) -> Decision {

@@ -125,7 +125,7 @@ impl Judge {
                 && are_years_apart(place, one, other, GENERATION))
     }
 
-    pub(in super::super) fn are_a_generation_apart(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+    pub(in crate::identity) fn are_a_generation_apart(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
         let place = self.rules.of_kind(Kind::Date).filter(|place| score.levels[*place] == Some(FAR));
         place.is_some_and(|place| are_years_apart(place, one, other, GENERATION))
     }
