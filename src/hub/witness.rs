@@ -11,7 +11,8 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use base::error::Code;
+use crate::doctor::clocks::WRONG_CLOCK;
+use base::{clock, error::Code};
 use store::{Error, Store, restored};
 
 /// The store has gone back, and nobody has said so.
@@ -66,6 +67,9 @@ impl Seen {
 /// # Errors
 /// The store failed.
 pub async fn at_start(store: &Store, data: &Path) -> Result<(), Error> {
+    if let Some(hours) = hours_behind(store).await? {
+        tracing::warn!(code = %WRONG_CLOCK, reason = %format!("{hours} h"), "the clock is behind that of the last run: one of the two is wrong");
+    }
     if has_gone_back(store, data).await? {
         // First: once the restore is noted, no later start would tell of it.
         tracing::error!(
@@ -76,6 +80,12 @@ pub async fn at_start(store: &Store, data: &Path) -> Result<(), Error> {
         Box::pin(Seen::of(store)).await?.write(data).await;
     }
     Ok(())
+}
+
+/// By so many whole hours the clock has gone back since a process last looked at the queues. On one server no other clock tells of it.
+async fn hours_behind(store: &Store) -> Result<Option<i64>, Error> {
+    let last = store.read("SELECT COALESCE(MAX(at), 0) FROM queue_depth WHERE queue = 'records.0'", &[]).await?;
+    Ok(last.first().map(|row| (row.int(0) - clock::millis()) / (clock::DAY_MS / 24)).filter(|hours| *hours > 0))
 }
 
 /// Looks again and again, for a process that may be killed after months. It never ends.
@@ -174,6 +184,19 @@ mod tests {
         let seen = |made: &str, rows| Seen { made: made.to_owned(), restored: 0, rows };
         let told = [seen("new", 2), seen("new", 9), seen("old", 2)].map(|now| now.takes_the_place_of(&seen("old", 9)));
         assert_eq!(told, [true, false, false]);
+    }
+
+    /// Under a clock of two years ago a partner had no agreement yet, and missed its records without a word.
+    #[tokio::test]
+    async fn a_clock_that_has_gone_back_is_told() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        assert_eq!(hours_behind(&store).await.unwrap(), None);
+        for (minutes, expected) in [(-600, None), (5, None), (8 * 60 + 1, Some(8))] {
+            let sql = "INSERT OR REPLACE INTO queue_depth (queue, messages, at) VALUES ('records.0', 0, $1)";
+            store.write(sql, &[(clock::millis() + minutes * 60_000).into()]).await.unwrap();
+            assert_eq!(hours_behind(&store).await.unwrap(), expected);
+        }
     }
 
     /// With the rights of a folder that the hub cannot close, the doctor would warn of it for good.

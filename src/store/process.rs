@@ -173,8 +173,8 @@ pub async fn refused(tx: &mut Tx, id: &str, queues: &str) -> Result<(), Error> {
 /// # Errors
 /// Why the database cannot be used.
 pub async fn refusals(url: &str, limit: Duration) -> Result<Vec<String>, Trouble> {
-    let since = format!("{} - {SILENT_MS}", now(backend_of(url)));
-    let sql = format!("SELECT DISTINCT refused_by FROM process WHERE refused_by <> '' AND ended = 0 AND seen_at > {since}");
+    let lives = format!("ended = 0 AND ABS({} - seen_at) < {SILENT_MS}", now(backend_of(url)));
+    let sql = format!("SELECT DISTINCT refused_by FROM process WHERE refused_by <> '' AND {lives}");
     Ok(health::ask(url, sql, limit).await?.into_iter().map(|row| Row(row).text(0)).collect())
 }
 
@@ -184,12 +184,17 @@ fn backend_of(url: &str) -> Backend {
 
 /// Forgets processes that have not been heard for a day.
 pub async fn forget(store: &Store) -> Result<u64, Error> {
-    let sql = format!("DELETE FROM process WHERE seen_at < {} - $1", now(store.backend()));
-    store.write(&sql, &[FORGOTTEN_MS.into()]).await
+    let sql = format!("DELETE FROM process WHERE seen_at - {} NOT BETWEEN $1 AND $2", now(store.backend()));
+    store.write(&sql, &[(-FORGOTTEN_MS).into(), SILENT_MS.into()]).await
 }
 
 fn query(backend: Backend) -> String {
     format!("SELECT {COLUMNS}, {} - seen_at FROM process ORDER BY role, started_at, id", now(backend))
+}
+
+/// Who was heard in the future was last heard by a clock that has been set back since: if it lived, it would have spoken again.
+fn silence(millis: i64) -> i64 {
+    if millis < -SILENT_MS { FORGOTTEN_MS } else { millis.max(0) }
 }
 
 fn read(row: &Row) -> Process {
@@ -205,7 +210,7 @@ fn read(row: &Row) -> Process {
         room: u64::try_from(row.int(8)).unwrap_or_default(),
         started_at: row.int(9),
         ended: row.int(10) != 0,
-        silent_ms: row.int(11).max(0),
+        silent_ms: silence(row.int(11)),
     }
 }
 
@@ -242,6 +247,22 @@ mod tests {
         assert_eq!(process(5_000, true).unheard(), 0);
         assert_eq!(process(70_000, false).unheard(), 0, "the broker has given it to others");
         assert!(process(5_000, false).lives() && !process(15_000, false).lives());
+    }
+
+    /// Killed while the clock was eight hours ahead, it hid a gap and held up merges and back-fills for as long.
+    #[tokio::test]
+    async fn who_was_last_heard_in_the_future_is_gone() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        for id in ["ahead", "here"] {
+            let mut tx = store.begin().await.unwrap();
+            beat(&mut tx, &Process { id: id.to_owned(), ..Process::default() }).await.unwrap();
+            tx.commit().await.unwrap();
+        }
+        store.write("UPDATE process SET seen_at = seen_at + 8 * 3600000 WHERE id = 'ahead'", &[]).await.unwrap();
+        let keeping = async || list(&store).await.unwrap().iter().map(Process::keeps).collect::<Vec<_>>();
+        assert_eq!(keeping().await, [false, true]);
+        assert_eq!((forget(&store).await.unwrap(), keeping().await), (1, vec![true]));
     }
 
     /// After a kill, back-fills and replays waited a minute for the process that had held the same bus.

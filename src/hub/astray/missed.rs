@@ -31,12 +31,12 @@ pub(super) async fn missed(
     hub: &Hub,
     page: &[Line],
     missing: &BTreeMap<String, i64>,
-    before: impl Fn(&str) -> i64,
+    is_settled: impl Fn(&str, i64) -> bool,
 ) -> Result<Vec<Missed>, Error> {
     let mut missed = Vec::new();
     for line in page.iter().filter(|line| line.is(Kind::Received)) {
         let body = line.said();
-        for to in receivers(&body).filter(|to| missing.get(*to).is_some_and(|left| *left > 0) && line.at < before(to)) {
+        for to in receivers(&body).filter(|to| missing.get(*to).is_some_and(|left| *left > 0) && is_settled(to, line.at)) {
             missed.push(one(line, &body, to));
         }
     }

@@ -115,9 +115,10 @@ async fn step(hub: &Hub, window: &mut Window, noted: &mut Noted, cancel: &Cancel
 /// Whether this process is the one that looks.
 async fn turn(store: &Store, name: &str, pause: i64) -> Result<bool, Error> {
     let sql = "INSERT INTO astray (subscription, at, sent, past, lost) VALUES ($1, $2, 0, 0, 0) \
-               ON CONFLICT (subscription) DO UPDATE SET at = excluded.at WHERE astray.at <= $3";
+               ON CONFLICT (subscription) DO UPDATE SET at = excluded.at WHERE astray.at NOT BETWEEN $3 AND $4";
     let now = clock::millis();
-    Ok(store.write(sql, &[name.into(), now.into(), (now - pause).into()]).await? > 0)
+    // A turn far ahead was taken by a clock that has been set back since.
+    Ok(store.write(sql, &[name.into(), now.into(), (now - pause + 1).into(), (now + TURN_MS).into()]).await? > 0)
 }
 
 /// What one look has seen, by receiver.

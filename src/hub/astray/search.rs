@@ -27,6 +27,11 @@ fn settled(head: Option<i64>, now: i64) -> i64 {
     (now - SETTLED_MS).min(head.map_or(i64::MAX, |head| head - UNSURE_MS))
 }
 
+/// Whether a delivery that was routed `at` some time is in no queue. Of one that a clock has dated far ahead only an empty queue tells.
+fn is_in_no_queue(at: i64, head: Option<i64>, now: i64) -> bool {
+    at < settled(head, now) || (head.is_none() && at > now + SETTLED_MS)
+}
+
 /// Whether no record that was routed `at` some time is of a `day` of the books. That day is by the adapter's clock, which may be ahead.
 fn is_before(at: i64, day: &str) -> bool {
     clock::day_of(at + clock::DAY_MS).as_str() < day
@@ -56,7 +61,7 @@ pub(super) async fn search(
     cancel: &CancellationToken,
 ) -> Result<(), Error> {
     let now = clock::millis();
-    let before = |receiver: &str| settled(heads.get(receiver).copied(), now);
+    let is_settled = |receiver: &str, at| is_in_no_queue(at, heads.get(receiver).copied(), now);
     for (receiver, messages) in missing.iter().filter(|(_, messages)| **messages < i64::MAX) {
         tracing::warn!(
             subscription = receiver,
@@ -65,6 +70,8 @@ pub(super) async fn search(
         );
     }
     if let Some(since) = oldest(&hub.store).await? {
+        // A day that has not come yet lies behind lines of today.
+        let since = since.min(clock::day_of(now));
         // Lanes and sources write of what they did themselves.
         let sql =
             "SELECT chain, seq FROM ledger_head WHERE chain NOT LIKE 'deliver.%' AND chain NOT LIKE 'adapter.%' ORDER BY chain";
@@ -73,7 +80,7 @@ pub(super) async fn search(
             while missing.values().any(|messages| *messages > 0) && !cancel.is_cancelled() {
                 let page = page::before(&hub.store, &chain, below, PAGE).await?;
                 let Some(last) = page.last() else { break };
-                let missed = missed(hub, &page, &missing, before).await?;
+                let missed = missed(hub, &page, &missing, is_settled).await?;
                 pages.extend((!missed.is_empty()).then(|| (below, missing.clone())));
                 missed.iter().filter_map(|one| missing.get_mut(&one.to).map(|left| *left -= 1)).for_each(drop);
                 below = last.seq;
@@ -85,7 +92,7 @@ pub(super) async fn search(
             for (below, wanted) in pages.into_iter().rev().take_while(|_| !cancel.is_cancelled()) {
                 let mut page = page::before(&hub.store, &chain, below, PAGE).await?;
                 page.reverse();
-                take_care(hub, missed(hub, &page, &wanted, before).await?, cancel).await?;
+                take_care(hub, missed(hub, &page, &wanted, is_settled).await?, cancel).await?;
             }
         }
     }
@@ -93,7 +100,7 @@ pub(super) async fn search(
         return Ok(());
     }
     // What is nowhere was counted wrongly: by a process of an earlier version, or twice.
-    missing.retain(|receiver, _| before(receiver) == settled(None, now));
+    missing.retain(|receiver, _| settled(heads.get(receiver).copied(), now) == settled(None, now));
     let mut tx = hub.store.begin().await?;
     let wrong = missing.iter().filter(|(_, messages)| **messages > 0 && **messages < i64::MAX / 2);
     owed::add(&mut tx, &wrong.map(|(receiver, messages)| (receiver.as_str(), -messages)).collect::<Vec<_>>()).await?;
@@ -109,6 +116,13 @@ async fn oldest(store: &Store) -> Result<Option<String>, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// They stayed in flight until their day came.
+    #[test]
+    fn what_a_clock_has_dated_ahead_is_missed_in_an_empty_queue() {
+        let missed = [(60_000, None), (110_000, None), (900_000, None), (900_000, Some(99_000))];
+        assert_eq!(missed.map(|(at, head)| is_in_no_queue(at, head, 100_000)), [true, false, true, false]);
+    }
 
     #[test]
     fn what_is_younger_than_the_head_of_its_queue_is_not_missed() {

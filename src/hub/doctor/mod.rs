@@ -6,7 +6,7 @@
 mod advice;
 mod aid;
 mod broker;
-mod clocks;
+pub(crate) mod clocks;
 mod contracts;
 mod database;
 mod embedded;

@@ -189,7 +189,8 @@ async fn find(store: &Store, id: &str) -> Result<Option<Found>, Error> {
     let rows = store.read(sql, &[id.into()]).await?;
     let Some(row) = rows.first() else { return Ok(None) };
     let now = clock::millis();
-    if now - row.int(2) > LIFE_SECONDS * 1000 || now - row.int(3) > IDLE_MILLIS {
+    // One that was begun under a clock that was ahead must end too.
+    if now - row.int(2) > LIFE_SECONDS * 1000 || (now - row.int(3)).abs() > IDLE_MILLIS {
         end(store, id).await?;
         return Ok(None);
     }

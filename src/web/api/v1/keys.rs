@@ -26,7 +26,9 @@ pub const OVERLAP: i64 = 7 * clock::DAY_MS;
 /// Milliseconds by which the clock of the process that has ended a key may be ahead.
 const SLACK: i64 = 60_000;
 
-const END: &str = "UPDATE partner_key SET valid_to = $3 WHERE partner = $1 AND serial = $2 AND (valid_to = 0 OR valid_to > $3)";
+/// The end of a retired key is stored below zero: no clock that is set back brings it to life again.
+const END: &str =
+    "UPDATE partner_key SET valid_to = 0 - $3 WHERE partner = $1 AND serial = $2 AND (valid_to = 0 OR valid_to > $3)";
 
 /// The most keys of a partner that are good at one time.
 const MOST: i64 = 4;
@@ -39,16 +41,21 @@ pub struct Key {
     pub added_at: i64,
     /// 0: without an end.
     pub valid_to: i64,
+    is_retired: bool,
 }
 
 impl Key {
+    fn stored(partner: &str, serial: i64, public: String, [added_at, end]: [i64; 2]) -> Self {
+        Self { partner: partner.to_owned(), serial, public, added_at, valid_to: end.saturating_abs(), is_retired: end < 0 }
+    }
+
     /// As signatures name it.
     pub fn id(&self) -> String {
         format!("{}/{}", self.partner, self.serial)
     }
 
     pub fn is_valid(&self, now: i64) -> bool {
-        self.valid_to == 0 || now < self.valid_to
+        !self.is_retired && (self.valid_to == 0 || now < self.valid_to)
     }
 
     fn show(&self, used: i64) -> Value {
@@ -68,13 +75,7 @@ impl Key {
 pub async fn of(store: &Store, partner: &str) -> Result<Vec<Key>, Error> {
     let sql = "SELECT serial, public_key, added_at, valid_to FROM partner_key WHERE partner = $1 ORDER BY serial";
     let rows = store.read(sql, &[partner.into()]).await?;
-    let key = |row: &store::Row| Key {
-        partner: partner.to_owned(),
-        serial: row.int(0),
-        public: row.text(1),
-        added_at: row.int(2),
-        valid_to: row.int(3),
-    };
+    let key = |row: &store::Row| Key::stored(partner, row.int(0), row.text(1), [row.int(2), row.int(3)]);
     Ok(rows.iter().map(key).collect())
 }
 
@@ -95,7 +96,7 @@ pub async fn add(store: &Store, partner: &str, public: &dyn Verify, by: Actor<'_
         .await?;
     let known = rows.iter().find(|row| row.text(1) == text);
     if let Some(row) = known {
-        let mut key = Key { partner: partner.to_owned(), serial: row.int(0), public: text, added_at: now, valid_to: row.int(2) };
+        let mut key = Key::stored(partner, row.int(0), text, [now, row.int(2)]);
         // A change of keys was given up, and the new one retired: this one is to stay.
         let stays = "UPDATE partner_key SET valid_to = 0 WHERE partner = $1 AND serial = $2 AND valid_to = $3";
         let args = [partner.into(), key.serial.into(), key.valid_to.into()];
@@ -119,7 +120,7 @@ pub async fn add(store: &Store, partner: &str, public: &dyn Verify, by: Actor<'_
     tx.execute(sql, &[partner.into(), serial.into(), text.as_str().into(), now.into(), by.name.into()]).await?;
     by.decided(&mut tx, "", said("key-add", partner, serial, &text)).await?;
     tx.commit().await?;
-    Ok(Some(Key { partner: partner.to_owned(), serial, public: text, added_at: now, valid_to: 0 }))
+    Ok(Some(Key::stored(partner, serial, text, [now, 0])))
 }
 
 /// The row of the ledger about a key. That of an institution is held under `partner:institution`.
@@ -145,7 +146,7 @@ pub async fn retire(store: &Store, partner: &str, serial: i64, by: Actor<'_>) ->
 
 /// The same for all keys of an institution, under whichever partner; says whether there was one to end.
 pub async fn retire_seat(store: &Store, institution: &str, by: Actor<'_>) -> Result<bool, Error> {
-    let sql = "UPDATE partner_key SET valid_to = $2 \
+    let sql = "UPDATE partner_key SET valid_to = 0 - $2 \
                WHERE substr(partner, length(partner) - length($1) + 1) = $1 AND (valid_to = 0 OR valid_to > $2)";
     let args = [format!(":{institution}").into(), clock::millis().into()];
     end(store.begin().await?, sql, &args, by).await
@@ -230,6 +231,9 @@ mod tests {
         let [first, second] = [1, 2].map(|serial| Caller { partner: "finance".to_owned(), serial });
         assert!(matches!(retire_by(&store, &second, 1, by).await, Ok(true)));
         assert!(retire_by(&store, &first, 2, by).await.is_err());
+        let (retired, now) = (of(&store, "finance").await.unwrap().remove(0), clock::millis());
+        assert!((now - 60_000..=now).contains(&retired.valid_to));
+        assert!(!retired.is_valid(now - clock::DAY_MS), "the clock was ahead when it was retired");
     }
 
     #[tokio::test]

@@ -96,8 +96,8 @@ fn key_table(lang: Lang, page: Page, found: &[Key]) -> Page {
     let now = clock::millis();
     let row = |key: &Key| {
         let health = match key.valid_to {
+            _ if !key.is_valid(now) => Health::Idle,
             0 => Health::Well,
-            until if until <= now => Health::Idle,
             _ => Health::Warn,
         };
         let left = if key.valid_to == 0 { Cell::number("–") } else { Cell::count((key.valid_to - now).max(0) / clock::DAY_MS) };
