@@ -276,11 +276,11 @@ pub(super) async fn payees_without_a_name_are_several(database: &Database) {
 /// The mother got its birthday unasked, and by that its records of other systems.
 pub(super) async fn a_record_that_turns_into_the_baby_is_not_believed(database: &Database) {
     let index = database.index().await;
-    let born = |system, reference, day| said(system, reference, ["王大山", NUMBERS[0], day, "1", HOME, ""]);
-    let parent = one(&index, born("a", "1", "1970-01-01")).await;
+    let born = |system, reference, day| said(system, reference, ["王丽", "220171193506200081", day, "2", HOME, ""]);
+    let parent = one(&index, born("a", "1", "1935-06-20")).await;
     assert_eq!(rules(&one(&index, born("a", "1", "2026-03-04")).await), ["reference-held-by-other-name"]);
     assert_ne!(one(&index, born("b", "2", "2026-03-04")).await.key, parent.key);
-    let slip = one(&index, born("a", "1", "1971-03-04")).await;
+    let slip = one(&index, born("a", "1", "1936-03-04")).await;
     assert_eq!(slip.key, parent.key);
     assert!(!rules(&slip).contains(&"reference-held-by-other-name"));
 }

@@ -143,9 +143,14 @@ fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usize> {
     let has_number = |record: &Record| {
         record.values.iter().flatten().any(|value| matches!(value, Value::Number(given) if given.class != Class::Bad))
     };
-    // 王丽 may be 王丽(大) or 王丽(小), as it shows when both are known.
-    let has_mark =
-        |record: &Record| record.values.iter().flatten().any(|value| matches!(value, Value::Name(it) if !it.marks.is_empty()));
+    // 王丽 may be 王丽(大) or 王丽(小), and 之婴 the son or the daughter, as it shows when both are known.
+    let has_mark = |record: &Record| {
+        record
+            .values
+            .iter()
+            .flatten()
+            .any(|value| matches!(value, Value::Name(it) if !it.marks.is_empty() || it.kin.sexes().is_some()))
+    };
     // Who is known by number and telephone gets the home of that telephone, before a namesake's record finds none against it.
     let phone = rules.of_kind(Kind::Phone);
     let line = |record: &Record| Some((sorted(record.values[name?].as_ref()?), record.values[phone?].as_ref()?.term()));

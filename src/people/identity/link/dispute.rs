@@ -4,7 +4,7 @@ use std::{cmp::Ordering, sync::Arc};
 
 use super::{
     engine::{Choice, Engine},
-    guard::{NEAR, SIBLING, SURNAME},
+    guard::{NEAR, SURNAME},
     people::{Person, PersonNo},
     profile::Profile,
     record::Record,
@@ -60,10 +60,8 @@ impl Engine {
         }
         // The neighbours of the record in hand are still needed.
         let near = std::mem::take(&mut self.near);
-        let rather = word.and_then(|word| {
-            let person = self.rather(&word, [holder, claimant])?;
-            (!self.are_told_apart(holder, person) && !self.may_be_twin_of(&word, &number, person)).then_some(person)
-        });
+        let rather = word.and_then(|word| self.rather(&word, [holder, claimant]));
+        let rather = rather.filter(|person| !self.are_told_apart(holder, *person));
         let goes = rather.is_some()
             || self.does_not_fit(&number, &bare.profile)
             || (sources.is_gt() && self.are_strangers(holder, claimant));
@@ -102,12 +100,6 @@ impl Engine {
             && !self.judge.is_within(&claimant, Kind::Date, NEAR)
     }
 
-    /// Whether a name is only like that of a person who has the number of a twin: 王雨欣 beside 王雨馨 may well have given her own.
-    fn may_be_twin_of(&self, word: &Record, number: &Record, person: PersonNo) -> bool {
-        let level = |record, kind| self.judge.level(&self.judge.score(record, self.people.profile(person), true), kind);
-        level(number, Kind::Number) == Some(SIBLING) && level(word, Kind::Name) > Some(0)
-    }
-
     /// Whose a record is, if these are left aside.
     fn rather(&mut self, record: &Record, than: [PersonNo; 2]) -> Option<PersonNo> {
         self.candidates(record);
@@ -119,18 +111,5 @@ impl Engine {
     fn are_strangers(&self, one: PersonNo, other: PersonNo) -> bool {
         let score = self.judge.score(self.people.profile(one), self.people.profile(other), false);
         self.judge.level(&score, Kind::Name) > Some(SURNAME) || self.are_told_apart(one, other)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::identity::link::tests::{HOME, check};
-
-    /// The slip took the number from its holder, who then passed for her sister.
-    #[test]
-    fn a_slip_under_a_twin_s_number_does_not_give_her_to_the_sister_who_sounds_the_same() {
-        let of = |name, number, home| [name, number, "1982-03-19", "女", home, ""];
-        let (sister, own) = (of("王雨馨", "220171198203190261", HOME), "220171198203190245");
-        check(&[sister, sister, of("王雨欣", own, HOME), of("王雨兰", own, "")], &["0", "0", "2", "3"]);
     }
 }

@@ -17,17 +17,22 @@ impl Judge {
     }
 }
 
-/// Whether one is known as a son and the other as a daughter: a word for either would make the twins one.
+/// Whether one is known as a son and the other as a daughter of one mother: a word for either would make the twins one. 金顺子 and
+/// 金顺女 are own names, unless a description stands beside one of them.
 pub(super) fn are_son_and_daughter(name: usize, one: &impl Holds, other: &impl Holds) -> bool {
-    names(name, one).filter_map(|it| it.kin.sexes()).any(|[own, _]| {
-        let mut theirs = names(name, other).filter_map(|it| it.kin.sexes()).peekable();
-        theirs.peek().is_some() && theirs.all(|[sex, _]| sex != own)
-    })
+    names(name, one).chain(names(name, other)).any(|it| !it.kin.is_own())
+        && children(name, one)
+            .any(|(mother, [own, _])| children(name, other).any(|(same, [sex, _])| mother == same && own != sex))
 }
 
 /// Whether the records of the `other` give another sex than the word for `one` says.
 fn belies(name: usize, sex: usize, one: &impl Holds, other: &impl Holds) -> bool {
-    names(name, one).filter_map(|it| it.kin.sexes()).any(|sexes| has_other_sex(sex, sexes, other))
+    children(name, one).any(|(_, sexes)| has_other_sex(sex, sexes, other))
+}
+
+/// Of names that may be words for a son or daughter: the sounds of the mother's, that sex and the other.
+fn children(place: usize, one: &impl Holds) -> impl Iterator<Item = (&[u16], [&'static str; 2])> {
+    names(place, one).filter_map(Name::as_described).filter_map(|(mother, kin)| Some((mother, kin.sexes()?)))
 }
 
 fn names(place: usize, one: &impl Holds) -> impl Iterator<Item = &Name> {

@@ -88,6 +88,7 @@ impl Judge {
         let by_namesake = number == Some(DIFFERS) && !score.at_home && self.has_a_namesakes_number(score, one, other);
         let by_kin = self.may_be_kin(score)
             || self.may_be_brother_and_sister(score, one, other)
+            || self.may_be_twins_of_one_sound(score, one, other)
             || self.may_be_two_children(score, one, other)
             || self.have_reversed_names(score, one, other)
             || self.has_a_character_more(score, one, other);

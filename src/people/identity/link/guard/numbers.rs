@@ -1,6 +1,6 @@
 //! What identity numbers, and the birthdays in and beside them, say against a link.
 
-use super::{CONFLICT, DOOR, FAR, PLACE, YEAR};
+use super::{CONFLICT, DIFFERS, DOOR, FAR, HOMOPHONE, LOOK_ALIKE, PLACE, YEAR};
 use crate::identity::link::{
     compare::{GROUP, TWO_EDITS},
     profile::Holds,
@@ -34,6 +34,20 @@ impl Judge {
             }
             _ => false,
         })
+    }
+
+    /// Whether names are only alike, beside the numbers of twins of which one is disputed: 王雨欣, whose sister is 王雨馨, may well have
+    /// given her own.
+    pub(super) fn may_be_twins_of_one_sound(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+        let Some(place) = self.number.filter(|place| score.levels[*place] == Some(DIFFERS)) else { return false };
+        let are_of_twins = |left: &Value, right: &Value| match (left, right) {
+            (Value::Number(left), Value::Number(right)) => {
+                left.birth.is_some() && left.chars().get(..GROUP) == right.chars().get(..GROUP)
+            }
+            _ => false,
+        };
+        matches!(self.level(score, Kind::Name), Some(HOMOPHONE | LOOK_ALIKE))
+            && one.each(place).any(|left| other.each(place).any(|right| are_of_twins(left, right)))
     }
 
     /// Whether a number is odd by the birthday beside it, and has that of the other's good number in it. If the two are one person, the

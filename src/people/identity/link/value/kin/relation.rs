@@ -7,10 +7,10 @@ use crate::identity::link::value::hash;
 pub struct Kin(pub(super) u16);
 
 /// Words by relation. The first two may also be about the sex of who is named: `王丽(女)`.
-const WORDS: [&str; 39] = [
+const WORDS: [&str; 40] = [
     "子 儿子 儿 男婴 男孩 男孩子 男宝 男宝宝 小子 公子 男童 男孩儿 新生儿男 婴儿男",
     "女 女儿 女婴 女孩 女孩子 女宝 女宝宝 千金 闺女 姑娘 丫头 女童 女孩儿 新生儿女 婴儿女 囡囡",
-    "婴 婴儿 婴孩 孩 孩子 小孩 小孩子 小孩儿 宝宝 宝贝 毛毛 毛头 毛毛头 小毛头 新生儿 幼儿 小儿 娃 娃娃 子女 胎 胎儿 死胎 死婴 双胎 \
+    "婴 婴儿 婴孩 孩 孩子 小孩 小孩子 小孩儿 宝宝 宝贝 毛毛 毛头 毛毛头 小毛头 新生儿 幼儿 小儿 娃 娃娃 子女 胎 胎儿 双胎 \
      双胞胎 三胞胎 龙凤胎 早产儿 足月儿 BB BABY NB INFANT NEWBORN CHILD",
     "妻 妻子 老婆 媳妇 内人 爱妻 夫人 太太 遗孀 WIFE",
     "夫 丈夫 老公 HUSBAND",
@@ -48,6 +48,7 @@ const WORDS: [&str; 39] = [
     "堂弟 表弟",
     "堂姐 表姐",
     "堂妹 表妹",
+    "死胎 死婴",
 ];
 /// Relatives of whom nothing more is said, and whoever is only said not to be the one who is named.
 const ANY: &str = "家属 亲属 家人 亲戚 亲人 遗属 遗孤 被监护人 双 非本人";
@@ -56,10 +57,12 @@ pub(super) const DAUGHTER: u16 = 2;
 pub(super) const CHILD: u16 = 3;
 pub(super) const WIFE: u16 = 4;
 const HUSBAND: u16 = 5;
+/// Not the twin who lives.
+const STILLBORN: u16 = 40;
 /// One of [`ANY`].
 const SOMEBODY: u16 = 0x7f;
 /// Relations of which somebody may have several.
-const MANY: [u16; 16] = [1, 2, 3, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 27];
+const MANY: [u16; 17] = [1, 2, 3, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 27, STILLBORN];
 /// Not yet known whether it is about who is named, or about a relative of the other sex: `(男)`, `(女)`, `(孙媳)`.
 pub(super) const SEX: u16 = 0x4000;
 /// Beside [`SEX`]: the word is one for a woman.
@@ -117,7 +120,7 @@ impl Kin {
 
     /// Whether a brother and a sister are both called so: 之婴, 宝宝, 家属.
     pub fn is_of_either_sex(self) -> bool {
-        matches!(self.0 & 0xff, CHILD | SOMEBODY)
+        matches!(self.0 & 0xff, CHILD | STILLBORN | SOMEBODY)
     }
 
     /// Of a son or daughter: the code of that sex, and of the other.

@@ -190,7 +190,7 @@ impl Name {
     }
 
     /// The sounds of who is named, and who may be meant.
-    fn as_described(&self) -> Option<(&[u16], Kin)> {
+    pub fn as_described(&self) -> Option<(&[u16], Kin)> {
         match (self.chars.as_slice(), self.sounds.as_slice()) {
             _ if !self.kin.is_own() => Some((&self.sounds, self.kin)),
             ([_, _, .., last], [named @ .., _]) => Some((named, kin::ending_in(*last)?)),
