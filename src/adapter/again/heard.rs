@@ -62,6 +62,8 @@ pub struct Heard {
     turns: FxHashMap<String, i64>,
     /// Open letters of rows, by id.
     pub letters: FxHashMap<String, Filed>,
+    /// Payments whose only word is their line.
+    pub awaited: FxHashSet<String>,
 }
 
 /// Under which occurrence the event of a row of the ledger came.

@@ -61,6 +61,8 @@ pub struct Beside {
     pub bare: bool,
     /// It is a bank's answer, which may follow a word of a later time.
     pub answers: bool,
+    /// The only word of its object is the line that it answers.
+    pub awaited: bool,
 }
 
 /// Judges a word of an object by its last one.
@@ -69,7 +71,8 @@ pub fn judge(last: Option<&Word>, (sequence, said): (i64, &str), beside: Beside)
     let fresh = if beside.heard && !beside.mended { Fate::Quiet } else { Fate::News };
     let Some(last) = last else { return fresh };
     match last.sequence.cmp(&sequence) {
-        Ordering::Greater if beside.answers && last.said != said => Fate::Late,
+        Ordering::Greater if beside.awaited => Fate::News,
+        Ordering::Greater if beside.answers && !beside.heard => Fate::Late,
         Ordering::Greater => old,
         _ if last.said == said && !beside.moved => match (beside.deliver, beside.bare) {
             (true, _) if !last.own => Fate::News,
@@ -113,8 +116,9 @@ mod tests {
             (Some(word(5, "b")), none, Fate::News),
             (Some(word(5, "b")), heard, Fate::Doubt),
             (Some(word(6, "b")), none, Fate::Quiet),
-            (Some(word(6, "b")), Beside { answers: true, ..heard }, Fate::Late),
-            (Some(word(6, "a")), Beside { answers: true, ..heard }, Fate::Quiet),
+            (Some(word(6, "b")), Beside { answers: true, awaited: true, ..heard }, Fate::News),
+            (Some(word(6, "b")), Beside { answers: true, ..heard }, Fate::Quiet),
+            (Some(word(6, "b")), Beside { answers: true, ..none }, Fate::Late),
             (Some(word(4, "b")), none, Fate::News),
             (Some(word(6, "b")), mended, Fate::Late),
             (Some(word(5, "a")), mended, Fate::Late),

@@ -28,6 +28,7 @@ use crate::{
     spec::{AdapterSpec, LastName, SourceKind},
 };
 
+mod answers;
 mod back;
 mod missed;
 
@@ -95,6 +96,7 @@ impl Reader {
             }
             None => {}
         }
+        heard.awaited = answers::awaited(&self.store, &mut parts.items, &heard).await?;
         let lists = self.lists(batch, &parts.items, &outputs, &heard).await?;
         for item in &mut parts.items {
             self.bring_back(item, &outputs, &batch.rows[item.row], &heard, &lists);
@@ -211,6 +213,7 @@ impl Reader {
             deliver: self.deliver,
             moved: last.is_some_and(|last| event.moves_from(last.area)),
             answers: event.is_bank_answer(),
+            awaited: event.is_bank_answer() && heard.awaited.contains(&item.object),
             bare: last.is_some_and(|last| last.bare) && latest::keeps(event),
         };
         item.fate = match heard.has_arrived(event.occurrence.as_str()) {

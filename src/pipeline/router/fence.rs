@@ -40,13 +40,15 @@ pub(crate) struct Known {
     states: FxHashMap<String, cases::Known>,
     /// Objects of whose last word the hub has a hash only, or a damaged pack.
     bare: FxHashSet<String>,
+    /// Lines of payrolls that are not the first word of their object.
+    sent_anew: FxHashSet<String>,
     seen: FxHashSet<Occurrence>,
     letters: Letters,
     /// Keys of which a record of this batch was set aside.
     parked: FxHashSet<String>,
 }
 
-/// One look-up for all of a batch, and a second one for the letters if any of its keys has some.
+/// One look-up for all of a batch, and more only if any of its keys has letters, or a bank has answered early.
 pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Error> {
     let keys = Arg::rows(items.iter().map(|item| (&item.event.occurrence, &item.object, &item.event.partitionkey)));
     let sql = format!(
@@ -73,6 +75,7 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Erro
             _ => (letters, known.newest) = (row.int(6) >= 0, row.int(6).max(0)),
         }
     }
+    known.look_up_pasts(store, items).await?;
     if letters {
         let batch: Vec<(&str, &str)> =
             items.iter().map(|item| (item.event.partitionkey.as_str(), item.event.id.as_str())).collect();
@@ -120,6 +123,7 @@ pub(crate) fn fence(items: &mut [Item], known: &mut Known) {
             };
             if matches!(item.fate, Fate::Open) {
                 known.watch(item);
+                known.note_line(item);
                 item.remarked = (is_raised || !item.flags.is_empty()).then(|| item.event.to_bytes());
             }
         }
