@@ -11,12 +11,13 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::doctor::clocks::WRONG_CLOCK;
 use base::{clock, error::Code};
 use store::{Error, Store, restored};
 
 /// The store has gone back, and nobody has said so.
 pub const WENT_BACK: Code = Code::new(8008);
+/// The clock differs from another one, or from that of the last run.
+pub(crate) const WRONG_CLOCK: Code = Code::new(8221);
 /// The data folder has seen another store, with more in it.
 const ANOTHER: Code = Code::new(8009);
 

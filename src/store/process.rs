@@ -31,6 +31,8 @@ pub const SILENT_MS: i64 = 10_000;
 const KEPT_MS: i64 = 60_000;
 /// Who is heard later than this may have taken more than it has told.
 const LATE_MS: i64 = 3_000;
+/// By so much a clock may be set back without anybody passing for dead.
+const AHEAD_MS: i64 = 900_000;
 /// Forgotten after a day.
 const FORGOTTEN_MS: i64 = clock::DAY_MS;
 
@@ -173,7 +175,7 @@ pub async fn refused(tx: &mut Tx, id: &str, queues: &str) -> Result<(), Error> {
 /// # Errors
 /// Why the database cannot be used.
 pub async fn refusals(url: &str, limit: Duration) -> Result<Vec<String>, Trouble> {
-    let lives = format!("ended = 0 AND ABS({} - seen_at) < {SILENT_MS}", now(backend_of(url)));
+    let lives = format!("ended = 0 AND {} - seen_at BETWEEN -{AHEAD_MS} AND {SILENT_MS}", now(backend_of(url)));
     let sql = format!("SELECT DISTINCT refused_by FROM process WHERE refused_by <> '' AND {lives}");
     Ok(health::ask(url, sql, limit).await?.into_iter().map(|row| Row(row).text(0)).collect())
 }
@@ -185,16 +187,16 @@ fn backend_of(url: &str) -> Backend {
 /// Forgets processes that have not been heard for a day.
 pub async fn forget(store: &Store) -> Result<u64, Error> {
     let sql = format!("DELETE FROM process WHERE seen_at - {} NOT BETWEEN $1 AND $2", now(store.backend()));
-    store.write(&sql, &[(-FORGOTTEN_MS).into(), SILENT_MS.into()]).await
+    store.write(&sql, &[(-FORGOTTEN_MS).into(), AHEAD_MS.into()]).await
 }
 
 fn query(backend: Backend) -> String {
     format!("SELECT {COLUMNS}, {} - seen_at FROM process ORDER BY role, started_at, id", now(backend))
 }
 
-/// Who was heard in the future was last heard by a clock that has been set back since: if it lived, it would have spoken again.
+/// Who was heard far in the future was last heard by a clock that has been set back since: if it lived, it would have spoken again.
 fn silence(millis: i64) -> i64 {
-    if millis < -SILENT_MS { FORGOTTEN_MS } else { millis.max(0) }
+    if millis < -AHEAD_MS { FORGOTTEN_MS } else { millis.max(0) }
 }
 
 fn read(row: &Row) -> Process {

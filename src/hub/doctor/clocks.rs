@@ -1,10 +1,7 @@
 //! The clock of this machine, beside those of others.
 
 use super::{Category::Clock, Finding, Status};
-use base::error::Code;
-
-/// The clock differs from those of others.
-pub const WRONG_CLOCK: Code = Code::new(8221);
+use crate::witness::WRONG_CLOCK;
 
 /// Seconds of difference that are a fault: signed requests are refused beyond some minutes, and orders of records are judged
 /// by times.

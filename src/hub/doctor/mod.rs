@@ -6,7 +6,7 @@
 mod advice;
 mod aid;
 mod broker;
-pub(crate) mod clocks;
+mod clocks;
 mod contracts;
 mod database;
 mod embedded;

@@ -75,7 +75,7 @@ async fn too_few_connections_are_found() {
         process::beat(&mut tx, &Process { id: id.to_owned(), role: "router".to_owned(), ..Process::default() }).await.unwrap();
     }
     // They live however long the doctor takes.
-    tx.execute("UPDATE process SET seen_at = seen_at + 3600000", &[]).await.unwrap();
+    tx.execute("UPDATE process SET seen_at = seen_at + 600000", &[]).await.unwrap();
     tx.commit().await.unwrap();
     let text = told(&site).await;
     assert!(text.contains("2 processes open up to 24"), "{text}");

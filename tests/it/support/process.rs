@@ -6,11 +6,11 @@ use store::{
     process::{self, Process},
 };
 
-/// Notes that a process with these keys runs. It lives however long the test takes.
+/// Notes that a process with these keys runs. It lives for ten minutes.
 pub async fn runs_with(store: &Store, keys: &Keys) {
     let (id, mut tx) = (process::digest_of(keys), store.begin().await.unwrap());
     let plans = [(process::KEYS.to_owned(), id.clone())].into();
     process::beat(&mut tx, &Process { id: id.clone(), plans, ..Process::default() }).await.unwrap();
-    tx.execute("UPDATE process SET seen_at = seen_at + 3600000 WHERE id = $1", &[id.into()]).await.unwrap();
+    tx.execute("UPDATE process SET seen_at = seen_at + 600000 WHERE id = $1", &[id.into()]).await.unwrap();
     tx.commit().await.unwrap();
 }
