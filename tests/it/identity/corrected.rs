@@ -278,7 +278,7 @@ pub(super) async fn a_record_that_turns_into_the_baby_is_not_believed(database: 
     let index = database.index().await;
     let born = |system, reference, day| said(system, reference, ["王丽", "220171193506200081", day, "2", HOME, ""]);
     let parent = one(&index, born("a", "1", "1935-06-20")).await;
-    assert_eq!(rules(&one(&index, born("a", "1", "2026-03-04")).await), ["reference-held-by-other-name"]);
+    assert_eq!(rules(&one(&index, born("a", "1", "2026-03-04")).await), ["reference-held-by-other-name", "number-odd"]);
     assert_ne!(one(&index, born("b", "2", "2026-03-04")).await.key, parent.key);
     let slip = one(&index, born("a", "1", "1936-03-04")).await;
     assert_eq!(slip.key, parent.key);

@@ -177,7 +177,18 @@ fn shows_a_document(place: usize, one: &impl Holds) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::identity::link::tests::{HOME, check};
+    use crate::identity::link::tests::{HOME, check, ids_of};
+
+    /// The slip took her number, whichever of the two had come first, and then she passed for her sister.
+    #[test]
+    fn a_slip_under_a_twin_s_number_does_not_give_her_to_the_sister_who_sounds_the_same() {
+        let of = |name, number, home| [name, number, "1982-03-19", "女", home, ""];
+        let (sister, own) = (of("王雨馨", "220171198203190261", HOME), "220171198203190245");
+        for slip in ["王雨兰", "王雨芳", "王雨红", "王雨梅", "王雨霞"] {
+            let ids = ids_of(&[sister, sister, of("王雨欣", own, HOME), of(slip, own, "")]);
+            assert_eq!(ids[..3], ["0", "0", "2"], "{slip}");
+        }
+    }
 
     #[test]
     fn nobody_is_asked_whether_a_child_of_another_name_is_its_mother() {
