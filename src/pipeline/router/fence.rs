@@ -40,8 +40,8 @@ pub(crate) struct Known {
     states: FxHashMap<String, cases::Known>,
     /// Objects of whose last word the hub has a hash only, or a damaged pack.
     bare: FxHashSet<String>,
-    /// Lines of payrolls that are not the first word of their object.
-    sent_anew: FxHashSet<String>,
+    /// Of payments: the highest sequence below that of the last word, where one is known.
+    earlier: FxHashMap<String, i64>,
     seen: FxHashSet<Occurrence>,
     letters: Letters,
     /// Keys of which a record of this batch was set aside.
@@ -123,7 +123,6 @@ pub(crate) fn fence(items: &mut [Item], known: &mut Known) {
             };
             if matches!(item.fate, Fate::Open) {
                 known.watch(item);
-                known.note_line(item);
                 item.remarked = (is_raised || !item.flags.is_empty()).then(|| item.event.to_bytes());
             }
         }

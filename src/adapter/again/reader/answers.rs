@@ -19,6 +19,6 @@ pub(super) async fn awaited(store: &Store, items: &mut [Item], heard: &Heard) ->
         return Ok(FxHashSet::default());
     }
     let sql = "SELECT f.object_id FROM {rows} CROSS JOIN fence f WHERE f.object_id = value ->> 0 AND f.state LIKE 'SENT %' \
-               AND NOT EXISTS (SELECT 1 FROM object_past p WHERE p.object_id = f.object_id)";
+               AND NOT EXISTS (SELECT 1 FROM object_past p WHERE p.object_id = f.object_id AND p.sequence < f.sequence)";
     Ok(store.read(sql, &[Arg::rows(behind)]).await?.iter().map(|row| row.text(0)).collect())
 }

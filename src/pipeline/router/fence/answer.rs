@@ -11,51 +11,50 @@ use store::{Arg, Error, Store};
 
 /// The remark of an answer that is dated before what it answers.
 const ANSWERED_EARLY: &str = "dated-before-sending";
-const SENT: &str = "SENT";
 
 impl Known {
-    /// Asks which of the lines that answers are dated before have had an earlier word.
+    /// Asks what came before the last words that answers are dated before.
     pub(super) async fn look_up_pasts(&mut self, store: &Store, items: &[Item]) -> Result<(), Error> {
-        let is_early = |item: &&Item| self.said.get(&item.object).is_some_and(|last| last.sequence > item.event.sequence);
-        let asked: Vec<&String> =
-            items.iter().filter(is_early).filter(|item| item.event.is_bank_answer()).map(|item| &item.object).collect();
-        if !asked.is_empty() {
-            let sql = "SELECT DISTINCT object_id FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0";
-            self.sent_anew.extend(store.read(sql, &[Arg::rows(asked)]).await?.iter().map(|row| row.text(0)));
+        let early = items.iter().filter(|item| item.event.is_bank_answer()).filter_map(|item| {
+            let last = self.said.get(&item.object).filter(|last| last.sequence > item.event.sequence)?;
+            Some((&item.object, last.sequence))
+        });
+        let early: Vec<_> = early.collect();
+        if !early.is_empty() {
+            let sql = "SELECT object_id, MAX(sequence) FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0 \
+                       AND sequence < CAST(value ->> 1 AS BIGINT) GROUP BY object_id";
+            self.earlier.extend(store.read(sql, &[Arg::rows(early)]).await?.iter().map(|row| (row.text(0), row.int(1))));
         }
         Ok(())
     }
 
-    /// Whether a record is an answer that follows the last word, though that has the `later` sequence. Behind a line that was sent
-    /// anew it may be the answer to the first. Behind an answer that was put behind its line itself, the days of the two count.
-    fn follows(&self, event: &Event, object: &str, later: i64) -> bool {
+    /// Gives such an answer the sequence that it needs, for receivers go by that too. True if it did.
+    pub(super) fn put_behind_its_line(&mut self, Item { event, object, .. }: &mut Item) -> bool {
+        let last = self.said.get(object).filter(|_| event.dataset_name() == "assistance-payment");
+        let Some(last) = last.map(|last| last.sequence) else { return false };
+        let is_early = last > event.sequence && self.follows(event, object, last);
+        if is_early {
+            event.sequence = last.saturating_add(1);
+            let (rule, field) = (ANSWERED_EARLY.to_owned(), "status".to_owned());
+            event.data.quality.push(Quality { rule, level: QualityLevel::Fix, field });
+        }
+        if last < event.sequence {
+            self.earlier.insert(object.clone(), last);
+        }
+        is_early
+    }
+
+    /// Whether a record is an answer that follows the `last` word. Behind a line that was sent anew it may be the answer to the first.
+    /// Behind an answer that was put right behind its line, the days of the two count.
+    fn follows(&self, event: &Event, object: &str, last: i64) -> bool {
+        let earlier = self.earlier.get(object).copied();
         self.states.get(object).filter(|_| event.is_bank_answer()).is_some_and(|known| match known.state.as_str() {
-            SENT => !self.sent_anew.contains(object),
+            "SENT" => earlier.is_none(),
             state => {
-                let since = clock::iso_date(known.since);
-                since < clock::day_of(later) && since <= event.day() && event.data.record["status"] != state
+                let is_later = clock::iso_date(known.since) <= event.day();
+                earlier == last.checked_sub(1) && is_later && event.data.record["status"] != state
             }
         })
-    }
-
-    /// Notes a line that takes the place of an earlier word.
-    pub(super) fn note_line(&mut self, item: &Item) {
-        if item.renews && item.state.as_ref().is_some_and(|state| state.starts_with(SENT)) {
-            self.sent_anew.insert(item.object.clone());
-        }
-    }
-
-    /// Gives such an answer the sequence that it needs, for receivers go by that too. True if it did.
-    pub(super) fn put_behind_its_line(&self, Item { event, object, .. }: &mut Item) -> bool {
-        let later = self.said.get(object).map(|last| last.sequence).filter(|last| *last > event.sequence);
-        let Some(later) = later.filter(|later| self.follows(event, object, *later)) else { return false };
-        event.sequence = later.saturating_add(1);
-        event.data.quality.push(Quality {
-            rule: ANSWERED_EARLY.to_owned(),
-            level: QualityLevel::Fix,
-            field: "status".to_owned(),
-        });
-        true
     }
 }
 
@@ -104,7 +103,9 @@ mod tests {
         assert_eq!((kept.sequence, kept.data.quality[0].rule.as_str()), (midnight(10) + 1, ANSWERED_EARLY));
         let all = [(10, sent), (6, paid), (5, returned), (10, sent), (8, returned), (6, paid)];
         assert_eq!(are_news(payments(&all)), [true, true, false, false, true, false]);
-        assert_eq!(are_news(payments(&[(5, sent), (6, paid), (8, paid), (6, paid)])), [true, true, true, false]);
+        assert_eq!(are_news(payments(&[(5, sent), (6, paid), (8, paid), (7, returned)])), [true, true, true, false]);
+        // `reread --deliver` has said the line once more.
+        assert_eq!(are_news(payments(&[(10, sent), (10, sent), (6, returned)])), [true; 3]);
     }
 
     /// Somebody would have been paid a third time.
