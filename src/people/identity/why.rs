@@ -22,7 +22,9 @@ pub fn why<'a>(reason: &str, fields: impl Iterator<Item = (&'a str, &'a str, boo
         }
         TWO_NUMBERS => "Two valid identity numbers, and much else in common: one citizen with two numbers, or two alike.",
         OTHER_NAME => "One identity number under two names: a changed name, or somebody else's number.",
-        OTHER_REFERENCE_NAME => "One account, family or case under several names: one person whose name changed, or several.",
+        OTHER_REFERENCE_NAME => {
+            "One account, family or case under several names or birthdays: one person whose record changed, or several."
+        }
         NUMBER_EMPTIED => {
             "A known record no longer gives its identity number: that was somebody else's, or was emptied by mistake."
         }

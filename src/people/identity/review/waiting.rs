@@ -65,7 +65,8 @@ pub struct Waiting {
 enum Ground {
     /// All of it: the index hears its news, and weighs again.
     Record,
-    Name(String),
+    /// A name, or a birthday.
+    Text(String),
     Number {
         new: String,
         earlier: Option<String>,
@@ -85,7 +86,7 @@ impl Waiting {
         let gives = |number: &str| has(record, &|text| standard(text) == number);
         match &self.ground {
             Ground::Record => None,
-            Ground::Name(name) => (!has(record, &|text| text.trim() == name.as_str())).then_some(Lapse::Withdrawn),
+            Ground::Text(said) => (!has(record, &|text| text.trim() == said.as_str())).then_some(Lapse::Withdrawn),
             Ground::Emptied(Some(earlier)) => gives(earlier).then_some(Lapse::ChangedBack),
             Ground::Emptied(None) => Some(Lapse::Withdrawn),
             Ground::Number { new, .. } if gives(new) => None,
@@ -121,7 +122,10 @@ impl StoreIndex {
             let earlier = filed.said.number.as_deref().filter(|_| is_renumbering).map(standard);
             let ground = match row.str(4) {
                 _ if row.str(5) != "[]" => None,
-                OTHER_REFERENCE_NAME => word.name.map(Ground::Name),
+                OTHER_REFERENCE_NAME if word.name == filed.said.name && word.birth_date != filed.said.birth_date => {
+                    word.birth_date.map(Ground::Text)
+                }
+                OTHER_REFERENCE_NAME => word.name.map(Ground::Text),
                 NUMBER_EMPTIED => {
                     let stands = emptied::question_id(&self.lore, row.str(6), &filed).as_deref() == Some(row.str(0));
                     Some(Ground::Emptied(earlier.filter(|_| stands)))
@@ -156,7 +160,7 @@ mod tests {
         let number = || Ground::Number { new: new.to_owned(), earlier: Some(earlier.to_owned()) };
         let found = [new, "", earlier, third].map(|given| lapse(number(), ["王芳", given]));
         assert_eq!(found, [None, None, Some(Lapse::ChangedBack), Some(Lapse::Withdrawn)]);
-        let found = ["赵丽 ", "王芳"].map(|given| lapse(Ground::Name("赵丽".to_owned()), [given, new]));
+        let found = ["赵丽 ", "王芳"].map(|given| lapse(Ground::Text("赵丽".to_owned()), [given, new]));
         assert_eq!(found, [None, Some(Lapse::Withdrawn)]);
         assert_eq!(lapse(Ground::Record, ["王芳", third]), None);
     }

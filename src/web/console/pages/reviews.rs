@@ -88,7 +88,7 @@ pub(super) fn about(lang: Lang, reason: &str) -> String {
         "two-valid-numbers" => "可能是同一人，但有两个有效证件号",
         "ambiguous" => "与多人相近",
         "number-held-by-other-name" => "证件号已属另一姓名",
-        "reference-held-by-other-name" => "同一账号或编号下有不同姓名",
+        "reference-held-by-other-name" => "同一账号或编号下有不同姓名或出生日期",
         "number-emptied" => "记录中的证件号被清空",
         _ => return reason.to_owned(),
     };
