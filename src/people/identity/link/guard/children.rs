@@ -1,15 +1,18 @@
 //! Children who have no name yet, and whom each ward describes in its own words: 王丽之女 here, 王丽之婴 there.
 
-use super::{DROPPED, names::has_other_sex};
+use super::{
+    DROPPED,
+    names::{has_other_sex, names},
+};
 use crate::identity::link::{
     profile::Holds,
     score::{Judge, Score},
-    value::{Kind, Name, Value},
+    value::{Kind, Name},
 };
 
 impl Judge {
     /// Whether two such words are all that the names have in common, and birthday or sex do not bear out one child: a mother has several.
-    pub(in super::super) fn may_be_two_children(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
+    pub(super) fn may_be_two_children(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> bool {
         let Some(name) = self.rules.of_kind(Kind::Name).filter(|name| score.levels[*name] == Some(DROPPED)) else { return false };
         let has_other_sex = |sex: usize| belies(name, sex, one, other) || belies(name, sex, other, one);
         names(name, one).any(|left| names(name, other).any(|right| left.may_describe_the_child_of(right)))
@@ -33,8 +36,4 @@ fn belies(name: usize, sex: usize, one: &impl Holds, other: &impl Holds) -> bool
 /// Of names that may be words for a son or daughter: the sounds of the mother's, that sex and the other.
 fn children(place: usize, one: &impl Holds) -> impl Iterator<Item = (&[u16], [&'static str; 2])> {
     names(place, one).filter_map(Name::as_described).filter_map(|(mother, kin)| Some((mother, kin.sexes()?)))
-}
-
-fn names(place: usize, one: &impl Holds) -> impl Iterator<Item = &Name> {
-    one.each(place).filter_map(|value| if let Value::Name(name) = value { Some(&**name) } else { None })
 }

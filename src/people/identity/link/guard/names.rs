@@ -206,9 +206,12 @@ impl Judge {
     }
 }
 
+pub(super) fn names(place: usize, one: &impl Holds) -> impl Iterator<Item = &Name> {
+    one.each(place).filter_map(|value| if let Value::Name(name) = value { Some(&**name) } else { None })
+}
+
 fn marks(place: usize, one: &impl Holds) -> impl Iterator<Item = Mark> {
-    let names = one.each(place).filter_map(|value| if let Value::Name(name) = value { Some(name) } else { None });
-    names.flat_map(|name| name.marks.iter().copied())
+    names(place, one).flat_map(|name| name.marks.iter().copied())
 }
 
 /// The numbers that are those of birth certificates.

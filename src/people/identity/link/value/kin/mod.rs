@@ -236,7 +236,7 @@ fn count(chars: &[char]) -> usize {
 
 /// The child that a ward may have meant by the last character of 王丽婴 or 王丽子.
 pub(super) fn ending_in(last: char) -> Option<Kin> {
-    described(&[last]).filter(|_| "婴子女".contains(last))
+    if "婴子女".contains(last) { described(&[last]) } else { None }
 }
 
 /// Whether a text names somebody as the relative of another.
