@@ -43,6 +43,19 @@ pub async fn note(store: &Store, lake: Option<i64>) -> Result<(), Error> {
     Ok(())
 }
 
+/// The time since the hub last ran on two days, in milliseconds of whole days; 0 for one that runs. It does not count where things are
+/// removed by their age: it may be no pause but a clock that is ahead, and what is removed stays so when the clock is put right.
+///
+/// # Errors
+/// When the store fails.
+pub(crate) async fn unseen(store: &Store) -> Result<i64, Error> {
+    let today = clock::today();
+    let sql = "SELECT day FROM held WHERE day < $1 AND what = 'store' ORDER BY day DESC LIMIT 2";
+    let days = store.read(sql, &[clock::iso_date(today).into()]).await?;
+    let since = days.last().and_then(|row| clock::beginning_of(row.str(0)));
+    Ok(since.map_or(0, |since| (clock::midnight(today) - since - 2 * clock::DAY_MS).max(0)))
+}
+
 /// What is held of each thing, as it was last noted.
 ///
 /// # Errors
@@ -80,5 +93,18 @@ mod tests {
         assert_eq!(all["lake"], Held { bytes: 3_000, growth: 200 });
         assert!(all["store"].bytes > 100_000 && all["store"].growth == 0, "{all:?}");
         assert_eq!(all["archive"], Held::default());
+    }
+
+    #[tokio::test]
+    async fn a_leap_of_the_calendar_counts_when_the_hub_has_run_on_two_more_days() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        assert_eq!(unseen(&store).await.unwrap(), 0);
+        // Each day comes on top of those before. The last is what a clock left that has been put right.
+        for (ago, days) in [(366, 364), (365, 364), (0, 364), (1, 363), (2, 0), (-365, 0)] {
+            let day = clock::day_of(clock::millis() - ago * clock::DAY_MS);
+            store.write("INSERT INTO held (day, what, bytes) VALUES ($1, 'store', 1)", &[day.into()]).await.unwrap();
+            assert_eq!(unseen(&store).await.unwrap(), days * clock::DAY_MS, "{ago}");
+        }
     }
 }

@@ -59,7 +59,8 @@ pub async fn round(hub: &Hub, lakes: &[Arc<LakeTarget>], cancel: &CancellationTo
 /// # Errors
 /// The store or the archive failed.
 pub async fn keep(hub: &Hub, cancel: &CancellationToken) -> Result<i64, Error> {
-    let settings = &hub.config.retention;
+    let (settings, unseen) = (&hub.config.retention, held::unseen(&hub.store).await?);
+    let before = |age| before(age) - unseen;
     order::forget_words(&hub.store, cancel).await?;
     if let Some(age) = settings.dead_letters {
         forget_letters(&hub.store, before(age)).await?;
@@ -109,7 +110,11 @@ pub async fn sweep(hub: Arc<Hub>, cancel: CancellationToken) {
 /// What [`sweep`] does in one hour; failures are logged.
 pub async fn sweep_once(hub: &Hub) {
     let Some(age) = hub.config.retention.files else { return };
-    match forget_files(&hub.store, hub.config.inbox(), (clock::machine() - age).unix_timestamp()).await {
+    let swept = async {
+        let unseen = held::unseen(&hub.store).await.map_err(io::Error::other)?;
+        forget_files(&hub.store, hub.config.inbox(), (clock::machine() - age).unix_timestamp() - unseen / 1_000).await
+    };
+    match swept.await {
         Ok(0) => {}
         Ok(files) => tracing::info!(files, "files that were read long ago are removed"),
         Err(error) => tracing::warn!(%error, "files that were read long ago could not be removed"),

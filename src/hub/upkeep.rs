@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::expiry;
+use crate::{expiry, held};
 use base::clock;
 use lake::LakeTarget;
 use store::Store;
@@ -26,7 +26,10 @@ pub async fn round(lakes: &[Arc<LakeTarget>], store: &Store, cancel: &Cancellati
     for lake in lakes {
         lake.keep_up(|| !cancel.is_cancelled(), tell).await;
     }
-    expiry::forget(store, clock::millis(), cancel).await;
+    match held::unseen(store).await {
+        Ok(unseen) => expiry::forget(store, clock::millis() - unseen, cancel).await,
+        Err(error) => tracing::warn!(%error, "what was kept for partners for some days is forgotten a minute later"),
+    }
 }
 
 fn tell(error: lake::Error) {

@@ -141,7 +141,7 @@ const MAY: &[(&str, &str)] = &[
     ("hub::plans", "proven tables"),
     ("hub::renewal", "digest plans"),
     ("hub::retention", "held"),
-    ("hub::upkeep", "expiry"),
+    ("hub::upkeep", "expiry held"),
     ("hub::tls", "validity"),
     ("hub::watch", "alive hours parts"),
     ("kit::coverage", "fields flow"),
