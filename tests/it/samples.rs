@@ -11,9 +11,10 @@ use std::{
 use simulate::write::{
     dbf::{CodePage, Field, Memos, Table},
     xlsx::{self, Cell, Sheet},
-    zip::Archive,
 };
 use time::{Date, macros::date};
+
+use crate::support::pack;
 
 /// An invented number of the functional zone 220171 with a right check digit.
 fn id(birth: &str, serial: u16) -> String {
@@ -319,12 +320,6 @@ fn county(rows: &[([&str; 11], bool)], code_page: CodePage) -> (Vec<u8>, Vec<u8>
         table.push(&values, *deleted);
     }
     (table.bytes(date!(2017 - 07 - 01), code_page), memos.bytes())
-}
-
-fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
-    let mut archive = Archive::default();
-    files.iter().for_each(|(name, bytes)| archive.push(name, bytes).unwrap());
-    archive.bytes()
 }
 
 fn tekun() -> Vec<(&'static str, Vec<u8>)> {

@@ -10,14 +10,12 @@ use adapter::{
     source::file::archive,
 };
 use base::domain::division::DIVISION;
-use simulate::write::{
-    dbf::{CodePage, Field, Memos, Table},
-    zip::Archive,
-};
+use simulate::write::dbf::{CodePage, Field, Memos, Table};
 use time::macros::date;
 use zip::{ZipWriter, write::SimpleFileOptions};
 
 use super::hub::{Expected, Hub};
+use crate::support::pack;
 
 const SYSTEM: &str = "tekun";
 const FIELDS: [Field; 11] = [
@@ -57,12 +55,6 @@ fn table(rows: &[(&str, &str, &str)]) -> (Vec<u8>, Vec<u8>) {
         table.push(&values.map(str::to_owned), false);
     }
     (table.bytes(date!(2017 - 07 - 03), CodePage::Gbk), memos.bytes())
-}
-
-fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
-    let mut archive = Archive::default();
-    files.iter().for_each(|(name, bytes)| archive.push(name, bytes).unwrap());
-    archive.bytes()
 }
 
 pub async fn all(hub: &mut Hub) {

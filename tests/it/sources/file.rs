@@ -435,14 +435,10 @@ async fn a_sheet_that_no_object_reads_is_noted() {
 
 #[tokio::test]
 async fn archives_are_read_member_by_member_and_resumed_inside() {
-    use simulate::write::zip::Archive;
     let place = Place::new().await;
     let folder = place.drop_folder();
-    let mut archive = Archive::default();
-    for (name, text) in [("二.csv", "A\n3\n4\n"), ("一.csv", "A\n1\n2\n"), ("三.csv", "B\n1\n")] {
-        archive.push(name, text.as_bytes()).unwrap();
-    }
-    fs::write(folder.join("a.zip"), archive.bytes()).unwrap();
+    let archive = crate::support::pack(&[("二.csv", b"A\n3\n4\n"), ("一.csv", b"A\n1\n2\n"), ("三.csv", b"B\n1\n")]);
+    fs::write(folder.join("a.zip"), archive).unwrap();
     let options = "archive = '*.zip'\nfiles = '*.csv'\nformat = 'csv'\nencoding = 'UTF-8'\ncolumns = ['A']";
     let mut position = Position::default();
     let mut seen = Vec::new();

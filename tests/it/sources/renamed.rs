@@ -1,7 +1,5 @@
 //! A sender renames the rows of its XML, on a day on which it has only one.
 
-use simulate::write::zip::Archive;
-
 use super::*;
 use crate::support::{
     eventually,
@@ -32,10 +30,8 @@ async fn the_only_row_of_a_file_is_warned_of_under_another_name() {
     }
     fs::write(adapter.join("adapter.toml"), ADAPTER).unwrap();
     fs::write(adapter.join("a.vrl"), ". = []").unwrap();
-    let mut packed = Archive::default();
-    packed.push("a.xml", RENAMED.as_bytes()).unwrap();
-    packed.push("b.xml", SUMMARY.as_bytes()).unwrap();
-    fs::write(inbox.join("a.zip"), packed.bytes()).unwrap();
+    let packed = crate::support::pack(&[("a.xml", RENAMED.as_bytes()), ("b.xml", SUMMARY.as_bytes())]);
+    fs::write(inbox.join("a.zip"), packed).unwrap();
     fs::write(inbox.join("a.xml"), SUMMARY).unwrap();
     let _running = hub.start(&["serve"]);
     hub.listen().await;

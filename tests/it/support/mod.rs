@@ -53,6 +53,13 @@ pub fn reserved_port() -> TcpSocket {
     socket
 }
 
+/// A zip archive of these files, as a Chinese Windows packs it.
+pub fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
+    let mut archive = simulate::write::zip::Archive::default();
+    files.iter().for_each(|(name, bytes)| archive.push(name, bytes).unwrap());
+    archive.bytes()
+}
+
 /// Shows the program's log on standard error when `RUST_LOG` is set; for a look at a failing test.
 pub fn logs() {
     let filter = tracing_subscriber::EnvFilter::from_default_env();
