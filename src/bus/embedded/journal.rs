@@ -59,9 +59,9 @@ impl Journal {
         number(&self.path)
     }
 
-    /// Copies what was written.
-    pub(super) fn copy(&self, to: &Path) -> io::Result<()> {
-        io::copy(&mut File::open(&self.path)?.take(self.written), &mut File::create(to)?).map(drop)
+    /// What was written. fjall begins another journal after some 64 MB.
+    pub(super) fn read(&self) -> io::Result<Vec<u8>> {
+        before(&mut File::open(&self.path)?, self.written, self.written)
     }
 
     /// Bytes that were written and are there no more. A journal that is gone is in the tables.

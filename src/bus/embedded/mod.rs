@@ -16,6 +16,7 @@ use bytes::Bytes;
 use super::{Bus, Confirm, Consumer, Depth, Error, Message, Queue, Topology};
 
 mod anchor;
+mod commits;
 mod consumer;
 pub mod copy;
 mod core;

@@ -1,18 +1,14 @@
 //! [`Remains`]: what can still be read of a damaged folder. Its tables and its journals each say much of what the other says.
 
-use std::{
-    collections::BTreeMap,
-    fs, io,
-    ops::Range,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeMap, fs, io, ops::Range, path::Path};
 
 use fjall::Slice;
 
 use super::{
-    journal::{COMMITTED, Journal},
+    commits,
+    journal::Journal,
     layout::{QUEUE_PREFIX, QueueRecord},
-    storage::{Storage, at, explain, failed, lacks_a_file, locked, run_of},
+    storage::{Storage, at, explain, failed, locked, run_of},
 };
 use crate::Error;
 
@@ -119,30 +115,19 @@ fn opened(dir: &Path) -> Result<Option<Storage>, Error> {
 /// A new folder with the journals of `old`, and a part of it in the place of its own.
 fn rebuilt(old: &Path, part: Option<&str>, new: &Path) -> Result<Option<Reading>, Error> {
     drop(Storage::open(new)?);
-    let Some(journal) = furnish(old, part, new).map_err(|error| at(new, &error))? else { return Ok(None) };
-    // No shorter journal brings it back.
-    if lacks_a_file(new) {
-        return Ok(None);
-    }
-    if let Some(storage) = opened(new)? {
-        return Ok(Some(Reading { storage, is_complete: true }));
-    }
-    Ok(without_the_end(new, &journal)?.map(|storage| Reading { storage, is_complete: false }))
+    let Some(is_complete) = furnish(old, part, new).map_err(|error| at(new, &error))? else { return Ok(None) };
+    Ok(opened(new)?.map(|storage| Reading { storage, is_complete }))
 }
 
-/// Answers the journal that was written last, if there is any.
-fn furnish(old: &Path, part: Option<&str>, new: &Path) -> io::Result<Option<PathBuf>> {
+/// Answers whether all commits were whole; nothing without a journal.
+fn furnish(old: &Path, part: Option<&str>, new: &Path) -> io::Result<Option<bool>> {
     if let Some(part) = part {
         fs::remove_dir_all(new.join(part))?;
         link(&old.join(part), &new.join(part))?;
     }
     fs::remove_file(new.join("0.jnl"))?;
-    let mut last = None;
-    for journal in Journal::all(old)? {
-        let Some(number) = journal.number() else { continue };
-        journal.copy(last.insert(new.join(format!("{number}.jnl"))).as_path())?;
-    }
-    Ok(last)
+    let are_all = commits::copy(old, new)?;
+    Ok((!Journal::all(new)?.is_empty()).then_some(are_all))
 }
 
 /// Tables may be large, and nobody writes into one: they need no room a second time.
@@ -158,21 +143,6 @@ fn link(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// One bad commit in the journal keeps the folder from opening: it is opened as it was before that one.
-fn without_the_end(dir: &Path, journal: &Path) -> Result<Option<Storage>, Error> {
-    let bytes = fs::read(journal).map_err(|error| at(journal, &error))?;
-    let ends: Vec<usize> = memchr::memmem::find_iter(&bytes, COMMITTED).map(|at| at + COMMITTED.len()).collect();
-    // Further back with each try: a journal has thousands of commits.
-    for dropped in (0..usize::BITS).map(|power| 1_usize << power).take_while(|dropped| dropped / 2 < ends.len()) {
-        let end = ends.len().checked_sub(dropped + 1).map_or(0, |last| ends[last]);
-        fs::write(journal, &bytes[..end]).map_err(|error| at(journal, &error))?;
-        if let Some(storage) = opened(dir)? {
-            return Ok(Some(storage));
-        }
-    }
-    Ok(None)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -186,8 +156,6 @@ mod tests {
 
         let dir = tempfile::tempdir().unwrap();
         let _open = Storage::open(dir.path()).unwrap();
-        let journal = dir.path().join("journal");
-        fs::write(&journal, COMMITTED).unwrap();
-        assert!(without_the_end(dir.path(), &journal).is_err());
+        assert!(opened(dir.path()).is_err());
     }
 }

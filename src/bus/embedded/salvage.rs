@@ -75,7 +75,7 @@ pub(super) fn mend(dir: &Path, reason: &str) -> Result<(), Error> {
     let (fresh, scratch) = (place("mending"), place("remains"));
     let copied = Remains::of(dir, &scratch).and_then(|remains| copy(&remains, &fresh));
     // Half a bus holds personal data, and the last room of a full disk.
-    let (whole, lost) = copied.inspect_err(|_| drop(remove_attempts(dir)))?;
+    let (whole, lost, is_exact) = copied.inspect_err(|_| drop(remove_attempts(dir)))?;
     removed(&scratch)?;
     let aside = place(&within::damaged());
     if movable {
@@ -85,10 +85,11 @@ pub(super) fn mend(dir: &Path, reason: &str) -> Result<(), Error> {
         within::replace(dir, &fresh, &aside)?;
     }
     tracing::error!(reason, path = %aside.display(), records = whole, "the embedded bus was damaged: these messages go on; the old folder is kept");
-    match lost {
-        Some(0) => {}
-        Some(lost) => tracing::error!(records = lost, "messages of the embedded bus are lost"),
-        None => tracing::error!("nothing says how many messages of the embedded bus are lost"),
+    match (lost, is_exact) {
+        (0, true) => {}
+        (0, false) => tracing::error!("nothing says how many messages of the embedded bus are lost"),
+        (_, true) => tracing::error!(records = lost, "messages of the embedded bus are lost"),
+        (_, false) => tracing::error!(records = lost, "at least so many messages of the embedded bus are lost"),
     }
     Ok(())
 }
@@ -105,8 +106,8 @@ fn removed(dir: &Path) -> Result<(), Error> {
     if dir.exists() { fs::remove_dir_all(dir).map_err(|error| Error::Storage(error.to_string())) } else { Ok(()) }
 }
 
-/// How many messages were whole, and how many were not, if anything tells.
-fn copy(old: &Remains, new: &Path) -> Result<(u64, Option<u64>), Error> {
+/// How many messages were whole, how many are known not to be, and whether those are all.
+fn copy(old: &Remains, new: &Path) -> Result<(u64, u64, bool), Error> {
     let new = Storage::open(new)?;
     let (queues, are_all) = old.queues()?;
     let (mut whole, mut lost) = (0, 0);
@@ -121,7 +122,7 @@ fn copy(old: &Remains, new: &Path) -> Result<(u64, Option<u64>), Error> {
     let partitions = old.get(PARTITIONS_KEY)?.map_or_else(|| vec![0_u8; 2], |count| count.to_vec());
     new.messages.insert(PARTITIONS_KEY, partitions.as_slice()).map_err(|error| failed(&error))?;
     new.database.persist(PersistMode::SyncAll).map_err(|error| failed(&error))?;
-    Ok((whole, are_all.then_some(lost)))
+    Ok((whole, lost, are_all))
 }
 
 /// Copies the runs of a queue and answers what is left in them. Each sequence is asked for by itself: a damaged block ends the reading

@@ -10,6 +10,7 @@ use base::opaque::Opaque;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 
 use super::{
+    commits,
     journal::Journal,
     layout::{self, PARTITIONS_KEY, QUEUE_PREFIX, QueueRecord},
     left::Left,
@@ -45,6 +46,9 @@ impl Storage {
         std::fs::create_dir_all(dir).map_err(|error| at(dir, &error))?;
         if lacks_a_file(dir) {
             return Err(Error::Damaged(format!("`{}`: a file is missing", dir.display())));
+        }
+        if commits::are_misread(dir) {
+            return Err(Error::Damaged(format!("`{}`: a commit in its journal is not as it was written", dir.display())));
         }
         let database = Database::builder(dir)
             .cache_size(CACHE_BYTES)
