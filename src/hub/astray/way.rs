@@ -30,7 +30,7 @@ struct Last {
 /// What the hub knows of the objects of missed deliveries.
 pub(super) struct Known {
     last: BTreeMap<String, Last>,
-    /// Last words with those to whom they went: a repeat goes to nobody.
+    /// Last words and kept versions, with those to whom they went: a repeat goes to nobody.
     went: BTreeSet<(String, String)>,
     records: BTreeMap<String, Event>,
     /// Whether a withdrawal is the last that went of an object to a receiver.
@@ -47,11 +47,12 @@ impl Known {
             (row.text(0), Last { event: row.text(1), sequence: row.int(2), is_deleted })
         };
         let last: BTreeMap<String, Last> = hub.store.read(sql, &[(&asked).into()]).await?.iter().map(last).collect();
-        let (events, mut went) = (last.values().map(|last| last.event.clone()).collect(), BTreeSet::new());
+        let records = latest::readable(&hub.store, &hub.keys, &objects).await?;
+        let kept = records.iter().map(|event| event.id.to_string());
+        let (events, mut went) = (last.values().map(|last| last.event.clone()).chain(kept).collect(), BTreeSet::new());
         for line in line::stored(&hub.store, &events, line::counts).await?.iter().filter(|line| line.is(Kind::Received)) {
             went.extend(receivers(&line.said()).map(|to| (line.event_id.clone(), to.to_owned())));
         }
-        let records = latest::readable(&hub.store, &hub.keys, &objects).await?;
         let withdraws = hub.agreements.withdraws() || missed.iter().any(|one| one.withdraws);
         let gone = if withdraws { holders::gone(&hub.store, &objects).await? } else { BTreeMap::new() };
         Ok(Self { last, went, gone, records: records.into_iter().map(|event| (event.object_id(), event)).collect() })
@@ -59,7 +60,10 @@ impl Known {
 
     pub(super) fn way(&self, one: &Missed) -> Way {
         let Some(last) = self.last.get(&one.object) else { return Way::Lost };
-        if last.event != one.stands.id.as_str() && self.went.contains(&(last.event.clone(), one.to.clone())) {
+        // Where the last word is a repeat, the version that it repeats is the one that is kept.
+        let is_later = |event: &str| event != one.stands.id.as_str() && self.went.contains(&(event.to_owned(), one.to.clone()));
+        let kept = self.records.get(&one.object).filter(|_| last.event != one.stands.id.as_str() && !one.withdraws);
+        if is_later(&last.event) || kept.is_some_and(|kept| is_later(kept.id.as_str()) && kept.is_deletion() == last.is_deleted) {
             return Way::Past;
         }
         // A version that was withdrawn since, or a withdrawal of what has come back.
@@ -85,6 +89,27 @@ impl Known {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The second version reached the lake twice, once under the delivery of the first.
+    #[test]
+    fn a_version_is_overtaken_though_the_later_one_was_repeated_since() {
+        let version = |id: &str| Event::new("tekun", id.into(), "person", json!({}));
+        let missed = |id: &str| Missed {
+            to: "bank".to_owned(),
+            purpose: String::new(),
+            delivery: "d1".into(),
+            object: "o1".to_owned(),
+            stands: version(id),
+            withdraws: false,
+            dispute: None,
+        };
+        let last = [("o1".to_owned(), Last { event: "repeat".to_owned(), sequence: 3, is_deleted: false })].into();
+        let went = [("e2".to_owned(), "bank".to_owned())].into();
+        let known = Known { last, went, records: [("o1".to_owned(), version("e2"))].into(), gone: BTreeMap::new() };
+        assert!(matches!(known.way(&missed("e1")), Way::Past));
+        assert!(matches!(known.way(&missed("e2")), Way::Again(_)));
+        assert!(matches!(known.way(&Missed { to: "lake".to_owned(), ..missed("e1") }), Way::Again(_)));
+    }
 
     #[test]
     fn a_withdrawal_goes_again_as_a_deletion_unless_its_record_came_back() {
