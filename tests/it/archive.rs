@@ -33,14 +33,13 @@ use crate::{
     store::{Db, on_both},
 };
 
+mod changed;
+
 on_both! {
     what_is_old_leaves_the_store_and_is_found
     a_death_between_the_steps_loses_and_doubles_nothing
     a_delivery_on_its_way_holds_its_day_and_later_ones
     what_leaves_the_store_during_a_verification_is_no_fault
-    a_changed_and_a_missing_part_are_named
-    a_part_that_is_cut_or_another_one_is_named
-    what_stands_beside_a_part_is_verified
     an_event_opens_its_own_parts_only
     an_occurrence_without_a_delivery_is_found_by_its_day
     an_export_goes_on_behind_a_changed_part
@@ -208,63 +207,8 @@ fn change(file: &Path, from: &str, to: &str) {
     std::fs::write(file, zstd::encode_all(changed.as_bytes(), 1).unwrap()).unwrap();
 }
 
-async fn a_changed_and_a_missing_part_are_named(db: Db) {
-    let (store, folder) = with_a_past(&db).await;
-    keep_400_days(&store).await.unwrap();
-    let parts = archive::parts(&store).await.unwrap();
-    let files = parts.iter().map(|part| folder.path().join("archive").join(&part.file)).collect::<Vec<_>>();
-    change(&files[0], "\"system\":\"fund-payment\"", "\"system\":\"fund-paymant\"");
-    std::fs::remove_file(&files[1]).unwrap();
-    let report = verified(&store).await;
-    let faults: Vec<String> = report.faults.iter().map(ToString::to_string).collect();
-    assert_eq!(faults.len(), 2, "{faults:#?}");
-    assert!(faults[0].contains("CH-8101") && faults[0].contains("deliver.bank"), "{faults:#?}");
-    assert!(faults[1].contains("CH-8105") && faults[1].contains(&parts[1].file), "{faults:#?}");
-    assert_eq!(report.rows, 2_499 + 10, "all others are verified");
-    let error = trace::trace(&store, ids(5).0.as_str()).await.unwrap_err();
-    assert!(error.to_string().contains("CH-8105"), "silence would be a wrong answer: {error}");
-}
-
 async fn faults(store: &Store) -> String {
     verified(store).await.faults.iter().map(|fault| format!("{fault}\n")).collect()
-}
-
-/// Both were verified without a fault, and the deliveries in them were not told any more.
-async fn a_part_that_is_cut_or_another_one_is_named(db: Db) {
-    let (store, folder) = with_a_past(&db).await;
-    keep_400_days(&store).await.unwrap();
-    let parts = archive::parts(&store).await.unwrap();
-    let [lane, router] = [0, 1].map(|at| folder.path().join("archive").join(&parts[at].file));
-    let text = zstd::decode_all(std::fs::read(&lane).unwrap().as_slice()).unwrap();
-    let first = text.split_inclusive(|byte| *byte == b'\n').next().unwrap();
-    for (bytes, code) in [(zstd::encode_all(first, 1).unwrap(), "CH-8105"), (std::fs::read(router).unwrap(), "CH-8101")] {
-        std::fs::write(&lane, bytes).unwrap();
-        let faults = faults(&store).await;
-        assert!(faults.contains(code) && faults.contains("deliver.bank"), "{faults}");
-        assert!(trace::trace(&store, ids(5).0.as_str()).await.unwrap_err().to_string().contains("CH-8105"));
-    }
-}
-
-/// Each would add a receiver to what a citizen is told, or take one away.
-async fn what_stands_beside_a_part_is_verified(db: Db) {
-    let (store, _folder) = with_a_past(&db).await;
-    keep_400_days(&store).await.unwrap();
-    let row = |seq: i64| {
-        format!(
-            "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
-             VALUES ('deliver.bank', {seq}, 0, 'delivered', 'e', 's', 'd', 'd', '{{}}', '00')"
-        )
-    };
-    let changed = [
-        "DELETE FROM ledger_shelf WHERE chain = 'deliver.bank'",
-        "DELETE FROM ledger_mark WHERE chain = 'router.0' AND place = 3",
-        "UPDATE ledger_part SET until = 1 WHERE chain = 'deliver.bank'",
-        "UPDATE ledger_part SET since = since + 1 WHERE chain = 'router.0'",
-    ];
-    for (count, sql) in (1..).zip([row(0).as_str(), row(5).as_str()].into_iter().chain(changed)) {
-        store.write(sql, &[]).await.unwrap();
-        assert_eq!(faults(&store).await.matches("CH-8101").count(), count, "{sql}");
-    }
 }
 
 /// Neighbours of an event stand in nearly every part: for a record of today all years were read.

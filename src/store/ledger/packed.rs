@@ -30,9 +30,11 @@ pub(super) fn body(before: &str, lines: &Pack) -> Result<String, Error> {
     serde_json::to_string(&Body { before, lines: &lines }).map_err(|error| Error::Failed(error.to_string()))
 }
 
-/// The lines of a row. None if it is no pack, or if they do not lead to its hash.
+/// The lines of a row. None if it is no pack, if they do not lead to its hash, or if it says anything itself: no hash covers that.
 pub(super) fn lines(row: &Line) -> Option<Vec<Line>> {
-    let body: Body<'_> = (row.kind == KIND).then(|| serde_json::from_str(&row.body))?.ok()?;
+    let is_pack =
+        row.kind == KIND && [&row.event_id, &row.system, &row.bookdate, &row.dataset].iter().all(|text| text.is_empty());
+    let body: Body<'_> = is_pack.then(|| serde_json::from_str(&row.body))?.ok()?;
     let pack = Pack::open(&STANDARD.decode(body.lines).ok()?)?;
     let texts: Vec<&str> = pack.texts()?.into_iter().map(str::from_utf8).collect::<Result<_, _>>().ok()?;
     let (all, []) = texts.as_chunks::<6>() else { return None };

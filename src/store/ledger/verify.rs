@@ -12,7 +12,7 @@ use ed25519_dalek::{Signature, Verifier, VerifyingKey};
 use serde::Serialize;
 
 use super::{
-    archive::{Part, index::Index, widened},
+    archive::{Part, index::Index, listed, widened},
     chain::{GENESIS, head_text},
     damage::{self, Found},
     line::Line,
@@ -82,7 +82,22 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
         verify_chain(store, chain, marks, &mut report).await?;
     }
     report.faults.extend(whole::left_out(store).await?);
+    report.faults.extend(overlapping(&listed(store).await?.0));
     Ok(report)
+}
+
+/// The way through a chain passes by the rows of a part that another has had, and searches would show them.
+fn overlapping(parts: &[Part]) -> Vec<Fault> {
+    let (mut faults, mut reached) = (Vec::new(), BTreeMap::new());
+    for part in parts {
+        let reached = reached.entry(&part.chain).or_insert(0);
+        if part.first <= *reached {
+            let fault = Fault::new(BROKEN, "the archive has two parts with this row").in_file(&part.chain);
+            faults.push(fault.at_row(part.first.unsigned_abs()).hint("a row of `ledger_part` was inserted or changed"));
+        }
+        *reached = part.last.max(*reached);
+    }
+    faults
 }
 
 /// Who has receipts. A store that no newer program has opened has no index for that: there some of the receipts must do.
@@ -148,7 +163,8 @@ async fn beside(store: &Store, part: &Part, lines: &[Line]) -> Result<Vec<Fault>
     // Bills and searches choose parts by their times, and the next part follows from the hash.
     let noted = Some((part.since, part.until));
     let times = lines.iter().fold(noted.filter(|_| first.is_none()), |times, line| Some(widened(times, line.at)));
-    if times != noted || lines.last().is_some_and(|line| line.hash != part.hash) {
+    let begins_before = lines.first().is_some_and(|line| line.seq < part.first);
+    if times != noted || begins_before || lines.last().is_some_and(|line| line.hash != part.hash) {
         faults.push(hidden(&part.chain, part.last, "`ledger_part`"));
     }
     let mut seq = lines.first().map_or(part.last, |line| line.seq - 1);
