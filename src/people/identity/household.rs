@@ -32,6 +32,10 @@ pub struct Family {
     pub event: EventId,
 }
 
+/// Who stands in more households, as the head of a home or a guardian by office does, leads to none of them: each new family would be
+/// held against all the others.
+const MOST_HOMES: usize = 40;
+
 /// A family by its system, and that system's id of it.
 pub type FamilyRef = (System, String);
 
@@ -140,9 +144,11 @@ impl Known {
 
     /// Only the households of its members are looked at: a batch has thousands of others.
     fn like(&self, members: &BTreeSet<&PersonKey>, system: &System) -> Option<String> {
+        let homes = members.iter().filter_map(|member| self.homes.get(*member));
+        let (few, many): (Vec<_>, Vec<_>) = homes.partition(|homes| homes.len() <= MOST_HOMES);
         let mut shared: BTreeMap<&String, usize> = BTreeMap::new();
-        for household in members.iter().filter_map(|member| self.homes.get(*member)).flatten() {
-            *shared.entry(household).or_default() += 1;
+        for household in few.into_iter().flatten() {
+            *shared.entry(household).or_insert_with(|| many.iter().filter(|homes| homes.contains(household)).count()) += 1;
         }
         // A second family of one system with just half of the first is what a couple that separates leaves.
         let has_left = |key: &String, shared: usize| {
@@ -227,6 +233,20 @@ mod tests {
             let mut known = Known::default();
             let couple = known.place(&keys, "1", &family("a", &["he", "she"]));
             assert_eq!(known.place(&keys, "2", &family(system, members)) == couple, is_same, "{system} {members:?}");
+        }
+    }
+
+    #[test]
+    fn a_guardian_of_many_leads_to_no_household_and_counts_in_each() {
+        let mut known = Known::default();
+        for number in 0..=MOST_HOMES {
+            [format!("ward{number}"), "guardian".to_owned()]
+                .into_iter()
+                .for_each(|one| known.join(&format!("h{number}"), one.as_str().into()));
+        }
+        for (members, expected) in [("guardian new", None), ("guardian ward7 new", Some("h7"))] {
+            let keys: Vec<PersonKey> = members.split(' ').map(PersonKey::from).collect();
+            assert_eq!(known.like(&keys.iter().collect(), &"a".into()).as_deref(), expected, "{members}");
         }
     }
 
