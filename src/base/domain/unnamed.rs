@@ -73,27 +73,30 @@ type Phrase = &'static [&'static str];
 
 /// How somebody was found, or came to an office.
 const STATE: &str = "流浪|乞讨|乞丐|拾荒|盲流|走失|走丢|迷路|失踪|被拐|打拐|遗弃|被遗弃|弃养|捡拾|痴呆|失智|智障|弱智|聋哑|残疾|精神病|精神障碍|\
-     醉酒|昏迷|受助|求助|救助|来电|来访|不祥";
+     醉酒|昏迷|受助|求助|救助|来电|来访|不祥|无名|无人认领|弃|被弃|孤残|急诊|门诊|急救|抢救|车祸|外伤|临时";
 const AGE: &str = "小|老|老年|中年|青年|年轻|成年|未成年|";
 const WHO: &str = "者|人|人员|对象|患者|病人|氏|男|女|汉|儿|婴|童|男子|女子|男性|女性|男人|女人|妇女|少年|少女|儿童|男童|女童|男孩|女孩|孩子|\
-     婴儿|男婴|女婴|老头|老太|老太太|";
+     婴儿|男婴|女婴|老头|老太|老太太|小孩|大爷|先生|女士|伤者|死者|逝者|死婴|胎儿|骨灰|";
 const YET: &str = "暂|暂时|尚|还|";
 const NOT: &str = "未|不|无|没|没有|待|无法";
 /// Descriptions of somebody, and what is said of one who gives no name.
-const OF_SOMEBODY: [Phrase; 8] = [
+const OF_SOMEBODY: [Phrase; 9] = [
     &[STATE, AGE, WHO],
     &[STATE, STATE, AGE, WHO],
     &[AGE, "男孩|女孩|男人|女人|妇女|男士|女士|先生|姑娘|伙子"],
     &["哑|聋|盲|疯|傻", "男|女|人|子"],
+    &["死者|逝者|亡者|伤者|伤员|某人|某患者|路人|未名氏|无姓氏|死产儿|捡婴|拾婴|小宝宝|小毛头|男宝|女宝"],
     &[YET, NOT, "留|留下|取|起|报|知|知道|告知|提供|登记|", "名字|姓名"],
     &[YET, NOT, "留|取|起|命|具|署", "名"],
     &["不便|不愿|不肯|拒绝", "留|透露|告知|提供", "名|名字|姓名|"],
-    &["名字", NOT, "详|明|知|清|定"],
+    &["名字|姓氏|身源", NOT, "详|明|知|清|定"],
 ];
 /// What clerks, spreadsheets and programs write for nothing.
-const OF_NOTHING: [Phrase; 4] = [
-    &[YET, NOT, "确认|确定|核实|核对|查找|查询|查明|补充|补录|填写|登记|录入|采集|提供|告知"],
-    &["暂缺|缺失|空缺|空白|待核|不清|其他|其它|查无此人|test|unk|undefined"],
+const OF_NOTHING: [Phrase; 6] = [
+    &[YET, NOT, "确认|确定|核实|核对|查找|查询|查明|补充|补录|填写|登记|录入|采集|提供|告知|完善|辨认|识别|实名"],
+    &[YET, NOT, "记录|信息|数据|资料|此人"],
+    &["暂缺|缺失|空缺|空白|待核|不清|其他|其它|查无此人|漏填|看不清|字迹不清|生僻字|见备注|同前|作废|test|unk|undefined"],
+    &["测试", "患者|病人|用户|数据|人员"],
     &["not", "known|given|stated|provided|available"],
     &["#", "n/a|ref|value|name|num|null|div/0", "!|?|"],
 ];
@@ -110,12 +113,22 @@ static FIRST: LazyLock<Vec<char>> = LazyLock::new(|| {
 
 /// Whether a text names nobody for the person index, and why: all that is [`unnamed`], and the phrases.
 pub fn nameless(text: &str) -> Option<Unnamed> {
-    unnamed(text).or_else(|| {
-        FIRST.binary_search(&text.chars().find_map(kept)?).ok()?;
-        let plain = words(text);
-        let is_one = |phrases: &[Phrase]| phrases.iter().any(|phrase| is_said(uncounted(&plain), phrase));
-        if is_one(&OF_SOMEBODY) { Some(Unnamed::Somebody) } else { is_one(&OF_NOTHING).then_some(Unnamed::Unknown) }
-    })
+    let listed = |text: &str| unnamed(text).or_else(|| phrase(text));
+    listed(text).or_else(|| listed(unmarked(text)?).filter(|why| *why == Unnamed::Somebody))
+}
+
+fn phrase(text: &str) -> Option<Unnamed> {
+    FIRST.binary_search(&text.chars().find_map(kept)?).ok()?;
+    let plain = words(text);
+    let is_one = |phrases: &[Phrase]| phrases.iter().any(|phrase| is_said(uncounted(&plain), phrase));
+    if is_one(&OF_SOMEBODY) { Some(Unnamed::Somebody) } else { is_one(&OF_NOTHING).then_some(Unnamed::Unknown) }
+}
+
+/// The characters before a mark by which a ward tells its nameless apart: 无名A, 新生儿-1, 无名#3.
+fn unmarked(text: &str) -> Option<&str> {
+    let word = text.trim_end_matches(|c: char| half_width(c).is_ascii());
+    let letters = text[word.len()..].chars().filter(|c| c.is_alphabetic()).count();
+    (word.len() < text.len() && letters <= 1 && word.chars().nth(1).is_some()).then_some(word)
 }
 
 fn is_said(text: &str, phrase: &[&str]) -> bool {
@@ -237,8 +250,10 @@ mod tests {
 
     #[test]
     fn phrases_are_no_names_for_the_index_and_change_no_key() {
-        let somebody = "流浪者 走失老人2 被拐儿童（女） 遗弃女婴 残疾乞讨人员 盲流 来电人 小男孩 先生 哑女 未留名 暂未取名 没名字 不便透露 名字不详";
-        let nothing = "待确认 尚未核实 暂缺 查无此人 #N/A ＃REF! #DIV/0! undefined Test1 not\u{3000}known";
+        let somebody = "流浪者 走失老人2 被拐儿童（女） 遗弃女婴 残疾乞讨人员 盲流 来电人 小男孩 先生 哑女 未留名 暂未取名 没名字 不便透露 名字不详 \
+            无名患者 无名死婴 弃男婴 车祸伤者 临时患者 死者 无人认领 路人甲 无名A 无名_01 女婴Ｂ 新生儿-1 伤员#3";
+        let nothing =
+            "待确认 尚未核实 暂缺 查无此人 #N/A ＃REF! #DIV/0! undefined Test1 not\u{3000}known 无记录 无法辨认 测试患者";
         for (texts, why) in [(somebody, Unnamed::Somebody), (nothing, Unnamed::Unknown)] {
             for text in texts.split(' ') {
                 assert_eq!((nameless(text), unnamed(text)), (Some(why), None), "{text}");
@@ -253,7 +268,8 @@ mod tests {
         // 吴名氏 may stand on an identity card.
         let near =
             "吴名氏 李不祥 【低保】王李氏 【低保】张浪 【长春】顺达物流 【吉林】骨伤医院 长春市流浪汉救助协会 无主灯照明商行";
-        let like_phrases = "尚明 尚清 查明 来福 小男 其木格 张三 王先生 流浪者张伟 Testa Notburga Wumingshi";
+        let like_phrases =
+            "尚明 尚清 查明 来福 小男 其木格 张三 王先生 流浪者张伟 Testa Notburga Wumingshi 车莉 门宝 路仁 王丽A 男A 老人lin";
         for text in names.split(' ').chain(near.split(' ')).chain(like_phrases.split(' ')).chain(["Baby Kim"]) {
             assert_eq!(nameless(text), None, "{text}");
         }

@@ -1,10 +1,13 @@
 //! Names.
 
+mod letters;
+
 use super::Level;
 use crate::identity::link::value::{
-    kin::{hints_at_another, may_mean_another},
+    kin::{announces_a_child, hints_at_another, may_mean_another},
     name::{Name, UNREAD, WILD, has_other_sound, is_pinyin, is_rare, look_alike, parts_of},
 };
+use letters::{in_letters, in_two_scripts};
 
 /// Levels of names.
 pub const NAME: [&str; 11] = [
@@ -34,9 +37,8 @@ const NONE: Level = 10;
 
 /// From this length on a name may have several slips, as the names of Uighurs, Mongols and foreigners have when they are written by ear.
 const LONG: usize = 5;
-/// Characters for each slip, and letters.
+/// Characters for each slip.
 const FOR_A_SLIP: usize = 3;
-const LETTERS_FOR_A_SLIP: usize = 8;
 /// A column that cuts names has room for so many characters at least.
 const CUT: usize = 8;
 
@@ -50,6 +52,8 @@ struct Pairs {
     others: usize,
     /// Place of the last other.
     last: usize,
+    /// Others before the first dot, where there is one.
+    own: usize,
 }
 
 /// Nothing, when too little is known of one, or the two are written in scripts that do not tell of one another.
@@ -89,54 +93,6 @@ fn in_characters(one: &Name, other: &Name) -> Option<Level> {
     Some(if is_spelt { LETTERS } else { level })
 }
 
-fn in_letters(one: &Name, other: &Name) -> Level {
-    // Some systems keep no spaces.
-    if one.chars == other.chars {
-        return EQUAL;
-    }
-    if one.sorted == other.sorted || is_turned(&one.chars, &other.chars) {
-        return IN_ANOTHER_ORDER;
-    }
-    let slips = one.chars.len().max(other.chars.len()) / LETTERS_FOR_A_SLIP;
-    if strsim::generic_levenshtein(&one.chars, &other.chars) <= slips {
-        return ONE_CHARACTER;
-    }
-    by_sounds(one, other)
-}
-
-/// KIMMINJUN and MINJUN KIM: the same letters, from another place on.
-fn is_turned(one: &[char], other: &[char]) -> bool {
-    let is_from = |at: usize| one[at..].iter().chain(&one[..at]).eq(other);
-    one.len() == other.len() && (0..one.len()).any(is_from)
-}
-
-/// Letters that are no pinyin say nothing of characters: a passport has KIM for 金.
-fn in_two_scripts(letters: &Name, characters: &Name) -> Option<Level> {
-    if letters.spells(characters) {
-        return Some(LETTERS);
-    }
-    let is_foreign = letters.sounds.is_empty() || letters.sounds.iter().any(|sound| !is_pinyin(*sound));
-    let is_shared = letters.sounds.first() == characters.sounds.first();
-    (!is_foreign || is_shared).then(|| by_sounds(letters, characters))
-}
-
-/// One of the two at least is in letters. One other syllable may be a slip, as one other character may; a run that spells
-/// none may stand for several.
-fn by_sounds(one: &Name, other: &Name) -> Level {
-    let others = |these: &Name, those: &Name| -> Vec<u16> {
-        these.sounds.iter().copied().filter(|sound| !those.sounds.contains(sound)).collect()
-    };
-    let (left, right) = (others(one, other), others(other, one));
-    let is_slip = |sounds: &[u16]| matches!(sounds, [sound] if !is_pinyin(*sound));
-    let is_near = left.len() < one.sounds.len() && (left.len().max(right.len()) <= 1 || is_slip(&left) || is_slip(&right));
-    match (is_near, one.sounds.first() == other.sounds.first()) {
-        (true, true) => ONE_CHARACTER,
-        (true, false) => GIVEN_NAME,
-        (false, true) => SURNAME,
-        (false, false) => NONE,
-    }
-}
-
 fn of_one_length(one: &Name, other: &Name) -> Option<Level> {
     let pairs = pairs(one, other);
     if pairs.others == 0 {
@@ -158,6 +114,8 @@ fn of_one_length(one: &Name, other: &Name) -> Option<Level> {
         1 if pairs.last == 0 && length < LONG => GIVEN_NAME,
         // A given name of one character too: beside an equal number it is a slip like any other.
         1 => ONE_CHARACTER,
+        // Brothers share all behind the dot, so its length excuses nothing before it.
+        _ if pairs.own > 1 => by_surname(one, other),
         others if length >= LONG && others <= length / FOR_A_SLIP => ONE_CHARACTER,
         _ => by_surname(one, other),
     })
@@ -183,6 +141,7 @@ fn pairs(one: &Name, other: &Name) -> Pairs {
             _ if look_alike(*left, *right) => &mut pairs.look_alikes,
             _ => {
                 pairs.last = place;
+                pairs.own += usize::from(place < one.own_length().max(other.own_length()));
                 &mut pairs.others
             }
         };
@@ -212,19 +171,7 @@ fn of_two_lengths(one: &Name, other: &Name) -> Option<Level> {
         return Some(LOOK_ALIKE);
     }
     if long.chars.starts_with(&short.chars) {
-        return Some(match &long.chars[length..] {
-            // Typed twice; or a son's, who is called as his father is.
-            rest if rest == short.chars.as_slice() => DROPPED,
-            // Many a Korean woman's own name ends so: with all else the same it may be hers.
-            ['子' | '女', ..] => SURNAME,
-            rest if may_mean_another(rest) => NONE,
-            // A father's or clan name behind the own one is often left out, and a narrow column cuts.
-            _ if long.ends_after(length) || length >= CUT => DROPPED,
-            rest if hints_at_another(&short.chars, rest) => SURNAME,
-            [missing] => missing_one(*missing),
-            // 斯琴 and 斯琴高娃 are two names, and sisters may have them.
-            _ => ONE_CHARACTER,
-        });
+        return Some(with_a_rest(short, long));
     }
     // The own name in other characters of the same sound, or with one slip, and the father's left out.
     if long.ends_after(length) && !short.is_partial() {
@@ -233,6 +180,9 @@ fn of_two_lengths(one: &Name, other: &Name) -> Option<Level> {
             1 if length >= FOR_A_SLIP => return Some(ONE_CHARACTER),
             _ => {}
         }
+    }
+    if long.chars.strip_suffix(short.chars.as_slice()).is_some_and(announces_a_child) {
+        return Some(NONE);
     }
     if let Some(level) = around_a_gap(short, long) {
         return level;
@@ -258,6 +208,24 @@ fn of_two_lengths(one: &Name, other: &Name) -> Option<Level> {
         return Some(ONE_CHARACTER);
     }
     Some(by_surname(one, other))
+}
+
+/// The longer name begins with the shorter one.
+fn with_a_rest(short: &Name, long: &Name) -> Level {
+    let length = short.chars.len();
+    match &long.chars[length..] {
+        // Typed twice; or a son's, who is called as his father is.
+        rest if rest == short.chars.as_slice() => DROPPED,
+        // Many a Korean woman's own name ends so: with all else the same it may be hers.
+        ['子' | '女', ..] => SURNAME,
+        rest if may_mean_another(rest) => NONE,
+        // A father's or clan name behind the own one is often left out, and a narrow column cuts.
+        _ if long.ends_after(length) || length >= CUT => DROPPED,
+        rest if hints_at_another(&short.chars, rest) => SURNAME,
+        [missing] => missing_one(*missing),
+        // 斯琴 and 斯琴高娃 are two names, and sisters may have them.
+        _ => ONE_CHARACTER,
+    }
 }
 
 /// 王吉吉 for 王喆.

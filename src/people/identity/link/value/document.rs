@@ -3,6 +3,7 @@
 //! one is not told from another number.
 
 use super::{half_width, hash};
+use base::domain::text::{SURNAMES, is_ideograph};
 
 /// A number in standard form.
 pub(super) struct Document {
@@ -13,6 +14,8 @@ pub(super) struct Document {
 
 /// Longest number, in bytes.
 const LONGEST: usize = 18;
+/// What stands in and around a number without being a part of it. The last two cannot be seen.
+const SIGNS: &str = "-—_'’‘`\".。,()/:#№\u{200b}\u{feff}";
 /// Words around the number of an officer's card.
 const WORDS: &str = "第字号证證號";
 /// What is written before or behind a number, in the order in which the words follow one another. Not any word will do: 母亲护照 is
@@ -37,7 +40,7 @@ pub(super) fn read(text: &str) -> Option<Document> {
     let mut plain = String::with_capacity(LONGEST);
     for c in unlabelled(text).chars().map(half_width).flat_map(char::to_uppercase) {
         match c {
-            _ if c.is_whitespace() || "-'’‘`\".()/:№".contains(c) || WORDS.contains(c) => {}
+            _ if c.is_whitespace() || SIGNS.contains(c) || WORDS.contains(c) => {}
             _ if c.is_alphanumeric() && plain.len() + c.len_utf8() <= LONGEST => plain.push(c),
             _ => return None,
         }
@@ -51,10 +54,17 @@ pub(super) fn read(text: &str) -> Option<Document> {
         return None;
     }
     let length = match (others, letters, plain.len()) {
+        (0, 0, _) if is_filling(&digits) => return None,
+        // An office counts those who have none: 无证000001.
+        _ if plain.starts_with(['无', '暂', '临', '未']) => return None,
         // Officers: the district or branch, and a number.
-        (1..=2, 0, _) if digits.len() <= 10 && !plain.starts_with(|c: char| c.is_ascii()) => plain.len(),
-        (0, 0, 8) if !is_day(&plain) && !is_count(&digits) => 8,
-        (0, 0, 9) if !is_count(&digits) => 9,
+        (1..=3, 0, _)
+            if (others < 3 || text.contains('字')) && digits.len() <= 10 && !plain.starts_with(|c: char| c.is_ascii()) =>
+        {
+            plain.len()
+        }
+        (0, 0, 8) if !is_day(&plain) => 8,
+        (0, 0, 9) => 9,
         // Taiwan: how often the permit was issued stands behind its number.
         (0, 0, 10) if may_be_issued(&plain) => 8,
         (0, 0, 10) => 10,
@@ -120,7 +130,7 @@ fn unlabelled(text: &str) -> &str {
     let text = CARDS.iter().find_map(|card| text.strip_prefix(*card)).filter(|rest| rest.contains('字')).unwrap_or(text);
     let labels = || LABELS.split_ascii_whitespace();
     let text = labels().fold(text.trim(), |text, label| text.strip_prefix(label).map_or(text, str::trim_start));
-    let text = before_short_label(text).unwrap_or(text).trim_end_matches([')', '）']);
+    let text = before_remark(text).unwrap_or(text).trim_end_matches([')', '）']);
     let text = labels().rev().fold(text, |text, label| text.strip_suffix(label).unwrap_or(text));
     let text = text.trim_end_matches(['(', '（', ' ']);
     match text.split_once([' ', '-', '/']) {
@@ -129,11 +139,15 @@ fn unlabelled(text: &str) -> &str {
     }
 }
 
-/// What stands before brackets with no more than the beginning of a label: (韩), (俄籍).
-fn before_short_label(text: &str) -> Option<&str> {
+/// What stands before a remark in brackets that does not make it another's, or another kind of number: (韩), (德国), (已过期).
+fn before_remark(text: &str) -> Option<&str> {
     let (number, remark) = text.strip_suffix([')', '）'])?.rsplit_once(['(', '（'])?;
-    let word = remark.trim_end_matches('籍');
-    (!word.is_ascii() && LABELS.split_ascii_whitespace().any(|label| label.starts_with(word))).then_some(number)
+    let says_more = remark.replace("电子", "").contains(|c: char| NO_LABEL.contains(c) || "号码卡他别借冒非假错".contains(c));
+    let is_label = LABELS.split_ascii_whitespace().any(|label| label.starts_with(remark.trim_end_matches('籍')));
+    let may_name_the_owner = remark.starts_with(|first| SURNAMES.contains(first)) && remark.chars().count() <= 3;
+    // Digits alone may be a telephone: 85800777(宅).
+    let is_harmless = number.starts_with(|c: char| half_width(c).is_ascii_alphabetic()) && !says_more && !may_name_the_owner;
+    (remark.starts_with(is_ideograph) && (is_label || is_harmless)).then_some(number)
 }
 
 /// Whether ten digits may be a permit with its count. Of an office's own numbers neighbours differ in their last digits only.
@@ -147,9 +161,9 @@ fn is_day(digits: &str) -> bool {
     (1900..2100).contains(&part(0..4)) && (1..=12).contains(&part(4..6)) && (1..=31).contains(&part(6..8))
 }
 
-/// 123456789, typed to fill a form.
-fn is_count(digits: &[char]) -> bool {
-    digits[0] == '1' && digits.windows(2).all(|pair| u32::from(pair[1]) == u32::from(pair[0]) + 1)
+/// 1234567890 or 00000001, typed to fill a form.
+fn is_filling(digits: &[char]) -> bool {
+    digits.iter().copied().eq("1234567890".chars().take(digits.len())) || digits.iter().skip_while(|c| **c == '0').count() < 3
 }
 
 #[cfg(test)]
@@ -167,6 +181,9 @@ mod tests {
             ("韩国护照M12345678", "M12345678"),
             ("M12345678（韩国护照）", "M12345678"),
             ("M12345678(韩)", "M12345678"),
+            ("M12345678(已过期)", "M12345678"),
+            ("\u{feff}M12345678。", "M12345678"),
+            ("沈后联字第1234567号", "沈后联1234567"),
             ("751234568 （俄籍）", "751234568"),
             ("KOR M12345678 (护照)", "M12345678"),
             ("台湾居民来往内地通行证01234567", "01234567"),
@@ -234,6 +251,9 @@ mod tests {
             "12345678",
             "123456789",
             "E00000000",
+            "1234567890",
+            "00000001",
+            "无证000123",
             "2.20171E+17",
             "220171E17",
             "13904310001",

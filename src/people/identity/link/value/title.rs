@@ -40,6 +40,11 @@ pub(super) fn sex_of(titled: &[char]) -> Option<&'static str> {
     }
 }
 
+/// As far as one can tell without a list of all surnames.
+pub(super) fn begins_with_surname(chars: &[char]) -> bool {
+    chars.first().is_some_and(|first| FREQUENT.contains(*first)) || chars.get(..2).is_some_and(is_compound)
+}
+
 pub(super) fn is_compound(chars: &[char]) -> bool {
     COMPOUND.split(' ').any(|name| name.chars().eq(chars.iter().copied()))
 }

@@ -6,11 +6,15 @@ use super::{
     LONGEST,
     relation::{LAST, described},
 };
-use crate::identity::link::value::{characters, join, remark::before};
+use crate::identity::link::value::{characters, hash, join, remark::before};
 
 /// What may stand between a name and the sign that counts, the longer first: 双胎之大, 老二, 第1, T2.
 const BETWEEN: [&str; 17] =
     ["双胞胎", "三胞胎", "龙凤胎", "双胎", "TWIN", "BB", "NO", "双", "第", "老", "之", "男", "女", "T", "B", "·", " "];
+
+/// In the place of a name: what the sexes count, and remarks behind the word for a relative that say something else.
+const SEXES: u64 = u64::MAX;
+const UNREAD: u64 = SEXES - 1;
 
 /// Which of several of one name is meant. Alone it says nothing: it may be a program's, or the end of an own name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,11 +48,15 @@ impl Mark {
         for (_, remark) in remarks(chars) {
             let order = order_in(remark);
             marks.extend(order.map(|order| Self::written(name, order, remark)));
+            // Wards have many ways to tell twins apart: 之女(大,2500g), 之女(A胎), 之女(乐乐).
+            if order.is_none() && described(remark).is_none() && !super::read(name.to_vec()).1.is_own() {
+                marks.push(Self { stem: UNREAD, ..Self::of(&[], hash(remark) as u16) });
+            }
             // 之婴(男) and 之婴(女): the sexes are counted apart from any name.
             if let [sex @ ('男' | '女'), rest @ ..] = remark
                 && (rest.is_empty() || order.is_some())
             {
-                marks.push(Self { stem: u64::MAX, ..Self::of(&[], u16::from(*sex == '男')) });
+                marks.push(Self { stem: SEXES, ..Self::of(&[], u16::from(*sex == '男')) });
             }
         }
         marks.into_boxed_slice()
@@ -66,7 +74,7 @@ impl Mark {
 
     /// Of `(男)` and `(女)`: the code of that sex, and of the other.
     pub fn sexes(self) -> Option<[&'static str; 2]> {
-        (self.stem == u64::MAX).then_some(if self.order == 1 { ["1", "2"] } else { ["2", "1"] })
+        (self.stem == SEXES).then_some(if self.order == 1 { ["1", "2"] } else { ["2", "1"] })
     }
 
     /// Whether a ward would write so for a baby of who has that name. Beside 曾士琛 the C of 曾士C is an initial.

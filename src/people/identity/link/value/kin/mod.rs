@@ -1,16 +1,15 @@
 //! Names that describe somebody as another's relative: 王丽之子, 李国强(妻), 赵敏女儿. Hospitals register newborns so, and offices the
 //! relatives whose papers they did not see. The one who is named is not the one who is meant.
 
+mod beside;
 mod mark;
 mod relation;
 
+pub use beside::{adds_a_relative, announces_a_child, hints_at_another, may_mean_another};
 pub use mark::Mark;
 pub use relation::Kin;
 
-use super::{
-    name::WILD,
-    title::{FREQUENT, is_compound},
-};
+use super::title::{FREQUENT, is_compound};
 use base::domain::text::is_ideograph;
 use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, WIFE, WOMAN, described, distant, ended, numbered, unheard_of};
 
@@ -18,12 +17,6 @@ use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, WIFE, WOMAN, described, distant,
 const LONGEST: usize = 200;
 /// So end given names in Japan: 芥川龙之介.
 const JAPANESE: &str = "介助进丞";
-/// Words of one character that an own name may end with, too: only the same name without it tells what they mean.
-const SINGLE: &str = "婴父母夫妻孩妈爸婿媳孙B";
-/// Behind a whole name these speak of kinship, birth or care, in whatever word they stand.
-const TELLING: &str = "子女儿婴孩毛崽父母爸妈夫妻胎脐亲友属护陪承";
-/// Relatives in one character. Within a longer rest they may be a form of address (王丽阿姨), and 娃 ends names: 斯琴高娃.
-const SHORT: &str = "兄哥弟姐妹叔伯舅姑姨婶嫂侄甥爹娘爷奶姥婆";
 /// What wards write before a name, which is the mother's.
 const NEWBORN: [&str; 12] =
     ["新生儿", "婴儿", "男婴", "女婴", "早产儿", "足月儿", "胎儿", "双胎", "死胎", "死婴", "婴·", "宝宝·"];
@@ -85,19 +78,28 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
         None if before.is_empty() && matches!(after.as_slice(), ['之' | '的', _, ..]) => {
             Some(in_words([inside, after.as_slice()].concat())).filter(|(_, kin)| !kin.is_own())
         }
-        None => described(before).filter(|_| count(inside) >= 2).map(|kin| (inside.to_vec(), kin)),
+        // 孙(吉吉) is 孙喆.
+        None => described(before).filter(|_| count(inside) >= 2 && before != ['孙']).map(|kin| (inside.to_vec(), kin)),
     }
 }
 
-/// Words that outside brackets may end an own name, as in 迈克尔WILSON; and those that say for whom the name is used.
+/// Words that outside brackets may end an own name, as in 迈克尔WILSON; those that say for whom the name is used; and a relation in
+/// the words of a clerk: 系其子, 患者家属, 老伴儿.
 fn only_in_brackets(inside: &[char]) -> Option<Kin> {
-    if let [word @ .., '用'] = inside {
-        return described(word);
+    match inside {
+        [.., '冒' | '借', '用'] => return described(&['非', '本', '人']),
+        [word @ .., '用' | '儿'] | [word @ .., '看', '病'] | ['系' | '是', word @ ..] | ['患', '者', word @ ..]
+            if described(word).is_some() =>
+        {
+            return described(word);
+        }
+        _ => {}
     }
     match inside.iter().filter(|c| **c != ' ').collect::<String>().as_str() {
         "SON" | "BOY" | "BABYBOY" | "男胎" => Some(Kin(SON)),
         "DAUGHTER" | "GIRL" | "BABYGIRL" | "女胎" => Some(Kin(DAUGHTER)),
-        "母亲姓名" | "母名" | "待产儿" => Some(Kin(CHILD)),
+        "母亲姓名" | "母名" | "待产儿" | "新生" | "未出生" | "遗腹子" | "脐血" => Some(Kin(CHILD)),
+        "引产儿" | "死产" | "死产儿" => described(&['死', '胎']),
         "SPOUSE" => described(&['配', '偶']),
         word if CLOSE.split(' ').any(|close| close == word) => Some(unheard_of(inside)),
         _ => None,
@@ -148,7 +150,7 @@ fn in_words(chars: Vec<char>) -> (Vec<char>, Kin) {
             return (ended(&chars[..at]).to_vec(), kin);
         }
         // 王丽之子张小宝: the own name stands behind.
-        let own = (1..=3).rev().find(|length| rest.len() >= length + 2 && described(&rest[..*length]).is_some());
+        let own = (1..=3).rev().find(|length| count(rest) >= length + 2 && described(&rest[..*length]).is_some());
         if let Some(length) = own {
             return (rest[length..].to_vec(), Kin::OWN);
         }
@@ -252,29 +254,6 @@ pub(super) fn speaks_of_a_relative(text: &str) -> bool {
 /// Whether a text is the word for a relation, and no more.
 pub(super) fn is_relation(text: &str) -> bool {
     described(&text.chars().collect::<Vec<_>>()).is_some()
-}
-
-/// Whether what a longer name has behind a shorter one may name a relative of its bearer: 王丽婴 beside 王丽.
-pub fn may_mean_another(rest: &[char]) -> bool {
-    // A line below, as in 王丽_婴, is read as a character that is missing.
-    rest.iter().find(|c| **c != WILD).is_some_and(|c| SINGLE.contains(*c))
-}
-
-/// Whether what stands behind a name is no rest of it, nor a remark about its bearer: 王丽监护人, 王丽华宝. 王丽宝 is a name.
-pub fn hints_at_another(name: &[char], rest: &[char]) -> bool {
-    match rest {
-        [last] => {
-            let is_whole = name.len() > 2 + usize::from(name.get(..2).is_some_and(is_compound));
-            is_whole && (*last == '宝' || TELLING.contains(*last) || SHORT.contains(*last))
-        }
-        // 王丽二叔.
-        _ if distant(rest).is_some() => true,
-        // A household goes by the name and number of its head.
-        ['孤', '儿'] | ['家', '庭'] | ['家', '庭', '户'] => false,
-        ['家', '长', ..] | ['当', '家', ..] | ['老', '头'] | ['代' | '经', '办', ..] | ['新', '生', ..] => true,
-        // 王丽家老二 is of her house; 欧阳家明 is a name.
-        _ => rest != name && ((rest.starts_with(&['家']) && !is_compound(name)) || rest.iter().any(|c| TELLING.contains(*c))),
-    }
 }
 
 #[cfg(test)]

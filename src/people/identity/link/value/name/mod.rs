@@ -9,7 +9,7 @@ use super::{
     hash, join,
     kin::{self, Kin, Mark},
     remark::{former, with_former_in_brackets, without_remarks},
-    title::{sex_of, without_title},
+    title::{begins_with_surname, sex_of, without_title},
 };
 use base::domain::unnamed::{Unnamed, nameless};
 
@@ -198,12 +198,33 @@ impl Name {
         }
     }
 
-    /// 王欣雨 and 王雨欣, in any script: behind one surname the last two syllables have changed places.
+    /// Whether the parts of the own name have changed places, and the family's stands where it did: 王欣雨 and 王雨欣, in any script;
+    /// 阿依努尔·艾山 and 努尔阿依·艾山. 扎西次仁 and 次仁扎西 have no family's name.
     pub fn is_reversed(&self, other: &Self) -> bool {
-        let ([surname @ .., first, last], [same @ .., before, behind]) = (&self.sounds[..], &other.sounds[..]) else {
-            return false;
+        let (one, another) = (&self.sounds[..], &other.sounds[..]);
+        let same = one.iter().zip(another).take_while(|(one, other)| one == other).count();
+        let is_turned = |from: usize, to: usize| {
+            let is_from = |at: usize| one[at..to].iter().chain(&one[from..at]).chain(&one[to..]).eq(&another[from..]);
+            (from + 1..to).any(is_from)
         };
-        !surname.is_empty() && surname == same && first != last && first == behind && last == before
+        let has_no_surname = |it: &Self| !it.in_letters && !it.has_parts() && !begins_with_surname(&it.chars);
+        match self.own_length().max(other.own_length()) {
+            _ if one.len() != another.len() || same == one.len() => false,
+            own @ 1.. if is_turned(0, own) => true,
+            _ if same > 0 => is_turned(same, one.len()),
+            _ => {
+                one.len() == 4
+                    && has_no_surname(self)
+                    && has_no_surname(other)
+                    && one[..2] == another[2..]
+                    && one[2..] == another[..2]
+            }
+        }
+    }
+
+    /// Characters before the first dot; 0 without one.
+    pub fn own_length(&self) -> usize {
+        if self.has_parts() { self.ends.trailing_zeros() as usize + 1 } else { 0 }
     }
 
     /// Whether a father's or clan name stands behind a dot.
