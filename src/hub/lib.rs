@@ -46,3 +46,4 @@ pub use digest::{KEYS, plans as digests};
 pub use open::{Hub, own_keys, person_index};
 pub use parts::depths;
 pub use plans::{AT_START, Plans, Secrets, agreements, connected, good_agreements, govern_keys, registry};
+pub use tables::lake_faults;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use adapter::spec::AdapterSpec;
 use base::{
     error::Fault,
+    govern::partner::{Partner, Transport},
     schema::{DatasetSchema, SchemaRegistry},
 };
 use lake::{LakeSchema, columns::Columns};
@@ -16,6 +17,29 @@ pub(crate) fn of(schema: &DatasetSchema) -> LakeSchema {
 /// Every version gives the table its columns, and the last one of a dataset fills them: so the highest comes last.
 pub(crate) fn schemas(registry: &SchemaRegistry) -> Vec<LakeSchema> {
     registry.newest().flat_map(|schema| registry.versions(&schema.dataset)).map(of).collect()
+}
+
+/// Why the lake would not open, if there is one. It has a table for every dataset, whatever is written or agreed.
+pub fn lake_faults(partners: &[Partner], registry: &SchemaRegistry) -> Vec<Fault> {
+    if partners.iter().any(|partner| matches!(partner.transport, Transport::Lake)) { faults(registry) } else { Vec::new() }
+}
+
+fn faults(registry: &SchemaRegistry) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for newest in registry.newest() {
+        let mut before: Vec<Columns> = Vec::new();
+        for schema in registry.versions(&newest.dataset) {
+            let found = Columns::of(&of(schema)).map(|columns| {
+                let clashes = before.iter().map(|old| old.clashing_with(&columns)).find(|clashes| !clashes.is_empty());
+                before.push(columns);
+                clashes.unwrap_or_default()
+            });
+            faults.extend(
+                found.unwrap_or_else(|found| found).into_iter().map(|fault| fault.in_file(format!("{}.json", schema.id()))),
+            );
+        }
+    }
+    faults
 }
 
 /// Why an adapter must not write the later versions that it names: what the schemas say, or else the columns of the lake.
@@ -56,5 +80,25 @@ mod tests {
         let registry = SchemaRegistry::load(dir.path(), Arc::new(|_: &str, _: &str| Some(true))).unwrap();
         let titles: Vec<_> = schemas(&registry).iter().map(|lake| lake.schema["title"].clone()).collect();
         assert_eq!(titles, ["v1", "v2", "v10"]);
+    }
+
+    /// `check` said good and `doctor` advised a restart, after which the hub was down.
+    #[test]
+    fn a_version_that_nobody_writes_yet_must_fit_the_lake() {
+        for (name, kind, code) in
+            [("b", "string", None), ("b c", "string", Some(lake::SCHEMA)), ("a", "integer", Some(lake::INCOMPATIBLE))]
+        {
+            let dir = tempfile::tempdir().unwrap();
+            fs::create_dir(dir.path().join("a")).unwrap();
+            for (version, name, kind) in [("v1", "a", "string"), ("v2", name, kind)] {
+                let schema = json!({ "title": version, "type": "object", "additionalProperties": false,
+                    "properties": { name: { "type": kind, "x-sensitivity": 1 } } });
+                fs::write(dir.path().join(format!("a/{version}.json")), schema.to_string()).unwrap();
+            }
+            let registry = SchemaRegistry::load(dir.path(), Arc::new(|_: &str, _: &str| Some(true))).unwrap();
+            let found: Vec<_> = faults(&registry).into_iter().map(|fault| (fault.code, fault.place.file)).collect();
+            assert_eq!(found, Vec::from_iter(code.map(|code| (code, Some("a/v2.json".to_owned())))), "{name}");
+            assert!(lake_faults(&[], &registry).is_empty());
+        }
     }
 }

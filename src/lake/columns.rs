@@ -154,12 +154,15 @@ impl Columns {
 
     /// Faults ([`INCOMPATIBLE`]) for the columns that a later version of the schema would name or fill otherwise.
     pub fn changed_by(&self, later: &Self) -> Vec<Fault> {
-        let fault = |column: &Column| {
-            Fault::new(INCOMPATIBLE, format!("column `{}` of the lake would change its name or type", column.name))
-                .at_pointer(format!("/properties/{}", column.field))
-                .hint("keep the type of the field, and let no new name differ from it in case alone")
+        self.record.iter().filter(|column| !later.record.contains(column)).map(changed).collect()
+    }
+
+    /// Those of them for which the table would not open, whether or not anybody writes that version.
+    pub fn clashing_with(&self, later: &Self) -> Vec<Fault> {
+        let clash = |old: &Column, new: &Column| {
+            old.name.to_lowercase() == new.name.to_lowercase() && (old.name != new.name || old.kind.delta() != new.kind.delta())
         };
-        self.record.iter().filter(|column| !later.record.contains(column)).map(fault).collect()
+        self.record.iter().filter(|old| later.record.iter().any(|new| clash(old, new))).map(changed).collect()
     }
 
     /// Whether the column of a field takes dates, times, money, whole numbers or flags only. Inner fields have none.
@@ -183,6 +186,12 @@ impl Columns {
     pub(super) fn arrow(&self) -> SchemaRef {
         Arc::new(Schema::new(self.all().map(|(name, kind)| Field::new(name, kind.arrow(), true)).collect::<Vec<_>>()))
     }
+}
+
+fn changed(column: &Column) -> Fault {
+    Fault::new(INCOMPATIBLE, format!("column `{}` of the lake would change its name or type", column.name))
+        .at_pointer(format!("/properties/{}", column.field))
+        .hint("keep the type of the field, and let no new name differ from it in case alone")
 }
 
 impl LakeSchema {

@@ -69,6 +69,7 @@ pub(super) fn read(config: &Config, file: Option<&Path>) -> Plans {
         let wrong = plans.adapters.iter().flat_map(|spec| tables::version_faults(spec, &registry));
         plans.findings.extend(wrong.map(|fault| Finding::fault(Adapters, &fault)));
         partners(config, &registry, &mut plans);
+        plans.findings.extend(tables::lake_faults(&plans.partners, &registry).iter().map(|fault| Finding::fault(Schemas, fault)));
         // Rules that do not load are told with what else a start reads.
         let rules = rule::load(&config.paths.rules).unwrap_or_default();
         let misspelt = rules.iter().flat_map(|rule| rule.warnings(&registry));
