@@ -397,6 +397,8 @@ fn a_record_that_looks_like_a_total_is_kept() {
     for lost in [["", "", "12", "", ""], ["", "0431-1234567", "", "", ""]] {
         assert_eq!(centres(&[a, lost, b]).0, [Ok("A".into()), Err(4), Ok("B".into())], "{lost:?}");
     }
+    // Who has no key yet and gets what two others get together was passed over as their total.
+    assert_eq!(centres(&[a, b, ["", "", "90", "", "王五"]]), (vec![Ok("A".into()), Ok("B".into()), Err(5)], 0));
 }
 
 /// Web systems export tables that only call themselves workbooks: the message spoke of a zip archive.

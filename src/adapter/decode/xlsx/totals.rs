@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::{
     NO_RECORD,
     thread::{Out, Stop},
-    wording::{Texts, ends_in_sum, has_bare_sum, has_label, is_footer, is_remark, is_sum, number, words},
+    wording::{Texts, ends_in_sum, has_bare_sum, has_label, is_footer, is_remark, is_sum, names_somebody, number, words},
 };
 use crate::decode::{BadRow, Decoded, csv::habit::kinds};
 use base::{domain::text::nfkc, error::Fault};
@@ -127,7 +127,7 @@ impl Totals {
         if is_value && is_keyed && !sparse && !is_sum(&keys) && words(texts) > 1 {
             return Is::Record;
         }
-        if sum && self.adds_up(texts, false) || !whole_key && sparse && self.adds_up(texts, true) {
+        if sum && self.adds_up(texts, false) || !whole_key && sparse && self.adds_up(texts, true) && !names_somebody(texts) {
             return Is::Total;
         }
         let alone = !whole_key && texts.iter().flatten().count() == 1;

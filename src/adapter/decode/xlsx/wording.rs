@@ -49,6 +49,14 @@ pub(super) fn is_sum(texts: &Texts<'_>) -> bool {
     first.chars().count() <= 12 && says_so && !is_person()
 }
 
+/// Whether a cell may be the name of a person, who gets by chance what those above get together. 全县 and 本月 are none.
+pub(super) fn names_somebody(texts: &Texts<'_>) -> bool {
+    texts.iter().flatten().map(|text| nfkc(text)).any(|text| {
+        let is_short = (2..=4).contains(&text.chars().count()) && text.starts_with(|first| SURNAMES.contains(first));
+        (is_short || text.contains('·')) && !text.ends_with(|last| "省市州县区镇乡村屯道年季月部计数额".contains(last))
+    })
+}
+
 /// Whether a cell says nothing else. That need not be the first: a subtotal stands beside the name of its township.
 pub(super) fn has_bare_sum(texts: &Texts<'_>) -> bool {
     texts.iter().flatten().any(|text| text.contains('计') && matches!(&*nfkc(text), "合计" | "总计" | "共计" | "小计"))
