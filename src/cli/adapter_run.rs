@@ -116,7 +116,16 @@ impl Mapping {
 
     fn file(&mut self, input: &Path, object: Option<&str>) -> anyhow::Result<ExitCode> {
         let spec = self.spec.clone();
-        let object = choose(&spec, input, object)?;
+        let (is_chosen, object) = (object.is_some(), choose(&spec, input, object)?);
+        let file = input.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+        let others = spec.objects.iter().filter(|other| other.name != object.name && sample::is_file_of(other, &file));
+        let others: Vec<&str> = others.map(|other| other.name.as_str()).collect();
+        if !is_chosen && !others.is_empty() {
+            output::remark(format_args!(
+                "{}",
+                json!({ "unread": others, "message": "these objects read the file too: give --object" })
+            ));
+        }
         let each = |row: Result<Row, Vec<Fault>>| match row {
             Ok(row) => self.row(object, &row),
             Err(faults) => self.faults(&faults),

@@ -91,9 +91,10 @@ impl Known {
     /// an underscore is the hub's.
     pub fn drift(&self, spec: &AdapterSpec, object: &str, seen: &[String]) -> Vec<Drift> {
         let ignored = |name: &str| ignore_key(&spec.ignore, object, &Path::row(vec![name.to_owned()])).is_some();
-        let new = seen.iter().filter(|name| !name.starts_with('_') && !self.columns.contains_key(*name) && !ignored(name));
+        let is_named = |name: &&String| !name.is_empty() && !name.starts_with('_');
+        let new = seen.iter().filter(is_named).filter(|name| !self.columns.contains_key(*name) && !ignored(name));
         let shown = self.columns.iter().filter(|(_, shown)| self.whole && **shown).map(|(name, _)| name);
-        let gone = shown.filter(|name| !name.starts_with('_') && !seen.contains(name));
+        let gone = shown.filter(is_named).filter(|name| !seen.contains(name));
         // A file without its header has a citizen's line for one, and keys of JSON may be data.
         let has_header = seen.iter().any(|name| self.columns.contains_key(name));
         let new = new.map(|name| if has_header && !keyed::is_personal(name) { name.as_str() } else { HIDDEN });

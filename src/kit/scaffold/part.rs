@@ -25,14 +25,18 @@ pub(super) const ZERO_SEX: &str =
 pub(super) const DUMP: &str = "a database seems to have written the file: ask for the command, and hold `backslash`, `quotes`, `null` and `report` against it";
 pub(super) const UNNAMED: &str = "columns without a name are not read: the header of a CSV is one line. If it has two or merged cells, give the workbook itself";
 pub(super) const UNDATED: &str = "rows of the sample have no time and are refused: give `occurred_at` another one for them, which is not later than their next change";
+pub(super) const MERGED: &str = "an amount stands in one cell for several rows, and each of them gets all of it: give them one `key`, or set `merged = \"first\"`";
+pub(super) const HIDDEN: &str =
+    "a hidden sheet is read: it may be a copy or last month's. Name the sheets that are meant in `sheet`";
 const DBT: &str = "memo fields are null: those of dBase (.DBT) are not read; have the table saved by FoxPro (.FPT)";
 
 /// The tables of a sample: every sheet of a workbook that has rows, or the file.
 pub(super) fn in_file(wish: &Wish<'_>, path: &FilePath, bytes: &[u8]) -> Result<Vec<Found>, Vec<Fault>> {
     let (mut all, mut faults) = (Vec::new(), Vec::new());
-    for form in sniff::tables(bytes, wish.fixed).map_err(|fault| vec![fault])? {
+    for mut form in sniff::tables(bytes, wish.fixed).map_err(|fault| vec![fault])? {
         match form.rows(bytes) {
             Ok(rows) => {
+                form.note_merged(bytes, &rows);
                 let name = object_name(path);
                 let object = if all.is_empty() { name } else { format!("{name}{}", all.len() + 1) };
                 all.push(Found { object, form, rows, key: Vec::new() });
@@ -90,6 +94,8 @@ pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Fou
     let pairs = propose::pairs(schema, &columns);
     let doubts = [
         (form.unnamed > 0, UNNAMED),
+        (form.is_hidden, HIDDEN),
+        (columns.iter().any(|column| column.sort == columns::Sort::Money && form.merged.contains(column.path.last())), MERGED),
         (is_dump, DUMP),
         (emptied, keyed::EMPTIED),
         (has_dbt, DBT),

@@ -29,13 +29,15 @@ pub(super) struct Draft<'a> {
     pub(super) key: Vec<usize>,
     /// Deleted rows stay in the file, with a mark.
     has_marks: bool,
+    /// A column of whole numbers gets decimals when one of its cells is empty, if pandas writes the file.
+    is_csv: bool,
 }
 
 impl<'a> Draft<'a> {
     pub(super) fn new(slug: &'a str, part: &'a Part<'_>) -> Self {
         let (schema, columns) = (part.schema, &part.columns[..]);
-        let has_marks = part.form.format == "dbf";
-        Self { slug, schema, columns, pairs: propose::pairs(schema, columns), key: part.key.clone(), has_marks }
+        let (has_marks, is_csv) = (part.form.format == "dbf", part.form.format == "csv");
+        Self { slug, schema, columns, pairs: propose::pairs(schema, columns), key: part.key.clone(), has_marks, is_csv }
     }
 
     /// Columns that no field and no key takes.
@@ -100,6 +102,7 @@ impl<'a> Draft<'a> {
                 // One person has one key, however the number is written.
                 Sort::Identity => format!("resident_id!({})", path(column)),
                 _ if is_personal => format!("slice!(hmac({text}), 0, 16)"),
+                _ if self.is_csv && are_whole(column) => format!(r#"replace({text}, r'\.0$', "")"#),
                 _ => text,
             }
         };
@@ -222,6 +225,10 @@ impl<'a> Draft<'a> {
             _ => None,
         }
     }
+}
+
+fn are_whole(column: &Column) -> bool {
+    column.values.iter().all(|value| value.strip_suffix(".0").unwrap_or(value).bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 /// Whether a column has as many values as any other.

@@ -59,6 +59,10 @@ pub struct Form {
     pub in_myriads: bool,
     /// The groups of a header of two lines, by the names of their columns.
     pub captions: BTreeMap<String, String>,
+    /// It reads a sheet that whoever opens the workbook does not see.
+    pub is_hidden: bool,
+    /// Columns in which one cell stands for several rows.
+    pub merged: BTreeSet<String>,
 }
 
 impl Form {
@@ -96,6 +100,11 @@ impl Form {
             let fault = Fault::new(UNKNOWN_FORM, "no sheet of the workbook has a header with rows below it");
             return Err(vec![fault.expected("a row with the names of the columns, among the first 40")]);
         }
+        let named = self.header.iter().filter(|name| persons::is_person(&nfkc(name))).count();
+        if named > 2 && named * 2 > self.header.len() {
+            let fault = Fault::new(UNKNOWN_FORM, "names of persons stand where those of the columns are expected");
+            return Err(vec![fault.hint("turn the table, so that each person has a row")]);
+        }
         let mut reader = self.decoder()?.rows(Box::new(Cursor::new(bytes.to_vec())))?;
         let (mut rows, mut faults) = (Vec::new(), Vec::new());
         while let Some(row) = reader.next() {
@@ -111,7 +120,21 @@ impl Form {
             faults.push(Fault::new(UNKNOWN_FORM, format!("no row can be read as `{}`", self.format)));
             return Err(faults);
         }
+        // Who signs above the table is no column of it.
+        let is_signer = |name: &String| !self.header.iter().any(|own| nfkc(own) == name.as_str()) && persons::is_person(name);
+        for fields in rows.iter_mut().filter_map(Value::as_object_mut).filter(|_| self.format == "xlsx") {
+            fields.retain(|name, value| !(value.is_null() && is_signer(name)));
+        }
         Ok(rows)
+    }
+
+    /// Notes the columns of a workbook that have values in fewer of its `rows` where merged cells are not filled.
+    pub(crate) fn note_merged(&mut self, bytes: &[u8], rows: &[Value]) {
+        let bare = self.options.contains_key("merged").then(|| self.clone().with("merged", "first").rows(bytes).ok());
+        let Some(bare) = bare.flatten() else { return };
+        let count = |rows: &[Value], name: &str| rows.iter().filter(|row| !row[name].is_null()).count();
+        let names = rows.first().and_then(Value::as_object).into_iter().flat_map(|fields| fields.keys());
+        self.merged = names.filter(|name| count(&bare, name) < count(rows, name)).cloned().collect();
     }
 }
 

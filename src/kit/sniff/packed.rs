@@ -8,10 +8,15 @@ use std::{
 use toml::Value as Toml;
 use zip::ZipArchive;
 
-use super::{Form, LIMIT, distinct, has_myriads, has_usual_name, is_header, persons::above_persons, sniff, text::text};
+use super::{
+    Form, LIMIT, distinct, has_myriads, has_usual_name, is_header,
+    persons::{above_persons, is_person},
+    sniff,
+    text::text,
+};
 use adapter::decode::{
     inflate,
-    xlsx::look::{is_page, look, lowest_line},
+    xlsx::look::{is_page, look, lowest_line, visible},
 };
 use base::domain::text::nfkc;
 
@@ -62,17 +67,21 @@ fn workbook(bytes: &[u8]) -> Form {
 /// one for each month say, are one.
 pub fn sheets(bytes: &[u8]) -> Vec<Form> {
     let mut forms: Vec<Form> = Vec::new();
-    for (sheet, rows) in look(bytes, ROWS).unwrap_or_default().iter().enumerate() {
+    let sheets = look(bytes, ROWS).unwrap_or_default();
+    let visible = (sheets.len() > 1).then(|| visible(bytes)).flatten().unwrap_or(usize::MAX);
+    for (sheet, rows) in sheets.iter().enumerate() {
         let Some(header) = header(rows) else { continue };
         let names: Vec<Toml> = header.iter().filter(|name| !name.is_empty()).map(|name| nfkc(name).into_owned().into()).collect();
         let (in_myriads, captions) = (has_myriads(rows, &header), captions(rows, &header));
-        let form =
-            Form { header, in_myriads, captions, ..Form::new("xlsx", bytes) }.with("columns", names).with("merged", "fill");
+        let form = Form { header, in_myriads, captions, is_hidden: sheet >= visible, ..Form::new("xlsx", bytes) }
+            .with("columns", names)
+            .with("merged", "fill");
         forms.push(if sheet == 0 { form } else { form.with("sheet", i64::try_from(sheet).unwrap_or_default() + 1) });
     }
     match &forms[..] {
         [first, others @ ..] if !others.is_empty() && others.iter().all(|other| other.header == first.header) => {
-            vec![Form { in_myriads: forms.iter().any(|form| form.in_myriads), ..first.clone() }.with("sheet", "*")]
+            let (in_myriads, is_hidden) = (forms.iter().any(|form| form.in_myriads), forms.iter().any(|form| form.is_hidden));
+            vec![Form { in_myriads, is_hidden, ..first.clone() }.with("sheet", "*")]
         }
         _ => forms,
     }
@@ -91,6 +100,16 @@ fn captions(rows: &[Vec<String>], header: &[String]) -> BTreeMap<String, String>
         is_group.then(|| (name.into_owned(), above[from].clone()))
     };
     header.iter().enumerate().filter_map(caption).collect()
+}
+
+/// Without who has signed above the rows of a `table`, beside its columns: 审核人 and a name, with nothing below them.
+fn unsigned(mut names: Vec<String>, table: &[Vec<String>]) -> Vec<String> {
+    for (at, name) in names.iter_mut().enumerate() {
+        if is_person(&nfkc(name)) && table.iter().all(|row| row.get(at).is_none_or(String::is_empty)) {
+            name.clear();
+        }
+    }
+    names
 }
 
 fn header(rows: &[Vec<String>]) -> Option<Vec<String>> {
@@ -115,7 +134,8 @@ fn header(rows: &[Vec<String>]) -> Option<Vec<String>> {
         // A title is alone in its row: it is no part of a header.
         let two = Some(both).filter(|_| filled(above) > 1 && filled(row) > 0);
         let ways = [Some(row.clone()), two, lowest_line(&rows[..=at])];
-        for names in ways.into_iter().flatten().filter(|names| filled(names) > 1 && is_header(names)) {
+        let ways = ways.into_iter().flatten().map(|names| unsigned(names, &rows[at + 1..]));
+        for names in ways.filter(|names| filled(names) > 1 && is_header(names)) {
             if best.as_ref().is_none_or(|best| distinct(best) < distinct(&names)) {
                 best = Some(names);
             }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, io::Cursor, panic::catch_unwind};
 
-use calamine::{Cell, DataRef, Reader, Sheet, Xlsx};
+use calamine::{Cell, DataRef, Reader, Sheet, SheetType, SheetVisible, Xlsx};
 
 pub use super::web::is_page;
 use super::{Kind, Limits, Options, Plan, Which, cell, head, old, read, scan::scan, web, zeros::Codes};
@@ -42,16 +42,11 @@ pub fn look(bytes: &[u8], rows: u32) -> Result<Sheets, Fault> {
 /// Those of [`look`].
 pub fn unread(bytes: &[u8], objects: &[toml::Table]) -> Result<Vec<usize>, Fault> {
     // Most tables of a web page are its layout.
-    let is_old = old::is_old(bytes);
-    if !is_old && !bytes.starts_with(b"PK") {
+    if !old::is_old(bytes) && !bytes.starts_with(b"PK") {
         return Ok(Vec::new());
     }
     let tables = look(bytes, BEGINNING)?;
-    let metadata = catch_unwind(|| match is_old {
-        true => old_book(bytes).ok().map(|book| names(book.sheets_metadata())),
-        false => Xlsx::new(Cursor::new(bytes)).ok().map(|book| names(book.sheets_metadata())),
-    });
-    let names = metadata.ok().flatten().ok_or_else(old::broken)?;
+    let names = names(&metadata(bytes).ok_or_else(old::broken)?);
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let mut read = BTreeSet::new();
     for plan in objects.iter().filter_map(plan_of) {
@@ -62,6 +57,20 @@ pub fn unread(bytes: &[u8], objects: &[toml::Table]) -> Result<Vec<usize>, Fault
     }
     let is_table = |rows: &Vec<Vec<String>>| rows.iter().filter(|row| is_row(row)).count() > 1;
     Ok((0..).zip(&tables).filter(|(place, rows)| !read.contains(place) && is_table(rows)).map(|(place, _)| place + 1).collect())
+}
+
+/// How many of the worksheets that [`look`] has given are not hidden: they come first. Nothing of a web page.
+pub fn visible(bytes: &[u8]) -> Option<usize> {
+    let is_visible = |sheet: &&Sheet| sheet.typ == SheetType::WorkSheet && sheet.visible == SheetVisible::Visible;
+    Some(metadata(bytes)?.iter().filter(is_visible).count())
+}
+
+fn metadata(bytes: &[u8]) -> Option<Vec<Sheet>> {
+    let sheets = catch_unwind(|| match old::is_old(bytes) {
+        true => old_book(bytes).ok().map(|book| book.sheets_metadata().to_vec()),
+        false => Xlsx::new(Cursor::new(bytes)).ok().map(|book| book.sheets_metadata().to_vec()),
+    });
+    sheets.ok().flatten()
 }
 
 /// Which sheets an object reads, and by which header. Its other options are not all those of a workbook.

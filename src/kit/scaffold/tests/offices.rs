@@ -1,7 +1,7 @@
 //! Lists as offices write them, of which a draft ran and was wrong without a word.
 
 use super::*;
-use crate::scaffold::part::{GONE, RIVAL, UNDATED, UNNAMED, WHOLE};
+use crate::scaffold::part::{GONE, HIDDEN, MERGED, RIVAL, UNDATED, UNNAMED, WHOLE};
 
 #[test]
 fn a_unit_is_found_wherever_it_stands() {
@@ -193,6 +193,78 @@ fn a_header_of_two_lines_keeps_its_order_or_is_told() {
     assert_eq!(object.columns[1].path.to_string(), "姓名");
     assert_eq!(object.form.options["dates"][0].as_str(), Some("发放月份"));
     assert!(draft(rows.map(|row| row.join(",")).join("\n"), "person").unwrap().1.contains(&UNNAMED));
+}
+
+fn made_of(book: &mut Workbook, dataset: &str) -> (tempfile::TempDir, Result<Made, Vec<Fault>>) {
+    let dir = tempfile::tempdir().unwrap();
+    book.save(dir.path().join("a.xlsx")).unwrap();
+    let made = made_from(&dir.path().join("a.xlsx"), dataset);
+    (dir, made)
+}
+
+/// Each member of a household was paid the whole of its amount.
+#[test]
+fn an_amount_in_a_merged_cell_is_told() {
+    for (column, text, is_told) in [(3, "900.00", true), (1, "临河村", false)] {
+        let mut book = Workbook::new();
+        let rows = [
+            ["业务单号", "村", "姓名", "发放金额"],
+            ["FF001", "临河村", "郭建军", "900.00"],
+            ["FF002", "临河村", "何秀兰", "900.00"],
+        ];
+        fill(&mut book, "发放", &rows);
+        book.worksheet_from_index(0).unwrap().merge_range(1, column, 2, column, text, &rust_xlsxwriter::Format::new()).unwrap();
+        let to_do = made_of(&mut book, "assistance-payment").1.unwrap().objects.remove(0).to_do;
+        assert_eq!(to_do.contains(&MERGED), is_told, "{text}");
+    }
+}
+
+/// Last month's copy was delivered, and the second list wrote over the first.
+#[test]
+fn a_hidden_sheet_and_sheets_that_share_their_keys_are_told() {
+    for (head, is_hidden, told) in [("姓名", true, vec![HIDDEN]), ("人员姓名", false, vec![key::TWICE]), ("姓名", false, vec![])]
+    {
+        let mut book = Workbook::new();
+        fill(&mut book, "城市", &[["人员编号", "姓名"], ["A001", "郭建军"], ["A002", "何秀兰"]]);
+        fill(&mut book, "农村", &[["人员编号", head], ["A003", "马志强"], ["A004", "林秀英"]]);
+        book.worksheet_from_index(1).unwrap().set_hidden(is_hidden);
+        assert_eq!(made_of(&mut book, "person").1.unwrap().objects[0].to_do, told, "{head}");
+    }
+}
+
+/// Their names became columns, in files that are meant to be committed.
+#[test]
+fn who_signs_above_a_table_or_heads_a_column_is_in_no_draft() {
+    let [a, b] = NUMBERS;
+    let mut book = Workbook::new();
+    let rows = [
+        ["填报单位", "民政局", "", "审核人", "罗文静"],
+        ["序号", "姓名", "身份证号", "", ""],
+        ["1", "郭建军", a, "", ""],
+        ["2", "何秀兰", b, "", ""],
+    ];
+    fill(&mut book, "名册", &rows);
+    let (_dir, made) = made_of(&mut book, "person");
+    let made = made.unwrap();
+    for file in ["adapter.toml", "README.md", "a.vrl"] {
+        assert!(!fs::read_to_string(made.dir.join(file)).unwrap().contains("罗文静"), "{file}");
+    }
+    let mut book = Workbook::new();
+    fill(&mut book, "名册", &[["姓名", "郭建军", "何秀兰", "马志强"], ["编号", "A1", "A2", "A3"], ["金额", "1", "2", "3"]]);
+    assert_eq!(made_of(&mut book, "person").1.err().unwrap()[0].code, sniff::UNKNOWN_FORM);
+}
+
+/// With one cell empty pandas writes `1001.0`, and every row was a second record.
+#[test]
+fn a_key_of_digits_is_the_same_with_a_decimal_point() {
+    for (keys, is_cut) in [(["1001", "1007"], true), (["1001.0", "1007.0"], true), (["A1.0", "A7.0"], false)] {
+        let (program, _) = draft(format!("人员编号,姓名\n{},郭建军\n{},何秀兰\n", keys[0], keys[1]), "person").unwrap();
+        assert_eq!(
+            program.contains(r#"key = replace(strip_whitespace(to_string!(."人员编号")), r'\.0$', "")"#),
+            is_cut,
+            "{program}"
+        );
+    }
 }
 
 /// Written by pandas, a household of four was paid 4 yuan.
