@@ -114,8 +114,8 @@ fn of_one_length(one: &Name, other: &Name) -> Option<Level> {
         1 if pairs.last == 0 && length < LONG => GIVEN_NAME,
         // A given name of one character too: beside an equal number it is a slip like any other.
         1 => ONE_CHARACTER,
-        // Brothers share all behind the dot, so its length excuses nothing before it.
-        _ if pairs.own > 1 => by_surname(one, other),
+        // Brothers share all behind the dot, so its length excuses nothing in a short name before it.
+        _ if pairs.own > 1 && one.own_length().max(other.own_length()) < LONG => by_surname(one, other),
         others if length >= LONG && others <= length / FOR_A_SLIP => ONE_CHARACTER,
         _ => by_surname(one, other),
     })

@@ -117,6 +117,7 @@ impl Judge {
                 && !marks(place, one).any(|it| it.agrees(right))
                 && !marks(place, other).any(|it| it.agrees(left))
                 && !((left.is_counter || right.is_counter) && self.bear_out_one_number(one, other))
+                && !(left.is_unread() && self.are_proven(one, other))
         };
         marks(place, one)
             .any(|left| marks(place, other).any(|right| parts(left, right)) || self.may_be_her_baby(place, left, one, other))

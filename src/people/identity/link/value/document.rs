@@ -3,7 +3,6 @@
 //! one is not told from another number.
 
 use super::{half_width, hash};
-use base::domain::text::{SURNAMES, is_ideograph};
 
 /// A number in standard form.
 pub(super) struct Document {
@@ -22,6 +21,8 @@ const WORDS: &str = "第字号证證號";
 /// somebody else's.
 const LABELS: &str = "中国 韩国 朝鲜 日本 俄罗斯 蒙古国 美国 港澳居民 台湾居民 来往内地 来往大陆 护照 護照 PASSPORT Passport 通行证 台胞证 回乡证 \
      出生医学证明 出生证明 出生证 军官证 外国人永久居留身份证 外国人永久居留证 永居证 号 码 NO. No.";
+/// Remarks in brackets that leave the number its bearer's.
+const HARMLESS: &str = "过期 已过期 注销 已注销 作废 已作废 新 旧 香港 澳门 台湾 德国 法国 英国 泰国 越南 印度 加拿大 澳大利亚";
 /// Whatever words stand around one of these name a document too: 普通护照, 港澳台通行证, 出生证编号.
 const KINDS: [&str; 10] = ["护照", "護照", "通行证", "旅行证", "出生证", "出生医学证", "证件", "香港身份", "韩国身份", "登录证"];
 /// With one of these they say that it is somebody else's or missing, or belong to the number.
@@ -139,15 +140,14 @@ fn unlabelled(text: &str) -> &str {
     }
 }
 
-/// What stands before a remark in brackets that does not make it another's, or another kind of number: (韩), (德国), (已过期).
+/// What stands before brackets with the beginning of a label, a country, or how long it holds: (韩), (俄籍), (德国), (已过期). Any other
+/// remark may say whose it is.
 fn before_remark(text: &str) -> Option<&str> {
     let (number, remark) = text.strip_suffix([')', '）'])?.rsplit_once(['(', '（'])?;
-    let says_more = remark.replace("电子", "").contains(|c: char| NO_LABEL.contains(c) || "号码卡他别借冒非假错".contains(c));
-    let is_label = LABELS.split_ascii_whitespace().any(|label| label.starts_with(remark.trim_end_matches('籍')));
-    let may_name_the_owner = remark.starts_with(|first| SURNAMES.contains(first)) && remark.chars().count() <= 3;
-    // Digits alone may be a telephone: 85800777(宅).
-    let is_harmless = number.starts_with(|c: char| half_width(c).is_ascii_alphabetic()) && !says_more && !may_name_the_owner;
-    (remark.starts_with(is_ideograph) && (is_label || is_harmless)).then_some(number)
+    let word = remark.trim_end_matches('籍');
+    let is_label = !word.is_ascii() && LABELS.split_ascii_whitespace().any(|label| label.starts_with(word));
+    let is_harmless = word.starts_with("有效期") || HARMLESS.split_ascii_whitespace().any(|known| known == word);
+    (is_label || is_harmless).then_some(number)
 }
 
 /// Whether ten digits may be a permit with its count. Of an office's own numbers neighbours differ in their last digits only.
@@ -263,6 +263,7 @@ mod tests {
             "其子护照M12345678",
             "M12345678(母)",
             "M12345678(韩梅)",
+            "M12345678(房东)",
             "85800777(宅)",
             "联系人护照M12345678",
             "证件丢失电话85800777",

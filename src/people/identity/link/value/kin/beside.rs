@@ -1,6 +1,6 @@
 //! What a longer name has more than a shorter one. By itself 王丽婴 may be anybody's name; beside 王丽 it is rather her baby.
 
-use super::relation::{CHILD, Kin, described, distant};
+use super::relation::{Kin, described, distant};
 use crate::identity::link::value::{name::WILD, title::is_compound};
 
 /// Words of one character that an own name may end with, too: only the same name without it tells what they mean.
@@ -22,7 +22,7 @@ pub fn may_mean_another(rest: &[char]) -> bool {
 
 /// Whether what a longer name has before a shorter one is a word for a child: 宝宝王丽 beside 王丽.
 pub fn announces_a_child(start: &[char]) -> bool {
-    described(start).is_some_and(|kin| kin.may_be_one_child(Kin(CHILD)))
+    described(start).is_some_and(Kin::is_child)
 }
 
 /// Whether a name in letters is another one with a word for a relative, however it is spaced: KIMSOOYEONBABY beside KIM SOOYEON.

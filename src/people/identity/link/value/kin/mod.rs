@@ -87,7 +87,7 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
 /// the words of a clerk: 系其子, 患者家属, 老伴儿.
 fn only_in_brackets(inside: &[char]) -> Option<Kin> {
     match inside {
-        [.., '冒' | '借', '用'] => return described(&['非', '本', '人']),
+        [.., '冒' | '借', '用'] if !inside.contains(&'被') => return described(&['非', '本', '人']),
         [word @ .., '用' | '儿'] | [word @ .., '看', '病'] | ['系' | '是', word @ ..] | ['患', '者', word @ ..]
             if described(word).is_some() =>
         {

@@ -132,6 +132,11 @@ impl Kin {
         }
     }
 
+    /// Whether a son, a daughter or a child of either sex is meant.
+    pub fn is_child(self) -> bool {
+        (SON..=CHILD).contains(&(self.0 & (SEX | 0xff)))
+    }
+
     /// Whether both may be words for one child: 之婴 and 之女, 二宝 and 之次女.
     pub fn may_be_one_child(self, other: Self) -> bool {
         let (one, another) = (self.0 & 0xff, other.0 & 0xff);
