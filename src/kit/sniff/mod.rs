@@ -100,11 +100,6 @@ impl Form {
             let fault = Fault::new(UNKNOWN_FORM, "no sheet of the workbook has a header with rows below it");
             return Err(vec![fault.expected("a row with the names of the columns, among the first 40")]);
         }
-        let named = self.header.iter().filter(|name| persons::is_person(&nfkc(name))).count();
-        if named > 2 && named * 2 > self.header.len() {
-            let fault = Fault::new(UNKNOWN_FORM, "names of persons stand where those of the columns are expected");
-            return Err(vec![fault.hint("turn the table, so that each person has a row")]);
-        }
         let mut reader = self.decoder()?.rows(Box::new(Cursor::new(bytes.to_vec())))?;
         let (mut rows, mut faults) = (Vec::new(), Vec::new());
         while let Some(row) = reader.next() {
@@ -119,6 +114,10 @@ impl Form {
         if rows.is_empty() {
             faults.push(Fault::new(UNKNOWN_FORM, format!("no row can be read as `{}`", self.format)));
             return Err(faults);
+        }
+        if persons::head_columns(&self.header, &rows) {
+            let fault = Fault::new(UNKNOWN_FORM, "names of persons stand where those of the columns are expected");
+            return Err(vec![fault.hint("turn the table, so that each person has a row")]);
         }
         // Who signs above the table is no column of it.
         let is_signer = |name: &String| !self.header.iter().any(|own| nfkc(own) == name.as_str()) && persons::is_person(name);

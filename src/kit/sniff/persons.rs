@@ -1,5 +1,7 @@
 //! What stands where a name of a field is expected, and is a person's. Names of fields are printed and kept in drafts.
 
+use serde_json::Value;
+
 use super::{columns::is_name, has_usual_name, is_header, year};
 use base::domain::{
     resident_id::ResidentId,
@@ -23,6 +25,14 @@ pub fn is_person(text: &str) -> bool {
 /// Whether it has such a name, as `郭小军(子)` and `/data/郭小军` do.
 pub fn has_person(text: &str) -> bool {
     text.split(|c: char| !is_ideograph(c) && c != '·').any(is_person)
+}
+
+/// Whether a table has a column for each person: names stand beside the word 姓名, and none below it. 白面 and 毛毯 only look so.
+pub(super) fn head_columns(header: &[String], rows: &[Value]) -> bool {
+    let Some((first, others)) = header.split_first() else { return false };
+    let (first, named) = (nfkc(first), others.iter().filter(|name| is_person(&nfkc(name))).count());
+    let below = || rows.iter().filter(|row| row[first.as_ref()].as_str().is_some_and(is_person)).count();
+    first.ends_with("姓名") && named > 2 && named * 2 > others.len() && below() * 2 < rows.len()
 }
 
 /// The rows above the first that tells of a person. No header is looked for from there on: a later row of words alone would be taken

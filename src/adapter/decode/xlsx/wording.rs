@@ -52,8 +52,8 @@ pub(super) fn is_sum(texts: &Texts<'_>) -> bool {
 /// Whether a cell may be the name of a person, who gets by chance what those above get together. 全县 and 本月 are none.
 pub(super) fn names_somebody(texts: &Texts<'_>) -> bool {
     texts.iter().flatten().map(|text| nfkc(text)).any(|text| {
-        let is_short = (2..=4).contains(&text.chars().count()) && text.starts_with(|first| SURNAMES.contains(first));
-        (is_short || text.contains('·')) && !text.ends_with(|last| "省市州县区镇乡村屯道年季月部计数额".contains(last))
+        let is_short = (2..=3).contains(&text.chars().count()) && text.starts_with(|first| SURNAMES.contains(first));
+        (is_short || text.contains('·')) && !text.ends_with(|last| "省市州县区镇乡村屯道街组年季月部计数额元".contains(last))
     })
 }
 

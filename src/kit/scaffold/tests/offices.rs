@@ -254,6 +254,15 @@ fn who_signs_above_a_table_or_heads_a_column_is_in_no_draft() {
     assert_eq!(made_of(&mut book, "person").1.err().unwrap()[0].code, sniff::UNKNOWN_FORM);
 }
 
+/// Goods and illnesses begin with surnames.
+#[test]
+fn columns_that_only_look_like_persons_stay() {
+    let mut book = Workbook::new();
+    let head = ["姓名", "白面", "毛毯", "毛巾", "高血压"];
+    fill(&mut book, "名册", &[head, ["郭建军", "1", "2", "1", ""], ["何秀兰", "2", "1", "1", ""]]);
+    assert_eq!(made_of(&mut book, "person").1.unwrap().objects[0].form.header, head);
+}
+
 /// With one cell empty pandas writes `1001.0`, and every row was a second record.
 #[test]
 fn a_key_of_digits_is_the_same_with_a_decimal_point() {
