@@ -67,9 +67,14 @@ pub async fn run(hub: &Arc<Hub>, records: u64, persons: u64) -> Result<Report, F
     for month in 1..=MONTHS {
         let all = records * month / MONTHS;
         deliver(hub, &lake, all, persons).await?;
-        for days in [DAY, MONTH - DAY] {
+        for days in [DAY, MONTH - 3 * DAY] {
             clock::advance(days);
             keep_up(&lake).await?;
+        }
+        // Retention believes a leap of the calendar when the hub has run on two more days.
+        for _ in 0..2 {
+            held::note(&hub.store, None).await.map_err(failed)?;
+            clock::advance(DAY);
         }
         retention::keep(hub, &CancellationToken::new()).await.map_err(failed)?;
         months.push(look(&hub.store, lake.bytes().await, month, all).await.map_err(failed)?);
