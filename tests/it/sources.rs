@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use store::Store;
 use tempfile::TempDir;
 
+mod altered;
 pub mod databases;
 mod dialects;
 mod edges;

@@ -12,7 +12,7 @@ SELECT CAST(table_name AS TEXT) FROM information_schema.tables WHERE table_schem
 
 SELECT CAST(column_name AS TEXT), CASE WHEN udt_name <> 'citext' THEN CAST(data_type AS TEXT) WHEN udt_schema = ANY(current_schemas(true)) THEN 'citext' ELSE 'hidden citext' END, CAST(table_name AS TEXT) FROM information_schema.columns WHERE lower(table_name) = lower($1) AND table_schema = COALESCE(CAST($2 AS TEXT), current_schema()) ORDER BY table_name = $3 DESC, table_name, ordinal_position;
 
-SELECT CAST(a.attname AS TEXT) FROM pg_index i JOIN pg_class t ON t.oid = i.indrelid JOIN pg_namespace n ON n.oid = t.relnamespace JOIN pg_attribute a ON a.attrelid = t.oid AND a.attnum = ANY(i.indkey) WHERE i.indisprimary AND lower(t.relname) = lower($1) AND n.nspname = COALESCE(CAST($2 AS TEXT), CAST(current_schema() AS TEXT)) ORDER BY a.attnum;
+SELECT CAST(a.attname AS TEXT) FROM pg_constraint k JOIN pg_class t ON t.oid = k.conrelid JOIN pg_namespace n ON n.oid = t.relnamespace JOIN pg_attribute a ON a.attrelid = t.oid AND a.attnum = ANY(k.conkey) WHERE k.contype = 'p' AND lower(t.relname) = lower($1) AND n.nspname = COALESCE(CAST($2 AS TEXT), CAST(current_schema() AS TEXT)) ORDER BY a.attnum;
 
 SELECT CAST("ID" AS TEXT), CAST("MOD_TIME" AS TEXT), CAST("JE" AS TEXT), CAST("RV" AS TEXT) FROM "dibao"."T_HJXX" source LIMIT 500;
 

@@ -27,7 +27,7 @@ pub enum Road {
 pub struct Db {
     pool: AnyPool,
     /// The lines of `[source]`.
-    source: String,
+    pub source: String,
     road: Road,
     url: String,
 }

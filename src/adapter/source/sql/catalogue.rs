@@ -96,8 +96,8 @@ pub fn key(dialect: Dialect) -> Option<Catalogue> {
              WHERE m.type = 'table' AND lower(m.name) = lower($1) AND $2 IS NULL AND p.pk > 0 ORDER BY p.pk"
         }
         Dialect::Postgres | Dialect::Kingbase => {
-            "SELECT CAST(a.attname AS TEXT) FROM pg_index i JOIN pg_class t ON t.oid = i.indrelid JOIN pg_namespace n ON n.oid = t.relnamespace \
-             JOIN pg_attribute a ON a.attrelid = t.oid AND a.attnum = ANY(i.indkey) WHERE i.indisprimary AND lower(t.relname) = lower($1) \
+            "SELECT CAST(a.attname AS TEXT) FROM pg_constraint k JOIN pg_class t ON t.oid = k.conrelid JOIN pg_namespace n ON n.oid = t.relnamespace \
+             JOIN pg_attribute a ON a.attrelid = t.oid AND a.attnum = ANY(k.conkey) WHERE k.contype = 'p' AND lower(t.relname) = lower($1) \
              AND n.nspname = COALESCE(CAST($2 AS TEXT), CAST(current_schema() AS TEXT)) ORDER BY a.attnum"
         }
         Dialect::MySql | Dialect::OldMySql => {

@@ -124,10 +124,12 @@ struct SqlSource {
     /// It is gone through once for a full load, and not polled.
     is_list: bool,
     connection: Connection,
-    /// As the catalogue describes it; looked up at the first read and after a failure.
+    /// As the catalogue describes it; looked up when a poll begins and after a failure.
     table: Option<Table>,
     /// As it was before a failure.
     former: Option<Table>,
+    /// The last read has left rows for the next.
+    is_amid: bool,
     /// When a column of text is looked at again for times that cannot be ordered.
     check_at: Option<Instant>,
     /// Most rows of a page: halved where they have too many children, and growing again.
@@ -192,6 +194,7 @@ impl SqlSource {
             connection: connection.clone(),
             table: None,
             former: None,
+            is_amid: false,
             longest: PAGE,
             check_at: None,
             states: States::default(),

@@ -27,8 +27,12 @@ const TEXT_OVERLAP: i64 = 2 * clock::DAY_MS;
 impl SqlSource {
     async fn table(&mut self) -> Result<Table, Error> {
         let mut table = match self.table.take() {
-            Some(table) => table,
-            None => self.look_up().await?,
+            Some(table) if self.is_amid => table,
+            // No statement fails for a column that has another type now: it would be read and ordered as what it was.
+            known => {
+                let found = self.look_up().await?;
+                known.filter(|known| known.columns == found.columns).unwrap_or(found)
+            }
         };
         table.find_order(&self.connection, &self.watermark, self.kind).await;
         if let Some(touch) = &mut self.touch {
@@ -144,6 +148,7 @@ impl SqlSource {
             self.former = self.table.take();
             return Err(error);
         }
+        self.is_amid = batch.more;
         if place.is_sought {
             // Most of these rows have come before, and would be counted twice: a reading that knows what is news brings them.
             place.is_sought = batch.more;

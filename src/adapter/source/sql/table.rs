@@ -8,7 +8,7 @@ use map::data::{Cells, Data, Names, Texts};
 pub const SOURCE: &str = "source";
 
 /// One column to read.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Column {
     pub name: String,
     pub kind: String,
