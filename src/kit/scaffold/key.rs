@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Part, program::is_of_row, propose, render, whose};
 use crate::sniff::columns::{Column, HOUSEHOLD, KEY, PHONE, Sort};
 
-const SHARED: &str =
+pub(super) const SHARED: &str =
     "rows of the sample share the key and would overwrite each other: name another `key`, here and in the program";
 pub(super) const UNSURE: &str =
     "the key is a guess: it must differ from row to row in all files, and stay the same when a row is changed";
@@ -24,19 +24,32 @@ pub(super) fn tell_rivals(parts: &mut [Part<'_>]) {
     }
 }
 
-/// Proposes the key of a part whose source tells none.
+/// Proposes the key of a part whose source tells none. One that it tells may differ by spaces alone, which the program strips.
 pub(super) fn settle(part: &mut Part<'_>) {
+    if part.key.is_empty() {
+        guess(part);
+    } else if is_shared(part) {
+        part.to_do.push(SHARED);
+    }
+}
+
+/// A row without a key is refused, and stops only itself.
+fn is_shared(part: &Part<'_>) -> bool {
+    let cell = |row, place: &usize| render::cell(row, &part.columns[*place].path).trim().to_owned();
+    let of = |row| part.key.iter().map(|place| cell(row, place)).collect::<Vec<_>>();
+    let keys: Vec<_> = part.rows.iter().map(of).filter(|key| !key.contains(&String::new())).collect();
+    BTreeSet::from_iter(&keys).len() < keys.len()
+}
+
+fn guess(part: &mut Part<'_>) {
     let of_persons = part.schema.dataset.as_str() == "person";
     let number = propose::pairs(part.schema, &part.columns).remove("/id_number").filter(|_| of_persons);
     let own = number.map(|pair| &part.columns[pair.column]).filter(|column| column.sort == Sort::Identity);
     part.key = proposed(&part.columns, of_persons, own);
-    let of = |row| part.key.iter().map(|place| render::cell(row, &part.columns[*place].path)).collect::<Vec<_>>();
     // The next payment of a household has the same 家庭编号.
     let of_payments = part.schema.dataset.as_str() == "assistance-payment";
     let is_safe = |column: &Column| is_sure(column, of_persons, own) && !(of_payments && column.hints(HOUSEHOLD));
-    // A row without a key is refused, and stops only itself.
-    let keys: Vec<_> = part.rows.iter().map(of).filter(|key| !key.contains(&String::new())).collect();
-    if BTreeSet::from_iter(&keys).len() < keys.len() {
+    if is_shared(part) {
         part.to_do.push(SHARED);
     } else if !matches!(part.key[..], [place] if is_safe(&part.columns[place])) {
         part.to_do.push(UNSURE);

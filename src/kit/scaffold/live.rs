@@ -15,10 +15,12 @@ use base::error::Fault;
 
 /// What is said where nothing in a row grows with its changes.
 const NO_TIME: &str = "no column tells when a row was changed: name one in `watermark` (tables) or `updated` (pages)";
+pub(super) const EMPTY_TIME: &str = "the time of change is empty in rows that were never changed, and by it they are not read: have the source give the time of creation in its place, for a table by a view with `COALESCE`";
 const ONLY_NEW: &str =
     "no column tells when a row was changed: the hub sees new rows, and changed ones only if another column is named";
 /// What is said where a guess, if it is wrong, leaves rows out without a fault.
-const GUESSED: &str = "`watermark` is a guess: a row that is added or changed without raising this column may never be read";
+pub(super) const GUESSED: &str =
+    "`watermark` is a guess: a row that is added or changed without raising this column may never be read";
 const NO_PAGE: &str = "the address names no page: the hub sends `page=1`, `page=2` and so on. Set `page` if it is called otherwise, `offset` if rows are counted (from 1: `first_offset = 1`), and `first_page = 0` if pages count from 0, or the first is never read";
 const FROM_ONE: &str =
     "the address counts rows from 1: take `first_offset` out if the server counts from 0, or its first row is never read";
@@ -101,6 +103,11 @@ pub(super) fn settle(part: &mut Part<'_>, shown: &Shown) {
         part.form.options.remove("total");
     }
     let changed = program::changed(&part.columns).filter(|column| !column.hints(CREATED));
+    let is_update = |column: &&columns::Column| matches!(column.sort, Sort::Time | Sort::Date) && column.hints(UPDATED);
+    let updates = part.columns.iter().filter(is_update).count();
+    if updates > 0 && shown.version.is_none() && !changed.is_some_and(|column| column.hints(UPDATED)) {
+        part.to_do.push(EMPTY_TIME);
+    }
     let mut put = |name: &str, value: &str| part.form.options.insert(name.to_owned(), value.into());
     let name = if is_table { "watermark" } else { "updated" };
     if let Some(version) = &shown.version {
@@ -113,7 +120,7 @@ pub(super) fn settle(part: &mut Part<'_>, shown: &Shown) {
         } else if let Some(format) = column.epoch() {
             put(if is_table { "watermark_format" } else { "updated_format" }, format);
         }
-        if is_table && !column.hints(UPDATED) {
+        if is_table && (!column.hints(UPDATED) || updates > 1) {
             part.to_do.push(GUESSED);
         }
     } else if let Some(counter) =

@@ -126,7 +126,7 @@ pub fn make(adapters: &FilePath, registry: &SchemaRegistry, wish: &Wish<'_>) -> 
     if let From::Live(sight) = wish.from {
         parts.iter_mut().zip(&sight.objects).for_each(|(part, shown)| live::settle(part, shown));
     }
-    parts.iter_mut().filter(|part| part.key.is_empty()).for_each(key::settle);
+    parts.iter_mut().for_each(key::settle);
     key::tell_rivals(&mut parts);
     let drafts: Vec<Draft<'_>> = parts.iter().map(|part| Draft::new(wish.slug, part)).collect();
     let all: Vec<(&Part<'_>, &Draft<'_>)> = parts.iter().zip(&drafts).collect();

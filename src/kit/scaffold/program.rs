@@ -246,7 +246,10 @@ pub(super) fn changed(columns: &[Column]) -> Option<&Column> {
         all.retain(|column| is_full(columns, column));
     }
     let first = |fits: &dyn Fn(&Column) -> bool| all.iter().find(|column| fits(column)).copied();
-    first(&|column| column.hints(UPDATED))
+    // `pwd_update_time` moves with one field only.
+    let plainest = all.iter().filter(|column| column.hints(UPDATED)).min_by_key(|column| column.path.last().len());
+    plainest
+        .copied()
         .or_else(|| first(&|column| column.hints(CHANGED) && !column.hints(CREATED)))
         .or_else(|| first(&|column| column.sort == Sort::Time))
         .or_else(|| all.first().copied())

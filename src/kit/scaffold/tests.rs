@@ -10,6 +10,7 @@ use adapter::source::live::{Rows, Shown};
 use base::domain::codes;
 
 mod offices;
+mod tables;
 
 const GRANTS: [[&str; 7]; 3] = [
     ["序号", "申请编号", "姓名", "身份证号", "户籍地", "创建时间", "更新时间"],

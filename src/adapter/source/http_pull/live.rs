@@ -18,7 +18,9 @@ pub const SINCE_LIKE: &str = "since_like";
 
 /// What interfaces call the number of all rows.
 const TOTALS: [&str; 7] = ["total", "totalcount", "totalrows", "totalelements", "totalrecords", "recordcount", "count"];
-/// How deep it is looked for.
+/// Names of the code of an answer. A `status` may be that of the rows which were asked for.
+const CODES: [&str; 5] = ["code", "errcode", "errorcode", "retcode", "resultcode"];
+/// How deep the total is looked for.
 const DEEPEST: usize = 3;
 /// Parts of the names of the parameter for the size of a page, and whole names that mean it where there is no such one.
 const SIZES: [&str; 4] = ["size", "limit", "rows", "perpage"];
@@ -48,6 +50,7 @@ pub async fn look(url: &Url, shown: &str, header: Option<&str>, token: Option<&s
     let mut options = paging(url);
     let document = serde_json::from_slice(mark::without(&body)).unwrap_or_default();
     options.extend(total(&document, "", DEEPEST).map(|pointer| ("total".to_owned(), pointer.into())));
+    options.extend(success(&document));
     let name = shown.rsplit('/').find(|part| !part.is_empty() && !part.contains("${")).unwrap_or("rows");
     let name: String = name.chars().map(|c| if c.is_alphanumeric() || c == '_' { c } else { '-' }).collect();
     Ok(Shown { name, options, key: Vec::new(), version: None, rows: Rows::Document(body) })
@@ -146,12 +149,26 @@ fn total(value: &Value, pointer: &str, deeper: usize) -> Option<String> {
     let here = fields.iter().find(|(name, value)| {
         let name = plain(name);
         // `count` may as well be the rows of this page, after which the hub would ask for no more.
-        let is_of_page = name == "count" && value.as_u64() == Some(rows as u64);
-        value.is_u64() && TOTALS.contains(&name.as_str()) && !is_of_page
+        // Java writes its long numbers as texts.
+        let number = value.as_u64().or_else(|| value.as_str()?.parse().ok());
+        let is_of_page = name == "count" && number == Some(rows as u64);
+        number.is_some() && TOTALS.contains(&name.as_str()) && !is_of_page
     });
     let at = |name: &str| format!("{pointer}/{}", name.replace('~', "~0").replace('/', "~1"));
     here.map(|(name, _)| at(name))
         .or_else(|| fields.iter().filter(|_| deeper > 0).find_map(|(name, value)| total(value, &at(name), deeper - 1)))
+}
+
+/// The options `code` and `good`, by an answer that has rows: else a server that fails looks like one whose rows end there.
+fn success(answer: &Value) -> toml::Table {
+    let mut fields = answer.as_object().into_iter().flatten().filter(|_| longest_list(answer) > 0);
+    let found = fields.find_map(|(name, value)| {
+        let code = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let is_good = matches!(code.as_str(), "1" | "200") || (!code.is_empty() && code.bytes().all(|digit| digit == b'0'));
+        (is_good && CODES.contains(&plain(name).as_str())).then_some((name, code))
+    });
+    let options = found.into_iter().flat_map(|(name, code)| [("code", format!("/{name}").into()), ("good", vec![code].into())]);
+    options.map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// The length of the longest list that is in no other.
@@ -230,6 +247,16 @@ mod tests {
     }
 
     /// Of a server that gives fewer rows than it is asked for, the first page alone was read.
+    #[test]
+    fn the_code_of_an_answer_with_rows_is_the_good_one() {
+        let answer = json!({ "code": 200, "data": { "total": "94", "records": [{}] } });
+        assert_eq!(success(&answer), "code = '/code'\ngood = ['200']".parse().unwrap());
+        assert_eq!(total(&answer, "", 3).as_deref(), Some("/data/total"));
+        for other in [json!({ "code": "220102", "rows": [{}] }), json!({ "code": 200, "rows": [] }), json!([{ "code": 0 }])] {
+            assert!(success(&other).is_empty(), "{other}");
+        }
+    }
+
     #[test]
     fn the_rows_of_one_page_are_no_total() {
         assert_eq!(total(&json!({ "count": 2, "total": 7, "list": [{}, {}] }), "", 3).as_deref(), Some("/total"));
