@@ -3,6 +3,7 @@
 mod emptied;
 mod habits;
 mod lost;
+mod officers;
 mod reused;
 mod search;
 pub(crate) mod side;

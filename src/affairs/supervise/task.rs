@@ -28,6 +28,8 @@ pub struct Task {
     pub owner: String,
     /// A digest of the causes that it names; none in lists.
     pub causes: Option<String>,
+    /// How often somebody has done something about it; 0 in lists.
+    pub acts: i64,
 }
 
 pub(super) const COLUMNS: &str =
@@ -48,6 +50,7 @@ impl Task {
             handed: row.text(10),
             owner: row.text(12),
             causes: None,
+            acts: 0,
             due_on: if due_on.is_empty() { last_day(&severity, at) } else { due_on },
             severity,
             at,
@@ -86,9 +89,10 @@ pub async fn date(store: &Store) -> Result<bool, Error> {
 /// # Errors
 /// There is none of this id, or the store failed.
 pub async fn task(store: &Store, id: &str) -> Result<Task, Fault> {
-    let rows = store.read(&format!("SELECT {COLUMNS}, evidence FROM alert WHERE id = $1"), &[id.into()]).await;
-    let rows = rows.map_err(|error| error.fault())?;
+    let sql =
+        format!("SELECT {COLUMNS}, evidence, (SELECT COUNT(*) FROM alert_act WHERE alert_id = $1) FROM alert WHERE id = $1");
+    let rows = store.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
     rows.first()
-        .map(|row| Task { causes: Some(causes::digest(row.str(13))), ..Task::of(row) })
+        .map(|row| Task { causes: Some(causes::digest(row.str(13))), acts: row.int(14), ..Task::of(row) })
         .ok_or_else(|| Fault::new(NO_ALERT, "there is no such alert"))
 }

@@ -94,10 +94,12 @@ pub struct Doing<'a> {
 /// The alert is not in a state for it, is in other hands or has other causes than `task` says, or the store failed.
 pub async fn act(store: &Store, keys: &Keys, task: &Task, doing: &Doing<'_>) -> Result<(), Fault> {
     let done = write(store, keys, task, doing).await.map_err(|error| error.fault())?;
-    if done {
-        return Ok(());
-    }
-    Err(Fault::new(OVER, "the alert is over, or somebody else was quicker").hint("open it again and see what was done"))
+    if done { Ok(()) } else { Err(overtaken()) }
+}
+
+/// What is said to who comes too late.
+pub fn overtaken() -> Fault {
+    Fault::new(OVER, "the alert is over, or somebody else was quicker").hint("open it again and see what was done")
 }
 
 /// Sets an alert aside by its id; false if it was so before, and keeps its reason. Without keys neither its history nor the ledger

@@ -15,9 +15,9 @@ on_both! {
     a_deleted_row_that_takes_the_death_of_another_along_is_told
 }
 
-const HERE: &str = "220171001001";
+pub(super) const HERE: &str = "220171001001";
 
-fn death(key: &str, (name, person): (&str, usize), day: &str, division: &str) -> Event {
+pub(super) fn death(key: &str, (name, person): (&str, usize), day: &str, division: &str) -> Event {
     let at = format!("{day}T10:00:00+08:00");
     let record = json!({ "cremation_no": key, "name": name, "id_number": number(person), "died_on": day, "cremated_at": at,
         "home_code": "220171" });

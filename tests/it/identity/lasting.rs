@@ -252,6 +252,13 @@ async fn an_answer_is_about_the_persons_who_were_shown() {
     }
     Box::pin(desk.undo(&merged.change, "strangers")).await.unwrap();
     desk.answer_shown(&id, Answer::Accept, "one card", &shown).await.unwrap();
+    // A page from before an undo merged the two again, whom somebody had just parted.
+    let changes = desk.index.changes(&known[0].key).await.unwrap();
+    let accepted = changes.iter().find(|change| change.is_merge() && change.undone.is_empty()).unwrap();
+    Box::pin(desk.undo(&accepted.id, "two cards")).await.unwrap();
+    assert_eq!(desk.answer_shown(&id, Answer::Accept, "one card", &shown).await.unwrap_err().code, store::TAKEN);
+    let shown = Box::pin(desk.index.review(&id)).await.unwrap().stamp;
+    desk.answer_shown(&id, Answer::Accept, "one card", &shown).await.unwrap();
     assert_eq!(persons(&database).await, ["12", "9"]);
 }
 

@@ -32,12 +32,35 @@ pub async fn page(store: &Store, listen: SocketAddr, account: (&str, &str), path
     page
 }
 
+async fn send(
+    store: &Store,
+    listen: SocketAddr,
+    account: (&str, &str),
+    path: &str,
+    fields: &[(&str, &str)],
+) -> reqwest::Response {
+    let form = url::form_urlencoded::Serializer::new(String::new()).append_pair("csrf", "own").extend_pairs(fields).finish();
+    let client = super::http::builder().redirect(reqwest::redirect::Policy::none()).build().unwrap();
+    let request = client.post(format!("http://{listen}{path}")).header("cookie", session(store, account).await);
+    request.header("content-type", "application/x-www-form-urlencoded").body(form).send().await.unwrap()
+}
+
+/// Sends a form: the status of the answer, and where it leads.
+pub async fn post(
+    store: &Store,
+    listen: SocketAddr,
+    account: (&str, &str),
+    path: &str,
+    fields: &[(&str, &str)],
+) -> (u16, String) {
+    let answer = send(store, listen, account, path, fields).await;
+    let location = answer.headers().get("location").map(|location| location.to_str().unwrap().to_owned());
+    (answer.status().as_u16(), location.unwrap_or_default())
+}
+
 /// Where the search in the header leads it: the links of its tables, or the address of a redirect.
 pub async fn search(store: &Store, listen: SocketAddr, account: (&str, &str), word: &str) -> Vec<String> {
-    let form = url::form_urlencoded::Serializer::new(String::new()).append_pair("csrf", "own").append_pair("q", word).finish();
-    let client = super::http::builder().redirect(reqwest::redirect::Policy::none()).build().unwrap();
-    let request = client.post(format!("http://{listen}/console/find")).header("cookie", session(store, account).await);
-    let answer = request.header("content-type", "application/x-www-form-urlencoded").body(form).send().await.unwrap();
+    let answer = send(store, listen, account, "/console/find", &[("q", word)]).await;
     if let Some(location) = answer.headers().get("location") {
         return vec![location.to_str().unwrap().to_owned()];
     }

@@ -10,9 +10,12 @@ use base::{
 };
 use store::{Row, Tx};
 
-/// The records of both sides of a question, if it is open.
+/// The records of both sides of a question, if it is open; and their merges with one another, for an undo brings the same records back.
 pub(super) const SHOWN: &str = "SELECT r.said_id, s.person_key, s.reference_id FROM review_item r CROSS JOIN source_record s \
-     WHERE r.id = $1 AND COALESCE(r.state = 'open', FALSE) AND s.person_key IN (r.person_key, r.other_key)";
+     WHERE r.id = $1 AND COALESCE(r.state = 'open', FALSE) AND s.person_key IN (r.person_key, r.other_key) \
+     UNION ALL SELECT r.said_id, e.person_key, e.id FROM review_item r CROSS JOIN identity_event e \
+     WHERE r.id = $1 AND COALESCE(r.state = 'open', FALSE) AND e.person_key IN (r.person_key, r.other_key) \
+     AND COALESCE(e.other_key IN (r.person_key, r.other_key), FALSE)";
 
 /// Of the rows of [`SHOWN`].
 pub(super) fn of(rows: &[Row]) -> String {

@@ -75,9 +75,8 @@ async fn decided(console: &Console, viewer: &Viewer, before: i64) -> Result<Page
     for row in rows {
         let body = row.said();
         let Some((what, href)) = listed(lang, &body) else { continue };
-        let key = body["persons"][0].as_str().unwrap_or_default();
-        let keys = keys_of(store, key).await.map_err(|error| error.fault())?;
-        if in_scope(console, viewer, &keys).await.map_err(|error| error.fault())? {
+        let persons: Vec<&str> = body["persons"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+        if viewer.division.is_empty() || has_one(console, viewer, &persons).await? {
             let reason = body["reason"].as_str().unwrap_or_default();
             shown.push(vec![moment(row.at).into(), what.into(), reason.into(), Cell::link(lang.t("查看", "Look"), href)]);
         }
@@ -117,7 +116,7 @@ fn listed(lang: Lang, body: &Value) -> Option<(&'static str, String)> {
 /// Everything that happened to one person, by evidence too.
 async fn of_person(console: &Console, viewer: &Viewer, key: &str) -> Result<Page, Fault> {
     viewer.need(Right::Decide)?;
-    check(console, viewer, key).await?;
+    check(console, viewer, &[key]).await?;
     let lang = viewer.lang;
     let changes = console.desk()?.index.changes(&key.into()).await.map_err(|error| error.fault())?;
     let row = |change: &Change| {
@@ -143,10 +142,20 @@ fn what(lang: Lang, change: &Change) -> &'static str {
     }
 }
 
-async fn check(console: &Console, viewer: &Viewer, key: &str) -> Result<(), Fault> {
+async fn check(console: &Console, viewer: &Viewer, persons: &[&str]) -> Result<(), Fault> {
+    if has_one(console, viewer, persons).await? { Ok(()) } else { Err(not_there()) }
+}
+
+/// Whether one of the persons is of the viewer's division. Who parts two of two counties has only one of them afterwards.
+async fn has_one(console: &Console, viewer: &Viewer, persons: &[&str]) -> Result<bool, Fault> {
     let failed = |error: store::Error| error.fault();
-    let keys = keys_of(&console.hub.store, key).await.map_err(failed)?;
-    if in_scope(console, viewer, &keys).await.map_err(failed)? { Ok(()) } else { Err(not_there()) }
+    for person in persons {
+        let keys = keys_of(&console.hub.store, person).await.map_err(failed)?;
+        if in_scope(console, viewer, &keys).await.map_err(failed)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// `GET /console/changes/{id}`
@@ -160,7 +169,7 @@ async fn sheet(console: &Console, viewer: &Viewer, id: &str) -> Result<Page, Fau
     let (lang, desk) = (viewer.lang, console.desk()?);
     let failed = |error: store::Error| error.fault();
     let change = desk.index.change(id).await?;
-    check(console, viewer, change.person_key.as_str()).await?;
+    check(console, viewer, &[change.person_key.as_str(), change.other_key.as_str()]).await?;
     let reason = desk.reason_of(&change).await.map_err(failed)?;
     let by = reason.unwrap_or_else(|| lang.t("系统根据数据自动判定", "by evidence").to_owned());
     let state = if change.undone.is_empty() { lang.t("有效", "stands") } else { lang.t("已撤销", "taken back") };
@@ -270,7 +279,7 @@ async fn take_back(console: &Console, act: &Act, id: &str) -> Result<String, Fau
     let reason = format!("{}: {}", act.viewer.name, act.fields.reason()?);
     let desk = console.desk()?;
     let change = desk.index.change(id).await?;
-    check(console, &act.viewer, change.person_key.as_str()).await?;
+    check(console, &act.viewer, &[change.person_key.as_str(), change.other_key.as_str()]).await?;
     let _turn = console.writing.lock().await;
     Ok(desk.undo(id, &reason).await?.change)
 }

@@ -21,7 +21,17 @@ pub(super) fn reason(lang: Lang, text: &str) -> String {
 /// What was decided in a row of that kind.
 pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
     let what = body["decision"].as_str().unwrap_or(kind);
-    let zh = match what {
+    match deed(what) {
+        Some(zh) => lang.t(zh, what).to_owned(),
+        None if what == "replayed" && body["backfill"].is_string() => lang.t("历史数据补发", what).to_owned(),
+        None if body["review"].is_string() => answered_in(lang, what, body),
+        None => word(lang, what),
+    }
+}
+
+/// The Chinese for a decision that needs no more than its name.
+fn deed(what: &str) -> Option<&'static str> {
+    Some(match what {
         "taken" => "接办预警",
         "handed" => "转办预警",
         "closed" => "办结预警",
@@ -68,6 +78,8 @@ pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
         "service-evaluate" => "登记服务评价",
         "service-hand-over" => "将申请并入已有事项",
         "service-separate" => "为申请单独建立事项",
+        "request-approved" => "批准申请",
+        "request-refused" => "驳回申请",
         "replay-stop" => "停止重新推送",
         "backfill-stop" => "停止历史数据补发",
         "reread-stop" => "停止重新读取来源",
@@ -75,11 +87,8 @@ pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
         "dispute-uphold" => "答复更正申请：确有错误",
         "dispute-reject" => "答复更正申请：原值无误",
         "waived" => "不再等待对接单位",
-        "replayed" if body["backfill"].is_string() => "历史数据补发",
-        _ if body["review"].is_string() => return answered_in(lang, what, body),
-        _ => return word(lang, what),
-    };
-    lang.t(zh, what).to_owned()
+        _ => return None,
+    })
 }
 
 /// How the question has ended that a row of the ledger is about.

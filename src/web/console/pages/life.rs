@@ -81,11 +81,15 @@ async fn life(console: &Console, viewer: &Viewer, event: &str, object: &str, rea
     let (lang, store) = (viewer.lang, &console.hub.store);
     let (steps, division) = Box::pin(opened(store, viewer, event)).await.map_err(failed)?.ok_or_else(not_there)?;
     let first = steps.first().ok_or_else(not_there)?;
-    if let Some(reason) = reason {
-        let sight = Sight { what: "record", about: event, system: &first.system, dataset: &first.dataset };
-        console.saw(viewer, &[sight], reason).await?;
-    }
     let payloads = held(console, event, object, &steps).await.map_err(failed)?;
+    if let Some(reason) = reason {
+        // The file of a person lists who saw the events that name them, and a repeat names nobody. A letter may say anything.
+        let is_good = steps.iter().all(|step| !step.proof.starts_with("dead "));
+        let kept = payloads.iter().filter(|_| is_good).filter_map(Payload::kept_as);
+        let events: BTreeSet<String> = kept.chain([event.to_owned()]).collect();
+        let sights = events.iter().map(|about| Sight { what: "record", about, system: &first.system, dataset: &first.dataset });
+        console.saw(viewer, &sights.collect::<Vec<_>>(), reason).await?;
+    }
     let schema = console.hub.registry.latest(&first.dataset.as_str().into());
     let mut page = summary(console, lang, event, &division, &steps);
     if reason.is_some() {
@@ -100,7 +104,8 @@ async fn life(console: &Console, viewer: &Viewer, event: &str, object: &str, rea
     page = page.with(Part::Steps { caption: lang.t("流转记录", "Its life").to_owned(), steps: shown });
     page = page.with_some(left_out(lang, &steps).map(|text| Part::Note { look: "", text }));
     let stated = console.stated_names(&first.system, &first.dataset);
-    page = compare(console, lang, page, schema, &stated, &payloads, reason.is_some());
+    let sent = steps.iter().any(|step| step.what == "delivered");
+    page = compare(console, lang, page, schema, &stated, &payloads, (reason.is_some(), sent));
     if reason.is_none() && viewer.may(Right::Unmask) {
         let inputs = vec![Input::hidden("object", object), Input::reason(lang)];
         let caption = lang.t("查看完整信息", "See it in plain");
@@ -114,7 +119,6 @@ async fn life(console: &Console, viewer: &Viewer, event: &str, object: &str, rea
             });
         }
     }
-    let sent = steps.iter().any(|step| step.what == "delivered");
     let form = super::disputes::form(console, lang, event, &first.dataset).filter(|_| sent && viewer.may(Right::Decide));
     Ok(form.into_iter().fold(page, Page::with))
 }

@@ -59,6 +59,12 @@ impl Payload {
         }
     }
 
+    /// The event as which the source's word is kept: of a repeat that which came first.
+    pub fn kept_as(&self) -> Option<String> {
+        let body: Value = serde_json::from_slice(&self.bytes).ok().filter(|_| self.is_event && self.side == Side::Before)?;
+        body["id"].as_str().map(str::to_owned)
+    }
+
     /// The record alone.
     pub fn record(&self) -> Value {
         let mut body: Value = serde_json::from_slice(&self.bytes).unwrap_or_default();

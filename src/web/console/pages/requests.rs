@@ -3,24 +3,30 @@
 use std::sync::Arc;
 
 use axum::{extract::State, response::Response};
+use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use super::{
     super::{
         Console, FOUR_EYES, NOT_THERE,
-        desk::not_there,
+        desk::{CHAIN, not_there},
         faults,
         form::Act,
+        logins,
         session::Viewer,
         view::{Button, Form, Input, Page, Part, moment, place, thousands},
         words::Lang,
     },
     failures::{answer, changed, counted},
 };
-use base::{clock, config::keys::Keys, error::Fault};
+use base::{clock, config::keys::Keys, error::Fault, telemetry::log::blank_numbers};
 use hub::role::Right;
 use pipeline::replay;
-use store::{Arg, Pages, Store, dead::Filter};
+use store::{
+    Arg, Pages, Store,
+    dead::Filter,
+    ledger::{self, Entry, chain},
+};
 
 /// How long what was approved may be looked at.
 const LOOK_MILLIS: i64 = 60 * 60 * 1000;
@@ -167,7 +173,23 @@ pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) 
         let action = format!("/console/sights/{}", asked.id);
         page = page.with(Form::post(&text, action, Vec::new(), lang.t("查看完整信息", "See them in plain")));
     }
-    Ok(page)
+    let notes = refused(store, viewer).await.map_err(|error| error.fault())?;
+    Ok(notes.into_iter().fold(page, |page, note| page.note("bad", note)))
+}
+
+/// What the viewer has asked for in vain within a week: it would only be gone from the page.
+async fn refused(store: &Store, viewer: &Viewer) -> Result<Vec<String>, store::Error> {
+    let sql = format!(
+        "SELECT {COLUMNS} FROM console_request WHERE state = 'refused' AND asked_by = $1 AND decided_at > $2 ORDER BY decided_at"
+    );
+    let rows = store.read(&sql, &[viewer.name.as_str().into(), (clock::millis() - 7 * clock::DAY_MS).into()]).await?;
+    let note = |asked: Request| match viewer.lang {
+        Lang::Zh => format!("{} 已驳回您于 {} 提出的申请：{}", asked.decided_by, moment(asked.asked_at), asked.reason),
+        Lang::En => {
+            format!("{} has refused what you asked for at {}: {}", asked.decided_by, moment(asked.asked_at), asked.reason)
+        }
+    };
+    Ok(rows.iter().filter_map(|row| read(viewer, row)).map(note).collect())
 }
 
 fn caption(console: &Console, lang: Lang, asked: &Request) -> String {
@@ -217,7 +239,8 @@ async fn settle(console: &Console, act: &Act) -> Result<(), Fault> {
     let is_replay = approve && asked.kind == Kind::Replay;
     let letters = if is_replay { counted(console, &asked.filter, asked.letters).await? } else { Vec::new() };
     let state = if approve { "approved" } else { "refused" };
-    let reason = format!("{}: {}; approved by {me}", asked.asked_by, asked.reason);
+    let second = if approve { format!("; approved by {me}") } else { String::new() };
+    let reason = format!("{}: {}{second}", asked.asked_by, asked.reason);
     close(store, &console.hub.keys, [id, state, me], &letters, &reason).await
 }
 
@@ -226,7 +249,7 @@ fn not_waiting() -> Fault {
     Fault::new(NOT_THERE, "no such request waits; it may have been decided")
 }
 
-/// Notes a decision, and begins the replay of these letters in the same transaction: a request whose replay does not begin stays open.
+/// Notes a decision, in the ledger too, and begins the replay of these letters in the same transaction: a request whose replay does not begin stays open.
 async fn close(store: &Store, keys: &Keys, [id, state, by]: [&str; 3], letters: &[String], reason: &str) -> Result<(), Fault> {
     let failed = |error: store::Error| error.fault();
     let mut tx = store.begin().await.map_err(failed)?;
@@ -235,6 +258,11 @@ async fn close(store: &Store, keys: &Keys, [id, state, by]: [&str; 3], letters: 
     if tx.execute(sql, &[id.into(), state.into(), by.into(), clock::millis().into()]).await.map_err(failed)? == 0 {
         return Err(not_waiting());
     }
+    let body = json!({ "decision": format!("request-{state}"), "by": by, "reason": blank_numbers(reason) });
+    let (event_id, bookdate) = (format!("request {id}"), clock::iso_date(clock::today()));
+    let (system, dataset) = (logins::SYSTEM.to_owned(), "request".to_owned());
+    let entry = Entry { kind: ledger::Kind::Decided, event_id, system, bookdate, dataset, body };
+    chain::note(&keys.ledger, &mut tx, CHAIN, &[entry]).await.map_err(failed)?;
     if letters.is_empty() {
         return tx.commit().await.map_err(failed);
     }
@@ -268,8 +296,25 @@ mod tests {
         store.write(sql, &[]).await.unwrap();
         approve().await.unwrap();
         assert_eq!(store.read("SELECT state FROM dead", &[]).await.unwrap()[0].str(0), "replaying");
+        assert_eq!(store.read("SELECT seq FROM ledger WHERE event_id = 'request 1'", &[]).await.unwrap().len(), 1);
         let late = approve().await.unwrap_err();
         assert!(crate::console::view::zh(Lang::Zh, &late).is_some_and(|text| text.contains("已经批准或驳回")));
+    }
+
+    /// It left no row in the ledger, and was gone from the page of who had asked.
+    #[tokio::test]
+    async fn a_refusal_is_proven_and_told_to_who_asked() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        put(&store, "li", (Kind::Replay, &Filter::default(), 150), "agreement signed").await.unwrap();
+        let id = store.read("SELECT id FROM console_request", &[]).await.unwrap()[0].text(0);
+        close(&store, &Keys::dry_run(), [&id, "refused", "wang"], &[], "li: agreement signed").await.unwrap();
+        assert!(store.read("SELECT body FROM ledger", &[]).await.unwrap()[0].str(0).contains("request-refused"));
+        let (parts, ()) = axum::http::Request::new(()).into_parts();
+        for (name, told) in [("li", 1), ("wang", 0)] {
+            let viewer = Viewer { name: name.to_owned(), division: String::new(), ..Viewer::nobody(&parts) };
+            assert_eq!(refused(&store, &viewer).await.unwrap().len(), told, "{name}");
+        }
     }
 
     #[tokio::test]

@@ -47,6 +47,7 @@ pub(super) fn deeds(viewer: &Viewer, task: &Task) -> Part {
     let lang = viewer.lang;
     let button = |deed: Deed, label: &str| Button { name: "deed", value: deed.as_str(), label: label.to_owned() };
     let mut inputs = vec![Input::hidden("hands", format!("{}/{}", task.handed, task.officer)), Input::reason(lang)];
+    inputs.push(Input::hidden("acts", task.acts.to_string()));
     inputs.extend(task.causes.clone().map(|causes| Input::hidden("causes", causes)));
     let buttons = match task.state.as_str() {
         "open" => {
@@ -85,6 +86,10 @@ async fn work_on(console: &Console, act: &Act, id: &str) -> Result<(), Fault> {
     let mut task = seen(console, &act.viewer, id).await?;
     if !is_in_charge(&act.viewer, &task.owner, &task.handed) {
         return Err(Fault::new(FORBIDDEN, "the alert is the work of an office above yours"));
+    }
+    // Closed and opened again, it is in the same state and hands as when an old page showed it.
+    if act.fields.get("acts").parse::<i64>().is_ok_and(|shown| shown != task.acts) {
+        return Err(work::overtaken());
     }
     // The deed is about the alert in the hands, and with the causes, that the page has shown.
     if let Some((handed, officer)) = act.fields.get("hands").split_once('/') {

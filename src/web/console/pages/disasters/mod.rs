@@ -153,7 +153,7 @@ fn tabs(lang: Lang) -> Part {
 }
 
 fn in_short(lang: Lang, page: Page, scene: &Scene, seen: &View) -> Page {
-    let newest = scene.reports.iter().map(|report| report.as_of).filter(|as_of| *as_of <= scene.at).max().unwrap_or_default();
+    let (_, newest) = sheet::period(&scene.reports, seen, scene.at);
     page.pairs(
         lang.t("概要", "In short"),
         [

@@ -95,7 +95,7 @@ fn head(lang: Lang, page: Page, scene: &Scene, seen: &View, end: i64) -> Page {
 }
 
 /// From when until when the figures are. A report that does not count has no say: its times may be why it was returned.
-fn period(reports: &[Report], seen: &View, end: i64) -> (i64, i64) {
+pub(super) fn period(reports: &[Report], seen: &View, end: i64) -> (i64, i64) {
     let refused = seen.places.refused.iter().map(|refused| &refused.report);
     let left_out: BTreeSet<&String> = refused.chain(&seen.places.returned).collect();
     let counting = || reports.iter().filter(|report| report.as_of <= end && !left_out.contains(&report.key));

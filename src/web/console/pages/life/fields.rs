@@ -23,7 +23,7 @@ pub(super) fn compare(
     schema: Option<&DatasetSchema>,
     stated: &[String],
     payloads: &[Payload],
-    plain: bool,
+    (plain, sent): (bool, bool),
 ) -> Page {
     let caption = lang.t("字段对照", "Before and after, field by field");
     let mut columns: Vec<(String, BTreeMap<String, Vec<Value>>)> = Vec::new();
@@ -36,10 +36,16 @@ pub(super) fn compare(
             columns.push((name, fields(&payload.record())));
         }
     }
-    let none = lang.t(
-        "平台不为已推送的数据保留副本：内容在来源系统、大数据平台和对接单位。",
-        "The hub keeps no copy of what has been delivered: its source, the lake and the receivers have it.",
-    );
+    let none = match sent {
+        true => lang.t(
+            "平台不为已推送的数据保留副本：内容在来源系统、大数据平台和对接单位。",
+            "The hub keeps no copy of what has been delivered: its source, the lake and the receivers have it.",
+        ),
+        false => lang.t(
+            "没有可显示的字段，也未推送给任何单位：内容在来源系统。",
+            "It has no fields to show and went to nobody: its source has it.",
+        ),
+    };
     columns.sort_by_key(|(name, _)| name.starts_with('→'));
     let all: BTreeSet<&String> = columns.iter().flat_map(|(_, fields)| fields.keys()).collect();
     let before = columns.first().filter(|(name, _)| !name.starts_with('→')).map(|(_, fields)| fields);
