@@ -30,6 +30,7 @@ impl SqlSource {
             Some(table) if self.is_amid => table,
             // No statement fails for a column that has another type now: it would be read and ordered as what it was.
             known => {
+                self.former = known.clone().or_else(|| self.former.take());
                 let found = self.look_up().await?;
                 known.filter(|known| known.columns == found.columns).unwrap_or(found)
             }

@@ -43,8 +43,10 @@ impl Touch {
 
     pub async fn look_up(&mut self, connection: &Connection, children: &[Child]) -> Result<(), Error> {
         let mut table = children[self.child].with(connection, &self.column).await?;
-        table.keep_order(self.table.take(), &self.column);
-        self.table = Some(table);
+        if self.table.as_ref().is_none_or(|known| known.columns != table.columns) {
+            table.keep_order(self.table.take(), &self.column);
+            self.table = Some(table);
+        }
         Ok(())
     }
 
