@@ -12,7 +12,7 @@ use crate::identity::link::value::{characters, hash, join, remark::before};
 const BETWEEN: [&str; 17] =
     ["双胞胎", "三胞胎", "龙凤胎", "双胎", "TWIN", "BB", "NO", "双", "第", "老", "之", "男", "女", "T", "B", "·", " "];
 
-/// In the place of a name: what the sexes count, and remarks behind the word for a child that say something else.
+/// In the place of a name: what the sexes count, and remarks behind the word for a relative that say something else.
 const SEXES: u64 = u64::MAX;
 const UNREAD: u64 = SEXES - 1;
 
@@ -49,7 +49,7 @@ impl Mark {
             let order = order_in(remark);
             marks.extend(order.map(|order| Self::written(name, order, remark)));
             // Wards have many ways to tell twins apart: 之女(大,2500g), 之女(A胎), 之女(乐乐).
-            if order.is_none() && described(remark).is_none() && super::read(name.to_vec()).1.is_child() {
+            if order.is_none() && described(remark).is_none() && super::read(name.to_vec()).1.may_be_twins() {
                 marks.push(Self { stem: UNREAD, ..Self::of(&[], hash(remark) as u16) });
             }
             // 之婴(男) and 之婴(女): the sexes are counted apart from any name.

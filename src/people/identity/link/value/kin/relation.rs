@@ -137,6 +137,12 @@ impl Kin {
         (SON..=CHILD).contains(&(self.0 & (SEX | 0xff)))
     }
 
+    /// Whether twins may both be called so: 之女, 之孙, 家属, but not 之妻.
+    pub(super) fn may_be_twins(self) -> bool {
+        let relation = self.0 & (SEX | 0xff);
+        MANY.contains(&relation) || relation == SOMEBODY
+    }
+
     /// Whether both may be words for one child: 之婴 and 之女, 二宝 and 之次女.
     pub fn may_be_one_child(self, other: Self) -> bool {
         let (one, another) = (self.0 & 0xff, other.0 & 0xff);
