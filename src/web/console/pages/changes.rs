@@ -76,7 +76,9 @@ async fn decided(console: &Console, viewer: &Viewer, before: i64) -> Result<Page
         let body = row.said();
         let Some((what, href)) = listed(lang, &body) else { continue };
         let persons: Vec<&str> = body["persons"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-        if viewer.division.is_empty() || has_one(console, viewer, &persons).await? {
+        // Other links lead to the first person, or to a question that is of one division.
+        let asked = if href.starts_with("/console/changes/") { persons.len() } else { persons.len().min(1) };
+        if viewer.division.is_empty() || has_one(console, viewer, &persons[..asked]).await? {
             let reason = body["reason"].as_str().unwrap_or_default();
             shown.push(vec![moment(row.at).into(), what.into(), reason.into(), Cell::link(lang.t("查看", "Look"), href)]);
         }

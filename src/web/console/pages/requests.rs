@@ -258,7 +258,7 @@ async fn close(store: &Store, keys: &Keys, [id, state, by]: [&str; 3], letters: 
     if tx.execute(sql, &[id.into(), state.into(), by.into(), clock::millis().into()]).await.map_err(failed)? == 0 {
         return Err(not_waiting());
     }
-    let body = json!({ "decision": format!("request-{state}"), "by": by, "reason": blank_numbers(reason) });
+    let body = json!({ "decision": format!("request-{state}"), "of": id, "by": by, "reason": blank_numbers(reason) });
     let (event_id, bookdate) = (format!("request {id}"), clock::iso_date(clock::today()));
     let (system, dataset) = (logins::SYSTEM.to_owned(), "request".to_owned());
     let entry = Entry { kind: ledger::Kind::Decided, event_id, system, bookdate, dataset, body };
