@@ -19,13 +19,14 @@ pub(super) const EMPTY_TIME: &str = "the time of change is empty in rows that we
 const ONLY_NEW: &str =
     "no column tells when a row was changed: the hub sees new rows, and changed ones only if another column is named";
 /// What is said where a guess, if it is wrong, leaves rows out without a fault.
-pub(super) const GUESSED: &str =
-    "`watermark` is a guess: a row that is added or changed without raising this column may never be read";
+const GUESSED: &str = "`watermark` is a guess: a row that is added or changed without raising this column may never be read";
 const NO_PAGE: &str = "the address names no page: the hub sends `page=1`, `page=2` and so on. Set `page` if it is called otherwise, `offset` if rows are counted (from 1: `first_offset = 1`), and `first_page = 0` if pages count from 0, or the first is never read";
 const FROM_ONE: &str =
     "the address counts rows from 1: take `first_offset` out if the server counts from 0, or its first row is never read";
 const SINCE: &str = "`since` is a guess: the server must compare it with the field in `updated`, take it in the form of that field, and give all rows at the first poll, which goes without it";
 const NO_SINCE: &str = "the parameter for \"changed after\" is left out, and every poll reads all pages: name it in `since` if the server compares it with the field in `updated`, and takes it in the form of that field";
+const NO_TOTAL: &str =
+    "the answer has no total, so the hub asks for a page behind the last: if that has a code of its own, add it to `good`";
 const FIXED_TIME: &str = "`path` has a fixed time, and rows outside of it are never read: take it out, and name the parameter in `since` if it means \"changed after\"";
 
 /// What interfaces call the code of an answer, and what else they say of how it went; in small letters, without `_`.
@@ -103,9 +104,10 @@ pub(super) fn settle(part: &mut Part<'_>, shown: &Shown) {
         part.form.options.remove("total");
     }
     let changed = program::changed(&part.columns).filter(|column| !column.hints(CREATED));
-    let is_update = |column: &&columns::Column| matches!(column.sort, Sort::Time | Sort::Date) && column.hints(UPDATED);
-    let updates = part.columns.iter().filter(is_update).count();
-    if updates > 0 && shown.version.is_none() && !changed.is_some_and(|column| column.hints(UPDATED)) {
+    if program::times_of_change(&part.columns) > 0
+        && shown.version.is_none()
+        && !changed.is_some_and(|column| column.hints(UPDATED))
+    {
         part.to_do.push(EMPTY_TIME);
     }
     let mut put = |name: &str, value: &str| part.form.options.insert(name.to_owned(), value.into());
@@ -120,7 +122,7 @@ pub(super) fn settle(part: &mut Part<'_>, shown: &Shown) {
         } else if let Some(format) = column.epoch() {
             put(if is_table { "watermark_format" } else { "updated_format" }, format);
         }
-        if is_table && (!column.hints(UPDATED) || updates > 1) {
+        if is_table && !column.hints(UPDATED) {
             part.to_do.push(GUESSED);
         }
     } else if let Some(counter) =
@@ -134,6 +136,9 @@ pub(super) fn settle(part: &mut Part<'_>, shown: &Shown) {
     }
     if !is_table && !shown.options.contains_key("page") && !shown.options.contains_key("offset") {
         part.to_do.push(NO_PAGE);
+    }
+    if shown.options.contains_key("good") && !part.form.options.contains_key("total") {
+        part.to_do.push(NO_TOTAL);
     }
     if shown.options.contains_key("first_offset") {
         part.to_do.push(FROM_ONE);

@@ -28,6 +28,7 @@ pub(super) const UNDATED: &str = "rows of the sample have no time and are refuse
 pub(super) const MERGED: &str = "an amount stands in one cell for several rows, and each of them gets all of it: give them one `key`, or set `merged = \"first\"`";
 pub(super) const HIDDEN: &str =
     "a hidden sheet is read: it may be a copy or last month's. Name the sheets that are meant in `sheet`";
+pub(super) const TIMES: &str = "several columns are times of change: the one that is taken must move with every change of a row";
 const DBT: &str = "memo fields are null: those of dBase (.DBT) are not read; have the table saved by FoxPro (.FPT)";
 
 /// The tables of a sample: every sheet of a workbook that has rows, or the file.
@@ -105,6 +106,7 @@ pub(super) fn part<'a>(registry: &'a SchemaRegistry, wish: &Wish<'_>, found: Fou
         (columns.iter().any(|column| column.hints(columns::GONE)), GONE),
         (columns.iter().any(is_sex_from_zero), ZERO_SEX),
         (has_undated(&columns), UNDATED),
+        (program::times_of_change(&columns) > 1, TIMES),
     ];
     let to_do = to_do.into_iter().chain(doubts.into_iter().filter_map(|(holds, text)| holds.then_some(text))).collect();
     Ok(Part { object, form, rows, columns, schema, key, to_do })

@@ -135,10 +135,8 @@ impl<'a> Draft<'a> {
     fn occurred_at(&self) -> String {
         let always = changed(self.columns);
         // Rows that were never changed may have nothing there. By the other time alone, all versions of a row would be equally old.
-        let is_update =
-            |column: &&Column| matches!(column.sort, Sort::Time | Sort::Date) && column.hints(UPDATED) && is_of_row(column);
         if let Some(made) = always.filter(|column| !column.hints(UPDATED) && column.zeros == 0)
-            && let Some(column) = self.columns.iter().find(is_update)
+            && let Some(column) = self.columns.iter().find(|column| is_update(column))
         {
             let (own, other) = (moment(column), moment(made));
             return format!(
@@ -246,13 +244,20 @@ pub(super) fn changed(columns: &[Column]) -> Option<&Column> {
         all.retain(|column| is_full(columns, column));
     }
     let first = |fits: &dyn Fn(&Column) -> bool| all.iter().find(|column| fits(column)).copied();
-    // `pwd_update_time` moves with one field only.
-    let plainest = all.iter().filter(|column| column.hints(UPDATED)).min_by_key(|column| column.path.last().len());
-    plainest
-        .copied()
+    first(&|column| column.hints(UPDATED) && column.is_last_change())
+        .or_else(|| first(&|column| column.hints(UPDATED)))
         .or_else(|| first(&|column| column.hints(CHANGED) && !column.hints(CREATED)))
         .or_else(|| first(&|column| column.sort == Sort::Time))
         .or_else(|| all.first().copied())
+}
+
+/// How many columns are called a time of change.
+pub(super) fn times_of_change(columns: &[Column]) -> usize {
+    columns.iter().filter(|column| is_update(column)).count()
+}
+
+fn is_update(column: &Column) -> bool {
+    matches!(column.sort, Sort::Time | Sort::Date) && column.hints(UPDATED) && is_of_row(column)
 }
 
 /// Whether a program names a path as a whole.

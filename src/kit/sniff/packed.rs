@@ -22,8 +22,8 @@ use base::domain::text::nfkc;
 
 /// Rows of a sheet among which the header is.
 const ROWS: u32 = 40;
-/// What stands before the name of who answers for a table.
-const SIGNERS: [&str; 8] = ["填报人", "填表人", "制表人", "经办人", "审核人", "复核人", "审批人", "负责人"];
+/// So ends what stands before the name of who answers for a table: 审核人, 分管领导.
+const SIGNERS: [&str; 5] = ["人", "领导", "制表", "审核", "签字"];
 /// Bytes that show what a text is.
 const BEGINNING: usize = 64 * 1024;
 
@@ -109,8 +109,8 @@ fn unsigned(mut names: Vec<String>, table: &[Vec<String>]) -> Vec<String> {
     let is_empty = |at: usize| table.iter().all(|row| row.get(at).is_none_or(String::is_empty));
     for at in 1..names.len() {
         // 高血压 looks like a name too.
-        let is_labelled = SIGNERS.iter().any(|label| nfkc(&names[at - 1]).ends_with(label));
-        if is_labelled && is_person(&nfkc(&names[at])) && is_empty(at) {
+        let is_labelled = SIGNERS.iter().any(|label| nfkc(&names[at - 1]).trim_end_matches(':').ends_with(label));
+        if is_labelled && is_person(&nfkc(&names[at])) && is_empty(at - 1) && is_empty(at) {
             names[at].clear();
         }
     }

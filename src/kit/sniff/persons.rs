@@ -27,12 +27,12 @@ pub fn has_person(text: &str) -> bool {
     text.split(|c: char| !is_ideograph(c) && c != '·').any(is_person)
 }
 
-/// Whether a table has a column for each person: names stand beside the word 姓名, and none below it. 白面 and 毛毯 only look so.
+/// Whether a table has a column for each person: names stand in its header, and no column has them. 白面 and 毛毯 only look so.
 pub(super) fn head_columns(header: &[String], rows: &[Value]) -> bool {
-    let Some((first, others)) = header.split_first() else { return false };
-    let (first, named) = (nfkc(first), others.iter().filter(|name| is_person(&nfkc(name))).count());
-    let below = || rows.iter().filter(|row| row[first.as_ref()].as_str().is_some_and(is_person)).count();
-    first.ends_with("姓名") && named > 2 && named * 2 > others.len() && below() * 2 < rows.len()
+    let names: Vec<_> = header.iter().map(|name| nfkc(name)).collect();
+    let named = names.iter().filter(|name| is_person(name) && !name.ends_with(['镇', '乡', '村', '屯', '街', '道'])).count();
+    let has_names = |name: &str| rows.iter().filter(|row| row[name].as_str().is_some_and(is_person)).count() * 2 >= rows.len();
+    named > 2 && named * 2 > names.len() && !names.iter().any(|name| has_names(name))
 }
 
 /// The rows above the first that tells of a person. No header is looked for from there on: a later row of words alone would be taken

@@ -250,7 +250,7 @@ fn who_signs_above_a_table_or_heads_a_column_is_in_no_draft() {
         assert!(!fs::read_to_string(made.dir.join(file)).unwrap().contains("罗文静"), "{file}");
     }
     let mut book = Workbook::new();
-    fill(&mut book, "名册", &[["姓名", "郭建军", "何秀兰", "马志强"], ["编号", "A1", "A2", "A3"], ["金额", "1", "2", "3"]]);
+    fill(&mut book, "名册", &[["项目", "郭建军", "何秀兰", "马志强"], ["编号", "A1", "A2", "A3"], ["金额", "1", "2", "3"]]);
     assert_eq!(made_of(&mut book, "person").1.err().unwrap()[0].code, sniff::UNKNOWN_FORM);
 }
 

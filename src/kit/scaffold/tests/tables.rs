@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::scaffold::live::{EMPTY_TIME, GUESSED};
+use crate::scaffold::{live::EMPTY_TIME, part::TIMES};
 
 fn drafted(rows: Vec<Value>) -> (String, Vec<&'static str>) {
     live_draft(SQL, "table = 'a'", &["BH"], Rows::Table(Vec::new(), rows))
@@ -11,10 +11,12 @@ fn drafted(rows: Vec<Value>) -> (String, Vec<&'static str>) {
 
 /// The first in the table became the watermark, and a changed name never came.
 #[test]
-fn of_several_times_of_change_the_plainest_is_taken_and_told() {
+fn of_several_times_of_change_that_of_the_whole_row_is_taken_and_told() {
     let time = "2017-07-03 09:00:00";
-    let (program, to_do) = drafted(vec![json!({ "BH": "R1", "XM": "郭建军", "pwd_update_time": time, "update_time": time })]);
-    assert!(program.contains("occurred_at = cn_time!(.update_time)") && to_do.contains(&GUESSED), "{program} {to_do:?}");
+    for (other, own) in [("pwd_update_time", "update_time"), ("id_update_time", "last_update_time"), ("bgsj", "gmt_modified")] {
+        let (program, to_do) = drafted(vec![json!({ "BH": "R1", "XM": "郭建军", other: time, own: time })]);
+        assert!(program.contains(&format!("occurred_at = cn_time!(.{own})")) && to_do.contains(&TIMES), "{program} {to_do:?}");
+    }
 }
 
 /// The draft said that there is no such column, and who named it lost the rows that were never changed.

@@ -64,6 +64,15 @@ impl Column {
         if name.is_ascii() { name.to_owned() } else { name.replace(char::is_whitespace, "") }
     }
 
+    /// Whether it is called the time of the last change of the whole row: `last_update_time` is, `pwd_update_time` is of one field, and
+    /// 变更日期 of something in life.
+    pub fn is_last_change(&self) -> bool {
+        let name = self.heading().to_uppercase().replace('_', "");
+        let name =
+            ["SYS", "GMT", "LAST", "ZH", "最后", "最近"].iter().fold(name.as_str(), |name, word| name.trim_start_matches(word));
+        UPDATED.0.iter().any(|word| name.starts_with(word.trim_end_matches('_')) && !["BGSJ", "变更"].contains(word))
+    }
+
     /// Whether the name of the column speaks of this.
     pub fn hints(&self, at: Hint) -> bool {
         let name = self.heading().to_uppercase();
