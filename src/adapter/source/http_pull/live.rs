@@ -148,9 +148,9 @@ fn total(value: &Value, pointer: &str, deeper: usize) -> Option<String> {
     let (fields, rows) = (value.as_object()?, longest_list(value));
     let here = fields.iter().find(|(name, value)| {
         let name = plain(name);
-        // `count` may as well be the rows of this page, after which the hub would ask for no more.
         // Java writes its long numbers as texts.
         let number = value.as_u64().or_else(|| value.as_str()?.parse().ok());
+        // `count` may as well be the rows of this page, after which the hub would ask for no more.
         let is_of_page = name == "count" && number == Some(rows as u64);
         number.is_some() && TOTALS.contains(&name.as_str()) && !is_of_page
     });
@@ -246,7 +246,7 @@ mod tests {
         assert_eq!(total(&json!([{ "total": 7 }]), "", 3), None);
     }
 
-    /// Of a server that gives fewer rows than it is asked for, the first page alone was read.
+    /// A last page that failed looked like the end, and a full load deleted its rows.
     #[test]
     fn the_code_of_an_answer_with_rows_is_the_good_one() {
         let answer = json!({ "code": 200, "data": { "total": "94", "records": [{}] } });
@@ -257,6 +257,7 @@ mod tests {
         }
     }
 
+    /// Of a server that gives fewer rows than it is asked for, the first page alone was read.
     #[test]
     fn the_rows_of_one_page_are_no_total() {
         assert_eq!(total(&json!({ "count": 2, "total": 7, "list": [{}, {}] }), "", 3).as_deref(), Some("/total"));
