@@ -3,7 +3,7 @@
 use super::{EQUAL, GIVEN_NAME, IN_ANOTHER_ORDER, LETTERS, Level, NONE, ONE_CHARACTER, SURNAME};
 use crate::identity::link::value::{
     kin::adds_a_relative,
-    name::{Name, is_pinyin},
+    name::{Name, is_pinyin, is_turned},
 };
 
 /// Letters for each slip.
@@ -33,12 +33,6 @@ pub(super) fn in_letters(one: &Name, other: &Name) -> Level {
         ONE_CHARACTER if is_another => SURNAME,
         level => level,
     }
-}
-
-/// KIMMINJUN and MINJUN KIM: the same letters, from another place on.
-fn is_turned(one: &[char], other: &[char]) -> bool {
-    let is_from = |at: usize| one[at..].iter().chain(&one[..at]).eq(other);
-    one.len() == other.len() && (0..one.len()).any(is_from)
 }
 
 /// Letters that are no pinyin say nothing of characters: a passport has KIM for 金.

@@ -203,15 +203,12 @@ impl Name {
     pub fn is_reversed(&self, other: &Self) -> bool {
         let (one, another) = (&self.sounds[..], &other.sounds[..]);
         let same = one.iter().zip(another).take_while(|(one, other)| one == other).count();
-        let is_turned = |from: usize, to: usize| {
-            let is_from = |at: usize| one[at..to].iter().chain(&one[from..at]).chain(&one[to..]).eq(&another[from..]);
-            (from + 1..to).any(is_from)
-        };
+        let turns = |from: usize, to: usize| one[to..] == another[to..] && is_turned(&one[from..to], &another[from..to]);
         let has_no_surname = |it: &Self| !it.in_letters && !it.has_parts() && !begins_with_surname(&it.chars);
         match self.own_length().max(other.own_length()) {
             _ if one.len() != another.len() || same == one.len() => false,
-            own @ 1.. if is_turned(0, own) => true,
-            _ if same > 0 => is_turned(same, one.len()),
+            own @ 1.. if turns(0, own) => true,
+            _ if same > 0 => turns(same, one.len()),
             _ => {
                 one.len() == 4
                     && has_no_surname(self)
@@ -279,6 +276,12 @@ pub fn parts_of(c: char) -> Option<&'static str> {
 /// Whether old systems cannot hold a character, so that another one or none stands for it.
 pub fn is_rare(c: char) -> bool {
     characters::is_rare(c)
+}
+
+/// KIMMINJUN and MINJUN KIM: the same letters or sounds, from some place on.
+pub fn is_turned<T: PartialEq>(one: &[T], other: &[T]) -> bool {
+    let is_from = |at: usize| one[at..].iter().chain(&one[..at]).eq(other);
+    one.len() == other.len() && (0..one.len()).any(is_from)
 }
 
 #[cfg(test)]
