@@ -26,7 +26,7 @@ use base::{
     error::{Code, Fault, Faults},
     schema::SchemaRegistry,
 };
-use kit::proof;
+use kit::{proof, shared_keys::SharedKeys};
 use map::{MapRuntime, Row};
 use store::Store;
 
@@ -74,6 +74,7 @@ struct Mapping {
     runtime: MapRuntime,
     name: LastName,
     bookdate: String,
+    shared: SharedKeys,
     faulty: bool,
 }
 
@@ -88,6 +89,7 @@ impl Mapping {
             runtime,
             name: LastName::default(),
             bookdate: clock::iso_date(clock::today()),
+            shared: SharedKeys::default(),
             faulty: false,
         }
     }
@@ -106,7 +108,9 @@ impl Mapping {
                     // The router would refuse it: it is shown all the same.
                     let faults = proof::faults_of(&self.registry, &output).into_iter();
                     self.faults(&faults.map(|fault| fault.in_file(row.file.as_str()).at_row(row.number)).collect::<Vec<_>>());
-                    output::say!("{}", String::from_utf8_lossy(&self.maker.make(output, row, &self.bookdate).to_bytes()));
+                    let event = self.maker.make(output, row, &self.bookdate);
+                    self.shared.see(&event, row.number);
+                    output::say!("{}", String::from_utf8_lossy(&event.to_bytes()));
                     output::end_if_unread(self.faulty);
                 }
             }
@@ -137,7 +141,17 @@ impl Mapping {
             }
             Err(faults) => self.faults(&faults),
         }
-        Ok(output::findings(self.faulty))
+        Ok(self.end())
+    }
+
+    /// Shared keys are no fault: a journal tells one object again and again.
+    fn end(&self) -> ExitCode {
+        if !self.shared.found().is_empty() {
+            let message = "rows give one key and say different things, so receivers keep one of them: if they are no versions of \
+                           one record, choose another key";
+            output::remark(format_args!("{}", json!({ "shared_keys": self.shared.found(), "message": message })));
+        }
+        output::findings(self.faulty)
     }
 
     /// Some rows of each object, as the hub would read them on its first day.
@@ -168,6 +182,6 @@ impl Mapping {
                 }
             }
         }
-        Ok(output::findings(self.faulty))
+        Ok(self.end())
     }
 }

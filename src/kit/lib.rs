@@ -17,6 +17,7 @@ pub mod lint;
 pub mod play;
 pub mod proof;
 pub mod scaffold;
+pub mod shared_keys;
 pub mod sniff;
 
 use flow::Flow;
