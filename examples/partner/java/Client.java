@@ -202,7 +202,7 @@ public final class Client {
                 }
                 Map<?, ?> record = (Map<?, ?>) ((Map<?, ?>) event.get("data")).get("record");
                 if (event.get("type").toString().startsWith("asset-query.")) {
-                    hub.call("POST", "/v1/answers", lookUp(record), record.get("query_no").toString());
+                    hub.call("POST", "/v1/answers", lookUp(record), nonce());
                     answered++;
                 }
             }

@@ -111,10 +111,9 @@ def look_up(number: str) -> tuple[str, list]:
 
 
 def answer(hub: Hub, record: dict, outcome: str, accounts: list) -> None:
-    """One answer. The same again, after a crash, changes nothing; another one corrects it."""
+    """One answer. The hub knows the same again, as after a crash; another one corrects it, so each has a key of its own."""
     body = {"query_no": record["query_no"], "subject": record["subject"], "outcome": outcome, "answers": accounts}
-    own = hashlib.sha256(json.dumps(body, sort_keys=True).encode()).hexdigest()
-    hub.call("POST", "/v1/answers", body, idempotency_key=own)
+    hub.call("POST", "/v1/answers", body)
 
 
 def rehearse(hub: Hub, record: dict) -> None:

@@ -187,8 +187,7 @@ async fn main() -> Result<()> {
             }
             let record = &event["data"]["record"];
             if event["type"].as_str().is_some_and(|kind| kind.starts_with("asset-query.")) {
-                let name = record["query_no"].as_str().unwrap_or_default();
-                hub.call(reqwest::Method::POST, "/v1/answers", Some(&look_up(record)), name).await?;
+                hub.call(reqwest::Method::POST, "/v1/answers", Some(&look_up(record)), &nonce()).await?;
                 answered += 1;
             }
         }
