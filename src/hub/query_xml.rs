@@ -100,7 +100,7 @@ pub(super) fn answer(bytes: &[u8]) -> Result<Value, Fault> {
             subject.insert((*field).to_owned(), plain(value, SUBJECT));
         } else if name == "Account" {
             accounts.extend(listed(value).into_iter().map(account));
-        } else if name == "Item" {
+        } else if name == "Item" || name == "answers" {
             accounts.extend(listed(value).into_iter().map(|one| renamed(one, ITEM)));
         } else if name == "Totals" {
             let is_blank = value.as_str().is_some_and(|text| text.trim().is_empty());
@@ -156,7 +156,12 @@ fn put(fields: &mut Map<String, Value>, known: &[(&str, &str)], name: String, va
         return;
     }
     let name = known.iter().find(|(element, _)| *element == name).map_or(name, |(_, field)| (*field).to_owned());
-    fields.insert(name, plain(value, known));
+    // `<Balance>` beside `<balance>` is that element twice.
+    let value = match fields.remove(&name) {
+        Some(first) => Value::Array(vec![first, plain(value, known)]),
+        None => plain(value, known),
+    };
+    fields.insert(name, value);
 }
 
 /// The text of an element that has attributes beside it.
@@ -276,6 +281,14 @@ mod tests {
         {
             assert!(is_kept(attribute), "{attribute}");
         }
+    }
+
+    /// The second spelling took the place of the first, and the money in it counted as none.
+    #[test]
+    fn an_element_with_the_name_of_a_field_is_not_lost() {
+        let accounts = |inner: &str| answer(format!("<AssetAnswer>{inner}</AssetAnswer>").as_bytes()).unwrap()["answers"].clone();
+        assert_eq!(accounts("<answers><balance>9</balance></answers>"), json!([{ "balance": "9" }]));
+        assert_eq!(accounts("<Account><Balance>9</Balance><balance>0</balance></Account>"), json!([{ "balance": ["9", "0"] }]));
     }
 
     #[test]

@@ -2,16 +2,17 @@
 
 use rust_decimal::Decimal;
 use serde_json::Value;
+use time::Date;
 
 use super::{
     Account, Answer,
-    fields::{Fields, wrong},
+    fields::{Fields, says_nothing, wrong},
     item::{DEATH, Item, MONEY},
-    read::is_asked,
+    read::{is_asked, whole_number},
 };
 use base::{
     clock,
-    domain::{codes::CodeLists, date, text::compact_upper, workday::is_workday},
+    domain::{date, workday::is_workday},
     error::Fault,
 };
 
@@ -21,47 +22,14 @@ const KINDS: [&str; 2] = ["DEPOSIT", "WEALTH"];
 /// What else a verdict sums.
 const SUMMED: [&str; 2] = ["SECURITY", "INSURANCE"];
 
-/// States of a query that say that nobody has looked.
-const UNDONE: [&str; 4] = ["REFUSED", "FAILED", "EXPIRED", "CANCELLED"];
-/// The same in the words of banks' own systems.
-const BROKEN: [&str; 10] = ["ERROR", "FAIL", "FAILED", "FAILURE", "TIMEOUT", "REJECTED", "错误", "异常", "超时", "失败"];
-/// What may stand before such a word. Not just anything: 无异常 and `NO_ERROR` say the opposite.
-const WHAT: [&str; 10] = ["", "SYSTEM", "QUERY", "REQUEST", "系统", "查询", "请求", "处理", "交易", "连接"];
-/// Fewest digits of a whole account number.
-const WHOLE: usize = 10;
-
-/// What a search that failed has found is not all that there is.
-pub(super) fn status(status: &Value, outcome: &str) -> Result<(), Fault> {
-    if matches!(outcome, "NONE" | "FOUND") && is_undone(status) {
-        return Err(wrong("/status".to_owned(), "ANSWERED, or the outcome PARTIAL"));
-    }
-    Ok(())
-}
-
-/// A status may have a form of the bank's own: every text in it counts.
-fn is_undone(status: &Value) -> bool {
-    match status {
-        Value::String(said) => {
-            let known = CodeLists::embedded().get("query_status").and_then(|list| list.find(said.trim()));
-            let plain = compact_upper(said, 32).replace(['_', '-'], "");
-            WHAT.iter().filter_map(|what| plain.strip_prefix(*what)).any(|word| BROKEN.contains(&word))
-                || known.is_some_and(|state| UNDONE.contains(&state.code.as_str()))
-        }
-        Value::Array(list) => list.iter().any(is_undone),
-        Value::Object(members) => members.values().any(is_undone),
-        _ => false,
-    }
-}
-
 /// A current account that is listed twice would count twice. Equal time deposits and products under one card are common, and so are
 /// equal ends of numbers. `accounts` have their places in `list`.
 pub(super) fn once(list: &[Value], accounts: &[(usize, Account)]) -> Result<(), Fault> {
     let mut seen = Vec::new();
     for (at, account) in accounts {
-        let number = list[*at]["account_no"].as_str().unwrap_or_default().replace([' ', '-'], "");
-        let is_whole = number.len() >= WHOLE && number.bytes().all(|byte| byte.is_ascii_digit());
+        let number = list[*at]["account_no"].as_str().and_then(whole_number);
         let has_money = account.balance.as_ref().is_some_and(|balance| balance != "0.00" && !balance.starts_with('-'));
-        if is_whole && has_money && matches!(account.account_type.as_str(), "" | "1") {
+        if number.is_some() && has_money && matches!(account.account_type.as_str(), "" | "1") {
             let this = (number, &account.currency, &account.balance);
             if seen.contains(&this) {
                 return Err(wrong(format!("/answers/{at}/account_no"), "each current account once"));
@@ -80,13 +48,20 @@ fn stated(totals: &Value) -> Result<[Option<Decimal>; 2], Fault> {
     Ok([fields.amount(TOTALS[0])?, fields.amount(TOTALS[1])?].map(|text| text?.parse().ok()))
 }
 
-/// The amounts of accounts. With foreign money among them nobody can tell their sum.
-fn amounts(accounts: &[Account]) -> Option<Vec<Decimal>> {
-    let all = accounts
-        .iter()
-        .flat_map(|one| one.balance.iter().chain(&one.wealth_value))
-        .filter_map(|text| text.parse::<Decimal>().ok());
-    accounts.iter().all(|account| account.currency == super::yuan()).then(|| all.collect())
+/// The amounts in yuan, and what other money may add to them at the most, if there is any. Nothing where that has no bound.
+fn amounts(accounts: &[Account]) -> Option<(Vec<Decimal>, Option<Decimal>)> {
+    let (mut yuan, mut foreign) = (Vec::new(), None);
+    for account in accounts {
+        let amounts = account.amounts().filter(|amount| !amount.is_zero());
+        if account.currency == super::yuan() {
+            yuan.extend(amounts);
+            continue;
+        }
+        for amount in amounts {
+            *foreign.get_or_insert_default() += super::at_most(&account.currency, amount.max(Decimal::ZERO))?;
+        }
+    }
+    Some((yuan, foreign))
 }
 
 fn worth(item: &Item) -> Option<Decimal> {
@@ -94,12 +69,14 @@ fn worth(item: &Item) -> Option<Decimal> {
 }
 
 /// Both totals together are the sum of the accounts, with or without the products that are told by name, and what is overdrawn.
+/// Beside other money nobody can tell that sum, only what it cannot be above.
 pub(super) fn totals(totals: &Value, accounts: &[Account], items: &[Item]) -> Result<(), Fault> {
-    let ([Some(deposit), Some(wealth)], Some(amounts)) = (stated(totals)?, amounts(accounts)) else { return Ok(()) };
+    let ([Some(deposit), Some(wealth)], Some((amounts, foreign))) = (stated(totals)?, amounts(accounts)) else { return Ok(()) };
     let found: Decimal = amounts.iter().copied().sum();
     let held: Decimal = amounts.into_iter().filter(Decimal::is_sign_positive).sum();
     let named: Decimal = items.iter().filter(|item| KINDS.contains(&item.kind.as_str())).filter_map(worth).sum();
-    if [found, found + named, held, held + named].contains(&(deposit + wealth)) {
+    let is_possible = foreign.is_some_and(|foreign| deposit + wealth <= held + named + foreign);
+    if is_possible || [found, found + named, held, held + named].contains(&(deposit + wealth)) {
         return Ok(());
     }
     Err(wrong("/totals/deposit_total".to_owned(), "both totals together as the accounts have it"))
@@ -113,10 +90,10 @@ pub(super) fn total_alone(totals: &Value, answer: &Answer, kinds: &Value, own: &
         [None, Some(total)] => (1, total),
         _ => return Ok(()),
     };
-    let Some(amounts) = amounts(&answer.answers) else { return Ok(()) };
+    let Some((amounts, foreign)) = amounts(&answer.answers) else { return Ok(()) };
     let found: Decimal = amounts.into_iter().chain(answer.items.iter().filter_map(worth)).filter(Decimal::is_sign_positive).sum();
     let is_bank = own.iter().any(|kind| KINDS.contains(&kind.as_str()));
-    if total <= found || answer.outcome == "PARTIAL" || (is_bank && !is_asked(kinds, KINDS[at])) {
+    if total <= found + foreign.unwrap_or_default() || answer.outcome == "PARTIAL" || (is_bank && !is_asked(kinds, KINDS[at])) {
         return Ok(());
     }
     Err(wrong(format!("/totals/{}", TOTALS[at]), "no more than the accounts have"))
@@ -126,13 +103,23 @@ pub(super) fn total_alone(totals: &Value, answer: &Answer, kinds: &Value, own: &
 pub(super) fn day(said: &Value, answer: &Answer, asked: &str) -> Result<(), Fault> {
     let is_summed = |item: &Item| KINDS.contains(&item.kind.as_str()) || SUMMED.contains(&item.kind.as_str());
     let has_balances = !answer.answers.is_empty() || answer.items.iter().any(is_summed);
-    let read = |day: &str| date::cn_date(day).ok();
-    let Some((said, asked)) = said.as_str().and_then(read).zip(read(asked)).filter(|_| has_balances) else { return Ok(()) };
+    let Some(asked) = date::cn_date(asked).ok().filter(|_| has_balances && !says_nothing(said)) else { return Ok(()) };
+    let said = day_in(said).ok_or_else(|| wrong("/as_of".to_owned(), "the day of the query, like 2017-06-30"))?;
     let mut between = std::iter::successors(said.next_day(), |day| day.next_day()).take_while(|day| *day <= asked);
     if said > asked || between.any(is_workday) {
         return Err(wrong("/as_of".to_owned(), "the day of the query"));
     }
     Ok(())
+}
+
+/// A day as text, or as libraries of Java write it: milliseconds, or year, month and day in a list.
+fn day_in(said: &Value) -> Option<Date> {
+    let text = match said {
+        Value::String(text) => text.clone(),
+        Value::Array(parts) => parts.iter().take(3).map(Value::to_string).collect::<Vec<_>>().join("-"),
+        other => other.to_string(),
+    };
+    date::cn_date(&text).or_else(|_| date::cn_time(&text).map(date::day_of)).ok()
 }
 
 /// What became the person's after the day that was asked about would count as if it had been there then. `list` has the places of
@@ -145,4 +132,50 @@ pub(super) fn owned(list: &Value, answer: &Answer, asked: &str) -> Result<(), Fa
     let Some(late) = days.find(|since| clock::parse_day(since).is_some_and(|since| since > asked)) else { return Ok(()) };
     let at = list.as_array().into_iter().flatten().position(|one| one["since"].as_str().map(str::trim) == Some(late));
     Err(wrong(format!("/answers/{}/since", at.unwrap_or_default()), "only what was owned on the day of the query"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::exchange::answer::read::read;
+
+    fn found(accounts: &Value, totals: &Value) -> Result<Answer, Fault> {
+        let subject = json!({ "name": "王建国", "id_number": "220171197001010053" });
+        let told = json!({ "query_no": "Q-1", "subject": subject, "outcome": "FOUND", "answers": accounts, "totals": totals });
+        let own = KINDS.map(str::to_owned);
+        read(&told, &own).and_then(|answer| total_alone(totals, &answer, &json!(KINDS), &own).map(|()| answer))
+    }
+
+    /// One dollar, or an empty account of dollars, let any total pass: the account that was left out counted as nothing.
+    #[test]
+    fn other_money_explains_no_more_of_a_total_than_it_can_be_worth() {
+        for (currency, balance, total, is_taken) in [
+            ("USD", "0.00", "1200.50", true),
+            ("USD", "0.00", "91200.50", false),
+            ("USD", "1.00", "1207.60", true),
+            ("USD", "1.00", "91200.50", false),
+            ("USD", "-9.00", "1136.60", true),
+            ("XAU", "1.00", "91200.50", true),
+        ] {
+            let accounts = json!([{ "balance": "1200.50" }, { "currency": currency, "balance": balance }]);
+            for totals in [json!({ "deposit_total": total }), json!({ "deposit_total": total, "wealth_total": "0.00" })] {
+                assert_eq!(found(&accounts, &totals).is_ok(), is_taken, "{accounts} {totals}");
+            }
+        }
+    }
+
+    /// A day that was not read counted as none, and the balances of half a year before gave the verdict.
+    #[test]
+    fn the_day_of_the_balances_is_read_or_refused() {
+        let answer = found(&json!([{ "balance": "1200.50" }]), &Value::Null).unwrap();
+        let spellings = [json!("2017-06-30"), json!(20_170_630), json!([2017, 6, 30]), json!(1_498_752_000_000_i64)];
+        for said in spellings {
+            assert!(day(&said, &answer, "2017-06-30").is_ok(), "{said}");
+            assert!(day(&said, &answer, "2017-12-29").is_err(), "{said}");
+        }
+        assert!(day(&json!("last summer"), &answer, "2017-06-30").is_err());
+        assert!([Value::Null, json!(" ")].iter().all(|said| day(said, &answer, "2017-06-30").is_ok()));
+    }
 }

@@ -18,10 +18,11 @@ pub(in crate::exchange) fn open(books: &Books, sealed: &str, kinds: &Value) -> R
 fn renewed(mut answer: Answer, kinds: &Value) -> Answer {
     let has_wealth = read::is_asked(kinds, "WEALTH");
     for kept in &mut answer.answers {
-        let Ok(today) = read::account(&json!(kept), 0) else { continue };
+        let Ok(today) = read::account(&json!(kept.unmarked()), 0) else { continue };
         // Where the value of a product was left out, nothing tells whether its balance is that value.
         let (balance, wealth_value) = if has_wealth { (today.balance, today.wealth_value) } else { (kept.balance.take(), None) };
-        *kept = Account { account_tail4: std::mem::take(&mut kept.account_tail4), balance, wealth_value, ..today };
+        let (account_tail4, number_mark) = (std::mem::take(&mut kept.account_tail4), kept.number_mark);
+        *kept = Account { account_tail4, number_mark, balance, wealth_value, ..today };
     }
     if matches!(answer.outcome.as_str(), "NONE" | "MISMATCH") {
         answer.answers.retain(|account| !read::is_blank(account));

@@ -10,8 +10,10 @@ mod judge;
 pub(super) mod kept;
 mod read;
 pub mod refusal;
+mod status;
 mod write;
 
+use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -29,6 +31,9 @@ pub struct Account {
     /// Whatever the bank sends, only the last four digits are kept.
     #[serde(default, alias = "account_no")]
     pub account_tail4: String,
+    /// A byte of the hash of the number, where that came whole: numbers of deposits often end alike, in `0001`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub number_mark: Option<u8>,
     #[serde(default)]
     pub account_type: String,
     #[serde(default)]
@@ -45,8 +50,28 @@ pub struct Account {
     pub large_outflows: Vec<Value>,
 }
 
+impl Account {
+    /// Balance and value, as far as they are told.
+    pub fn amounts(&self) -> impl Iterator<Item = Decimal> {
+        self.balance.iter().chain(&self.wealth_value).filter_map(|text| text.parse().ok())
+    }
+
+    /// As it would be kept had the bank sent the end of its number alone.
+    fn unmarked(&self) -> Self {
+        Self { number_mark: None, ..self.clone() }
+    }
+}
+
 fn yuan() -> String {
     "CNY".to_owned()
+}
+
+/// No unit of a currency is worth so many yuan; the dearest, the dinar of Kuwait, is at about 23.
+const DEAREST: u32 = 30;
+
+/// What other money is worth at the most, whatever the rates are. There is no such bound for metals, whose codes begin with X.
+pub(super) fn at_most(currency: &str, amount: Decimal) -> Option<Decimal> {
+    (currency.len() == 3 && !currency.starts_with('X')).then(|| amount * Decimal::from(DEAREST))
 }
 
 /// An answer as it is kept.
@@ -69,7 +94,8 @@ pub struct Answer {
 impl Answer {
     /// Whether both say the same, whenever, under whatever number and in whatever order.
     pub fn agrees(&self, other: &Self) -> bool {
-        self.outcome == other.outcome && has_same(&self.answers, &other.answers) && has_same(&self.items, &other.items)
+        let accounts = |answer: &Self| answer.answers.iter().map(Account::unmarked).collect::<Vec<_>>();
+        self.outcome == other.outcome && has_same(&accounts(self), &accounts(other)) && has_same(&self.items, &other.items)
     }
 }
 

@@ -7,13 +7,14 @@ use time::{OffsetDateTime, Time, format_description::well_known::Rfc3339};
 use super::{
     Account, Answer, bearing,
     fields::{Fields, wrong},
-    item,
+    item, status,
 };
 use crate::exchange::{Subject, resident, roll::means};
 use base::{
     clock,
     domain::{date, text::as_seen},
     error::Fault,
+    sha::sha256,
 };
 
 /// Fields of an answer. Those behind `answers` are attributes of the dataset `asset-query` that a provider may repeat.
@@ -35,6 +36,8 @@ const ACCOUNT: [&str; 10] = [
 
 /// Accounts of one answer.
 const MOST: usize = 200;
+/// Fewest digits of a whole account number.
+const WHOLE: usize = 10;
 
 /// Codes of `account_type` and `account_status`.
 const WEALTH_PRODUCT: &str = "4";
@@ -65,7 +68,7 @@ pub(super) fn read(value: &Value, own: &[String]) -> Result<Answer, Fault> {
         "NONE" | "MISMATCH" => return Err(fields.wrong("answers", format!("nothing beside {outcome}"))),
         _ => return Err(fields.wrong("outcome", "FOUND, NONE, MISMATCH or PARTIAL")),
     }
-    bearing::status(fields.get("status"), outcome)?;
+    status::bears_out(fields.get("status"), outcome)?;
     bearing::once(list, &answers)?;
     let answers: Vec<Account> = answers.into_iter().map(|(_, account)| account).collect();
     bearing::totals(fields.get("totals"), &answers, &items)?;
@@ -103,7 +106,7 @@ pub(super) fn subject(value: &Value) -> Result<Subject, Fault> {
 pub(super) fn account(value: &Value, at: usize) -> Result<Account, Fault> {
     let fields = Fields::of(value, format!("/answers/{at}"), &ACCOUNT)?;
     let number = fields.text("account_no")?.or(fields.text("account_tail4")?).unwrap_or_default();
-    let tail: Vec<char> = as_seen(number).chars().rev().take(4).collect();
+    let tail: Vec<char> = ungrouped(number).chars().rev().take(4).collect();
     let account_type = fields.code("account_type", "account_type")?.unwrap_or_default();
     let (mut balance, mut wealth_value) = (fields.amount("balance")?, fields.amount("wealth_value")?);
     // The balance of a wealth product is what it is worth; told in both fields it is there once.
@@ -116,6 +119,7 @@ pub(super) fn account(value: &Value, at: usize) -> Result<Account, Fault> {
     }
     Ok(Account {
         account_tail4: tail.into_iter().rev().collect(),
+        number_mark: whole_number(number).map(|whole| sha256(whole.as_bytes())[0]),
         account_type,
         account_status: fields.code("account_status", "account_status")?.unwrap_or_default(),
         currency: fields.code("currency", "currency")?.unwrap_or_else(super::yuan),
@@ -124,6 +128,15 @@ pub(super) fn account(value: &Value, at: usize) -> Result<Account, Fault> {
         joint: fields.flag("joint")?,
         large_outflows: outflows(&fields, at)?,
     })
+}
+
+fn ungrouped(number: &str) -> String {
+    as_seen(number).replace([' ', '-'], "")
+}
+
+/// The digits of an account number that is neither cut nor masked.
+pub(super) fn whole_number(number: &str) -> Option<String> {
+    Some(ungrouped(number)).filter(|digits| digits.len() >= WHOLE && digits.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 /// Day and amount of each. Whose account the money went to is not asked, whatever the field is called.
@@ -283,15 +296,8 @@ mod tests {
     fn a_failed_search_and_an_account_that_comes_twice_are_refused() {
         let refused = |change: Value| read(&answer(change)).err().and_then(|fault| fault.place.pointer);
         let said = |outcome: &str, status: &str| refused(json!({ "outcome": outcome, "status": status, "answers": [] }));
-        for status in ["无异常", "NO_ERROR", "查询成功"] {
-            assert_eq!(said("NONE", status), None, "{status}");
-        }
-        for status in ["FAILED", "error", "TIMEOUT", "查询失败", "TIME_OUT", "System Error", "系统异常", "查询超时"] {
-            assert_eq!(said("NONE", status).as_deref(), Some("/status"), "{status}");
-        }
+        assert_eq!(said("NONE", "TIMEOUT").as_deref(), Some("/status"));
         assert_eq!([said("NONE", "ANSWERED"), said("NONE", "0000"), said("PARTIAL", "FAILED")], [None, None, None]);
-        let inner = |code: &str| refused(json!({ "outcome": "NONE", "status": { "Code": [code], "Text": "x" }, "answers": [] }));
-        assert_eq!((inner("FAILED").as_deref(), inner("0000")), (Some("/status"), None));
         let twice = |number: &str, kind: &str| {
             let account = json!({ "account_no": number, "account_type": kind, "balance": "8000.00" });
             refused(json!({ "answers": [account, account] }))
@@ -331,7 +337,7 @@ mod tests {
     /// The mark counted as a digit of the tail, so a joint account was two.
     #[test]
     fn unseen_marks_are_no_part_of_an_answer() {
-        for number in ["\u{202d}6228650000001234567\u{202c}", "62286500000012345\u{200b}67"] {
+        for number in ["\u{202d}6228650000001234567\u{202c}", "62286500000012345\u{200b}67", "6228 6500 0000 1234 567"] {
             let told = read(&with(json!({ "account_no": number, "balance": "\u{202d}1200.50\u{202c}" }))).unwrap();
             assert_eq!((told.answers[0].account_tail4.as_str(), told.answers[0].balance.as_deref()), ("4567", Some("1200.50")));
         }

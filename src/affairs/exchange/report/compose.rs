@@ -9,7 +9,7 @@ use super::shared::{self, Said};
 use crate::exchange::{
     Subject,
     answer::{
-        Answer,
+        Answer, at_most,
         item::{DEATH, MONEY},
         kept,
     },
@@ -21,8 +21,6 @@ use store::{Error, Row};
 
 /// The limit of a person is so many monthly standards [assumed by the domain brief].
 const STANDARDS: u32 = 24;
-/// No unit of a currency is worth so many yuan; the dearest, the dinar of Kuwait, is at about 23.
-const DEAREST: u32 = 30;
 
 /// Sums of one household.
 #[derive(Default)]
@@ -103,12 +101,10 @@ impl Found {
         held.map(|(currency, sum)| json!({ "currency": currency, "total": format!("{sum:.2}") })).collect()
     }
 
-    /// What the household has at the most, whatever the rates are. There is no such bound for metals, whose codes begin with X.
+    /// What the household has at the most, whatever the rates are.
     fn at_most(&self) -> Option<Decimal> {
         let mut held = self.foreign.iter().filter(|(_, sum)| !sum.is_zero());
-        held.try_fold(self.total(), |total, (currency, sum)| {
-            (currency.len() == 3 && !currency.starts_with('X')).then(|| total + *sum * Decimal::from(DEAREST))
-        })
+        held.try_fold(self.total(), |total, (currency, sum)| Some(total + at_most(currency, *sum)?))
     }
 
     /// One line for each kind, beside what the household declared of it.

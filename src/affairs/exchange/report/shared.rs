@@ -1,6 +1,6 @@
 //! What belongs to several members stands in the answers about each of them, and is the household's only once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rust_decimal::Decimal;
 
@@ -19,9 +19,19 @@ type Mark = ([String; 3], Decimal);
 /// Leaves each shared thing in one answer. The answers of a provider stand together.
 pub(super) fn once(all: &mut [Said]) {
     for answers in all.chunk_by_mut(|one, next| one.provider == next.provider) {
+        forget_marks_beside_ends(answers);
         mark_other_owners(answers);
         keep_largest(answers.iter_mut().map(|said| &mut said.answer.answers).collect(), joint);
         keep_largest(answers.iter_mut().map(|said| &mut said.answer.items).collect(), registered);
+    }
+}
+
+/// An account that is known by its end alone may be any whose number ends so.
+fn forget_marks_beside_ends(answers: &mut [Said]) {
+    let cut = answers.iter().flat_map(|said| &said.answer.answers).filter(|account| account.number_mark.is_none());
+    let ends: BTreeSet<String> = cut.map(|account| account.account_tail4.clone()).collect();
+    for account in answers.iter_mut().flat_map(|said| &mut said.answer.answers) {
+        account.number_mark.take_if(|_| ends.contains(&account.account_tail4));
     }
 }
 
@@ -49,10 +59,13 @@ fn mark_of(account: &Account) -> Option<Mark> {
     if tail.is_empty() {
         return None;
     }
-    let amounts = account.balance.iter().chain(&account.wealth_value).filter_map(|text| text.parse::<Decimal>().ok());
-    let held: Decimal = amounts.filter(Decimal::is_sign_positive).sum();
+    let held: Decimal = account.amounts().filter(Decimal::is_sign_positive).sum();
     // Where the end is masked, only the amount tells two accounts apart.
-    let known_by = if is_number(tail) { tail.clone() } else { format!("{tail} {held}") };
+    let known_by = match account.number_mark {
+        Some(mark) if is_number(tail) => format!("{tail}/{mark}"),
+        None if is_number(tail) => tail.clone(),
+        _ => format!("{tail} {held}"),
+    };
     Some(([known_by, account.account_type.clone(), account.currency.clone()], held))
 }
 
@@ -139,6 +152,17 @@ mod tests {
             (json!([joint("0000", "5")]), "ICBC", json!([joint("0000", "5")]), vec!["5"]),
         ] {
             assert_eq!(left("answers", &[("ICBC", one), (bank, other)]), expected);
+        }
+    }
+
+    /// Two members had an account each with somebody else, and only the larger counted.
+    #[test]
+    fn joint_accounts_that_only_end_alike_are_two() {
+        let joint = |mark: Option<u8>, balance: &str| {
+            ("ICBC", json!([{ "account_tail4": "0001", "number_mark": mark, "balance": balance, "joint": true }]))
+        };
+        for (other, expected) in [(Some(8), vec!["6", "5"]), (Some(7), vec!["6"]), (None, vec!["6"])] {
+            assert_eq!(left("answers", &[joint(Some(7), "6"), joint(other, "5")]), expected);
         }
     }
 

@@ -1,0 +1,92 @@
+//! The `status` of an answer. What a search that failed has found is not all that there is, and banks say so in their own words.
+
+use serde_json::Value;
+
+use super::fields::wrong;
+use base::{
+    domain::{codes::CodeLists, text::compact_upper},
+    error::Fault,
+};
+
+/// States of a query that say that nobody has looked.
+const UNDONE: [&str; 4] = ["REFUSED", "FAILED", "EXPIRED", "CANCELLED"];
+/// Words that say so wherever they stand, in capitals and without what parts words.
+const BROKEN: &str = "ERROR FAIL EXCEPTION TIMEOUT TIMEDOUT REJECTED REFUSED DENIED UNAVAILABLE ABORTED BUSY UNSUCCESS NOTSUCCESS \
+                      错误 出错 异常 故障 超时 失败 繁忙 系统忙 拒绝 不可用 不成功 未成功 未完成 无法查询 维护中 稍后";
+/// These only by themselves: `Processing completed` and 处理中心 say nothing of the kind.
+const WAITING: [&str; 9] =
+    ["PENDING", "PROCESSING", "INPROGRESS", "处理中", "查询中", "正在处理", "正在查询", "待处理", "未处理"];
+/// Before such a word these make it say the opposite, or speak of an account and not of the search.
+const NOT_BEFORE: &str = "NO WITHOUT 无 未 没有 不存在 未发现 没有发现 未出现 未发生 无任何 没有任何 账户 账户状态";
+/// And these behind it: `errors: none`.
+const NOT_BEHIND: [&str; 6] = ["NONE", "NULL", "FALSE", "FREE", "SUCCESS", "无"];
+/// Characters of a text that are looked at.
+const LONGEST: usize = 500;
+
+pub(super) fn bears_out(status: &Value, outcome: &str) -> Result<(), Fault> {
+    if matches!(outcome, "NONE" | "FOUND") && is_undone(status) {
+        return Err(wrong("/status".to_owned(), "ANSWERED, or the outcome PARTIAL"));
+    }
+    Ok(())
+}
+
+/// A status may have a form of the bank's own: every text in it counts.
+fn is_undone(status: &Value) -> bool {
+    let is_no_success = |name: &str, said: &Value| name.eq_ignore_ascii_case("success") && (*said == false || *said == "false");
+    match status {
+        Value::String(said) => {
+            let known = CodeLists::embedded().get("query_status").and_then(|list| list.find(said.trim()));
+            known.is_some_and(|state| UNDONE.contains(&state.code.as_str())) || speaks_of_failure(said)
+        }
+        Value::Array(list) => list.iter().any(is_undone),
+        Value::Object(members) => members.iter().any(|(name, said)| is_no_success(name, said) || is_undone(said)),
+        _ => false,
+    }
+}
+
+fn speaks_of_failure(said: &str) -> bool {
+    compact_upper(said, LONGEST).split([',', ';', '。']).any(|clause| {
+        let clause: String = clause.chars().filter(|c| c.is_alphanumeric()).collect();
+        let is_meant = |(at, word): (usize, &str)| !is_denied(&clause[..at], &clause[at + word.len()..]);
+        WAITING.contains(&clause.as_str()) || BROKEN.split(' ').any(|word| clause.match_indices(word).any(is_meant))
+    })
+}
+
+/// Whether the text around a word of failure takes it back: `NO_ERROR`, 未发现异常, `ErrorCode=0000`.
+fn is_denied(before: &str, behind: &str) -> bool {
+    let mut values =
+        ["", "S", "CODE", "MSG", "MESSAGE", "码", "代码", "信息"].into_iter().filter_map(|part| behind.strip_prefix(part));
+    let is_none = |value: &str| NOT_BEHIND.contains(&value) || value.parse::<u8>() == Ok(0);
+    NOT_BEFORE.split(' ').any(|word| before.ends_with(word)) || values.any(is_none)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Each of these counted as no money.
+    #[test]
+    fn a_failure_is_heard_wherever_its_word_stands() {
+        let failures = "FAILED|error|TIME_OUT|System Error|INTERNAL_ERROR|DB_TIMEOUT|TIMED_OUT|ERROR: core timeout|ErrorCode=9001|\
+                        PENDING|系统异常|查询失败。|查询失败：核心系统超时|数据库错误|系统繁忙，请稍后再试|处理中|无数据，查询超时|发现异常";
+        for status in failures.split('|') {
+            assert!(bears_out(&json!(status), "NONE").is_err(), "{status}");
+            assert!(bears_out(&json!(status), "PARTIAL").is_ok(), "{status}");
+        }
+        for status in [json!({ "Code": ["FAILED"] }), json!({ "Msg": "核心系统超时" }), json!({ "success": false })] {
+            assert!(bears_out(&status, "FOUND").is_err(), "{status}");
+        }
+    }
+
+    #[test]
+    fn a_word_of_failure_that_is_denied_is_none() {
+        let good = "ANSWERED|0000|查询成功|无异常|未发现异常|没有任何错误|NO_ERROR|No errors|errors: none|ErrorCode=0000|错误码：0|\
+                    Processing completed|省分行处理中心已答复|一个账户状态异常";
+        for status in good.split('|') {
+            assert!(bears_out(&json!(status), "NONE").is_ok(), "{status}");
+        }
+        assert!(bears_out(&json!({ "errorCode": "0", "success": true }), "NONE").is_ok());
+    }
+}
