@@ -19,6 +19,8 @@ use store::{Arg, Tx};
 /// A request that was begun and not ended for so long belonged to a process that died: it is done anew. What it did is safe,
 /// for everything that a handler writes has an id derived from the request, or is committed with its answer ([`commit`]).
 const ABANDONED: i64 = 60_000;
+/// The same for a settlement, for which a patient waits. It has a key of its own, and may run twice at once.
+const ABANDONED_AT_THE_WINDOW: i64 = 3_000;
 
 /// Longest answer that is kept.
 const LONGEST: usize = 16 << 20;
@@ -33,6 +35,8 @@ pub struct Asked {
     partner: String,
     key: String,
     request: String,
+    /// Milliseconds after which a repeat does not wait for it any more.
+    patience: i64,
 }
 
 impl Asked {
@@ -41,7 +45,8 @@ impl Asked {
         hash.update((target.len() as u64).to_be_bytes());
         hash.update(target);
         hash.update(body);
-        Self { partner: partner.to_owned(), key: key.to_owned(), request: hex::encode(hash.finalize()) }
+        let patience = if target.starts_with("/v1/aid/settlements") { ABANDONED_AT_THE_WINDOW } else { ABANDONED };
+        Self { partner: partner.to_owned(), key: key.to_owned(), request: hex::encode(hash.finalize()), patience }
     }
 
     /// The same request again makes the same thing. The key alone would not do: it is free again long before the thing is gone.
@@ -129,7 +134,7 @@ pub async fn begin(api: &Api, asked: &Asked) -> Result<Option<Kept>, Problem> {
         key.as_str().into(),
         request.as_str().into(),
         now.into(),
-        (now - ABANDONED).into(),
+        (now - asked.patience).into(),
         former.into(),
     ];
     // Takes the key if it is free, or if the same request was left lying.
