@@ -125,8 +125,11 @@ impl Remote {
         file.flush().await.map_err(disk)?;
         file.sync_all().await.map_err(disk)?;
         drop(source);
-        if link.look(path).await? != Some(look) {
-            return Ok(None);
+        match link.look(path).await? {
+            // A server may remove or archive what was fetched: this is the only copy then.
+            None if length == look.size => {}
+            now if now != Some(look) => return Ok(None),
+            _ => {}
         }
         if length != look.size {
             return Err(unusable("gives a file with another length than it says"));

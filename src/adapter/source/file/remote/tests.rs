@@ -94,7 +94,8 @@ impl russh_sftp::server::Handler for Server {
         Ok(Handle { id, handle })
     }
 
-    async fn read(&mut self, id: u32, _: String, offset: u64, _: u32) -> Result<Data, StatusCode> {
+    async fn read(&mut self, id: u32, handle: String, offset: u64, _: u32) -> Result<Data, StatusCode> {
+        self.is_removed.fetch_or(handle.ends_with("once.csv"), Ordering::SeqCst);
         if offset == 0 { Ok(Data { id, data: CONTENT.to_vec() }) } else { Err(StatusCode::Eof) }
     }
 
@@ -204,6 +205,15 @@ async fn a_file_that_is_taken_back_before_its_fetch_is_no_fault() {
     let (remote, _) = Box::pin(failing_at("", "gone.csv", dir.path())).await;
     assert_eq!(Box::pin(remote.fetch()).await.unwrap(), 0);
     assert_eq!(here(&remote), "");
+}
+
+/// The copy was thrown away too, without a word.
+#[tokio::test]
+async fn a_file_that_the_server_removes_once_it_is_read_has_come() {
+    let dir = tempfile::tempdir().unwrap();
+    let (remote, _) = Box::pin(failing_at("", "once.csv", dir.path())).await;
+    assert_eq!(Box::pin(remote.fetch()).await.unwrap(), 1);
+    assert_eq!(std::fs::read(remote.inbox.join("once.csv")).unwrap(), CONTENT);
 }
 
 /// It was passed over without a word.
