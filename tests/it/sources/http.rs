@@ -435,6 +435,15 @@ async fn a_repeated_delivery_has_one_effect() {
     assert_eq!(door.taken(), 5);
 }
 
+/// All got 202, and of their refused rows one dead letter was left.
+#[tokio::test]
+async fn of_deliveries_that_come_at_once_under_one_id_one_is_taken() {
+    let door = Door::new().await;
+    let bodies: Vec<String> = (0..8).map(|no| format!(r#"{{"no":"{no}"}}"#)).collect();
+    let answers = futures_util::future::join_all(bodies.iter().map(|body| door.send(body.as_str(), Some("d1"), 0))).await;
+    assert_eq!((answers.iter().filter(|(status, _)| *status == 409).count(), door.taken()), (7, 1));
+}
+
 #[tokio::test]
 async fn nothing_is_confirmed_that_is_not_durable() {
     let door = Door::new().await;

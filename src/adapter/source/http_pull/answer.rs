@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::endpoint::Endpoint;
 use crate::{
-    decode::{jsonfile, mark, options},
+    decode::{BadRow, jsonfile, mark, options},
     load,
     source::{
         ObjectOptions, soap,
@@ -89,7 +89,10 @@ impl Endpoint {
             Ok(rows) => rows,
             Err(fault) => return Page::Spoiled(vec![fault]),
         };
-        let row = |(at, data): (usize, Value)| -> PageRow { (fingerprint("", &data), of_rows.remove(&at).map_or(Ok(data), Err)) };
+        let row = |(at, data): (usize, Value)| -> PageRow {
+            let bad = of_rows.remove(&at).map(|faults| BadRow { number: at as u64 + 1, faults, raw: Vec::new() });
+            (fingerprint("", &data), bad.map_or(Ok(data), Err))
+        };
         Page::Rows(rows.into_iter().enumerate().map(row).collect(), next)
     }
 
@@ -121,7 +124,9 @@ pub fn rows_of(object: &ObjectOptions, bytes: &[u8]) -> Result<Vec<Result<Value,
     load::strip(&mut table);
     let endpoint: Endpoint = options::read(&table)?;
     match endpoint.read(200, Some(bytes.to_vec()), true) {
-        Verdict::Done(Page::Rows(rows, _) | Page::WithFacts(rows, ..)) => Ok(rows.into_iter().map(|(_, row)| row).collect()),
+        Verdict::Done(Page::Rows(rows, _) | Page::WithFacts(rows, ..)) => {
+            Ok(rows.into_iter().map(|(_, row)| row.map_err(|bad| bad.faults)).collect())
+        }
         Verdict::Done(Page::Spoiled(faults)) => Err(faults),
         Verdict::Done(Page::Expired | Page::Beyond) => Ok(Vec::new()),
         Verdict::Lasting(fault) | Verdict::Passing(fault) => Err(vec![fault]),

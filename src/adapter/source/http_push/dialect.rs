@@ -47,7 +47,8 @@ pub struct Dialect {
 enum Form {
     /// JSON pointer to the rows.
     Json(String),
-    Xml(Rules),
+    /// With the rules for the element around the rows, if there is one.
+    Xml(Rules, Option<Box<Rules>>),
 }
 
 impl Dialect {
@@ -117,15 +118,31 @@ impl Dialect {
     /// The dead letter of a body without rows in which another element has the key of one. That may be a heartbeat with a number, so it
     /// is not refused. The body is kept whole: its sender will not repeat it.
     fn renamed(&self, body: &[u8]) -> Option<BadRow> {
-        let Form::Xml(rules) = &self.form else { return None };
-        if !xml::document(body, &rules.clone().known_by(&self.key)).ok()?.seems_renamed {
+        let Form::Xml(rules, around) = &self.form else { return None };
+        let (what, hint) = if xml::document(body, &rules.clone().known_by(&self.key)).ok()?.seems_renamed {
+            ("an element of another name", "if the sender has renamed its rows, correct `rows` and have the delivery sent again")
+        } else if xml::document(body, around.as_ref()?)
+            .ok()?
+            .rows
+            .into_iter()
+            .flatten()
+            .any(|one| self.holds(&one.data.into_json()))
+        {
+            ("the element around them, or its text,", "have the rows sent again as elements at `rows`, or correct `rows`")
+        } else {
             return None;
-        }
-        let fault = Fault::new(xml::PATH, "the body has no rows, but an element of another name has the fields of `key`");
-        let hint = "if the sender has renamed its rows, correct `rows` and have the delivery sent again";
+        };
+        let fault = Fault::new(xml::PATH, format!("the body has no rows, but {what} has the fields of `key`"));
         let faults = vec![fault.in_file(format!("/in/{}", self.object)).hint(hint)];
         let origin = format!("push/{}#0", hex::encode(&Sha256::digest(body)[..16]));
         Some(BadRow { object: self.object.clone(), origin, faults, raw: STANDARD.encode(body) })
+    }
+
+    /// Whether the element around the rows is one itself, or has them as a text of XML or JSON.
+    fn holds(&self, list: &Value) -> bool {
+        let text = list["#text"].as_str().filter(|text| text.trim_start().starts_with(['<', '{', '[']));
+        let is_named = |name: &str| text.is_some_and(|text| text.contains(name.rsplit(['.', '@']).next().unwrap_or(name)));
+        !self.key.is_empty() && self.key.iter().all(|name| jsonfile::field(list, name).is_some() || is_named(name))
     }
 }
 
@@ -133,7 +150,7 @@ impl Form {
     fn rows(&self, body: &[u8], limits: &Limits) -> Result<Vec<(Value, Facts)>, Problem> {
         match self {
             Self::Json(items) => Ok(json_rows(items, body, limits)?.into_iter().map(|row| (row, no_facts())).collect()),
-            Self::Xml(rules) => xml_rows(rules, body),
+            Self::Xml(rules, _) => xml_rows(rules, body),
         }
     }
 }
@@ -186,10 +203,15 @@ fn form(table: &ObjectTable) -> Result<Form, Vec<Fault>> {
             let texts = [("rows", &table.rows), ("encoding", &table.encoding), ("declared", &table.declared)];
             rules.extend(texts.into_iter().filter_map(|(name, text)| Some((name.to_owned(), text.clone()?.into()))));
             rules.insert("lists".to_owned(), table.lists.clone().into());
+            let around = table.rows.as_deref().and_then(|rows| rows.rsplit_once('/')).and_then(|(list, _)| {
+                let mut rules = rules.clone();
+                rules.insert("rows".to_owned(), list.into());
+                Rules::new(&rules).ok().map(Box::new)
+            });
             if let Some(siblings) = &table.siblings {
                 rules.insert(xml::SIBLINGS.to_owned(), siblings.clone().into());
             }
-            Ok(Form::Xml(Rules::new(&rules)?))
+            Ok(Form::Xml(Rules::new(&rules)?, around))
         }
         Some(other) => Err(vec![options::unknown(options::BAD_OPTION, "format of a push", other, &["json", "xml"])]),
     }
@@ -299,7 +321,15 @@ mod tests {
         let kept = bad(body).remove(0);
         assert_eq!((kept.faults[0].code, kept.raw), (xml::PATH, STANDARD.encode(body)));
         assert_ne!(kept.origin, bad(&body.replace('1', "2"))[0].origin);
-        for beat in ["<msg/>", "<msg><state><at>1</at></state></msg>", "<msg><heartbeat><no>1</no></heartbeat></msg>"] {
+        for inner in ["<no>1</no>", "&lt;row>&lt;no>1&lt;/no>&lt;/row>", r#"<![CDATA[[{"no":1}]]]>"#] {
+            assert_eq!(bad(&format!("<msg>{inner}</msg>")).len(), 1, "{inner}");
+        }
+        for beat in [
+            "<msg/>",
+            "<msg>no news</msg>",
+            "<msg><state><at>1</at></state></msg>",
+            "<msg><heartbeat><no>1</no></heartbeat></msg>",
+        ] {
             assert!(bad(beat).is_empty(), "{beat}");
         }
     }

@@ -38,6 +38,8 @@ const BODIES: usize = 64;
 const IN_MEMORY: usize = 4 * 1024;
 static READING: Semaphore = Semaphore::const_new(BODIES);
 static TAKING: Semaphore = Semaphore::const_new(IN_MEMORY);
+/// Deliveries of one id take turns, so that the second finds the first; few others share a turn with them.
+static BY_ID: [Semaphore; 4096] = [const { Semaphore::const_new(1) }; 4096];
 
 /// Everything a request needs.
 struct Door {
@@ -92,7 +94,9 @@ impl PushSource {
         }
         let delivery = id.unwrap_or(&digest);
         // A sender's id may be anything, even personal: the store and the origins of rows hold its hash.
-        let delivery = hex::encode(&Sha256::digest(delivery)[..16]);
+        let hash = Sha256::digest(delivery);
+        let _alone = turn(&BY_ID[usize::from(u16::from_be_bytes([hash[0], hash[1]])) % BY_ID.len()], 1).await?;
+        let delivery = hex::encode(&hash[..16]);
         if let Some(before) = seen::digest(&self.store, &self.system, object, &delivery).await.map_err(unavailable)? {
             if before == digest {
                 return Ok(true);

@@ -133,7 +133,7 @@ impl Service {
         let row = |row: Result<Decoded, BadRow>| -> PageRow {
             match row {
                 Ok(row) => (fingerprint("", &row.data), Ok(row.data.into_json())),
-                Err(bad) => (fingerprint(&String::from_utf8_lossy(&bad.raw), &serde_json::Value::Null), Err(bad.faults)),
+                Err(bad) => (fingerprint(&String::from_utf8_lossy(&bad.raw), &serde_json::Value::Null), Err(bad)),
             }
         };
         let facts =

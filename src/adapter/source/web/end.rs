@@ -126,6 +126,16 @@ impl End {
         self.short && !is_denial(refusal) && !(self.as_long && self.unread)
     }
 
+    /// Whether a total says that no page is left.
+    pub fn is_counted(&self) -> bool {
+        self.total.is_some_and(|total| total >= self.longest) && !self.unread
+    }
+
+    /// Whether a total says that there are pages behind the one with this number.
+    pub fn goes_on_behind(&self, number: u64) -> bool {
+        self.longest > 0 && self.total.is_some_and(|total| number.saturating_mul(self.longest) < total)
+    }
+
     /// Whether it may as well be a failure, behind which rows wait.
     pub fn is_in_doubt(&self) -> bool {
         self.as_long || self.unread

@@ -1,6 +1,7 @@
 //! Answers in the style `rpc/encoded` (Axis 1, PHP, older .NET), written out as the literal ones that they mean.
 //!
 //! There a value may stand elsewhere, `<amount href="#id3"/>`, and each tells its type, so that no field would be a plain text.
+//! WCF has references of its own (`z:Id`, `z:Ref`), and writes a value that comes a second time as one that is null.
 
 use std::collections::{HashMap, HashSet};
 
@@ -22,8 +23,10 @@ mod tests;
 
 /// The attribute by which an answer says that it is encoded.
 const STYLE: &str = "encodingStyle";
+/// The namespace of those of WCF.
+const OF_WCF: &str = "http://schemas.microsoft.com/2003/10/Serialization/";
 /// With a prefix these say how an element is encoded, and nothing of its content.
-const OF_ENCODING: [&str; 6] = [STYLE, "type", "root", "arrayType", "itemType", "arraySize"];
+const OF_ENCODING: [&str; 8] = [STYLE, "type", "root", "arrayType", "itemType", "arraySize", "Id", "Size"];
 /// Open elements; far more than a row may have.
 const DEEPEST: usize = 128;
 /// What is read while one answer is written out: a few references to references can mean gigabytes.
@@ -35,7 +38,9 @@ const MOST_READ: usize = 4 * BODY_LIMIT;
 /// A reference leads nowhere, or the envelope becomes too large or too deep.
 pub fn literal(bytes: &[u8]) -> Result<Option<String>, Fault> {
     let text = xml::as_text(bytes, Charset::Utf8)?;
-    let Some(targets) = text.contains(STYLE).then(|| targets(&text)).flatten() else { return Ok(None) };
+    let Some(targets) = (text.contains(STYLE) || text.contains(OF_WCF)).then(|| targets(&text)).flatten() else {
+        return Ok(None);
+    };
     let mut writer = Writer { targets: &targets, open: Vec::new(), read: 0, text: String::new() };
     writer.copy(&text)?;
     Ok(Some(writer.text))
@@ -52,13 +57,13 @@ fn targets(text: &str) -> Option<Targets<'_>> {
         let before = place(&reader);
         match reader.read_event().ok()? {
             Event::Start(start) => {
-                is_encoded |= attribute(&start, STYLE).is_some_and(|style| !style.is_empty());
+                is_encoded |= attribute(&start, STYLE).is_some_and(|style| !style.is_empty()) || is_of_wcf(&start);
                 wanted.extend(reference(&start));
                 open.push((start, place(&reader)));
             }
             Event::End(_) => {
                 let (start, from) = open.pop()?;
-                let Some(id) = attribute(&start, "id").map(String::from) else { continue };
+                let Some(id) = own_id(&start) else { continue };
                 if reference(&start).is_some() || found.insert(id.clone(), (start, text.get(from..before)?)).is_some() {
                     doubtful.insert(id);
                 }
@@ -74,7 +79,20 @@ fn targets(text: &str) -> Option<Targets<'_>> {
     None
 }
 
-/// The id that an element stands for: `href` in SOAP 1.1, `ref` in 1.2.
+/// WCF names its namespace at the first element that has an id.
+fn is_of_wcf(start: &BytesStart<'_>) -> bool {
+    let mut attributes = start.attributes();
+    attribute(start, "Id").is_some() && attributes.with_checks(false).map_while(Result::ok).any(|one| one.value == OF_WCF)
+}
+
+fn own_id(start: &BytesStart<'_>) -> Option<String> {
+    let mut attributes = start.attributes();
+    let of_wcf = |one: &Attribute<'_>| one.key.prefix().is_some() && one.key.local_name().into_inner() == "Id";
+    let id = attributes.with_checks(false).map_while(Result::ok).find(of_wcf).map(|one| one.value);
+    id.or_else(|| attribute(start, "id")).map(String::from)
+}
+
+/// The id that an element stands for: `href` in SOAP 1.1, `ref` in 1.2, `Ref` of WCF.
 fn reference(start: &BytesStart<'_>) -> Option<String> {
     start.attributes().with_checks(false).map_while(Result::ok).find_map(|one| referred(&one).map(str::to_owned))
 }
@@ -82,7 +100,7 @@ fn reference(start: &BytesStart<'_>) -> Option<String> {
 fn referred<'a>(one: &'a Attribute<'_>) -> Option<&'a str> {
     match one.key.local_name().into_inner() {
         _ if one.key.as_namespace_binding().is_some() => None,
-        "ref" if one.key.prefix().is_some() => Some(one.value.trim_start_matches('#')),
+        "ref" | "Ref" if one.key.prefix().is_some() => Some(one.value.trim_start_matches('#')),
         "href" | "ref" => one.value.strip_prefix('#'),
         _ => None,
     }
@@ -158,7 +176,7 @@ impl Writer<'_> {
     }
 
     fn id_of(&self, start: &BytesStart<'_>) -> Option<String> {
-        attribute(start, "id").map(String::from).filter(|id| self.targets.contains_key(id))
+        own_id(start).filter(|id| self.targets.contains_key(id))
     }
 
     /// Those that are data. Ids change with the place of a row on its page, and would make the row seem changed.

@@ -74,7 +74,7 @@ struct Place {
     /// The sweep before broke off below its total and is asked for once more. No more: a server may have a limit for one question.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     retried: bool,
-    /// Pages of this sweep had rows twice in the place of others. To ask again does not help.
+    /// Pages of this sweep had rows twice in the place of others, or ended with a refusal. To ask again does not help.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     hides_rows: bool,
     /// When this sweep began, in milliseconds since 1970.
@@ -136,6 +136,8 @@ struct Pass {
     has_blank: bool,
     /// The pages ended with a whole one, and the total counts more.
     is_cut: bool,
+    /// They ended with a refusal, and no total says that this was behind the last one.
+    is_broken_off: bool,
     is_below_total: bool,
     doubles: Doubles,
     /// The total, if rows that came twice take two of its places.
@@ -209,7 +211,7 @@ impl<P: Pages> Sweep<P> {
             all.bad.extend(again.bad);
             (all.next, all.expired, all.is_cut) = (again.next, again.expired, again.is_cut);
             (all.is_below_total, all.edge, all.doubles) = (again.is_below_total, again.edge, again.doubles);
-            all.spoiled |= again.spoiled;
+            (all.spoiled, all.is_broken_off) = (all.spoiled || again.spoiled, again.is_broken_off);
         }
         if all.expired {
             return Ok(None);
@@ -227,7 +229,7 @@ impl<P: Pages> Sweep<P> {
         // before. Only behind a cursor may a run be rightly empty.
         let is_silent = all.pages == 0 && all.next.is_none() && place.cursor.is_none();
         let unsettled = place.unsettled || !settled || all.spoiled || retries || is_silent;
-        let hides_rows = place.hides_rows || (hidden.is_some() && all.doubles.are_tied());
+        let hides_rows = place.hides_rows || all.is_broken_off || (hidden.is_some() && all.doubles.are_tied());
         let at = Place { unsettled, retried, hides_rows, ..place.clone() };
         let is_below_total = self.warn_of_total(hidden) || all.is_below_total;
         Ok(Some(Run { at, rows, bad: all.bad, next: all.next, edge: all.edge, is_below_total, has_shifted: !settled }))
@@ -241,8 +243,8 @@ impl<P: Pages> Source for Sweep<P> {
         let (place, mut pass) = (Place::default(), Pass::default());
         let first = self.first_of(&place);
         match self.pages.page(self.plan.start.as_deref(), &first).await? {
-            Page::Rows(rows, _) => self.sort_in(&mut pass, rows, &[]),
-            Page::WithFacts(rows, facts, _) => self.sort_in(&mut pass, rows, &facts),
+            Page::Rows(rows, _) => self.sort_in(&mut pass, &first, rows, &[]),
+            Page::WithFacts(rows, facts, _) => self.sort_in(&mut pass, &first, rows, &facts),
             Page::Spoiled(faults) => self.spoil(&mut pass, &first, faults),
             Page::Beyond | Page::Expired => {}
         }
@@ -286,5 +288,7 @@ impl<P: Pages> Source for Sweep<P> {
     }
 }
 
+#[cfg(test)]
+mod failing;
 #[cfg(test)]
 mod tests;

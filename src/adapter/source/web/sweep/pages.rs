@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use serde_json::Value;
 
-use crate::source::Error;
+use crate::{decode::BadRow, source::Error};
 use base::error::Fault;
 use map::data::Facts;
 
@@ -16,7 +16,7 @@ pub enum Mark {
 }
 
 /// A row as the page has it: a name for it, and its content or why that cannot be read.
-pub type PageRow = (u64, Result<Value, Vec<Fault>>);
+pub type PageRow = (u64, Result<Value, BadRow>);
 
 /// What a page turned out to be.
 pub enum Page {

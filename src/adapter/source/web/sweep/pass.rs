@@ -6,11 +6,15 @@ use std::{
     time::Instant,
 };
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::Value;
 
 use super::{BELOW_TOTAL, CURSOR_STUCK, Item, Mark, Next, PAGES_REPEAT, Page, PageRow, Pages, Pass, Place, Sweep};
 use crate::{
-    decode::jsonfile::{self, field, text_of},
+    decode::{
+        self,
+        jsonfile::{self, field, text_of},
+    },
     source::{
         BadRow, Error,
         web::end::{End, is_reached},
@@ -62,7 +66,7 @@ impl<P: Pages> Sweep<P> {
             asked += 1;
             let page = match self.page(place, &mark, &mut pass).await {
                 Err(Error::Refused(fault)) if end.may_be(&fault) => {
-                    pass.spoiled |= end.is_in_doubt();
+                    (pass.spoiled, pass.is_broken_off) = (pass.spoiled || end.is_in_doubt(), !end.is_counted());
                     Page::Beyond
                 }
                 page => page?,
@@ -79,10 +83,8 @@ impl<P: Pages> Sweep<P> {
                     break;
                 }
                 Page::Spoiled(faults) => {
-                    self.spoil(&mut pass, &mark, faults);
-                    // One such page is passed over; after a second the server is taken to be broken.
-                    pass.next = if spoiled_before { None } else { following(&mark) };
-                    let Some(next) = pass.next.clone().filter(|_| !std::mem::replace(&mut spoiled_before, true)) else { break };
+                    self.pass_over(&mut pass, &mark, faults, std::mem::replace(&mut spoiled_before, true).then_some(&end));
+                    let Some(next) = pass.next.clone() else { break };
                     mark = next;
                     continue;
                 }
@@ -98,7 +100,7 @@ impl<P: Pages> Sweep<P> {
             pass.next = self.next(&mark, rows.len() as u64, next, &mut end);
             pass.pages += u64::from(!rows.is_empty());
             pass.has_blank |= rows.is_empty();
-            self.sort_in(&mut pass, rows, &facts);
+            self.sort_in(&mut pass, &mark, rows, &facts);
             let Some(next) = pass.next.clone().filter(|_| pass.bytes <= RUN_BYTES || asked == 1) else { break };
             if let Mark::Cursor(Some(cursor)) = &next
                 && (!seen.insert(cursor.clone()) || next == mark)
@@ -107,7 +109,7 @@ impl<P: Pages> Sweep<P> {
             }
             mark = next;
         }
-        if pass.next.is_none() && !pass.spoiled {
+        if pass.next.is_none() && (!pass.spoiled || pass.is_broken_off) {
             // A whole page without a cursor is a right end too, whatever the total counts: it is worth a warning and no more.
             pass.is_cut = end.is_cut() && !self.plan.cursor;
             let missed = end.missed(self.plan.page_size).filter(|_| place.since.is_none() || pass.is_cut);
@@ -115,6 +117,20 @@ impl<P: Pages> Sweep<P> {
         }
         pass.total = end.counts_each(self.plan.page_size);
         Ok(pass)
+    }
+
+    /// A page that cannot be read is passed over. `again` tells of the pages so far if the one before was such a page too: then the
+    /// server is taken to be broken, unless its total counts more of them.
+    fn pass_over(&self, pass: &mut Pass, mark: &Mark, mut faults: Vec<Fault>, again: Option<&End>) {
+        let goes_on = |page: u64| again.is_none_or(|end| end.goes_on_behind((page + 1).saturating_sub(self.plan.first_page)));
+        pass.next = match mark {
+            Mark::Number(page) if goes_on(*page) => Some(Mark::Number(page + 1)),
+            _ => None,
+        };
+        if let (None, Some(first)) = (&pass.next, faults.first_mut()) {
+            first.message.push_str("; later pages are not asked for");
+        }
+        self.spoil(pass, mark, faults);
     }
 
     /// Asked for a page beyond the last, some servers give one again; others have one page only, whatever is asked for.
@@ -164,20 +180,23 @@ impl<P: Pages> Sweep<P> {
         }
     }
 
-    pub(super) fn sort_in(&self, pass: &mut Pass, rows: Vec<PageRow>, facts: &[Facts]) {
+    pub(super) fn sort_in(&self, pass: &mut Pass, mark: &Mark, rows: Vec<PageRow>, facts: &[Facts]) {
         let (seen, edge) = (Instant::now(), rows.len().saturating_sub(EDGE));
         pass.edge.clear();
         pass.bytes += facts.chunk_by(Arc::ptr_eq).filter_map(<[Facts]>::first).map(|shared| weight(shared)).sum::<usize>();
         for (at, (print, row)) in rows.into_iter().enumerate() {
             let read = row.and_then(|data| {
                 pass.bytes += weight(&data);
-                self.item(data, facts.get(at).map_or_else(no_facts, Arc::clone), seen).map_err(|fault| {
-                    let fault = fault.at_row(at as u64 + 1);
-                    vec![match &self.plan.pointer {
-                        Some(pointer) => fault.at_pointer(format!("{pointer}/{at}")),
-                        None => fault,
-                    }]
-                })
+                match self.name_of(&data) {
+                    Ok((key, updated)) => {
+                        let (print, facts) = (fingerprint(&key, &data), facts.get(at).map_or_else(no_facts, Arc::clone));
+                        Ok(Item { units: self.plan.units(&updated), updated, key, seen, print, data, facts })
+                    }
+                    Err(mut fault) => {
+                        fault.place.pointer = self.plan.pointer.as_ref().map(|pointer| format!("{pointer}/{at}"));
+                        Err(decode::BadRow::new(at as u64 + 1, vec![fault], data.to_string().as_bytes()))
+                    }
+                }
             });
             match read {
                 Ok(item) => {
@@ -186,18 +205,22 @@ impl<P: Pages> Sweep<P> {
                     pass.doubles.note(name, &item.updated, pass.pages);
                     pass.rows.insert((item.key.clone(), item.print), item);
                 }
-                Err(faults) => {
+                Err(decode::BadRow { faults, raw, .. }) => {
                     pass.spoiled |= !faults.iter().all(|fault| fault.code == jsonfile::SHAPE);
-                    drop(pass.bad.insert(print, self.bad(format!("unreadable/{print:016x}"), faults, &self.plan.shown)));
+                    // Named by its content, so that it is reported once.
+                    drop(pass.bad.insert(print, self.bad(format!("unreadable/{print:016x}"), faults, mark, &raw)));
                 }
             }
         }
     }
 
-    /// A row that cannot be told apart from others is named by its content, so that it is reported once.
-    fn bad(&self, origin: String, faults: Vec<Fault>, shown: &str) -> BadRow {
-        let faults = faults.into_iter().map(|fault| fault.in_file(shown)).collect();
-        BadRow { object: self.plan.object.clone(), origin, faults, raw: String::new() }
+    fn bad(&self, origin: String, faults: Vec<Fault>, mark: &Mark, raw: &[u8]) -> BadRow {
+        let shown = match mark {
+            Mark::Number(page) => format!("{}?page={page}", self.plan.shown),
+            Mark::Cursor(_) => self.plan.shown.clone(),
+        };
+        let faults = faults.into_iter().map(|fault| fault.in_file(&shown)).collect();
+        BadRow { object: self.plan.object.clone(), origin, faults, raw: STANDARD.encode(raw) }
     }
 
     /// A page that cannot be read: reported once a day, and asked for again with every sweep.
@@ -210,28 +233,23 @@ impl<P: Pages> Sweep<P> {
             Mark::Cursor(cursor) => format!("{:016x}", fingerprint(cursor.as_deref().unwrap_or_default(), &Value::Null)),
         };
         let origin = format!("page/{page}/{code}/{}", clock::iso_date(clock::today()));
-        let shown = match mark {
-            Mark::Number(page) => format!("{}?page={page}", self.plan.shown),
-            Mark::Cursor(_) => self.plan.shown.clone(),
-        };
-        let bad = self.bad(origin.clone(), faults, &shown);
+        let bad = self.bad(origin.clone(), faults, mark, &[]);
         pass.bad.insert(fingerprint(&origin, &Value::Null), bad);
     }
 
-    fn item(&self, data: Value, facts: Facts, seen: Instant) -> Result<Item, Fault> {
+    /// Key and time of change of a row.
+    fn name_of(&self, data: &Value) -> Result<(String, String), Fault> {
         let shape = |what: &str| Fault::new(jsonfile::SHAPE, what.to_owned());
         if !data.is_object() {
             return Err(shape("the row is not an object"));
         }
-        let updated = scalar(field(&data, &self.plan.updated))
+        let updated = scalar(field(data, &self.plan.updated))
             .ok_or_else(|| shape("the row has no time of change").at_column(&self.plan.updated))?;
         let mut parts = Vec::new();
         for name in &self.plan.key {
-            parts.push(scalar(field(&data, name)).ok_or_else(|| shape("the row has no key").at_column(name))?);
+            parts.push(scalar(field(data, name)).ok_or_else(|| shape("the row has no key").at_column(name))?);
         }
-        let key = parts.join("\u{1f}");
-        let print = fingerprint(&key, &data);
-        Ok(Item { units: self.plan.units(&updated), updated, key, seen, print, data, facts })
+        Ok((parts.join("\u{1f}"), updated))
     }
 }
 
@@ -249,13 +267,5 @@ fn answered(mark: &Mark, next: &Next) -> Option<u64> {
     match (mark, next) {
         (Mark::Number(page), Next::Numbered { .. }) => Some(*page),
         _ => None,
-    }
-}
-
-/// The page after this one, if that can be told without reading it.
-fn following(mark: &Mark) -> Option<Mark> {
-    match mark {
-        Mark::Number(page) => Some(Mark::Number(page + 1)),
-        Mark::Cursor(_) => None,
     }
 }

@@ -186,7 +186,8 @@ fn key_and_time_may_have_attributes() {
     let typed = |text: &str| json!({ "@type": "xsd:string", "#text": text });
     let row = |no: serde_json::Value| (0, Ok(json!({ "no": no, "at": typed("2017-07-03 09:00:00") })));
     let mut pass = Pass::default();
-    sweep(false, busy(0, 0..0, false)).sort_in(&mut pass, vec![row(typed("7")), row(json!({ "@type": "xsd:string" }))], &[]);
+    let rows = vec![row(typed("7")), row(json!({ "@type": "xsd:string" }))];
+    sweep(false, busy(0, 0..0, false)).sort_in(&mut pass, &Mark::Number(1), rows, &[]);
     let read: Vec<_> = pass.rows.values().map(|item| (item.key.as_str(), item.units.is_some())).collect();
     assert_eq!((read, pass.bad.len()), (vec![("7", true)], 1));
 }
