@@ -17,11 +17,11 @@ use base::{
 };
 use store::{Arg, Error, Row, Store, Tx};
 
-/// A record that says nothing of an end (NULL) leaves the one that is known.
+/// A record that says nothing of an end or of the age (NULL) leaves what is known.
 const UPSERT: &str = "INSERT INTO notice_head (object_id, head, in_dibao, left_on, child_until) \
      SELECT value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT), \
      COALESCE(value ->> 3, (SELECT h.left_on FROM notice_head h WHERE h.object_id = value ->> 0), ''), \
-     value ->> 4 FROM {rows} WHERE true \
+     COALESCE(value ->> 4, (SELECT h.child_until FROM notice_head h WHERE h.object_id = value ->> 0), '') FROM {rows} WHERE true \
      ON CONFLICT (object_id) DO UPDATE SET head = excluded.head, in_dibao = excluded.in_dibao, left_on = excluded.left_on, \
      child_until = excluded.child_until";
 
@@ -55,9 +55,11 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(
         }
         // A deletion may have nothing but the key.
         let Some(mut row) = row(&hash, &object, event, year) else { continue };
-        // What `UPSERT` does with the end that an earlier batch has said.
-        if let Some(former) = rows.get(&object).filter(|_| row[3].is_null()) {
-            row[3] = former[3].clone();
+        // What `UPSERT` does with the end and the age that an earlier batch has said.
+        for at in [3_usize, 4] {
+            if let Some(former) = rows.get(&object).filter(|_| row[at].is_null()) {
+                row[at] = former[at].clone();
+            }
         }
         // What `FORMER` does for a record of an earlier batch.
         if let Some(former) = rows.remove(&object).filter(|former| former[1] != row[1]) {
@@ -89,9 +91,9 @@ fn row(hash: &KeyedHash, object: &str, event: &Event, year: i32) -> Option<Value
     // A new application may reuse the row of the case that has ended: only dibao, or another kind of aid, takes the end back.
     let left_on = if in_dibao || !is_dibao { Some(String::new()) } else { (status == "TERMINATED").then(ended) };
     let born = text("applicant_id_number").get(6..10).and_then(|born| born.parse::<i32>().ok());
-    let child_until = born.map(|born| born + 18).filter(|until| *until >= year).map(|until| until.to_string());
+    let child_until = born.map(|born| born + 18).map(|until| if until >= year { until.to_string() } else { String::new() });
     let head = head(hash, text("division_code"), name);
-    Some(json!([object, head, i64::from(in_dibao), left_on, child_until.unwrap_or_default()]))
+    Some(json!([object, head, i64::from(in_dibao), left_on, child_until]))
 }
 
 fn head(hash: &KeyedHash, village: &str, name: &str) -> String {

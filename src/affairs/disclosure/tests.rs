@@ -196,6 +196,23 @@ async fn a_head_who_is_a_child_is_not_named() {
     }
 }
 
+/// A system ends a case without the number of its applicant: the list named the child again.
+#[tokio::test]
+async fn a_version_without_a_number_leaves_a_child_a_child() {
+    let today = base::clock::today();
+    let child = case(&json!({ "applicant_id_number": format!("220171{}01010053", today.year() - 12) }));
+    for batch in [1, 2] {
+        let world = World::new().await;
+        world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
+        for records in [child.clone(), case(&json!({ "applicant_id_number": null }))].chunks(batch) {
+            let mut tx = world.store.begin().await.unwrap();
+            note(&mut tx, &world.keys, records.iter()).await.unwrap();
+            tx.commit().await.unwrap();
+        }
+        assert_eq!(world.on(today, "22").await[0].items[0].head_name, WITHHELD, "{batch}");
+    }
+}
+
 /// The list had the new code of the county and the case still the old one, or the other way round: the child was named.
 #[tokio::test]
 async fn a_child_is_not_named_under_the_other_code_of_its_county() {
