@@ -112,7 +112,9 @@ fn last_of<'a>(chain: &[&'a Report], at: i64, places: &mut Places) -> Option<Cou
 
 /// Without what counties and prefectures typed for places that have reported themselves.
 pub(super) fn without_proxies(mut counted: BTreeMap<String, Counted<'_>>) -> BTreeMap<String, Counted<'_>> {
-    let codes: Vec<&str> = counted.values().flat_map(|one| one.codes.iter().copied()).collect();
+    // A place that has only said "nothing new" has no figures to put in the place of theirs.
+    let stating = counted.values().filter(|one| one.stated.has_news(&BTreeMap::new()));
+    let codes: Vec<&str> = stating.flat_map(|one| one.codes.iter().copied()).collect();
     let covered = |place: &str| level(place) < 4 && codes.iter().any(|code| lies_in(code, place) && level(code) > level(place));
     counted.retain(|place, _| !covered(place));
     counted

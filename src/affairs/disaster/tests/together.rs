@@ -17,6 +17,18 @@ fn what_a_county_or_prefecture_typed_is_asked_back_by_the_office_above() {
     }
 }
 
+/// The province saw one township without damage, and nothing of fifty thousand people.
+#[test]
+fn a_township_that_has_only_said_nothing_new_leaves_the_figures_of_its_county() {
+    let typed = || report(COUNTY, 1, "INITIAL", "13T19:00:00", json!({ "A02": 50_000 }));
+    for (kind, figures, expected) in
+        [("ZERO", json!({}), 50_000), ("ZERO", json!({ "A02": 7 }), 7), ("INITIAL", json!({ "A02": 0 }), 0)]
+    {
+        let view = at(&[typed(), report(TOWN, 1, kind, "13T19:30:00", figures)], "220000000000", "13T20:00:00");
+        assert_eq!(view.totals["A02"], expected, "{kind}");
+    }
+}
+
 /// The county returned the only report, and was told that every township had reported in time.
 #[test]
 fn townships_are_silent_also_where_no_report_counts() {

@@ -207,8 +207,9 @@ fn before(lang: Lang, page: Page, sent: &[Sent]) -> Page {
     page.note(
         "",
         lang.t(
-            "已报送的数据有误时，由填报单位重新填报，逐级审核后在本页再次报送。",
-            "Figures that were wrong are entered again by their place, checked, and sent once more from here.",
+            "已报送的数据有误时，由填报单位重新填报，逐级审核后在本页再次报送。民政部的系统在填报时即收到每份报告，但收不到审核、退回和报送：请以本页的工作簿为正式报送。",
+            "Figures that were wrong are entered again by their place, checked, and sent once more from here. The ministry's system \
+             gets each report when it is entered, and hears of no check, return or sending: hand in the workbook of this page.",
         ),
     )
 }
