@@ -39,10 +39,15 @@ pub fn days(accepted: Date, promised: u32) -> (Date, Date) {
 
 /// Workdays after `from`, `to` included: those on which the clock stood still.
 pub fn stood_still(from: Date, to: Date) -> u32 {
+    stood_still_beside(from, to, &[])
+}
+
+/// The same without the days of pauses that are counted already, each given by its `from` and `to`.
+pub(super) fn stood_still_beside(from: Date, to: Date, counted: &[[Date; 2]]) -> u32 {
     let (mut at, mut count) = (from, 0);
     while let Some(next) = at.next_day().filter(|next| *next <= to) {
         at = next;
-        count += u32::from(workday::is_workday(at));
+        count += u32::from(workday::is_workday(at) && !counted.iter().any(|[from, to]| *from < at && at <= *to));
     }
     count
 }

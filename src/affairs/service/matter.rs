@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use time::Date;
 
 use super::{due, follow, items};
 use base::clock;
@@ -42,6 +43,9 @@ pub struct Matter {
     pub dept: String,
     pub division: String,
     pub person: String,
+    /// While it is open: a keyed hash of the name and number that its requests give, by which a correction is seen.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub applicant: String,
     /// The hub's system in which it becomes a case.
     pub system: String,
     pub state: String,
@@ -122,8 +126,9 @@ impl Matter {
             self.accept(at);
         }
         if self.state == "SUSPENDED" && state != "SUSPENDED" {
-            let (from, to) = (due::day(self.suspended_at), due::day(at));
-            let still = due::stood_still(from, to);
+            // The clock cannot stand before it runs, nor twice on one day: platform and department may tell the same pause.
+            let from = due::day(self.suspended_at.max(self.accepted_at));
+            let still = due::stood_still_beside(from, due::day(at), &self.pauses());
             (self.yellow_on, self.due_on) = (due::later(&self.yellow_on, from, still), due::later(&self.due_on, from, still));
             self.suspended_at = 0;
         } else if state == "SUSPENDED" && self.state != "SUSPENDED" {
@@ -137,6 +142,7 @@ impl Matter {
         if ends && self.ended_at == 0 {
             self.ended_at = at.max(1);
             self.claim.clear();
+            self.applicant.clear();
         }
         state.clone_into(&mut self.state);
         self.note(act, by, at, note);
@@ -144,6 +150,14 @@ impl Matter {
         if state == "SUSPENDED" && self.escalated_at == 0 && due::day(self.suspended_at) > due::day_of(&self.due_on) {
             self.escalate(at);
         }
+    }
+
+    /// The days on which the pauses that are over began and ended.
+    fn pauses(&self) -> Vec<[Date; 2]> {
+        let is_still = |step: &Step| step.state == "SUSPENDED";
+        let stretches: Vec<&[Step]> = self.course.chunk_by(|one, next| is_still(one) == is_still(next)).collect();
+        let over = stretches.windows(2).filter(|pair| is_still(&pair[0][0]));
+        over.map(|pair| [pair[0][0].at, pair[1][0].at].map(due::day)).collect()
     }
 
     /// Its time is over: the subdistrict has it.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use time::{Date, OffsetDateTime, format_description::well_known::Rfc3339};
 
-use super::request::word;
+use super::{applicant::Applicants, request::word};
 use crate::integer;
 use base::{clock, config::keys::Keys, domain::date, envelope::Event};
 use store::{Error, Tx};
@@ -41,12 +41,16 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
 /// A statement changes a row once, so the second versions of a batch go together after the first, and so on.
 async fn note_requests(tx: &mut Tx, keys: &Keys, requests: &BTreeMap<String, Vec<&Event>>) -> Result<(), Error> {
     let (now, rounds) = (clock::millis(), requests.values().map(Vec::len).max().unwrap_or(0));
+    if rounds == 0 {
+        return Ok(());
+    }
+    let mut applicants = Applicants::read(tx, keys, requests.keys()).await?;
     for round in 0..rounds {
         let (mut said, mut gone) = (Vec::new(), Vec::new());
         for (object, versions) in requests {
             match versions.get(round) {
                 Some(event) if event.is_deletion() => gone.push(json!([object, event.sequence])),
-                Some(event) => said.push(row(keys, object, event)),
+                Some(event) => said.push(row(keys, object, event, &applicants.after(object, event))),
                 None => {}
             }
         }
@@ -91,7 +95,8 @@ pub fn follows(dataset: &str) -> bool {
     dataset == "service-request" || DATASETS.contains(&dataset)
 }
 
-fn row(keys: &Keys, object: &str, event: &Event) -> Value {
+/// `kept` is what its department is to get.
+fn row(keys: &Keys, object: &str, event: &Event, kept: &Value) -> Value {
     let record = &event.data.record;
     let text = |field: &str| record[field].as_str().unwrap_or_default();
     let said_at = time_of(event);
@@ -99,8 +104,8 @@ fn row(keys: &Keys, object: &str, event: &Event) -> Value {
         "p": text("applicant_key"), "i": text("item_code"), "div": text("division_code"), "st": text("status"),
         "sc": integer(&record["score"]).unwrap_or(0), "at": said_at, "acc": millis(&record["accepted_at"]),
         "comp": millis(&record["completed_at"]), "seq": event.sequence, "ev": event.id.as_str(),
-        "named": i64::from(!text("applicant_name").is_empty()), "w": word(text("status"), said_at),
-        "rec": keys.seal(record.to_string().as_bytes()) })
+        "named": i64::from(kept["applicant_name"].is_string()), "w": word(text("status"), said_at),
+        "rec": keys.seal(kept.to_string().as_bytes()) })
 }
 
 /// Those of two rows, one after the other.
@@ -245,7 +250,7 @@ mod tests {
         for score in ["1", "1.0", "1e0", "10e-1"] {
             let score: serde_json::Value = serde_json::from_str(score).unwrap();
             let event = Event::new("toy", "e1".into(), "service-request", json!({ "status": "EVALUATED", "score": score }));
-            assert_eq!(row(&Keys::dry_run(), "o", &event)["sc"], 1, "{score}");
+            assert_eq!(row(&Keys::dry_run(), "o", &event, &event.data.record)["sc"], 1, "{score}");
         }
     }
 
@@ -263,7 +268,7 @@ mod tests {
             ("", midnight),
         ] {
             event.time = time.to_owned();
-            assert_eq!(row(&Keys::dry_run(), "o", &event)["at"], expected, "{time}");
+            assert_eq!(row(&Keys::dry_run(), "o", &event, &event.data.record)["at"], expected, "{time}");
             assert_eq!(case("o".to_owned(), &event).unwrap().1["at"], expected, "{time}");
         }
     }

@@ -13,6 +13,7 @@ use super::{
 use base::{
     clock,
     config::keys::Keys,
+    domain::keyed_hash::KeyedHash,
     envelope::{ContentHash, Event, EventId, PartitionKey, Quality, event::QualityLevel},
     govern::Outgoing,
 };
@@ -59,8 +60,9 @@ pub(super) fn of(work: &Work<'_>, before: Option<&Matter>, matter: &Matter, rest
         let gone = said(matter, "delete", json!({ "request_no": matter.number, "dept": before.dept }));
         tellings.push(telling(had, "gone", Said { division: before.division.clone(), ..gone }));
     }
-    let corrected =
-        matter.is_open() && before.is_some_and(|was| (&was.person, &was.division) != (&matter.person, &matter.division));
+    let is_renamed = |was: &Matter| !was.applicant.is_empty() && was.applicant != matter.applicant;
+    let is_corrected = |was: &Matter| is_renamed(was) || (&was.person, &was.division) != (&matter.person, &matter.division);
+    let corrected = matter.is_open() && before.is_some_and(is_corrected);
     // It was sent back and accepted anew between two looks: state and department are the same, the last day is not.
     let has_new_clock = before.is_some_and(|was| was.accepted_at != matter.accepted_at);
     if !matter.partner.is_empty() && !is_empty && (had != matter.partner || ended || corrected || has_new_clock) {
@@ -116,6 +118,13 @@ fn whole(work: &Work<'_>, matter: &Matter) -> Result<Value, Error> {
     }
     record.insert("request_no".to_owned(), json!(matter.number));
     Ok(over(record, matter))
+}
+
+/// See [`Matter::applicant`].
+pub(super) fn applicant(work: &Work<'_>, matter: &Matter) -> Result<String, Error> {
+    let record = whole(work, matter)?;
+    let named = json!([matter.id, record["applicant_name"], record["applicant_id_number"]]);
+    Ok(KeyedHash::new(&work.desk.keys.hmac).hex(&named.to_string())[..16].to_owned())
 }
 
 /// For a platform: its own number, and how far it is.

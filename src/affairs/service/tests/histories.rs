@@ -1,8 +1,9 @@
 //! The history of one platform is read after what another one has said since.
 
 use super::{
+    at,
     courses::{last_told, look, note_all, version},
-    desk,
+    desk, dispatched,
 };
 use crate::service::{list, matter::Matter};
 
@@ -74,6 +75,46 @@ async fn a_department_gets_the_key_that_the_applicant_has_today() {
         let matter = look(&desk, &[]).await;
         assert_eq!(last_told(&desk, "dept-hrss", &matter.id).await.data.record["applicant_key"], "p2", "{change}");
     }
+}
+
+/// Only another key of the person was told: the department kept a matter without a name, or with a wrong one.
+#[tokio::test]
+async fn a_department_hears_of_a_name_that_comes_late_or_is_corrected() {
+    let dir = tempfile::tempdir().unwrap();
+    let desk = desk(dir.path()).await;
+    look(&desk, &[("ACCEPTED", 3)]).await;
+    for (day, name, count) in [(4, "王建围", 2), (5, "王建围", 2), (6, "王建国", 3)] {
+        let mut named = version("community-platform", ("SQ1", "02001"), "p1", ("DISPATCHED", day));
+        named.data.record["applicant_name"] = name.into();
+        note_all(&desk, &[named]).await;
+        let matter = look(&desk, &[]).await;
+        assert_eq!(last_told(&desk, "dept-hrss", &matter.id).await.data.record["applicant_name"], name);
+        let told = desk.store.read("SELECT COUNT(*) FROM service_telling WHERE partner = 'dept-hrss'", &[]).await.unwrap();
+        assert_eq!(told[0].int(0), count, "{day}");
+    }
+}
+
+/// A pause that platform and department both told counted twice, and one before the acceptance hid an overdue matter.
+#[test]
+fn no_day_is_added_twice_or_before_the_clock_runs() {
+    let due_after = |pauses: &[(u8, u8)]| {
+        let mut matter = dispatched("02004");
+        for &(from, to) in pauses {
+            matter.enter("suspend", "SUSPENDED", "dept-hrss", at(from, 9), String::new());
+            matter.enter("resume", "PROCESSING", "dept-hrss", at(to, 9), String::new());
+        }
+        matter.due_on
+    };
+    assert_ne!(due_after(&[(5, 12)]), due_after(&[]));
+    for same in [[(5, 12), (5, 12)], [(5, 10), (7, 12)], [(10, 12), (5, 10)]] {
+        assert_eq!(due_after(&same), due_after(&[(5, 12)]), "{same:?}");
+    }
+    let mut late = Matter::new("sm_1".to_owned(), "SQ1", "02004", ("220105004001", "p1"), at(3, 9));
+    late.enter("follow", "ACCEPTED", "platform-community", at(20, 9), String::new());
+    let due_on = late.due_on.clone();
+    late.enter("suspend", "SUSPENDED", "dept-hrss", at(4, 9), String::new());
+    late.enter("resume", "PROCESSING", "dept-hrss", at(14, 9), String::new());
+    assert_eq!(late.due_on, due_on);
 }
 
 /// The applicant was given up with the old matter: the department got the new one without a name or a number.

@@ -86,12 +86,25 @@ impl Work<'_> {
         }
     }
 
+    /// Of the open matters whose requests have news, or have changed their place.
+    fn note_applicants(&mut self) -> Result<(), Error> {
+        let requests = self.heard.keys().chain(&self.touched).filter_map(|id| self.requests.get(id));
+        let concerned: BTreeSet<String> = requests.map(|one| one.matter.clone()).collect();
+        for id in concerned {
+            let Some(matter) = self.matters.get(&id).filter(|matter| matter.is_open()) else { continue };
+            let applicant = telling::applicant(self, matter)?;
+            self.matters.entry(id).and_modify(|matter| matter.applicant = applicant);
+        }
+        Ok(())
+    }
+
     /// Writes what has changed, and what is to be told of it.
     ///
     /// # Errors
     /// The store fails, or another process has changed one of the matters or requests meanwhile: nothing is written then.
     pub async fn save(mut self) -> Result<(), Error> {
         self.dispatch();
+        self.note_applicants()?;
         let mut changed: Vec<Matter> = Vec::new();
         for (id, matter) in &mut self.matters {
             if self.before.get(id) != Some(&*matter) {

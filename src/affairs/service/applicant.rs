@@ -1,0 +1,73 @@
+//! What the versions of a request say of applicant and application. A platform tells each once, with the step at which it learnt it.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value};
+
+use base::{config::keys::Keys, envelope::Event};
+use store::{Arg, Error, Tx};
+
+/// What holds until a later version says otherwise.
+const LASTING: [&str; 6] = ["applicant_name", "applicant_id_number", "applicant_mobile", "agent", "form", "materials"];
+
+/// The record of each request as it is kept for its department, with the sequence of its last version.
+pub(super) struct Applicants(BTreeMap<String, (i64, Map<String, Value>)>);
+
+impl Applicants {
+    /// One that cannot be opened is left out: it must not stop the batch of a router.
+    pub async fn read<'a>(tx: &mut Tx, keys: &Keys, objects: impl Iterator<Item = &'a String>) -> Result<Self, Error> {
+        let sql =
+            "SELECT r.object_id, r.sequence, r.record FROM {rows} CROSS JOIN service_request r WHERE r.object_id = value ->> 0";
+        let rows = tx.read(sql, &[Arg::rows(objects)]).await?;
+        let record = |sealed: &str| store::sealed::json(keys, sealed).unwrap_or_default();
+        Ok(Self(rows.iter().map(|row| (row.text(0), (row.int(1), record(row.str(2))))).collect()))
+    }
+
+    /// What is to be kept of a request after this version.
+    pub fn after(&mut self, object: &str, event: &Event) -> Value {
+        let (sequence, kept) = self.0.entry(object.to_owned()).or_insert_with(|| (i64::MIN, Map::new()));
+        if event.sequence >= *sequence {
+            let said = event.data.record.as_object().cloned().unwrap_or_default();
+            (*sequence, *kept) = (event.sequence, together(std::mem::take(kept), said));
+        }
+        Value::Object(kept.clone())
+    }
+}
+
+/// Nothing of one citizen passes to another. A version without a name does not take the place of one that has it.
+fn together(mut before: Map<String, Value>, mut now: Map<String, Value>) -> Map<String, Value> {
+    let differs = |field: &str| before.get(field).zip(now.get(field)).is_some_and(|(one, other)| one != other);
+    let is_another = differs("applicant_name") || differs("applicant_key") || differs("applicant_id_number");
+    if before.contains_key("applicant_name") && !now.contains_key("applicant_name") {
+        before.extend(LASTING.iter().filter(|_| !is_another).filter_map(|field| now.remove_entry(*field)));
+        return before;
+    }
+    for (field, value) in LASTING.iter().filter(|_| !is_another).filter_map(|field| before.remove_entry(*field)) {
+        now.entry(field).or_insert(value);
+    }
+    now
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn kept(before: &Value, now: &Value) -> Value {
+        Value::Object(together(before.as_object().cloned().unwrap(), now.as_object().cloned().unwrap()))
+    }
+
+    /// The department got the first paper alone, or the applicant without the number.
+    #[test]
+    fn what_one_version_says_lasts_for_the_same_citizen() {
+        let first = json!({ "applicant_key": "p1", "applicant_name": "王建国", "applicant_id_number": "1", "materials": ["a"] });
+        let more = kept(&first, &json!({ "applicant_key": "p1", "materials": ["a", "b"] }));
+        assert_eq!((&more["applicant_name"], &more["materials"]), (&json!("王建国"), &json!(["a", "b"])));
+        assert_eq!(kept(&first, &json!({ "applicant_key": "p1", "applicant_name": "王建国" })), first);
+        for other in [json!({ "applicant_name": "李桂芝" }), json!({ "applicant_key": "p2", "applicant_name": "王建国" })] {
+            assert_eq!(kept(&first, &other), other);
+        }
+        assert_eq!(kept(&first, &json!({ "applicant_key": "p2", "materials": ["c"] })), first);
+    }
+}
