@@ -8,6 +8,7 @@ mod home;
 pub mod service;
 pub mod settle;
 pub mod supervise;
+pub mod unit;
 
 use std::sync::Arc;
 

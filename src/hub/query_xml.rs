@@ -16,8 +16,11 @@ use quick_xml::escape::partial_escape;
 use serde_json::{Map, Value};
 
 use adapter::decode::xml::{Rules, document};
-use affairs::exchange::{BAD_ANSWER, answer::refusal::Refusal};
-use base::{domain::codes::CodeLists, error::Fault};
+use affairs::{
+    exchange::{BAD_ANSWER, answer::refusal::Refusal},
+    unit::is_other_than_yuan,
+};
+use base::error::Fault;
 
 /// Largest answer, as of the client that reads it.
 const MOST_BYTES: u64 = 64 * 1024;
@@ -131,24 +134,12 @@ fn row(bytes: &[u8], path: &str) -> Result<Map<String, Value>, Fault> {
 fn is_passed_over(name: &str, value: &Value, known: &[(&str, &str)]) -> bool {
     let Some(name) = name.strip_prefix('@') else { return false };
     let said = value.as_str().unwrap_or_default();
-    let is_one_of = |words: &[&str]| said.is_empty() || words.contains(&said.to_lowercase().as_str());
     match name.to_lowercase().as_str() {
-        "unit" | "unitcode" | "单位" if is_organisation(said) => true,
-        "ccy" | "currency" | "currencycode" | "currencyid" | "unit" | "unitcode" | "币种" | "单位" => {
-            let currency = CodeLists::embedded().get("currency").and_then(|list| list.find(said));
-            is_one_of(&["元", "yuan"]) || currency.is_some_and(|entry| entry.code == "CNY")
+        "per" | "period" | "frequency" | "周期" if known == ITEM => {
+            ["", "month", "monthly", "月", "每月"].contains(&said.to_lowercase().as_str())
         }
-        "per" | "period" | "frequency" | "周期" if known == ITEM => is_one_of(&["month", "monthly", "月", "每月"]),
-        "multiplier" | "factor" => is_one_of(&["1"]),
-        _ => true,
+        _ => !is_other_than_yuan(name, said),
     }
-}
-
-/// A unit is also who answers, or who employs. Only what is surely one counts: a number may be a multiple, or the code of a measure.
-fn is_organisation(said: &str) -> bool {
-    let find = |list: &str| CodeLists::embedded().get(list).and_then(|list| list.find(said));
-    let is_bank = find("bank").is_some_and(|bank| bank.code == said) && find("currency").is_none();
-    is_bank || (["行", "社", "局", "公司", "中心"].iter().any(|end| said.ends_with(end)) && !said.contains('元'))
 }
 
 fn put(fields: &mut Map<String, Value>, known: &[(&str, &str)], name: String, value: Value) {

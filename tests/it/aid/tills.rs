@@ -5,6 +5,7 @@ use super::*;
 on_both! {
     a_pharmacy_sells_without_a_line
     whatever_a_till_sends_the_patient_loses_nothing
+    a_sale_of_which_a_fund_pays_a_part_uses_the_cap
 }
 
 /// A sale as a till reports it.
@@ -172,6 +173,17 @@ async fn a_pharmacy_sells_without_a_line(db: Db) {
     clock::advance(std::time::Duration::from_secs(86_400));
     let (status, next) = side.get(PHARMACY, "/v1/aid/till").await;
     assert!(status == 200 && next["list"] != signed["list"], "{next}");
+    side.running.stop().await;
+}
+
+/// It was a loss without a settlement: the cap stayed whole, and nobody could take the sale back.
+async fn a_sale_of_which_a_fund_pays_a_part_uses_the_cap(db: Db) {
+    let (side, mut sold) = (Side::start(&db, 1).await, sale(1, 0, "40.00", 0));
+    (sold["special_pay"], sold["aid_pay"]) = (json!("1.00"), json!("39.00"));
+    let (_, told) = side.post(PHARMACY, "/v1/aid/till", json!({ "sales": [sold] }), "t1").await;
+    assert_eq!((&told["results"][0]["state"], &told["results"][0]["aid_pay"]), (&json!("settled"), &json!("39.00")), "{told}");
+    let (_, told) = side.post(PHARMACY, "/v1/aid/eligibility", json!({ "id_number": number(0) }), "e").await;
+    assert_eq!(told["cap_left"]["pharmacy"], "261.00");
     side.running.stop().await;
 }
 

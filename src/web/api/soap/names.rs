@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use super::MESSAGE;
 use adapter::decode::xml::{self, Rules};
-use affairs::settle::window::Call;
+use affairs::{settle::window::Call, unit::is_other_than_yuan};
 use base::{
     domain::{date, money},
     error::Fault,
@@ -122,12 +122,21 @@ fn field(name: &str, value: &Value) -> Option<Value> {
         // A day without patients.
         Some("") | None if name == "lines" && !value.is_object() && !value.is_array() => Some(Value::Array(Vec::new())),
         Some("") => None,
+        Some(text) if counts(name) && is_more_than(value, text) => Some(Value::Array(vec![text.into()])),
         Some(text) => {
             let known = SERVICES.iter().find(|(number, _)| name == "service" && text == *number);
             Some(known.map_or(text, |(_, service)| *service).into())
         }
         None => counts(name).then(|| several(name, value)).flatten(),
     }
+}
+
+/// Whether an element means more than its text says: an attribute names another unit, or its figures stand in other elements.
+fn is_more_than(element: &Value, text: &str) -> bool {
+    element.as_object().into_iter().flatten().any(|(name, value)| match name.strip_prefix('@') {
+        Some(attribute) => is_other_than_yuan(attribute, value.as_str().unwrap_or_default()),
+        None => name != "#text" && figures(&text.into()).is_empty() && !figures(value).is_empty(),
+    })
 }
 
 /// What an element says that comes twice, holds others, or has its value in an attribute.
@@ -155,7 +164,11 @@ fn either(one: Value, other: Value) -> Value {
 
 /// The texts in an element that have a digit other than 0. Its attributes tell how it is written, unless one is a number.
 fn figures(value: &Value) -> Vec<Value> {
-    let is_number = |value: &Value| value.as_str().is_some_and(|text| text.starts_with(|c: char| c.is_ascii_digit()));
+    let is_number = |value: &Value| {
+        value
+            .as_str()
+            .is_some_and(|text| text.trim_start_matches([' ', '+', '¥', '￥']).starts_with(|c: char| c.is_ascii_digit()))
+    };
     match value {
         Value::String(text) if text.contains(|c: char| c.is_numeric() && c != '0') => vec![text.trim().into()],
         Value::Array(all) => all.iter().flat_map(figures).collect(),
@@ -274,6 +287,10 @@ mod tests {
             "<insurancePay>50</insurancePay><basicPay>60</basicPay>",
             "<insurancePay><value>60</value></insurancePay>",
             "<insurancePay value='60'/>",
+            "<insurancePay value=' ¥60'/>",
+            "<insurancePay>0<fund>60</fund></insurancePay>",
+            "<insurancePay unit='分'>6000</insurancePay>",
+            "<insurancePay currency='USD'>60</insurancePay>",
             "<pay><insurancePay>60</insurancePay></pay>",
         ] {
             assert!(paid(more).is_err(), "{more}");
@@ -281,6 +298,7 @@ mod tests {
         for more in [
             "<basicPay>60.00</basicPay><specialPay type='string'/><more><note/></more>",
             "<basicPay>0</basicPay><specialPay value='0'/>",
+            "<basicPay unit='元' currency='CNY'>60</basicPay>",
             "<patient><bed>12</bed></patient><remark>1</remark><remark>2</remark><client version='2'/>",
             "<national><hifpPay>60</hifpPay><hifmiPay>0.00</hifmiPay></national>",
             "<items><item><amount>5</amount></item></items>",

@@ -46,6 +46,8 @@ impl Window {
         let rule = self.desk.policy.rule(category, "pharmacy", Some(&known.home), sale.sold_on);
         let mut amounts = sale.amounts.clone();
         (amounts.aid_paid_ytd, amounts.deductible_used_ytd) = (yuan(had.0), yuan(had.1));
+        // It changes no aid, and fits beside what was given; beside all that the policy would give it may not.
+        let special = fen(std::mem::take(&mut amounts.special_pay));
         let (rule, computed) = match rule.and_then(|rule| rule.compute(&amounts).map(|computed| (rule, computed))) {
             Ok(found) => found,
             Err(fault) => return lost(fault.message),
@@ -62,7 +64,7 @@ impl Window {
         let details = Map::from_iter([("snapshot".to_owned(), known.version.as_str().into())]);
         let body = sale.amounts.sealed(&sale.number, &rule.version, sale.sold_on, &details);
         // The patient paid what the pharmacy asked, whatever the county bears.
-        let personal = fen(computed.personal_pay) + fen(computed.aid_pay) - sale.given;
+        let personal = fen(computed.personal_pay) + fen(computed.aid_pay) - special - sale.given;
         let row = json!([
             settle_no,
             key,
