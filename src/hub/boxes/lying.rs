@@ -61,8 +61,11 @@ impl Lying {
         left
     }
 
+    /// As they would have been read had the hub looked in between: the later of two answers may stand in the file of the lower number.
     pub(super) fn finished(&self) -> Vec<String> {
-        self.files.iter().filter(|(name, file)| finished(name) && file.passed.is_none()).map(|(name, _)| name.clone()).collect()
+        let mut files: Vec<_> = self.files.iter().filter(|(name, file)| finished(name) && file.passed.is_none()).collect();
+        files.sort_by_cached_key(|(name, file)| (file.stamp.1, name.to_ascii_uppercase()));
+        files.into_iter().map(|(name, _)| name.clone()).collect()
     }
 
     /// Leaves a file out of the finished ones: what is refused stays until its sender removes it, and each reading may be a login.
@@ -87,6 +90,15 @@ mod tests {
 
     fn one(name: &str, stamp: Stamp) -> impl Iterator<Item = (String, Stamp)> + use<> {
         std::iter::once((name.to_owned(), stamp))
+    }
+
+    /// After an outage the answer to a reminder took the place of the correction that had followed it.
+    #[test]
+    fn files_are_read_in_the_order_in_which_they_were_written() {
+        let mut lying = Lying::default();
+        let files = [("1.RSP", 13), ("2.RSP", 10), ("2.ack", 10)];
+        lying.note(files.into_iter().map(|(name, at)| (name.to_owned(), (1, at))), 100);
+        assert_eq!(lying.finished(), ["2.ack", "2.RSP", "1.RSP"]);
     }
 
     /// A slow upload was refused as half a file at every look.

@@ -4,7 +4,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::fields::{Fields, says_nothing};
-use base::{clock, error::Fault};
+use base::{
+    clock,
+    domain::text::{as_seen, nfkc},
+    error::Fault,
+    sha::sha256,
+};
 
 const FIELDS: [&str; 5] = ["kind", "name", "number", "value", "since"];
 
@@ -22,6 +27,9 @@ pub struct Item {
     pub name: String,
     /// The last four characters of a plate, deed or registration.
     pub number_tail4: String,
+    /// A byte of the hash of the number, where that came whole: the numbers of flats often end alike.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub number_mark: Option<u8>,
     /// In yuan; of an income what comes in a month.
     pub value: Option<String>,
     /// Since when it is the person's.
@@ -54,12 +62,33 @@ pub(super) fn item(value: &Value, at: usize, own: &[String]) -> Result<Item, Fau
     if since.is_some_and(|day| clock::parse_day(day).is_none()) {
         return Err(fields.wrong("since", "a day like 2017-07-03"));
     }
-    let tail: Vec<char> = base::domain::text::as_seen(fields.text("number")?.unwrap_or_default()).chars().rev().take(4).collect();
+    let number = as_seen(fields.text("number")?.unwrap_or_default());
+    let tail: Vec<char> = number.chars().rev().take(4).collect();
     Ok(Item {
         kind,
         name: name.unwrap_or_default().to_owned(),
         number_tail4: tail.into_iter().rev().collect(),
+        number_mark: mark(&number),
         value,
         since: since.map(str::to_owned),
     })
+}
+
+/// Of a number that is neither cut nor masked, by its letters and digits alone: 吉A·12345 is 吉A12345.
+fn mark(number: &str) -> Option<u8> {
+    let whole: String = nfkc(number).chars().filter(char::is_ascii_alphanumeric).collect();
+    let is_masked = number.contains(['*', '＊', '…']) || whole.contains("XX");
+    (whole.len() > 5 && !is_masked).then(|| sha256(whole.to_ascii_uppercase().as_bytes())[0])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::mark;
+
+    #[test]
+    fn a_whole_number_has_one_mark_however_it_is_spelt() {
+        assert_eq!([mark("吉A·18888"), mark("吉ａ 18888")], [mark("吉A18888"); 2]);
+        assert_ne!(mark("吉A18888"), mark("吉B68888"));
+        assert_eq!([mark("8888"), mark("吉A**8888"), mark("")], [None; 3]);
+    }
 }

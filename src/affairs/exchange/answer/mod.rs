@@ -94,8 +94,15 @@ pub struct Answer {
 impl Answer {
     /// Whether both say the same, whenever, under whatever number and in whatever order.
     pub fn agrees(&self, other: &Self) -> bool {
-        let accounts = |answer: &Self| answer.answers.iter().map(Account::unmarked).collect::<Vec<_>>();
-        self.outcome == other.outcome && has_same(&accounts(self), &accounts(other)) && has_same(&self.items, &other.items)
+        let (one, another) = (self.unmarked(), other.unmarked());
+        // Of an answer that an earlier version took only the ends of numbers are known.
+        let (one, another) = if one == *self || another == *other { (&one, &another) } else { (self, other) };
+        one.outcome == another.outcome && has_same(&one.answers, &another.answers) && has_same(&one.items, &another.items)
+    }
+
+    fn unmarked(&self) -> Self {
+        let items = self.items.iter().map(|item| item::Item { number_mark: None, ..item.clone() }).collect();
+        Self { answers: self.answers.iter().map(Account::unmarked).collect(), items, ..self.clone() }
     }
 }
 

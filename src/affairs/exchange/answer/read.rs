@@ -164,6 +164,7 @@ pub(super) fn is_blank(account: &Account) -> bool {
     account.account_tail4.trim_matches('0').is_empty()
         && is_nothing(account.balance.as_ref())
         && is_nothing(account.wealth_value.as_ref())
+        && account.large_outflows.iter().all(|outflow| outflow["amount"] == "0.00")
 }
 
 /// Whether each account says what is in it. A closed one has nothing to say; other things than deposits may have a value only.
@@ -234,6 +235,7 @@ mod tests {
             (answer(json!({ "answers": [] })), "/answers"),
             (answer(json!({ "outcome": "NONE" })), "/answers"),
             (answer(json!({ "outcome": "MISMATCH" })), "/answers"),
+            (answer(json!({ "outcome": "NONE", "answers": [{ "large_outflows": [{ "amount": "50000.00" }] }] })), "/answers"),
             (answer(json!({ "outcome": "found" })), "/outcome"),
             (answer(json!({ "accounts": [{}] })), "/accounts"),
             (answer(json!({ "王建国": "5" })), "/*"),

@@ -49,9 +49,10 @@ pub fn write(form: Form, layout: Layout, values: &[&str]) -> Result<Vec<u8>, Fau
     let mut line = Vec::new();
     for (at, ((name, width), value)) in layout.iter().zip(values).enumerate() {
         // A line break begins another line, and a program for tables computes what begins like a formula. Names are what people type.
-        if value.contains(char::is_control) || *name == "name" && is_formula(value) {
+        // What the charset lacks would go as `&#58853;`, and the bank would find nobody.
+        if value.contains(char::is_control) || GB18030.encode(value).2 || *name == "name" && is_formula(value) {
             let fault = Fault::new(FILE_FORM, "a value cannot stand in a file as it is").at_column(*name);
-            return Err(fault.expected("a text on one line that does not begin like a formula"));
+            return Err(fault.expected("a text of GB 18030 on one line that does not begin like a formula"));
         }
         match form {
             Form::Csv => {
@@ -128,6 +129,8 @@ pub fn code(form: Form, line: &[u8]) -> Result<String, Fault> {
 
 fn split(line: &str) -> Vec<String> {
     let mut reader = csv::ReaderBuilder::new().has_headers(false).flexible(true).from_reader(line.as_bytes());
-    let record = reader.records().next().and_then(Result::ok).unwrap_or_default();
+    let mut records = reader.records();
+    // Behind a bare CR a second one begins, which nobody has counted.
+    let record = records.next().and_then(Result::ok).filter(|_| records.next().is_none()).unwrap_or_default();
     record.iter().map(|field| field.trim().to_owned()).collect()
 }

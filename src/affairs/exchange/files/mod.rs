@@ -62,7 +62,7 @@ pub trait DropBox: Send + Sync {
     fn form(&self) -> Form;
     /// Writes a file into `out`, whole or not at all, in place of one of the same name.
     async fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Fault>;
-    /// Names of the finished files in `in`.
+    /// Names of the finished files in `in`, in the order in which they were written; those of one second by their names.
     async fn list(&self) -> Result<Vec<String>, Fault>;
     /// The last listing was in vain: the next one is not put off.
     fn look_again(&self) {}

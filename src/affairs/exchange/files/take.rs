@@ -21,14 +21,13 @@ const MOST_TRIES: i64 = 5;
 /// Takes every file of `in`. A file that cannot be used stays there, is answered by `.ERR` once, and stops no other.
 pub async fn take(books: &Books, bank: &str, folder: &dyn DropBox, now: i64) -> Result<Counts, Error> {
     let mut counts = Counts::default();
-    let mut names = match folder.list().await {
+    let names = match folder.list().await {
         Ok(names) => names,
         Err(fault) => {
             tracing::warn!(code = %fault.code, "the folder of a bank is looked at again later");
             return Ok(counts);
         }
     };
-    names.sort_by_cached_key(|name| name.to_ascii_uppercase());
     for file in names {
         let Some((name, ending)) = Name::of(QUERIES, bank, &file) else { continue };
         let bytes = match folder.read(&file).await {

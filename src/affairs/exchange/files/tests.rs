@@ -210,6 +210,7 @@ fn who_is_refused_hears_the_line_and_what_it_lacks() {
     for (title, detail, expected) in [
         ("220171197001010053\r\n", good, "line 1: expected 8 fields with commas, the first `H`"),
         ("", b"D;Q-2;A;01;220171197001010053\r\n".as_slice(), "line 3: expected 14 fields with commas, the first `D`"),
+        ("", &[&good[..good.len() - 1], good].concat(), "line 3: expected 14 fields with commas, the first `D`"),
         ("", in_utf8, "line 3: expected text in GBK"),
     ] {
         let file = pack(Form::Csv, &name(), &[good.to_vec(), detail.to_vec()], |_| SIGNED.to_owned()).unwrap();

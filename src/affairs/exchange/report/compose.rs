@@ -47,14 +47,15 @@ impl Found {
             if item.kind == DEATH {
                 self.mismatches.push(json!({ "provider": provider, "member": member, "kind": "DECEASED" }));
             }
-            let value = item.value.as_deref().and_then(|value| value.parse::<Decimal>().ok());
-            let held = value.map(|value| value.max(Decimal::ZERO));
+            // A business in debt hides no other.
+            let held =
+                item.value.as_deref().and_then(|value| value.parse::<Decimal>().ok()).map(|value| value.max(Decimal::ZERO));
             match (item.kind.as_str(), held) {
                 // A product that a bank tells by its name is money like one that it tells as an account. One that was kept without a
                 // value stays a thing that was found.
                 ("DEPOSIT", Some(held)) => self.bank(provider, held, Decimal::ZERO),
                 ("WEALTH", Some(held)) => self.bank(provider, Decimal::ZERO, held),
-                (kind, _) => self.thing(kind, if FINANCIAL.contains(&kind) { held } else { value }),
+                (kind, _) => self.thing(kind, held),
             }
         }
         for account in &answer.answers {

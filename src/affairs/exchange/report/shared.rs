@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rust_decimal::Decimal;
+use serde_json::Value;
 
 use crate::exchange::answer::{Account, Answer, item::Item};
 
@@ -21,18 +22,48 @@ pub(super) fn once(all: &mut [Said]) {
     for answers in all.chunk_by_mut(|one, next| one.provider == next.provider) {
         forget_marks_beside_ends(answers);
         mark_other_owners(answers);
+        let told = joint_outflows(answers);
         keep_largest(answers.iter_mut().map(|said| &mut said.answer.answers).collect(), joint);
+        keep_outflows(answers, told);
         keep_largest(answers.iter_mut().map(|said| &mut said.answer.items).collect(), registered);
     }
 }
 
-/// An account that is known by its end alone may be any whose number ends so.
+/// What is known by the end of its number alone may be anything whose number ends so.
 fn forget_marks_beside_ends(answers: &mut [Said]) {
-    let cut = answers.iter().flat_map(|said| &said.answer.answers).filter(|account| account.number_mark.is_none());
-    let ends: BTreeSet<String> = cut.map(|account| account.account_tail4.clone()).collect();
-    for account in answers.iter_mut().flat_map(|said| &mut said.answer.answers) {
-        account.number_mark.take_if(|_| ends.contains(&account.account_tail4));
+    let mut numbers = Vec::new();
+    for Answer { answers, items, .. } in answers.iter_mut().map(|said| &mut said.answer) {
+        numbers.extend(answers.iter_mut().map(|account| (&account.account_tail4, &mut account.number_mark)));
+        numbers.extend(items.iter_mut().map(|item| (&item.number_tail4, &mut item.number_mark)));
     }
+    let ends: BTreeSet<&String> = numbers.iter().filter(|(_, mark)| mark.is_none()).map(|(end, _)| *end).collect();
+    for (_, mark) in numbers.into_iter().filter(|(end, _)| ends.contains(end)) {
+        *mark = None;
+    }
+}
+
+/// The large outflows of joint accounts, each with its account.
+fn joint_outflows(answers: &[Said]) -> Vec<([String; 3], Value)> {
+    let accounts = answers.iter().flat_map(|said| &said.answer.answers).filter_map(|one| Some((joint(one)?.0, one)));
+    accounts.flat_map(|(key, one)| one.large_outflows.iter().map(move |outflow| (key.clone(), outflow.clone()))).collect()
+}
+
+/// A bank may list an outflow only under the owner who made it: the entry that is left gets those that were `told` in the others.
+fn keep_outflows(answers: &mut [Said], told: Vec<([String; 3], Value)>) {
+    let mut kept = joint_outflows(answers);
+    for one in told {
+        let mut accounts = answers.iter_mut().flat_map(|said| &mut said.answer.answers);
+        if !kept.contains(&one)
+            && let Some(account) = accounts.find(|account| joint(account).is_some_and(|(key, _)| key == one.0))
+        {
+            account.large_outflows.push(one.1.clone());
+            kept.push(one);
+        }
+    }
+}
+
+fn known_by(tail: &str, mark: Option<u8>) -> String {
+    mark.map_or_else(|| tail.to_owned(), |mark| format!("{tail}/{mark}"))
 }
 
 /// A bank may mark an account in the answer about one owner only. Ends of numbers are alike by chance too, so the amount must agree.
@@ -61,19 +92,21 @@ fn mark_of(account: &Account) -> Option<Mark> {
     }
     let held: Decimal = account.amounts().filter(Decimal::is_sign_positive).sum();
     // Where the end is masked, only the amount tells two accounts apart.
-    let known_by = match account.number_mark {
-        Some(mark) if is_number(tail) => format!("{tail}/{mark}"),
-        None if is_number(tail) => tail.clone(),
-        _ => format!("{tail} {held}"),
-    };
-    Some(([known_by, account.account_type.clone(), account.currency.clone()], held))
+    let number = if is_number(tail) { known_by(tail, account.number_mark) } else { format!("{tail} {held}") };
+    Some(([number, account.account_type.clone(), account.currency.clone()], held))
 }
 
 /// Nothing marks a house or vehicle as shared, and the ends of deeds and plates are often alike: name and value must agree too.
 /// Most vehicles are told as `小型轿车` and without a value: then their days must.
 fn registered(item: &Item) -> Option<Mark> {
     let told = item.value.as_ref().or_else(|| item.since.as_ref().filter(|_| item.kind == "VEHICLE"));
-    let key = || [item.number_tail4.clone(), format!("{} {}", item.kind, item.name), told.cloned().unwrap_or_default()];
+    let key = || {
+        [
+            known_by(&item.number_tail4, item.number_mark),
+            format!("{} {}", item.kind, item.name),
+            told.cloned().unwrap_or_default(),
+        ]
+    };
     let is_known = match item.kind.as_str() {
         "HOUSE" => is_number(&item.number_tail4),
         "VEHICLE" => is_number(&item.number_tail4) || is_plate(&item.number_tail4),
@@ -114,12 +147,12 @@ fn keep_largest<T>(lists: Vec<&mut Vec<T>>, mark: fn(&T) -> Option<Mark>) {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 
-    /// The amounts that are left of what these providers say under `field`, each about another member.
-    fn left(field: &str, lists: &[(&str, Value)]) -> Vec<String> {
+    /// What is left of what these providers say under `field`, each about another member.
+    fn kept(field: &str, lists: &[(&str, Value)]) -> Vec<Said> {
         let subject = json!({ "name": "王芳", "id_type": "01", "id_number": "220171197001010280" });
         let mut all = Vec::new();
         for (member, (provider, list)) in (0_i64..).zip(lists) {
@@ -127,6 +160,12 @@ mod tests {
             all.push(Said { provider: (*provider).to_owned(), member, answer: serde_json::from_value(answer).unwrap() });
         }
         once(&mut all);
+        all
+    }
+
+    /// The amounts of it.
+    fn left(field: &str, lists: &[(&str, Value)]) -> Vec<String> {
+        let all = kept(field, lists);
         let balances = all.iter().flat_map(|said| &said.answer.answers).filter_map(|account| account.balance.clone());
         balances.chain(all.iter().flat_map(|said| &said.answer.items).filter_map(|item| item.value.clone())).collect()
     }
@@ -163,6 +202,33 @@ mod tests {
         };
         for (other, expected) in [(Some(8), vec!["6", "5"]), (Some(7), vec!["6"]), (None, vec!["6"])] {
             assert_eq!(left("answers", &[joint(Some(7), "6"), joint(other, "5")]), expected);
+        }
+    }
+
+    /// The two flats of a household counted as one, and it had declared one.
+    #[test]
+    fn houses_that_only_end_alike_are_two() {
+        let flat = |mark: u8| {
+            let told = json!({ "kind": "HOUSE", "name": "住宅", "number_tail4": "0001", "number_mark": mark, "value": "9", "since": null });
+            ("housing", json!([told]))
+        };
+        assert_eq!([8, 7].map(|other| left("items", &[flat(7), flat(other)]).len()), [2, 1]);
+    }
+
+    /// It went with the entry that was left out.
+    #[test]
+    fn an_outflow_counts_once_under_whichever_owner_it_stands() {
+        let owner = |has: bool| {
+            let outflows = Vec::from_iter(has.then(|| json!({ "date": "2017-03-01", "amount": "500000.00" })));
+            ("ICBC", json!([{ "account_tail4": "4567", "balance": "5", "joint": true, "large_outflows": outflows }]))
+        };
+        for told in [[true, false, false], [false, false, true], [true, true, false], [true; 3]] {
+            let all = kept("answers", &told.map(owner));
+            assert_eq!(
+                all.iter().flat_map(|said| &said.answer.answers).flat_map(|one| &one.large_outflows).count(),
+                1,
+                "{told:?}"
+            );
         }
     }
 
