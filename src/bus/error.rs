@@ -24,6 +24,9 @@ pub const QUEUE_REFUSES: Code = Code::new(7007);
 /// The folder of the embedded bus, or its journal, was removed, moved or replaced while it was open.
 pub const GONE: Code = Code::new(7008);
 
+/// The queues of the prefix are those of another hub.
+pub const FOREIGN: Code = Code::new(7009);
+
 /// Why a call on the bus failed as a whole.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
@@ -58,6 +61,9 @@ impl Error {
                 (REFUSED, "enable the plugin of the broker: `rabbitmq-plugins enable rabbitmq_consistent_hash_exchange`")
             }
             Self::Refused(text) if is_limit(text) => (REFUSED, RAISE_LIMIT),
+            Self::Refused(text) if is_declared_otherwise(text) => {
+                (REFUSED, "it was made with other arguments: empty and delete it, and the hub makes it anew")
+            }
             Self::Unreachable(_) => (UNREACHABLE, "check `bus.url` and that the broker runs"),
             Self::Refused(_) => (REFUSED, "check the user's permissions on the vhost"),
             Self::Blocked(_) => {
@@ -76,6 +82,11 @@ impl Error {
         };
         Fault::new(code, self.to_string()).hint(hint)
     }
+}
+
+/// Whether the broker refuses a queue or an exchange because it has one of that name with other arguments.
+pub(crate) fn is_declared_otherwise(text: &str) -> bool {
+    text.contains("inequivalent arg")
 }
 
 /// The fault of a message of `size` bytes at a broker that takes `limit`.

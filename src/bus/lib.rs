@@ -24,7 +24,10 @@ pub mod rabbit;
 pub mod send;
 pub mod watched;
 
-pub use error::{BLOCKED, DAMAGED, Error, GONE, QUEUE_REFUSES, RAISE_LIMIT, REFUSED, STORAGE, TOO_LARGE, UNREACHABLE, too_large};
+use error::is_declared_otherwise;
+pub use error::{
+    BLOCKED, DAMAGED, Error, FOREIGN, GONE, QUEUE_REFUSES, RAISE_LIMIT, REFUSED, STORAGE, TOO_LARGE, UNREACHABLE, too_large,
+};
 pub use message::{Confirm, Message, Route};
 
 /// The partition of records that overtake all others.

@@ -16,6 +16,7 @@ use super::{
 use adapter::spec::{self, AdapterSpec, Compiled};
 use base::{
     config::{BusKind, Config, keys::Keys, sqlite},
+    domain::keyed_hash::KeyedHash,
     error::Fault,
     govern::Agreements,
     private,
@@ -93,13 +94,14 @@ impl Hub {
             config.bus.partitions = there;
         }
         let departures = Arc::new(Departures::default());
-        let bus = open_bus(&config).await.map_err(|error| vec![error.fault()])?;
-        let bus: Arc<dyn Bus> = Arc::new(Watched::new(bus, Arc::clone(&departures)));
-        let topology = Topology { partitions: config.bus.partitions, subscriptions: plans.agreements.subscriptions() };
-        bus.declare(&topology).await.map_err(|error| vec![error.fault()])?;
         let policies = Arc::new(Policies::load(&config).map_err(|fault| vec![fault])?);
         let index = policies.index(&store, &keys).map_err(|fault| vec![fault])?;
+        // Before the bus: a wrong key file must not pass for another hub there.
         index.check_keys().await.map_err(|error| vec![error.fault()])?;
+        let topology = Topology { partitions: config.bus.partitions, subscriptions: plans.agreements.subscriptions() };
+        let bus = Box::pin(open_bus(&config, &keys, &topology)).await.map_err(|fault| vec![fault])?;
+        let bus: Arc<dyn Bus> = Arc::new(Watched::new(bus, Arc::clone(&departures)));
+        bus.declare(&topology).await.map_err(|error| vec![error.fault()])?;
         let child = child(&config, file);
         Ok(Arc::new(Self {
             recent: Recent::default(),
@@ -212,15 +214,18 @@ async fn partitions(store: &Store) -> Result<u16, store::Error> {
     Ok(rows.iter().filter_map(|row| count(&row.text(0))).max().unwrap_or_default())
 }
 
-async fn open_bus(config: &Config) -> Result<Arc<dyn Bus>, bus::Error> {
+async fn open_bus(config: &Config, keys: &Keys, topology: &Topology) -> Result<Arc<dyn Bus>, Fault> {
     Ok(match config.bus.kind {
-        BusKind::Embedded => Lasting::open(&config.bus_dir())?,
+        BusKind::Embedded => Lasting::open(&config.bus_dir()).map_err(|error| error.fault())?,
         BusKind::Rabbitmq => {
             let mut options = RabbitOptions::new(&config.bus.url);
             options.prefix = config.bus.prefix.clone();
             options.confirm_timeout = config.bus.confirm_timeout;
             options.connect_timeout = Duration::from_secs(10);
-            RabbitBus::connect(options).await?
+            let bus = RabbitBus::connect(options).await.map_err(|error| error.fault())?;
+            // By the one key that stays for the life of a store.
+            bus.claim(&KeyedHash::new(&keys.hmac).hex("bus")[..16], topology).await?;
+            bus
         }
     })
 }

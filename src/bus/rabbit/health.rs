@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use lapin::{
     BasicProperties, ExchangeKind,
-    options::{BasicPublishOptions, ConfirmSelectOptions, ExchangeDeclareOptions, ExchangeDeleteOptions, QueueDeclareOptions},
+    options::{
+        BasicPublishOptions, ConfirmSelectOptions, ExchangeDeclareOptions, ExchangeDeleteOptions, ExchangeUnbindOptions,
+        QueueDeclareOptions,
+    },
     types::{AMQPValue, FieldTable},
 };
 
@@ -127,6 +130,9 @@ async fn examine(live: &Live, names: &Names, queues: &[Queue], limit: Duration) 
         }
     }
     may_write_and_read(live, &names.queue(&Queue::Dead), limit).await?;
+    for exchange in [names.records(), names.deliver()] {
+        may_publish(live, &exchange, limit).await?;
+    }
     let small = try_out(live, &names.queue(&Queue::Dead), limit).await?;
     Ok(Lacks { queues: missing, small })
 }
@@ -135,7 +141,20 @@ async fn examine(live: &Live, names: &Names, queues: &[Queue], limit: Duration) 
 /// and to read the exchange, which have the same name.
 async fn may_write_and_read(live: &Live, dead: &str, limit: Duration) -> Result<(), Trouble> {
     let channel = live.channel().await.map_err(|_| Trouble::Unreachable)?;
-    match limited(limit, channel.queue_unbind(dead.into(), dead.into(), "doctor".into(), FieldTable::default())).await {
+    is_allowed(&limited(limit, channel.queue_unbind(dead.into(), dead.into(), "doctor".into(), FieldTable::default())).await)
+}
+
+/// The same for an exchange to which the hub publishes.
+async fn may_publish(live: &Live, exchange: &str, limit: Duration) -> Result<(), Trouble> {
+    let channel = live.channel().await.map_err(|_| Trouble::Unreachable)?;
+    let (options, arguments) = (ExchangeUnbindOptions::default(), FieldTable::default());
+    is_allowed(
+        &limited(limit, channel.exchange_unbind(exchange.into(), exchange.into(), "doctor".into(), options, arguments)).await,
+    )
+}
+
+fn is_allowed(answer: &Result<(), Error>) -> Result<(), Trouble> {
+    match answer {
         Err(Error::Refused(text)) if text.starts_with("ACCESS_REFUSED") => Err(Trouble::Permission),
         _ => Ok(()),
     }

@@ -28,6 +28,7 @@ pub mod health;
 mod link;
 mod live;
 mod own;
+mod owner;
 mod publish;
 pub mod tap;
 mod topology;
@@ -150,6 +151,16 @@ impl RabbitBus {
         self.consuming.live(self.within(self.options.connect_timeout)).await
     }
 
+    /// What the broker tells of a queue, if it has it.
+    async fn look_at(&self, queue: &Queue) -> Result<Option<lapin::Queue>, Error> {
+        let (channel, name) = (self.link().await?.channel().await?, self.names.queue(queue));
+        let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
+        match limited(self.options.call_timeout, channel.queue_declare(name.into(), passive, FieldTable::default())).await {
+            Err(Error::Refused(reason)) if reason.starts_with("NOT_FOUND") => Ok(None),
+            declared => declared.map(Some),
+        }
+    }
+
     fn count_for(&self, queue: &str) -> Arc<AtomicU64> {
         let count = Arc::new(AtomicU64::new(0));
         let mut counts = self.unsettled.lock().unwrap_or_else(PoisonError::into_inner);
@@ -205,16 +216,8 @@ impl Bus for RabbitBus {
 
     /// `unsettled` counts what consumers of this process hold: the protocol does not tell about others.
     async fn depth(&self, queue: &Queue) -> Result<Depth, Error> {
-        let name = self.names.queue(queue);
-        let channel = self.link().await?.channel().await?;
-        let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
-        let declared =
-            limited(self.options.call_timeout, channel.queue_declare(name.as_str().into(), passive, FieldTable::default())).await;
-        match declared {
-            Ok(queue) => Ok(Depth { ready: u64::from(queue.message_count()), unsettled: self.unsettled_of(&name) }),
-            Err(Error::Refused(reason)) if reason.starts_with("NOT_FOUND") => Ok(Depth::default()),
-            Err(error) => Err(error),
-        }
+        let Some(found) = self.look_at(queue).await? else { return Ok(Depth::default()) };
+        Ok(Depth { ready: u64::from(found.message_count()), unsettled: self.unsettled_of(&self.names.queue(queue)) })
     }
 
     /// The broker tells of an alarm only those who publish: a message that no queue is bound for is confirmed and written nowhere.

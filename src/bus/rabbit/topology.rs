@@ -59,6 +59,10 @@ impl Names {
         format!("{}deliver", self.prefix)
     }
 
+    pub(super) fn owner(&self) -> String {
+        format!("{}owner", self.prefix)
+    }
+
     fn partitions(&self) -> String {
         format!("{}partitions", self.prefix)
     }

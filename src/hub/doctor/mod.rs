@@ -5,6 +5,7 @@
 
 mod advice;
 mod aid;
+mod astray;
 mod broker;
 mod clocks;
 mod contracts;

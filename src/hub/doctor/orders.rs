@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{
     Category::{Partners, Sources},
-    Check, Finding,
+    Check, Finding, astray,
     history::ask,
     unserved,
 };
@@ -55,6 +55,7 @@ async fn look(
     let incomplete = order::incomplete(&store).await;
     let mut findings = unserved::look(&store, &partners).await?;
     findings.extend(unserved::queries(&store, &providers).await?);
+    findings.extend(astray::look(&store).await?);
     let is_read = |system: &str| adapters.iter().any(|spec| spec.slug.as_str() == system);
     // One that is left out had no turn and is not tried again: the check of the sources says why.
     for row in failed?.iter().filter(|row| is_read(row.str(0)) && row.str(1) != LEFT_OUT) {

@@ -201,6 +201,24 @@ async fn a_lost_binding_is_reported_and_put_back() {
     bus.close().await;
 }
 
+/// A hub for trials on the broker of the real one got its records, and sent them to its own partners.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_queues_of_another_hub_are_taken_only_when_they_are_not_in_use() {
+    let bus = RabbitBus::connect(options(&Broker::shared().await)).await.unwrap();
+    let refused = async |owner: &str| bus.claim(owner, &topology()).await.err().map(|fault| fault.code);
+    assert_eq!(refused("given-up").await, None);
+    bus.declare(&topology()).await.unwrap();
+    assert_eq!(refused("real").await, None);
+    assert_eq!(bus.publish(deliveries(0..1)).await, [Confirm::Stored]);
+    eventually(RECOVERY, "it is counted", async || bus.depth(&lake_queue()).await.unwrap().ready == 1).await;
+    assert_eq!([refused("trial").await, refused("real").await], [Some(bus::FOREIGN), None]);
+    let mut consumer = bus.consume(&lake_queue(), 10).await.unwrap();
+    let taken = consumer.next(1, RECOVERY).await.unwrap();
+    consumer.settle(&[(taken[0].tag, Settle::Ack)]).await.unwrap();
+    assert_eq!(refused("trial").await, Some(bus::FOREIGN), "it is empty, and read");
+    bus.close().await;
+}
+
 /// Half of each batch has a queue and half has none, and several batches are on their way at once.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_returned_is_told_from_its_neighbours() {

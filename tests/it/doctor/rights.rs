@@ -158,7 +158,9 @@ async fn a_broker_that_takes_only_small_messages_and_a_user_who_may_not_write_or
     broker.ctl(&["set_vhost_limits", "-p", "/", r#"{"max-queues":3}"#]).await;
     let (code, findings, text) = site.doctor(&["--pre"]).await;
     assert!(code == Some(1) && findings.iter().any(|finding| finding["code"] == "CH-8223"), "{text}");
-    for (name, write, read) in [("no writing", "^$", ".*"), ("no reading", ".*", "^$")] {
+    for (name, write, read) in
+        [("no writing", "^$", ".*"), ("no reading", ".*", "^$"), ("no delivering", "^(?!.*deliver$)", ".*")]
+    {
         broker.ctl(&["set_permissions", "-p", "/", "guest", ".*", write, read]).await;
         check(&site, name, "CH-8217", "broker", "set_permissions").await;
     }
