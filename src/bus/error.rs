@@ -85,7 +85,7 @@ impl Error {
 }
 
 /// Whether the broker refuses a queue or an exchange because it has one of that name with other arguments.
-pub(crate) fn is_declared_otherwise(text: &str) -> bool {
+pub(super) fn is_declared_otherwise(text: &str) -> bool {
     text.contains("inequivalent arg")
 }
 

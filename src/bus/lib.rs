@@ -13,7 +13,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 
-use self::error::{is_limit, is_out_of_files};
+use self::error::{is_declared_otherwise, is_limit, is_out_of_files};
 use base::envelope::SubscriptionId;
 
 pub mod embedded;
@@ -24,7 +24,6 @@ pub mod rabbit;
 pub mod send;
 pub mod watched;
 
-use error::is_declared_otherwise;
 pub use error::{
     BLOCKED, DAMAGED, Error, FOREIGN, GONE, QUEUE_REFUSES, RAISE_LIMIT, REFUSED, STORAGE, TOO_LARGE, UNREACHABLE, too_large,
 };
