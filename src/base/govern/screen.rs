@@ -1,7 +1,7 @@
 //! The form `screened`: a source's own number of a family, a paper or a visit, unless that is the number of a person.
 
 use super::keys::PartnerKeys;
-use crate::domain::{phone, resident_id::ResidentId};
+use crate::domain::{phone, resident_id::ResidentId, text::nfkc};
 
 /// The text as it is, or its hash. A reference keeps its kind, so that `child:<hash>` still leads to the number `<hash>`.
 pub(super) fn screened(text: &str, keys: &PartnerKeys) -> String {
@@ -14,10 +14,12 @@ pub(super) fn screened(text: &str, keys: &PartnerKeys) -> String {
 
 /// Whether an identity or mobile number stands in the text. Many registers number with 15 or 18 digits, so the length does not tell.
 pub(super) fn gives_away(text: &str) -> bool {
-    let (_, number) = parted(text);
+    let text = nfkc(text);
+    let (_, number) = parted(&text);
     let is_hash = number.len() == 64 && number.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let is_mobile = |word: &str| word.len() == 11 && phone::mobile(word).is_ok();
-    let mut words = number.split(|c: char| !c.is_ascii_alphanumeric());
+    let is_mobile = |word: &str| word.len() >= 11 && phone::mobile(word).is_ok();
+    // As a whole it may be written in groups.
+    let mut words = number.split(|c: char| !c.is_ascii_alphanumeric()).chain([number]);
     !is_hash && (has_valid_number(number) || words.any(is_mobile))
 }
 
@@ -50,6 +52,8 @@ mod tests {
             assert!(gives_away(&format!("family:{text}-2")), "{text}");
         }
         assert!(["13804310000", "visitor:13804310000-1", "低保220171197001010053号"].into_iter().all(gives_away));
+        let spelt = ["+8613804310000", "visitor:138-0431-0000", "1+13804310000", "２２０１７１１９７００１０１００５３"];
+        assert!(spelt.into_iter().all(gives_away));
     }
 
     #[test]

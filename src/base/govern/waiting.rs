@@ -42,14 +42,13 @@ impl Agreements {
 /// None if it may not leave.
 fn leaving<R: Serialize + Clone>(all: &[Agreement], copy: &Event<R>, today: Date) -> Option<Option<Event>> {
     let dataset = copy.dataset_name();
-    let about = all.iter().filter(|one| one.dataset == dataset);
-    let has_purpose = |one: &Agreement| Some(one.purpose.as_str()) == copy.purpose.as_deref();
-    let is_gone = !about.clone().any(has_purpose);
-    let own = about.filter(|one| is_gone || has_purpose(one));
+    let own = all.iter().filter(|one| one.dataset == dataset && Some(one.purpose.as_str()) == copy.purpose.as_deref());
     if !matches!(copy.op(), Some(Op::Upsert | Op::Event)) {
         // A deletion, or what the hub itself has to say, such as a merge, needs no agreement that is still in the file.
+        let is_gone = own.clone().next().is_none();
         let in_force: Vec<&Agreement> = own.filter(|one| one.is_valid(today)).collect();
         return match copy.op() {
+            Some(Op::Delete) if is_gone => Some(without_fields(copy)),
             _ if is_gone => Some(None),
             Some(Op::Delete) => narrowed(in_force, copy, tree(copy)),
             _ => (!in_force.is_empty()).then_some(None),
@@ -57,8 +56,12 @@ fn leaving<R: Serialize + Clone>(all: &[Agreement], copy: &Event<R>, today: Date
     }
     let record = tree(copy);
     // The right to ask about one case is none to what was sent unasked.
-    let own = own.filter(|one| one.when == When::Recorded || !is_gone && is_on_request(copy));
-    let own = own.filter(|one| one.divisions.iter().any(|digits| may_be_below(&copy.division, digits)));
+    let own = own.filter(|one| one.when == When::Recorded || is_on_request(copy));
+    // Zeros at the end may be those of a shortened code only as far as one of them shortens it.
+    let kept = own.clone().map(|one| one.division_digits).min().unwrap_or_default();
+    let may_cover =
+        |digits: &String| copy.division.starts_with(digits.get(..kept).unwrap_or(digits)) && may_be_below(&copy.division, digits);
+    let own = own.filter(|one| one.divisions.iter().any(may_cover));
     let in_force: Vec<&Agreement> =
         own.clone().filter(|one| one.is_valid(today) && one.may_want(&record) && one.may_own(&record)).collect();
     // No copy is made before the day on which its row was read.
@@ -76,6 +79,13 @@ fn is_on_request<R>(copy: &Event<R>) -> bool {
 
 fn tree<R: Serialize>(copy: &Event<R>) -> Value {
     serde_json::to_value(&copy.data.record).unwrap_or_default()
+}
+
+/// A deletion that names its record by `subject` alone, unless it does so already.
+fn without_fields<R: Serialize + Clone>(copy: &Event<R>) -> Option<Event> {
+    let nothing = Value::Object(serde_json::Map::new());
+    let contenthash = ContentHash::of(&nothing);
+    (tree(copy) != nothing).then(|| Event { contenthash, ..copy.clone().with_record(nothing) })
 }
 
 /// As [`leaving`], under these agreements.

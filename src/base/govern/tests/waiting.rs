@@ -83,6 +83,29 @@ fn what_was_taken_out_of_the_file_leaves_no_more() {
     assert!(!leaves(&before, &of_another_dataset));
 }
 
+/// All records of an audit went on under an agreement for the care of some, and a deletion kept its plain number.
+#[test]
+fn an_agreement_of_another_purpose_lets_nothing_leave_but_a_bare_deletion() {
+    let agreements = bank(&[("2027-12-31", "22", &format!("key = ['payment_no']\n{FIELDS}"))]);
+    let less = |op: &str| {
+        let made = agreements.outgoing(&event(op, record()), LAST_DAY).remove(0).event;
+        agreements.permit(&"bank".into(), &Event { purpose: Some("audit".to_owned()), ..made }, DAY_AFTER)
+    };
+    assert_eq!(less("upsert").unwrap_err().code, ENDED);
+    assert_eq!(less("delete").unwrap().unwrap().data.record, json!({}));
+}
+
+/// Its zeros were taken for those of a shortened code.
+#[test]
+fn a_record_of_the_province_does_not_leave_for_a_county() {
+    let of_province = Event { division: "220000000000".to_owned(), ..event("upsert", record()) };
+    let copy = bank(&[("2027-12-31", "22", FIELDS)]).outgoing(&of_province, LAST_DAY).remove(0);
+    for (digits, expected) in [(12, false), (4, false), (2, true)] {
+        let now = bank(&[("2027-12-31", "220102", &format!("division_digits = {digits}\n{FIELDS}"))]);
+        assert_eq!(leaves(&now, &copy), expected, "{digits}");
+    }
+}
+
 /// An institution that had gone over to another partner was still shown to the first.
 #[test]
 fn what_is_not_its_own_any_more_does_not_leave() {
