@@ -34,6 +34,9 @@ pub(super) struct Said {
     /// How long the lists are in which it stands: where one has grown or shrunk, its place may be another member's.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lists: Vec<usize>,
+    /// How many of their members have the value itself there: while as many have it, they may only have changed places.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub times: Option<usize>,
     /// The partition key of the disputed word, if that was the latest when it was disputed. Sealed: it is a hash only if an adapter
     /// has made it, and a dispute stays for ever.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,9 +75,31 @@ impl Field<'_> {
         around.filter_map(Value::as_array).map(Vec::len).collect()
     }
 
-    /// The agreement may have changed since a copy was made.
-    fn is_in(&self, form: Form, copy: &Event) -> bool {
-        may_be_made_in(form, &dotted(self.pointer), self.value(copy))
+    /// How many members of those lists have the value of this hash in the field.
+    fn times(&self, books: &Books, copy: &Event, hash: &str) -> usize {
+        let mut values = vec![&copy.data.record];
+        for name in self.pointer.split('/').skip(1) {
+            for value in std::mem::take(&mut values) {
+                match value {
+                    Value::Array(members) => values.extend(members),
+                    other => values.extend(other.pointer(&format!("/{name}"))),
+                }
+            }
+        }
+        values.into_iter().filter(|value| books.hash(self.dispute, value) == hash).count()
+    }
+
+    /// Whether a copy tells anything. Its agreement may have got another form since it was made, or the field that it lacks and
+    /// the others have.
+    fn is_in(&self, form: Form, copy: &Event, copies: &BTreeMap<String, Event>) -> bool {
+        let is_added = self.value(copy).is_null() && copies.values().any(|other| !self.value(other).is_null());
+        may_be_made_in(form, &dotted(self.pointer), self.value(copy)) && !is_added
+    }
+
+    /// Whether another member may have the place that was disputed.
+    fn may_have_moved(&self, books: &Books, said: &Said, copy: &Event, known: Option<&String>) -> bool {
+        let is_still_there = said.times.zip(known).is_some_and(|(times, known)| self.times(books, copy, known) >= times);
+        !said.lists.is_empty() && (self.lists(copy) != said.lists || is_still_there)
     }
 }
 
@@ -111,13 +136,14 @@ pub(super) async fn said(books: &Books, agreements: &Agreements, field: &Field<'
     let mut said = Said::default();
     for to in &version.to {
         let Some((form, copy)) = form(agreements, to, field.pointer).zip(copies.get(&to.delivery())) else { continue };
-        // So may a field that it lacks have been added.
-        let is_lacking = field.value(copy).is_null();
-        if !field.is_in(form, copy) || is_lacking && copies.values().any(|other| !field.value(other).is_null()) {
+        if !field.is_in(form, copy, &copies) {
             continue;
         }
         let hash = field.hash(books, copy);
         said.lists = field.lists(copy);
+        if matches!(form, Form::Plain | Form::Screened | Form::Hashed) && !said.lists.is_empty() {
+            said.times = Some(field.times(books, copy, &hash)).filter(|times| *times > 0);
+        }
         if form == Form::Plain {
             said.plain = Some(hash.clone());
         }
@@ -155,11 +181,12 @@ pub(super) async fn judge(
             continue;
         };
         let is_deleted = copy.is_deletion();
-        if !is_deleted && !field.is_in(form, copy) {
+        if !is_deleted && !field.is_in(form, copy, &copies) {
             continue;
         }
+        let known = said.plain.as_ref().filter(|_| form == Form::Plain).or_else(|| Some(&said.by.get(&to.subscription)?.1));
         match one(said, form, to, is_deleted, &field.hash(books, copy)) {
-            Some(true) if !is_deleted && !said.lists.is_empty() && field.lists(copy) != said.lists => {}
+            Some(true) if !is_deleted && field.may_have_moved(books, said, copy, known) => {}
             Some(true) => return Ok(Verdict::Changed(if form == Form::Plain { field.hash(books, copy) } else { String::new() })),
             Some(false) => same = true,
             None => {}

@@ -116,7 +116,7 @@ async fn settle(books: &Books, dispute: &Dispute) -> Result<(), Error> {
     if open.is_empty() {
         return Ok(());
     }
-    let words = versions::of(&books.store, &dispute.object_id, None).await?;
+    let words = versions::with_withdrawals(&books.store, &dispute.object_id, None).await?;
     let since = words.iter().position(|word| word.event_id == dispute.fix_event).unwrap_or(words.len());
     let good = |name: &str| words[since..].iter().filter_map(|word| word.to(name)).map(To::delivery).collect::<Vec<_>>();
     let mut ways: Vec<(String, String)> = Vec::new();
@@ -127,7 +127,7 @@ async fn settle(books: &Books, dispute: &Dispute) -> Result<(), Error> {
     }
     let ids: Vec<String> = ways.iter().map(|(_, delivery)| delivery.clone()).collect();
     // The record that answers may be older than `retention.receipts`.
-    let mut receipts = Box::pin(versions::proven(&books.store, &words[since..], &ids)).await?;
+    let mut receipts = Box::pin(versions::proven(&books.store, &words, &ids)).await?;
     receipts.extend(versions::receipts(&books.store, &ids).await?);
     let mut rows: BTreeMap<&str, Value> = BTreeMap::new();
     for (name, delivery) in &ways {

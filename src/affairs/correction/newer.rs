@@ -39,7 +39,7 @@ pub(super) async fn look(books: &Books, agreements: &Agreements, dispute: &Dispu
     let sql = "SELECT event_id FROM fence WHERE object_id = $1";
     let rows = books.store.read(sql, &[dispute.object_id.as_str().into()]).await?;
     let last = rows.first().map(|row| row.text(0)).unwrap_or_default();
-    let mut words = versions::of(&books.store, &dispute.object_id, None).await?;
+    let mut words = versions::with_withdrawals(&books.store, &dispute.object_id, None).await?;
     let Some(fix) = words.pop().filter(|newest| newest.event_id != dispute.event_id) else { return Ok(Look::Nothing(last)) };
     let field = Field { dispute: &dispute.id, pointer: &dispute.pointer };
     let verdict = match compare::judge(books, agreements, &field, &dispute.said, &fix).await? {
@@ -76,7 +76,7 @@ pub(super) async fn fix(
     why: &str,
 ) -> Result<bool, Error> {
     let wrong = wrong(books, agreements, dispute, &news.before).await?;
-    let receivers: Vec<Value> = wrong.values().map(|(version, to)| receiver(version, to, &news.fix)).collect();
+    let receivers: Vec<Value> = wrong.values().map(|(version, to)| receiver(version, to, news)).collect();
     let mut tx = books.store.begin().await?;
     let sql = "UPDATE dispute SET state = 'answered', outcome = 'corrected', fix_event = $2, fix_said = $3, fix_sequence = $4, answered_at = $5, \
                answered_by = $6 WHERE id = $1 AND state IN ('opened', 'sent')";
@@ -132,8 +132,11 @@ async fn wrong<'a>(
     Ok(wrong)
 }
 
-fn receiver(version: &Version, to: &To, fix: &Version) -> Value {
-    let (kind, state, delivery) = match (fix.to(&to.subscription), fix.withdrawn.get(&to.subscription)) {
+fn receiver(version: &Version, to: &To, News { fix, before, .. }: &News) -> Value {
+    // The record may have left the receiver before it was corrected.
+    let mut since_its_last = before.iter().chain([fix]).rev().take_while(|word| word.to(&to.subscription).is_none());
+    let withdrawn = since_its_last.find_map(|word| word.withdrawn.get(&to.subscription));
+    let (kind, state, delivery) = match (fix.to(&to.subscription), withdrawn) {
         (Some(to), _) => ("version", "sent", to.delivery()),
         (None, Some(delivery)) => ("withdrawal", "sent", delivery.clone()),
         (None, None) => ("withdrawal", "due", String::new()),

@@ -21,6 +21,7 @@ use base::{
 use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology};
 use store::Store;
 
+mod doubts;
 mod withdrawals;
 
 struct World {

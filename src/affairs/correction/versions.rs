@@ -66,6 +66,13 @@ impl Version {
 /// The words that were passed on to somebody, oldest first. `also` is one that is known by itself: records that passed before
 /// earlier words were kept are found by their last word only.
 pub(super) async fn of(store: &Store, object: &str, also: Option<(&str, i64)>) -> Result<Vec<Version>, Error> {
+    let mut words = with_withdrawals(store, object, also).await?;
+    words.retain(|word| !word.to.is_empty());
+    Ok(words)
+}
+
+/// The same, and those that went to nobody and only withdrew the object.
+pub(super) async fn with_withdrawals(store: &Store, object: &str, also: Option<(&str, i64)>) -> Result<Vec<Version>, Error> {
     let mut found: BTreeMap<String, Version> = BTreeMap::new();
     let mut add = |event: String, sequence: i64, said: &str, newest: bool| {
         let one = found.entry(event.clone()).or_insert_with(|| Version { event_id: event, sequence, ..Version::default() });
@@ -92,7 +99,8 @@ pub(super) async fn of(store: &Store, object: &str, also: Option<(&str, i64)>) -
             version.receipts.extend(receipt::proven_by(line));
         }
     }
-    let mut versions: Vec<Version> = found.into_values().filter(|version| !version.to.is_empty()).collect();
+    let mut versions: Vec<Version> = found.into_values().collect();
+    versions.retain(|version| !version.to.is_empty() || !version.withdrawn.is_empty());
     versions.sort_by_key(|version| (version.newest, version.sequence, version.at));
     Ok(versions)
 }

@@ -40,7 +40,7 @@ pub(super) async fn tell(bus: &dyn Bus, books: &Books, agreements: &Agreements, 
     if due.is_empty() {
         return Ok(());
     }
-    let words = versions::of(&books.store, &dispute.object_id, None).await?;
+    let words = versions::with_withdrawals(&books.store, &dispute.object_id, None).await?;
     let wrong: Vec<String> = due.iter().map(|one| one.wrong_delivery.clone()).collect();
     let copies = versions::copies(books, &wrong).await?;
     for one in &due {
@@ -75,7 +75,7 @@ pub async fn again(books: &Books, agreements: &Agreements, id: &str, subscriptio
     let Some((dispute, one)) = found.zip(receivers.into_iter().find(|one| one.subscription == subscription)) else {
         return Err(Error::Unfit(Box::new(Fault::new(NO_DISPUTE, "there is no such dispute"))));
     };
-    let words = versions::of(&books.store, &dispute.object_id, None).await?;
+    let words = versions::with_withdrawals(&books.store, &dispute.object_id, None).await?;
     if let Some(to) = newer(&words, &dispute, &one) {
         has_newer(books, &dispute, &one, &to.delivery()).await?;
         return Ok(None);
