@@ -94,7 +94,8 @@ impl Subject {
 
     /// Whether both have one number, and would be counted wrongly: one person as two, or two under a placeholder as one.
     fn clashes(&self, other: &Self) -> bool {
-        if upgraded(&self.id_number) != upgraded(&other.id_number) {
+        let [own, others] = [self, other].map(|one| upgraded(text::without_apostrophe(&one.id_number)));
+        if own != others {
             return false;
         }
         let (is_identity, has_name) = (
@@ -103,7 +104,7 @@ impl Subject {
         );
         if self.id_type != other.id_type {
             // Household registers bear the number of the identity card. Under another name it is a child with that of a parent.
-            return is_identity && has_name;
+            return has_name;
         }
         // A second name beside an identity number may be a former one.
         self.number() != other.number() || !(has_name || is_identity)

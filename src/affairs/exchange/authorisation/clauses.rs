@@ -11,7 +11,7 @@ use base::{
         date::cn_date,
         division::stem,
         resident_id::ResidentId,
-        text::compact_upper,
+        text::{compact_upper, compared},
         unnamed::{Unnamed, nameless},
     },
     error::Code,
@@ -20,7 +20,7 @@ use base::{
 /// From this age on a person signs for itself.
 const ADULT: i32 = 18;
 /// What says that there is no guardian, beside a plain no and the words that stand for no name anywhere.
-const NO_GUARDIAN: [&str; 3] = ["无监护人", "没有监护人", "不适用"];
+const NO_GUARDIAN: &str = "无监护人 没有监护人 不适用 无需 不需 不需要 未签 未签字 成年 已成年 成年人 本人";
 
 /// Why a query may not be asked: one code, and the text for people.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -96,7 +96,7 @@ fn is_outgrown(authorisation: &Authorisation, wanted: &Wanted<'_>) -> bool {
 
 /// An adult has signed itself; for anybody else a guardian has.
 fn is_signed(member: &Member, today: Date) -> bool {
-    let guardian = member.guardian.as_deref().is_some_and(is_guardian);
+    let guardian = member.guardian.as_deref().is_some_and(|name| is_guardian(name) && compared(name) != compared(&member.name));
     // An adult who cannot act has a guardian.
     guardian || member.signed && !is_child(member, today)
 }
@@ -106,7 +106,7 @@ fn is_guardian(written: &str) -> bool {
     let word = written.trim_matches(|sign: char| !sign.is_alphanumeric());
     let plain = compact_upper(word, word.len());
     let is_zeros = plain.chars().all(|sign| matches!(sign, '0' | '.'));
-    let is_no = is_zeros || crate::yes_or_no(word) == Some(false) || NO_GUARDIAN.contains(&plain.as_str());
+    let is_no = is_zeros || crate::yes_or_no(word) == Some(false) || NO_GUARDIAN.split(' ').any(|no| no == plain);
     word == "同上" || !(is_no || nameless(word) == Some(Unnamed::Unknown))
 }
 
@@ -117,11 +117,36 @@ fn is_child(member: &Member, on: Date) -> bool {
 
 /// The day is stored as it was handed in, in any form: one that is not read would make an adult of a child.
 fn birth(member: &Member) -> Option<Date> {
-    let number = (member.id_type == "01").then(|| ResidentId::parse(&member.id_number).ok()).flatten();
-    number.map(|number| number.birth_date()).or_else(|| cn_date(member.birth_date.as_deref()?).ok())
+    let of_number = ResidentId::parse(&member.id_number).ok().map(|number| number.birth_date());
+    let stated = member.birth_date.as_deref().and_then(|day| cn_date(day).ok());
+    // On another kind of paper the number may be that of a parent.
+    if member.id_type == "01" { of_number.or(stated) } else { stated.or(of_number) }
 }
 
 fn age(birth: Date, today: Date) -> i32 {
     let had = (today.month() as u8, today.day()) >= (birth.month() as u8, birth.day());
     today.year() - birth.year() - i32::from(!had)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use time::macros::date;
+
+    use super::*;
+
+    /// Banks were asked about an adult who had not signed, and about a child without a guardian.
+    #[test]
+    fn a_remark_or_the_own_name_is_no_guardian_and_a_household_register_tells_the_age() {
+        let signs = |id_type: &str, signed: bool, guardian: &str, today: Date| {
+            let member = json!({ "name": "王小明", "id_type": id_type, "id_number": "220171200909090027", "signed": signed,
+                "guardian": guardian });
+            is_signed(&serde_json::from_value(member).unwrap(), today)
+        };
+        let (child, adult) = (date!(2017 - 07 - 03), date!(2028 - 07 - 03));
+        for (guardian, expected) in [("未签字", false), ("已成年", false), ("王 小明", false), ("王建国", true)] {
+            assert_eq!(signs("01", false, guardian, adult), expected, "{guardian}");
+        }
+        assert_eq!([signs("02", true, "", child), signs("02", true, "", adult)], [false, true]);
+    }
 }

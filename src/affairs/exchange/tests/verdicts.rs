@@ -178,6 +178,8 @@ async fn a_number_is_one_person() {
     for members in [
         json!([head, person("王建国", "01", OLD)]),
         json!([head, person("王建国", "02", WIFE)]),
+        json!([head, person("王建国", "02", &format!("'{WIFE}"))]),
+        json!([person("王建国", "03", "E10345678"), person("王建国", "99", "E10345678")]),
         json!([person("王大宝", "99", "X1"), person("王小宝", "99", "X1")]),
     ] {
         assert_eq!(trial.report("CMB", json!({ "members": members }), &[]).await.unwrap_err(), "/members/1/id_number");
