@@ -37,19 +37,27 @@ const FIELDS: [(&str, &str, bool, bool); 9] = [
     ("deductible_used_ytd", "", false, false),
 ];
 
+/// What the documents of SOAP call some of them, in small letters.
+const OF_SOAP: [(&str, &str); 3] =
+    [("insurancepay", "basic_pay"), ("illnesspay", "critical_pay"), ("insuranceexpense", "in_scope")];
+
 /// Whether a bill has an amount of this name.
 pub(super) fn is_amount(field: &str) -> bool {
     !field.is_empty() && FIELDS.iter().any(|(name, alias, ..)| field == *name || field == *alias)
 }
 
 impl Amounts {
-    /// Reads the amounts of an object; `reversal` expects the negatives of a bill.
+    /// Reads the amounts of `input`, which stands `at` a place in its `case`; `reversal` expects the negatives of a bill. What others
+    /// pay counts beside it too: left out, it would make the aid greater.
     ///
     /// # Errors
-    /// A missing or misspelt field, a wrong form, a wrong sign.
-    pub fn read(input: &Map<String, Value>, at: &str, reversal: bool) -> Result<Self, Fault> {
+    /// A missing or misspelt field, a wrong form, a wrong sign, two figures for one amount.
+    pub fn read(case: &Map<String, Value>, input: &Map<String, Value>, at: &str, reversal: bool) -> Result<Self, Fault> {
         misspelt(input, at)?;
-        Self::of(&[input], at, reversal)
+        let is_needed = |key: &str| FIELDS.iter().any(|(name, alias, required, _)| *required && (key == *name || key == *alias));
+        let mut beside = case.clone();
+        beside.retain(|key, _| !at.is_empty() && is_amount(key) && !is_needed(key));
+        Self::of(&[input, &beside], at, reversal)
     }
 
     /// Reads the amounts of a bill for which money moves: what is neither an amount nor one of the fields that may stand
@@ -173,11 +181,14 @@ pub(super) fn no_object() -> Fault {
     Fault::new(BAD_CASE, "the amounts are not an object").at_pointer("/input").expected("an object of amounts")
 }
 
+fn bare(name: &str) -> String {
+    name.to_lowercase().replace('_', "")
+}
+
 /// Names the field that was meant. An amount must not be sent to `insurance_type`, where it would not lessen the aid.
 fn with_hint(fault: Fault, key: &str, mut known: Vec<&str>) -> Fault {
-    let bare = key.to_lowercase().replace('_', "");
-    let of_soap = [("insurancepay", "basic_pay"), ("illnesspay", "critical_pay"), ("insuranceexpense", "in_scope")];
-    let key = of_soap.into_iter().find(|(soap, _)| bare.starts_with(*soap)).map_or(key, |(_, field)| field);
+    let bare = bare(key);
+    let key = OF_SOAP.into_iter().find(|(soap, _)| bare.starts_with(*soap)).map_or(key, |(_, field)| field);
     known.retain(|name| !name.is_empty() && (*name != "insurance_type" || bare.contains("ty")));
     fault.meant(key, known, "docs/settlement.md lists the fields")
 }
@@ -186,7 +197,9 @@ fn with_hint(fault: Fault, key: &str, mut known: Vec<&str>) -> Fault {
 fn misspelt(input: &Map<String, Value>, at: &str) -> Result<(), Fault> {
     let known = |key: &str| FIELDS.iter().any(|(name, alias, ..)| key == *name || key == *alias);
     for key in input.keys().filter(|key| !known(key)) {
-        if let Some((name, ..)) = FIELDS.iter().find(|(name, ..)| strsim::damerau_levenshtein(key, name) <= 2) {
+        let near = FIELDS.iter().find(|(name, ..)| strsim::damerau_levenshtein(key, name) <= 2 || bare(key) == bare(name));
+        let of_soap = || OF_SOAP.into_iter().find(|(soap, _)| bare(key) == *soap).map(|(_, name)| name);
+        if let Some(name) = near.map(|(name, ..)| *name).or_else(of_soap) {
             let fault = Fault::new(BAD_CASE, "a field is not known").at_pointer(format!("{at}/{key}"));
             return Err(fault.hint(format!("did you mean `{name}`?")));
         }

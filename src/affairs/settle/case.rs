@@ -74,7 +74,7 @@ impl Case {
                 .transpose()?,
             admitted,
             reversal,
-            amounts: Amounts::read(input, at, reversal)?,
+            amounts: Amounts::read(case, input, at, reversal)?,
         })
     }
 

@@ -46,9 +46,12 @@ impl Request {
     /// # Errors
     /// The first fault, with its place.
     pub fn read(object: &Map<String, Value>) -> Result<Self, Fault> {
-        let mut input = object.get("input").and_then(Value::as_object).unwrap_or(object).clone();
-        input.retain(|name, _| !name.ends_with("_ytd"));
-        let amounts = Amounts::read(&input, if object.contains_key("input") { "/input" } else { "" }, false);
+        let [case, input] = [object, object.get("input").and_then(Value::as_object).unwrap_or(object)].map(|given| {
+            let mut given = given.clone();
+            given.retain(|name, _| !name.ends_with("_ytd"));
+            given
+        });
+        let amounts = Amounts::read(&case, &input, if object.contains_key("input") { "/input" } else { "" }, false);
         let request = Self::read_with(object, amounts)?;
         Ok(Self { offline: flag(object, "offline")?, ..request })
     }

@@ -82,6 +82,18 @@ fn a_field_without_a_name_is_no_amount() {
     assert_eq!([100, 0].map(is_bill), [false, true]);
 }
 
+/// They were passed over, and the aid was that of somebody without insurance.
+#[test]
+fn what_others_pay_counts_beside_the_input_and_is_refused_under_another_spelling() {
+    let aid = |inside: &str, beside: &str| {
+        let input = json!({ "total": 1000, "in_scope": 1000, inside: 600 });
+        quote(json!({ "category": "DB", "service": "inpatient", "input": input, beside: 600 })).ok().map(|quote| quote.aid_pay)
+    };
+    assert_ne!(aid("basic_pay", "note"), aid("note", "note"));
+    assert_eq!([aid("note", "basic_pay"), aid("basic_pay", "hifp_pay")], [aid("basic_pay", "note"), aid("basic_pay", "note")]);
+    assert_eq!(["insurancePay", "insurance_pay", "BASIC_PAY"].map(|name| aid(name, "note")), [None, None, None]);
+}
+
 #[test]
 fn amounts_are_what_was_meant() {
     for (scope, aid) in [
