@@ -216,6 +216,9 @@ fn no_report() -> Fault {
 fn read<T: serde::de::DeserializeOwned>(file: &Path) -> Result<T, Fault> {
     let fault = |message: String| Fault::new(UNREADABLE, message).in_file(file.display().to_string());
     let text = input::text(file).map_err(|error| fault(format!("the file cannot be read: {error}")))?;
+    if let Some(twice) = base::json::named_twice(&text) {
+        return Err(Fault { code: UNREADABLE, ..twice.in_file(file.display().to_string()) });
+    }
     serde_json::from_str(&text).map_err(|error| {
         if !error.is_data() {
             return base::written::at_json(fault("the file is not JSON".to_owned()), &text, &error);

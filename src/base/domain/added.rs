@@ -72,6 +72,10 @@ fn read(path: &Path) -> Result<Vec<Line>, Vec<Fault>> {
         let figures = |name: &str| cell(name).map(|cell| cell.chars().map(half_width).collect::<String>());
         let [old_code, since] = ["old_code", "since"].map(|name| figures(name).unwrap_or_default());
         match figures("code").zip(cell("name_zh")) {
+            // Passed over, an old code would leave its county without its rule of medical assistance.
+            Some((_, name)) if has_code(&name) || cells.iter().skip(head.len()).any(|cell| has_code(cell)) => {
+                faults.push(fault("a code stands under no column").at_row(row).expected("`code,name_zh,old_code,since`"));
+            }
             Some((code, name)) => lines.push(Line { code, name, old_code, since, row }),
             None => faults.push(fault("the line lacks a column").at_row(row).expected("a code and a name")),
         }
@@ -86,7 +90,12 @@ fn header(line: &str) -> Option<(u8, Vec<String>)> {
 }
 
 fn column(head: &[String], name: &str) -> Option<usize> {
-    head.iter().position(|cell| cell.eq_ignore_ascii_case(name))
+    let bare = |name: &str| name.replace([' ', '_', '-'], "");
+    head.iter().position(|cell| bare(cell).eq_ignore_ascii_case(&bare(name)))
+}
+
+fn has_code(text: &str) -> bool {
+    text.split(|c: char| !c.is_numeric()).any(|digits| digits.starts_with("22") && digits.len() >= 6)
 }
 
 fn fields(line: &str, separator: u8) -> Vec<String> {
@@ -155,7 +164,9 @@ mod tests {
             ("added-divisions.csv", "code,name_zh\n220171997001,示例村\n", Some(2), "above"),
             ("added-divisions.csv", "code,name_zh\n220171000001,示例村\n", Some(2), "above"),
             ("added-divisions.csv", "code,name_zh\n220171997,示例镇\n220171997000,示例乡\n", Some(3), "twice"),
-            ("added-divisions.csv", "code,name_zh,old_code\n220171997,示例镇,220171001\n", Some(2), "no year"),
+            ("added-divisions.csv", "code,name_zh\n220171997,示例镇,220171100,2021\n", Some(2), "no column"),
+            ("added-divisions.csv", "code,name_zh,old_code,since\n220171997,示例镇，220171100，2021\n", Some(2), "no column"),
+            ("added-divisions.csv", "code,name_zh,old code\n220171997,示例镇,220171001\n", Some(2), "no year"),
             ("added-divisions.csv", "code,name_zh,old_code,since\n220171997,示例镇,220171995,2020\n", Some(2), "not fit"),
             ("added-divisions.csv", "code,name_zh,old_code,since\n220171997,示例镇,220105,2020\n", Some(2), "not fit"),
             ("added-divisions.csv", "code,name_zh,old_code,since\n220196,示例区,220381,2021\n", Some(2), "contradicts"),

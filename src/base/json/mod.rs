@@ -67,6 +67,11 @@ pub fn strict(bytes: &[u8], limits: &Limits) -> Result<Value, Vec<Fault>> {
     }
 }
 
+/// The fault of a text in which an object names a member twice, for who reads it by a parser that keeps the last.
+pub fn named_twice(text: &str) -> Option<Fault> {
+    strict(text.as_bytes(), &Limits::default()).err()?.into_iter().find(|fault| fault.code == DUPLICATE_KEY)
+}
+
 /// As [`strict`], for a text with many records: a fault that leaves the structure whole (duplicate name, lone surrogate,
 /// U+0000, number) comes beside the value, so that it costs only the record at its pointer. What stands there in the
 /// value is not what was sent.

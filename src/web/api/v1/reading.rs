@@ -7,7 +7,7 @@ use serde_path_to_error::Segment;
 
 use super::problem::{BODY, Problem};
 use adapter::decode::mark;
-use base::json;
+use base::{error::Fault, json};
 
 /// Most names in one body whose nulls are left out: each costs a reading, and the names of a map are the sender's.
 const MOST_NULLS: usize = 32;
@@ -16,7 +16,8 @@ const MOST_NULLS: usize = 32;
 pub(super) fn body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
     let text = text(bytes)?;
     match serde_json::from_str(text) {
-        Ok(read) => Ok(read),
+        // Of a name that a map has twice it has kept the last.
+        Ok(read) => json::named_twice(text).map_or(Ok(read), |fault| Err(problem(fault))),
         Err(error) if error.is_data() => without_nulls(strict(bytes)?),
         // The text of the error may quote the body; its place does not.
         Err(error) => Err(Problem::from(BODY).detail(format!(
@@ -29,10 +30,12 @@ pub(super) fn body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
 
 /// Reads a body whose names and numbers mean one thing only.
 pub(super) fn strict(bytes: &[u8]) -> Result<Value, Problem> {
-    json::strict(text(bytes)?.as_bytes(), &json::Limits::default()).map_err(|faults| {
-        let Some(fault) = faults.into_iter().next() else { return BODY.into() };
-        fault.place.pointer.into_iter().fold(Problem::from(BODY).detail(fault.message), Problem::at)
-    })
+    json::strict(text(bytes)?.as_bytes(), &json::Limits::default())
+        .map_err(|faults| faults.into_iter().next().map_or_else(|| BODY.into(), problem))
+}
+
+fn problem(fault: Fault) -> Problem {
+    fault.place.pointer.into_iter().fold(Problem::from(BODY).detail(fault.message), Problem::at)
 }
 
 /// Without the byte order mark that writers of .NET put in front.
@@ -107,6 +110,14 @@ mod tests {
     use serde::Deserialize;
 
     use super::*;
+
+    /// A household that had declared two deposits was said to have understated them.
+    #[test]
+    fn a_name_that_a_map_has_twice_is_refused() {
+        let read = |text: &str| body::<std::collections::BTreeMap<String, Value>>(text.as_bytes()).is_ok();
+        assert!(read(r#"{"declared":{"DEPOSIT":"8.00","WEALTH":"2.00"}}"#));
+        assert!(!read(r#"{"declared":{"DEPOSIT":"8.00","DEPOSIT":"2.00"}}"#));
+    }
 
     #[derive(Debug, PartialEq, Eq, Deserialize)]
     #[serde(deny_unknown_fields)]
