@@ -14,6 +14,7 @@ use super::{
 use base::{
     clock,
     error::{Code, Fault},
+    telemetry::log::blank_numbers,
 };
 use store::{Arg, Error, Row, Tx, ledger::Kind};
 
@@ -109,7 +110,7 @@ async fn try_ask(books: &Books, request_no: &str, provider: &str, word: Word<'_>
         clock::millis().into(),
     ];
     tx.execute(sql, &args).await?;
-    let body = json!({ "appeal": id, "provider": provider, "by": word.by.trim() });
+    let body = json!({ "appeal": id, "provider": provider, "by": blank_numbers(word.by.trim()) });
     books.note(&mut tx, vec![entry(Kind::Disputed, request_no, body)]).await?;
     tx.commit().await?;
     Ok(Ok(id))
@@ -138,7 +139,8 @@ async fn try_decide(books: &Books, id: &str, by: &str, approve: bool) -> Result<
     let state = if approve { "APPROVED" } else { "REFUSED" };
     let sql = "UPDATE verification_appeal SET state = $2, decided_by = $3, decided_at = $4 WHERE id = $1";
     tx.execute(sql, &[id.into(), state.into(), by.trim().into(), clock::millis().into()]).await?;
-    let body = json!({ "appeal": id, "provider": row.text(2), "by": by.trim(), "state": state, "queries": queries });
+    let body =
+        json!({ "appeal": id, "provider": row.text(2), "by": blank_numbers(by.trim()), "state": state, "queries": queries });
     books.note(&mut tx, vec![entry(Kind::Decided, &row.text(1), body)]).await?;
     tx.commit().await?;
     Ok(Ok(queries))

@@ -38,8 +38,10 @@ async fn sent(desk: &Desk) -> Event {
 }
 
 async fn appealed(desk: &Desk, request_no: &str) -> Event {
-    let id = appeal::ask(&desk.books, request_no, "CMB", appeal::Word { by: "li", reason: "closed" }).await.unwrap();
-    assert_eq!(appeal::decide(&desk.books, &id, "wang", true).await.unwrap(), 1);
+    let id = appeal::ask(&desk.books, request_no, "CMB", appeal::Word { by: "li 13804310000", reason: "closed" }).await.unwrap();
+    assert_eq!(appeal::decide(&desk.books, &id, "wang 13804310000", true).await.unwrap(), 1);
+    let telling = desk.books.store.read("SELECT seq FROM ledger WHERE body LIKE '%13804310000%'", &[]).await.unwrap();
+    assert!(telling.is_empty(), "the ledger is for ever");
     assert!(appeal::decide(&desk.books, &id, "wang", true).await.is_err());
     sent(desk).await
 }
