@@ -58,7 +58,9 @@ const UPSERT: &str = "INSERT INTO disaster_report (report_key, event_no, divisio
      SELECT value ->> 0, value ->> 1, value ->> 2, CAST(value ->> 3 AS BIGINT), value ->> 4, value ->> 5, \
      CAST(value ->> 6 AS BIGINT), CAST(value ->> 7 AS BIGINT), CAST(value ->> 8 AS BIGINT), CAST(value ->> 9 AS BIGINT), \
      value ->> 10, value ->> 11, value ->> 12, CAST(value ->> 13 AS BIGINT), CAST(value ->> 14 AS BIGINT), 0, 0, 0, '' FROM {rows} WHERE true \
-     ON CONFLICT (report_key) DO UPDATE SET report_type = excluded.report_type, hazard = excluded.hazard, \
+     ON CONFLICT (report_key) DO UPDATE SET event_no = excluded.event_no, division = excluded.division, seq = excluded.seq, \
+     sent = CASE disaster_report.status WHEN 'REPORTED' THEN disaster_report.indicators ELSE disaster_report.sent END, \
+     report_type = excluded.report_type, hazard = excluded.hazard, \
      occurred_at = excluded.occurred_at, as_of = excluded.as_of, submitted_at = excluded.submitted_at, \
      again = disaster_report.again + CASE WHEN excluded.revision = disaster_report.revision THEN 1 ELSE 0 END, \
      revision = excluded.revision, status = excluded.status, indicators = excluded.indicators, event_id = excluded.event_id, \
@@ -91,7 +93,26 @@ fn row(event: &Event) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::disaster::{report, upward};
     use store::Store;
+
+    /// The workbook for the ministry said that nothing had been reported, and a corrected place stayed where it was.
+    #[tokio::test]
+    async fn a_report_that_is_entered_again_has_its_new_place_and_what_was_sent_of_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        for (sequence, (status, dead)) in (1..).zip([("REPORTED", 12), ("ENTERED", 13), ("PROV_CHECKED", 14)]) {
+            let record = json!({ "report_key": "r", "event_no": "e", "division_code": format!("22022110{sequence}000"), "seq": 1,
+                "report_type": "INITIAL", "status": status, "indicators": { "A03": dead } });
+            let event = Event { sequence, ..Event::new("toy", format!("e{sequence}").into(), "disaster-report", record) };
+            let mut tx = store.begin().await.unwrap();
+            note(&mut tx, &keys, [event].iter()).await.unwrap();
+            tx.commit().await.unwrap();
+        }
+        let reports = report::load(&store, "e", "220221103").await.unwrap();
+        let told = upward::of("e", &reports, "220000000000", clock::millis());
+        assert_eq!((&told.verified.totals["A03"], &told.reported.totals["A03"]), (&json!(14), &json!(12)));
+    }
 
     /// Report `1.0` became report 0, which never counts, and the people of a village were not known.
     #[tokio::test]

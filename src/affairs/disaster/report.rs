@@ -30,6 +30,8 @@ pub struct Report {
     pub status: String,
     /// What was stated, by indicator; what is missing is not zero.
     pub indicators: BTreeMap<String, Decimal>,
+    /// What the ministry was last told, if it was entered again since.
+    pub sent: Option<BTreeMap<String, Decimal>>,
     /// It says in words why its figures are as they are.
     pub explained: bool,
     /// People who live in the place; 0 where that is not known.
@@ -87,7 +89,7 @@ pub(super) fn millis(text: &str) -> i64 {
 }
 
 const COLUMNS: &str = "report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, revision + again, \
-     status, indicators, county_at, pref_at, reason, explained";
+     status, indicators, county_at, pref_at, reason, explained, sent";
 
 /// The reports of an event and of those that were merged into it, below a division.
 ///
@@ -137,6 +139,7 @@ fn read(row: &Row) -> Report {
         revision: row.int(9),
         status: row.text(10),
         indicators: indicators(&row.text(11)),
+        sent: Some(row.str(16)).filter(|sent| !sent.is_empty()).map(indicators),
         county_at: row.int(12),
         pref_at: row.int(13),
         reason: row.text(14),

@@ -41,6 +41,7 @@ fn report(place: &str, seq: i64, kind: &str, as_of: &str, stated: serde_json::Va
         revision: 1,
         status: "ENTERED".to_owned(),
         indicators: indicators(&stated.to_string()),
+        sent: None,
         explained: false,
         population: 0,
         county_at: 0,

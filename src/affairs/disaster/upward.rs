@@ -53,7 +53,7 @@ pub fn of<'a>(event_no: &str, reports: &'a [Report], office: &str, at: i64) -> U
     left_out.sort_by(|one, other| (one.1.is_none(), &one.0).cmp(&(other.1.is_none(), &other.0)));
     Upward {
         ready: if may { reports.iter().filter(sendable).collect() } else { Vec::new() },
-        reported: roll_up(event_no, &only(reports, |report| report.status == "REPORTED"), office, at),
+        reported: roll_up(event_no, &as_sent(reports), office, at),
         verified: roll_up(event_no, &only(reports, is_verified), office, at),
         uncounted: reports.iter().filter(|report| !counts(report)).map(|report| report.key.as_str()).collect(),
         left_out,
@@ -68,6 +68,17 @@ fn only(reports: &[Report], counts: impl Fn(&Report) -> bool) -> Vec<Report> {
         Report { status: status.to_owned(), ..report.clone() }
     };
     reports.iter().map(one).collect()
+}
+
+/// The reports that were sent, with the figures that they had then.
+fn as_sent(reports: &[Report]) -> Vec<Report> {
+    let mut all = only(reports, |report| report.status == "REPORTED");
+    for report in all.iter_mut().filter(|report| report.status != "REPORTED") {
+        if let Some(sent) = report.sent.take() {
+            (report.status, report.indicators) = ("REPORTED".to_owned(), sent);
+        }
+    }
+    all
 }
 
 /// The last report of each place; reports come in the order of places and numbers. That nothing is new does not hide figures

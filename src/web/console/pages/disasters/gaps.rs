@@ -69,17 +69,9 @@ pub(super) fn others(lang: Lang, page: Page, seen: &View) -> Page {
             vec![Cell::health(lang, health), what.into(), Cell::number(codes.len()), named(codes).into()]
         })
         .collect();
-    for Higher { division, typed, counted } in &places.higher {
-        let what = match lang {
-            Lang::Zh => format!("本级填报死亡失踪 {typed} 人，未计入；按下级已报的 {counted} 人汇总"),
-            Lang::En => format!("itself reported {typed} dead and missing; the {counted} of the places below it count"),
-        };
-        rows.push(vec![
-            Cell::health(lang, Health::Bad),
-            what.into(),
-            Cell::number(1_usize),
-            place_in(&seen.division, division).into(),
-        ]);
+    for one in &places.higher {
+        let [place, what] = typed_more(lang, seen, one);
+        rows.push(vec![Cell::health(lang, Health::Bad), what, Cell::number(1_usize), place]);
     }
     for codes in &places.twice {
         let what = lang.t("可能是同一乡镇以新旧代码重复上报，均已计入", "both count, and may be one township under two codes");
@@ -91,4 +83,23 @@ pub(super) fn others(lang: Lang, page: Page, seen: &View) -> Page {
     }
     let heads = [lang.t("状态", "state"), lang.t("情况", "what"), lang.t("份数", "reports"), lang.t("地点", "where")];
     page.table(lang.t("迟报和未计入的报告", "Reports that are late or do not count"), &heads, rows)
+}
+
+/// For what is handed in: a table, since a workbook has no notes.
+pub(super) fn higher(lang: Lang, page: Page, seen: &View) -> Page {
+    let rows: Vec<Vec<Cell>> = seen.places.higher.iter().map(|one| typed_more(lang, seen, one).into()).collect();
+    if rows.is_empty() {
+        return page;
+    }
+    let caption = lang.t("本级填报的死亡失踪多于下级合计", "More dead and missing than the places below have reported");
+    page.table(caption, &[lang.t("地点", "where"), lang.t("情况", "what")], rows)
+}
+
+/// Where, and what.
+fn typed_more(lang: Lang, seen: &View, Higher { division, typed, counted }: &Higher) -> [Cell; 2] {
+    let what = match lang {
+        Lang::Zh => format!("本级填报死亡失踪 {typed} 人，未计入；按下级已报的 {counted} 人汇总"),
+        Lang::En => format!("itself reported {typed} dead and missing; the {counted} of the places below it count"),
+    };
+    [place_in(&seen.division, division).into(), what.into()]
 }

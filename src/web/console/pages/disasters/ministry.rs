@@ -16,7 +16,7 @@ use super::{
         view::{Cell, Form, Input, Page, Part, moment, show, span, thousands},
         words::Lang,
     },
-    MAIN, Scene, deeds, entry, indicator, names, office, scene, stated, unit,
+    MAIN, Scene, deeds, entry, gaps, indicator, names, office, scene, stated, unit,
 };
 use affairs::disaster::{
     Report, level, stem,
@@ -93,7 +93,7 @@ async fn compose(console: &Console, viewer: &Viewer, event: &str) -> Result<Page
         let inputs = vec![Input::hidden("seen", fingerprint(&upward.ready)), note];
         page = page.with(Form::post(lang.t("报送", "Send"), address(event), inputs, &button));
     }
-    page = figures(lang, page, &upward);
+    page = gaps::higher(lang, figures(lang, page, &upward), &upward.verified);
     page = page.with(Part::Link {
         text: lang.t("导出报送数据（工作簿）", "The same as a workbook").to_owned(),
         href: format!("{}?book=1", address(event)),

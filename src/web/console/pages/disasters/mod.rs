@@ -11,7 +11,10 @@ mod sending;
 mod sheet;
 pub(super) mod unchecked;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use axum::{
     extract::{Path, RawQuery, State},
@@ -41,7 +44,7 @@ use affairs::disaster::{
     whole,
 };
 use base::{clock, domain::division, error::Fault};
-use names::{MAIN, entry, figure, head, indicator, stated, time_of, unit};
+use names::{MAIN, entry, head, indicator, stated, time_of, unit};
 use store::Store;
 
 /// `GET /console/disasters`
@@ -206,19 +209,20 @@ fn below(lang: Lang, page: Page, event: &str, seen: &View) -> Page {
 
 fn totals(lang: Lang, page: Page, seen: &View, published: &[Published]) -> Page {
     let conflicts = figures::conflicts(&seen.totals, published);
-    let row = |(code, value): (&String, &Value)| {
-        let look = if conflicts.contains(code) { "number bad" } else { "number" };
+    // Others may know of the missing before any township does. What has no indicator stands under a name in small letters.
+    let of_others = published.iter().flat_map(|one| one.figures.keys()).filter(|code| code.starts_with(char::is_uppercase));
+    let codes: BTreeSet<&String> = seen.totals.keys().chain(of_others).collect();
+    let row = |code: &String| {
+        let own = stated(&seen.totals, code);
+        let own = if conflicts.contains(code) { own.look("number bad") } else { own };
         let others = published.iter().map(|one| stated(&one.figures, code));
         let missing = seen.not_stated.get(code).copied().unwrap_or_default();
-        [indicator(lang, code).into(), unit(lang, code).into(), figure(value).look(look), Cell::number(missing)]
-            .into_iter()
-            .chain(others)
-            .collect()
+        [indicator(lang, code).into(), unit(lang, code).into(), own, Cell::number(missing)].into_iter().chain(others).collect()
     };
     let names: Vec<String> = published.iter().map(|one| format!("{} {}", one.source, time_of(&one.as_of))).collect();
     let heads = lang.t("指标|单位|合计|未填乡镇（个）", "indicator|unit|together|places without it");
     let heads: Vec<&str> = heads.split('|').chain(names.iter().map(String::as_str)).collect();
-    page.table(lang.t("全部指标", "All indicators"), &heads, seen.totals.iter().map(row).collect())
+    page.table(lang.t("全部指标", "All indicators"), &heads, codes.into_iter().map(row).collect())
 }
 
 /// The way to the division above, as far as the viewer may look.

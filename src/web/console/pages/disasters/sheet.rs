@@ -16,7 +16,7 @@ use super::{
         view::{self, Form, Input, Page, Part, moment, show},
         words::Lang,
     },
-    MAIN, Scene, below, entry, indicator, names, scene, stated, unit,
+    MAIN, Scene, below, entry, gaps, indicator, names, scene, stated, unit,
 };
 use affairs::disaster::{
     Report, course,
@@ -54,7 +54,7 @@ async fn compose(console: &Console, viewer: &Viewer, event: &str, fields: &Field
     let page = choose(lang, Page::new(&title), &scene, &ends, end);
     let page = head(lang, page, &scene, &seen, end);
     let page = figures(lang, page, &seen);
-    let page = below(lang, page, event, &seen);
+    let page = gaps::higher(lang, below(lang, page, event, &seen), &seen);
     let signs = lang.t(
         "单位负责人：|统计负责人：|填表人：|联系电话：|报出日期：　　年　　月　　日|（盖章）",
         "Head of the bureau:|Head of statistics:|Filled in by:|Telephone:|Date:|Seal:",
@@ -134,6 +134,7 @@ mod tests {
             revision: 1,
             status: status.to_owned(),
             indicators: BTreeMap::new(),
+            sent: None,
             explained: false,
             population: 0,
             county_at: 0,
