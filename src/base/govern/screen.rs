@@ -17,10 +17,11 @@ pub(super) fn gives_away(text: &str) -> bool {
     let text = nfkc(text);
     let (_, number) = parted(&text);
     let is_hash = number.len() == 64 && number.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let is_mobile = |word: &str| word.len() >= 11 && phone::mobile(word).is_ok();
-    // As a whole it may be written in groups.
-    let mut words = number.split(|c: char| !c.is_ascii_alphanumeric()).chain([number]);
-    !is_hash && (has_valid_number(number) || words.any(is_mobile))
+    let words = || number.split(|c: char| !c.is_ascii_alphanumeric());
+    // In other groups its digits are rather a year, a day and a serial.
+    let is_spelt = number.starts_with("+86") || words().map(str::len).eq([3, 4, 4]);
+    let mut mobiles = words().filter(|word| word.len() == 11).chain(is_spelt.then_some(number));
+    !is_hash && (has_valid_number(number) || mobiles.any(|word| phone::mobile(word).is_ok()))
 }
 
 fn parted(text: &str) -> (&str, &str) {
@@ -59,8 +60,17 @@ mod tests {
     #[test]
     fn numbers_of_registers_stay() {
         let hash = format!("account:a{NUMBER}{}", "b".repeat(45));
-        for text in ["", ":", "x", "party:220171000000101-2", "220171012017070002", "22017120090909002701", "A13804310000", &hash]
-        {
+        for text in [
+            "",
+            ":",
+            "x",
+            "party:220171000000101-2",
+            "220171012017070002",
+            "22017120090909002701",
+            "A13804310000",
+            "17-0703-00012",
+            &hash,
+        ] {
             assert!(!gives_away(text), "{text}");
         }
     }

@@ -34,7 +34,7 @@ impl Agreements {
         let Some(partner) = self.partner(subscription.as_str()) else { return Ok(None) };
         leaving(&partner.agreements, copy, today).ok_or_else(|| {
             Fault::new(ENDED, "the agreement ran out or was narrowed while the delivery waited")
-                .hint("if the partner is to have it, renew or widen the agreement, then `civilhub dead replay`; else discard it")
+                .hint("if the partner is to have it, renew or widen an agreement of its purpose, then `civilhub dead replay`; else discard it")
         })
     }
 }
@@ -48,7 +48,10 @@ fn leaving<R: Serialize + Clone>(all: &[Agreement], copy: &Event<R>, today: Date
         let is_gone = own.clone().next().is_none();
         let in_force: Vec<&Agreement> = own.filter(|one| one.is_valid(today)).collect();
         return match copy.op() {
-            Some(Op::Delete) if is_gone => Some(without_fields(copy)),
+            Some(Op::Delete) if is_gone => {
+                let others = all.iter().filter(|one| one.dataset == dataset && one.is_valid(today)).collect();
+                Some(narrowed(others, copy, tree(copy)).unwrap_or_else(|| without_fields(copy)))
+            }
             _ if is_gone => Some(None),
             Some(Op::Delete) => narrowed(in_force, copy, tree(copy)),
             _ => (!in_force.is_empty()).then_some(None),

@@ -85,14 +85,17 @@ fn what_was_taken_out_of_the_file_leaves_no_more() {
 
 /// All records of an audit went on under an agreement for the care of some, and a deletion kept its plain number.
 #[test]
-fn an_agreement_of_another_purpose_lets_nothing_leave_but_a_bare_deletion() {
+fn an_agreement_of_another_purpose_lets_only_a_deletion_leave() {
     let agreements = bank(&[("2027-12-31", "22", &format!("key = ['payment_no']\n{FIELDS}"))]);
-    let less = |op: &str| {
+    let less = |op: &str, now: &Agreements| {
         let made = agreements.outgoing(&event(op, record()), LAST_DAY).remove(0).event;
-        agreements.permit(&"bank".into(), &Event { purpose: Some("audit".to_owned()), ..made }, DAY_AFTER)
+        now.permit(&"bank".into(), &Event { purpose: Some("audit".to_owned()), ..made }, DAY_AFTER)
     };
-    assert_eq!(less("upsert").unwrap_err().code, ENDED);
-    assert_eq!(less("delete").unwrap().unwrap().data.record, json!({}));
+    assert_eq!(less("upsert", &agreements).unwrap_err().code, ENDED);
+    assert_eq!(less("delete", &agreements).unwrap(), None);
+    for now in [("2027-12-31", "22", "fields = { payment_no = 'hashed' }"), ("2017-07-03", "22", FIELDS)] {
+        assert_eq!(less("delete", &bank(&[now])).unwrap().unwrap().data.record, json!({}), "{now:?}");
+    }
 }
 
 /// Its zeros were taken for those of a shortened code.
