@@ -142,7 +142,10 @@ impl Dialect {
     fn holds(&self, list: &Value) -> bool {
         let text = list["#text"].as_str().filter(|text| text.trim_start().starts_with(['<', '{', '[']));
         let is_named = |name: &str| text.is_some_and(|text| text.contains(name.rsplit(['.', '@']).next().unwrap_or(name)));
-        !self.key.is_empty() && self.key.iter().all(|name| jsonfile::field(list, name).is_some() || is_named(name))
+        // With no more than a number it is rather an empty delivery that has one.
+        let elements = list.as_object().map_or(0, |members| members.keys().filter(|name| !name.starts_with('@')).count());
+        let is_own = |name: &str| elements > self.key.len() && jsonfile::field(list, name).is_some();
+        !self.key.is_empty() && self.key.iter().all(|name| is_own(name) || is_named(name))
     }
 }
 
@@ -321,12 +324,13 @@ mod tests {
         let kept = bad(body).remove(0);
         assert_eq!((kept.faults[0].code, kept.raw), (xml::PATH, STANDARD.encode(body)));
         assert_ne!(kept.origin, bad(&body.replace('1', "2"))[0].origin);
-        for inner in ["<no>1</no>", "&lt;row>&lt;no>1&lt;/no>&lt;/row>", r#"<![CDATA[[{"no":1}]]]>"#] {
+        for inner in ["<no>1</no><text>x</text>", "&lt;row>&lt;no>1&lt;/no>&lt;/row>", r#"<![CDATA[[{"no":1}]]]>"#] {
             assert_eq!(bad(&format!("<msg>{inner}</msg>")).len(), 1, "{inner}");
         }
         for beat in [
             "<msg/>",
             "<msg>no news</msg>",
+            "<msg at='2'><no>1</no></msg>",
             "<msg><state><at>1</at></state></msg>",
             "<msg><heartbeat><no>1</no></heartbeat></msg>",
         ] {

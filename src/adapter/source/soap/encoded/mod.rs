@@ -41,7 +41,8 @@ pub fn literal(bytes: &[u8]) -> Result<Option<String>, Fault> {
     let Some(targets) = (text.contains(STYLE) || text.contains(OF_WCF)).then(|| targets(&text)).flatten() else {
         return Ok(None);
     };
-    let mut writer = Writer { targets: &targets, open: Vec::new(), read: 0, text: String::new() };
+    let mut writer =
+        Writer { targets: &targets, open: Vec::new(), read: 0, text: String::new(), has_types: !text.contains(STYLE) };
     writer.copy(&text)?;
     Ok(Some(writer.text))
 }
@@ -120,6 +121,8 @@ struct Writer<'a> {
     open: Vec<Open>,
     read: usize,
     text: String,
+    /// A `type` is kept: WCF writes it only to name a subclass.
+    has_types: bool,
 }
 
 impl Writer<'_> {
@@ -186,7 +189,7 @@ impl Writer<'_> {
             // Left to be found in its row.
             let Ok(Attribute { key, value }) = one else { return start.attributes_raw().to_owned() };
             let name = key.local_name().into_inner();
-            let is_of_encoding = key.prefix().is_some() && OF_ENCODING.contains(&name);
+            let is_of_encoding = key.prefix().is_some() && OF_ENCODING.contains(&name) && !(self.has_types && name == "type");
             let is_id = name == "id" && self.targets.contains_key(&*value);
             if !is_of_encoding && !is_id && key.as_namespace_binding().is_none() {
                 let quote = if value.contains('"') { "'" } else { "\"" };
