@@ -36,8 +36,9 @@ impl Applicants {
 
 /// Nothing of one citizen passes to another. A version without a name does not take the place of one that has it.
 fn together(mut before: Map<String, Value>, mut now: Map<String, Value>) -> Map<String, Value> {
-    let differs = |field: &str| before.get(field).zip(now.get(field)).is_some_and(|(one, other)| one != other);
-    let is_another = differs("applicant_name") || differs("applicant_key") || differs("applicant_id_number");
+    let agrees = |field: &str| before.get(field).zip(now.get(field)).map(|(one, other)| one == other);
+    let [key, number, name] = ["applicant_key", "applicant_id_number", "applicant_name"].map(agrees);
+    let is_another = ![key, number].contains(&Some(true)) && [key, number, name].contains(&Some(false));
     if before.contains_key("applicant_name") && !now.contains_key("applicant_name") {
         before.extend(LASTING.iter().filter(|_| !is_another).filter_map(|field| now.remove_entry(*field)));
         return before;
@@ -65,6 +66,7 @@ mod tests {
         let more = kept(&first, &json!({ "applicant_key": "p1", "materials": ["a", "b"] }));
         assert_eq!((&more["applicant_name"], &more["materials"]), (&json!("王建国"), &json!(["a", "b"])));
         assert_eq!(kept(&first, &json!({ "applicant_key": "p1", "applicant_name": "王建国" })), first);
+        assert_eq!(kept(&first, &json!({ "applicant_key": "p1", "applicant_name": "王建囯" }))["materials"], json!(["a"]));
         for other in [json!({ "applicant_name": "李桂芝" }), json!({ "applicant_key": "p2", "applicant_name": "王建国" })] {
             assert_eq!(kept(&first, &other), other);
         }

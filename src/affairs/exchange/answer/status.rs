@@ -17,9 +17,12 @@ const BROKEN: &str = "ERROR FAIL EXCEPTION TIMEOUT TIMEDOUT REJECTED REFUSED DEN
 const WAITING: [&str; 9] =
     ["PENDING", "PROCESSING", "INPROGRESS", "处理中", "查询中", "正在处理", "正在查询", "待处理", "未处理"];
 /// Before such a word these make it say the opposite, or speak of an account and not of the search.
-const NOT_BEFORE: &str = "NO WITHOUT 无 未 没有 不存在 未发现 没有发现 未出现 未发生 无任何 没有任何 账户 账户状态";
+const NOT_BEFORE: &str =
+    "NO WITHOUT 无 未 没有 不存在 未发现 没有发现 未见 未查到 如有 若有 等 未出现 未发生 无任何 没有任何 账户 账户状态";
 /// And these behind it: `errors: none`.
-const NOT_BEHIND: [&str; 6] = ["NONE", "NULL", "FALSE", "FREE", "SUCCESS", "无"];
+const NOT_BEHIND: [&str; 7] = ["NONE", "NULL", "FALSE", "FREE", "SUCCESS", "OK", "无"];
+/// What may stand between the two.
+const BETWEEN: &str = "S ED URE URES CODE COUNT MSG MESSAGE 码 代码 信息 数 笔数";
 /// Characters of a text that are looked at.
 const LONGEST: usize = 500;
 
@@ -52,12 +55,13 @@ fn speaks_of_failure(said: &str) -> bool {
     })
 }
 
-/// Whether the text around a word of failure takes it back: `NO_ERROR`, 未发现异常, `ErrorCode=0000`.
+/// Whether the text around a word of failure takes it back: `NO_ERROR`, 未发现异常, `0 errors`, `ErrorCode=0000`, 失败0笔.
 fn is_denied(before: &str, behind: &str) -> bool {
-    let mut values =
-        ["", "S", "CODE", "MSG", "MESSAGE", "码", "代码", "信息"].into_iter().filter_map(|part| behind.strip_prefix(part));
-    let is_none = |value: &str| NOT_BEHIND.contains(&value) || value.parse::<u8>() == Ok(0);
-    NOT_BEFORE.split(' ').any(|word| before.ends_with(word)) || values.any(is_none)
+    let is_zero = |digits: Option<&str>| digits.is_some_and(|digits| digits.parse::<u8>() == Ok(0));
+    let apart = |c: char| !c.is_ascii_digit();
+    let is_none = |value: &str| NOT_BEHIND.contains(&value) || is_zero(value.split(apart).next()) && !value.starts_with("0X");
+    let mut values = BETWEEN.split(' ').filter_map(|part| behind.strip_prefix(part)).chain([behind]);
+    NOT_BEFORE.split(' ').any(|word| before.ends_with(word)) || is_zero(before.rsplit(apart).next()) || values.any(is_none)
 }
 
 #[cfg(test)]
@@ -70,7 +74,8 @@ mod tests {
     #[test]
     fn a_failure_is_heard_wherever_its_word_stands() {
         let failures = "FAILED|error|TIME_OUT|System Error|INTERNAL_ERROR|DB_TIMEOUT|TIMED_OUT|ERROR: core timeout|ErrorCode=9001|\
-                        PENDING|系统异常|查询失败。|查询失败：核心系统超时|数据库错误|系统繁忙，请稍后再试|处理中|无数据，查询超时|发现异常";
+                        PENDING|系统异常|查询失败。|查询失败：核心系统超时|数据库错误|系统繁忙，请稍后再试|处理中|无数据，查询超时|发现异常|\
+                        未知错误|ERROR 0x80|500 Error|ERROR 0001|失败10笔";
         for status in failures.split('|') {
             assert!(bears_out(&json!(status), "NONE").is_err(), "{status}");
             assert!(bears_out(&json!(status), "PARTIAL").is_ok(), "{status}");
@@ -83,7 +88,8 @@ mod tests {
     #[test]
     fn a_word_of_failure_that_is_denied_is_none() {
         let good = "ANSWERED|0000|查询成功|无异常|未发现异常|没有任何错误|NO_ERROR|No errors|errors: none|ErrorCode=0000|错误码：0|\
-                    Processing completed|省分行处理中心已答复|一个账户状态异常";
+                    查询成功，未见异常|无冻结等异常情况|成功1笔，失败0笔|查询成功，如有异常请联系本行|success, 0 errors|failCount=0|\
+                    ErrorCode=0000 ErrorMsg=OK|Processing completed|省分行处理中心已答复|一个账户状态异常";
         for status in good.split('|') {
             assert!(bears_out(&json!(status), "NONE").is_ok(), "{status}");
         }
