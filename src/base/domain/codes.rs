@@ -63,6 +63,8 @@ pub struct CodeList {
     /// In the order of the file.
     pub entries: Vec<Entry>,
     index: FxHashMap<String, usize>,
+    /// Of a translation: the values of the source, which are no codes of its entries.
+    taken: Vec<String>,
 }
 
 impl CodeList {
@@ -72,14 +74,15 @@ impl CodeList {
         for (from, code) in pairs {
             // The form in which `a` is compared must not hide an `A` of the table.
             list.index.entry(key(&from)).or_insert(list.entries.len());
-            list.index.insert(from, list.entries.len());
+            list.index.insert(from.clone(), list.entries.len());
+            list.taken.push(from);
             list.entries.push(Entry { code, ..Entry::default() });
         }
         list
     }
 
     fn new(name: &str, entries: Vec<Entry>) -> Self {
-        let mut list = Self { name: name.to_owned(), entries, index: FxHashMap::default() };
+        let mut list = Self { name: name.to_owned(), entries, ..Self::default() };
         // Codes first, so that no name or alias can hide a code.
         list.add_keys(|entry| vec![&entry.code]);
         list.add_keys(|entry| vec![&entry.zh]);
@@ -115,7 +118,8 @@ impl CodeList {
 
     /// The refusal of a value that is not in the list.
     pub fn refusal(&self) -> Refusal {
-        let known: Vec<&str> = self.entries.iter().map(|entry| entry.code.as_str()).take(12).collect();
+        let codes = self.entries.iter().map(|entry| &entry.code).filter(|_| self.taken.is_empty());
+        let known: Vec<&str> = self.taken.iter().chain(codes).map(String::as_str).take(12).collect();
         let more = if self.entries.len() > known.len() { ", …" } else { "" };
         Refusal {
             code: CODE_VALUE,
@@ -248,6 +252,13 @@ fn key(value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// It named what they become: `10000, 10000`.
+    #[test]
+    fn a_translation_expects_the_values_of_the_source() {
+        let list = CodeList::translation("unit", ["万", "万人"].map(|unit| (unit.to_owned(), "10000".to_owned())));
+        assert!(list.refusal().expected.ends_with("(万, 万人)"));
+    }
 
     fn code(list: &str, value: &str) -> Option<String> {
         CodeLists::embedded().get(list).unwrap().find(value).map(|entry| entry.code.clone())

@@ -36,7 +36,9 @@ impl RabbitBus {
             return Ok(());
         }
         let fault = Fault::new(FOREIGN, format!("the queues `{}…` are in use by a hub with other keys", self.options.prefix));
-        Err(fault.hint("give each hub a `bus.prefix` or a vhost of its own; if that hub is given up, delete its queues"))
+        let hint =
+            "give each hub a `bus.prefix` or a vhost of its own; if they are this hub's, stop the other and delete the exchange";
+        Err(fault.hint(format!("{hint} `{}`", self.names.owner())))
     }
 
     /// False if the mark is another's.
