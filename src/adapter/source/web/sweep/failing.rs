@@ -66,5 +66,5 @@ async fn a_row_that_cannot_be_read_is_kept_with_its_page() {
     let batch = read(|at| Ok(if at == 1 { Page::Rows(rows(), Next::Numbered { total: Some(2) }) } else { Page::Beyond })).await;
     let kept: Vec<&str> = batch.bad.iter().map(|bad| bad.raw.as_str()).collect();
     assert_eq!(kept, [STANDARD.encode("<r>A&B</r>"), STANDARD.encode(r#"{"no":7}"#)]);
-    assert!(batch.bad.iter().all(|bad| bad.faults[0].place.file.as_deref() == Some("?page=1")));
+    assert!(batch.bad.iter().all(|bad| bad.faults[0].message.ends_with("(on page 1)")));
 }

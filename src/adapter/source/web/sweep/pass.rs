@@ -205,21 +205,20 @@ impl<P: Pages> Sweep<P> {
                     pass.doubles.note(name, &item.updated, pass.pages);
                     pass.rows.insert((item.key.clone(), item.print), item);
                 }
-                Err(decode::BadRow { faults, raw, .. }) => {
+                Err(decode::BadRow { mut faults, raw, .. }) => {
                     pass.spoiled |= !faults.iter().all(|fault| fault.code == jsonfile::SHAPE);
+                    if let (Mark::Number(page), Some(first)) = (mark, faults.first_mut()) {
+                        first.message = format!("{} (on page {page})", first.message);
+                    }
                     // Named by its content, so that it is reported once.
-                    drop(pass.bad.insert(print, self.bad(format!("unreadable/{print:016x}"), faults, mark, &raw)));
+                    drop(pass.bad.insert(print, self.bad(format!("unreadable/{print:016x}"), faults, &self.plan.shown, &raw)));
                 }
             }
         }
     }
 
-    fn bad(&self, origin: String, faults: Vec<Fault>, mark: &Mark, raw: &[u8]) -> BadRow {
-        let shown = match mark {
-            Mark::Number(page) => format!("{}?page={page}", self.plan.shown),
-            Mark::Cursor(_) => self.plan.shown.clone(),
-        };
-        let faults = faults.into_iter().map(|fault| fault.in_file(&shown)).collect();
+    fn bad(&self, origin: String, faults: Vec<Fault>, shown: &str, raw: &[u8]) -> BadRow {
+        let faults = faults.into_iter().map(|fault| fault.in_file(shown)).collect();
         BadRow { object: self.plan.object.clone(), origin, faults, raw: STANDARD.encode(raw) }
     }
 
@@ -233,7 +232,11 @@ impl<P: Pages> Sweep<P> {
             Mark::Cursor(cursor) => format!("{:016x}", fingerprint(cursor.as_deref().unwrap_or_default(), &Value::Null)),
         };
         let origin = format!("page/{page}/{code}/{}", clock::iso_date(clock::today()));
-        let bad = self.bad(origin.clone(), faults, mark, &[]);
+        let shown = match mark {
+            Mark::Number(page) => format!("{}?page={page}", self.plan.shown),
+            Mark::Cursor(_) => self.plan.shown.clone(),
+        };
+        let bad = self.bad(origin.clone(), faults, &shown, &[]);
         pass.bad.insert(fingerprint(&origin, &Value::Null), bad);
     }
 
