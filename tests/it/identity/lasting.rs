@@ -280,3 +280,39 @@ async fn taking_a_split_back_overrules_no_other_decision() {
         assert_eq!(Box::pin(desk.undo(&parted.change, "no cousin")).await.unwrap_err().code.to_string(), "CH-5005");
     }
 }
+
+/// It was closed as rejected, though nobody had answered it, and was never asked again.
+#[tokio::test]
+async fn a_question_that_was_closed_along_with_an_answer_comes_back_with_it() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    let elsewhere = "通化市东昌区新华大街77号";
+    let all = [wang("1", NUMBERS[1], HOME, PHONES[0]), wang("2", "", AWAY, PHONES[1]), wang("3", "", elsewhere, PHONES[2])];
+    let mut keys = Vec::new();
+    for record in all {
+        keys.push(one(&desk.index, record).await.key);
+    }
+    let open = async || desk.index.reviews(Some("open"), None, 10).await.unwrap();
+    Box::pin(desk.merge(&keys[1], &keys[2], "one woman", false)).await.unwrap();
+    let asked = open().await;
+    assert_eq!(asked.len(), 2);
+    let accepted = desk.answer(&asked[0].id, Answer::Accept, "one card").await.unwrap();
+    assert!(open().await.is_empty());
+    Box::pin(desk.undo(&accepted.change, "a slip")).await.unwrap();
+    assert_eq!(open().await.len(), 2);
+}
+
+/// A prompt that had stayed open gave the number back, which a colleague had just given over.
+#[tokio::test]
+async fn only_who_has_seen_an_answer_replaces_it() {
+    let database = Database::sqlite();
+    let desk = database.desk().await;
+    one(&desk.index, wang("1", NUMBERS[1], HOME, PHONES[0])).await;
+    one(&desk.index, said("b", "1", ["李秀英", NUMBERS[1], "2010-01-01", "2", AWAY, PHONES[1]])).await;
+    let id = desk.index.reviews(Some("open"), None, 10).await.unwrap().remove(0).id;
+    let stamp = async || Box::pin(desk.index.review(&id)).await.unwrap().stamp;
+    let shown = stamp().await;
+    desk.answer_shown(&id, Answer::Correct, "saw the card", &shown).await.unwrap();
+    assert_eq!(desk.answer_shown(&id, Answer::Reject, "two women", &shown).await.unwrap_err().code.to_string(), "CH-5009");
+    desk.answer_shown(&id, Answer::Reject, "it was forged", &stamp().await).await.unwrap();
+}

@@ -15,6 +15,10 @@ const CURRENT: &str = "UPDATE review_item SET \
 /// What the merge answered by itself is answered by taking it back.
 const JOINED: &str = "UPDATE review_item SET decision = 'rejected' WHERE decision = 'joined' AND closed_at = $2 \
      AND id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind <> 'record')";
+/// Unless the merge was an answer: nobody has said anything about the questions that it closed along with its own.
+const ALONG: &str = "UPDATE review_item SET state = 'open', decision = '', closed_at = 0 \
+     WHERE decision = 'joined' AND closed_at = $2 AND person_key <> other_key \
+     AND id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind <> 'record')";
 /// Not a question that was answered by giving a number to one of two: that joined nobody, and stands.
 const OPEN: &str = "UPDATE review_item SET state = 'open', decision = '', note = '', closed_at = 0 \
      WHERE (decision = 'accepted' OR decision = 'corrected' AND reason <> 'number-held-by-other-name') \
@@ -90,8 +94,12 @@ pub(super) async fn open_again(tx: &mut Tx, change: &Change) -> Result<(), Error
     tx.execute(OTHER, &back).await?;
     tx.execute(CURRENT, &back[..1]).await?;
     let when = [id, at];
+    let answered = tx.read(OPEN, &when[..1]).await?;
+    if !answered.is_empty() {
+        tx.execute(ALONG, &when).await?;
+    }
     tx.execute(JOINED, &when).await?;
-    for row in tx.read(OPEN, &when[..1]).await? {
+    for row in answered {
         unsay(tx, row.str(0), row.str(1), change.at).await?;
     }
     Ok(())

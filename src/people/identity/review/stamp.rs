@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::answer::DECIDED;
 use crate::identity::{StoreIndex, turn};
 use base::{
     envelope::unlike_numbers,
@@ -27,12 +28,16 @@ impl StoreIndex {
     /// Keeps the persons of a question as they are until the transaction ends.
     ///
     /// # Errors
-    /// It is open and has other sides than the `stamp` stands for, or the store failed.
+    /// It has other sides than the `stamp` stands for, or was decided since, or the store failed.
     pub async fn hold_as_shown(&self, tx: &mut Tx, id: &str, stamp: &str) -> Result<(), Fault> {
         turn::hold_to_change(tx).await.map_err(|error| error.fault())?;
         let rows = tx.read(SHOWN, &[id.into()]).await.map_err(|error| error.fault())?;
-        if rows.is_empty() || of(&rows) == stamp {
+        if of(&rows) == stamp {
             return Ok(());
+        }
+        // Some answers may replace an earlier one, but only for who has seen that.
+        if rows.is_empty() {
+            return Err(Fault::new(DECIDED, "the review was decided since it was shown").hint("look at it again"));
         }
         Err(Fault::new(store::TAKEN, "the persons of the question have changed since it was shown").hint("look at it again"))
     }

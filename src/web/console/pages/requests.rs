@@ -196,6 +196,7 @@ fn caption(console: &Console, lang: Lang, asked: &Request) -> String {
     let filter = asked.filter.clone();
     let what = [
         filter.code.map(|code| faults::title(lang, &code)),
+        filter.dataset.map(|name| console.content(lang, filter.system.as_deref().unwrap_or_default(), &name)),
         filter.system.map(|slug| console.system(lang, &slug)),
         filter.subscription.map(|slug| console.receiver(lang, &slug)),
         filter.division.map(|digits| place(&digits)),

@@ -65,6 +65,11 @@ fn confirm(lang: Lang, sides: &Sides, answer: Answer, reason: &str, lapse: Optio
             ),
             lang.t("确认更正证件号", "Correct the number"),
         ),
+        _ if sides.item.is_about_one() && sides.item.is_renumbering() => (
+            "accept",
+            lang.t("两个证件号都将归此人，且无法撤销", "Both numbers become this person's; that cannot be taken back"),
+            lang.t("确认两个号都属于此人", "Both are this person's"),
+        ),
         _ if sides.item.is_about_one() => {
             ("accept", lang.t("将采信这条记录", "What the record said will count"), lang.t("确认采信", "Believe the record"))
         }
@@ -113,7 +118,9 @@ async fn decide(console: &Console, act: &Act, id: &str) -> Result<Decided, Fault
     let believes = matches!(answer, Answer::Accept | Answer::Correct);
     if act.fields.get("confirmed").is_empty() {
         let lapse = if believes { console.desk()?.lapse(id).await } else { None };
-        let (merges, is_revised) = (believes && !sides.item.is_about_one(), sides.item.other_answer() == Some(answer));
+        // Somebody may have come with the new number since the question was raised; and one that is accepted stays.
+        let merges = believes && (!sides.item.is_about_one() || sides.item.is_renumbering());
+        let is_revised = sides.item.other_answer() == Some(answer);
         if merges || is_revised || lapse == Some(Lapse::Withdrawn) {
             return Ok(Decided::Asked(confirm(act.viewer.lang, &sides, answer, act.fields.reason()?, lapse)));
         }
