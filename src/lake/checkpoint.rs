@@ -66,7 +66,7 @@ fn thinned(mut versions: Vec<u64>, distance: u64) -> Vec<u64> {
 }
 
 /// The newest checkpoint, as the log itself says; version 0 for none.
-async fn pointer(table: &Table) -> Result<Pointer, Error> {
+pub(super) async fn pointer(table: &Table) -> Result<Pointer, Error> {
     let Ok(found) = table.limited(table.delta.object_store().get(&entry::path(POINTER))).await? else {
         return Ok(Pointer::default());
     };

@@ -15,6 +15,8 @@ pub const INCOMPATIBLE: Code = Code::new(6302);
 pub const NO_ACCESS: Code = Code::new(6303);
 /// The object store of the lake writes over what is there.
 pub const OVERWRITES: Code = Code::new(6304);
+/// Another engine has given a table a feature of Delta that the hub cannot write.
+pub const FOREIGN_FEATURE: Code = Code::new(6305);
 /// A delivery is of a dataset for which the lake has no table.
 pub const UNKNOWN_DATASET: Code = Code::new(6310);
 /// A value does not fit the column of its field.

@@ -3,13 +3,13 @@
 //! The statistics in the log cover `occurred_at` and `sequence` alone: the least and greatest name or number of a
 //! file would put personal data into a log that many may read.
 
-use std::{collections::HashMap, sync::Arc};
+use std::collections::HashMap;
 
 use deltalake_core::{
     arrow::{
-        array::{AsArray, RecordBatch, new_null_array},
-        compute::{cast, max, min},
-        datatypes::{Int64Type, SchemaRef, TimestampMicrosecondType},
+        array::{AsArray, RecordBatch},
+        compute::{max, min},
+        datatypes::{Int64Type, TimestampMicrosecondType},
     },
     kernel::Add,
     logstore::object_store::path::Path,
@@ -145,19 +145,6 @@ fn millis_text(millis: i64) -> Option<String> {
         moment.second(),
         moment.millisecond()
     ))
-}
-
-/// The same batch in the columns of `schema`: missing ones are null, other representations are cast.
-pub(super) fn align(batch: &RecordBatch, schema: &SchemaRef) -> Result<RecordBatch, ParquetError> {
-    let mut arrays = Vec::with_capacity(schema.fields().len());
-    for field in schema.fields() {
-        arrays.push(match batch.column_by_name(field.name()) {
-            Some(column) if column.data_type() == field.data_type() => Arc::clone(column),
-            Some(column) => cast(column, field.data_type())?,
-            None => new_null_array(field.data_type(), batch.num_rows()),
-        });
-    }
-    Ok(RecordBatch::try_new(Arc::clone(schema), arrays)?)
 }
 
 #[cfg(test)]

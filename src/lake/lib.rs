@@ -41,12 +41,14 @@ mod durable;
 mod entry;
 mod error;
 mod file;
+mod foreign;
 mod hung;
 mod location;
 mod maintain;
 mod merge;
 mod missing;
 mod options;
+mod partial;
 mod rows;
 mod said;
 mod small;
@@ -63,8 +65,8 @@ pub use bucket::files;
 pub use compact::Compacted;
 pub use counts::counts;
 pub use error::{
-    CONFLICT, Error, INCOMPATIBLE, LOCATION, MISFIT, MISSING, NO_ACCESS, OVERWRITES, SCHEMA, STOPPED, TIMED_OUT, UNKNOWN_DATASET,
-    UNREACHABLE,
+    CONFLICT, Error, FOREIGN_FEATURE, INCOMPATIBLE, LOCATION, MISFIT, MISSING, NO_ACCESS, OVERWRITES, SCHEMA, STOPPED, TIMED_OUT,
+    UNKNOWN_DATASET, UNREACHABLE,
 };
 pub use maintain::Upkeep;
 pub use missing::{Missing, missing};

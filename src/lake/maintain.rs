@@ -58,7 +58,7 @@ impl<'a> Round<'a> {
             }
         }
         if self.sweeps {
-            let swept = swept(writer, self.options.checkpoint_every).await;
+            let swept = swept(writer, self.options).await;
             let Some(swept) = self.noted(swept) else { return };
             self.done.removed += swept.removed;
             writer.lock().await.history = swept.history;
@@ -81,11 +81,12 @@ async fn fresh(writer: &Mutex<Writer>) -> Result<Table, Error> {
     let mut writer = writer.lock().await;
     writer.follow().await?;
     writer.table.refresh().await?;
+    writer.table.refuse_foreign_features()?;
     Ok(writer.table.clone())
 }
 
 /// Sweeps a table by its log alone, and spares the days of rows that it lacks: files that the log does not name may be their only copy.
-async fn swept(writer: &Mutex<Writer>, checkpoint_every: u64) -> Result<sweep::Swept, Error> {
+async fn swept(writer: &Mutex<Writer>, options: &LakeOptions) -> Result<sweep::Swept, Error> {
     // The writer moves on to this round's checkpoint: the sweep may remove the entries of the log that its state stood on.
     let mut table = fresh(writer).await?;
     let (book, app_id) = {
@@ -100,7 +101,7 @@ async fn swept(writer: &Mutex<Writer>, checkpoint_every: u64) -> Result<sweep::S
     let lost = book.lost(&app_id, found, done).await?;
     // Merges of the week before may be lost too, and a batch that is noted before midnight may be written after it.
     let spared = lost.map(|(from, to)| clock::day_of((from - small::WEEK_MS).max(0))..=clock::day_of(to + clock::DAY_MS));
-    sweep::sweep(&table, checkpoint_every, spared).await
+    sweep::sweep(&table, options, spared).await
 }
 
 /// When the next sweep is due, in milliseconds since 1970. The first round has one: a process may never become older than their distance.

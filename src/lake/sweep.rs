@@ -1,12 +1,24 @@
 //! Removing what no reader needs any more, and counting what stays beside the rows.
 
-use std::ops::RangeInclusive;
+use std::{collections::HashSet, ops::RangeInclusive, time::Duration};
 
-use deltalake_core::{checkpoints, operations::vacuum::VacuumMode};
-use futures_util::TryStreamExt as _;
+use deltalake_core::{checkpoints, operations::vacuum::VacuumMode, table::config::TablePropertiesExt as _};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::{Error as StorageError, ObjectStoreExt as _, path::Path};
 
-use super::{checkpoint, entry, error::Error, table::Table};
+use super::{
+    LakeOptions, checkpoint, entry,
+    error::{Error, MISSING},
+    partial,
+    table::Table,
+};
+use base::{
+    clock,
+    error::{Fault, Faults},
+};
+
+/// No younger file is removed, whatever the table says: deliveries go on meanwhile, and only their age tells theirs from nobody's.
+const YOUNG: Duration = Duration::from_secs(24 * 3_600);
 
 /// What one sweep did and saw.
 pub(super) struct Swept {
@@ -18,22 +30,23 @@ pub(super) struct Swept {
 
 /// Removes files that no version within the retention refers to (left by a crash before its commit, or replaced by a merge), entries
 /// of the log that are past it, and checkpoints that lie too close. All files of the `spared` days stay.
-pub(super) async fn sweep(table: &Table, checkpoint_every: u64, spared: Option<RangeInclusive<String>>) -> Result<Swept, Error> {
-    // `VacuumMode::Lite` would leave most replaced files for good: a checkpoint forgets them as soon as they are due.
-    let vacuum = table.delta.clone().vacuum().with_mode(VacuumMode::Full).with_dry_run(spared.is_some());
-    let (_, metrics) = table.patiently(vacuum.into_future()).await?.map_err(|error| table.error(error))?;
-    let removed = match spared {
-        Some(days) => remove_but(table, &metrics.files_deleted, &days).await?,
-        None => metrics.files_deleted.len(),
-    };
+pub(super) async fn sweep(table: &Table, options: &LakeOptions, spared: Option<RangeInclusive<String>>) -> Result<Swept, Error> {
+    table.refuse_misread_retention()?;
+    refuse_missing_files(table).await?;
+    let young = YOUNG.min(options.file_retention);
+    let mut files = unreferenced(table, young).await?;
+    if let Some(days) = spared {
+        files.retain(|file| file.split(['=', '/']).nth(1).is_some_and(|day| !days.contains(&day.to_owned())));
+    }
+    let removed = remove(table, &files).await? + remove_partial(table, young).await?;
     if removed > 0 {
         tracing::info!(dataset = %table.dataset, files = removed, "unreferenced files removed");
     }
-    table.patiently(checkpoints::cleanup_metadata(&table.delta, None)).await?.map_err(|error| table.error(error))?;
+    shorten_log(table).await?;
     let failed = |error: StorageError| Error::reason(&table.dataset, error);
     let Found { mut bytes, checkpoints } = table.patiently(look(table)).await?.map_err(failed)?;
     let needless =
-        checkpoint::needless(table, checkpoint_every, checkpoints.iter().map(|(version, _)| *version).collect()).await?;
+        checkpoint::needless(table, options.checkpoint_every, checkpoints.iter().map(|(version, _)| *version).collect()).await?;
     for (version, size) in checkpoints.into_iter().filter(|(version, _)| needless.contains(version)) {
         match table.limited(table.delta.object_store().delete(&entry::path(&entry::checkpoint(version)))).await? {
             // Another process sweeps too.
@@ -44,22 +57,64 @@ pub(super) async fn sweep(table: &Table, checkpoint_every: u64, spared: Option<R
     Ok(Swept { removed, history: (i64::try_from(bytes).unwrap_or(i64::MAX) - table.bytes()).max(0) })
 }
 
-/// Removes those of the files that lie in the folder of another day; how many.
-async fn remove_but(table: &Table, files: &[String], days: &RangeInclusive<String>) -> Result<usize, Error> {
-    let (store, mut removed) = (table.delta.object_store(), 0);
-    for file in files {
-        let day = file.split(['=', '/']).nth(1).map(str::to_owned);
-        if day.is_none_or(|day| days.contains(&day)) {
-            continue;
-        }
-        let path = Path::parse(file).map_err(|error| Error::reason(&table.dataset, error))?;
-        match table.limited(store.delete(&path)).await? {
-            Ok(()) => removed += 1,
+/// A copy that took the files before the log names some that it lacks. No reader gets past them, and what they replaced may be the
+/// only copy of their rows.
+async fn refuse_missing_files(table: &Table) -> Result<(), Error> {
+    let state = table.delta.snapshot().map_err(|error| table.error(error))?;
+    let mut missing: HashSet<Path> = state.log_data().iter().map(|file| file.object_store_path()).collect();
+    let mut files = table.delta.object_store().list(None);
+    while let Some(file) = table.limited(files.try_next()).await?.map_err(|error| Error::reason(&table.dataset, error))? {
+        missing.remove(&file.location);
+    }
+    let Some(first) = missing.iter().min() else { return Ok(()) };
+    let message = format!("the table of `{}` lacks {} files that its log names, such as {first}", table.dataset, missing.len());
+    let hint = "put them back from a later copy of the lake; until then nothing is removed from the table";
+    Err(Faults(vec![Fault::new(MISSING, message).hint(hint)]).into())
+}
+
+/// The library only finds them: with its own removal come commits that clean the log as it sees fit.
+async fn unreferenced(table: &Table, young: Duration) -> Result<Vec<String>, Error> {
+    let kept = table.delta.snapshot().map_err(|error| table.error(error))?.table_config().deleted_file_retention_duration();
+    let age = chrono::Duration::from_std(kept.max(young)).map_err(|error| Error::reason(&table.dataset, error))?;
+    // `VacuumMode::Lite` would leave most replaced files for good: a checkpoint forgets them as soon as they are due.
+    let vacuum = table.delta.clone().vacuum().with_mode(VacuumMode::Full).with_retention_period(age).with_dry_run(true);
+    let (_, found) = table.patiently(vacuum.into_future()).await?.map_err(|error| table.error(error))?;
+    Ok(found.files_deleted)
+}
+
+/// How many of the files were there.
+async fn remove(table: &Table, files: &[String]) -> Result<usize, Error> {
+    let paths: Vec<_> = files.iter().map(|file| Ok(Path::parse(file)?)).collect();
+    let (mut answers, mut removed) = (table.delta.object_store().delete_stream(stream::iter(paths).boxed()), 0);
+    while let Some(answer) = table.limited(answers.next()).await? {
+        match answer {
+            Ok(_) => removed += 1,
             Err(StorageError::NotFound { .. }) => {}
             Err(error) => return Err(Error::reason(&table.dataset, error)),
         }
     }
     Ok(removed)
+}
+
+async fn remove_partial(table: &Table, age: Duration) -> Result<usize, Error> {
+    let url = table.delta.table_url();
+    let Some(folder) = url.to_file_path().ok().filter(|_| url.scheme() == "file") else { return Ok(0) };
+    let done = table.patiently(tokio::task::spawn_blocking(move || partial::remove(&folder, age))).await?;
+    done.unwrap_or_else(|error| Err(error.into())).map_err(|error| Error::reason(&table.dataset, error))
+}
+
+/// Up to the checkpoint that the log names at most: the library would take a part of one for the whole, as another engine leaves it
+/// that is killed.
+async fn shorten_log(table: &Table) -> Result<(), Error> {
+    let set = table.delta.snapshot().map_err(|error| table.error(error))?.table_config();
+    if !set.enable_expired_log_cleanup() {
+        return Ok(());
+    }
+    let before = clock::millis().saturating_sub(i64::try_from(set.log_retention_duration().as_millis()).unwrap_or(i64::MAX));
+    let whole = checkpoint::pointer(table).await?.version.min(table.version().unwrap_or_default());
+    let log = table.delta.log_store();
+    let cleaned = checkpoints::cleanup_expired_logs_for(whole, log.as_ref(), before.max(0), None);
+    table.patiently(cleaned).await?.map(drop).map_err(|error| table.error(error))
 }
 
 /// What lies in the folder of a table.

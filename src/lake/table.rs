@@ -4,6 +4,7 @@
 //! outcome of a step is unknown the state is dropped and read again at the next use.
 
 mod open;
+mod retention;
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use deltalake_core::{
     DeltaTable, DeltaTableError,
     kernel::{
         Action, Transaction,
-        transaction::{CommitBuilder, CommitProperties, TransactionError},
+        transaction::{CommitBuilder, CommitProperties, PROTOCOL, TransactionError},
     },
     logstore::{
         commit_uri_from_version,
@@ -21,7 +22,12 @@ use deltalake_core::{
     protocol::{DeltaOperation, SaveMode},
 };
 
-use super::{columns::INGEST_DATE, durable::Durable, error::Error};
+use super::{
+    columns::INGEST_DATE,
+    durable::Durable,
+    error::{Error, FOREIGN_FEATURE},
+};
+use base::error::{Fault, Faults};
 
 /// What reads all of a table may take this many times the limit of one step.
 const PATIENCE: u32 = 20;
@@ -108,6 +114,22 @@ impl Table {
     /// The state, read again when an earlier step left none.
     async fn loaded(&mut self) -> Result<(), Error> {
         if self.delta.state.is_none() { self.refresh().await } else { Ok(()) }
+    }
+
+    /// Refuses a table that another engine has given a feature which its writers must know, and the library does not. It claims
+    /// deletion vectors, but a merge would bring back the rows that they delete.
+    pub(super) fn refuse_foreign_features(&self) -> Result<(), Error> {
+        let Some(state) = &self.delta.state else { return Ok(()) };
+        let has_vectors =
+            state.protocol().writer_features().into_iter().flatten().any(|one| one.to_string() == "deletionVectors");
+        let features = match PROTOCOL.can_write_to(state) {
+            Err(error) => error.to_string(),
+            Ok(()) if has_vectors => "deletion vectors".to_owned(),
+            Ok(()) => return Ok(()),
+        };
+        let message = format!("the table of `{}` has features of Delta that the hub cannot write ({features})", self.dataset);
+        let hint = "stop the hub and put its `_delta_log` back as it was before them, or move the table out of the lake";
+        Err(Faults(vec![Fault::new(FOREIGN_FEATURE, message).hint(hint)]).into())
     }
 
     pub(super) fn version(&self) -> Option<u64> {

@@ -244,6 +244,8 @@ impl Writer {
 /// that stops waiting does not stop it half-way.
 pub(super) async fn write(mut writer: OwnedMutexGuard<Writer>, batch: &[&Delivery]) -> Result<HashMap<String, Outcome>, Error> {
     writer.follow().await?;
+    // Before a batch is noted: the commit that would forget it fails too.
+    writer.table.refuse_foreign_features()?;
     for _ in 0..ATTEMPTS {
         let known = writer.known(batch).await?;
         writer.reached(Step::LookedUp)?;

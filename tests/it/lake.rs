@@ -27,6 +27,7 @@ use tokio::sync::OnceCell;
 
 use crate::support::postgres::Postgres;
 
+mod neighbours;
 mod objects;
 mod readers;
 mod shares;

@@ -1,6 +1,6 @@
 //! Opens a table: creates it when it is missing, adds the columns that it lacks, and sets how long it keeps earlier versions.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc};
 
 use deltalake_core::{
     DeltaTableBuilder, DeltaTableError, kernel::StructField, logstore::commit_uri_from_version, protocol::SaveMode,
@@ -9,7 +9,7 @@ use deltalake_core::{
 use futures_util::TryStreamExt as _;
 use url::Url;
 
-use super::Table;
+use super::{Table, retention::interval};
 use crate::{
     LakeOptions,
     columns::{Columns, INGEST_DATE},
@@ -22,9 +22,6 @@ use base::error::{Fault, Faults};
 
 /// How often new columns are tried again after another writer's commit.
 const ATTEMPTS: usize = 5;
-/// What tables of earlier versions have.
-const FORMER_LOG: Duration = Duration::from_secs(48 * 3_600);
-const FORMER_FILES: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 impl Table {
     /// Opens the table of a dataset; creates it when missing, adds columns that it lacks.
@@ -122,6 +119,7 @@ impl Table {
             if missing.is_empty() {
                 return Ok(());
             }
+            self.refuse_foreign_features()?;
             let names: Vec<_> = missing.iter().map(|field| field.name().clone()).collect();
             match self.limited(self.delta.clone().add_columns().with_fields(missing).into_future()).await? {
                 Ok(_) => tracing::info!(dataset = %self.dataset, columns = ?names, "columns added to the table in the lake"),
@@ -131,32 +129,6 @@ impl Table {
             self.refresh().await?;
         }
         Err(Error::Conflict { dataset: self.dataset.clone() })
-    }
-
-    /// Tables of earlier versions forgot within days, and a reader that had rested over a holiday had to begin anew. What somebody
-    /// else has set stays, unless the settings say how long.
-    async fn retain(&mut self, options: &LakeOptions) -> Result<(), Error> {
-        let (log, files) = {
-            let set = self.delta.snapshot().map_err(|error| self.error(error))?.table_config();
-            (set.log_retention_duration, set.deleted_file_retention_duration)
-        };
-        let wanted = [
-            (TableProperty::LogRetentionDuration, log, FORMER_LOG, options.log_retention),
-            (TableProperty::DeletedFileRetentionDuration, files, FORMER_FILES, options.file_retention),
-        ];
-        let changes: HashMap<String, String> = wanted
-            .into_iter()
-            .filter(|(_, set, former, wanted)| *set != Some(*wanted) && (options.sets_retention || *set == Some(*former)))
-            .map(|(property, .., wanted)| (property.as_ref().to_owned(), interval(wanted)))
-            .collect();
-        if changes.is_empty() {
-            return Ok(());
-        }
-        match self.limited(self.delta.clone().set_tbl_properties().with_properties(changes).into_future()).await? {
-            // Somebody else wrote at the same moment: the next start does it.
-            Ok(_) | Err(DeltaTableError::Transaction { .. } | DeltaTableError::VersionAlreadyExists(_)) => self.refresh().await,
-            Err(error) => Err(self.error(error)),
-        }
     }
 
     fn missing(&self, columns: &Columns) -> Result<Vec<StructField>, Error> {
@@ -178,8 +150,4 @@ impl Table {
         }
         if faults.is_empty() { Ok(missing) } else { Err(Faults(faults).into()) }
     }
-}
-
-fn interval(duration: Duration) -> String {
-    format!("interval {} seconds", duration.as_secs())
 }
