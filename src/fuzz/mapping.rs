@@ -23,12 +23,13 @@ use map::{MapContext, MapRuntime, Mapped, Mapper, PROGRAM_CRASHED, PROGRAM_RUNAW
 use pipeline::router;
 
 /// Functions that cannot fail.
-const SAFE: [&str; 11] = [
+const SAFE: [&str; 12] = [
     "blank",
     "clear_numbers",
     "clear_numbers_of_name",
     "figure",
     "filler_date",
+    "filler_number",
     "hmac",
     "mask",
     "nameless",

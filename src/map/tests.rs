@@ -133,6 +133,7 @@ fn functions_do_what_they_say() {
         (r"unnamed(.x)", json!("王芳"), json!(false)),
         // No name for the index; but keys of stored deaths are made by this verdict.
         (r"unnamed(.x)", json!("流浪者"), json!(false)),
+        (r"filler_number(.x)", json!(123_456_789), json!(true)),
         (r"nameless(.x)", json!("流浪者"), json!(true)),
         (r"nameless(.x)", json!("王芳"), json!(false)),
         (r"blank(.x)", json!(0), json!(false)),
@@ -149,7 +150,7 @@ fn functions_do_what_they_say() {
     for (expression, value, expected) in cases {
         assert_eq!(eval(expression, json!({"x": value})).unwrap(), expected, "{expression}");
     }
-    assert_eq!(functions::catalogue().len(), 32);
+    assert_eq!(functions::catalogue().len(), 33);
 }
 
 #[test]
@@ -225,6 +226,7 @@ fn every_hub_function_keeps_values_out_of_its_errors() {
                 | "nameless"
                 | "placeholder"
                 | "filler_date"
+                | "filler_number"
                 | "clear_numbers"
         ) {
             continue;

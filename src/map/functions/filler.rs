@@ -1,4 +1,4 @@
-//! Dates that systems write where they have none, or mean "never".
+//! Dates and numbers of documents that systems write where they have none, or mean "never".
 
 use base::domain::{
     date::cn_date,
@@ -35,6 +35,14 @@ pub(super) fn of_recent(text: &str) -> bool {
 /// Blank, or no day even of a birth.
 pub(super) fn of_old(text: &str) -> bool {
     is_never_true(text, read(text))
+}
+
+/// No number of a document: it has no digits, or those with which anybody fills a form.
+pub(super) fn is_number(text: &str) -> bool {
+    let digits: String = text.chars().map(half_width).filter(char::is_ascii_digit).collect();
+    let is_counted = digits.len() >= 8 && (digits.trim_start_matches('0').len() < 3 || "1234567890".starts_with(&digits));
+    let is_bare = !text.contains(char::is_alphabetic);
+    digits.bytes().all(|digit| digits.as_bytes()[0] == digit) || (is_counted && is_bare)
 }
 
 fn is_never_true(text: &str, day: Option<Day>) -> bool {
@@ -89,6 +97,16 @@ mod tests {
     fn somebody_was_born_on_these_days() {
         for text in ["1970-01-01", "19700101", "1970-01-01 08:00:00", "1969-12-31T16:00:00Z", "25569", "1898-05-04"] {
             assert!(of_recent(text) && !of_old(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn numbers_that_fill_a_form() {
+        for text in ["", "护照", "000000000", "E11111111", "00000001", "１２３４５６７８９"] {
+            assert!(is_number(text), "{text}");
+        }
+        for text in ["E12345678", "H00000012", "E11111112", "01234567", "军字第1234567号"] {
+            assert!(!is_number(text), "{text}");
         }
     }
 

@@ -155,6 +155,11 @@ const PLAIN: &[(&str, &str, Plain)] = &[
         "Whether it is blank or stands for no value: a stroke, 无, 停发, NULL, 0000-00-00.",
         Plain::Is(placeholder::is_placeholder),
     ),
+    (
+        "filler_number",
+        "Whether it is no number of a document: no digit, one digit throughout, 123456789.",
+        Plain::Is(filler::is_number),
+    ),
     ("unnamed", "Whether it names nobody: 无名氏, 弃婴, 不详, nothing.", Plain::Is(|x| unnamed::unnamed(x).is_some())),
     (
         "nameless",
