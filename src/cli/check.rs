@@ -49,8 +49,8 @@ pub(super) async fn run(global: &Global, format: output::Format) -> anyhow::Resu
             Ok(plans) => {
                 warnings = self::warnings(&plans);
                 // No faults: who checks files away from the hub has stand-ins for its secrets.
-                warnings.extend(doctor::misspelt(&config).iter().map(ToString::to_string));
-                warnings.extend(doctor::misleading(&config).iter().map(ToString::to_string));
+                let doubts = [doctor::misspelt(&config), doctor::misleading(&config), doctor::misnamed(&config)].concat();
+                warnings.extend(doubts.iter().map(ToString::to_string));
                 let moot = doctor::moot(&config, &plans.adapters, plans.agreements.partners());
                 let shared = doctor::shared(&config, &plans.adapters, plans.agreements.partners());
                 warnings.extend(moot.iter().chain(&shared).map(ToString::to_string));

@@ -2,7 +2,7 @@
 
 use url::Url;
 
-use super::{Category::Configuration, Check, Finding};
+use super::{Category::Configuration, Check, Finding, misnamed};
 use affairs::{settle::policy::Policy, supervise::rule};
 use base::{
     config::{BAD_CONFIG, BusKind, Config},
@@ -78,7 +78,7 @@ pub(super) fn check(config: &Config) -> Check {
         // A folder would be made by opening it.
         let archive = config.archive_url().starts_with("s3:").then(|| crate::retention::archive(&config).err()).flatten();
         let fail = |fault: Fault| Finding::fault(Configuration, &fault);
-        let doubts = [impairs(&config), misleading(&config)].concat();
+        let doubts = [impairs(&config), misleading(&config), misnamed(&config)].concat();
         let warnings = doubts.iter().map(|fault| Finding::doubt(Configuration, fault));
         stops(&config).into_iter().chain(archive).map(fail).chain(warnings).collect::<Vec<_>>()
     })

@@ -1,0 +1,55 @@
+//! Files that were meant for the hub, and that it passes over for their names.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use base::{
+    config::{BAD_CONFIG, Config},
+    error::Fault,
+};
+
+/// How the files end that people write for the hub.
+const ENDINGS: [&str; 4] = [".toml", ".json", ".csv", ".vrl"];
+
+/// Those that end in `.txt` besides, as Notepad saves them while Windows hides it. No faults: somebody may have put one aside so.
+pub fn misnamed(config: &Config) -> Vec<Fault> {
+    let paths = &config.paths;
+    let nested = [&paths.adapters, &paths.schemas].into_iter().flat_map(|folder| within(folder));
+    let folders = [&paths.partners, &paths.rules, &paths.policies, &paths.workdays].into_iter().cloned().chain(nested);
+    folders.flat_map(|folder| within(&folder)).filter_map(|file| warning(&file)).collect()
+}
+
+fn within(folder: &Path) -> Vec<PathBuf> {
+    let mut paths: Vec<PathBuf> = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
+    paths.sort();
+    paths
+}
+
+fn warning(file: &Path) -> Option<Fault> {
+    let name = file.file_name()?.to_str().filter(|name| !name.starts_with('.'))?;
+    let meant = name.strip_suffix(".txt").filter(|meant| ENDINGS.iter().any(|ending| meant.ends_with(ending)))?;
+    let fault = Fault::new(BAD_CONFIG, "the file is not read, since its name ends in `.txt`").in_file(file.display().to_string());
+    Some(fault.hint(format!("name it `{meant}`, or take it out of the folder")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `check` said good, and the partner got nothing.
+    #[test]
+    fn a_file_that_notepad_has_named_is_told() {
+        let (dir, mut config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
+        let paths = &mut config.paths;
+        (paths.partners, paths.schemas) = (dir.path().join("partners"), dir.path().join("schemas"));
+        let files = ["partners/bank.toml.txt", "partners/._bank.toml.txt", "partners/notes.txt", "schemas/person/v2.json.txt"];
+        for file in files.map(|file| dir.path().join(file)) {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "").unwrap();
+        }
+        let hints: Vec<String> = misnamed(&config).into_iter().filter_map(|fault| fault.hint).collect();
+        assert_eq!(hints, ["bank.toml", "v2.json"].map(|name| format!("name it `{name}`, or take it out of the folder")));
+    }
+}
