@@ -223,6 +223,11 @@ async fn the_same_prescription_on_another_day_is_no_repeat(db: Db) {
     send("presettlements", "M2", "2017-08-03", "3").await;
     assert_eq!(send("settlements", "M2", "2017-08-04", "4").await["status"], "SETTLED");
     assert_eq!(send("settlements", "M2", "2017-08-04", "5").await["repeated"], true);
+    // One that was given up had the bill of November judged by a day of August.
+    send("presettlements", "M3", "2017-08-03", "6").await;
+    assert_eq!(send("settlements", "M3", "2017-11-20", "7").await["code"], "CH-7215");
+    assert_eq!(side.post(FIRST, "/v1/aid/visits/M3/cancel", json!({}), "8").await.0, 200);
+    assert_eq!(send("settlements", "M3", "2017-11-20", "9").await["status"], "SETTLED");
     side.running.stop().await;
 }
 

@@ -117,6 +117,12 @@ impl Window {
             if days.iter().any(|day| day.year() != visit.admitted.year()) {
                 return Err(bad("admit_date", "that of the registered visit; another visit needs a number of its own").into());
             }
+            // An earlier visit that was pre-settled and given up would lend it its day. Midnight may come between two steps.
+            let is_open = visit.state == "REGISTERED" && !visit.service.starts_with("inpatient");
+            if is_open && days.iter().any(|day| (*day - visit.admitted).whole_days().abs() > 1) {
+                let fault = bad("admit_date", "that of the registered or pre-settled visit");
+                return Err(fault.hint("cancel that visit, or give this one a number of its own").into());
+            }
             return Ok(visit);
         }
         let one_step = given.get("service").and_then(Value::as_str).is_some_and(|service| !service.starts_with("inpatient"));
