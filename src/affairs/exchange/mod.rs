@@ -147,13 +147,24 @@ fn is_paper(id_type: &str) -> bool {
     codes::has("id_type", id_type).unwrap_or(true)
 }
 
-/// What is expected of the `id_number` of an identity card.
-const NUMBERS: &str = "an identity number with its right check character, or another `id_type`";
+/// What is expected of an `id_number`.
+const NUMBERS: &str =
+    "the number on that paper, an identity number with its right check character; else `id_type` 99 and at most 30 characters";
+/// Characters of a number in `asset-query`.
+const LONGEST_NUMBER: usize = 30;
 
 /// Under a mistyped identity number providers find nothing, and the household would be within its limit. Judged as the schema
 /// does, so that 18 characters pass also with a county which the hub's tables lack.
 fn is_number(id_type: &str, id_number: &str) -> bool {
-    id_type != resident() || formats::resident_id(&upgraded(id_number))
+    let number = upgraded(id_number);
+    let fits = text::as_seen(id_number).chars().count() <= LONGEST_NUMBER;
+    match id_type {
+        "01" => formats::resident_id(&number),
+        // Household registers and driving licences bear the identity number.
+        "02" | "05" if number.len() == 18 => formats::resident_id(&number),
+        "99" => fits,
+        _ => fits && number.contains(|c: char| c.is_ascii_digit()),
+    }
 }
 
 /// How a provider received a query.

@@ -208,6 +208,9 @@ async fn a_mistyped_identity_number_is_refused() {
         assert_eq!(trial.report("CMB", members("01", number), &[]).await.unwrap_err(), "/members/0/id_number", "{number}");
         assert!(authorisation::check(&paper(members("99", number))).is_ok(), "{number}");
     }
+    let is_taken = |(id_type, number): (&str, &str)| authorisation::check(&paper(members(id_type, number))).is_ok();
+    assert_eq!([("02", "220171197001010054"), ("03", "无"), ("99", &"7".repeat(31))].map(is_taken), [false; 3]);
+    assert_eq!([("02", "220171197001010053"), ("02", "004512378"), ("03", "E52817364")].map(is_taken), [true; 3]);
 }
 
 /// A bank that compares texts found nobody.
