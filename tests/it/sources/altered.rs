@@ -23,6 +23,22 @@ async fn a_poll_reads_a_table_as_it_is_now() {
     }
 }
 
+/// The polls went on in the file that was gone, and found nothing new for half an hour.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_of_sqlite_that_is_replaced_is_read_anew() {
+    let place = Place::new().await;
+    let db = Db::sqlite(&place).await;
+    let [file, older, newer] = ["legacy.db", "older.db", "newer.db"].map(|name| place.folder.path().join(name));
+    db.run("CREATE TABLE t (id INTEGER PRIMARY KEY); INSERT INTO t VALUES (1)").await;
+    db.run(&format!("VACUUM INTO '{}'; INSERT INTO t VALUES (2); VACUUM INTO '{}'", older.display(), newer.display())).await;
+    let object = "table = 't'\nkey = ['id']\nwatermark = 'id'\nwatermark_format = 'integer'";
+    let (mut source, mut position) = (db.source(&place, object), Position::default());
+    for (export, last) in [(older, "1"), (newer, "2")] {
+        std::fs::rename(export, &file).unwrap();
+        assert_eq!(drain(&mut *source, &mut position).await.0.last(), Some(&json!({ "id": last })));
+    }
+}
+
 /// They were drafted as parts of the key, so that each change of a row made a second record.
 #[tokio::test(flavor = "multi_thread")]
 async fn columns_that_a_primary_key_only_includes_are_none_of_it() {

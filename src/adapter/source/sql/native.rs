@@ -110,6 +110,8 @@ impl Native {
         self.pool.get_or_init(|| match &self.options {
             Options::Sqlite(options) => Pool::Sqlite(
                 limits::<Sqlite>()
+                    // One that is kept would go on reading a file that an export has replaced.
+                    .after_release(|_, _| Box::pin(async { Ok(false) }))
                     .after_connect(move |connection, _| {
                         let session = sqlx::raw_sql(AssertSqlSafe(catalogue::session(dialect, "").join("; ")));
                         Box::pin(async move { connection.execute(session).await.map(drop) })
