@@ -10,6 +10,7 @@ use time::macros::date;
 use super::{form::Form, partner::Within, plan::Reason, *};
 use crate::envelope::{ContentHash, DeliveryId, EventId, Quality, QualityLevel, System};
 
+mod attributes;
 mod filter;
 mod halves;
 mod last_good;

@@ -88,6 +88,11 @@ impl<R> Event<R> {
         told.or_else(|| date::cn_time(&self.bookdate).ok()).map_or_else(clock::now, clock::in_china)
     }
 
+    /// Its `time` for a receiver, whose library takes RFC 3339 alone: as it was told, or else its [moment](Self::moment).
+    pub fn standard_time(&self) -> String {
+        if OffsetDateTime::parse(&self.time, &Rfc3339).is_ok() { self.time.clone() } else { clock::rfc3339(self.moment()) }
+    }
+
     /// The day of its [moment](Self::moment), `yyyy-mm-dd`.
     pub fn day(&self) -> String {
         clock::iso_date(self.moment().date())
