@@ -1,5 +1,5 @@
 //! Inputs in which much hangs together, beside ordinary ones: one person with thousands of payments, one account under thousands
-//! of names, families that share their members. A record of theirs must not cost more than any other.
+//! of names, families that share their members or their head. A record of theirs must not cost more than any other.
 
 use std::{sync::Arc, time::Duration};
 
@@ -36,10 +36,12 @@ pub enum Crowd {
     OneAccount,
     Families,
     Clans,
+    OneApplicant,
 }
 
 impl Crowd {
-    pub const ALL: [Self; 5] = [Self::Payments, Self::OnePerson, Self::OneAccount, Self::Families, Self::Clans];
+    pub const ALL: [Self; 6] =
+        [Self::Payments, Self::OnePerson, Self::OneAccount, Self::Families, Self::Clans, Self::OneApplicant];
 
     pub fn title(self) -> &'static str {
         match self {
@@ -48,6 +50,7 @@ impl Crowd {
             Self::OneAccount => "payments to one account under thousands of names",
             Self::Families => "families of three",
             Self::Clans => "families of three in a chain of three hundred persons",
+            Self::OneApplicant => "families of three, all with one head",
         }
     }
 
@@ -55,13 +58,13 @@ impl Crowd {
     pub fn ordinary(self) -> Self {
         match self {
             Self::Payments | Self::OnePerson | Self::OneAccount => Self::Payments,
-            Self::Families | Self::Clans => Self::Families,
+            Self::Families | Self::Clans | Self::OneApplicant => Self::Families,
         }
     }
 
     /// Records that become of a row: a family also has its case.
     fn records(self) -> u64 {
-        if matches!(self, Self::Families | Self::Clans) { 2 } else { 1 }
+        if self.ordinary() == Self::Families { 2 } else { 1 }
     }
 
     /// Of so many payments one person gets a fifth; as many families come.
@@ -71,10 +74,7 @@ impl Crowd {
     }
 
     fn object(self) -> (&'static str, &'static str) {
-        match self {
-            Self::Families | Self::Clans => ("urban-dibao", "DB_FAMILY"),
-            _ => ("fund-payment", "PAY"),
-        }
+        if self.ordinary() == Self::Families { ("urban-dibao", "DB_FAMILY") } else { ("fund-payment", "PAY") }
     }
 
     fn row(self, n: u64) -> Row {
@@ -82,9 +82,13 @@ impl Crowd {
             Self::Payments => payment(n, n % ACCOUNTS, &name(n % ACCOUNTS)),
             Self::OnePerson => payment(n, 1, &name(1)),
             Self::OneAccount => payment(n, 1, &name(n)),
-            Self::Families => family(n, n * SIZE),
+            Self::Families => family(n, n * SIZE, n * SIZE),
             // The last member of one is the first of the next.
-            Self::Clans => family(n, n / CHAIN * CHAIN * SIZE + n % CHAIN * (SIZE - 1)),
+            Self::Clans => {
+                let first = n / CHAIN * CHAIN * SIZE + n % CHAIN * (SIZE - 1);
+                family(n, first, first)
+            }
+            Self::OneApplicant => family(n, 0, n * SIZE),
         }
     }
 }
@@ -133,11 +137,11 @@ fn name(n: u64) -> String {
     [pick(SURNAMES, n), pick(GIVEN, n / 10), pick(GIVEN, n / 300)].iter().collect()
 }
 
-/// A family as the system of urban allowances has it; everybody has a number of their own.
-fn family(n: u64, first: u64) -> Row {
+/// A family as the system of urban allowances has it; everybody has a number of their own. The others follow on `first`.
+fn family(n: u64, head: u64, first: u64) -> Row {
     let reference = format!("F{n:07}");
     let member = |place: u64| {
-        let person = first + place;
+        let person = if place == 0 { head } else { first + place };
         json!({
             "MEMBER_ID": format!("M{person:07}"), "FAMILY_ID": reference, "NAME": name(person), "ID_CARD": number(person),
             "RELATION": if place == 0 { "02" } else { "99" }, "MOD_TIME": "20170703090000"

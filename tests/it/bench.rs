@@ -99,7 +99,8 @@ fn what_hangs_together_is_measured_beside_what_does_not() {
     let lines: Vec<Value> = serde_json::from_str(&shown).unwrap();
     let counts: Vec<(&str, u64)> =
         lines.iter().map(|line| (line["crowd"].as_str().unwrap(), line["measure"]["records"].as_u64().unwrap())).collect();
-    let kinds = [("payments", 500), ("one-person", 100), ("one-account", 500), ("families", 100), ("clans", 100)];
+    let kinds =
+        [("payments", 500), ("one-person", 100), ("one-account", 500), ("families", 100), ("clans", 100), ("one-applicant", 100)];
     assert_eq!(counts, kinds);
     assert_eq!((&lines[0]["times"], &lines[3]["times"]), (&1.0.into(), &1.0.into()));
     // Each takes more than a thousandth of the time of an ordinary one.

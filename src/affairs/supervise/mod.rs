@@ -14,11 +14,13 @@ mod pages;
 pub mod removed;
 pub mod rule;
 pub mod score;
+mod shown;
 mod task;
 #[cfg(test)]
 mod tests;
 mod unit;
 mod verdict;
+mod view;
 pub mod work;
 
 use base::error::Code;

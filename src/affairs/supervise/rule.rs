@@ -79,6 +79,9 @@ pub struct Form {
     /// Each fact of the evidence is a cause of its own: a new one opens an alert again that was closed.
     #[serde(default, skip_serializing)]
     pub reopens: bool,
+    /// A hit beside some records of `of` is one beside all, so of very many a sample is tried first.
+    #[serde(default, skip_serializing)]
+    pub pairwise: bool,
     /// The condition, in VRL: `true`, or the list of facts that show it.
     #[serde(skip_serializing)]
     pub when: String,

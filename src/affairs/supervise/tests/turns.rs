@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{World, payment};
+use super::{World, case, payment};
 use crate::supervise::{engine::Engine, rule};
 use base::config::keys::Keys;
 
@@ -21,6 +21,25 @@ async fn a_condition_is_asked_once_for_records_that_are_alike_to_it() {
     world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2016-10-20" })).await;
     let found = world.engine(Some("R1")).backtest().await.unwrap();
     assert_eq!((found.alerts.len(), found.asked), (20, 12), "every payment of November and December has its alert");
+}
+
+/// Each was held against all others: a thousand took 15 seconds, and nobody else was looked at meanwhile.
+#[tokio::test]
+async fn many_cases_of_one_person_are_held_against_samples_and_give_the_same_alerts() {
+    let world = World::new().await;
+    for number in 0..300 {
+        let mut record = case(["UD", "RD"][number % 2], ["IN_BENEFIT", "ADJUSTED", "TERMINATED"][number % 3]);
+        record["apply_date"] = json!(format!("{}-{:02}-05", 1990 + number / 12, number % 12 + 1));
+        world.tell("urban-dibao", "assistance-case", &format!("case {number:03}"), &["p1"], record).await;
+    }
+    let sampled = world.engine(Some("R2")).backtest().await.unwrap();
+    let text = std::fs::read_to_string("../../config/rules/R2.toml").unwrap().replace("pairwise = true", "");
+    let whole = vec![rule::Rule::parse(&text, "R2.toml").unwrap()];
+    let whole = Engine::new(world.store.clone(), Keys::dry_run(), whole).backtest().await.unwrap();
+    assert_eq!(sampled.alerts.len(), 199, "all that run but the youngest of urban dibao");
+    assert!(sampled.alerts.keys().eq(whole.alerts.keys()));
+    let beside_few = sampled.alerts.iter().filter(|(id, alert)| alert.evidence != whole.alerts[*id].evidence);
+    assert!(beside_few.count() > 150, "most name what a sample has shown");
 }
 
 #[tokio::test]

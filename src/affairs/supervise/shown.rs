@@ -1,0 +1,76 @@
+//! The facts of one person as conditions see them.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::{
+    gather::Batch,
+    unit::{Seen, Tie, Unit},
+};
+
+/// A fact, and what conditions see of it.
+pub(super) type Shown<'a> = (&'a Seen, Value);
+
+/// The facts of a person as they are.
+pub(super) fn present<'a>(batch: &'a Batch, unit: &Unit) -> Vec<Shown<'a>> {
+    let facts = unit.facts.iter().map(|&(place, tie)| (&batch.facts[place], tie));
+    let mut facts: Vec<Shown<'a>> = facts.map(|(fact, tie)| (fact, shown(fact, &fact.body, tie, unit))).collect();
+    add_reversals(&mut facts);
+    add_former_holders(&mut facts);
+    facts
+}
+
+/// Cases that ended under the keys of those.
+pub(super) fn earlier<'a>(batch: &'a Batch, unit: &Unit) -> Vec<Shown<'a>> {
+    let facts = unit.facts.iter().map(|&(place, tie)| (&batch.facts[place], tie));
+    facts.flat_map(|(fact, tie)| fact.earlier.iter().map(move |body| (fact, shown(fact, body, tie, unit)))).collect()
+}
+
+/// A fact, or what it was before, as conditions see it.
+fn shown(fact: &Seen, body: &Value, tie: Tie, unit: &Unit) -> Value {
+    let mut body = body.clone();
+    let covered = tie.member && !body["household"].as_str().is_some_and(|household| unit.uncovered.contains(household));
+    if let Value::Object(fields) = &mut body {
+        fields.insert("id".to_owned(), json!(fact.object_id));
+        fields.insert("system".to_owned(), json!(fact.system));
+        fields.entry("division").or_insert_with(|| json!(fact.division));
+        fields.insert("own".to_owned(), json!(tie.own));
+        fields.insert("member".to_owned(), json!(tie.member));
+        fields.insert("covered".to_owned(), json!(covered));
+        fields.insert("deleted".to_owned(), json!(fact.deleted));
+    }
+    body
+}
+
+/// Gives each settlement those that reverse it. A condition that looked for them would hold each settlement against every other.
+fn add_reversals(facts: &mut [Shown<'_>]) {
+    let mut reversals: BTreeMap<(&str, &str), Vec<&Value>> = BTreeMap::new();
+    for fact in facts.iter().map(|pair| pair.0).filter(|fact| !fact.deleted) {
+        if let Some(subject) = fact.body["reverses"].as_str() {
+            reversals.entry((fact.system.as_str(), subject)).or_default().push(&fact.body);
+        }
+    }
+    for (fact, seen) in facts.iter_mut().filter(|(fact, _)| fact.dataset == "medical-settlement") {
+        if let Some(found) = reversals.get(&(fact.system.as_str(), fact.subject.as_str())) {
+            seen["reversals"] = json!(found);
+        }
+    }
+}
+
+/// Gives each payment the allowances that had its account in its month, and have another now.
+fn add_former_holders(facts: &mut [Shown<'_>]) {
+    let mut former: Vec<(&String, Value)> = Vec::new();
+    for (fact, seen) in &*facts {
+        for [account, until] in &fact.former_accounts {
+            let mut allowance = seen.clone();
+            allowance["account"] = json!(account);
+            former.push((until, allowance));
+        }
+    }
+    for (_, seen) in facts.iter_mut().filter(|(fact, _)| !former.is_empty() && fact.dataset == "assistance-payment") {
+        let is_then = |until: &str| seen["period"].as_str().is_some_and(|period| period <= until);
+        let holders = former.iter().filter(|(until, allowance)| allowance["account"] == seen["account"] && is_then(until));
+        seen["former_holders"] = holders.map(|(_, allowance)| allowance.clone()).collect();
+    }
+}
