@@ -85,6 +85,11 @@ def fleeting(pod: Pod, root: Path, sources: Path) -> Iterator[str]:
         if pod.role == role and section == "lake" and not place and not pod.keeps(LAKE):
             if any(read(file).get("transport", {}).get("kind") == "lake" for file in partner_files(pod, root)):
                 yield f"{pod.name}: the lake is on no volume that outlasts the pod: see `deliver.lake`"
+    section = {"deliver": "transport", "exchange": "query"}.get(pod.role)
+    for file in partner_files(pod, root) if section else []:
+        address = str(read(file).get(section, {}).get("url", ""))
+        if address.startswith("file:///") and not pod.keeps(address.removeprefix("file://")):
+            yield f"{pod.name}: the folder of `{file.stem}` is on no volume that outlasts the pod: see `extraVolumes`"
 
 
 class Report(NamedTuple):

@@ -224,7 +224,7 @@ deliver:
     size: 100Gi
     # -- Storage class; empty: the cluster's default.
     storageClassName: ""
-    # -- Access modes; ReadWriteMany for readers in other pods.
+    # -- Access modes; ReadWriteMany for readers in other pods that run as the hub's user.
     accessModes: [ReadWriteOnce]
     # -- false: an emptyDir, for hubs without a partner of kind `lake`.
     enabled: true

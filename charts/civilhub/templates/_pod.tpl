@@ -66,8 +66,9 @@ spec:
             limits: {memory: 256Mi}
           volumeMounts:
             {{- include "civilhub.mounts.store" $root | nindent 12 }}
-        {{- if eq $role "router" }}
-        # A new pod knows no last good version of a partner's file, and records would pass that partner by: the old pods go on.
+        {{- if has $role (list "router" "api") }}
+        # A new pod knows no last good version of a partner's file. Records would pass that partner by, and a household would be
+        # verified without that bank: the old pods go on.
         - name: partners
           {{- include "civilhub.container" $root | nindent 10 }}
           args: [partner, list]
@@ -109,7 +110,7 @@ spec:
 automountServiceAccountToken: false
 # Services of the namespace would become variables of the hub otherwise.
 enableServiceLinks: false
-{{- with concat (.Values.image.pullSecrets | default list) (dig "imagePullSecrets" list .Values.global) | uniq }}
+{{- with concat (.Values.image.pullSecrets | default list) (dig "imagePullSecrets" list .Values.global | default list) | uniq }}
 imagePullSecrets:
   {{- range . }}
   - name: {{ if kindIs "map" . }}{{ .name | quote }}{{ else }}{{ . | quote }}{{ end }}
@@ -198,7 +199,7 @@ readinessProbe:
 {{- end -}}
 
 {{/* Places and addresses, which only the pod knows; all other settings stand in the configuration file. */}}
-{{- define "civilhub.env" -}}
+{{- define "civilhub.env.all" -}}
 {{- $root := .root -}}
 - {name: CIVILHUB_CONFIG, value: /etc/civilhub/config/civilhub.toml}
 - {name: CIVILHUB__HTTP__LISTEN, value: {{ include "civilhub.listen" $root }}}
@@ -232,6 +233,19 @@ readinessProbe:
 {{- with concat ($root.Values.extraEnv | default list) ($values.extraEnv | default list) }}
 {{ toYaml . }}
 {{- end }}
+{{- end -}}
+
+{{/* Each variable once, since Helm 4 cannot apply a name twice: the last of that name, in its place. */}}
+{{- define "civilhub.env" -}}
+{{- $names := list -}}
+{{- $last := dict -}}
+{{- range include "civilhub.env.all" . | fromYamlArray -}}
+{{- $names = append $names .name -}}
+{{- $_ := set $last .name . -}}
+{{- end -}}
+{{- $once := list -}}
+{{- range reverse $names | uniq | reverse -}}{{- $once = append $once (get $last .) -}}{{- end -}}
+{{- toYaml $once -}}
 {{- end -}}
 
 {{- define "civilhub.listen" -}}

@@ -136,7 +136,7 @@
 {{- end -}}
 {{- if regexMatch "wh(sec|sk)_[A-Za-z0-9+/=]{16,}|PRIVATE KEY-----|(?m)^\\s*(hmac|aes|ledger)\\s*=\\s*\"[0-9a-fA-F]{64}\"" $text -}}
 {{- $faults = append $faults (printf "`%s` holds a key: put it into a Secret and mount it as a file" $place) -}}
-{{- else if and (not (hasSuffix ".vrl" $place)) (regexMatch "(?mi)(^|[\\s{,])[a-z0-9_.]*(secret|secret_access_key|token|password)\\s*=\\s*[\"']+[^\"'\\s]|[;?&](pwd|password)=[{]?[^;&\"'\\s{}]|(secret|secret_access_key|token|password)\",\"value\":\"[^\"/\\s]+\"" $text) -}}
+{{- else if and (not (hasSuffix ".vrl" $place)) (regexMatch "(?mi)(^|[\\s{,])[a-z0-9_.]*(secret|secret_access_key|token|password)\\s*=\\s*[\"']+[^\"'\\s]|[;?&](pwd|password)=[{]?[^;&\"'\\s{}]|(secret|secret_access_key|token|password)\",\"value\":\"[^\"/\\s][^\"\\s]*\"" $text) -}}
 {{- $faults = append $faults (printf "`%s` holds a secret, token or password: put it into a Secret, and name its file or its variable as ${NAME}" $place) -}}
 {{- end -}}
 {{- end -}}
@@ -164,7 +164,7 @@
 {{- end -}}
 {{- end -}}
 {{- if and (gt (int .Values.deliver.replicas) 1) (eq (include "civilhub.lakeAlone" .) "true") -}}
-{{- $faults = append $faults "`deliver.replicas` is above 1, but only one pod can mount the lake: add ReadWriteMany to `deliver.lake.accessModes`" -}}
+{{- $faults = append $faults "`deliver.replicas` is above 1, but only one pod can mount the lake: add ReadWriteMany to `deliver.lake.accessModes`; once installed, copy it to such a claim and name that as `existingClaim`" -}}
 {{- end -}}
 {{- if mod .Values.rabbitmq.operator.replicas 2 | eq 0 -}}
 {{- $faults = append $faults "`rabbitmq.operator.replicas` is even: a majority needs an odd number of nodes" -}}

@@ -106,9 +106,12 @@ class Checked(unittest.TestCase):
 
     def test_a_partner_that_takes_files(self):
         def told(url, more=""):
-            return faults("minimal", f"partners: [{{slug: p, file: \"[transport]\\nkind = 'file'\\nurl = '{url}'\"{more}}}]")
+            share = "extraVolumes: [{name: p, nfs: {server: n, path: /p}}]\nextraVolumeMounts: [{name: p, mountPath: /mnt/p}]"
+            return faults("minimal", f"{share}\npartners: [{{slug: p, file: \"[transport]\\nkind = 'file'\\nurl = '{url}'\"{more}}}]")
 
         self.assertEqual(told("file:///mnt/p"), [])
+        # Its files counted as delivered, and went with the pod.
+        self.assertIn("the folder of `p` is on no volume", "\n".join(told("file:///var/lib/civilhub/outbox")))
         self.assertIn("no network policy opens its server", "\n".join(told("sftp://hub@10.1.0.7/drop")))
         self.assertEqual(told("sftp://hub@10.1.0.7/drop", ", network: {egress: [{cidrs: [10.1.0.7/32], ports: [22]}]}"), [])
 

@@ -101,21 +101,30 @@ class Life(unittest.TestCase):
     def test_old_clusters_know_no_sleep(self):
         self.assertNotIn("lifecycle", container(render("minimal", flags=["--kube-version", "1.28.0"]), "api"))
 
-    def test_no_router_starts_with_a_bad_partner_file(self):
-        pod = one(render("minimal"), "Deployment", "hub-civilhub-router")["spec"]["template"]["spec"]
-        look, router = pod["initContainers"][-1], pod["containers"][0]
-        self.assertEqual((look["args"], look["env"], look["volumeMounts"]), (["partner", "list"], router["env"], router["volumeMounts"]))
+    def test_no_router_and_no_api_starts_with_a_bad_partner_file(self):
+        for role in ("router", "api"):
+            pod = one(render("minimal"), "Deployment", f"hub-civilhub-{role}")["spec"]["template"]["spec"]
+            look, hub = pod["initContainers"][-1], pod["containers"][0]
+            self.assertEqual((look["args"], look["env"], look["volumeMounts"]), (["partner", "list"], hub["env"], hub["volumeMounts"]))
+
+    def test_a_variable_that_is_set_twice_stands_once(self):
+        """Helm 4 could not apply the pods."""
+        values = "extraEnv: [{name: A, value: all}, {name: CIVILHUB__HUB__DATA, value: /d}]\nrouter: {extraEnv: [{name: A, value: '1'}]}"
+        variables = container(render("minimal", values=values), "router")["env"]
+        found = [(entry["name"], entry["value"]) for entry in variables if entry["name"] in ("A", "CIVILHUB__HUB__DATA")]
+        self.assertEqual(found, [("CIVILHUB__HUB__DATA", "/d"), ("A", "1")])
 
     def test_pull_secrets_as_a_parent_chart_writes_them(self):
         manifests = render("minimal", values="global: {imagePullSecrets: [{name: a}, b]}")
         pod = one(manifests, "Deployment", "hub-civilhub-api")["spec"]["template"]["spec"]
         self.assertEqual(pod["imagePullSecrets"], [{"name": "a"}, {"name": "b"}])
+        render("minimal", values="global: {imagePullSecrets: null}")
 
     def test_init_containers_migrate_on_install(self):
         manifests = render("minimal")
         for role in ROLES:
             init = one(manifests, "Deployment", f"hub-civilhub-{role}")["spec"]["template"]["spec"]["initContainers"]
-            self.assertEqual([entry["args"] for entry in init], [["migrate"]] + [["partner", "list"]] * (role == "router"))
+            self.assertEqual([entry["args"] for entry in init], [["migrate"]] + [["partner", "list"]] * (role in ("router", "api")))
             self.assertEqual([entry["name"] for entry in init[0]["env"]], ["CIVILHUB__STORE__URL"])
 
     def test_a_hook_migrates_before_an_upgrade(self):

@@ -117,6 +117,7 @@ class Secrets(unittest.TestCase):
             "configuration: {file: \"[env]\\nA_URL = 'odbc:DSN=a;PWD=Geheim1'\"}": "`configuration.file`",
             "configuration: {file: \"[store]\\nurl = 'postgres://db/x?user=a&password=Geheim1'\"}": "`configuration.file`",
             "extraEnv: [{name: CIVILHUB__OIDC__CLIENT_SECRET, value: Geheim1}]": "`extraEnv`",
+            "extraEnv: [{name: AWS_SECRET_ACCESS_KEY, value: Geheim1/K7MDENG}]": "`extraEnv`",
             "router: {extraEnv: [{name: CIVILHUB__BUS__URL, value: 'amqp://u:Geheim1@h/v'}]}": "`router.extraEnv`",
         }
         for values, place in cases.items():

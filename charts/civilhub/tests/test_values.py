@@ -79,6 +79,10 @@ class Schema(unittest.TestCase):
     def test_free_keys_are_free(self):
         render("minimal", sets=["global.anything.at=all", "api.podAnnotations.a=b", "extraEnv[0].name=A", "extraEnv[0].value=b"])
 
+    def test_a_variable_is_text(self):
+        """The cluster refused it in the middle of an upgrade."""
+        self.assertIn("extraEnv", refused("minimal", values="extraEnv: [{name: A, value: 10}]"))
+
     def test_wrong_kinds_are_refused_with_their_place(self):
         cases = ("router.replicas=0", "router.replicas=two", "image.pullPolicy=Sometimes", "networkPolicy.store.port=70000",
                  "rabbitmq.mode=kafka", "image.digest=abc", "systems[0].slug=Not_A_Slug", "security.runAsUser=0")
