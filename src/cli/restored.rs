@@ -18,6 +18,7 @@ pub(super) async fn run(global: &Global) -> anyhow::Result<ExitCode> {
     let moved = store::restored::note(&store).await.map_err(|error| error.fault())?;
     output::say!("cursors, names of files, sequences and versions of reports jump ahead; {moved} deliveries wait in mailboxes");
     output::say!("every system is read again at the start: `civilhub adapter reread <system> --status`");
+    output::say!("ask pushing systems to send again, and senders of files for those that the drop folders have lost");
     output::say!("before the start, go through \"What to repeat\" in docs/backup.md:");
     output::say!("  authorisations, keys, endpoints and accounts that were ended hold again; pauses are gone");
     output::say!("  medical assistance would be paid twice: keep the institutions out, issue no statement");
