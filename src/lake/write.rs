@@ -65,7 +65,8 @@ struct Encoded {
 impl Writer {
     /// Settles what an earlier run left open, and learns the last transaction number.
     pub(super) async fn recover(&mut self) -> Result<(), Error> {
-        if let Some(open) = self.book.pending(&self.app_id).await? {
+        // No fence can be written to a table with such features: its batch stays open, and the hub starts.
+        if let Some(open) = self.book.pending(&self.app_id).await?.filter(|_| self.table.refuse_foreign_features().is_ok()) {
             self.resolve(&open).await?;
         }
         let (last, taken_by) = self.book.last_transaction(&self.app_id).await?;

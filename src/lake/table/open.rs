@@ -9,7 +9,7 @@ use deltalake_core::{
 use futures_util::TryStreamExt as _;
 use url::Url;
 
-use super::{Table, retention::interval};
+use super::{Table, properties, retention::interval};
 use crate::{
     LakeOptions,
     columns::{Columns, INGEST_DATE},
@@ -121,7 +121,8 @@ impl Table {
             }
             self.refuse_foreign_features()?;
             let names: Vec<_> = missing.iter().map(|field| field.name().clone()).collect();
-            match self.limited(self.delta.clone().add_columns().with_fields(missing).into_future()).await? {
+            let add = self.delta.clone().add_columns().with_fields(missing).with_commit_properties(properties());
+            match self.limited(add.into_future()).await? {
                 Ok(_) => tracing::info!(dataset = %self.dataset, columns = ?names, "columns added to the table in the lake"),
                 Err(DeltaTableError::Transaction { .. } | DeltaTableError::VersionAlreadyExists(_)) => {}
                 Err(error) => return Err(self.error(error)),

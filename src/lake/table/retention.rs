@@ -4,7 +4,7 @@ use std::{collections::HashMap, time::Duration};
 
 use deltalake_core::{DeltaTableError, table::config::TableProperty};
 
-use super::Table;
+use super::{Table, properties};
 use crate::{LakeOptions, error::Error};
 
 /// What tables of earlier versions have, for the log and for files.
@@ -55,7 +55,8 @@ impl Table {
         if changes.is_empty() || self.refuse_foreign_features().is_err() {
             return Ok(());
         }
-        match self.limited(self.delta.clone().set_tbl_properties().with_properties(changes).into_future()).await? {
+        let set = self.delta.clone().set_tbl_properties().with_properties(changes).with_commit_properties(properties());
+        match self.limited(set.into_future()).await? {
             // Somebody else wrote at the same moment: the next start does it.
             Ok(_) | Err(DeltaTableError::Transaction { .. } | DeltaTableError::VersionAlreadyExists(_)) => self.refresh().await,
             Err(error) => Err(self.error(error)),

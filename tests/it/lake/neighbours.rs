@@ -98,6 +98,8 @@ async fn half_a_checkpoint_is_none() {
     let bench = written().await;
     fs::copy(bench.entry(2, "checkpoint.parquet"), bench.entry(3, "checkpoint.0000000001.0000000002.parquet")).unwrap();
     bench.age_the_log();
+    // Its commit cleaned the log as well.
+    drop(bench.open(LakeOptions::default().keeping(10 * DAY)).await);
     bench.sweep().await.unwrap();
     assert_eq!((bench.entry(1, "json").exists(), bench.counts().await["person"]), (false, 3));
 }
@@ -108,6 +110,11 @@ async fn a_feature_that_the_hub_cannot_write_is_named() {
     let vectors = json!({ "minReaderVersion": 3, "minWriterVersion": 7, "readerFeatures": ["deletionVectors"], "writerFeatures": ["deletionVectors"] });
     for protocol in [json!({ "minReaderVersion": 1, "minWriterVersion": 4 }), vectors] {
         let bench = written().await;
+        bench
+            .open(LakeOptions { watch: StopAfter::new(Step::FileWritten), ..LakeOptions::default() })
+            .await
+            .deliver(&people(3..4))
+            .await;
         bench.commit_as_other("protocol", |before| *before = protocol);
         let target = bench.open(LakeOptions::default().keeping(10 * DAY)).await;
         let outcome = target.deliver(&people(3..4)).await.remove(0);
