@@ -2,7 +2,11 @@
 //!
 //! The log's `blank_numbers` would not do: a log can spare every long figure, a report needs its amounts and codes.
 
-use base::domain::{bank, resident_id::ResidentId, text::half_width};
+use base::domain::{
+    bank,
+    resident_id::ResidentId,
+    text::{half_width, is_ideograph},
+};
 
 mod spoken;
 
@@ -22,7 +26,24 @@ pub(super) fn in_text(text: &str) -> String {
 
 /// The name without the numbers beside it. A name has no amounts or codes, so a mistyped number goes too.
 pub(super) fn in_name(name: &str) -> String {
-    cleared(name, true)
+    if !name.contains(|c: char| is_digit(c) || spoken::is_numeral(c)) {
+        return name.to_owned();
+    }
+    // What stands in brackets with a number speaks of that: (儿子13904310007) does not make her a son.
+    let (mut bare, mut rest) = (String::new(), name);
+    while let Some((open, end)) = brackets(rest) {
+        let is_number = cleared(&rest[open..end], true) != rest[open..end] && rest[open..end] != *name;
+        bare.push_str(&rest[..if is_number { open } else { end }]);
+        rest = &rest[end..];
+    }
+    cleared(&(bare + rest), true)
+}
+
+/// Where the first pair of brackets begins and ends.
+fn brackets(text: &str) -> Option<(usize, usize)> {
+    let open = text.find(one_of("("))?;
+    let (close, sign) = text[open..].match_indices(one_of(")")).next()?;
+    Some((open, open + close + sign.len()))
 }
 
 fn cleared(mut rest: &str, is_name: bool) -> String {
@@ -91,7 +112,8 @@ fn number_length(text: &str, before: &str, is_name: bool) -> Option<usize> {
         let is_personal = if cuts.is_empty() && digits.len() >= 15 {
             !is_code(&digits)
         } else {
-            let is_called = || is_local(&digits, &cuts) && (is_name || follows_call(before));
+            let is_called =
+                || is_local(&digits, &cuts) && ((is_name && !after.starts_with(is_ideograph)) || follows_call(before));
             let is_mistyped = is_long_telephone(&digits, &cuts);
             let is_dialled = is_telephone(&digits, &cuts, before.ends_with(one_of("+")));
             !is_amount(after) && (is_mistyped || is_grouped(&digits, &cuts) || is_dialled || is_called())
@@ -308,11 +330,13 @@ mod tests {
     #[test]
     fn a_name_loses_the_number_and_its_brackets() {
         let names = "王芳（13904310007）|王芳,220171197001010053|王芳(0431)88880003|王芳(+8613904310007)|13904310007/王芳|\
-            王芳139043100071|王芳88880003";
+            王芳139043100071|王芳88880003|王芳(儿子13904310007)|王芳(220171197001010053已故)|王芳（电话:13904310007）";
         for name in names.split('|') {
             assert_eq!(in_name(name), "王芳", "{name}");
         }
         assert_eq!(in_name("王***(13904310007)"), "王***");
+        assert_eq!(in_name("幸福养老院(二部)(52220100MJ12345678)"), "幸福养老院(二部)");
+        assert_eq!(in_name("长春市5201314婚恋协会"), "长春市5201314婚恋协会");
         assert_eq!(in_name("王芳2(1970-01-01)"), "王芳2(1970-01-01)");
     }
 }
