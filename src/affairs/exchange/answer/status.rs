@@ -18,7 +18,7 @@ const WAITING: [&str; 9] =
     ["PENDING", "PROCESSING", "INPROGRESS", "处理中", "查询中", "正在处理", "正在查询", "待处理", "未处理"];
 /// Before such a word these make it say the opposite, or speak of an account and not of the search.
 const NOT_BEFORE: &str =
-    "NO WITHOUT 无 未 没有 不存在 未发现 没有发现 未见 未查到 如有 若有 等 未出现 未发生 无任何 没有任何 账户 账户状态";
+    "NO WITHOUT 无 未 没有 不存在 未发现 没有发现 未见 未查到 如有 若有 未出现 未发生 无任何 没有任何 账户 账户状态";
 /// And these behind it: `errors: none`.
 const NOT_BEHIND: [&str; 7] = ["NONE", "NULL", "FALSE", "FREE", "SUCCESS", "OK", "无"];
 /// What may stand between the two.
@@ -60,8 +60,12 @@ fn is_denied(before: &str, behind: &str) -> bool {
     let is_zero = |digits: Option<&str>| digits.is_some_and(|digits| digits.parse::<u8>() == Ok(0));
     let apart = |c: char| !c.is_ascii_digit();
     let is_none = |value: &str| NOT_BEHIND.contains(&value) || is_zero(value.split(apart).next()) && !value.starts_with("0X");
-    let mut values = BETWEEN.split(' ').filter_map(|part| behind.strip_prefix(part)).chain([behind]);
-    NOT_BEFORE.split(' ').any(|word| before.ends_with(word)) || is_zero(before.rsplit(apart).next()) || values.any(is_none)
+    let mut values = BETWEEN.split(' ').filter_map(|part| behind.strip_prefix(part));
+    // A zero that counts something else follows a failure too: 查询失败：0条记录.
+    let is_counted = NOT_BEHIND.contains(&behind) || is_zero(Some(behind.trim_end_matches('笔')));
+    let is_last_of_some = before.ends_with('等') && before.starts_with(['无', '未', '没']) && !before.starts_with("无法");
+    let is_denied_before = NOT_BEFORE.split(' ').any(|word| before.ends_with(word)) || is_zero(before.rsplit(apart).next());
+    is_denied_before || is_last_of_some || is_counted || values.any(is_none)
 }
 
 #[cfg(test)]
@@ -75,7 +79,7 @@ mod tests {
     fn a_failure_is_heard_wherever_its_word_stands() {
         let failures = "FAILED|error|TIME_OUT|System Error|INTERNAL_ERROR|DB_TIMEOUT|TIMED_OUT|ERROR: core timeout|ErrorCode=9001|\
                         PENDING|系统异常|查询失败。|查询失败：核心系统超时|数据库错误|系统繁忙，请稍后再试|处理中|无数据，查询超时|发现异常|\
-                        未知错误|ERROR 0x80|500 Error|ERROR 0001|失败10笔";
+                        未知错误|ERROR 0x80|500 Error|ERROR 0001|失败10笔|因网络等故障未能查询|查询失败：0条记录|TIMEOUT: 0 records";
         for status in failures.split('|') {
             assert!(bears_out(&json!(status), "NONE").is_err(), "{status}");
             assert!(bears_out(&json!(status), "PARTIAL").is_ok(), "{status}");
