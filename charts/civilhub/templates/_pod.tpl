@@ -235,16 +235,17 @@ readinessProbe:
 {{- end }}
 {{- end -}}
 
-{{/* Each variable once, since Helm 4 cannot apply a name twice: the last of that name, in its place. */}}
+{{/* Each variable once, since Helm 4 cannot apply a name twice: the last of that name. It stays where others refer to it, unless it refers to others. */}}
 {{- define "civilhub.env" -}}
 {{- $names := list -}}
 {{- $last := dict -}}
 {{- range include "civilhub.env.all" . | fromYamlArray -}}
+{{- if contains "$(" (toString .value) -}}{{- $names = without $names .name -}}{{- end -}}
 {{- $names = append $names .name -}}
 {{- $_ := set $last .name . -}}
 {{- end -}}
 {{- $once := list -}}
-{{- range reverse $names | uniq | reverse -}}{{- $once = append $once (get $last .) -}}{{- end -}}
+{{- range uniq $names -}}{{- $once = append $once (get $last .) -}}{{- end -}}
 {{- toYaml $once -}}
 {{- end -}}
 

@@ -109,10 +109,10 @@ class Life(unittest.TestCase):
 
     def test_a_variable_that_is_set_twice_stands_once(self):
         """Helm 4 could not apply the pods."""
-        values = "extraEnv: [{name: A, value: all}, {name: CIVILHUB__HUB__DATA, value: /d}]\nrouter: {extraEnv: [{name: A, value: '1'}]}"
+        values = "extraEnv: [{name: A, value: all}, {name: B, value: $(A)}, {name: CIVILHUB__HUB__DATA, value: /$(B)}]\nrouter: {extraEnv: [{name: A, value: '1'}]}"
         variables = container(render("minimal", values=values), "router")["env"]
-        found = [(entry["name"], entry["value"]) for entry in variables if entry["name"] in ("A", "CIVILHUB__HUB__DATA")]
-        self.assertEqual(found, [("CIVILHUB__HUB__DATA", "/d"), ("A", "1")])
+        found = [(entry["name"], entry["value"]) for entry in variables if entry["name"] in ("A", "B", "CIVILHUB__HUB__DATA")]
+        self.assertEqual(found, [("A", "1"), ("B", "$(A)"), ("CIVILHUB__HUB__DATA", "/$(B)")])
 
     def test_pull_secrets_as_a_parent_chart_writes_them(self):
         manifests = render("minimal", values="global: {imagePullSecrets: [{name: a}, b]}")
