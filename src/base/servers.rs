@@ -94,6 +94,14 @@ pub fn unusable(error: &str) -> Option<&'static str> {
         "its key is encrypted, or a file that it names is not PEM"
     } else if says(&["KeyMismatch"]) {
         "its key does not belong to its certificate"
+    } else if says(&["UnsupportedCertVersion"]) {
+        "the server's certificate, or its own, is of X.509 version 1 and has to be issued again"
+    } else if says(&["server does not support TLS"]) {
+        "its `sslmode` asks for TLS, which the server does not offer"
+    } else if says(&["alert: UnknownCA", "alert: BadCertificate", "alert: Certificate"]) {
+        "the server does not accept its certificate: there is none, it has expired, or its authority is unknown there"
+    } else if says(&["alert: HandshakeFailure", "alert: ProtocolVersion"]) {
+        "the server knows no version, cipher or group of TLS that the hub has, or wants a certificate"
     } else {
         return None;
     })

@@ -89,6 +89,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     // Signatures first: once all is sealed anew, the new keys fit without the old.
     let signed = reseal::sign_anew(&store, &keys).await.map_err(|error| error.fault())?;
     let sealed = reseal::reseal(&store, &keys, &PURPOSES, &tell).await.map_err(|error| error.fault())?;
+    IdentityKeys::of(&Keys { before: None, ..keys.clone() }).fit(&store).await.map_err(|error| error.fault())?;
     let both = out.with_extension(format!("until-{}.toml", base::clock::millis()));
     keys.replace(&both)?;
     forget(&store, &keys, &out).await?;

@@ -100,8 +100,8 @@ async fn first(eyes: &mut [Eye]) -> Result<(usize, String), sqlx::Error> {
         if let Some(found) = newest(&look(eyes).await, 0) {
             return Ok(found);
         }
-        if began.elapsed() > START || eyes.iter().all(|eye| eye.refused.is_some()) {
-            let refused = eyes.iter_mut().find_map(|eye| eye.refused.take());
+        if began.elapsed() > START || eyes.iter().all(|eye| eye.refused.as_ref().is_some_and(lasts)) {
+            let refused = eyes.iter_mut().filter_map(|eye| eye.refused.take()).min_by_key(|error| !lasts(error));
             return Err(refused.unwrap_or_else(|| unlike("no server of `store.url` takes writes")));
         }
         tokio::time::sleep(EVERY).await;
@@ -171,11 +171,14 @@ impl Eye {
         });
         let answer: Result<String, sqlx::Error> = asked.await;
         let timeline = answer.as_ref().ok().cloned();
-        let lasts =
-            |error: &sqlx::Error| refusal(error).is_some() || unusable(error).is_some() || distrust(&error.to_string()).is_some();
-        self.refused = answer.err().filter(lasts);
+        self.refused = answer.err().filter(|error| lasts(error) || error.as_database_error().is_some());
         timeline
     }
+}
+
+/// Whether asking again would not help.
+fn lasts(error: &sqlx::Error) -> bool {
+    refusal(error).is_some() || unusable(error).is_some() || distrust(&error.to_string()).is_some()
 }
 
 /// Asks all servers at once.

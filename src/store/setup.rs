@@ -11,8 +11,10 @@ use base::error::{Code, Fault};
 pub const ILL_SET: Code = Code::new(8210);
 
 /// Locks are taken in order to see what others have committed since; and a message is acked because its commit is on the disk.
-/// Nobody reads notices, and one in GBK from a database in `SQL_ASCII` fails its statement.
+/// Nobody reads notices, and one in GBK from a database in `SQL_ASCII` fails its statement. Types are known by their
+/// bare names.
 const SESSION: &str = "SET default_transaction_isolation = 'read committed'; SET client_min_messages = error; \
+     SET quote_all_identifiers = off; \
      SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'";
 /// A session whose client is cut off would keep its locks for two hours: the server finds it out in a minute, unless its
 /// administrator has chosen other times.
@@ -20,13 +22,16 @@ const KEEPALIVES: &str = "SELECT set_config(name, ours, false) FROM pg_settings 
      JOIN (VALUES ('tcp_keepalives_idle', '30'), ('tcp_keepalives_interval', '10'), ('tcp_keepalives_count', '3'), \
      ('tcp_user_timeout', '60000')) AS wanted (name, ours) USING (name) WHERE source = 'default'";
 /// `fence` is made by the first step, and all texts are ordered like its key. One of another schema is somebody else's; but a
-/// ledger that the user finds further along its search path, and may write, is that of a store which a new one would hide.
+/// ledger that the user finds further along its search path, and may write, is that of a store which a new one would hide. So is
+/// one beside a path that nobody has chosen: a dump does not have the settings of its database and role.
 const ASK: &str = "SELECT current_setting('server_encoding'), current_setting('fsync') = 'on', CAST('B' AS TEXT) < 'a', \
      (SELECT c.collname = 'default' FROM pg_attribute a JOIN pg_collation c ON c.oid = a.attcollation \
       WHERE a.attrelid = to_regclass(quote_ident(current_schema()) || '.fence') AND a.attname = 'object_id'), \
      CAST(current_setting('server_version_num') AS BIGINT) / 10000, \
      (SELECT CAST(n.nspname AS TEXT) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
-      WHERE c.oid = to_regclass('ledger_head') AND n.nspname <> current_schema() AND has_table_privilege(c.oid, 'INSERT'))";
+      WHERE COALESCE(c.oid = to_regclass('ledger_head'), \
+      c.relname = 'ledger_head' AND current_setting('search_path') = '\"$user\", public' AND current_schema() = 'public') \
+      AND n.nspname <> current_schema() AND has_table_privilege(c.oid, 'INSERT') LIMIT 1)";
 /// The oldest version that understands all statements of the hub.
 const OLDEST: i64 = 12;
 

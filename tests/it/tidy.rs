@@ -221,7 +221,7 @@ const MAY: &[(&str, &str)] = &[
     ("store::steps", "setup"),
     ("store::tx", "arg error lent turns"),
     ("store::control", "ledger"),
-    ("store::reseal", "ledger"),
+    ("store::reseal", "ledger steps"),
     ("store::transfer", "health ledger process"),
     ("web::api", "heavy routing whole"),
     ("web::console", "api heavy routing whole"),

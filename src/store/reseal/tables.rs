@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Backend, Error, Store};
+use crate::{Backend, Error, Store, steps};
 
 /// Tables of ids and counts alone, the largest of all. A test looks into them, too.
 const PLAIN: &[&str] = &[
@@ -91,8 +91,25 @@ pub(super) async fn tables(store: &Store) -> Result<Vec<Table>, Error> {
         let key = if key.is_empty() { vec![keyless.clone()] } else { key.into_values().collect() };
         Table { name, key, texts }
     });
-    let mut tables: Vec<Table> =
-        tables.filter(|table| !table.texts.is_empty() && !PLAIN.contains(&table.name.as_str())).collect();
+    // The schema may hold tables of others.
+    let ours = steps::tables();
+    let is_sealed = |name: &str| ours.contains(&name) && !PLAIN.contains(&name);
+    let mut tables: Vec<Table> = tables.filter(|table| !table.texts.is_empty() && is_sealed(&table.name)).collect();
     tables.sort_by_key(|table| (table.name == CHECKS, COPIES.contains(&table.name.as_str())));
     Ok(tables)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One that a step makes in other words would keep its texts under a key that is thrown away.
+    #[tokio::test]
+    async fn every_table_of_a_store_is_known_as_ours() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, ours) = (Store::scratch(dir.path()).await.unwrap(), steps::tables());
+        for row in store.read(SQLITE, &[]).await.unwrap() {
+            assert!(ours.contains(&row.str(0)), "{}", row.str(0));
+        }
+    }
 }

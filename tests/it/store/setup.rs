@@ -162,6 +162,30 @@ async fn no_empty_store_is_made_in_front_of_the_one_in_use() {
     assert_eq!(count(&store, "SELECT COUNT(*) FROM pg_tables WHERE tablename = 'fence'").await, 1);
 }
 
+/// `pg_restore` does not bring the `search_path` of a database along. `migrate` made a second store, and the hub ran on it.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_empty_store_is_made_beside_one_that_the_default_path_misses() {
+    let url = Postgres::database().await;
+    let first = migrated(&url).await;
+    for sql in ["ALTER SCHEMA public RENAME TO civilhub", "CREATE SCHEMA public"] {
+        first.write(sql, &[]).await.unwrap();
+    }
+    let fault = Store::open(&url).await.unwrap().migrate().await.unwrap_err().fault();
+    assert!(fault.code == ILL_SET && fault.message.contains("`civilhub`"), "{fault}");
+    migrated(&format!("{url}?options=-csearch_path%3Dpublic")).await;
+}
+
+/// With quoted types no table had texts, and the old key was dropped with nothing sealed anew. A table of another stopped it.
+#[tokio::test(flavor = "multi_thread")]
+async fn texts_are_sealed_anew_whatever_an_administrator_has_set_or_put_there() {
+    let url = Postgres::database().await;
+    let (store, old) = (migrated(&format!("{url}?options=-cquote_all_identifiers%3Don")).await, Keys::dry_run());
+    store.write("CREATE TABLE heartbeat AS SELECT CAST(md5('') AS uuid) AS id, 'x' AS note", &[]).await.unwrap();
+    store.write("ALTER TABLE heartbeat ADD PRIMARY KEY (id)", &[]).await.unwrap();
+    store.write("INSERT INTO identity_key_check (name, sealed) VALUES ('a', $1)", &[old.seal(b"text").into()]).await.unwrap();
+    assert_eq!(store::reseal::reseal(&store, &old.next().unwrap(), &[], &|_, _| {}).await.unwrap(), 1);
+}
+
 /// Every start began by making a table that was there, and was told to run `civilhub migrate`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_who_may_only_change_rows_works_with_the_tables_of_their_owner() {
