@@ -25,8 +25,10 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
 
 /// The same for libraries that take PEM as bytes. What is no text stays as it is, for them to judge.
 pub fn bytes(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
-    // Files that were joined keep their marks, and a certificate behind one would be passed over.
-    let unmarked = |text: String| text.replace("\u{feff}-----BEGIN", "\n-----BEGIN").into_bytes();
+    // Files that were joined keep their marks, or lack an end of line: the certificate behind would be passed over.
+    let unmarked = |text: String| {
+        text.replace("\u{feff}-----BEGIN", "\n-----BEGIN").replace("----------BEGIN", "-----\n-----BEGIN").into_bytes()
+    };
     fs::read(path).map(|bytes| text(&bytes).map_or(bytes, unmarked))
 }
 

@@ -1,14 +1,17 @@
 //! TLS of the partner API, with certificates of partners: an address of its own beside `http.listen`.
 //!
-//! The files are looked at every few seconds; new ones hold for the next connection, and what cannot be read changes nothing but
+//! The files are looked at every few seconds; new ones hold for the next connection, and what cannot be used changes nothing but
 //! the log. A handshake that takes its time holds up no other.
+
+mod files;
 
 use std::{
     net::SocketAddr,
-    os::unix::fs::MetadataExt,
-    path::{Path, PathBuf},
-    sync::{Arc, PoisonError, RwLock},
-    time::{Duration, SystemTime},
+    sync::{
+        Arc, PoisonError, RwLock,
+        atomic::{AtomicI64, Ordering},
+    },
+    time::Duration,
 };
 
 use axum::serve::Listener;
@@ -19,23 +22,16 @@ use tokio::{
     sync::{Semaphore, mpsc},
     time::timeout,
 };
-use tokio_rustls::{
-    TlsAcceptor,
-    rustls::{
-        Error, RootCertStore, ServerConfig,
-        crypto::aws_lc_rs,
-        pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
-        server::WebPkiClientVerifier,
-    },
-    server::TlsStream,
-};
+use tokio_rustls::{TlsAcceptor, server::TlsStream};
 use tokio_util::sync::CancellationToken;
 
+use self::files::{Loaded, Stamps, load, stamps};
 use crate::validity::{SOON_DAYS, Validity};
 use base::{
     clock,
     config::Tls,
     error::{Code, Fault},
+    servers,
     telemetry::record,
 };
 
@@ -58,82 +54,8 @@ pub struct Peer {
     pub certificate: Option<String>,
 }
 
-fn bad(file: &Path, text: impl Into<String>) -> Fault {
-    Fault::new(BAD_FILES, text).in_file(file.display().to_string()).hint("PEM files that the user of the hub may read")
-}
-
-fn read(file: &Path) -> Result<Vec<u8>, Fault> {
-    base::written::bytes(file).map_err(|error| bad(file, format!("the file cannot be read: {}", error.kind())))
-}
-
-fn secret_key(file: &Path) -> Result<PrivateKeyDer<'static>, Fault> {
-    let text = read(file)?;
-    PrivateKeyDer::from_pem_slice(&text).map_err(|_| {
-        if String::from_utf8_lossy(&text).contains("ENCRYPTED") {
-            bad(file, "the secret key has a password").hint("write it without one: `openssl pkey -in OLD -out NEW`")
-        } else {
-            bad(file, "the file holds no secret key")
-        }
-    })
-}
-
-/// Why a certificate and a key that were both read cannot be used.
-fn unfit(files: &Tls, error: &Error) -> Fault {
-    match error {
-        Error::InconsistentKeys(_) => bad(&files.certificate, "certificate and secret key do not belong together")
-            .hint("put the hub's own certificate first in the file, before those of its authorities, and name its key"),
-        Error::InvalidCertificate(_) => bad(&files.certificate, "the first certificate is damaged, or not of X.509 version 3")
-            .hint("have it issued again, with the host in `subjectAltName`"),
-        _ => bad(&files.key, "the secret key is of a kind that cannot be used")
-            .hint("have a certificate issued for RSA of 2048 bits or more, P-256 or P-384; SM2 needs a proxy before the hub"),
-    }
-}
-
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Fault> {
-    let text = read(file)?;
-    let found: Vec<_> = CertificateDer::pem_slice_iter(&text).filter_map(Result::ok).collect();
-    if found.is_empty() { Err(bad(file, "the file holds no certificate")) } else { Ok(found) }
-}
-
-/// What connections are made with, and until when the certificate is good.
-type Loaded = (Arc<ServerConfig>, Option<Validity>);
-
-fn load(files: &Tls) -> Result<Loaded, Fault> {
-    let chain = certificates(&files.certificate)?;
-    let validity = chain.first().and_then(|certificate| Validity::of(certificate));
-    let key = secret_key(&files.key)?;
-    let provider = Arc::new(aws_lc_rs::default_provider());
-    let builder = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
-    let builder = builder.map_err(|_| bad(&files.certificate, "TLS cannot start"))?;
-    let builder = if files.client_ca.as_os_str().is_empty() {
-        builder.with_no_client_auth()
-    } else {
-        let mut roots = RootCertStore::empty();
-        for certificate in certificates(&files.client_ca)? {
-            roots.add(certificate).map_err(|_| bad(&files.client_ca, "a certificate is none of an authority"))?;
-        }
-        // Whether a partner must show one, its file says: the guard of the API asks for it.
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).allow_unauthenticated().build();
-        builder.with_client_cert_verifier(verifier.map_err(|_| bad(&files.client_ca, "the authorities cannot be used"))?)
-    };
-    let mut config = builder.with_single_cert(chain, key).map_err(|error| unfit(files, &error))?;
-    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    Ok((Arc::new(config), validity))
-}
-
 fn tell_unusable(fault: &Fault) {
     tracing::error!(code = %fault.code, error = %fault, "the new certificate files cannot be used; the old ones stay");
-}
-
-/// When each file was last written, how long it is, and who may read it: a new key is often root's alone at first.
-type Stamps = Vec<Option<(SystemTime, u64, [u32; 3])>>;
-
-fn stamps(files: &Tls) -> Stamps {
-    let of = |path: &PathBuf| {
-        let meta = path.metadata().ok()?;
-        Some((meta.modified().ok()?, meta.len(), [meta.mode(), meta.uid(), meta.gid()]))
-    };
-    [&files.certificate, &files.key, &files.client_ca].into_iter().map(of).collect()
 }
 
 /// The files as they are now.
@@ -147,29 +69,35 @@ impl Current {
         self.loaded.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Looks at the files until cancelled, and warns once a day of a certificate that ends.
-    async fn watch(self: Arc<Self>, mut seen: Stamps, cancel: CancellationToken) {
-        let mut warned = None;
+    /// Looks at the files until cancelled, and warns once a day of a certificate that ends. `seen` are those in use, if
+    /// they are still there.
+    async fn watch(self: Arc<Self>, mut seen: Option<Stamps>, cancel: CancellationToken) {
+        // Files that were not taken may become good as they are: a certificate on its first day.
+        let (mut warned, mut are_taken) = (None, seen.is_some());
         loop {
-            remind(self.loaded().1, &mut warned);
+            remind(self.loaded().validity, &mut warned);
             tokio::select! {
                 () = cancel.cancelled() => return,
                 () = tokio::time::sleep(EVERY) => {}
             }
             let now = stamps(&self.files);
-            if now == seen {
+            let is_news = seen.as_ref().is_some_and(|seen| *seen != now);
+            if are_taken && !is_news {
                 continue;
             }
-            match load(&self.files) {
+            let renewed = self.loaded().renewed(&self.files);
+            are_taken = renewed.is_ok();
+            match renewed {
                 Ok(loaded) => {
                     *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
                     warned = None;
                     tracing::info!("new certificate files are in use");
                 }
                 // One of two files is new, perhaps: the next look sees both.
-                Err(fault) => tell_unusable(&fault),
+                Err(fault) if is_news => tell_unusable(&fault),
+                Err(_) => {}
             }
-            seen = now;
+            seen = Some(now);
         }
     }
 }
@@ -210,13 +138,13 @@ impl Secured {
     /// The files cannot be used and there were none before, or the address is taken.
     pub async fn open_after(before: Option<&InUse>, files: &Tls, cancel: &CancellationToken) -> Result<Self, Fault> {
         let seen = stamps(files);
-        let loaded = match (load(files), before) {
-            (Err(fault), Some(before)) => {
-                tell_unusable(&fault);
-                before.0.loaded()
-            }
-            (loaded, _) => loaded?,
+        let (loaded, seen) = match before.map(|before| before.0.loaded()) {
+            None => (load(files)?, Some(seen)),
+            Some(before) => before.renewed(files).inspect_err(tell_unusable).map_or((before, None), |new| (new, Some(seen))),
         };
+        if let Some(fault) = loaded.flaw(files) {
+            tracing::error!(code = %fault.code, error = %fault, "partners may not get through with these certificate files");
+        }
         let taken = |error: std::io::Error| {
             let text = format!("cannot listen on `{}`: {error}", files.listen);
             Fault::new(LISTEN, text).hint("choose another `tls.listen`")
@@ -275,11 +203,15 @@ async fn shake_hands(tcp: &TcpListener, current: &Current, send: &mpsc::Sender<(
             tokio::time::sleep(Duration::from_millis(200)).await;
             continue;
         };
-        let (acceptor, send) = (TlsAcceptor::from(current.loaded().0), send.clone());
+        let (acceptor, send) = (TlsAcceptor::from(current.loaded().config), send.clone());
         tokio::spawn(async move {
             let shaken = timeout(HANDSHAKE, acceptor.accept(stream)).await;
             drop(place);
-            let Ok(Ok(stream)) = shaken else { return };
+            let stream = match shaken {
+                Ok(Ok(stream)) => stream,
+                Ok(Err(error)) => return tell_refused(address, &error.to_string()),
+                Err(_) => return,
+            };
             let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
             let certificate = shown.map(|certificate| hex::encode(Sha256::digest(certificate)));
             let _ = send.send((stream, Peer { address, certificate })).await;
@@ -287,11 +219,20 @@ async fn shake_hands(tcp: &TcpListener, current: &Current, send: &mpsc::Sender<(
     }
 }
 
+/// The partner sees a connection that is cut, and asks why. Once a minute at most: anybody can show a certificate.
+fn tell_refused(peer: SocketAddr, error: &str) {
+    static TOLD: AtomicI64 = AtomicI64::new(0);
+    let minute = clock::millis() / 60_000;
+    if let Some(reason) = servers::distrust(error).filter(|_| TOLD.swap(minute, Ordering::Relaxed) != minute) {
+        tracing::warn!(connection = %peer, reason, "the certificate of a caller is not accepted");
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use std::{fs, os::unix::fs::PermissionsExt};
+    use std::path::PathBuf;
 
-    use tokio_rustls::rustls::server::ResolvesServerCertUsingSni;
+    use tokio_rustls::rustls::{ServerConfig, crypto::aws_lc_rs, server::ResolvesServerCertUsingSni};
 
     use super::*;
 
@@ -300,7 +241,8 @@ mod tests {
     async fn the_address_is_let_go_while_all_handshakes_are_under_way() {
         let builder = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
         let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-        let loaded = RwLock::new((Arc::new(builder.with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new()))), None));
+        let config = Arc::new(builder.with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new())));
+        let loaded = RwLock::new(Loaded { config, validity: None, damaged: None });
         let files = Tls {
             listen: String::new(),
             certificate: PathBuf::new(),
@@ -312,44 +254,5 @@ mod tests {
         let accepting = tokio::spawn(accept(tcp, Arc::new(Current { files, loaded }), send, 0));
         drop(ready);
         timeout(Duration::from_secs(30), accepting).await.unwrap().unwrap();
-    }
-
-    /// A key with a password or without rights was said not to be in its file, and one of SM2 to be that of another certificate.
-    #[test]
-    fn what_is_wrong_with_a_key_is_told() {
-        let dir = tempfile::tempdir().unwrap();
-        let files = Tls {
-            listen: String::new(),
-            certificate: dir.path().join("hub.pem"),
-            key: dir.path().join("hub.key"),
-            client_ca: PathBuf::new(),
-            partners_only: false,
-        };
-        let pem = |label: &str| format!("-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n");
-        fs::write(&files.certificate, pem("CERTIFICATE")).unwrap();
-        let told = || load(&files).map(drop).unwrap_err().message;
-        assert!(told().contains("cannot be read"), "{}", told());
-        for (label, cause) in [("ENCRYPTED PRIVATE KEY", "password"), ("PRIVATE KEY", "kind"), ("PUBLIC KEY", "no secret key")] {
-            fs::write(&files.key, pem(label)).unwrap();
-            assert!(told().contains(cause), "{}", told());
-        }
-    }
-
-    /// A new key that the hub was allowed to read only later was never read: the old certificate stayed until it ran out.
-    #[test]
-    fn other_rights_of_a_file_are_a_change() {
-        let key = tempfile::NamedTempFile::new().unwrap();
-        let files = Tls {
-            listen: String::new(),
-            certificate: PathBuf::new(),
-            key: key.path().to_owned(),
-            client_ca: PathBuf::new(),
-            partners_only: false,
-        };
-        let [closed, open] = [0o600, 0o640].map(|mode| {
-            fs::set_permissions(key.path(), fs::Permissions::from_mode(mode)).unwrap();
-            stamps(&files)
-        });
-        assert_ne!(closed, open);
     }
 }

@@ -1,6 +1,6 @@
-//! How long a certificate is good.
+//! The certificates of a file, and how long one is good.
 
-use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::{CertificateDer, pem::PemObject};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// Days before the end from which on there is a warning.
@@ -11,6 +11,14 @@ pub(crate) const SOON_DAYS: i64 = 30;
 pub(crate) struct Validity {
     pub from: i64,
     pub to: i64,
+}
+
+/// Those of a PEM file that can be read, and whether that is all of them.
+pub(crate) fn certificates(text: &[u8]) -> (Vec<CertificateDer<'static>>, bool) {
+    let found: Vec<_> = CertificateDer::pem_slice_iter(text).filter_map(Result::ok).collect();
+    let begun = String::from_utf8_lossy(text).lines().filter(|line| line.starts_with("-----BEGIN CERTIFICATE-----")).count();
+    let is_whole = found.len() >= begun;
+    (found, is_whole)
 }
 
 impl Validity {

@@ -5,10 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use tokio_rustls::rustls::pki_types::{CertificateDer, pem::PemObject};
-
 use super::{Category::Certificate, Check, Finding};
-use crate::validity::{SOON_DAYS, Validity};
+use crate::validity::{self, SOON_DAYS, Validity};
 use base::{
     clock,
     config::Config,
@@ -130,10 +128,12 @@ pub fn look(file: &Path) -> Vec<Finding> {
         Ok(text) => text,
         Err(error) => return bad(format!("cannot be read: {}", error.kind())),
     };
-    let found: Vec<Validity> =
-        CertificateDer::pem_slice_iter(&text).filter_map(|certificate| Validity::of(&certificate.ok()?)).collect();
+    let (found, is_whole) = validity::certificates(&text);
+    let found: Vec<Validity> = found.iter().filter_map(Validity::of).collect();
     if found.is_empty() {
         bad("holds no certificate".to_owned())
+    } else if !is_whole {
+        bad("holds a certificate that is damaged".to_owned())
     } else {
         found.into_iter().map(|validity| validity.judge(&shown)).collect()
     }

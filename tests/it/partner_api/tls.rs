@@ -93,6 +93,38 @@ async fn the_old_certificate_outlives_renewals_while_the_new_files_cannot_be_use
     running.stop().await;
 }
 
+/// Each was taken in the place of a good one, and no partner got through.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_certificate_that_is_damaged_or_not_valid_yet_waits() {
+    let dir = tempfile::tempdir().unwrap();
+    issue(dir.path(), "server", 90);
+    issue(dir.path(), "next", 90);
+    let (hub, mut running) = start_with(dir.path(), &[], |config| {
+        config.tls.listen = "127.0.0.1:0".to_owned();
+        config.tls.certificate = dir.path().join("server.pem");
+        config.tls.key = dir.path().join("server.key");
+    })
+    .await;
+    let url = format!("https://{}/livez", running.secured.unwrap());
+    let office =
+        "[ca]\ndefault_ca=a\n[a]\ndatabase=issued\nserial=next-ca.srl\nnew_certs_dir=.\npolicy=p\n[p]\ncommonName=supplied";
+    std::fs::write(dir.path().join("office"), office).unwrap();
+    std::fs::write(dir.path().join("issued"), "").unwrap();
+    let days = "-startdate 20990101000000Z -enddate 20991231000000Z";
+    let by = "-config office -md sha256 -cert next-ca.pem -keyfile next-ca.key -extfile san";
+    openssl(dir.path(), &format!("ca -batch -notext {by} {days} -in next.csr -out ahead.pem"));
+    let [ahead, own, authority] =
+        ["ahead.pem", "next.pem", "next-ca.pem"].map(|name| std::fs::read_to_string(dir.path().join(name)).unwrap());
+    std::fs::copy(dir.path().join("next.key"), dir.path().join("server.key")).unwrap();
+    let joined = format!("{}{authority}", own.trim_end());
+    for (chain, shown) in [(ahead, "server"), (format!("{own}{}", &authority[..200]), "server"), (joined, "next")] {
+        std::fs::write(dir.path().join("server.pem"), chain).unwrap();
+        running = Box::pin(running.renew(&hub)).await.unwrap();
+        assert_eq!(client(dir.path(), shown, None).get(url.as_str()).send().await.unwrap().status(), 200, "{shown}");
+    }
+    running.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bank_with_an_authority_of_its_own_is_asked_and_may_answer_in_gbk() {
     let (dir, cancel) = (tempfile::tempdir().unwrap(), tokio_util::sync::CancellationToken::new());
