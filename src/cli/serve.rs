@@ -6,6 +6,7 @@ use super::{Global, hangup::Hangup, output};
 use crate::roles::{Role, Running};
 use base::{error::Faults, private, telemetry};
 use hub::{Hub, renewal::Renewal, witness};
+use people::identity::IdentityKeys;
 use store::control::Subject;
 
 #[derive(clap::Args)]
@@ -41,9 +42,13 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
     let code = if let Some(mut hangup) = hangup {
         let mut stop = std::pin::pin!(stop_signal());
+        let keys = IdentityKeys::of(&hub.keys);
+        let mut discarded = Box::pin(keys.until_discarded(&hub.store));
         loop {
             let changed = tokio::select! {
                 () = &mut stop => break,
+                // At once: what a drain would finish is sealed with them too.
+                fault = &mut discarded => return Err(fault.into()),
                 () = hangup.next() => {
                     if hangup.is_of_terminal {
                         break;

@@ -94,7 +94,8 @@ impl StoreIndex {
             return Err(Error::Unfit(Box::new(fault.hint("use the key file with which the store was made"))));
         }
         self.settled("aes", self.lore.keys.seal(CHECK, KEY_CHECK)?).await?;
-        self.lore.keys.fit(&self.store).await
+        let keys = &self.lore.keys;
+        if keys.are_changing() { keys.begin_change(&self.store).await } else { keys.fit(&self.store).await }
     }
 
     /// The check value under `name`; `value` if there was none yet.

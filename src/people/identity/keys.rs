@@ -1,5 +1,7 @@
 //! The two secrets of the index: one to look numbers up, one to store them.
 
+use std::time::Duration;
+
 use base::{
     cipher::Cipher,
     config::keys::Keys,
@@ -11,6 +13,9 @@ use base::{
 
 /// A stored value cannot be opened with the keys in use: they are not those the index was made with.
 pub const WRONG_KEY: Code = Code::new(5002);
+
+/// Between two looks of a running process at whether its keys still hold.
+const LOOK: Duration = Duration::from_secs(2);
 
 /// HMAC-SHA-256 for look-up, AES-256-GCM for storage.
 ///
@@ -86,7 +91,25 @@ impl IdentityKeys {
         rows.iter().try_for_each(|row| self.open(super::index::CHECK, row.str(0)).map(drop))
     }
 
-    /// Before everything is sealed anew. The first check value is sealed anew last, so until then the store, and any copy of it,
+    /// Waits until a change of keys has ended without this process, which was held up or cut off: nobody would open what it seals.
+    pub async fn until_discarded(&self, store: &store::Store) -> Fault {
+        loop {
+            tokio::time::sleep(LOOK).await;
+            // Others tell of a store that fails.
+            let rows = store.read("SELECT sealed FROM identity_key_check WHERE name = 'aes'", &[]).await.unwrap_or_default();
+            if rows.iter().any(|row| self.open(super::index::CHECK, row.str(0)).is_err()) {
+                let fault = Fault::new(WRONG_KEY, "the keys of the store were changed while this process had the old ones");
+                return fault.hint("start it with the new key file, then say `civilhub ledger verify`: see docs/keys.md");
+            }
+        }
+    }
+
+    /// Whether these are the keys of a change that is not finished.
+    pub(super) fn are_changing(&self) -> bool {
+        self.before.is_some()
+    }
+
+    /// Before anything is sealed with new keys. The first check value is sealed anew last, so until then the store, and any copy of it,
     /// fits only a file with both keys.
     ///
     /// # Errors
@@ -127,6 +150,22 @@ mod tests {
         assert!(keys.open("profile", &sealed).is_err());
         assert!(IdentityKeys::new([1; 32], [3; 32]).open("number", &sealed).is_err());
         assert!(keys.open("number", "AAAA").is_err());
+    }
+
+    /// A second `rotate` of the old file passed, and its keys took the place of those under which a day's work was sealed. A process
+    /// that had been frozen through a change went on with the old ones.
+    #[tokio::test]
+    async fn old_keys_fit_no_more_once_new_ones_are_in_use_and_end_their_process_with_the_change() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, old) = (store::Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let (both, frozen) = (old.next().unwrap(), IdentityKeys::of(&old));
+        for keys in [&old, &both] {
+            super::super::StoreIndex::new(store.clone(), IdentityKeys::of(keys)).unwrap().check_keys().await.unwrap();
+        }
+        assert!(frozen.fit(&store).await.is_err() && IdentityKeys::of(&old.next().unwrap()).fit(&store).await.is_err());
+        assert!(tokio::time::timeout(LOOK * 3 / 2, frozen.until_discarded(&store)).await.is_err(), "it waits for its restart");
+        Box::pin(store::reseal::reseal(&store, &both, &PURPOSES, &|_, _| {})).await.unwrap();
+        assert_eq!(frozen.until_discarded(&store).await.code, WRONG_KEY);
     }
 
     /// A copy from the middle of a change passed with today's key file, which opens half of it.
