@@ -53,7 +53,7 @@ impl Seen {
 
     /// A move to PostgreSQL takes all rows along.
     fn takes_the_place_of(&self, before: &Self) -> bool {
-        self.made != before.made && self.rows < before.rows
+        self.made != before.made && self.restored <= before.restored && self.rows < before.rows
     }
 
     async fn write(&self, data: &Path) {

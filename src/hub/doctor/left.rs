@@ -29,17 +29,15 @@ const LYING: &str = "SELECT h.partner, h.cursor - h.acknowledged FROM mailbox_he
      WHERE m.partner = h.partner AND m.cursor = h.cursor AND h.cursor > h.acknowledged AND m.at > $1";
 
 pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Check {
-    let served: Vec<String> = partners.iter().filter(|partner| !fetches(partner)).map(|partner| partner.slug.clone()).collect();
+    let fetching: Vec<String> = partners.iter().filter(|partner| fetches(partner)).map(|partner| partner.slug.clone()).collect();
     let (url, adapters) = (config.store_url(), adapters.to_vec());
-    Check::asking(
-        Sources,
-        "what changed files have left",
-        async move { ask(&url, move |store| look(store, adapters, served)).await },
-    )
+    Check::asking(Sources, "what changed files have left", async move {
+        ask(&url, move |store| look(store, adapters, fetching)).await
+    })
 }
 
-async fn look(store: Store, adapters: Vec<Arc<AdapterSpec>>, served: Vec<String>) -> Result<Vec<Finding>, Error> {
-    let mut findings = mailboxes(&store, &served).await?;
+async fn look(store: Store, adapters: Vec<Arc<AdapterSpec>>, fetching: Vec<String>) -> Result<Vec<Finding>, Error> {
+    let mut findings = mailboxes(&store, &fetching).await?;
     for spec in adapters {
         let names = keys_of(&spec);
         findings.extend(keys(&store, spec.slug.as_str(), &names).await?);
@@ -72,11 +70,12 @@ async fn keys(store: &Store, system: &str, names: &[String]) -> Result<Vec<Findi
     Ok(findings.collect())
 }
 
-async fn mailboxes(store: &Store, served: &[String]) -> Result<Vec<Finding>, Error> {
+async fn mailboxes(store: &Store, fetching: &[String]) -> Result<Vec<Finding>, Error> {
     let rows = store.read(LYING, &[(clock::millis() - TOLD).into()]).await?;
-    let findings = rows.iter().filter(|row| served.iter().any(|partner| partner == row.str(0))).map(|row| {
+    let findings = rows.iter().filter(|row| fetching.iter().all(|partner| partner != row.str(0))).map(|row| {
         let (partner, count) = (row.str(0), row.int(1));
-        let message = format!("{count} deliveries lie in the mailbox of partner `{partner}`, which has another transport now");
+        let message =
+            format!("{count} deliveries lie in the mailbox of partner `{partner}`, which has another transport now, or no file");
         let hint = format!("let it fetch them (`/v1/events`); `civilhub partner backfill {partner}` sends all but deletions");
         Finding::warn(Partners, FORMER_MAILBOX, message, hint)
     });
@@ -123,7 +122,7 @@ mod tests {
             let last = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ($1, 3, $1, 1, '', $2)";
             store.write(last, &[partner.into(), ago(days)]).await.unwrap();
         }
-        let findings = mailboxes(&store, &["called", "emptied", "ancient"].map(str::to_owned)).await.unwrap();
+        let findings = mailboxes(&store, &["fetches".to_owned()]).await.unwrap();
         assert_eq!(findings.len(), 1);
         assert!(
             findings[0].message.starts_with("2 deliveries lie in the mailbox of partner `called`"),
