@@ -21,6 +21,45 @@ tests:
             exp_annotations:
               runbook_url: 'docs/alerts.md#civilhubparkedlettersstand'
               summary: '7 dead letters have been parked in deliver for a day'
+  - name: CivilhubMailboxWaits
+    interval: 5m
+    input_series:
+      - series: 'civilhub_mailbox_oldest_seconds{subscription="finance",instance="a"}'
+        values: '82800+300x24'
+    alert_rule_test:
+      - eval_time: 50m
+        alertname: CivilhubMailboxWaits
+        exp_alerts: []
+      - eval_time: 70m
+        alertname: CivilhubMailboxWaits
+        exp_alerts:
+          - exp_labels:
+              subscription: finance
+              severity: ticket
+            exp_annotations:
+              runbook_url: 'docs/alerts.md#civilhubmailboxwaits'
+              summary: 'finance has not fetched its mailbox for more than a day'
+  - name: CivilhubUpkeepFails
+    interval: 5m
+    input_series:
+      # Once, and once an hour.
+      - series: 'civilhub_upkeep_failures_total{part="lake",instance="a"}'
+        values: '0 1x36'
+      - series: 'civilhub_upkeep_failures_total{part="archive",instance="a"}'
+        values: '0 1x11 2x11 3x12'
+    alert_rule_test:
+      - eval_time: 1h
+        alertname: CivilhubUpkeepFails
+        exp_alerts: []
+      - eval_time: 2h
+        alertname: CivilhubUpkeepFails
+        exp_alerts:
+          - exp_labels:
+              part: archive
+              severity: ticket
+            exp_annotations:
+              runbook_url: 'docs/alerts.md#civilhubupkeepfails'
+              summary: 'the work on archive fails again and again'
   - name: CivilhubBooksGap
     interval: 5m
     input_series:

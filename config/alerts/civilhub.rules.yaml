@@ -58,6 +58,14 @@ groups:
           summary: "the receiver {{ $labels.subscription }} is away"
           runbook_url: docs/alerts.md#civilhubreceiveraway
 
+      - alert: CivilhubMailboxWaits
+        expr: max by (subscription) (civilhub_mailbox_oldest_seconds) > 86400
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $labels.subscription }} has not fetched its mailbox for more than a day"
+          runbook_url: docs/alerts.md#civilhubmailboxwaits
+
       - alert: CivilhubRecordsSetAside
         # A code that is new has no series before its first letters: what a series begins with counts too.
         # It is not new if the same process showed it earlier: then a scrape has failed.
@@ -177,6 +185,16 @@ groups:
         annotations:
           summary: "whole batches fail in {{ $labels.stage }}"
           runbook_url: docs/alerts.md#civilhubbatchesfail
+
+      - alert: CivilhubUpkeepFails
+        # What has failed is tried again within an hour; one failure is over before this fires.
+        expr: sum by (part) (increase(civilhub_upkeep_failures_total[70m])) > 0
+        for: 90m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "the work on {{ $labels.part }} fails again and again"
+          runbook_url: docs/alerts.md#civilhubupkeepfails
 
       - alert: CivilhubStoreSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(civilhub_store_transaction_seconds_bucket[5m]))) > 1

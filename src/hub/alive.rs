@@ -31,7 +31,10 @@ pub fn roles(processes: &[Process]) -> Vec<RoleLine> {
     // The youngest has read the newest configuration.
     let wanted = processes.iter().max_by_key(|process| (process.lives(), process.started_at));
     let wanted = |role: &str| wanted.is_some_and(|process| process.expects.iter().any(|name| name == role));
-    let missed = |role: &str| processes.iter().any(|process| process.role == role && !process.ended);
+    // By the one that was heard last: a goodbye makes up for the crash before it.
+    let last =
+        |role: &str| processes.iter().filter(|process| process.role == role).min_by_key(|one| (!one.lives(), one.silent_ms));
+    let missed = |role: &str| last(role).is_some_and(|process| !process.ended);
     ROLES.into_iter().filter(|role| wanted(role) || missed(role)).map(|role| line(role, processes)).collect()
 }
 
@@ -69,6 +72,15 @@ mod tests {
 
     fn missing(processes: &[Process]) -> Vec<String> {
         roles(processes).into_iter().filter(RoleLine::is_missing).map(|line| line.role).collect()
+    }
+
+    /// It paged for a day, and `hub.roles` did not name it.
+    #[test]
+    fn a_role_that_is_not_wanted_is_let_go_by_its_last_goodbye() {
+        let mut processes = vec![process("adapters", 0, false), process("router", 0, false), process("api", 900_000, false)];
+        assert_eq!(missing(&processes), ["api"]);
+        processes.push(process("api", 100_000, true));
+        assert!(missing(&processes).is_empty());
     }
 
     #[test]

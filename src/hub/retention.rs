@@ -6,7 +6,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Hub, held};
 use adapter::{again::order, source::file};
-use base::{clock, config::Config, error::Fault};
+use base::{clock, config::Config, error::Fault, telemetry::record};
 use lake::LakeTarget;
 use store::{
     Error, Store,
@@ -43,7 +43,10 @@ pub async fn round(hub: &Hub, lakes: &[Arc<LakeTarget>], cancel: &CancellationTo
     match keep(hub, cancel).await {
         Ok(0) => {}
         Ok(rows) => tracing::info!(records = rows, "old rows of the ledger are in the archive"),
-        Err(error) => tracing::warn!(%error, "what is old stays in the store for another hour"),
+        Err(error) => {
+            tracing::warn!(%error, "what is old stays in the store for another hour");
+            record::upkeep_failed("archive");
+        }
     }
     let mut bytes = None;
     for lake in lakes {

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tokio_util::sync::CancellationToken;
 
 use crate::{expiry, held};
-use base::clock;
+use base::{clock, telemetry::record};
 use lake::LakeTarget;
 use store::Store;
 
@@ -34,4 +34,5 @@ pub async fn round(lakes: &[Arc<LakeTarget>], store: &Store, cancel: &Cancellati
 
 fn tell(error: lake::Error) {
     tracing::warn!(%error, "a part of the upkeep of the lake failed, and is tried again later");
+    record::upkeep_failed("lake");
 }

@@ -191,6 +191,9 @@ impl LakeTarget {
                 failed.push(dataset.clone());
             }
         }
+        if sweeps && !failed.is_empty() {
+            self.sweep.lock().await.hasten();
+        }
         let remember = i64::try_from(self.options.remember.as_millis()).unwrap_or(i64::MAX);
         round.end(self.book.prune(clock::millis().saturating_sub(remember).max(0)).await)
     }

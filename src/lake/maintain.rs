@@ -12,6 +12,9 @@ use super::{
 };
 use base::clock;
 
+/// A sweep that failed is tried again after an hour.
+const AGAIN_MS: i64 = 3_600_000;
+
 /// What one round of upkeep did.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Upkeep {
@@ -116,5 +119,10 @@ impl Due {
             self.0 = now.saturating_add(i64::try_from(options.sweep_every.as_millis()).unwrap_or(i64::MAX));
         }
         due
+    }
+
+    /// After one that failed: its alert lasts as long as the fault, and no longer.
+    pub(super) fn hasten(&mut self) {
+        self.0 = self.0.min(clock::millis() + AGAIN_MS);
     }
 }

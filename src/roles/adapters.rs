@@ -24,6 +24,7 @@ impl Running {
     /// An adapter with wrong options or without its variables stops nobody but itself.
     pub(super) async fn start_adapters(&mut self) {
         self.keep(retention::sweep);
+        hub::watch::sources_read_before(&self.hub).await;
         let (mut opened, mut unopened) = (Vec::new(), Vec::new());
         for spec in self.hub.adapters.clone() {
             match source::open(&spec.slug, &spec.source, &options_of(&spec), &context(&self.hub)) {

@@ -18,7 +18,7 @@ use super::{
     rule::Rule,
     verdict::{self, Verdict},
 };
-use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash};
+use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash, telemetry::record};
 use map::MapRuntime;
 use store::{
     Arg, Backend, Error, Rows, Store,
@@ -61,6 +61,7 @@ impl Engine {
         while !cancel.is_cancelled() {
             let pause = self.turn().await.unwrap_or_else(|error| {
                 tracing::warn!(%error, "supervision is tried again");
+                record::upkeep_failed("supervision");
                 PAUSE
             });
             clock::pause(pause, &cancel).await;
@@ -121,6 +122,7 @@ impl Engine {
         let is_whole = batch.shut.is_empty();
         for (rule, fault) in &found.failed {
             tracing::warn!(code = %fault.code, object = rule.as_str(), "a rule fails: `civilhub supervise backtest` tells where");
+            record::upkeep_failed("supervision");
         }
         Ok(Some(Verdict { turn, reopened, alerts: found.alerts.into_values().collect(), gone, unfound, done, is_whole }))
     }

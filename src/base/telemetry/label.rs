@@ -26,7 +26,7 @@ pub enum Label {
     Code,
     /// Of a dead letter: parked or rejected.
     State,
-    /// Of what is held: store, archive or lake.
+    /// Of the hub: store, archive, lake or supervision.
     Part,
     /// Of supervision, by its id.
     Rule,

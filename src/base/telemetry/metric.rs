@@ -82,11 +82,13 @@ metrics! {
     Replayed = Counter "civilhub_dead_letters_replayed_total" [Stage] "Dead letters that an operator sent on their way again and that the bus has confirmed";
     Redeliveries = Counter "civilhub_redeliveries_total" [Stage] "Messages that the bus handed out a second time: a consumer died or gave them back";
     BatchesRepeated = Counter "civilhub_batches_repeated_total" [Stage] "Batches that failed as a whole (store or bus away, or a panic) and are tried again";
+    UpkeepFailures = Counter "civilhub_upkeep_failures_total" [Part] "Work beside the flow of records that failed: of lake, archive or supervision; rules that cannot be loaded count every 15 seconds";
     ConfirmsFailed = Counter "civilhub_confirms_failed_total" [Outcome] "Messages that the bus did not confirm and that are published again: returned, nacked, timed_out or closed; too_large ones are set aside";
     BatchSeconds = Histogram "civilhub_batch_seconds" [Stage] "Time of one batch in one stage; route holds the publish within it";
     TransactionSeconds = Histogram "civilhub_store_transaction_seconds" [] "Time from the start of a write transaction to the end of its commit, with the wait for the writer";
     QueueMessages = Gauge "civilhub_queue_messages" [Queue] "Messages in a queue, waiting or handed out and not settled";
     QueueOldest = Gauge "civilhub_queue_oldest_seconds" [Queue] "Age of the oldest message of a queue, derived from arrivals and departures, not measured; 0 when it is empty";
+    MailboxOldest = Gauge "civilhub_mailbox_oldest_seconds" [Subscription] "Age of the oldest delivery in a mailbox that its partner has not acknowledged; 0 when there is none";
     BooksGap = Gauge "civilhub_books_gap_records" [] "Records of all days that were handed over to the bus, came to no router and are in no queue; counted once a minute";
     WrittenOff = Gauge "civilhub_books_written_off_records" [] "Records of all days that an operator has written off; counted with the gap";
     CircuitState = Gauge "civilhub_circuit_state" [Subscription] "Circuit of a receiver: 0 closed, 1 half-open, 2 open";

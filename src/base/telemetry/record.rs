@@ -32,6 +32,8 @@ const OPEN: [(Stage, &str); 6] = [
 const FATES: [&str; 6] = ["dispatched", "rejected", "parked", "superseded", "duplicate", "seen"];
 const OUTCOMES: [&str; 3] = ["delivered", "refused", "unavailable"];
 const FAILURES: [&str; 5] = ["returned", "nacked", "timed_out", "closed", "too_large"];
+/// What works beside the flow of records.
+const KEPT_UP: [&str; 3] = ["lake", "archive", "supervision"];
 
 /// Shows every counter whose labels are known at 0. What a counter begins with is no growth to who scrapes it, so one that is
 /// first seen at 500 raises no alarm.
@@ -60,6 +62,9 @@ pub fn begin<'a>(systems: impl Iterator<Item = &'a System>, receivers: &[Subscri
     add(Metric::BatchesRepeated, vec![Value::word(Label::Stage, "loop")], 0);
     for failure in FAILURES {
         add(Metric::ConfirmsFailed, vec![Value::word(Label::Outcome, failure)], 0);
+    }
+    for part in KEPT_UP {
+        add(Metric::UpkeepFailures, vec![Value::word(Label::Part, part)], 0);
     }
     add(Metric::SpansDropped, Vec::new(), 0);
 }
@@ -216,6 +221,11 @@ pub fn loop_repeated() {
     add(Metric::BatchesRepeated, vec![Value::word(Label::Stage, "loop")], 1);
 }
 
+/// Work of `lake`, `archive` or `supervision` has failed.
+pub fn upkeep_failed(part: &'static str) {
+    add(Metric::UpkeepFailures, vec![Value::word(Label::Part, part)], 1);
+}
+
 /// Messages that the bus did not confirm, by the reason.
 pub fn confirms_failed(kinds: impl Iterator<Item = &'static str>) {
     for (kind, count) in counted(kinds) {
@@ -237,6 +247,11 @@ pub fn transaction(began: Instant) {
 pub fn queue(name: &str, messages: u64, oldest: Duration) {
     set(Metric::QueueMessages, vec![Value::queue(name)], messages as f64);
     set(Metric::QueueOldest, vec![Value::queue(name)], oldest.as_secs_f64());
+}
+
+/// For how many seconds the oldest delivery in a mailbox has lain there.
+pub fn mailbox_oldest(subscription: &SubscriptionId, seconds: i64) {
+    set(Metric::MailboxOldest, vec![Value::subscription(subscription)], seconds as f64);
 }
 
 /// For how many seconds no process of a role has been heard.

@@ -15,13 +15,21 @@ use store::facts::alert;
 
 /// How the sources do, told by a process that reads none: the one that reads them may be dead.
 pub(super) async fn sources(hub: &Hub) {
-    let Ok(rows) = hub.store.read("SELECT system, at, since, reason FROM source_turn", &[]).await else { return };
     for spec in hub.adapters.iter().filter(|spec| spec.kind != SourceKind::HttpPush) {
         record::source_schedule(&spec.slug, spec.every);
+    }
+    sources_read_before(hub).await;
+}
+
+/// Of those that were ever read, as the store has it: a start does not end the alert of one that fails or is left out.
+pub async fn sources_read_before(hub: &Hub) {
+    let Ok(rows) = hub.store.read("SELECT system, at, since, reason FROM source_turn", &[]).await else { return };
+    for spec in hub.adapters.iter().filter(|spec| spec.kind != SourceKind::HttpPush) {
         // One that was left out may never have had a turn.
         if let Some(row) = rows.iter().find(|row| row.text(0) == spec.slug.as_str() && row.int(1) > 0) {
             // A source that fails was last read when it began to.
             let last = if row.text(3).is_empty() { row.int(1) } else { row.int(2) };
+            record::source_schedule(&spec.slug, spec.every);
             record::source_read_at(&System::from(spec.slug.as_str()), last);
         }
     }
@@ -58,6 +66,17 @@ pub(super) fn agreements(hub: &Hub, warned: &mut Option<Date>) {
         if fresh && partner.agreements.iter().any(|agreement| agreement.warning(today).is_some()) {
             tracing::warn!(%subscription, "an agreement runs out soon: `civilhub partner list` tells which and when");
         }
+    }
+}
+
+/// What lies in a mailbox is delivered by the books, and in no queue.
+pub(super) async fn mailboxes(hub: &Hub) {
+    let sql = "SELECT h.partner, COALESCE((SELECT m.at FROM mailbox m WHERE m.partner = h.partner AND m.cursor > h.acknowledged \
+               AND m.size > 0 ORDER BY m.cursor LIMIT 1), 0) FROM mailbox_head h";
+    let Ok(rows) = hub.store.read(sql, &[]).await else { return };
+    for row in rows.iter().filter(|row| hub.agreements.partner(row.str(0)).is_some()) {
+        let age = if row.int(1) == 0 { 0 } else { (clock::millis() - row.int(1)).max(0) / 1000 };
+        record::mailbox_oldest(&SubscriptionId::from(row.str(0)), age);
     }
 }
 

@@ -6,7 +6,7 @@ mod gap;
 mod gauges;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     convert::Infallible,
     sync::Arc,
     time::{Duration, Instant},
@@ -16,10 +16,11 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+pub use self::gauges::sources_read_before;
 use self::{
     doubt::Doubts,
     gap::Unrouted,
-    gauges::{agreements, count_alerts, count_dead_letters, count_held, count_missing, sources},
+    gauges::{agreements, count_alerts, count_dead_letters, count_held, count_missing, mailboxes, sources},
 };
 use super::{Hub, alive, hours, parts::own_depths};
 use base::{
@@ -66,6 +67,8 @@ pub struct Watch {
     me: Process,
     ages: Ages,
     doubts: Doubts,
+    /// Those whose silence is shown.
+    roles: BTreeSet<String>,
     /// Nobody else has the bus, or this is the last look: what is seen is all there is.
     exact: bool,
 }
@@ -78,7 +81,7 @@ impl Watch {
             me.room = u64::from(hub.config.bus.prefetch) * (u64::from(hub.config.bus.partitions) + 1);
         }
         let exact = hub.config.bus.kind == BusKind::Embedded;
-        Self { hub: Arc::clone(hub), me, ages: Ages::default(), doubts: Doubts::default(), exact }
+        Self { hub: Arc::clone(hub), me, ages: Ages::default(), doubts: Doubts::default(), roles: BTreeSet::new(), exact }
     }
 
     /// Tells others that this process can send to these partners.
@@ -112,6 +115,10 @@ impl Watch {
                 count_alerts(hub).await;
                 count_missing(hub).await;
                 count_held(hub).await;
+                mailboxes(hub).await;
+                if self.me.covers("router") && hub.policies.rules.is_err() {
+                    record::upkeep_failed("supervision");
+                }
                 agreements(hub, &mut warned);
                 record::workdays_days(workday::days_left(clock::today()));
                 record::person_index(hub.index.bytes());
@@ -214,7 +221,11 @@ impl Watch {
                    oldest_at = COALESCE(excluded.oldest_at, queue_depth.oldest_at) RETURNING queue, settled, oldest_at, messages";
         let noted = tx.read(sql, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
         tx.commit().await?;
-        for line in alive::roles(&processes) {
+        let lines = alive::roles(&processes);
+        let shown = std::mem::replace(&mut self.roles, lines.iter().map(|line| line.role.clone()).collect());
+        // One that nobody misses any more would keep its last value.
+        shown.difference(&self.roles).for_each(|role| record::role_silent(role, 0));
+        for line in lines {
             let silent = line.silent_seconds.unwrap_or_else(|| (clock::millis() - self.me.started_at) / 1000);
             record::role_silent(&line.role, silent);
         }

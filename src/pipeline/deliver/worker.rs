@@ -76,6 +76,7 @@ impl Worker {
             if let Err(reason) = ended.unwrap_or_else(|_| Err("a delivery made it panic".to_owned())) {
                 tracing::warn!(subscription = %self.subscription, reason, "the lane starts again");
                 record::batch_repeated(Stage::Deliver);
+                measure::handed_back(&self.lane);
                 clock::pause(PAUSE, &cancel).await;
             }
         }

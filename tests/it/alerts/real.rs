@@ -1,6 +1,6 @@
 //! Every rule fires on what a hub shows during the real fault, and none on what a healthy one shows.
 
-use std::{collections::BTreeSet, fs, path::Path, time::Duration};
+use std::{collections::BTreeSet, fs, os::unix::fs::PermissionsExt, path::Path, time::Duration};
 
 use base::clock;
 use tempfile::TempDir;
@@ -138,6 +138,40 @@ async fn the_held_load_of_a_paused_system_is_told_after_a_restart() {
     until(&hub.listen().await, "civilhub_full_loads_held{system=\"senior-allowance\"}", 1.0).await;
 }
 
+/// Each of these stood in the log at most: a file of root's, rules that do not load, a mailbox that nobody fetches.
+#[tokio::test(flavor = "multi_thread")]
+async fn what_fails_beside_the_flow_is_told() {
+    script("install.sh", &["prometheus"]).await;
+    let dir = tempfile::tempdir().unwrap();
+    let (program, rules) = (dir.path().join("unprivileged"), dir.path().join("rules"));
+    let lower = "[ \"$(id -u)\" != 0 ] || set -- setpriv --bounding-set=-dac_override,-dac_read_search \"$@\"";
+    fs::write(&program, format!("#!/bin/sh\nset -- '{}' \"$@\"\n{lower}\nexec \"$@\"\n", crate::support::program::PROGRAM))
+        .unwrap();
+    fs::set_permissions(&program, PermissionsExt::from_mode(0o755)).unwrap();
+    let mut hub = hub(&dir, Backends::Embedded).with_program(program);
+    fs::create_dir(&rules).unwrap();
+    fs::write(rules.join("R1.toml"), "severity = 'hihg'").unwrap();
+    hub.set("CIVILHUB__PATHS__RULES", rules.to_str().unwrap());
+    assert!(hub.run(&["migrate"]).await.status.success());
+    let store = store::Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
+    store.write("INSERT INTO mailbox_head (partner, cursor, acknowledged) VALUES ('stub', 1, 0)", &[]).await.unwrap();
+    let lying = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('stub', 1, 'd', 2, '{}', $1)";
+    store.write(lying, &[(clock::millis() - 2 * clock::DAY_MS).into()]).await.unwrap();
+    store.close().await;
+    hand_in(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
+    fs::set_permissions(hub.data().join("inbox/funeral/HH170703.DBF"), PermissionsExt::from_mode(0)).unwrap();
+    hand_in(&hub, &dir, "funeral", "hh.170704-quirks.dbf", "HH170704.DBF");
+    let (_hub, address) = start_anew(&hub).await;
+    let (mut story, failures) = (Story::default(), "civilhub_upkeep_failures_total{part=\"supervision\"}");
+    for count in [1.0, 2.0] {
+        until(&address, failures, count).await;
+        story.look(&address).await;
+    }
+    until(&address, "civilhub_rows_read_total{system=\"funeral\"}", 1.0).await;
+    until(&address, "civilhub_source_failures_total{system=\"funeral\"}", 1.0).await;
+    story.must_fire(&names(["MailboxWaits", "UpkeepFails"]));
+}
+
 /// A hub that holds memory for nothing, beside one of another version.
 #[cfg(feature = "faults")]
 #[tokio::test(flavor = "multi_thread")]
@@ -153,7 +187,7 @@ async fn a_leak_and_an_upgrade_that_stopped_half_way_are_told() {
     assert!(sed.status().unwrap().success());
     // A file that is open for writing cannot be run.
     drop(sed);
-    fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).unwrap();
     let mut leaking = hub(&dir, Backends::Embedded);
     leaking.set("CIVILHUB_FAULT_MEMORY", "400");
     let newer = hub(&other, Backends::Embedded).with_program(path);

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    FileSource, Open, Picked, STEP_LIMIT, VERIFY_LIMIT, blocking,
+    FOLDER, FileSource, Open, Picked, STEP_LIMIT, VERIFY_LIMIT, blocking,
     folder::Stamp,
     name, reader, reading,
     state::{Stage, State},
@@ -16,6 +16,7 @@ use crate::{
     load::Load,
     source::{Batch, Error, Position, Source},
 };
+use base::error::Fault;
 
 /// Files of one batch.
 const FILES: usize = 64;
@@ -92,6 +93,11 @@ impl FileSource {
         match self.pick().await? {
             Picked::Nothing => {
                 self.waits.spent = Duration::ZERO;
+                // Behind all others, and no later object waits for it: but the source is not read to its end.
+                if self.waiting.is_empty() && std::mem::take(&mut self.is_shut_out) {
+                    let fault = Fault::new(FOLDER, "a file in the drop folder may not be read by the user of the hub");
+                    return Err(Error::Refused(fault.hint("correct its rights, and the umask of its sender")));
+                }
                 Ok(Batch { next: position.clone(), ..Batch::default() })
             }
             Picked::Refused(state) => Ok(reader::refused(&self.seen.object, state)),

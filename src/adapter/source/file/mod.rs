@@ -86,6 +86,8 @@ struct FileSource {
     told: Position,
     /// The next batch is of one file: the last one was in vain, and one file of several may be why.
     alone: bool,
+    /// A file was passed over that the hub may not read.
+    is_shut_out: bool,
     /// As last reported.
     strays: usize,
     away: Away,

@@ -117,6 +117,7 @@ fn folders(
             tries: Tries::default(),
             told: Position::default(),
             alone: false,
+            is_shut_out: false,
             strays: 0,
             away: Away::default(),
             waits: Waits::default(),

@@ -62,7 +62,7 @@ impl FileSource {
             };
             let Some(found) = reading(self.folder.path(), self.folder.which(&name), VERIFY_LIMIT, identify).await? else {
                 // It keeps no other from its turn.
-                tracing::warn!(system = %self.seen.system, object = %self.seen.object, "a file may not be read");
+                self.is_shut_out = true;
                 continue;
             };
             // One that has changed settles first.

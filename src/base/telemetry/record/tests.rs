@@ -37,6 +37,8 @@ fn everything(system: &System, subscription: &SubscriptionId) {
     dependency("bus", true);
     role_silent("router", 42);
     records_missing(system, 3);
+    upkeep_failed("lake");
+    mailbox_oldest(subscription, 9);
 }
 
 #[test]
