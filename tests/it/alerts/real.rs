@@ -159,7 +159,7 @@ async fn what_fails_beside_the_flow_is_told() {
     store.write(lying, &[(clock::millis() - 2 * clock::DAY_MS).into()]).await.unwrap();
     store.close().await;
     hand_in(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
-    fs::set_permissions(hub.data().join("inbox/funeral/HH170703.DBF"), PermissionsExt::from_mode(0)).unwrap();
+    fs::set_permissions(hub.data().join("inbox/funeral/HH170703.DBF"), PermissionsExt::from_mode(0o0)).unwrap();
     hand_in(&hub, &dir, "funeral", "hh.170704-quirks.dbf", "HH170704.DBF");
     let (_hub, address) = start_anew(&hub).await;
     let (mut story, failures) = (Story::default(), "civilhub_upkeep_failures_total{part=\"supervision\"}");
