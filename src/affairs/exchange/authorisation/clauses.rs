@@ -68,7 +68,8 @@ pub(in crate::exchange) fn stands(stored: Option<&Stored>, wanted: &Wanted<'_>) 
     if !authorisation.division.starts_with(stem(wanted.division)) {
         return Err(Refusal(OTHER_DIVISION, "the household does not belong to the operator's division"));
     }
-    if !authorisation.members.iter().all(|member| is_signed(member, wanted.today)) {
+    let is_signed_for = |member: &Member| is_signed(member, wanted.today) && !leans_on_a_child(member, authorisation);
+    if !authorisation.members.iter().all(is_signed_for) {
         return Err(Refusal(INCOMPLETE, "an adult member or a guardian has not signed"));
     }
     if wanted.subjects.is_empty() || !wanted.subjects.iter().all(|subject| covers(authorisation, subject)) {
@@ -99,6 +100,16 @@ fn is_signed(member: &Member, today: Date) -> bool {
     let guardian = member.guardian.as_deref().is_some_and(|name| is_guardian(name) && compared(name) != compared(&member.name));
     // An adult who cannot act has a guardian.
     guardian || member.signed && !is_child(member, today)
+}
+
+/// Whether all who have signed for a member were children of the household then.
+fn leans_on_a_child(member: &Member, authorisation: &Authorisation) -> bool {
+    let (Some(guardian), Some(day)) = (member.guardian.as_deref(), clock::parse_day(&authorisation.signed_at)) else {
+        return false;
+    };
+    let named: Vec<&Member> = authorisation.members.iter().filter(|one| compared(&one.name) == compared(guardian)).collect();
+    let has_signed = member.signed && !is_child(member, day);
+    !has_signed && !named.is_empty() && named.iter().all(|one| is_child(one, day))
 }
 
 /// Forms have `无` or a stroke in this column for whoever has no guardian. `母亲` and `同上` mean somebody, though they are no names.
@@ -148,5 +159,25 @@ mod tests {
             assert_eq!(signs("01", false, guardian, adult), expected, "{guardian}");
         }
         assert_eq!([signs("02", true, "", child), signs("02", true, "", adult)], [false, true]);
+    }
+
+    /// Banks were asked about a father for whom his son of seven had signed.
+    #[test]
+    fn a_child_of_the_household_is_nobodys_guardian() {
+        let holds = |signed: bool, guardian: &str, signed_at: &str| {
+            let father = json!({ "name": "王建国", "id_type": "01", "id_number": "220171197001010053" });
+            let mut members = json!([father, { "name": "王小明", "id_number": "220171200909090027", "guardian": "李秀英" }]);
+            (members[0]["signed"], members[0]["guardian"]) = (signed.into(), guardian.into());
+            let paper = json!({ "no": "SQ1", "division": "220102003001", "signed_at": signed_at, "valid_to": "2036-06-27",
+                "scope": ["DEPOSIT"], "image_sha256": "", "members": members });
+            let stored = Stored { authorisation: serde_json::from_value(paper).unwrap(), revoked: false };
+            let (kinds, subjects) = (["DEPOSIT".to_owned()], [serde_json::from_value(father).unwrap()]);
+            let wanted = Wanted { division: "220102000000", kinds: &kinds, subjects: &subjects, today: date!(2028 - 07 - 03) };
+            stands(Some(&stored), &wanted).is_ok()
+        };
+        assert!(!holds(false, "王小明", "2017-07-03"), "he has grown up since, and has not signed again");
+        assert!(
+            holds(false, "王小明", "2028-07-03") && holds(true, "王小明", "2017-07-03") && holds(false, "李秀英", "2017-07-03")
+        );
     }
 }
