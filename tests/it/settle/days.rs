@@ -15,6 +15,7 @@ on_both! {
     a_settlement_that_came_later_is_not_reversed
     a_line_of_midnight_is_decided_once
     a_line_that_was_reversed_does_not_stand
+    an_amount_that_is_decided_hides_no_reversal
 }
 
 const KEY: &str = "220105H00001-v1-1";
@@ -71,6 +72,24 @@ async fn a_line_that_was_reversed_does_not_stand(db: Db) {
     let first = desk.decide(KEY, Right::Site, "nobody was treated").await.unwrap();
     assert_eq!(code(desk.decide(KEY, Right::Hub, "a colleague thinks otherwise").await), NO_DIFFERENCE);
     assert_eq!(desk.decide(KEY, Right::Site, "again").await.unwrap(), first);
+}
+
+/// The hospital said that it had reversed the line, heard of no difference, and was paid for it.
+async fn an_amount_that_is_decided_hides_no_reversal(db: Db) {
+    let desk = desk(&db.open().await);
+    desk.settle(&request("v1", json!({}))).await.unwrap();
+    let check = async |status: &str| {
+        let line = SiteLine { idem_key: KEY.to_owned(), aid_pay: 50_000, status: status.to_owned() };
+        desk.reconcile("220105H00001", "2017-07-03", &[line]).await.unwrap().differences.len()
+    };
+    check("SETTLED").await;
+    desk.decide(KEY, Right::Hub, "the receipt says 600").await.unwrap();
+    assert_eq!([check("SETTLED").await, check("REVERSED").await, check("REVERSED").await], [0, 1, 1]);
+    assert_eq!(open(&desk).await, ["2017-07-03 STATUS_DIFF 600.00"]);
+    assert_eq!(desk.clearing("2017-07").await.unwrap()[0].waiting, 1);
+    desk.decide(KEY, Right::Site, "nobody was treated").await.unwrap();
+    assert_eq!(check("REVERSED").await, 0);
+    assert_eq!(desk.query(KEY).await.unwrap().unwrap().status, "REVERSED");
 }
 
 const LINE: &str = "SELECT 1 FROM settlement";

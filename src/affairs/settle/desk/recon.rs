@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{BAD_REQUEST, Desk, Error, fen, yuan};
 use crate::settle::figure;
 use base::{clock, domain::text::compact_upper, envelope::event::LONGEST, error::Fault};
-use store::Tx;
+use store::{Row, Tx};
 
 /// A line of the institution's day file.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -124,7 +124,8 @@ impl Desk {
             let aid = if site.as_ref().is_some_and(|(told, _)| *told == given) { given } else { row.int(1) };
             *hub = Some((aid, row.text(2)));
         }
-        let compared: Vec<Compared> = lines.into_iter().map(|(key, (hub, site))| compare(key, hub, site)).collect();
+        let amounts = decided_amounts(&mut tx, institution, date).await?;
+        let compared: Vec<Compared> = lines.into_iter().map(|(key, (hub, site))| compare(key, hub, site, &amounts)).collect();
         let mut decided = decided(&mut tx, institution, date).await?;
         decided.extend(decided_astray(&mut tx, &compared).await?);
         let elsewhere = elsewhere(&mut tx, &compared).await?;
@@ -144,7 +145,20 @@ impl Desk {
 async fn decided(tx: &mut Tx, institution: &str, date: &str) -> Result<BTreeSet<(String, String, i64, i64)>, Error> {
     let sql = "SELECT idem_key, result, hub_aid, site_aid FROM recon_line WHERE institution = $1 AND settled_on = $2 AND state = 'decided'";
     let rows = tx.read(sql, &[institution.into(), date.into()]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.text(1), row.int(2), row.int(3))).collect())
+    let line = |row: &Row, result: &str| (row.text(0), result.to_owned(), row.int(2), row.int(3));
+    // A status is looked at only after the amounts.
+    let amounts =
+        rows.iter().filter(|row| row.str(1) == Outcome::StatusDiff.word()).map(|row| line(row, Outcome::AmountDiff.word()));
+    Ok(rows.iter().map(|row| line(row, row.str(1))).chain(amounts).collect())
+}
+
+/// Amounts of the day that differ and were decided, by their lines.
+async fn decided_amounts(tx: &mut Tx, institution: &str, date: &str) -> Result<BTreeMap<String, (i64, i64)>, Error> {
+    let sql = "SELECT idem_key, hub_aid, site_aid FROM recon_line WHERE institution = $1 AND settled_on = $2 AND hub_aid <> site_aid \
+               AND (state = 'decided' AND result = 'AMOUNT_DIFF' OR result = 'STATUS_DIFF') \
+               AND state IN ('open', 'disputed', 'decided')";
+    let rows = tx.read(sql, &[institution.into(), date.into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), (row.int(1), row.int(2)))).collect())
 }
 
 /// Lines that the file lacks, and that were decided as the released version noted them: it let the file of another day write
@@ -208,10 +222,16 @@ fn same_status(hub: &str, site: &str) -> bool {
     hub == site || site == "SETTLED" && matches!(hub, "RECONCILED" | "CLEARED")
 }
 
-fn compare(idem_key: String, hub: Side, site: Side) -> Compared {
+/// Amounts come first. Those that are `decided` must not hide that the site has reversed a line which would be paid.
+fn compare(idem_key: String, hub: Side, site: Side, decided: &BTreeMap<String, (i64, i64)>) -> Compared {
     let result = match (&hub, &site) {
         (Some(_), None) => Outcome::HubOnly,
         (None, _) => Outcome::SiteOnly,
+        (Some((hub, stands)), Some((site, told)))
+            if told == "REVERSED" && stands != told && decided.get(&idem_key) == Some(&(*hub, *site)) =>
+        {
+            Outcome::StatusDiff
+        }
         (Some((hub, _)), Some((site, _))) if hub != site => Outcome::AmountDiff,
         (Some((_, hub)), Some((_, site))) if !same_status(hub, site) => Outcome::StatusDiff,
         _ => Outcome::Match,
