@@ -41,7 +41,8 @@ pub(super) fn of_old(text: &str) -> bool {
 pub(super) fn is_number(text: &str) -> bool {
     let digits: String = text.chars().map(half_width).filter(char::is_ascii_digit).collect();
     let is_counted = digits.len() >= 8 && (digits.trim_start_matches('0').len() < 3 || "1234567890".starts_with(&digits));
-    let is_bare = !text.contains(char::is_alphabetic);
+    // A card of Macao has its check digit in brackets.
+    let is_bare = !text.contains(|sign: char| sign.is_alphabetic() || half_width(sign) == '(');
     digits.bytes().all(|digit| digits.as_bytes()[0] == digit) || (is_counted && is_bare)
 }
 
@@ -105,7 +106,7 @@ mod tests {
         for text in ["", "护照", "000000000", "E11111111", "00000001", "１２３４５６７８９"] {
             assert!(is_number(text), "{text}");
         }
-        for text in ["E12345678", "H00000012", "E11111112", "01234567", "军字第1234567号"] {
+        for text in ["E12345678", "H00000012", "E11111112", "01234567", "1234567（8）", "军字第1234567号"] {
             assert!(!is_number(text), "{text}");
         }
     }
