@@ -75,7 +75,7 @@ impl Current {
         // Files that were not taken may become good as they are: a certificate on its first day.
         let (mut warned, mut are_taken) = (None, seen.is_some());
         loop {
-            remind(self.loaded().validity, &mut warned);
+            remind(self.loaded().validity(), &mut warned);
             tokio::select! {
                 () = cancel.cancelled() => return,
                 () = tokio::time::sleep(EVERY) => {}
@@ -85,18 +85,16 @@ impl Current {
             if are_taken && !is_news {
                 continue;
             }
-            let renewed = self.loaded().renewed(&self.files);
-            are_taken = renewed.is_ok();
-            match renewed {
-                Ok(loaded) => {
-                    *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
-                    warned = None;
-                    tracing::info!("new certificate files are in use");
-                }
-                // One of two files is new, perhaps: the next look sees both.
-                Err(fault) if is_news => tell_unusable(&fault),
-                Err(_) => {}
+            let before = self.loaded();
+            let (loaded, faults) = before.renewed(&self.files);
+            are_taken = faults.is_empty();
+            if are_taken || !Arc::ptr_eq(&before.config, &loaded.config) {
+                warned = None;
+                tracing::info!("new certificate files are in use");
             }
+            *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
+            // One of two files is new, perhaps: the next look sees both.
+            faults.iter().filter(|_| is_news).for_each(tell_unusable);
             seen = Some(now);
         }
     }
@@ -138,10 +136,11 @@ impl Secured {
     /// The files cannot be used and there were none before, or the address is taken.
     pub async fn open_after(before: Option<&InUse>, files: &Tls, cancel: &CancellationToken) -> Result<Self, Fault> {
         let seen = stamps(files);
-        let (loaded, seen) = match before.map(|before| before.0.loaded()) {
-            None => (load(files)?, Some(seen)),
-            Some(before) => before.renewed(files).inspect_err(tell_unusable).map_or((before, None), |new| (new, Some(seen))),
+        let (loaded, faults) = match before {
+            None => (load(files)?, Vec::new()),
+            Some(before) => before.0.loaded().renewed(files),
         };
+        faults.iter().for_each(tell_unusable);
         if let Some(fault) = loaded.flaw(files) {
             tracing::error!(code = %fault.code, error = %fault, "partners may not get through with these certificate files");
         }
@@ -152,7 +151,7 @@ impl Secured {
         let tcp = TcpListener::bind(&files.listen).await.map_err(taken)?;
         let address = tcp.local_addr().map_err(taken)?;
         let current = Arc::new(Current { files: files.clone(), loaded: RwLock::new(loaded) });
-        tokio::spawn(Arc::clone(&current).watch(seen, cancel.clone()));
+        tokio::spawn(Arc::clone(&current).watch(faults.is_empty().then_some(seen), cancel.clone()));
         let (send, ready) = mpsc::channel(64);
         tokio::spawn(accept(tcp, Arc::clone(&current), send, HANDSHAKES));
         Ok(Self { ready, address, in_use: InUse(current) })
@@ -232,17 +231,12 @@ fn tell_refused(peer: SocketAddr, error: &str) {
 mod tests {
     use std::path::PathBuf;
 
-    use tokio_rustls::rustls::{ServerConfig, crypto::aws_lc_rs, server::ResolvesServerCertUsingSni};
-
     use super::*;
 
     /// The address was still taken when a renewal came to listen there, and the hub ended.
     #[tokio::test]
     async fn the_address_is_let_go_while_all_handshakes_are_under_way() {
-        let builder = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
-        let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-        let config = Arc::new(builder.with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new())));
-        let loaded = RwLock::new(Loaded { config, validity: None, damaged: None });
+        let loaded = RwLock::new(Loaded::bare());
         let files = Tls {
             listen: String::new(),
             certificate: PathBuf::new(),

@@ -11,7 +11,8 @@ use tokio_rustls::rustls::{
     Error, RootCertStore, ServerConfig,
     crypto::aws_lc_rs,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
-    server::WebPkiClientVerifier,
+    server::{ResolvesServerCert, WebPkiClientVerifier, danger::ClientCertVerifier},
+    sign::{CertifiedKey, SingleCertAndKey},
 };
 
 use super::BAD_FILES;
@@ -49,62 +50,129 @@ fn unfit(files: &Tls, error: &Error) -> Fault {
     }
 }
 
-/// Those that can be read; the file is noted as `damaged` if it has others.
-fn certificates(file: &Path, damaged: &mut Option<Fault>) -> Result<Vec<CertificateDer<'static>>, Fault> {
+/// Those that can be read, and a fault if the file has others.
+fn certificates(file: &Path) -> Result<(Vec<CertificateDer<'static>>, Option<Fault>), Fault> {
     let (found, is_whole) = validity::certificates(&read(file)?);
-    if !is_whole {
-        *damaged = Some(bad(file, "one of its certificates is damaged"));
+    let damaged = (!is_whole).then(|| bad(file, "one of its certificates is damaged"));
+    if found.is_empty() { Err(bad(file, "the file holds no certificate")) } else { Ok((found, damaged)) }
+}
+
+/// The hub's certificate with its key.
+#[derive(Clone)]
+struct Own {
+    chain: Vec<CertificateDer<'static>>,
+    shown: Arc<dyn ResolvesServerCert>,
+    damaged: Option<Fault>,
+}
+
+impl Own {
+    fn read(files: &Tls) -> Result<Self, Fault> {
+        let (chain, damaged) = certificates(&files.certificate)?;
+        let pair = CertifiedKey::from_der(chain.clone(), secret_key(&files.key)?, &aws_lc_rs::default_provider());
+        let shown = Arc::new(SingleCertAndKey::from(pair.map_err(|error| unfit(files, &error))?));
+        Ok(Self { chain, shown, damaged })
     }
-    if found.is_empty() { Err(bad(file, "the file holds no certificate")) } else { Ok(found) }
+
+    fn validity(&self) -> Option<Validity> {
+        self.chain.first().and_then(|certificate| Validity::of(certificate))
+    }
+
+    fn flaw(&self, files: &Tls) -> Option<Fault> {
+        let now = clock::machine().unix_timestamp();
+        let is_out = self.validity().is_some_and(|validity| !(validity.from..=validity.to).contains(&now));
+        let out =
+            || bad(&files.certificate, "the certificate is not valid yet, or no longer").hint("`civilhub doctor` has its days");
+        is_out.then(out).or_else(|| self.damaged.clone())
+    }
+}
+
+/// Whose certificates of partners are believed.
+#[derive(Clone)]
+struct Authorities {
+    listed: Vec<CertificateDer<'static>>,
+    verifier: Arc<dyn ClientCertVerifier>,
+    damaged: Option<Fault>,
+}
+
+impl Authorities {
+    fn none() -> Self {
+        Self { listed: Vec::new(), verifier: WebPkiClientVerifier::no_client_auth(), damaged: None }
+    }
+
+    fn read(file: &Path) -> Result<Self, Fault> {
+        if file.as_os_str().is_empty() {
+            return Ok(Self::none());
+        }
+        let ((listed, damaged), mut roots) = (certificates(file)?, RootCertStore::empty());
+        for certificate in &listed {
+            roots.add(certificate.clone()).map_err(|_| bad(file, "a certificate is none of an authority"))?;
+        }
+        // Whether a partner must show one, its file says: the guard of the API asks for it.
+        let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::new(aws_lc_rs::default_provider()));
+        let verifier = builder.allow_unauthenticated().build().map_err(|_| bad(file, "the authorities cannot be used"))?;
+        Ok(Self { listed, verifier, damaged })
+    }
 }
 
 /// What connections are made with.
 #[derive(Clone)]
 pub(super) struct Loaded {
     pub config: Arc<ServerConfig>,
-    pub validity: Option<Validity>,
-    pub damaged: Option<Fault>,
+    own: Own,
+    authorities: Authorities,
 }
 
 impl Loaded {
-    /// Why partners may not get through, though the hub can listen with it.
-    pub fn flaw(&self, files: &Tls) -> Option<Fault> {
-        let now = clock::machine().unix_timestamp();
-        let is_out = self.validity.is_some_and(|validity| !(validity.from..=validity.to).contains(&now));
-        let out =
-            || bad(&files.certificate, "the certificate is not valid yet, or no longer").hint("`civilhub doctor` has its days");
-        is_out.then(out).or_else(|| self.damaged.clone())
+    fn of(own: Own, authorities: Authorities) -> Result<Self, Fault> {
+        let builder = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
+        let builder = builder.with_safe_default_protocol_versions().map_err(|_| Fault::new(BAD_FILES, "TLS cannot start"))?;
+        let builder = builder.with_client_cert_verifier(Arc::clone(&authorities.verifier));
+        let mut config = builder.with_cert_resolver(Arc::clone(&own.shown));
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        Ok(Self { config: Arc::new(config), own, authorities })
     }
 
-    /// The files as they are now, unless they have a flaw and these have none: offices issue certificates ahead.
-    pub fn renewed(&self, files: &Tls) -> Result<Self, Fault> {
-        let new = load(files)?;
-        new.flaw(files).filter(|_| self.flaw(files).is_none()).map_or(Ok(new), Err)
+    /// Without a certificate.
+    #[cfg(test)]
+    pub fn bare() -> Self {
+        let shown = Arc::new(tokio_rustls::rustls::server::ResolvesServerCertUsingSni::new());
+        Self::of(Own { chain: Vec::new(), shown, damaged: None }, Authorities::none()).unwrap()
+    }
+
+    pub fn validity(&self) -> Option<Validity> {
+        self.own.validity()
+    }
+
+    /// Why partners may not get through, though the hub can listen with it.
+    pub fn flaw(&self, files: &Tls) -> Option<Fault> {
+        self.own.flaw(files).or_else(|| self.authorities.damaged.clone())
+    }
+
+    /// With the files as they are now, and why some are not taken. Certificate and authorities are judged apart: one that is issued
+    /// ahead waits for weeks, in which an authority may have to go.
+    pub fn renewed(&self, files: &Tls) -> (Self, Vec<Fault>) {
+        let mut faults = Vec::new();
+        let own = better(&self.own, Own::read(files), |own| own.flaw(files), &mut faults);
+        let authorities = better(&self.authorities, Authorities::read(&files.client_ca), |one| one.damaged.clone(), &mut faults);
+        if own.chain == self.own.chain && authorities.listed == self.authorities.listed {
+            // Sessions can still be resumed.
+            return (Self { config: Arc::clone(&self.config), own, authorities }, faults);
+        }
+        Self::of(own, authorities).map_or_else(|fault| (self.clone(), vec![fault]), |new| (new, faults))
     }
 }
 
+/// The new one, unless it cannot be used, or has a flaw and the old one has none.
+fn better<T: Clone>(old: &T, new: Result<T, Fault>, flaw: impl Fn(&T) -> Option<Fault>, faults: &mut Vec<Fault>) -> T {
+    let taken = new.and_then(|new| flaw(&new).filter(|_| flaw(old).is_none()).map_or(Ok(new), Err));
+    taken.unwrap_or_else(|fault| {
+        faults.push(fault);
+        old.clone()
+    })
+}
+
 pub(super) fn load(files: &Tls) -> Result<Loaded, Fault> {
-    let mut damaged = None;
-    let chain = certificates(&files.certificate, &mut damaged)?;
-    let validity = chain.first().and_then(|certificate| Validity::of(certificate));
-    let key = secret_key(&files.key)?;
-    let provider = Arc::new(aws_lc_rs::default_provider());
-    let builder = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
-    let builder = builder.map_err(|_| bad(&files.certificate, "TLS cannot start"))?;
-    let builder = if files.client_ca.as_os_str().is_empty() {
-        builder.with_no_client_auth()
-    } else {
-        let mut roots = RootCertStore::empty();
-        for certificate in certificates(&files.client_ca, &mut damaged)? {
-            roots.add(certificate).map_err(|_| bad(&files.client_ca, "a certificate is none of an authority"))?;
-        }
-        // Whether a partner must show one, its file says: the guard of the API asks for it.
-        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).allow_unauthenticated().build();
-        builder.with_client_cert_verifier(verifier.map_err(|_| bad(&files.client_ca, "the authorities cannot be used"))?)
-    };
-    let mut config = builder.with_single_cert(chain, key).map_err(|error| unfit(files, &error))?;
-    config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    Ok(Loaded { config: Arc::new(config), validity, damaged })
+    Loaded::of(Own::read(files)?, Authorities::read(&files.client_ca)?)
 }
 
 /// When each file was last written, how long it is, and who may read it: a new key is often root's alone at first.

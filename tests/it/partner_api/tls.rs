@@ -93,6 +93,31 @@ async fn the_old_certificate_outlives_renewals_while_the_new_files_cannot_be_use
     running.stop().await;
 }
 
+/// An authority that was taken out was believed for as long as a new certificate of the hub waited.
+#[tokio::test(flavor = "multi_thread")]
+async fn authorities_change_beside_a_certificate_that_is_not_taken() {
+    let dir = tempfile::tempdir().unwrap();
+    for name in ["server", "next", "bank"] {
+        issue(dir.path(), name, 90);
+    }
+    let (hub, mut running) = start_with(dir.path(), &[], |config| {
+        config.tls.listen = "127.0.0.1:0".to_owned();
+        config.tls.certificate = dir.path().join("server.pem");
+        config.tls.key = dir.path().join("server.key");
+        config.tls.client_ca = dir.path().join("bank-ca.pem");
+    })
+    .await;
+    let url = format!("https://{}/livez", running.secured.unwrap());
+    let is_heard = async |own: &str| client(dir.path(), "server", Some(own)).get(url.as_str()).send().await.is_ok();
+    assert_eq!([is_heard("bank").await, is_heard("next").await], [true, false]);
+    for (from, to) in [("next.pem", "server.pem"), ("next-ca.pem", "bank-ca.pem")] {
+        std::fs::copy(dir.path().join(from), dir.path().join(to)).unwrap();
+    }
+    running = Box::pin(running.renew(&hub)).await.unwrap();
+    assert_eq!([is_heard("bank").await, is_heard("next").await], [false, true]);
+    running.stop().await;
+}
+
 /// Each was taken in the place of a good one, and no partner got through.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_certificate_that_is_damaged_or_not_valid_yet_waits() {
