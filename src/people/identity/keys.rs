@@ -86,9 +86,19 @@ impl IdentityKeys {
     /// # Errors
     /// They do not, or the store failed.
     pub async fn fit(&self, store: &store::Store) -> Result<(), store::Error> {
-        let sql = "SELECT sealed FROM identity_key_check WHERE name IN ('aes', 'aes-next')";
-        let rows = store.read_if_there("identity_key_check", sql, &[]).await?;
-        rows.iter().try_for_each(|row| self.open(super::index::CHECK, row.str(0)).map(drop))
+        let sql = "SELECT sealed, name FROM identity_key_check WHERE name IN ('aes', 'aes-next') ORDER BY name";
+        for row in store.read_if_there("identity_key_check", sql, &[]).await? {
+            match self.open(super::index::CHECK, row.str(0)) {
+                Err(_) if row.str(1) == "aes-next" => {
+                    let fault = Fault::new(WRONG_KEY, "a change of keys has begun, and this file lacks the new ones");
+                    return Err(store::Error::Unfit(Box::new(
+                        fault.hint("use the file that `civilhub keys rotate` has written"),
+                    )));
+                }
+                opened => drop(opened?),
+            }
+        }
+        Ok(())
     }
 
     /// Waits until a change of keys has ended without this process, which was held up or cut off: nobody would open what it seals.
@@ -162,7 +172,9 @@ mod tests {
         for keys in [&old, &both] {
             super::super::StoreIndex::new(store.clone(), IdentityKeys::of(keys)).unwrap().check_keys().await.unwrap();
         }
-        assert!(frozen.fit(&store).await.is_err() && IdentityKeys::of(&old.next().unwrap()).fit(&store).await.is_err());
+        for keys in [&frozen, &IdentityKeys::of(&old.next().unwrap())] {
+            assert!(keys.fit(&store).await.unwrap_err().to_string().contains("a change of keys has begun"));
+        }
         assert!(tokio::time::timeout(LOOK * 3 / 2, frozen.until_discarded(&store)).await.is_err(), "it waits for its restart");
         Box::pin(store::reseal::reseal(&store, &both, &PURPOSES, &|_, _| {})).await.unwrap();
         assert_eq!(frozen.until_discarded(&store).await.code, WRONG_KEY);
