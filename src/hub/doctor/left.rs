@@ -30,14 +30,18 @@ const LYING: &str = "SELECT h.partner, h.cursor - h.acknowledged FROM mailbox_he
 
 pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Check {
     let fetching: Vec<String> = partners.iter().filter(|partner| fetches(partner)).map(|partner| partner.slug.clone()).collect();
-    let (url, adapters) = (config.store_url(), adapters.to_vec());
+    let (url, adapters, only) = (config.store_url(), adapters.to_vec(), config.hub.partners.clone());
+    // Of one that `hub.partners` leaves out nothing is known here.
+    let is_former = move |partner: &str| {
+        fetching.iter().all(|slug| slug != partner) && (only.is_empty() || only.iter().any(|slug| slug == partner))
+    };
     Check::asking(Sources, "what changed files have left", async move {
-        ask(&url, move |store| look(store, adapters, fetching)).await
+        ask(&url, move |store| look(store, adapters, is_former)).await
     })
 }
 
-async fn look(store: Store, adapters: Vec<Arc<AdapterSpec>>, fetching: Vec<String>) -> Result<Vec<Finding>, Error> {
-    let mut findings = mailboxes(&store, &fetching).await?;
+async fn look(store: Store, adapters: Vec<Arc<AdapterSpec>>, is_former: impl Fn(&str) -> bool) -> Result<Vec<Finding>, Error> {
+    let mut findings = mailboxes(&store, is_former).await?;
     for spec in adapters {
         let names = keys_of(&spec);
         findings.extend(keys(&store, spec.slug.as_str(), &names).await?);
@@ -70,9 +74,9 @@ async fn keys(store: &Store, system: &str, names: &[String]) -> Result<Vec<Findi
     Ok(findings.collect())
 }
 
-async fn mailboxes(store: &Store, fetching: &[String]) -> Result<Vec<Finding>, Error> {
+async fn mailboxes(store: &Store, is_former: impl Fn(&str) -> bool) -> Result<Vec<Finding>, Error> {
     let rows = store.read(LYING, &[(clock::millis() - TOLD).into()]).await?;
-    let findings = rows.iter().filter(|row| fetching.iter().all(|partner| partner != row.str(0))).map(|row| {
+    let findings = rows.iter().filter(|row| is_former(row.str(0))).map(|row| {
         let (partner, count) = (row.str(0), row.int(1));
         let message =
             format!("{count} deliveries lie in the mailbox of partner `{partner}`, which has another transport now, or no file");
@@ -122,7 +126,7 @@ mod tests {
             let last = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ($1, 3, $1, 1, '', $2)";
             store.write(last, &[partner.into(), ago(days)]).await.unwrap();
         }
-        let findings = mailboxes(&store, &["fetches".to_owned()]).await.unwrap();
+        let findings = mailboxes(&store, |partner| partner != "fetches").await.unwrap();
         assert_eq!(findings.len(), 1);
         assert!(
             findings[0].message.starts_with("2 deliveries lie in the mailbox of partner `called`"),
