@@ -42,16 +42,16 @@ tests:
   - name: CivilhubUpkeepFails
     interval: 5m
     input_series:
-      # Once, and once an hour.
+      # Twice, and once an hour.
       - series: 'civilhub_upkeep_failures_total{part="lake",instance="a"}'
-        values: '0 1x36'
+        values: '0 1x11 2x24'
       - series: 'civilhub_upkeep_failures_total{part="archive",instance="a"}'
         values: '0 1x11 2x11 3x12'
     alert_rule_test:
-      - eval_time: 1h
+      - eval_time: 2h
         alertname: CivilhubUpkeepFails
         exp_alerts: []
-      - eval_time: 2h
+      - eval_time: 3h
         alertname: CivilhubUpkeepFails
         exp_alerts:
           - exp_labels:

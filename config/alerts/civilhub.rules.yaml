@@ -187,9 +187,9 @@ groups:
           runbook_url: docs/alerts.md#civilhubbatchesfail
 
       - alert: CivilhubUpkeepFails
-        # What has failed is tried again within an hour; one failure is over before this fires.
+        # What has failed is tried again within an hour; two failures are over before this fires.
         expr: sum by (part) (increase(civilhub_upkeep_failures_total[70m])) > 0
-        for: 90m
+        for: 150m
         labels:
           severity: ticket
         annotations:

@@ -23,7 +23,9 @@ pub(super) async fn sources(hub: &Hub) {
 
 /// Of those that were ever read, as the store has it: a start does not end the alert of one that fails or is left out.
 pub async fn sources_read_before(hub: &Hub) {
-    let Ok(rows) = hub.store.read("SELECT system, at, since, reason FROM source_turn", &[]).await else { return };
+    // One that fails and has no position may have failed from the first.
+    let sql = "SELECT system, at, since, reason FROM source_turn WHERE reason = '' OR system IN (SELECT system FROM position)";
+    let Ok(rows) = hub.store.read(sql, &[]).await else { return };
     for spec in hub.adapters.iter().filter(|spec| spec.kind != SourceKind::HttpPush) {
         // One that was left out may never have had a turn.
         if let Some(row) = rows.iter().find(|row| row.text(0) == spec.slug.as_str() && row.int(1) > 0) {
