@@ -80,12 +80,28 @@ impl Poller {
                 .await
                 .unwrap_or_else(|_| Some("the turn panicked".to_owned()));
             pause = if failed.is_some() { longer(pause, began.elapsed(), self.every) } else { PAUSE.0 };
-            if !self.objects.is_empty() {
-                turns.note(&self.shared.store, &self.spec.slug, failed.as_deref()).await;
-            }
+            self.note(&mut turns, failed.clone()).await;
             let wait = if failed.is_some() { pause } else { self.every };
             self.rest(wait, asked, failed.is_none()).await;
         }
+    }
+
+    /// What a source has passed over counts as a failure for who looks, and changes neither schedule nor the end of a single run.
+    async fn note(&mut self, turns: &mut Turns, mut failed: Option<String>) {
+        let system = &self.spec.slug;
+        for (object, source) in &mut self.objects {
+            let Some(fault) = source.passed_over() else { continue };
+            tracing::warn!(%system, object = object.as_str(), reason = %fault, "the source is not read to its end");
+            record::source_failed(system);
+            failed.get_or_insert_with(|| format!("{object}: {fault}"));
+        }
+        if self.objects.is_empty() {
+            return;
+        }
+        if failed.is_none() {
+            record::source_read(system);
+        }
+        turns.note(&self.shared.store, system, failed.as_deref()).await;
     }
 
     fn is_paused(&self) -> bool {
@@ -187,9 +203,6 @@ impl Poller {
                 due.retain(|other| *other != first);
                 due.extend([at, first]);
             }
-        }
-        if failed.is_none() && !self.objects.is_empty() {
-            record::source_read(&self.spec.slug);
         }
         let asked = self.again.is_some() && self.shared.orders.again(self.spec.slug.as_str()) && !self.is_stalled();
         self.idle.store(failed.is_none() && !asked, Ordering::Release);

@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use base::{clock, envelope::System, telemetry::log::blank_numbers};
+use base::{clock, envelope::System, error::Code, telemetry::log::blank_numbers};
 use map::Row;
 use store::{Arg, Error, Store, Tx};
 
@@ -43,6 +43,15 @@ pub async fn note_start(store: Store, opened: Vec<String>, left_out: Vec<String>
     if let Err(error) = noted.await {
         tracing::warn!(%error, "which sources are left out could not be noted");
     }
+}
+
+/// The systems whose last turn has failed with this code.
+///
+/// # Errors
+/// The store failed.
+pub async fn failing(store: &Store, code: Code) -> Result<Vec<String>, Error> {
+    let rows = store.read("SELECT system, reason FROM source_turn", &[]).await?;
+    Ok(rows.iter().filter(|row| row.str(1).contains(&code.to_string())).map(|row| row.text(0)).collect())
 }
 
 /// What was last noted of the turns of a source.

@@ -14,7 +14,7 @@ pub(super) struct Args {
     /// What this process does.
     #[arg(value_enum, default_value = "all")]
     role: Role,
-    /// Stop, with exit code 0, when all sources are read and all queues are empty; with 1 if a source is paused, or a partner for which something waits, or if a list, a reread or the search for lost deliveries keeps failing.
+    /// Stop, with exit code 0, when all sources are read and all queues are empty; with 1 if a source is paused, or a partner for which something waits, if a file may not be read, or if a list, a reread or the search for lost deliveries keeps failing.
     #[arg(long)]
     once: bool,
 }
@@ -40,14 +40,14 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     if let Some(listen) = running.listen {
         tracing::info!(%listen, "the hub is ready");
     }
+    let keys = IdentityKeys::of(&hub.keys);
+    // It ends the process at once: what a drain would finish is sealed with the discarded keys too.
+    let mut discarded = Box::pin(keys.until_discarded(&hub.store));
     let code = if let Some(mut hangup) = hangup {
         let mut stop = std::pin::pin!(stop_signal());
-        let keys = IdentityKeys::of(&hub.keys);
-        let mut discarded = Box::pin(keys.until_discarded(&hub.store));
         loop {
             let changed = tokio::select! {
                 () = &mut stop => break,
-                // At once: what a drain would finish is sealed with them too.
                 fault = &mut discarded => return Err(fault.into()),
                 () = hangup.next() => {
                     if hangup.is_of_terminal {
@@ -64,21 +64,28 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
                 continue;
             }
             warn_of_settings(&running.hub);
-            if renewal.is_partial {
-                tracing::warn!("changed partner files are taken up; adapters and schemas stay as they were");
-            } else {
-                tracing::info!("changed adapters and partners are taken up");
-            }
+            tell_of(&renewal);
         }
         ExitCode::SUCCESS
     } else {
-        Box::pin(once(&running)).await
+        tokio::select! {
+            code = Box::pin(once(&running)) => code,
+            fault = discarded => return Err(fault.into()),
+        }
     };
     tracing::info!("the hub is stopping");
     looking.abort();
     running.stop().await;
     telemetry::export::flush().await;
     Ok(code)
+}
+
+fn tell_of(renewal: &Renewal) {
+    if renewal.is_partial {
+        tracing::warn!("changed partner files are taken up; adapters and schemas stay as they were");
+    } else {
+        tracing::info!("changed adapters and partners are taken up");
+    }
 }
 
 /// Logs the settings that do nothing, and what is shared and should not be, for whoever runs neither `check` nor `doctor`.

@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use super::{Role, Running};
+use adapter::{seen, source::file::FOLDER};
 use base::{
     clock,
     error::{Code, Fault},
@@ -46,6 +47,12 @@ impl Running {
         for system in self.wait_for_readings().await {
             let fault = Fault::new(LEFT_UNDONE, format!("the list of `{system}`, or another reading of it, has not ended"));
             left.push(fault.hint("the warnings before this one say why; the next run goes on with it"));
+        }
+        let is_read =
+            |system: &String| self.idle.iter().any(|(own, _)| own == system) && !self.orders.is_paused(Subject::Adapter, system);
+        for system in seen::failing(&hub.store, FOLDER).await.unwrap_or_default().into_iter().filter(is_read) {
+            let fault = Fault::new(LEFT_UNDONE, format!("a file of `{system}` may not be read"));
+            left.push(fault.hint("correct its rights; the next run reads it"));
         }
         left
     }

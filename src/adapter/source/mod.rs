@@ -119,6 +119,11 @@ pub trait Source: Send {
         false
     }
 
+    /// Why it has left something unread since this was last asked, which no earlier try would bring: somebody has to act.
+    fn passed_over(&mut self) -> Option<Fault> {
+        None
+    }
+
     /// The object of its system that it has stopped for since this was last asked: that one goes first, and it has more after that.
     fn gave_way(&mut self) -> Option<String> {
         None

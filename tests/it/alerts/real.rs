@@ -161,7 +161,7 @@ async fn what_fails_beside_the_flow_is_told() {
     hand_in(&hub, &dir, "funeral", "hh.170703.dbf", "HH170703.DBF");
     fs::set_permissions(hub.data().join("inbox/funeral/HH170703.DBF"), PermissionsExt::from_mode(0o0)).unwrap();
     hand_in(&hub, &dir, "funeral", "hh.170704-quirks.dbf", "HH170704.DBF");
-    let (_hub, address) = start_anew(&hub).await;
+    let (mut running, address) = start_anew(&hub).await;
     let (mut story, failures) = (Story::default(), "civilhub_upkeep_failures_total{part=\"supervision\"}");
     for count in [1.0, 2.0] {
         until(&address, failures, count).await;
@@ -169,7 +169,14 @@ async fn what_fails_beside_the_flow_is_told() {
     }
     until(&address, "civilhub_rows_read_total{system=\"funeral\"}", 1.0).await;
     until(&address, "civilhub_source_failures_total{system=\"funeral\"}", 1.0).await;
-    story.must_fire(&names(["MailboxWaits", "UpkeepFails"]));
+    let told = names(["MailboxWaits", "UpkeepFails"]);
+    assert_eq!(story.fired_in_a_day(Some(&told)), told);
+    // A single run waited for the file for ever.
+    running.kill().await.unwrap();
+    assert!(hub.run(&["partner", "pause", "stub", "--reason", "it is away"]).await.status.success());
+    let once = hub.run(&["serve", "--once"]).await;
+    assert_eq!(once.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&once.stderr).contains("a file of `funeral` may not be read"), "{once:?}");
 }
 
 /// A hub that holds memory for nothing, beside one of another version.

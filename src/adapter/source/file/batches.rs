@@ -58,6 +58,13 @@ impl Source for FileSource {
         matches!(error, Error::Unreachable(_)) && !self.tries.all_passed
     }
 
+    fn passed_over(&mut self) -> Option<Fault> {
+        (self.waiting.is_empty() && std::mem::take(&mut self.is_shut_out)).then(|| {
+            let fault = Fault::new(FOLDER, "a file in the drop folder may not be read by the user of the hub");
+            fault.hint("correct its rights, and the umask of its sender")
+        })
+    }
+
     fn gave_way(&mut self) -> Option<String> {
         self.kin.gave_way.take()
     }
@@ -93,11 +100,6 @@ impl FileSource {
         match self.pick().await? {
             Picked::Nothing => {
                 self.waits.spent = Duration::ZERO;
-                // Behind all others, and no later object waits for it: but the source is not read to its end.
-                if self.waiting.is_empty() && std::mem::take(&mut self.is_shut_out) {
-                    let fault = Fault::new(FOLDER, "a file in the drop folder may not be read by the user of the hub");
-                    return Err(Error::Refused(fault.hint("correct its rights, and the umask of its sender")));
-                }
                 Ok(Batch { next: position.clone(), ..Batch::default() })
             }
             Picked::Refused(state) => Ok(reader::refused(&self.seen.object, state)),
