@@ -86,7 +86,7 @@ impl Poller {
         }
     }
 
-    /// What a source has passed over counts as a failure for who looks, and changes neither schedule nor the end of a single run.
+    /// What a source has passed over counts as a failure for who looks, but keeps its schedule, and no single run waits for it.
     async fn note(&mut self, turns: &mut Turns, mut failed: Option<String>) {
         let system = &self.spec.slug;
         for (object, source) in &mut self.objects {

@@ -42,13 +42,13 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
     let keys = IdentityKeys::of(&hub.keys);
     // It ends the process at once: what a drain would finish is sealed with the discarded keys too.
-    let mut discarded = Box::pin(keys.until_discarded(&hub.store));
+    let discarded = || Box::pin(keys.until_discarded(&hub.store));
     let code = if let Some(mut hangup) = hangup {
         let mut stop = std::pin::pin!(stop_signal());
         loop {
             let changed = tokio::select! {
                 () = &mut stop => break,
-                fault = &mut discarded => return Err(fault.into()),
+                fault = discarded() => return Err(fault.into()),
                 () = hangup.next() => {
                     if hangup.is_of_terminal {
                         break;
@@ -70,7 +70,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     } else {
         tokio::select! {
             code = Box::pin(once(&running)) => code,
-            fault = discarded => return Err(fault.into()),
+            fault = discarded() => return Err(fault.into()),
         }
     };
     tracing::info!("the hub is stopping");

@@ -132,13 +132,6 @@ impl Loaded {
         Ok(Self { config: Arc::new(config), own, authorities })
     }
 
-    /// Without a certificate.
-    #[cfg(test)]
-    pub fn bare() -> Self {
-        let shown = Arc::new(tokio_rustls::rustls::server::ResolvesServerCertUsingSni::new());
-        Self::of(Own { chain: Vec::new(), shown, damaged: None }, Authorities::none()).unwrap()
-    }
-
     pub fn validity(&self) -> Option<Validity> {
         self.own.validity()
     }
@@ -190,7 +183,17 @@ pub(super) fn stamps(files: &Tls) -> Stamps {
 mod tests {
     use std::{fs, os::unix::fs::PermissionsExt};
 
+    use tokio_rustls::rustls::server::ResolvesServerCertUsingSni;
+
     use super::*;
+
+    impl Loaded {
+        /// Without a certificate.
+        pub fn bare() -> Self {
+            let shown = Arc::new(ResolvesServerCertUsingSni::new());
+            Self::of(Own { chain: Vec::new(), shown, damaged: None }, Authorities::none()).unwrap()
+        }
+    }
 
     /// A key with a password or without rights was said not to be in its file, and one of SM2 to be that of another certificate.
     #[test]

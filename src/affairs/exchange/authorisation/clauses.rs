@@ -104,10 +104,11 @@ fn is_signed(member: &Member, today: Date) -> bool {
 
 /// Whether all who have signed for a member were children of the household then.
 fn leans_on_a_child(member: &Member, authorisation: &Authorisation) -> bool {
-    let (Some(guardian), Some(day)) = (member.guardian.as_deref(), clock::parse_day(&authorisation.signed_at)) else {
+    let (Some(guardian), Some(day)) = (member.guardian.as_deref().map(compared), clock::parse_day(&authorisation.signed_at))
+    else {
         return false;
     };
-    let named: Vec<&Member> = authorisation.members.iter().filter(|one| compared(&one.name) == compared(guardian)).collect();
+    let named: Vec<&Member> = authorisation.members.iter().filter(|one| compared(&one.name) == guardian).collect();
     let has_signed = member.signed && !is_child(member, day);
     !has_signed && !named.is_empty() && named.iter().all(|one| is_child(one, day))
 }
