@@ -11,14 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Value, json};
 
-use super::unit::{Link, Near, Own, Seen, Unit, unit};
+use super::unit::{Link, MOST, Near, Own, Seen, Unit, unit};
 use base::{config::keys::Keys, domain::name};
 use links::{Links, hold};
 use people::identity::shared;
 use store::{Arg, Error, Store, facts::past};
-
-/// Further changed facts of the same persons that are taken up with them.
-const DUE_BESIDE: i64 = 4_096;
 
 /// The units of a batch and their facts.
 #[derive(Debug, Default)]
@@ -49,13 +46,15 @@ async fn concerned(store: &Store, objects: &[String], near: &Near) -> Result<Vec
 }
 
 /// These changed facts, with when they changed, and the other changed ones of the persons that they name: all that is known of a
-/// person is read for each batch that has something new of it, so that what came together is looked at together.
+/// person is read for each batch that has something new of it, so that what came together is looked at together. As many as
+/// rules see of one person: with fewer, all of that person would be judged again for each part.
 pub(super) async fn due_beside(store: &Store, first: Vec<(String, i64)>) -> Result<BTreeMap<String, i64>, Error> {
     let sql = "SELECT f.object_id, f.due FROM (SELECT DISTINCT l.value FROM (SELECT value ->> 0 AS id FROM {rows}) g \
                  CROSS JOIN fact_link l WHERE l.object_id = g.id AND l.kind = 'person' AND l.gone = 0) p \
                CROSS JOIN fact_link o CROSS JOIN fact f \
                WHERE o.kind = 'person' AND o.value = p.value AND f.object_id = o.object_id AND COALESCE(f.due > 0, FALSE) LIMIT $2";
-    let beside = store.read(sql, &[Arg::rows(first.iter().map(|(object, _)| object)), DUE_BESIDE.into()]).await?;
+    let most = i64::try_from(MOST).unwrap_or(i64::MAX);
+    let beside = store.read(sql, &[Arg::rows(first.iter().map(|(object, _)| object)), most.into()]).await?;
     Ok(beside.iter().map(|row| (row.text(0), row.int(1))).chain(first).collect())
 }
 

@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::home::{self, Word};
 
 /// Facts of one person that are looked at, at most.
-const MOST: usize = 20_000;
+pub(super) const MOST: usize = 20_000;
 
 /// A fact as rules see it, with what the alert needs.
 #[derive(Debug, Clone)]

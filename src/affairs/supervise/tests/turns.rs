@@ -42,6 +42,25 @@ async fn many_cases_of_one_person_are_held_against_samples_and_give_the_same_ale
     assert!(beside_few.count() > 150, "most name what a sample has shown");
 }
 
+/// All of them were judged five times, once for each part that was taken up.
+#[tokio::test]
+async fn all_that_is_due_of_one_person_is_done_in_one_batch() {
+    let world = World::new().await;
+    world.tell("fund-payment", "assistance-payment", "first", &["p1"], payment("201707", "PAID", "622", "王丽")).await;
+    let numbers = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 6000)";
+    for copies in [
+        "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+         SELECT object_id || i, dataset, system, subject, division, event_id, sequence, body, at, due, deleted FROM fact, n",
+        "INSERT INTO fact_link (object_id, kind, value, gone) SELECT object_id || i, kind, value, gone FROM fact_link, n",
+    ] {
+        world.store.write(&format!("{numbers} {copies}"), &[]).await.unwrap();
+    }
+    let due = async || world.texts("SELECT object_id FROM fact WHERE due > 0").await.len();
+    assert_eq!(due().await, 6_001);
+    world.engine(Some("R1")).turn().await.unwrap();
+    assert_eq!(due().await, 0);
+}
+
 #[tokio::test]
 async fn supervision_rests_beside_a_load_and_only_there() {
     let world = World::new().await;
