@@ -99,7 +99,11 @@ fn is_outgrown(authorisation: &Authorisation, wanted: &Wanted<'_>) -> bool {
 fn is_signed(member: &Member, today: Date) -> bool {
     let guardian = member.guardian.as_deref().is_some_and(|name| is_guardian(name) && compared(name) != compared(&member.name));
     // An adult who cannot act has a guardian.
-    guardian || member.signed && !is_child(member, today)
+    guardian || has_signed_itself(member, today)
+}
+
+fn has_signed_itself(member: &Member, on: Date) -> bool {
+    member.signed && !is_child(member, on)
 }
 
 /// Whether all who have signed for a member were children of the household then.
@@ -109,8 +113,7 @@ fn leans_on_a_child(member: &Member, authorisation: &Authorisation) -> bool {
         return false;
     };
     let named: Vec<&Member> = authorisation.members.iter().filter(|one| compared(&one.name) == guardian).collect();
-    let has_signed = member.signed && !is_child(member, day);
-    !has_signed && !named.is_empty() && named.iter().all(|one| is_child(one, day))
+    !has_signed_itself(member, day) && !named.is_empty() && named.iter().all(|one| is_child(one, day))
 }
 
 /// Forms have `无` or a stroke in this column for whoever has no guardian. `母亲` and `同上` mean somebody, though they are no names.

@@ -124,9 +124,9 @@ impl Desk {
             let aid = if site.as_ref().is_some_and(|(told, _)| *told == given) { given } else { row.int(1) };
             *hub = Some((aid, row.text(2)));
         }
-        let amounts = decided_amounts(&mut tx, institution, date).await?;
+        let noted = noted(&mut tx, institution, date).await?;
+        let (mut decided, amounts) = (decided(&noted), decided_amounts(&noted));
         let compared: Vec<Compared> = lines.into_iter().map(|(key, (hub, site))| compare(key, hub, site, &amounts)).collect();
-        let mut decided = decided(&mut tx, institution, date).await?;
         decided.extend(decided_astray(&mut tx, &compared).await?);
         let elsewhere = elsewhere(&mut tx, &compared).await?;
         let is_decided = |line: &Compared| decided.contains(&known(line)) || elsewhere.get(&line.0.idem_key) == Some(&true);
@@ -141,24 +141,31 @@ impl Desk {
     }
 }
 
-/// Differences of the day that were decided; they stay so while they are the same.
-async fn decided(tx: &mut Tx, institution: &str, date: &str) -> Result<BTreeSet<(String, String, i64, i64)>, Error> {
-    let sql = "SELECT idem_key, result, hub_aid, site_aid FROM recon_line WHERE institution = $1 AND settled_on = $2 AND state = 'decided'";
-    let rows = tx.read(sql, &[institution.into(), date.into()]).await?;
-    let line = |row: &Row, result: &str| (row.text(0), result.to_owned(), row.int(2), row.int(3));
-    // A status is looked at only after the amounts.
-    let amounts =
-        rows.iter().filter(|row| row.str(1) == Outcome::StatusDiff.word()).map(|row| line(row, Outcome::AmountDiff.word()));
-    Ok(rows.iter().map(|row| line(row, row.str(1))).chain(amounts).collect())
+/// The differences that are noted of a day: line, result, both amounts, state.
+async fn noted(tx: &mut Tx, institution: &str, date: &str) -> Result<Vec<Row>, Error> {
+    let sql = "SELECT idem_key, result, hub_aid, site_aid, state FROM recon_line WHERE institution = $1 AND settled_on = $2 \
+               AND state IN ('open', 'disputed', 'decided')";
+    Ok(tx.read(sql, &[institution.into(), date.into()]).await?)
 }
 
-/// Amounts of the day that differ and were decided, by their lines.
-async fn decided_amounts(tx: &mut Tx, institution: &str, date: &str) -> Result<BTreeMap<String, (i64, i64)>, Error> {
-    let sql = "SELECT idem_key, hub_aid, site_aid FROM recon_line WHERE institution = $1 AND settled_on = $2 AND hub_aid <> site_aid \
-               AND (state = 'decided' AND result = 'AMOUNT_DIFF' OR result = 'STATUS_DIFF') \
-               AND state IN ('open', 'disputed', 'decided')";
-    let rows = tx.read(sql, &[institution.into(), date.into()]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), (row.int(1), row.int(2)))).collect())
+/// Those that were decided; they stay so while they are the same.
+fn decided(noted: &[Row]) -> BTreeSet<(String, String, i64, i64)> {
+    let rows = noted.iter().filter(|row| row.str(4) == "decided");
+    let line = |row: &Row, result: &str| (row.text(0), result.to_owned(), row.int(2), row.int(3));
+    let amounts = rows.clone().filter(|row| is_of_status(row)).map(|row| line(row, Outcome::AmountDiff.word()));
+    rows.map(|row| line(row, row.str(1))).chain(amounts).collect()
+}
+
+/// Amounts that differ and were decided, by their lines.
+fn decided_amounts(noted: &[Row]) -> BTreeMap<String, (i64, i64)> {
+    let is_decided = |row: &Row| is_of_status(row) || row.str(4) == "decided" && row.str(1) == Outcome::AmountDiff.word();
+    let rows = noted.iter().filter(|row| row.int(2) != row.int(3) && is_decided(row));
+    rows.map(|row| (row.text(0), (row.int(2), row.int(3)))).collect()
+}
+
+/// A status is looked at only when the amounts agree or are decided.
+fn is_of_status(noted: &Row) -> bool {
+    noted.str(1) == Outcome::StatusDiff.word()
 }
 
 /// Lines that the file lacks, and that were decided as the released version noted them: it let the file of another day write
