@@ -1,7 +1,7 @@
 //! Moves a store from SQLite to PostgreSQL: a pilot on one machine becomes the hub of a province. It is done whole or not at all, in
 //! one transaction of the new database, and the old one takes no writes meanwhile and keeps what it has.
 
-use std::{path::PathBuf, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 use sqlx::Connection;
 
@@ -78,7 +78,7 @@ pub fn not_left(url: &str) -> Result<(), Error> {
     Err(unfit("this store has moved to PostgreSQL", &hint))
 }
 
-/// Moves everything and says how many rows there were.
+/// Moves everything and says how many rows there were. A move that was killed behind its commit is found done.
 ///
 /// # Errors
 /// A hub runs on the old store, the new one is not empty, or a database fails.
@@ -95,16 +95,45 @@ pub async fn to_postgres(from: &Store, to: &Store) -> Result<u64, Error> {
             "stop all its processes; one that was killed is forgotten after 10 seconds",
         ));
     }
+    let mut tables: Vec<String> = old.read(TABLES, &[]).await?.iter().map(|row| row.text(0)).collect();
+    // The new database counts for itself, from the rows that come in.
+    tables.retain(|table| TALLIES.iter().all(|(name, _)| name != table));
+    if let Some(moved) = moved_before(&mut old, &mut new, &tables).await? {
+        return Ok(moved);
+    }
     let mut moved = 0;
-    for row in old.read(TABLES, &[]).await? {
-        let table = row.text(0);
-        // The new database counts for itself, from the rows that come in.
-        if TALLIES.iter().all(|(name, _)| *name != table) {
-            moved += copy(&mut old, &mut new, &table).await?;
-        }
+    for table in &tables {
+        moved += copy(&mut old, &mut new, table).await?;
     }
     new.commit().await?;
     Ok(moved)
+}
+
+/// The number of rows, if the new database is this very store and no hub has worked on either since: the chains of the ledger end
+/// alike, and each table has as many rows.
+async fn moved_before(old: &mut Tx, new: &mut Tx, tables: &[String]) -> Result<Option<u64>, Error> {
+    let ends = async |tx: &mut Tx| {
+        let rows = tx.read("SELECT chain, hash FROM ledger_head WHERE seq > 0", &[]).await?;
+        Ok::<BTreeSet<_>, Error>(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
+    };
+    let there = ends(new).await?;
+    if there.is_empty() || there != ends(old).await? {
+        return Ok(None);
+    }
+    let mut moved = 0;
+    for table in tables {
+        let rows = count(old, table).await?;
+        if rows != count(new, table).await? {
+            return Ok(None);
+        }
+        moved += rows;
+    }
+    Ok(Some(moved))
+}
+
+async fn count(tx: &mut Tx, table: &str) -> Result<u64, Error> {
+    let rows = tx.read(&format!("SELECT COUNT(*) FROM {table}"), &[]).await?;
+    Ok(rows.first().map_or(0, |row| row.int(0).unsigned_abs()))
 }
 
 fn unfit(text: &str, hint: &str) -> Error {
@@ -133,8 +162,7 @@ async fn copy(old: &mut Tx, new: &mut Tx, table: &str) -> Result<u64, Error> {
         last = page.int(0);
         moved += new.execute(&insert, &[page.text(2).into()]).await?;
     }
-    let there = old.read(&format!("SELECT COUNT(*) FROM {table}"), &[]).await?;
-    if there.first().map(|row| row.int(0)) != i64::try_from(moved).ok() {
+    if count(old, table).await? != moved {
         return Err(Error::Failed(format!("not all rows of `{table}` arrived")));
     }
     // Otherwise its first questions would be answered by reading whole tables.

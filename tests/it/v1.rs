@@ -115,14 +115,17 @@ async fn a_pilot_moves_to_postgresql_and_goes_on_there() {
     // Once the old file was cleared away, an empty one was made in its place.
     std::fs::write(data.join("gone.db.moved"), "").unwrap();
     assert!(store::Store::open(&base::config::sqlite::url(&data.join("gone.db"))).await.is_err());
+    // As when the command is killed behind its commit: given again, it asked for another database.
     std::fs::remove_file(data.join("hub.db.moved")).unwrap();
-    let again = program::run(&["migrate", "--from", &old, "--to", &new]);
-    assert!(again.code == Some(1) && again.stderr.contains("CH-8005"), "{}", again.stderr);
+    assert_eq!(expect(0, &["migrate", "--from", &old, "--to", &new]).stdout, moved);
+    std::fs::remove_file(data.join("hub.db.moved")).unwrap();
 
     let verified = on_new(&["ledger", "verify"]);
     assert!(verified.stdout.contains(" 0 faults"), "{}{}", verified.stdout, verified.stderr);
     let done = on_new(&["demo", "--persons", "400", "--seed", "7", "--once"]);
     assert_eq!(done.code, Some(0), "{}{}", done.stdout, done.stderr);
+    let again = expect(1, &["migrate", "--from", &old, "--to", &new]).stderr;
+    assert!(again.contains("CH-8005") && again.contains("has records of a hub"), "{again}");
     let books = on_new(&["books", "-o", "json"]);
     let books: serde_json::Value = serde_json::from_str(&books.stdout).unwrap();
     let total = |column: &str| books["rows"].as_array().unwrap().iter().map(|line| line[column].as_i64().unwrap()).sum::<i64>();
