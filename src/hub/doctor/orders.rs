@@ -1,4 +1,4 @@
-//! What operators have paused, which source fails, and what of one never arrived: from the store, if there is one.
+//! What operators have paused or have to decide, which source fails, and what of one never arrived: from the store, if there is one.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use super::{
 };
 use adapter::{
     again::{audit, order},
+    load::{LOAD_HELD, held},
     seen::LEFT_OUT,
     source::BELOW_TOTAL,
     spec::AdapterSpec,
@@ -79,6 +80,9 @@ async fn look(
         ));
     }
     findings.extend(found?.iter().filter(|one| is_read(&one.system)).flat_map(audited));
+    for system in adapters.iter().map(|spec| spec.slug.as_str()) {
+        findings.extend(undecided(system, held::count(&store, system).await?));
+    }
     // What has left the hub can be read by nobody, and would be told for ever.
     let is_there =
         |system: &str, object: &str| adapters.iter().any(|spec| spec.slug.as_str() == system && spec.object(object).is_some());
@@ -88,6 +92,13 @@ async fn look(
         }
     }
     Ok(findings)
+}
+
+/// The books balance meanwhile, and receivers keep whom the source has struck off.
+fn undecided(system: &str, loads: u64) -> Option<Finding> {
+    let message = format!("source `{system}` has full loads whose deletions wait for a decision: {loads}");
+    let hint = "`civilhub adapter load list --state held` names them; ask the owner of the system, then `release` or `drop`";
+    (loads > 0).then(|| Finding::warn(Sources, LOAD_HELD, message, hint))
 }
 
 /// Without the names of the files, which may be those of citizens.

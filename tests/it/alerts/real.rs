@@ -134,6 +134,8 @@ async fn the_held_load_of_a_paused_system_is_told_after_a_restart() {
                 deleted, at, note) VALUES ('senior-allowance', 'GL_FULL', 'one', 'GL_FULL', '', 'held', 0, '', 0, 0, 9, 9, 0, 1, '')";
     store.write(held, &[]).await.unwrap();
     store.close().await;
+    let told = String::from_utf8(hub.run(&["doctor", "-o", "json"]).await.stdout).unwrap();
+    assert!(told.contains("CH-3510") && told.contains("`senior-allowance` has full loads whose deletions wait"), "{told}");
     let _hub = hub.start(&["serve"]);
     until(&hub.listen().await, "civilhub_full_loads_held{system=\"senior-allowance\"}", 1.0).await;
 }
