@@ -135,7 +135,7 @@ async fn run_within(hub: Arc<Hub>, providers: Providers, first_look: Duration, c
         has_begun = may_begin();
         if has_begun {
             folders.iter().for_each(CancellationToken::cancel);
-            house(&books, hub.config.exchange.detail_days).await;
+            house(&hub, &books).await;
         } else if let Err(error) = report::issue_due(&books).await {
             tracing::warn!(code = %error.fault().code, "the reports of the exchange are tried again");
         }
@@ -145,16 +145,16 @@ async fn run_within(hub: Arc<Hub>, providers: Providers, first_look: Duration, c
     while lanes.join_next().await.is_some() {}
     // `serve --once` may be over before a server has been read, each time.
     if !has_begun && may_begin() {
-        house(&books, hub.config.exchange.detail_days).await;
+        house(&hub, &books).await;
     }
 }
 
 /// Ends what is over: authorisations, deadlines, the time of details.
-async fn house(books: &Books, detail_days: u16) {
-    if let Err(error) = drive::house(books, clock::millis()).await {
+async fn house(hub: &Hub, books: &Books) {
+    if let Err(error) = drive::house(books, &hub.agreements, clock::millis()).await {
         tracing::warn!(code = %error.fault().code, "the reports of the exchange are tried again");
     }
-    if let Err(error) = report::destroy(books, clock::millis(), detail_days).await {
+    if let Err(error) = report::destroy(books, clock::millis(), hub.config.exchange.detail_days).await {
         tracing::warn!(code = %error.fault().code, "details whose time is over are destroyed later");
     }
 }

@@ -10,10 +10,11 @@ use futures_util::{StreamExt, future::join_all, stream};
 use serde_json::{Value, json};
 
 use super::{
-    BAD_ANSWER, NO_AGREEMENT, NOT_SENT, Provider, REVOKED, Reply, UNAVAILABLE, WRONG_SUBJECT,
+    BAD_ANSWER, NO_AGREEMENT, Provider, REVOKED, Reply, UNAVAILABLE, WRONG_SUBJECT,
     answer::{self, Taken, refusal},
     book::Books,
     due::{self, Query},
+    expire::expire,
     files, report,
 };
 use base::{
@@ -71,16 +72,16 @@ pub async fn pass(books: &Books, agreements: &Agreements, providers: &Providers,
         done.answered += counts.answered;
         done.refused += counts.refused;
     }
-    done.expired += expire(books, now).await?;
+    done.expired += expire(books, agreements, now).await?;
     done.reports += report::issue_due(books).await?;
     Ok(done)
 }
 
 /// What is no provider's own: takes back, expires, reports. A hub whose lanes run by themselves calls this between.
-pub async fn house(books: &Books, now: i64) -> Result<Done, Error> {
+pub async fn house(books: &Books, agreements: &Agreements, now: i64) -> Result<Done, Error> {
     Ok(Done {
         cancelled: due::cancel(books).await?,
-        expired: expire(books, now).await?,
+        expired: expire(books, agreements, now).await?,
         reports: report::issue_due(books).await?,
         ..Done::default()
     })
@@ -231,16 +232,4 @@ async fn settle(books: &Books, code: &str, replies: Vec<(Query, Reply)>, now: i6
 /// Milliseconds before the next try.
 pub fn pause(attempts: i64) -> i64 {
     PAUSE.saturating_mul(1 << attempts.clamp(0, 16)).min(LONGEST_PAUSE)
-}
-
-/// Overdue queries: their report can be issued without them. Those whose answers were refused have failed. One that was never
-/// tried, or whose only file was never put, says so: without a code it would be the silence of its provider.
-async fn expire(books: &Books, now: i64) -> Result<usize, Error> {
-    let sql = "UPDATE verification_query SET state = CASE WHEN fault IN ($2, $3) THEN 'FAILED' ELSE 'EXPIRED' END, \
-               fault = CASE WHEN fault = '' AND (attempts = 0 OR attempts = 1 AND state = 'SENT' AND EXISTS \
-               (SELECT 1 FROM verification_file f WHERE f.name = verification_query.file AND f.state IN ('MADE', 'VOID'))) \
-               THEN $4 ELSE fault END, acked = CASE state WHEN 'ACKED' THEN 1 ELSE acked END \
-               WHERE state IN ('CREATED', 'SENT', 'ACKED') AND due_at <= $1";
-    let args = [now.into(), BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into(), NOT_SENT.to_string().into()];
-    Ok(usize::try_from(books.store.write(sql, &args).await?).unwrap_or_default())
 }

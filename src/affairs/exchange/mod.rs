@@ -15,6 +15,7 @@ pub mod authorisation;
 pub mod book;
 pub mod drive;
 pub mod due;
+mod expire;
 pub mod files;
 pub mod owed;
 pub mod report;

@@ -37,6 +37,16 @@ impl Agreements {
                 .hint("if the partner is to have it, renew or widen an agreement of its purpose, then `civilhub dead replay`; else discard it")
         })
     }
+
+    /// Whether a partner may not be asked about a household of this division on that day, though it has a file.
+    pub fn leave_out_queries(&self, slug: &str, division: &str, today: Date) -> bool {
+        let covers = |one: &Agreement| {
+            one.dataset == "asset-query"
+                && one.is_valid(today)
+                && one.divisions.iter().any(|digits| division.starts_with(digits.as_str()))
+        };
+        self.partner(slug).is_some_and(|partner| !partner.agreements.iter().any(covers))
+    }
 }
 
 /// None if it may not leave.

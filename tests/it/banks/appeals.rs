@@ -6,7 +6,7 @@ use affairs::exchange::{
     book::Books,
     drive, request,
 };
-use base::clock;
+use base::{clock, govern::Agreements};
 
 use super::street::{Street, household};
 use crate::store::{Db, on_both};
@@ -25,7 +25,7 @@ pub(super) async fn reported(db: &Db, count: usize) -> (Books, Vec<String>) {
         request::begin(&books, &ask, "operator").await.unwrap();
         numbers.extend(ask.request_no);
     }
-    assert_eq!(drive::house(&books, clock::millis() + 60 * 86_400_000).await.unwrap().reports, count);
+    assert_eq!(drive::house(&books, &Agreements::default(), clock::millis() + 60 * 86_400_000).await.unwrap().reports, count);
     (books, numbers)
 }
 

@@ -6,7 +6,7 @@ use affairs::exchange::{
     book::Books,
     drive, report, request,
 };
-use base::clock;
+use base::{clock, govern::Agreements};
 use serde_json::{Value, json};
 use store::Backend;
 
@@ -49,7 +49,7 @@ async fn an_answer_that_comes_first_keeps_its_request_open(books: &Books) {
     let (paper, ask) = household(3);
     authorisation::put(books, &paper).await.unwrap().unwrap();
     request::begin(books, &ask, "operator").await.unwrap();
-    assert_eq!(drive::house(books, clock::millis() + 60 * 86_400_000).await.unwrap().reports, 1);
+    assert_eq!(drive::house(books, &Agreements::default(), clock::millis() + 60 * 86_400_000).await.unwrap().reports, 1);
     let (value, query) = said(books, 3, "1.00").await;
     let destroy = Box::pin(report::destroy(books, clock::millis() + 2 * 86_400_000, 1));
     let (taken, closed) = overlap(&books.store, &query, Box::pin(answer::take(books, "ICBC", &value)), destroy).await;

@@ -2,14 +2,17 @@
 
 use std::sync::Arc;
 
-use base::clock;
+use base::{
+    clock,
+    govern::{Agreements, example, keys::GovernKeys},
+};
 use serde_json::json;
 use time::macros::date;
 
 use super::{
     super::{
-        BAD_PURPOSE, EXPIRED, INCOMPLETE, NO_AUTHORISATION, NOT_ANSWERED, OTHER_DIVISION, OUT_OF_SCOPE, Provider, REVOKED, Reply,
-        answer, authorisation,
+        BAD_PURPOSE, EXPIRED, INCOMPLETE, NO_AGREEMENT, NO_AUTHORISATION, NOT_ANSWERED, OTHER_DIVISION, OUT_OF_SCOPE, Provider,
+        REVOKED, Reply, answer, authorisation,
         drive::{Providers, house, pass},
         report,
         request::{Begun, begin, hashed},
@@ -208,6 +211,28 @@ async fn nobody_waits_for_a_query_that_a_mailbox_withholds() {
     }
 }
 
+/// The report blamed a bank for its silence, which was not shown the query any more.
+#[tokio::test]
+async fn a_query_that_a_narrowed_agreement_withholds_is_not_the_silence_of_its_bank() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = example::renewed(include_str!("../../../../config/partners/bank-icbc.toml"));
+    // A delivery that the bank has acknowledged has no size.
+    for (division, size, code) in [("2202", 9, json!(NO_AGREEMENT)), ("2202", 0, json!(null)), ("2201", 9, json!(null))] {
+        let (desk, street) = (desk().await, Street::new(&[("ICBC", |_| Reply::Acknowledged)]));
+        authorisation::put(&desk.books, &paper(json!({}))).await.unwrap().unwrap();
+        begin(&desk.books, &ask(json!({ "providers": ["ICBC"] })), "operator").await.unwrap();
+        pass(&desk.books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap();
+        let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) \
+                   SELECT 'bank-icbc', 1, delivery_id, $1, '', 0 FROM verification_query";
+        desk.books.store.write(sql, &[i64::from(size).into()]).await.unwrap();
+        std::fs::write(dir.path().join("bank-icbc.toml"), file.replace(r#"["22"]"#, &format!(r#"["{division}"]"#))).unwrap();
+        let narrowed = Agreements::load(dir.path(), &GovernKeys::new([7; 32]).with_lookup(|_| None)).unwrap();
+        assert_eq!(house(&desk.books, &narrowed, clock::millis() + 60 * clock::DAY_MS).await.unwrap().expired, 1);
+        let status = report::status(&desk.books, "HD1").await.unwrap().unwrap();
+        assert_eq!(status["providers"][0]["code"], code, "{division} {size}: {status}");
+    }
+}
+
 /// By trying divisions and kinds, whoever had guessed a number learnt where the household lives and what it had signed.
 #[test]
 fn who_names_no_member_learns_nothing_of_an_authorisation() {
@@ -363,7 +388,7 @@ async fn after_a_revocation_only_what_was_acknowledged_before_takes_an_answer() 
         if is_acknowledged {
             say(&desk, "HD1", "ACK", &[]).await;
         }
-        house(&desk.books, clock::millis() + days * clock::DAY_MS).await.unwrap();
+        house(&desk.books, &desk.agreements, clock::millis() + days * clock::DAY_MS).await.unwrap();
         assert!(authorisation::revoke(&desk.books, "SQ1", "li", "by a call").await.unwrap());
         say(&desk, "HD1", "ACK", &[]).await;
         let folder: Arc<dyn Provider> = Arc::new(balance(&desk, "900000.00").await);

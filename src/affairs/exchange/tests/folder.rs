@@ -322,7 +322,7 @@ async fn what_a_bank_has_acknowledged_outlasts_the_authorisation() {
         }
         desk.books.store.write("UPDATE authorisation SET valid_to = '2017-06-30'", &[]).await.unwrap();
         assert_eq!(sent(&desk).await, 0);
-        let done = house(&desk.books, clock::millis()).await.unwrap();
+        let done = house(&desk.books, &desk.agreements, clock::millis()).await.unwrap();
         assert_eq!((done.cancelled, done.reports), (0, 0), "{is_reminded}");
         assert_eq!(states(&desk).await, ["ACKED"], "{is_reminded}");
     }
@@ -376,7 +376,7 @@ async fn a_query_that_never_left_is_not_the_silence_of_its_bank() {
         }
         // As while its address or keys cannot be used.
         lane(&desk.books, &desk.agreements, "CITIC", None, clock::millis()).await.unwrap();
-        house(&desk.books, clock::millis() + 60 * clock::DAY_MS).await.unwrap();
+        house(&desk.books, &desk.agreements, clock::millis() + 60 * clock::DAY_MS).await.unwrap();
         let told = report::newest(&desk.books, "HD1").await.unwrap().unwrap();
         let why = &told["coverage"]["missing"][0]["queries"][0];
         assert_eq!(why, &json!({ "member": 0, "state": "EXPIRED", "code": code }), "{file}");

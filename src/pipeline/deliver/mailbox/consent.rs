@@ -4,10 +4,7 @@
 use serde_json::{Value, json};
 
 use super::{Letter, Mailboxes};
-use base::{
-    clock,
-    govern::{Agreements, agreement::Agreement},
-};
+use base::{clock, govern::Agreements};
 use store::{Arg, Error, Store};
 
 /// The type of such events.
@@ -42,13 +39,7 @@ impl Letter {
     /// Whether it is a query of a division that no agreement of its partner covers today. Its event does not tell: a bank is shown
     /// the province alone.
     pub fn is_left_out(&self, agreements: &Agreements, partner: &str) -> bool {
-        let Some((division, partner)) = self.division.as_deref().zip(agreements.partner(partner)) else { return false };
-        let covers = |one: &Agreement| {
-            one.dataset == "asset-query"
-                && one.is_valid(clock::today())
-                && one.divisions.iter().any(|digits| division.starts_with(digits.as_str()))
-        };
-        !partner.agreements.iter().any(covers)
+        self.division.as_deref().is_some_and(|division| agreements.leave_out_queries(partner, division, clock::today()))
     }
 }
 
