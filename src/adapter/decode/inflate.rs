@@ -110,13 +110,13 @@ pub fn open<R: Read + Seek>(mut input: R, limits: &Limits) -> Result<ZipArchive<
     if ends.is_empty() {
         return Err(broken("there is no end record").expected("a zip archive").hint("the file is cut off or has the wrong name"));
     }
-    let entries = ends.iter().filter_map(|at| Some(usize::from(u16::from_le_bytes([*tail.get(at + 10)?, *tail.get(at + 11)?]))));
+    let entries: Option<Vec<u64>> = ends.iter().map(|at| entries(&tail, *at, size.saturating_sub(TAIL))).collect();
+    let Some(entries) = entries else {
+        return Err(broken("the end record for more than 4 GiB is not in its place").expected("an archive of the plain form"));
+    };
     // One of them may be that of a workbook inside: a small table is built, and counted below.
-    if entries.max().unwrap_or(0) > limits.entries.max(SMALL_TABLE) {
+    if entries.into_iter().max().unwrap_or(0) > limits.entries.max(SMALL_TABLE) as u64 {
         return Err(too_much("there are more entries", limits.entries as u64, "entries"));
-    }
-    if ends.iter().any(|at| is_full(&tail[*at..])) {
-        return Err(broken("the archive is in the form for more than 4 GiB").expected("an archive of the plain form"));
     }
     input.seek(SeekFrom::Start(0)).map_err(unreadable)?;
     let archive = ZipArchive::new(input).map_err(|_| damaged())?;
@@ -127,6 +127,23 @@ pub fn open<R: Read + Seek>(mut input: R, limits: &Limits) -> Result<ZipArchive<
         return Err(too_much("there are more entries", limits.entries as u64, "entries"));
     }
     Ok(archive)
+}
+
+/// The entries that the end record at a place of the tail declares; `before` is what the file has before its tail. None if it leads
+/// to another record than one right before it.
+fn entries(tail: &[u8], at: usize, before: u64) -> Option<u64> {
+    let number = |from: usize, bytes: usize| {
+        tail.get(from..from + bytes).unwrap_or_default().iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte))
+    };
+    if !is_full(&tail[at..]) {
+        return Some(number(at + 10, 2));
+    }
+    // The record of Zip64 has 56 bytes, and the one that says where it is 20.
+    let (record, locator) = (at.checked_sub(76)?, at - 20);
+    let is_in_place = tail[record..].starts_with(b"PK\x06\x06")
+        && tail[locator..].starts_with(b"PK\x06\x07")
+        && number(locator + 8, 8) == before + record as u64;
+    is_in_place.then(|| number(record + 24, 8).max(number(record + 32, 8)))
 }
 
 /// Whether an end record has no room for its count, size or place. Only then the records for more than 4 GiB are read, which

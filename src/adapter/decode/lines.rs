@@ -101,11 +101,7 @@ impl<'a> Lines<'a> {
             too_long: false,
         };
         if self.offset == 0 {
-            // Excel for the Macintosh ends lines with CR alone.
-            let start = self.input.fill_buf()?;
-            let inside = start.split_last().map_or(start, |(_, before)| before);
-            let alone = memchr::memchr(b'\r', inside).is_some() && memchr::memchr(b'\n', start).is_none();
-            self.end = if alone { b'\r' } else { b'\n' };
+            self.end = if ends_with_cr(self.input.fill_buf()?) { b'\r' } else { b'\n' };
         }
         loop {
             let buffer = self.input.fill_buf()?;
@@ -133,6 +129,9 @@ impl<'a> Lines<'a> {
             line.bytes.pop();
             line.ending = 2;
         }
+        if self.end == b'\r' {
+            self.pass_lf(&mut line)?;
+        }
         if self.number == 0 && line.bytes.starts_with(mark::UTF8) {
             line.bytes.drain(..mark::UTF8.len());
         }
@@ -141,6 +140,38 @@ impl<'a> Lines<'a> {
         self.ending = line.ending;
         Ok(Some(line))
     }
+
+    /// Another program may have ended some of the lines with CR LF, or the last with LF.
+    fn pass_lf(&mut self, line: &mut Line) -> std::io::Result<()> {
+        if line.ending == 0 {
+            line.ending = usize::from(line.bytes.pop_if(|byte| *byte == b'\n').is_some());
+        } else if self.input.fill_buf()?.starts_with(b"\n") {
+            self.input.consume(1);
+            (self.offset, line.ending) = (self.offset + 1, 2);
+        }
+        Ok(())
+    }
+}
+
+/// Whether the lines of a file that begins so end with CR alone, as those of Excel for the Macintosh. Within a cell that writes LF.
+fn ends_with_cr(start: &[u8]) -> bool {
+    // The last byte may be half of CR LF.
+    let start = start.strip_suffix(b"\r").unwrap_or(start);
+    if memchr::memchr(b'\n', start).is_none() {
+        return memchr::memchr(b'\r', start).is_some();
+    }
+    let (mut is_quoted, mut alone, mut others) = (false, 0, 0);
+    for at in memchr::memchr3_iter(b'"', b'\r', b'\n', start) {
+        match &start[at..] {
+            [b'"', ..] => is_quoted = !is_quoted,
+            _ if is_quoted => {}
+            [b'\n', ..] if alone == 0 => return false,
+            [b'\n', ..] => others += 1,
+            [b'\r', b'\n' | b'\r', ..] => {}
+            _ => alone += 1,
+        }
+    }
+    alone > 0 && alone >= others
 }
 
 #[cfg(test)]
@@ -169,6 +200,25 @@ mod tests {
     fn lines_may_end_with_cr_alone() {
         let expected = [(b"a".to_vec(), 1, false), (b"".to_vec(), 1, false), (b"b".to_vec(), 0, false)];
         assert_eq!(read(b"a\r\rb", 10), expected);
+    }
+
+    /// One LF made a single line of them all: the rows were names of columns, and none was read.
+    #[test]
+    fn an_lf_does_not_hide_that_lines_end_with_cr() {
+        let lines = |text: &str| {
+            let lines = read(text.as_bytes(), 20).into_iter().map(|(bytes, ..)| String::from_utf8(bytes).unwrap());
+            lines.collect::<Vec<_>>().join("|")
+        };
+        for (text, expected) in [
+            ("A\r\"a\nb\nc\"\r", "A|\"a\nb\nc\""),
+            ("A\ra\r\n", "A|a"),
+            ("A\ra\r\nb\rc\n", "A|a|b|c"),
+            ("a\rb\nc\nd\n", "a\rb|c|d"),
+            ("\"a\rb\"\n", "\"a\rb\""),
+            ("A\r\r\na\r\r\n", "A\r|a\r"),
+        ] {
+            assert_eq!(lines(text), expected, "{text:?}");
+        }
     }
 
     #[test]

@@ -23,6 +23,8 @@ pub struct Habit {
     commas: bool,
     /// Rows have one field too many only where that may be half an amount, and others have none.
     splits: bool,
+    /// What each column has in the rows that have the usual number of fields: see [`sort`].
+    sorts: Vec<u8>,
 }
 
 impl Habit {
@@ -33,6 +35,7 @@ impl Habit {
     pub fn of(records: &mut Records, delimiter: u8) -> io::Result<Self> {
         let mut habit = Self { commas: delimiter == b',', ..Self::default() };
         let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
+        let mut sorts: BTreeMap<usize, Vec<u8>> = BTreeMap::new();
         // Where a whole row has such a pair, it is two columns.
         let (mut columns, mut longer) = (Vec::new(), Vec::new());
         for _ in 0..ROWS {
@@ -47,11 +50,14 @@ impl Habit {
             }
             if fields.len() >= records.width {
                 habit.see(&fields);
+                let known = sorts.entry(fields.len()).or_insert_with(|| vec![0; records.width]);
+                known.iter_mut().zip(fields.iter()).for_each(|(known, text)| *known |= sort(text));
             }
         }
         let has_spare = longer.iter().any(|places| places.iter().all(|place| columns.contains(place)));
         habit.splits = !has_spare && counts.contains_key(&records.width);
         habit.usual = counts.into_iter().max_by_key(|(_, rows)| *rows).map_or(0, |(fields, _)| fields);
+        habit.sorts = sorts.remove(&habit.usual).unwrap_or_default();
         Ok(habit)
     }
 
@@ -68,6 +74,21 @@ impl Habit {
     /// Whether rows have their empty fields at the end, too.
     pub fn is_full(&self, width: usize) -> bool {
         self.usual >= width
+    }
+
+    /// Whether a delimiter too many or too few has moved the fields of a row: one is of a sort that its column never has, and it and
+    /// all behind it, two at least, are like the columns beside theirs.
+    pub fn has_moved(&self, fields: &Texts, width: usize) -> bool {
+        let step = match fields.len() {
+            count if count > self.usual => -1,
+            count if count < width => 1,
+            _ => return false,
+        };
+        let known = |at: Option<usize>| at.and_then(|at| self.sorts.get(at)).copied().unwrap_or_default();
+        let filled = fields.iter().map(sort).enumerate().filter(|(_, sort)| *sort != 0);
+        let rest: Vec<(usize, u8)> =
+            filled.skip_while(|(at, sort)| known(Some(*at)) == 0 || known(Some(*at)) & sort != 0).collect();
+        rest.len() > 1 && rest.iter().all(|(at, sort)| known(at.checked_add_signed(step)) & sort != 0)
     }
 
     /// Whether the fields behind the last column are empty, and no comma of an amount has pushed the others there.
@@ -91,6 +112,15 @@ pub fn kinds(text: &str) -> u16 {
         _ => 8,
     };
     1 << text.bytes().fold(0_u16, |kinds, byte| kinds | kind(byte))
+}
+
+/// A bit for a text with a digit, another for one without; none for an empty one.
+fn sort(text: Option<&str>) -> u8 {
+    match text.unwrap_or_default().trim() {
+        "" => 0,
+        text if text.bytes().any(|byte| byte.is_ascii_digit()) => 1,
+        _ => 2,
+    }
 }
 
 /// Places of fields like `1` before one like `200.00`: the two may be 1,200.00.

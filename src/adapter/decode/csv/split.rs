@@ -1,6 +1,6 @@
 //! The fields of the records below a header: as many as it has, or the reason why not.
 
-use std::io;
+use std::{borrow::Cow, io};
 
 use super::{
     FIELD_COUNT, QUOTE,
@@ -50,7 +50,7 @@ impl<'a> Splitter<'a> {
             return dialect.fields(&self.records.charset.text(&record.bytes)?, self.records.delimiter, self.records.width);
         }
         let (text, width) = (self.records.charset.decode(&record.bytes)?, self.records.width);
-        let mut fields = record::fields(text.into_owned(), self.records.delimiter, width);
+        let mut fields = record::fields(without_cr(text), self.records.delimiter, width);
         if fields.len() == width {
             self.habit.see(&fields);
         } else if self.is_whole(&fields, record.open_line)? {
@@ -64,6 +64,9 @@ impl<'a> Splitter<'a> {
     /// Whether nothing but empty fields at its end is missing, or is too much: spreadsheets leave them out or add one.
     fn is_whole(&mut self, fields: &Texts, open_line: bool) -> Result<bool, Fault> {
         let width = self.records.width;
+        if self.habit.has_moved(fields, width) {
+            return Ok(false);
+        }
         if fields.len() > width {
             return Ok(self.habit.has_empty_end(fields, width));
         }
@@ -82,6 +85,15 @@ impl<'a> Splitter<'a> {
         // A line end in the midst of a field cuts a row in two.
         Ok(fields.len() + next.len() != width + 1 || self.habit.begins_a_row(&next))
     }
+}
+
+/// Python on Windows ends lines with CR CR LF, unless it is told not to.
+fn without_cr(text: Cow<'_, str>) -> String {
+    let mut text = text.into_owned();
+    if text.ends_with('\r') {
+        text.pop();
+    }
+    text
 }
 
 /// The fault of a row with another number of fields.

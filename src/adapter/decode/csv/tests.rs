@@ -222,6 +222,29 @@ fn a_row_that_lost_more_than_empty_fields_is_refused() {
     assert_eq!(read("R3,王五,480.00,139,无,有\n"), [refused(4)]);
 }
 
+/// Where the last column is mostly empty, the second name was the amount and the amount a remark.
+#[test]
+fn fields_that_a_delimiter_has_moved_are_told_by_their_sorts() {
+    let whole = "BH,XM,JE,ZT,BZ\nR1,张三,480.00,在保,\nR2,李四,480.00,在保,\n";
+    for (row, is_read) in [
+        ("R3,王五,赵六,480.00,在保,", false),
+        ("R3,480.00,在保,", false),
+        ("R3,王五,480.00,在保,迁入,", true),
+        ("R3,王五,无,停保,,", true),
+        ("R3,王五,无", true),
+        ("R3,王五,无,停保", true),
+    ] {
+        let last = read("encoding = 'UTF-8'", format!("{whole}{row}\n").as_bytes()).remove(2);
+        assert_eq!(last.map(drop), if is_read { Ok(()) } else { Err((4, FIELD_COUNT)) }, "{row}");
+    }
+}
+
+/// The last field of each row ended with a CR.
+#[test]
+fn lines_may_end_as_python_on_windows_ends_them() {
+    assert_eq!(read("", b"A,B\r\r\n1,2\r\r\n3,\"4\"\r\r\n"), read("", b"A,B\n1,2\n3,4\n"));
+}
+
 /// An otherwise separated file was read as one with other columns, and its accounts were gone.
 #[test]
 fn another_delimiter_gives_the_same_rows() {

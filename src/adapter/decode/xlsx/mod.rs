@@ -29,6 +29,7 @@ mod page;
 mod parts;
 mod plan;
 mod read;
+mod results;
 mod scan;
 mod table;
 #[cfg(test)]

@@ -6,7 +6,8 @@ use calamine::{Cell, CellErrorType, Data, DataRef, Reader, SheetType, SheetVisib
 
 use super::{
     BROKEN, Plan, SHEET, Which, old, old_codes, parts,
-    scan::{is_uncomputed, scan},
+    results::Results,
+    scan::scan,
     table::Table,
     thread::{Out, Stop},
     web,
@@ -44,7 +45,7 @@ pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Re
     if !scanned {
         scan(&bytes, &plan.limits)?;
     }
-    let mut is_uncomputed = is_uncomputed(&bytes, &plan.limits);
+    let mut results = Results::of(&bytes, &plan.limits);
     let mut book = Xlsx::new(Cursor::new(bytes)).map_err(|error| library(&error))?;
     let is_1904 = book.has_1904_epoch();
     let mut found = Found::default();
@@ -64,10 +65,9 @@ pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Re
                 _ => {}
             }
             at = Some(cell.pos.0);
-            let is_zero = cell.formula.as_ref().and_then(|_| number(&cell.value)).map(|result| result == 0.0);
-            // Some compute, and ask for it again.
-            is_uncomputed &= is_zero != Some(false);
-            let is_unknown = cell.formula.is_some() && cell.value == DataRef::Empty || is_uncomputed && is_zero == Some(true);
+            let is_unknown = cell.formula.is_some()
+                && (cell.value == DataRef::Empty
+                    || number(&cell.value).is_some_and(|number| !results.believe(cell.pos.1, number)));
             row.push(Cell::new(cell.pos, value(cell.value, is_unknown, zeros.get(&cell.pos))));
         }
         if let Some(last) = at {

@@ -17,8 +17,9 @@ use base::error::Fault;
 
 /// Elements outside the cells: styles, relationships, names. The library keeps a structure for many of them.
 const OTHER_ELEMENTS: u64 = 200_000;
-/// Merged regions of all sheets.
+/// Merged regions of all sheets that are allowed in any case; beyond them, one for so many of the cells that are.
 const MERGED: u64 = 20_000;
+const CELLS_A_REGION: u64 = 5;
 /// Shared strings that may be declared in any case: the library reserves 24 bytes for each, and touches only those it fills.
 const DECLARED: u64 = 10_000_000;
 /// Depth of elements; a workbook has about ten levels.
@@ -47,32 +48,6 @@ pub fn scan(bytes: &[u8], limits: &Limits) -> Result<(), Fault> {
         }
     }
     counts.parts.check()
-}
-
-/// Whether the writer may have put 0 for the results of formulas: it asks whoever opens the workbook to compute them, or it is
-/// Apache POI, which does not ask, and there is no other result.
-pub fn is_uncomputed(bytes: &[u8], limits: &Limits) -> bool {
-    let Ok(mut archive) = inflate::open(Cursor::new(bytes), &limits.container) else { return false };
-    let mut budget = Budget::new(limits.container);
-    let mut part = |name: &str| budget.inflate(&mut archive.by_name(name).ok()?).ok();
-    let count = |part: &[u8], text: &str| memchr::memmem::find_iter(part, text).count();
-    if part("xl/workbook.xml").is_some_and(|book| count(&book, r#"fullCalcOnLoad="1""#) > 0) {
-        return true;
-    }
-    if part("docProps/app.xml").is_none_or(|about| count(&about, ">Apache POI<") == 0) {
-        return false;
-    }
-    let (mut results, mut zeros) = (0, 0);
-    for index in 0..archive.len() {
-        let Ok(mut entry) = archive.by_index(index) else { return false };
-        if entry.name_raw().starts_with(b"xl/worksheets/") {
-            let Ok(sheet) = budget.inflate(&mut entry) else { return false };
-            results += count(&sheet, "</f><v>");
-            // A spreadsheet that has saved it since may leave the name of the writer, and writes `0`.
-            zeros += count(&sheet, "</f><v>0.0<");
-        }
-    }
-    zeros > 0 && zeros == results
 }
 
 fn text_before(bytes: &[u8], end: usize) -> &str {
@@ -160,7 +135,9 @@ fn element(element: &BytesStart<'_>, counts: &mut Counts, place: &mut Place, lim
         // A cell that is only formatted has no value: whole columns are formatted down to the last row of the sheet.
         "v" | "is" => on_sheet(place, limits),
         "si" => over(&mut counts.strings, limits.strings, "there are more shared strings", "strings"),
-        "mergeCell" => over(&mut counts.merged, MERGED, "there are more merged regions", "regions"),
+        "mergeCell" => {
+            over(&mut counts.merged, MERGED.max(limits.cells / CELLS_A_REGION), "there are more merged regions", "regions")
+        }
         "t" | "f" | "r" => Ok(()),
         // The library keeps nothing for these, and they grow with the cells: fonts and phonetic guides within texts.
         "rPr" | "rFont" | "sz" | "color" | "charset" | "family" | "scheme" | "b" | "i" | "u" | "phoneticPr" => Ok(()),

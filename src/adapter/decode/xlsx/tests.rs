@@ -10,6 +10,7 @@ use simulate::write::xlsx::{Cell, Sheet, bytes};
 
 mod damaged;
 mod offices;
+mod writers;
 
 const OPTIONS: &str = "columns = ['姓名', '身份证号', '日期']\ntext = ['身份证号']\ndates = ['日期']\nmerged = 'fill'\n";
 
@@ -377,6 +378,8 @@ fn totals_and_remarks_are_no_records() {
     let sub = ["乙乡小计", "", "30", "20", ""];
     assert_eq!(centres(&[a, small, b, sub, ["全县合计", "", "90", "61", ""], note]), (vec![record("A"), record("B")], 4));
     assert_eq!(centres(&[["合计", "", "90", "61", ""], a, b]).0, [record("A"), record("B")], "a total above the rows");
+    let beside_its_township = ["乙乡", "小计", "30", "20", ""];
+    assert_eq!(centres(&[a, beside_its_township, b]), (vec![record("A"), record("B")], 1), "above its group");
 }
 
 /// What is a record is one, whatever its numbers are; what is neither is a dead letter and no centre.

@@ -136,7 +136,8 @@ impl Totals {
         let lacks = |(column, text): (&Column, &Option<&str>)| text.is_none() && column.filled == self.records[0];
         let is_signature =
             remark && texts.iter().flatten().all(|text| has_label(text)) && self.columns.iter().zip(texts).any(lacks);
-        if strange || is_signature || sum && has_odd_key { Is::Open } else { Is::Record }
+        // A subtotal that stands above its group, or behind a group without one, adds up nothing that was counted.
+        if strange || is_signature || sum && has_odd_key || has_bare_sum(&keys) { Is::Open } else { Is::Record }
     }
 
     /// Of a row that cannot be read whole, such as a total whose `=SUM` nobody has computed, only plain words count.

@@ -99,7 +99,7 @@ fn a_look_keeps_neither_far_cells_nor_long_texts() {
 }
 
 /// A workbook with other text in one of its parts.
-fn changed(book: &[u8], part: &str, from: &str, to: &str) -> Vec<u8> {
+pub(super) fn changed(book: &[u8], part: &str, from: &str, to: &str) -> Vec<u8> {
     let (mut archive, mut zip) = (zip::ZipArchive::new(Cursor::new(book)).unwrap(), ZipWriter::new(Cursor::new(Vec::new())));
     for index in 0..archive.len() {
         let mut entry = archive.by_index(index).unwrap();
