@@ -15,6 +15,7 @@ mod accounts;
 mod delivered;
 mod innocent;
 mod later;
+mod strangers;
 mod turns;
 
 /// The schemas of the repository.
@@ -43,7 +44,7 @@ impl World {
         event.kind = format!("{dataset}.{}", record["op"].as_str().unwrap_or("upsert"));
         event.subject = subject.to_owned();
         record["time"].as_str().unwrap_or("2017-07-01T00:00:00+08:00").clone_into(&mut event.time);
-        event.division = "220105004001".to_owned();
+        record["division"].as_str().unwrap_or("220105004001").clone_into(&mut event.division);
         event.data.record = record;
         let persons: Vec<String> = persons.iter().map(|person| (*person).to_owned()).collect();
         let keys = Keys::dry_run();

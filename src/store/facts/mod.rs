@@ -171,7 +171,7 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
     let carried = past::carried(tx, keys, &facts).await?;
     let (mut last, mut kept, mut gone) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     for fact in facts {
-        let fact = carried.get(&fact.object_id).unwrap_or(fact);
+        let fact = carried.get(&fact.object_id).filter(|_| !fact.deleted).unwrap_or(fact);
         last.insert(fact.object_id.as_str(), fact);
         if fact.deleted {
             gone.entry(fact.object_id.as_str()).or_insert(fact.day.as_str());

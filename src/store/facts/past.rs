@@ -1,5 +1,5 @@
 //! What a fact takes over from the word before it. A source has one row for a case, an allowance or a contract, and writes the
-//! present over the past; but the hub is asked about earlier days. A deletion ends all that was known.
+//! present over the past; but the hub is asked about earlier days. A deletion ends all that was known, but where an allowance was paid to.
 
 mod take;
 #[cfg(test)]
@@ -17,8 +17,7 @@ use crate::{Arg, Error, Tx, sealed};
 use base::{clock, config::keys::Keys};
 pub use take::{Term, earlier_cases, former_accounts, terms, without};
 
-const WORDS: &str =
-    "SELECT object_id, body, division, at FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {rows}) AND deleted = 0";
+const WORDS: &str = "SELECT object_id, body, division, at, deleted FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
 /// Persons by their keys of today.
 const LINKS: &str = "SELECT l.object_id, l.kind, COALESCE(r.new_key, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g \
      CROSS JOIN fact_link l LEFT JOIN person_redirect r ON r.old_key = l.value WHERE l.object_id = g.id AND l.gone = 0";
@@ -35,6 +34,8 @@ struct Word<'a> {
     links: Cow<'a, [(&'static str, String)]>,
     /// None of a word of the same batch.
     stored_on: Option<String>,
+    /// A deletion has followed it.
+    is_deleted: bool,
 }
 
 /// Whether the facts of a dataset have a past.
@@ -42,18 +43,17 @@ pub(super) fn is_kept(dataset: &str) -> bool {
     take::of(dataset).is_some()
 }
 
-/// By object, the last words of a batch that take something over, with that in their bodies.
+/// By object, the last words of a batch that are no deletions and take something over, with that in their bodies.
 pub(super) async fn carried(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result<BTreeMap<String, Fact>, Error> {
     let (mut last, mut carried) = (stored(tx, keys, facts).await?, BTreeMap::new());
     for &fact in facts {
         let Some(take) = take::of(&fact.dataset) else { continue };
-        carried.remove(&fact.object_id);
-        let before = last.remove(&fact.object_id);
         if fact.deleted {
+            last.entry(fact.object_id.clone()).and_modify(|word| word.is_deleted = true);
             continue;
         }
         let mut word = Word::of(fact);
-        if let Some(before) = before {
+        if let Some(before) = last.remove(&fact.object_id) {
             let mut fields = word.fields();
             take(&before, fact, &mut fields);
             word.body = fields.to_string().into_bytes().into();
@@ -75,7 +75,8 @@ async fn stored<'a>(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result<BTreeMa
     let objects = [Arg::rows(objects)];
     for row in tx.read(WORDS, &objects).await? {
         let body = sealed::open(keys, row.str(1)).unwrap_or_default().into();
-        let word = Word { body, division: row.text(2).into(), stored_on: Some(clock::day_of(row.int(3))), ..Word::default() };
+        let (stored_on, is_deleted) = (Some(clock::day_of(row.int(3))), row.int(4) != 0);
+        let word = Word { body, division: row.text(2).into(), stored_on, is_deleted, ..Word::default() };
         words.insert(row.text(0), word);
     }
     for row in tx.read(LINKS, &objects).await? {
@@ -89,7 +90,7 @@ async fn stored<'a>(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result<BTreeMa
 
 impl<'a> Word<'a> {
     fn of(fact: &'a Fact) -> Self {
-        Self { body: (&fact.body).into(), division: (&fact.division).into(), links: (&fact.links).into(), stored_on: None }
+        Self { body: (&fact.body).into(), division: (&fact.division).into(), links: (&fact.links).into(), ..Self::default() }
     }
 
     fn fields(&self) -> Value {

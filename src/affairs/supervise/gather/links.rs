@@ -22,6 +22,14 @@ const OF_OBJECTS: &str = "SELECT l.object_id, l.kind, COALESCE(a.bare, l.value),
 const HELD: &str = "SELECT l.kind, l.value, l.object_id FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
      CROSS JOIN fact_link l WHERE l.kind = n.kind AND l.value = n.link \
      AND (l.gone = 0 OR l.kind = 'account' AND (SELECT dataset FROM fact f WHERE f.object_id = l.object_id) = 'welfare-entitlement')";
+/// Links that hold few persons. A bank's line knows its payee by name and account alone, as a second person beside the one who is granted
+/// the benefit: so those with an identity number and those without are counted apart.
+const OF_FEW: &str = "SELECT n.kind, n.link FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
+     WHERE (SELECT COALESCE(SUM(numbered), 0) <= $2 AND COALESCE(SUM(1 - numbered), 0) <= $2 FROM \
+       (SELECT CASE WHEN EXISTS (SELECT 1 FROM person_identifier i WHERE i.person_key = keyed.person) THEN 1 ELSE 0 END AS numbered FROM \
+         (SELECT DISTINCT COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = p.value), p.value) AS person \
+          FROM fact_link a CROSS JOIN fact_link p \
+          WHERE a.kind = n.kind AND a.value = n.link AND p.object_id = a.object_id AND p.kind = 'person' LIMIT $3) keyed) persons)";
 
 /// The links of objects but those to persons.
 #[derive(Default)]
@@ -67,10 +75,7 @@ pub(super) async fn hold(store: &Store, links: impl IntoIterator<Item = &Link>, 
     let spellings = spellings(store, &links).await?;
     let bare = |link: &Link| spellings.get(link).unwrap_or(link).clone();
     let asked: BTreeSet<&Link> = links.iter().copied().chain(spellings.keys()).collect();
-    let few = "SELECT n.kind, n.link FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
-               WHERE (SELECT COUNT(*) FROM (SELECT DISTINCT p.value FROM fact_link a CROSS JOIN fact_link p \
-               WHERE a.kind = n.kind AND a.value = n.link AND p.object_id = a.object_id AND p.kind = 'person' LIMIT $2) persons) < $2";
-    let few = store.read(few, &[Arg::rows(&asked), (FEW + 1).into()]).await?;
+    let few = store.read(OF_FEW, &[Arg::rows(&asked), FEW.into(), (2 * FEW + 1).into()]).await?;
     let mut few: BTreeSet<Link> = few.iter().map(|row| (row.text(0), row.text(1))).collect();
     // An account of many is that in its other spellings too.
     let many: BTreeSet<Link> = asked.into_iter().filter(|link| !few.contains(*link)).map(bare).collect();

@@ -15,6 +15,7 @@ use crate::facts::{
 const CASES: &str = "earlier_cases";
 const ACCOUNTS: &str = "earlier_accounts";
 const TERMS: &str = "earlier_terms";
+const CARED_FROM: &str = "cared_from";
 
 /// Completes the fields of a fact by the word before it.
 type Take = fn(&Word, &Fact, &mut Value);
@@ -59,7 +60,13 @@ pub fn without(mut body: Value) -> Value {
 
 /// One without a beginning is known from its first record on. One that begins anew keeps those that had ended.
 fn case(before: &Word, fact: &Fact, new: &mut Value) {
+    if before.is_deleted {
+        return;
+    }
     let mut old = before.fields();
+    if let Some(day) = cared_from(&old, fact).filter(|_| is_cared_for(new)) {
+        new[CARED_FROM] = day.into();
+    }
     // Where a body does not say, as those of earlier versions, the case was known when it was stored.
     let since = old[KNOWN_FROM].as_str().or(before.stored_on.as_deref());
     if let Some(since) = since.filter(|since| *since < text(new, KNOWN_FROM)) {
@@ -82,6 +89,16 @@ fn case(before: &Word, fact: &Fact, new: &mut Value) {
     }
 }
 
+/// Who needs care gets a fee for it.
+fn is_cared_for(case: &Value) -> bool {
+    matches!(text(case, "self_care"), "2" | "3")
+}
+
+/// Since when a person needs care who does so now, where the hub has seen that begin.
+fn cared_from<'a>(old: &'a Value, fact: &'a Fact) -> Option<&'a str> {
+    if text(old, "self_care") == "1" { Some(&fact.day) } else { old[CARED_FROM].as_str() }
+}
+
 /// Whether the next word of an ended case says that it was never granted, or only puts its day of application right. A new
 /// application may well lie before the end: that is the day on which the row was last touched.
 fn is_corrected(ended: &Value, next: &Value) -> bool {
@@ -100,7 +117,7 @@ fn allowance(before: &Word, fact: &Fact, new: &mut Value) {
     }
     let mut old = before.fields();
     let ended_on = if old["status"] == "active" { Some(fact.day.as_str()) } else { old[ENDED_ON].as_str() };
-    if let Some(day) = ended_on.filter(|_| new["status"] != "active") {
+    if let Some(day) = ended_on.filter(|_| new["status"] != "active" && !before.is_deleted) {
         new[ENDED_ON] = day.into();
     }
     let month = fact.day.get(..7).unwrap_or_default().replace('-', "");
@@ -114,6 +131,9 @@ fn allowance(before: &Word, fact: &Fact, new: &mut Value) {
 
 /// The bills of December come in January. A word that begins within a term corrects it, and one that was struck off stays so.
 fn contract(before: &Word, fact: &Fact, new: &mut Value) {
+    if before.is_deleted {
+        return;
+    }
     let (mut old, begins) = (before.fields(), text(new, "contract_from"));
     let was_open = old["designated"] == true && old["status"] == "open";
     let mut earlier = if was_open { terms(&old) } else { take_out(&mut old, TERMS) };

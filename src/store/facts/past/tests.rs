@@ -42,6 +42,9 @@ async fn the_first_day_outlasts_changes_in_one_batch_or_several_and_no_deletion(
         (vec![of(4), gone(of(5)), of(6)], "2017-06-01"),
         (vec![gone(of(7))], "2017-06-01"),
         (vec![of(8)], "2017-08-01"),
+        // The months before the change had no status any more, where the files of half a year were read at once.
+        (vec![of(9), gone(of(10))], "2017-08-01"),
+        (vec![of(11), of(12), gone(of(12))], "2017-11-01"),
     ];
     check(batches, |body| vec![body[KNOWN_FROM].clone()]).await;
 }
@@ -92,6 +95,8 @@ async fn an_allowance_keeps_its_accounts_while_it_is_the_same_persons() {
         (vec![of(1, "a"), of(2, "a")], ""),
         (vec![of(3, "b"), of(4, "c")], "a 201703 b 201704"),
         (vec![of(5, "a")], "b 201704 c 201705"),
+        (vec![of(6, "e"), gone(of(7, "e"))], "b 201704 c 201705 a 201706"),
+        (vec![of(8, "a")], "b 201704 c 201705 e 201708"),
         (vec![anothers], ""),
     ];
     check(batches, |mut body| former_accounts(&mut body).into_iter().flatten().map(Value::from).collect()).await;

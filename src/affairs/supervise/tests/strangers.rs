@@ -1,0 +1,69 @@
+//! What holds the facts of different people, or of different years, together.
+
+use serde_json::{Value, json};
+
+use super::{World, case, grant, payment};
+
+fn with(mut record: Value, more: Value) -> Value {
+    record.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    record
+}
+
+/// Each counted twice, once as the payee of a bank's line: from 21 residents on the line of a dead one was missed.
+#[tokio::test]
+async fn the_account_of_a_home_holds_forty_residents_and_their_lines() {
+    for (residents, expected) in [(40, &["R1 grant-0", "R1 line-0"][..]), (41, &["R1 grant-0"])] {
+        let world = World::new().await;
+        for resident in 0..residents {
+            let (key, name) = (format!("p{resident}"), if resident == 0 { "王丽" } else { "李刚" });
+            let sql = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
+                       VALUES ($1, $1, '', 'strong', 1, '', 0)";
+            world.store.write(sql, &[key.as_str().into()]).await.unwrap();
+            let (granted, line) = (grant("UD", "201706", "622", name), payment("201706", "SENT", "622", name));
+            world.tell("urban-dibao", "assistance-payment", &format!("grant-{resident}"), &[&key], granted).await;
+            world.tell("fund-payment", "assistance-payment", &format!("line-{resident}"), &[&format!("payee-{key}")], line).await;
+        }
+        world.tell("funeral", "funeral-record", "d", &["p0"], json!({ "died_on": "2017-05-20" })).await;
+        assert_eq!(world.open().await, expected, "{residents}");
+    }
+}
+
+/// The alert had the case of another county for its evidence.
+#[tokio::test]
+async fn a_filing_means_the_certificate_of_its_own_county() {
+    let world = World::new().await;
+    let of = |status, county: &str| with(case("RD", status), json!({ "certificate_no": "第15号", "division": county }));
+    let filing = json!({ "kind": "NEAR_RELATIVE", "status": "valid", "household_ref": "certificate:第15号" });
+    world.tell("assist-oversight", "oversight-filing", "f", &["p6"], filing).await;
+    world.tell("rural-dibao", "assistance-case", "far", &["p2"], of("IN_BENEFIT", "220202001001")).await;
+    assert_eq!(world.open().await, ["R7 f"], "an official may have relatives elsewhere");
+    world.tell("rural-dibao", "assistance-case", "near", &["p1"], of("TERMINATED", "220105001001")).await;
+    assert!(world.open().await.is_empty());
+}
+
+/// A family of the town had the number of one in a village, and its case hid that the other's had ended.
+#[tokio::test]
+async fn the_case_of_a_stranger_is_no_hardship() {
+    let world = World::new().await;
+    let of = |category, status| with(case(category, status), json!({ "household_ref": "family:104503" }));
+    world.tell("rural-dibao", "assistance-case", "own", &["p1"], of("RD", "TERMINATED")).await;
+    world.tell("urban-dibao", "assistance-case", "other", &["p2"], of("UD", "IN_BENEFIT")).await;
+    let living = json!({ "kind": "DIS_LIVING", "status": "active", "amount_month": "100.00" });
+    world.tell("disability-subsidy", "welfare-entitlement", "living", &["p1"], living).await;
+    assert_eq!(world.open().await, ["R3-living living"]);
+}
+
+/// The need of today counted from the beginning of the case, and hit a subsidy that had ended years before.
+#[tokio::test]
+async fn a_care_fee_counts_from_when_the_need_began() {
+    let world = World::new().await;
+    for (person, to) in [("p1", "201703"), ("p2", "201704")] {
+        let subsidy = json!({ "kind": "DIS_CARE", "status": "active", "to_month": to, "amount_month": "100.00" });
+        world.tell("disability-subsidy", "welfare-entitlement", person, &[person], subsidy).await;
+        for (need, month) in [("1", 2), ("2", 4), ("3", 6)] {
+            let word = json!({ "self_care": need, "time": format!("2017-0{month}-01T00:00:00+08:00") });
+            world.tell("tekun", "assistance-case", person, &[person], with(case("TK", "IN_BENEFIT"), word)).await;
+        }
+    }
+    assert_eq!(world.open().await, ["R3 p2"]);
+}
