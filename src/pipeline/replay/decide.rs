@@ -3,12 +3,12 @@
 //! An agreement that runs out during a load leaves hundreds of thousands. They are decided about in steps, each a transaction with its
 //! rows of the ledger: no statement meets the time limit, and the hub writes in between. What is done when it breaks off stays done.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
 use serde_json::json;
 
-use super::{BACK, RETURNING, add_parked, entry, follow, per_occurrence};
+use super::{CHAIN, RETURNING, add_parked, entry, follow_each, per_occurrence, set_back};
 use base::{clock, telemetry::log::blank_numbers};
 use store::{
     Arg, Error, Row, Store, Tx,
@@ -19,7 +19,6 @@ use store::{
 
 /// Letters of one transaction.
 const STEP: usize = 2_048;
-const CHAIN: &str = "operator";
 /// Letters that wait for a decision.
 const OPEN: &str = "state IN ('parked', 'rejected')";
 /// Only what the router or a lane set aside can be replayed; a row that a source could not decode or map is read again
@@ -109,13 +108,7 @@ pub async fn discard(store: &Store, key: Arc<SigningKey>, letters: &[String], re
         let rows = mark(&mut tx, step, OPEN, "discarded", reason).await?;
         tx.execute(arrivals, &[per_occurrence(rows.iter())]).await?;
         let mut entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Discarded, reason)).collect();
-        let mut queues: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
-        for row in &rows {
-            queues.entry((row.str(5), row.str(6))).or_default().push(row.str(7));
-        }
-        for ((stage, subscription), keys) in queues {
-            entries.extend(follow(&mut tx, stage, subscription, keys.into_iter()).await?);
-        }
+        entries.extend(follow_each(&mut tx, rows.iter()).await?);
         chain::note(&key, &mut tx, CHAIN, &entries).await?;
         tx.commit().await?;
         count += rows.len() as u64;
@@ -126,17 +119,16 @@ pub async fn discard(store: &Store, key: Arc<SigningKey>, letters: &[String], re
 /// Takes back what the bus does not have yet, the youngest first: a hub sends the oldest meanwhile. Returns how many letters are set
 /// aside again.
 pub async fn stop(store: &Store, by: Actor<'_>) -> Result<u64, Error> {
-    let sql = format!("UPDATE dead SET state = {BACK} WHERE {THESE} AND state = 'replaying' {RETURNING}");
+    let which = format!("WHERE {THESE} AND state = 'replaying'");
     let mut count = 0;
     for step in oldest_first(store, "state = 'replaying'", &[]).await?.rchunks(STEP) {
         let mut tx = store.begin().await?;
-        let rows = tx.read(&sql, &[Arg::rows(step)]).await?;
-        add_parked(&mut tx, rows.iter().filter(|row| row.str(5) == "deliver"), 1).await?;
-        if !rows.is_empty() {
-            by.decided(&mut tx, "", json!({ "decision": "replay-stop", "records": rows.len() })).await?;
+        let records = set_back(&mut tx, by.keys, &which, Arg::rows(step)).await?;
+        if records > 0 {
+            by.decided(&mut tx, "", json!({ "decision": "replay-stop", "records": records })).await?;
         }
         tx.commit().await?;
-        count += rows.len() as u64;
+        count += records as u64;
     }
     Ok(count)
 }

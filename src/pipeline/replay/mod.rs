@@ -24,7 +24,7 @@ use store::{
         json_ids,
         replayed::{self, Why},
     },
-    ledger::{Entry, Kind, owed},
+    ledger::{Entry, Kind, chain, owed},
 };
 
 mod decide;
@@ -34,6 +34,9 @@ pub use decide::{REPLAYABLE, discard, discardable, recall, recallable, replayabl
 
 /// Letters sent in one go, once a second: the pace of a replay.
 const PER_SECOND: i64 = 500;
+
+/// The chain of the ledger that has decisions about letters.
+const CHAIN: &str = "operator";
 
 /// What a decision needs to know of a letter.
 const RETURNING: &str = "RETURNING event_id, system, bookdate, dataset, occurrence, stage, subscription, partition_key";
@@ -98,6 +101,32 @@ pub async fn follow(tx: &mut Tx, stage: &str, subscription: &str, keys: impl Ite
     Ok(rows.iter().map(|row| entry(row, Kind::Replayed, NOTE)).collect())
 }
 
+/// The same behind letters of any stages and receivers.
+async fn follow_each(tx: &mut Tx, letters: impl Iterator<Item = &Row>) -> Result<Vec<Entry>, Error> {
+    let mut queues: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
+    for row in letters {
+        queues.entry((row.str(5), row.str(6))).or_default().push(row.str(7));
+    }
+    let mut entries = Vec::new();
+    for ((stage, subscription), keys) in queues {
+        entries.extend(follow(tx, stage, subscription, keys.into_iter()).await?);
+    }
+    Ok(entries)
+}
+
+/// Sets marked letters aside again, at the beginning of a transaction; how many. One that was rejected held its key only while it was
+/// marked: what came meanwhile follows.
+async fn set_back(tx: &mut Tx, keys: Option<&Keys>, which: &str, letters: Arg) -> Result<usize, Error> {
+    orphans::take_turn(tx).await?;
+    let rows = tx.read(&format!("UPDATE dead SET state = {BACK} {which} {RETURNING}, state"), &[letters]).await?;
+    add_parked(tx, rows.iter().filter(|row| row.str(5) == "deliver"), 1).await?;
+    let entries = follow_each(tx, rows.iter().filter(|row| row.str(8) == "rejected")).await?;
+    if let Some(keys) = keys.filter(|_| !entries.is_empty()) {
+        chain::note(&keys.ledger, tx, CHAIN, &entries).await?;
+    }
+    Ok(rows.len())
+}
+
 /// The occurrence under which a routed letter goes on its way again: under its old one, which the router has counted, it
 /// would be taken for a repeat.
 pub fn occurrence_again(event: &EventId, occurrence: &str) -> Occurrence {
@@ -146,26 +175,24 @@ async fn send_some(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<(), Erro
     if refused + back.len() > 0 {
         tracing::warn!(records = refused, batch = back.len(), "part of a replay could not be sent, or is set aside again");
     }
-    mark_sent(store, &sent, &back).await
+    mark_sent(store, keys, &sent, &back).await
 }
 
 /// Only letters that are as they were read: one may have been dealt with, and marked anew, in the meantime.
-async fn mark_sent(store: &Store, sent: &[&Row], back: &[&Row]) -> Result<(), Error> {
+async fn mark_sent(store: &Store, keys: &Keys, sent: &[&Row], back: &[&Row]) -> Result<(), Error> {
     let ids = |rows: &[&Row]| Value::Array(rows.iter().map(|row| json!([row.text(0), row.int(5)])).collect()).to_string();
     let of = "FROM {rows} WHERE dead.id = value ->> 0 AND dead.at = CAST(value ->> 1 AS BIGINT) \
               AND COALESCE(state = 'replaying', FALSE)";
+    if !back.is_empty() {
+        let mut tx = store.begin().await?;
+        set_back(&mut tx, Some(keys), of, ids(back).into()).await?;
+        tx.commit().await?;
+    }
     let mut tx = store.begin().await?;
     let gone = format!("UPDATE dead SET state = 'underway' {of} RETURNING dead.stage, dead.subscription");
     let gone = tx.read(&gone, &[ids(sent).into()]).await?;
     let gone = gone.iter().filter(|row| row.text(0) == "deliver").map(|row| (row.text(1), 1));
     owed::add(&mut tx, &gone.collect::<Vec<_>>()).await?;
-    let returned = tx
-        .read(
-            &format!("UPDATE dead SET state = {BACK} {of} RETURNING '', '', '', '', dead.occurrence, dead.stage"),
-            &[ids(back).into()],
-        )
-        .await?;
-    add_parked(&mut tx, returned.iter().filter(|row| row.text(5) == "deliver"), 1).await?;
     tx.commit().await?;
     for stage in [Stage::Route, Stage::Deliver] {
         record::replayed(stage, sent.iter().filter(|row| row.text(1) == stage.as_str()).count());

@@ -26,6 +26,7 @@ on_both! {
     a_refused_delivery_that_is_given_up_lets_the_next_pass
     a_record_that_was_given_up_by_mistake_goes_its_way_after_all
     a_replay_that_is_stopped_leaves_everything_as_it_was
+    a_correction_does_not_wait_behind_a_replay_that_is_stopped
     two_receivers_of_one_record
     more_letters_than_one_step_are_decided_about_as_one
 }
@@ -225,6 +226,24 @@ async fn a_replay_that_is_stopped_leaves_everything_as_it_was(db: Db) {
     assert!(noted.len() == 1 && noted[0].str(0).contains(r#""who":"li""#), "the ledger says who stopped it");
     road.settle().await;
     assert_eq!(road.receiver("bank").log(), "");
+}
+
+/// It stayed parked behind a letter that held nothing any more, and so did all later versions.
+async fn a_correction_does_not_wait_behind_a_replay_that_is_stopped(db: Db) {
+    let road = Road::new(db, &["bank"]).await;
+    let all = [said("P000001", 1, "one"), said("P000001", 2, "2.00")];
+    road.run(&all[..1]).await;
+    assert_eq!(road.replay(Filter::default()).await, 1);
+    // As behind thousands of others: it holds its key, and is not sent yet.
+    road.store.write("UPDATE dead SET state = 'underway'", &[]).await.unwrap();
+    road.read(&all).await;
+    road.route().await;
+    road.store.write("UPDATE dead SET state = 'replaying' WHERE state = 'underway'", &[]).await.unwrap();
+    assert_eq!(road.codes("parked").await, "CH-5304");
+    assert_eq!(replay::stop(&road.store, Actor::new("li", &road.keys)).await.unwrap(), 1);
+    road.settle().await;
+    assert_eq!(road.receiver("bank").log(), "P000001/2");
+    assert_eq!(road.books().await, "2 received, 1 delivered, 1 rejected");
 }
 
 async fn two_receivers_of_one_record(db: Db) {
