@@ -1,7 +1,7 @@
 //! The circuit breaker of one partner: closed, open for a growing pause, half-open for one probe.
 
 use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -48,6 +48,8 @@ pub(super) enum Admission {
 pub(super) struct Circuit {
     pauses: Pauses,
     inner: Mutex<Inner>,
+    /// Until when the partner itself has asked to be left alone, on whichever way to it.
+    asked: Arc<Mutex<Option<Instant>>>,
 }
 
 #[derive(Debug, Default)]
@@ -61,7 +63,22 @@ struct Inner {
 
 impl Circuit {
     pub fn new(pauses: Pauses) -> Self {
-        Self { pauses, inner: Mutex::default() }
+        Self { pauses, inner: Mutex::default(), asked: Arc::default() }
+    }
+
+    /// That of a second way to the same partner.
+    pub fn beside(&self) -> Self {
+        Self { asked: Arc::clone(&self.asked), ..Self::new(self.pauses) }
+    }
+
+    fn asked(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.asked.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes a `Retry-After`.
+    pub fn ask(&self, until: Instant) {
+        let mut asked = self.asked();
+        *asked = asked.max(Some(until));
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -79,8 +96,8 @@ impl Circuit {
 
     /// What may be sent now; a probe is given to one caller and, should that one vanish, to another after a pause.
     pub fn admit(&self, now: Instant) -> Admission {
-        let mut inner = self.inner();
-        let Some(until) = inner.until else { return Admission::Pass };
+        let (mut inner, asked) = (self.inner(), self.asked().filter(|until| now < *until));
+        let Some(until) = inner.until.max(asked) else { return Admission::Pass };
         if now < until {
             return Admission::Wait(until - now);
         }

@@ -12,10 +12,18 @@ use base::{
     error::{Code, Fault},
 };
 
-/// Failures that may come from one delivery alone: the partner's service breaks or hangs on what is in it, or says that there is no
-/// such thing.
-const PERHAPS_ITS_OWN: [Code; 5] =
-    [answer::SERVER_ERROR, answer::ENDPOINT, guard::TIMED_OUT, guard::BROKEN_ANSWER, guard::NO_CONNECTION];
+/// Failures that may come from one delivery alone: the partner's service breaks or hangs on what is in it, says that there is no
+/// such thing, or sends to its page for errors.
+const PERHAPS_ITS_OWN: [Code; 8] = [
+    answer::SERVER_ERROR,
+    answer::ENDPOINT,
+    answer::REDIRECTED,
+    answer::GONE,
+    answer::UNEXPECTED,
+    guard::TIMED_OUT,
+    guard::BROKEN_ANSWER,
+    guard::NO_CONNECTION,
+];
 /// How often the partner may fail at a delivery, having taken others each time before, until that one is set aside.
 const GIVE_UP: u32 = 15;
 /// Keys in doubt that are remembered: of some no delivery ever comes again.
@@ -44,8 +52,10 @@ impl Lane {
         for (delivery, _) in chunk.iter().zip(answers).filter(|(_, answer)| !matches!(answer, Outcome::Unavailable { .. })) {
             doubts.remove(&delivery.event.partitionkey);
         }
-        let ([delivery], [Outcome::Unavailable { fault, .. }]) = (chunk, answers) else { return None };
-        if !PERHAPS_ITS_OWN.contains(&fault.code) {
+        let ([delivery], [Outcome::Unavailable { fault, retry_after }]) = (chunk, answers) else { return None };
+        // A gateway says so when the service behind it breaks, and so does a limit of rate: that one goes last, and is never to blame.
+        let is_busy = fault.code == answer::BUSY && retry_after.is_none();
+        if !is_busy && !PERHAPS_ITS_OWN.contains(&fault.code) {
             return None;
         }
         if doubts.len() >= MOST_DOUBTS {
@@ -54,7 +64,7 @@ impl Lane {
         let key = &delivery.event.partitionkey;
         let doubt = doubts.entry(key.clone()).or_default();
         doubt.failures += 1;
-        doubt.beside_others += u32::from(well);
+        doubt.beside_others += u32::from(well && !is_busy);
         if doubt.beside_others < GIVE_UP {
             return None;
         }
@@ -77,14 +87,14 @@ mod tests {
     use base::envelope::{DeliveryId, Target, event::stand_in};
 
     /// Its service breaks at everything of one key, and takes nothing more of that call.
-    struct Picky;
+    struct Picky(Code);
 
     #[async_trait]
     impl Target for Picky {
         async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
             let good = batch.iter().take_while(|delivery| delivery.event.partitionkey.as_str() != "bad").count();
             let taken = Outcome::Delivered { receipt: "HTTP 204".to_owned() };
-            let failed = Outcome::Unavailable { fault: Fault::new(answer::SERVER_ERROR, "failed"), retry_after: None };
+            let failed = Outcome::Unavailable { fault: Fault::new(self.0, "failed"), retry_after: None };
             (0..batch.len()).map(|index| if index < good { taken.clone() } else { failed.clone() }).collect()
         }
     }
@@ -95,27 +105,35 @@ mod tests {
         Delivery::new(DeliveryId::new(key), event)
     }
 
-    #[tokio::test]
-    async fn a_delivery_that_breaks_the_partner_stops_only_itself() {
+    /// The round in which the bad one is set aside; the others arrive from the third on.
+    async fn set_aside(code: Code) -> Option<u32> {
         let pauses = Pauses { first: Duration::from_millis(2), most: Duration::from_millis(4) };
-        let lane = Lane::new("bank".into(), Box::new(Picky), Settings { pauses, ..Settings::default() });
-        for round in 0..100 {
+        let lane = Lane::new("bank".into(), Box::new(Picky(code)), Settings { pauses, ..Settings::default() });
+        for round in 0..2 * GIVE_UP {
             let outcomes = lane.deliver(&[delivery("bad"), delivery("bad"), delivery(&format!("good{round}"))]).await;
-            assert!(round < 2 || matches!(outcomes[2], Outcome::Delivered { .. }), "{round}: {outcomes:?}");
+            assert!(round < 2 || matches!(outcomes[2], Outcome::Delivered { .. }), "{code} {round}: {outcomes:?}");
             if let Outcome::Refused(fault) = &outcomes[0] {
-                assert_eq!((fault.code, &outcomes[1]), (answer::SERVER_ERROR, &Outcome::Refused(key_held())));
-                assert!(round >= GIVE_UP);
-                return;
+                assert_eq!((fault.code, &outcomes[1]), (code, &Outcome::Refused(key_held())));
+                return Some(round);
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        panic!("the bad one was never set aside");
+        None
+    }
+
+    /// One that was always answered with a redirect, 410 or 503 was every probe, and nothing else came any more.
+    #[tokio::test]
+    async fn a_delivery_that_breaks_the_partner_stops_only_itself() {
+        for code in [answer::SERVER_ERROR, answer::REDIRECTED, answer::GONE, answer::UNEXPECTED] {
+            assert!(set_aside(code).await >= Some(GIVE_UP), "{code}");
+        }
+        assert_eq!(set_aside(answer::BUSY).await, None);
     }
 
     #[tokio::test]
     async fn others_come_beside_what_is_in_doubt() {
         let pauses = Pauses { first: Duration::from_millis(2), most: Duration::from_millis(4) };
-        let lane = Lane::new("bank".into(), Box::new(Picky), Settings { pauses, ..Settings::default() });
+        let lane = Lane::new("bank".into(), Box::new(Picky(answer::SERVER_ERROR)), Settings { pauses, ..Settings::default() });
         let usual = lane.batch_size();
         // Both fail together, then one alone: from then on their key is in doubt.
         for more in [0, 0, 2] {
@@ -130,7 +148,7 @@ mod tests {
     #[tokio::test]
     async fn a_partner_that_is_away_refuses_nothing() {
         let pauses = Pauses { first: Duration::from_millis(2), most: Duration::from_millis(4) };
-        let lane = Lane::new("bank".into(), Box::new(Picky), Settings { pauses, ..Settings::default() });
+        let lane = Lane::new("bank".into(), Box::new(Picky(answer::SERVER_ERROR)), Settings { pauses, ..Settings::default() });
         for _ in 0..20 {
             let outcomes = lane.deliver(&[delivery("bad")]).await;
             assert!(matches!(outcomes[0], Outcome::Unavailable { .. }), "{outcomes:?}");

@@ -13,7 +13,7 @@ use std::{
 
 use governor::Quota;
 
-use super::webhook::{OUT_OF_TIME, key_held};
+use super::webhook::{OUT_OF_TIME, answer::BUSY, key_held};
 use base::{
     envelope::{Delivery, Outcome, PartitionKey, SubscriptionId, Target},
     error::{Code, Fault},
@@ -82,10 +82,12 @@ impl Lane {
         Self { subscription, target, rate, circuit, settings, doubts: Mutex::default(), doubted: AtomicUsize::new(0) }
     }
 
-    /// A second way to the same partner, which does not wait behind this one. It may use half of this one's rate.
+    /// A second way to the same partner, which does not wait behind this one. It may use half of this one's rate, and
+    /// both keep a pause that the partner asks for.
     #[must_use]
     pub fn beside(&self, target: Box<dyn Target>) -> Self {
-        Self { rate: self.rate.as_ref().map(Rate::half), ..Self::new(self.subscription.clone(), target, self.settings) }
+        let (rate, circuit) = (self.rate.as_ref().map(Rate::half), self.circuit.beside());
+        Self { rate, circuit, ..Self::new(self.subscription.clone(), target, self.settings) }
     }
 
     /// The partner.
@@ -208,6 +210,9 @@ impl Lane {
             self.circuit.succeeded();
             return answers;
         };
+        if let Some(asked) = asked.filter(|_| fault.code == BUSY) {
+            self.circuit.ask(Instant::now() + asked);
+        }
         let pause = self.circuit.failed(Instant::now(), asked, rand::random());
         tracing::warn!(subscription = %self.subscription, code = %fault.code, pause_ms = pause.as_millis() as u64, "partner unavailable");
         for answer in &mut answers {
@@ -265,6 +270,18 @@ mod tests {
         let busy = |retry_after| Outcome::Unavailable { fault: Fault::new(OPEN, "busy"), retry_after };
         let lane = Lane::new("bank".into(), Box::new(Says(vec![busy(None), busy(Some(HOUR)), busy(None)])), Settings::default());
         assert_eq!(lane.deliver(&["a", "b", "c"].map(delivery)).await, vec![busy(Some(HOUR)); 3]);
+    }
+
+    /// A delivery that was asked for again called a partner that had said "not for ten minutes".
+    #[tokio::test]
+    async fn a_second_lane_keeps_the_pause_that_the_first_was_asked_for() {
+        let busy = Outcome::Unavailable { fault: Fault::new(BUSY, "busy"), retry_after: Some(HOUR) };
+        let lane = Lane::new("bank".into(), Box::new(Says(vec![busy])), Settings::default());
+        let second = lane.beside(Box::new(Says(vec![Outcome::Delivered { receipt: "HTTP 204".to_owned() }])));
+        assert!(matches!(second.deliver(&[delivery("a")]).await[0], Outcome::Delivered { .. }));
+        lane.deliver(&[delivery("b")]).await;
+        let again = second.deliver(&[delivery("a")]).await;
+        assert!(matches!(again[0], Outcome::Unavailable { retry_after: Some(pause), .. } if pause > HOUR / 2), "{again:?}");
     }
 
     /// During a replay a partner was called at twice its rate; with one rate for both, the replay took nearly all of it.
