@@ -14,7 +14,7 @@ use base::{
     sha::sha256,
 };
 
-/// Two partners have one folder or token, or two adapters take away each other's files.
+/// Two partners have one folder or token, two adapters take away each other's files, or a partner and an adapter are one source.
 pub const SHARED: Code = Code::new(8268);
 
 /// A warning for each partner and adapter that shares with one before it. No value is quoted: it may be a secret.
@@ -22,7 +22,21 @@ pub fn shared(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partne
     let mut found = of_partners(partners, "folder", folders);
     found.extend(of_partners(partners, "mailbox token", tokens));
     found.extend(of_adapters(config, adapters));
+    found.extend(partners.iter().filter_map(|partner| one_source(partner, adapters)));
     found
+}
+
+/// What a partner hands in has its name for a source. That is meant where a system goes over from files to batches.
+fn one_source(partner: &Partner, adapters: &[Arc<AdapterSpec>]) -> Option<Fault> {
+    let (slug, namesake) = (&partner.slug, adapters.iter().find(|spec| spec.slug.as_str() == partner.slug)?);
+    let mut datasets = namesake.objects.iter().flat_map(|object| &object.datasets);
+    let dataset = datasets.find(|dataset| partner.sends.contains_key(dataset.as_str()))?;
+    let message = format!("partner and adapter `{slug}` both give `{dataset}`: each writes over the records of the other");
+    Some(
+        Fault::new(SHARED, message)
+            .in_file(format!("{slug}.toml"))
+            .hint("unless they are one system, give the partner another slug"),
+    )
 }
 
 fn of_partners(partners: &[Partner], what: &str, values: fn(&Partner) -> Vec<String>) -> Vec<Fault> {
@@ -148,6 +162,21 @@ mod tests {
             assert!(found.iter().all(|fault| fault.message.starts_with("`a` and `b`")));
             let said = format!("{found:?}");
             assert!(!said.contains(TOKEN) && !said.contains(&hex::encode(sha256(TOKEN.as_bytes()))) && !said.contains("file:/"));
+        }
+    }
+
+    /// A donation that a partner handed in took the place of the one with that number in the system of the same name.
+    #[test]
+    fn a_partner_that_hands_in_what_its_namesake_reads_is_told() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let funeral = [Arc::new(AdapterSpec::load(&root.join("adapters/funeral")).unwrap())];
+        let read = Agreements::load(&root.join("config/partners"), &GovernKeys::new([1; 32]).with_lookup(|_| None)).unwrap();
+        for (slug, dataset, is_told) in
+            [("funeral", "funeral-record", true), ("funeral", "donation", false), ("a-home", "funeral-record", false)]
+        {
+            let mut partner = read.partners()[0].clone();
+            (partner.slug, partner.sends) = (slug.to_owned(), BTreeMap::from([(dataset.to_owned(), "no".to_owned())]));
+            assert_eq!(one_source(&partner, &funeral).is_some(), is_told, "{slug} {dataset}");
         }
     }
 
