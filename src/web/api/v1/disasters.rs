@@ -13,7 +13,15 @@ use super::{
     problem::{NOT_ALLOWED, NOT_FOUND, PARAMETER, Problem},
 };
 use affairs::disaster::{self, check, figures, stem, view, whole};
-use base::{clock, domain::division, govern::agreement::Agreement};
+use base::{
+    clock,
+    domain::division,
+    govern::{agreement::Agreement, form::Form},
+};
+
+/// Digits of their codes.
+const COUNTY: usize = 6;
+const TOWNSHIP: usize = 9;
 
 /// `GET /v1/disasters`
 pub async fn list(
@@ -39,8 +47,8 @@ pub async fn show(
     let code = asked.or_else(|| agreements.first()?.divisions.first().cloned()).unwrap_or_default();
     let wrong = || Problem::from(PARAMETER).at("/query/division").detail("a division code of 2 to 12 digits");
     let of = whole(&division::normalise(&whole(&code)).map_err(|_| wrong())?);
-    let Some(agreement) = agreements.iter().find(|one| one.divisions.iter().any(|place| stem(&of).starts_with(place.as_str())))
-    else {
+    let covering = agreements.iter().find_map(|one| Some((one, digits(one, stem(&of))?)));
+    let Some((agreement, digits)) = covering else {
         return Err(Problem::from(NOT_ALLOWED).at("/query/division").detail("your agreement does not cover this division"));
     };
     let (store, at) = (&api.hub.store, as_of.unwrap_or_else(clock::millis));
@@ -55,7 +63,32 @@ pub async fn show(
     line["published"] = json!(published);
     line["conflicts"] = json!(conflicts);
     keep(&mut line, &|code| agreement.fields.get(&format!("indicators.{code}")).is_some_and(|form| form.as_str() == "plain"));
+    shorten(&mut line, digits);
     Ok(Json(line).into_response())
+}
+
+/// How many digits of a place an agreement shows, in its events or by the places that it names; none if it does not show this one.
+fn digits(agreement: &Agreement, place: &str) -> Option<usize> {
+    let named = agreement.divisions.iter().filter(|named| place.starts_with(named.as_str())).map(String::len).max()?;
+    let in_field = match agreement.fields.get("division_code") {
+        Some(Form::Plain) => usize::MAX,
+        Some(Form::Coarse) => COUNTY,
+        _ => 0,
+    };
+    Some(agreement.division_digits.max(in_field).max(named)).filter(|digits| place.len() <= *digits)
+}
+
+/// Leaves of the view what speaks of places with so many digits at most.
+fn shorten(line: &mut Value, digits: usize) {
+    if let Some(below) = line["below"].as_array_mut() {
+        below.retain(|one| one["division"].as_str().is_some_and(|code| stem(code).len() <= digits));
+    }
+    if digits < COUNTY {
+        line["direct"] = json!([]);
+    }
+    if let Some(places) = line["places"].as_object_mut().filter(|_| digits < TOWNSHIP) {
+        places.values_mut().filter_map(Value::as_array_mut).for_each(Vec::clear);
+    }
 }
 
 /// The caller's agreements over disaster reports that are in force. One for some reports only gives no right to the sums of all.
@@ -113,6 +146,7 @@ fn indicators(text: &str) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use base::govern::{Agreements, example, keys::GovernKeys};
 
     #[test]
     fn what_is_not_agreed_on_is_not_there() {
@@ -145,5 +179,29 @@ mod tests {
         assert_eq!(without("A03"), [false, false, true]);
         assert_eq!(without("A04"), [false, true, true]);
         assert_eq!(without("D02"), [true, true, false]);
+    }
+
+    /// A partner whose events name the prefecture alone read the dead of each township.
+    #[test]
+    fn no_finer_place_is_shown_than_the_agreement_shows() {
+        let dir = tempfile::tempdir().unwrap();
+        let shown = |field: &str| {
+            let file = example::renewed(include_str!("../../../../config/partners/mca.toml"));
+            let file = file.replacen(r#"divisions = ["22"]"#, "divisions = ['22']\ndivision_digits = 4", 1);
+            std::fs::write(dir.path().join("mca.toml"), file.replace(r#"division_code = "plain""#, field)).unwrap();
+            let agreements = Agreements::load(dir.path(), &GovernKeys::new([7; 32]).with_lookup(|_| None)).unwrap();
+            ["2202", "220221", "220221100"].map(|place| digits(&agreements.partners()[0].agreements[0], place).is_some())
+        };
+        assert_eq!(shown(""), [true, false, false]);
+        assert_eq!(shown("division_code = 'coarse'"), [true, true, false]);
+        assert_eq!(shown("division_code = 'plain'"), [true, true, true]);
+        let left = |digits: usize| {
+            let mut line = json!({ "below": [{ "division": "220221000000" }], "direct": [{ "county": "220221000000" }],
+                "places": { "counted": 3, "silent": ["220221100000"] } });
+            shorten(&mut line, digits);
+            assert_eq!(line["places"]["counted"], 3);
+            [&line["below"], &line["direct"], &line["places"]["silent"]].map(|list| *list != json!([]))
+        };
+        assert_eq!([4, 6, 9].map(left), [[false; 3], [true, true, false], [true; 3]]);
     }
 }
