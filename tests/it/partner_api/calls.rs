@@ -30,6 +30,9 @@ async fn a_delivery_is_fetched_acknowledged_disputed_billed_and_sent_again() {
     })
     .await;
     let again = side.get("/v1/events?after=1").await;
+    // A cursor from the sandbox passed over as many events, and the next acknowledgement removed them.
+    assert_eq!(side.get("/v1/events?after=2").await["events"], json!([]));
+    assert_eq!(side.signed("GET", "/v1/events?after=3", "", &[]).send().await.0, 409);
     assert_eq!(again["events"][0]["event"]["deliveryid"], json!(id), "the same delivery");
     let (status, replay) = side
         .post(

@@ -28,7 +28,7 @@ pub use page::Page;
 
 /// The partner has left too many deliveries lying: nothing is added until it fetches some.
 pub const FULL: Code = Code::new(6040);
-/// The partner acknowledges a cursor that was never given out.
+/// The partner acknowledges, or reads behind, a cursor that was never given out.
 pub const BEYOND: Code = Code::new(6043);
 /// The body of a delivery is damaged, and no other copy of it is kept.
 pub const DAMAGED: Code = Code::new(6052);

@@ -16,6 +16,8 @@ pub struct Page {
     pub letters: Vec<Letter>,
     /// Whether more is waiting behind the last one.
     pub more: bool,
+    /// The last cursor that was given out, if the reader is beyond it: it has its own from another hub, and would pass over as many.
+    pub beyond: Option<i64>,
 }
 
 impl Mailboxes {
@@ -37,7 +39,15 @@ impl Mailboxes {
         }
         let mut letters = self.letters(partner, &sizes[..taken]).await?;
         consent::mark(&self.store, &mut letters).await?;
-        Ok(Page { letters, more: sizes.len() > taken })
+        let beyond =
+            if sizes.is_empty() && after > 0 { Some(self.last(partner).await?).filter(|last| *last < after) } else { None };
+        Ok(Page { letters, more: sizes.len() > taken, beyond })
+    }
+
+    /// The last cursor of a partner. A restored store may not know its mailbox, which then begins at the time of the restore.
+    async fn last(&self, partner: &str) -> Result<i64, Error> {
+        let sql = "SELECT COALESCE((SELECT cursor FROM mailbox_head WHERE partner = $1), (SELECT MAX(at) FROM restored), 0)";
+        Ok(self.store.read(sql, &[partner.into()]).await?.first().map_or(0, |row| row.int(0)))
     }
 
     /// Those of some rows with cursor, size and delivery, unless they were acknowledged since.

@@ -75,6 +75,9 @@ async fn events(
     authorize(&api, &partner, &headers, shown.as_deref())?;
     let (after, limit) = page(query.as_deref().unwrap_or_default())?;
     let page = api.boxes.read(&partner, after, limit).await.map_err(|error| Problem::unavailable(error.fault()))?;
+    if let Some(last) = page.beyond {
+        return Err(beyond(last));
+    }
     let next = page.letters.last().map_or(after, |letter| letter.cursor);
     let (mut events, attributes) = (Vec::with_capacity(page.letters.len()), api.agreements.attributes(&partner));
     let (mut withheld, mut damaged) = (Vec::new(), Vec::new());
@@ -136,12 +139,14 @@ async fn acknowledge(
     let ack: Ack = serde_json::from_slice(unmarked).map_err(|_| unreadable())?;
     match api.boxes.acknowledge(&partner, ack.cursor).await {
         Ok(Acknowledged::UpTo(cursor)) => Ok(Json(json!({ "acknowledged": cursor })).into_response()),
-        Ok(Acknowledged::Beyond(last)) => {
-            let fault = Fault::new(BEYOND, "this cursor was never given out").expected(format!("at most {last}"));
-            Err(Problem { status: StatusCode::CONFLICT, fault })
-        }
+        Ok(Acknowledged::Beyond(last)) => Err(beyond(last)),
         Err(error) => Err(Problem::unavailable(error.fault())),
     }
+}
+
+fn beyond(last: i64) -> Problem {
+    let fault = Fault::new(BEYOND, "this cursor was never given out").expected(format!("at most {last}"));
+    Problem { status: StatusCode::CONFLICT, fault }
 }
 
 fn unreadable() -> Problem {

@@ -22,6 +22,7 @@ const COLUMNS: &str = "SELECT receipt.delivery_id, receipt.at, receipt.receipt, 
                        LEFT JOIN partner_sent ON partner_sent.delivery_id = receipt.delivery_id";
 const PAGE: &str = "WHERE receipt.subscription = $1 AND (receipt.at, receipt.delivery_id) > ($2, $3) AND receipt.at < $4 \
                     ORDER BY receipt.at, receipt.delivery_id LIMIT $5";
+const EARLIER: &str = "SELECT r.id FROM partner_resend r WHERE r.id = $1";
 
 /// `GET /v1/deliveries`
 pub async fn list(
@@ -98,7 +99,7 @@ pub async fn resend(
     Path(id): Path<String>,
     Extension(request): Extension<Asked>,
 ) -> Result<Response, Problem> {
-    let resend = request.id("rs");
+    let resend = request.resend_id(&api.hub.store, "rs", EARLIER, &[]).await?;
     let asked = |id: &str| (StatusCode::ACCEPTED, Json(json!({ "id": resend, "delivery": id, "state": "open" }))).into_response();
     let row = one(&api, &caller, &id).await;
     // One that never came through, or a query: those have no receipt.
@@ -129,5 +130,23 @@ mod tests {
         let plan = store.read(&format!("EXPLAIN QUERY PLAN {COLUMNS} {PAGE}"), &args).await.unwrap();
         let plan: String = plan.iter().map(|row| row.text(3)).collect();
         assert!(plan.contains("(at,delivery_id)>(?,?)") && !plan.contains("TEMP B-TREE"), "{plan}");
+    }
+
+    /// Its answer was forgotten and its row was not: the partner was told "open", and nothing came.
+    #[tokio::test]
+    async fn the_same_request_days_later_is_a_new_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = store::Store::scratch(dir.path()).await.unwrap();
+        let request = Asked::new("bank", "resend-1", "/v1/deliveries/1/resend", b"");
+        let id = async || request.resend_id(&store, "rs", EARLIER, &[]).await.unwrap();
+        for days in [5, 2] {
+            let first = id().await;
+            let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) VALUES ($1, 'bank', '1', 'sent', $2)";
+            store.write(sql, &[first.as_str().into(), clock::millis().into()]).await.unwrap();
+            assert_eq!(id().await, first, "a repeat after a crash");
+            let sql = "UPDATE partner_resend SET at = at - $2 WHERE id = $1";
+            store.write(sql, &[first.as_str().into(), (days * clock::DAY_MS).into()]).await.unwrap();
+            assert_ne!(id().await, first);
+        }
     }
 }

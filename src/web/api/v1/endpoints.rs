@@ -54,11 +54,20 @@ fn own(partner: &Partner) -> Value {
     json!({ "id": OWN, "kind": kind, "url": url, "state": "active", "public_keys": keys })
 }
 
-fn shown(api: &Api, row: &Row) -> Result<Value, Problem> {
+/// An address that the partner file allows no more is not called.
+fn state<'r>(partner: &Partner, row: &'r Row) -> &'r str {
+    let Partner { endpoint_networks: networks, transport, .. } = partner;
+    let is_called = matches!(transport, Transport::Mailbox(_)) && !networks.is_empty() && check_url(row.str(1), networks).is_ok();
+    if is_called { row.str(2) } else { "suspended" }
+}
+
+fn shown(api: &Api, caller: &Caller, row: &Row) -> Result<Value, Problem> {
     let secrets = [row.text(3), row.text(4)].into_iter().filter(|sealed| !sealed.is_empty());
     let secrets: Vec<_> = secrets.map(|sealed| store::sealed::open(&api.hub.keys, &sealed)).collect::<Result<_, _>>()?;
     let keys: Vec<_> = secrets.into_iter().filter_map(public_key).collect();
-    Ok(json!({ "id": row.text(0), "kind": "webhook", "url": row.text(1), "state": row.text(2), "public_keys": keys }))
+    Ok(
+        json!({ "id": row.text(0), "kind": "webhook", "url": row.text(1), "state": state(partner(api, caller)?, row), "public_keys": keys }),
+    )
 }
 
 /// What the partner checks our signatures with.
@@ -80,7 +89,7 @@ pub async fn list(
     let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into()]).await?;
     let mut endpoints = vec![own(partner(&api, &caller)?)];
     for row in &rows {
-        endpoints.push(shown(&api, row)?);
+        endpoints.push(shown(&api, &caller, row)?);
     }
     Ok(Json(json!({ "endpoints": endpoints })).into_response())
 }
@@ -129,7 +138,7 @@ pub async fn create(
         Actor::new(&signed_by(&caller), &api.hub.keys).decided(&mut tx, "", said).await?;
     }
     tx.commit().await?;
-    Ok((StatusCode::CREATED, Json(shown(&api, &find(&api, &caller, &id).await?)?)).into_response())
+    Ok((StatusCode::CREATED, Json(shown(&api, &caller, &find(&api, &caller, &id).await?)?)).into_response())
 }
 
 async fn find(api: &Api, caller: &Caller, id: &str) -> Result<Row, Problem> {
@@ -162,7 +171,7 @@ pub async fn rotate(
                RETURNING id, url, state, secret, next_secret";
     let mut tx = api.hub.store.begin().await?;
     let rows = tx.read(sql, &[caller.partner.as_str().into(), id.as_str().into(), secret.into(), next.into()]).await?;
-    let answer = shown(&api, rows.first().ok_or_else(|| Problem::from(NOT_FOUND))?)?;
+    let answer = shown(&api, &caller, rows.first().ok_or_else(|| Problem::from(NOT_FOUND))?)?;
     // Done anew, it would be the second call, and end the key that the partner still checks with.
     idempotency::commit(&api, &request, tx, &answer.to_string()).await?;
     Ok(Json(answer).into_response())
@@ -226,20 +235,22 @@ pub async fn replay(
     if to < from {
         return Err(Problem::from(INVALID).at("/to").detail("`to` lies before `from`"));
     }
-    let replay = request.id("rp");
+    let rest = rest_of(&api.hub.store, &caller.partner, from, to).await?;
+    let earlier = "SELECT r.id FROM partner_sent s CROSS JOIN partner_resend r \
+                   WHERE s.partner = $3 AND s.at >= $4 AND s.at < $5 AND r.id = $1 || '-' || s.delivery_id";
+    let range = [caller.partner.as_str().into(), from.into(), rest.unwrap_or(to).into()];
+    let replay = request.resend_id(&api.hub.store, "rp", earlier, &range).await?;
     // Ids are derived from the replay and the delivery: the same request again adds nothing.
     let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
                SELECT $4 || '-' || delivery_id, partner, delivery_id, 'open', CAST($5 AS BIGINT) FROM partner_sent \
                WHERE partner = $1 AND at >= $2 AND at < $3 ON CONFLICT DO NOTHING";
-    let rest = rest_of(&api.hub.store, &caller.partner, from, to).await?;
     let expired = has_expired(&api.hub.store, &caller.partner, from, to).await?;
-    let args =
-        [caller.partner.as_str().into(), from.into(), rest.unwrap_or(to).into(), replay.as_str().into(), clock::millis().into()];
+    let args = [&range[..], &[replay.as_str().into(), clock::millis().into()]].concat();
     // SQLite takes `ON CONFLICT` behind a SELECT only where the SELECT has a WHERE; it has.
     api.hub.store.write(sql, &args).await?;
     // Not the rows that were added: an earlier try may have added them, and lost its answer.
     let sql = "SELECT COUNT(*) FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3";
-    let count = api.hub.store.read(sql, &args[..3]).await?.first().map_or(0, |row| row.int(0));
+    let count = api.hub.store.read(sql, &range).await?.first().map_or(0, |row| row.int(0));
     let answer = json!({ "id": replay, "deliveries": count, "expired": expired, "more": rest.is_some(),
         "next_from": rest.map(clock::rfc3339_of) });
     Ok((StatusCode::ACCEPTED, Json(answer)).into_response())

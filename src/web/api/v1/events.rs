@@ -29,6 +29,9 @@ pub async fn list(
 ) -> Result<Response, Problem> {
     let (after, limit) = page::numbered(query.as_deref())?;
     let found = api.hub.mailboxes().read(&caller.partner, after, limit).await?;
+    if let Some(last) = found.beyond {
+        return Err(beyond("/query/after", last));
+    }
     let next = found.letters.last().map_or(after, |letter| letter.cursor);
     let events: Vec<Value> = found.letters.iter().map(|letter| shown(&api, &caller, letter)).collect();
     let answer = json!({ "events": events, "next": next, "more": found.more });
@@ -76,8 +79,10 @@ pub async fn acknowledge(
     }
     match api.hub.mailboxes().acknowledge(&caller.partner, ack.cursor).await? {
         Acknowledged::UpTo(cursor) => Ok(Json(json!({ "acknowledged": cursor })).into_response()),
-        Acknowledged::Beyond(last) => {
-            Err(Problem::from(CONFLICT).at("/cursor").detail(format!("this cursor was never given out; the last is {last}")))
-        }
+        Acknowledged::Beyond(last) => Err(beyond("/cursor", last)),
     }
+}
+
+fn beyond(place: &str, last: i64) -> Problem {
+    Problem::from(CONFLICT).at(place).detail(format!("this cursor was never given out; the last is {last}"))
 }

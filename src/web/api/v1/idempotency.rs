@@ -14,7 +14,7 @@ use super::{
     questions,
 };
 use base::{clock, domain::keyed_hash::KeyedHash, envelope::id, telemetry::log::blank_numbers};
-use store::{Arg, Tx};
+use store::{Arg, Store, Tx};
 
 /// A request that was begun and not ended for so long belonged to a process that died: it is done anew. What it did is safe,
 /// for everything that a handler writes has an id derived from the request, or is committed with its answer ([`commit`]).
@@ -52,6 +52,17 @@ impl Asked {
     /// The same request again makes the same thing. The key alone would not do: it is free again long before the thing is gone.
     pub fn id(&self, prefix: &str) -> String {
         self.id_by(prefix, &self.request)
+    }
+
+    /// The same for an order to send again, which outlasts its answer: when that is forgotten, the same request is a new order.
+    /// `earlier` finds the rows `r` of `partner_resend` that the id `$1` has made; its parameters are `more`, from `$3` on.
+    pub async fn resend_id(&self, store: &Store, prefix: &str, earlier: &str, more: &[Arg]) -> Result<String, store::Error> {
+        let (sql, before) = (format!("{earlier} AND r.at < $2 LIMIT 1"), clock::millis() - clock::DAY_MS);
+        let mut id = self.id(prefix);
+        while !store.read(&sql, &[&[id.as_str().into(), before.into()], more].concat()).await?.is_empty() {
+            id = self.id_by(prefix, &id);
+        }
+        Ok(id)
     }
 
     /// The same for a request that names a person, who must not be found by trying against the id.
