@@ -8,6 +8,8 @@ use map::data::Names;
 
 /// Longest record a layout may describe, in bytes.
 const LONGEST: usize = 64 * 1024;
+/// Bytes of a field that holds a code or one character, which fills it or not by chance.
+const LONGEST_CODE: usize = 3;
 /// Blanks that may stand behind a record.
 const BEHIND: usize = 4096;
 
@@ -76,6 +78,12 @@ pub struct Record {
 }
 
 impl Record {
+    /// The ends of the longer fields that have no blank in their last place, nor in so many behind it.
+    pub fn filled<'a>(&'a self, line: &'a [u8], more: usize) -> impl Iterator<Item = usize> + 'a {
+        let is_filled = move |end: &usize| line.get(end - 1..end + more).is_some_and(|bytes| !bytes.contains(&b' '));
+        self.fields.iter().filter(|field| field.length > LONGEST_CODE).map(Field::end).filter(is_filled)
+    }
+
     /// The trimmed text of a field that holds ASCII only, such as a number.
     pub fn ascii<'a>(&self, name: &str, record: &'a [u8]) -> Option<&'a str> {
         let field = self.fields.iter().find(|field| field.name == name)?;

@@ -1,6 +1,6 @@
 //! Lines become rows; one that was broken, cut off or shifted stops only itself.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use serde_json::json;
 
@@ -18,6 +18,9 @@ use crate::decode::{
 use base::error::Fault;
 use map::data::{Cells, Data, Facts, Texts, no_facts};
 
+/// Lines from which it is learnt which fields touch.
+const FIRST_LINES: u64 = 1_000;
+
 /// What the lines that were read say of the lengths in a file. Where they vary, a length proves nothing.
 #[derive(Default)]
 struct Lengths {
@@ -28,6 +31,8 @@ struct Lengths {
     long: bool,
     /// Whether all details had the length of the layout and CR LF; not known before the first.
     even: Option<bool>,
+    /// The ends of fields that touch what follows, in the first details that had the length of the layout.
+    touching: BTreeSet<usize>,
 }
 
 impl Lengths {
@@ -39,10 +44,20 @@ impl Lengths {
         self.exact && ((!self.short && layout.is_short(line)) || (!self.long && layout.is_long(line)))
     }
 
-    fn note(&mut self, layout: &Layout, role: Role, line: &Line) {
+    /// Whether a text goes on behind its field by all that its line has too much, where the details before had blanks.
+    /// One byte proves nothing: any text that just fills its field touches the next.
+    fn runs_over(&self, layout: &Layout, record: &Record, line: &[u8]) -> bool {
+        let more = line.len().saturating_sub(layout.content());
+        self.even.is_some() && more > 1 && record.filled(line, more).any(|end| !self.touching.contains(&end))
+    }
+
+    fn note(&mut self, layout: &Layout, record: &Record, line: &Line) {
         let is_exact = line.bytes.len() == layout.content();
         self.exact |= is_exact;
-        if role == Role::Detail {
+        if record.role == Role::Detail {
+            if is_exact && line.number <= FIRST_LINES {
+                self.touching.extend(record.filled(&line.bytes, 1));
+            }
             self.short |= layout.is_short(&line.bytes);
             self.long |= layout.is_long(&line.bytes);
             self.even = Some(self.even != Some(false) && is_exact && line.ending == 2);
@@ -115,13 +130,14 @@ impl Rows {
             let expected = format!("{} bytes before the line end, or fewer where blanks are missing", layout.content());
             return Err(vec![Fault::new(RECORD_LENGTH, message).expected(expected)]);
         };
-        if record.role == Role::Detail && self.lengths.is_unusual(layout, &line.bytes) && layout.is_shifted(record, &line.bytes) {
+        let is_shifted = || layout.is_shifted(record, &line.bytes) || self.lengths.runs_over(layout, record, &line.bytes);
+        if record.role == Role::Detail && self.lengths.is_unusual(layout, &line.bytes) && is_shifted() {
             let fault =
                 Fault::new(RECORD_LENGTH, "a text of the record has moved the fields behind it").expected("widths in bytes");
             return Err(vec![fault.hint("have each field filled or cut to its length in bytes")]);
         }
         self.shortened |= short;
-        self.lengths.note(layout, record.role, line);
+        self.lengths.note(layout, record, line);
         let (texts, cut) = fields(record, layout.charset, bytes)?;
         let data = Data::from(Cells::new(&record.names, texts));
         if record.role != Role::Detail {

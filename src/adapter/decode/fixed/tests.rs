@@ -227,6 +227,16 @@ fn a_line_end_that_is_counted_is_no_room_for_a_text() {
     assert_eq!(lines(&["张三  1 0102AB", whole, "张三  1 0102AB"]), [true; 3], "a filler that no field names");
 }
 
+/// The text behind it was Chinese too, or its own end was not; 48000 was read as 480.
+#[test]
+fn a_text_that_runs_over_is_told_whatever_follows_it() {
+    for name in ["爱新觉罗", "阿不都12", "Abdullah"] {
+        let long = format!("{name}男汉  ");
+        assert_eq!(taken("", &format!("Li    男汉  \n{long}\n{long}\n")), [true, false, false], "{name}");
+    }
+    assert_eq!(taken("", "王小明0102  \n李小红0201    \n"), [true; 2], "names that fill their field are usual there");
+}
+
 /// Each half passed for a record without its last blanks.
 #[test]
 fn a_line_break_in_a_field_makes_no_second_record() {
