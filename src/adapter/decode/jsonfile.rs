@@ -61,7 +61,9 @@ impl Json {
     /// Every unknown or wrong option.
     pub fn new(table: &toml::Table) -> Result<Self, Vec<Fault>> {
         let given: Options = options::read(table)?;
-        let limits = Limits { bytes: given.limit.unwrap_or(16 << 20), memory: 64 << 20, faults: 1_000, ..Limits::default() };
+        // Short values take ten times their text.
+        let memory = given.limit.unwrap_or_default().saturating_mul(10).max(64 << 20);
+        let limits = Limits { bytes: given.limit.unwrap_or(16 << 20), memory, faults: 1_000, ..Limits::default() };
         Ok(Self { items: given.items.unwrap_or_default(), limits })
     }
 
@@ -224,6 +226,15 @@ mod tests {
         let format = Json::new(&"items = '/数据'".parse().unwrap()).unwrap();
         let rows = read(&format, r#"{"数据": [{"a": 1, "a": 2}, {"b": 2}]}"#.as_bytes());
         assert_eq!(rows, [Err((1, json::DUPLICATE_KEY)), Ok(json!({"b": 2}))]);
+    }
+
+    /// A file of half the limit was refused, however high that was set.
+    #[test]
+    fn a_limit_that_is_set_makes_room_for_the_values_too() {
+        let row = format!("{{{}}}", (0..20).map(|field| format!(r#""f{field}":"12345""#)).collect::<Vec<_>>().join(","));
+        let text = format!("[{}]", vec![row; 30_000].join(","));
+        let rows = |options: &str| Json::new(&options.parse().unwrap()).unwrap().verify(&mut Cursor::new(text.as_bytes())).ok();
+        assert_eq!([rows(""), rows("limit = 16000000")], [None, Some(30_000)]);
     }
 
     #[test]

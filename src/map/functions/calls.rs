@@ -137,11 +137,14 @@ fn holds(value: &Value, is_it: fn(&str) -> bool) -> bool {
     match value {
         Value::Null => true,
         Value::Array(items) => items.is_empty(),
-        Value::Object(fields) => {
-            with_text(value, is_it).unwrap_or_else(|| fields.keys().all(|name| name == "@type" || name == "@space"))
-        }
+        Value::Object(fields) => with_text(value, is_it).unwrap_or_else(|| fields.keys().all(|name| is_marker(name))),
         value => with_text(value, is_it).unwrap_or(false),
     }
+}
+
+/// Attributes by which writers of XML say what an empty element would hold, or that it holds nothing.
+fn is_marker(name: &str) -> bool {
+    ["@type", "@class", "@space", "@nil", "@null"].iter().any(|marker| marker.eq_ignore_ascii_case(name))
 }
 
 fn keyed(ctx: &Context, text: &str) -> String {

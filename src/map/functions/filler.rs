@@ -1,5 +1,7 @@
 //! Dates and numbers of documents that systems write where they have none, or mean "never".
 
+use std::ops::Range;
+
 use base::domain::{
     date::cn_date,
     text::{half_width, is_blank},
@@ -13,8 +15,11 @@ const EPOCH: Day = (1970, 1, 1);
 /// The empty date of SQL Server and of spreadsheets.
 const EMPTY: Day = (1900, 1, 1);
 /// Zeros and nines, and the first and last days of the calendars of databases and their programs.
-const NEVER_TRUE: [Day; 10] = [
+const NEVER_TRUE: [Day; 12] = [
     (0, 0, 0),
+    // The midnights in China of the first and of the last day, in UTC.
+    (0, 12, 31),
+    (9999, 12, 30),
     (1, 1, 1),
     (1753, 1, 1),
     (1899, 12, 30),
@@ -25,6 +30,8 @@ const NEVER_TRUE: [Day; 10] = [
     (9999, 12, 31),
     (9999, 99, 99),
 ];
+/// Milliseconds since 1970 from the third day of the year 1 to the last but one of 9999.
+const WITHIN: Range<i64> = -62_135_424_000_000..253_402_128_000_000;
 
 /// Blank, or no day on which something of our time happened.
 pub(super) fn of_recent(text: &str) -> bool {
@@ -47,7 +54,18 @@ pub(super) fn is_number(text: &str) -> bool {
 }
 
 fn is_never_true(text: &str, day: Option<Day>) -> bool {
-    is_blank(text) || [day, written(text)].iter().flatten().any(|day| NEVER_TRUE.contains(day))
+    is_blank(text) || [day, written(text)].iter().flatten().any(|day| NEVER_TRUE.contains(day)) || is_end_of_calendar(text)
+}
+
+/// The first or last day as .NET counts it, as Java and Oracle spell it, and as PHP prints a date of zeros.
+fn is_end_of_calendar(text: &str) -> bool {
+    let text = text.trim();
+    if let Some((_, counted)) = text.split_once("/Date(") {
+        let end = counted.char_indices().skip(1).find(|(_, c)| !c.is_ascii_digit()).map_or(counted.len(), |(at, _)| at);
+        return counted[..end].parse::<i64>().is_ok_and(|millis| !WITHIN.contains(&millis));
+    }
+    let has = |word: &str| text.split(|c: char| !c.is_ascii_alphanumeric()).any(|part| part.eq_ignore_ascii_case(word));
+    text.starts_with("-0001-11-30") || has("9999") && has("dec") && has("31")
 }
 
 fn read(text: &str) -> Option<Day> {
@@ -82,6 +100,20 @@ mod tests {
         let otherwise = ["2099-12-31T23:59:59Z", "2099-12-30T16:00:00Z", "73050"];
         for text in none.into_iter().chain(first).chain(last).chain(otherwise) {
             assert!(of_recent(text) && of_old(text), "{text}");
+        }
+    }
+
+    /// An order that was not finished yet was refused for the day on which it was.
+    #[test]
+    fn the_ends_of_the_calendar_as_programs_write_them() {
+        let counted = ["/Date(-62135596800000)/", "/Date(-62135625600000+0800)/", "/Date(253402271999000)/"];
+        let in_utc = ["0000-12-31T16:00:00Z", "9999-12-30T16:00:00.000+0000"];
+        let spelt = ["Dec 31, 9999 12:00:00 AM", "Fri Dec 31 00:00:00 CST 9999", "31-DEC-9999", "-0001-11-30 00:00:00"];
+        for text in counted.into_iter().chain(in_utc).chain(spelt) {
+            assert!(of_recent(text) && of_old(text), "{text}");
+        }
+        for text in ["/Date(1499011200000+0800)/", "/Date(-315648000000)/", "/Date()/", "Dec 31, 1999 12:00:00 AM"] {
+            assert!(!of_recent(text) && !of_old(text), "{text}");
         }
     }
 

@@ -340,3 +340,19 @@ fn as_file(options: &str, rows: &str) -> (usize, bool) {
     let mut rows = xml(options).rows(Box::new(Cursor::new(list(rows).into_bytes()))).unwrap();
     (std::iter::from_fn(|| rows.next()).filter(Result::is_err).count(), rows.seems_renamed())
 }
+
+/// Each of these was an empty list, and its file was put away.
+#[test]
+fn rows_within_a_text_or_under_numbered_names_are_told() {
+    refused(list("<![CDATA[<item><no>1</no></item>]]>"), PATH);
+    refused(list("\n &lt;item no='1'/&gt;"), PATH);
+    check(&list("<note>&lt;1</note>none"), &[]);
+    assert_eq!(as_file("siblings = []", "<item0><no>1</no></item0><item1><no>2</no></item1>").0, 1);
+}
+
+/// Each row of a diffgram with a column `id` had "an attribute twice".
+#[test]
+fn an_attribute_keeps_its_prefix_beside_a_namesake() {
+    let rows = "<item xmlns:d='u' d:id='row1' id='7' d:order='0'/><item id='1' id='2'/>";
+    check(&list(rows), &[Ok(json!({"@d:id": "row1", "@id": "7", "@order": "0"})), Err((2, SYNTAX))]);
+}

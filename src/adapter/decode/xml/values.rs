@@ -33,7 +33,12 @@ pub fn attributes(
             Error::Escape(EscapeError::UnterminatedEntity(_)) => bare_ampersand(),
             _ => Fault::new(SYNTAX, "an attribute is not well-formed"),
         });
-        each(attribute.key.local_name().as_ref(), value.map(std::borrow::Cow::into_owned))?;
+        // A diffgram has its own `diffgr:id` beside a column `id`.
+        let local = attribute.key.local_name().into_inner();
+        let has_namesake =
+            || start.attributes().with_checks(false).take(MOST_ATTRIBUTES).flatten().any(|other| other.key.as_ref() == local);
+        let name = if attribute.key.prefix().is_some() && has_namesake() { attribute.key.into_inner() } else { local };
+        each(name, value.map(std::borrow::Cow::into_owned))?;
     }
     Ok(())
 }

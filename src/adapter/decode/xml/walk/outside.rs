@@ -108,7 +108,11 @@ impl Walker {
         self.renamed |= is_last && !is_child && self.repeats;
         if is_last && is_child {
             let before = std::mem::replace(&mut self.aside, start.name().as_ref().to_owned());
-            self.repeats = before == self.aside && self.is_unread(name) && !has_part(name, &NOTES);
+            // PHP numbers the elements of a list: `row0`, `row1`.
+            let is_digit = |c: char| c.is_ascii_digit();
+            self.repeats = before.trim_end_matches(is_digit) == self.aside.trim_end_matches(is_digit)
+                && self.is_unread(name)
+                && !has_part(name, &NOTES);
             self.renamed |= self.repeats && start.attributes().next().is_some();
         } else if is_last && is_named {
             self.nearly |= !has_part(&self.aside, &REMOVALS);
@@ -201,6 +205,12 @@ impl Walker {
         }
         if text.contains(MISFIT) && self.other_row.is_none() {
             return Err(misfit(self.rules.charset));
+        }
+        let is_in_their_place = self.matched == self.depth && self.matched + 1 == self.rules.path.len();
+        if is_in_their_place && !self.found && !self.rules.in_answer && text.trim_start().starts_with('<') {
+            let fault =
+                Fault::new(PATH, "the rows are XML within a text").expected(format!("elements `{}`", self.rules.path.join("/")));
+            return Err(fault.hint("the sender serialises twice: have it send the elements themselves"));
         }
         // The piece that makes it too long is taken too: else the others would pass for all of it.
         if let Some((_, leaf)) = self.leaf.as_mut().filter(|(_, leaf)| leaf.len() <= HEADER_BYTES) {
