@@ -17,6 +17,37 @@ pub(crate) fn sale(seq: i64, person: usize, aid: &str, hours_ago: i64) -> Value 
     json!({ "seq": seq, "sold_at": sold_at, "id_number": number(person), "total": aid, "in_scope": aid, "aid_pay": aid })
 }
 
+/// It was called eligible with nothing left, and the refusal of its bill told that the buyer has aid of another kind.
+#[tokio::test(flavor = "multi_thread")]
+async fn whose_category_gets_nothing_at_a_pharmacy_is_like_anybody() {
+    let without_rule = |config: &mut base::config::Config| {
+        let mut policy: Value = serde_json::from_str(include_str!("../../../config/policies/medical-aid.json")).unwrap();
+        for list in ["rules", "division_overrides"] {
+            policy[list].as_array_mut().unwrap().retain(|rule| rule["service"] != "pharmacy" || rule["category"] != "DB");
+        }
+        config.paths.policies = config.paths.partners.with_file_name("policies");
+        std::fs::create_dir(&config.paths.policies).unwrap();
+        std::fs::write(config.paths.policies.join("medical-aid.json"), policy.to_string()).unwrap();
+    };
+    let db = Db::new(store::Backend::Sqlite).await;
+    let side = Side::configured(&db, 1, |text| text, without_rule).await;
+    let mut answers = Vec::new();
+    for (seq, person) in [(1, 0), (2, 9)] {
+        let (_, told) =
+            side.post(PHARMACY, "/v1/aid/eligibility", json!({ "id_number": number(person) }), &format!("e{seq}")).await;
+        let bill =
+            json!({ "visit_no": "G1", "id_number": number(person), "service": "pharmacy", "total": "9.00", "in_scope": "9.00" });
+        let (_, refused) = side.post(PHARMACY, "/v1/aid/presettlements", bill, &format!("p{seq}")).await;
+        let (_, sold) =
+            side.post(PHARMACY, "/v1/aid/till", json!({ "sales": [sale(seq, person, "9.00", 1)] }), &format!("t{seq}")).await;
+        answers.push(json!([told["eligible"], told["snapshot"], refused["code"], sold["results"][0]["reason"]]));
+    }
+    let expected = json!([false, "none", "CH-7221", "the person was not entitled on this day"]);
+    assert_eq!(answers, [expected.clone(), expected]);
+    let (_, told) = side.post(FIRST, "/v1/aid/eligibility", json!({ "id_number": number(0) }), "h").await;
+    assert_eq!(told["eligible"], true, "{told}");
+}
+
 /// The first till has sent 1 to 3 and 6 to 8.
 async fn gaps_close_from_either_side(side: &Side) {
     for (seq, missing) in [(5, json!([[4, 4]])), (4, json!([]))] {

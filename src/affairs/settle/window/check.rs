@@ -1,11 +1,12 @@
 //! Whether somebody is entitled, and the note in the ledger that an institution was told.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
+use time::Date;
 
-use super::{Caller, Window, day_or_today, shown};
+use super::{Caller, Window, contract::Contract, day_or_today, shown};
 use crate::settle::{
     TOO_MANY,
     desk::{Error, request::text},
@@ -26,7 +27,7 @@ impl Window {
     pub(super) async fn check(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
         let on = day_or_today(given, day_field(given))?;
         let contract = self.contract(caller, clock::today().min(on)).await?;
-        let (number, snapshot) = self.desk.register.look_up(&text(given, "id_number")?, on).await?;
+        let (number, snapshot) = self.look_up(&contract, given, on).await?;
         self.count(caller, &number).await?;
         let mut answer = self.desk.told(&number, &snapshot, on).await?;
         if contract.pharmacy {
@@ -40,6 +41,22 @@ impl Window {
         }
         self.disclosed(caller, &snapshot).await?;
         Ok(shown(&answer))
+    }
+
+    /// Who the patient of a call is on a day. At a pharmacy one whose category gets nothing there is like one who has none: any other
+    /// answer would tell of the aid that the buyer has.
+    pub(super) async fn look_up(
+        &self,
+        contract: &Contract,
+        given: &Map<String, Value>,
+        on: Date,
+    ) -> Result<(String, Arc<Snapshot>), Error> {
+        let (number, mut snapshot) = self.desk.register.look_up(&text(given, "id_number")?, on).await?;
+        let gets_nothing = |category| self.desk.policy.rule(category, "pharmacy", Some(&snapshot.home), on).is_err();
+        if contract.pharmacy && snapshot.category.is_some_and(gets_nothing) {
+            Arc::make_mut(&mut snapshot).category = None;
+        }
+        Ok((number, snapshot))
     }
 
     /// Counts a number among those that the institution has asked about today, known or not: nothing proves that the patient is there.

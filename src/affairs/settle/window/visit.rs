@@ -101,7 +101,7 @@ impl Window {
         if (service == "pharmacy") != contract.pharmacy {
             return Err(bad("service", "`pharmacy` for a pharmacy, any other for a hospital").into());
         }
-        let (number, snapshot) = self.desk.register.look_up(&text(given, "id_number")?, admitted).await?;
+        let (number, snapshot) = self.look_up(contract, given, admitted).await?;
         self.disclosed(caller, &snapshot).await?;
         let Some(category) = snapshot.category else {
             // Who is entitled gets the aid, however much the institution has asked. So the limit, too, tells of the person.

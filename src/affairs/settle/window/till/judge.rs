@@ -42,14 +42,17 @@ impl Window {
         year: &mut (i64, i64),
     ) -> Outcome {
         let lost = |reason: String| Outcome { state: "loss", reason, loss: sale.given, ..Outcome::default() };
-        let Some(category) = known.category else { return lost("the person was not entitled on this day".to_owned()) };
-        let rule = self.desk.policy.rule(category, "pharmacy", Some(&known.home), sale.sold_on);
+        let rule =
+            |category| Some((category, self.desk.policy.rule(category, "pharmacy", Some(&known.home), sale.sold_on).ok()?));
+        let Some((category, rule)) = known.category.and_then(rule) else {
+            return lost("the person was not entitled on this day".to_owned());
+        };
         let mut amounts = sale.amounts.clone();
         (amounts.aid_paid_ytd, amounts.deductible_used_ytd) = (yuan(had.0), yuan(had.1));
         // It changes no aid, and fits beside what was given; beside all that the policy would give it may not.
         let special = fen(std::mem::take(&mut amounts.special_pay));
-        let (rule, computed) = match rule.and_then(|rule| rule.compute(&amounts).map(|computed| (rule, computed))) {
-            Ok(found) => found,
+        let computed = match rule.compute(&amounts) {
+            Ok(computed) => computed,
             Err(fault) => return lost(fault.message),
         };
         if let Some(reason) = nothing_to_settle(&computed) {
