@@ -1,6 +1,9 @@
 //! Finds records: by the source's own key, by the number of their case or matter, or the newest; each with how far it has come.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use serde_json::{Value, json};
 
@@ -11,10 +14,13 @@ use super::{
     form::typed,
     session::Viewer,
 };
+use adapter::spec::AdapterSpec;
+use affairs::service::partners::PLATFORM;
 use base::{
     domain::{keyed_hash::KeyedHash, resident_id::has_identity_number},
     envelope::without_groups,
     error::Fault,
+    govern::partner::Partner,
 };
 use store::{
     Store,
@@ -205,12 +211,10 @@ impl Console {
     async fn by_subject(&self, key: &str) -> Result<Vec<Hit>, store::Error> {
         let subjects = subjects(key, &KeyedHash::new(&self.hub.keys.hmac));
         let mut objects = BTreeMap::new();
-        for spec in &self.hub.adapters {
-            for dataset in spec.objects.iter().flat_map(|object| &object.datasets) {
-                for subject in &subjects {
-                    for id in self.hub.objects(spec.slug.as_str(), dataset.as_str(), subject) {
-                        objects.insert(id, (spec.slug.to_string(), dataset.to_string(), subject.clone()));
-                    }
+        for (system, dataset) in sources(&self.hub.adapters, self.hub.agreements.partners()) {
+            for subject in &subjects {
+                for id in self.hub.objects(system, dataset, subject) {
+                    objects.insert(id, (system.to_owned(), dataset.to_owned(), subject.clone()));
                 }
             }
         }
@@ -231,9 +235,40 @@ impl Console {
     }
 }
 
+/// Who gives which dataset: adapters, partners that hand in batches, and platforms on which citizens ask.
+fn sources<'a>(adapters: &'a [Arc<AdapterSpec>], partners: &'a [Partner]) -> BTreeSet<(&'a str, &'a str)> {
+    let mut sources = BTreeSet::new();
+    for spec in adapters {
+        let datasets = spec.objects.iter().flat_map(|object| &object.datasets);
+        sources.extend(datasets.map(|dataset| (spec.slug.as_str(), dataset.as_str())));
+    }
+    for partner in partners {
+        sources.extend(partner.sends.keys().map(|dataset| (partner.slug.as_str(), dataset.as_str())));
+        let systems = partner.codes.iter().filter(|_| partner.may(PLATFORM)).filter_map(|code| code.split('/').next());
+        sources.extend(systems.map(|system| (system, "service-request")));
+    }
+    sources
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use base::govern::{Agreements, keys::GovernKeys};
+
+    /// A request that a platform had handed in was not found by its number.
+    #[test]
+    fn what_partners_hand_in_is_looked_for_too() {
+        let keys = GovernKeys::new([1; 32]).with_lookup(|_| None);
+        let mut partners = Agreements::load("../../config/partners".as_ref(), &keys).unwrap().partners().to_vec();
+        partners[0].sends.insert("donation".to_owned(), "donation_no".to_owned());
+        let found = sources(&[], &partners);
+        for source in
+            [("internet-plus", "service-request"), ("smart-community", "service-request"), (&partners[0].slug, "donation")]
+        {
+            assert!(found.contains(&source), "{source:?}: {found:?}");
+        }
+        assert!(!found.contains(&("01", "service-request")), "the code of a department is no system");
+    }
 
     #[test]
     fn a_key_may_be_typed_in_any_groups() {
