@@ -111,7 +111,7 @@ fn warnings(plans: &Plans) -> Vec<String> {
     let withheld = partners.iter().flat_map(|partner| doctor::withheld(partner, &plans.registry));
     let unfit = partners.iter().flat_map(|partner| doctor::unfit(partner, &plans.registry));
     let of_schemas = plans.registry.warnings().into_iter().chain(withheld).chain(unfit).map(|fault| fault.to_string());
-    let ties = service::partners::ties(&plans.agreements, today);
+    let ties = [service::partners::ties(&plans.agreements, today), service::partners::unjudged(&plans.agreements)].concat();
     let away = partners.iter().flat_map(|partner| [unasked(partner), unserved(partner)].concat());
     let names = plans.adapters.iter().filter_map(|spec| mistaken(spec.slug.as_str()));
     of_partners.chain(away).chain(unmet).chain(ties).chain(names).chain(keys).chain(of_schemas).collect()

@@ -12,7 +12,7 @@ use super::{
     telling,
     work::{find, matter},
 };
-use base::{clock, domain::workday, envelope::DeliveryId, error::Fault};
+use base::{clock, domain::workday, error::Fault};
 use store::{Arg, Error, Store};
 
 /// One department at a glance.
@@ -227,38 +227,6 @@ pub async fn whole(desk: &Desk, matter: &Matter) -> Result<Value, Error> {
 /// It cannot be opened.
 pub fn result(desk: &Desk, matter: &Matter) -> Result<Option<Value>, store::Error> {
     telling::result(&desk.keys, matter)
-}
-
-/// The request of a platform: its status and the matter it belongs to, if it has been looked at.
-///
-/// # Errors
-/// There is none of this number on the platform, or the store fails.
-pub async fn of_platform(desk: &Desk, partner: &str, number: &str) -> Result<(String, Option<Matter>), Fault> {
-    let failed = |error: Error| error.fault();
-    let own = |one: &Request| {
-        super::partners::platform(&desk.agreements, &one.system, &one.request_no).is_some_and(|found| found.slug == partner)
-    };
-    let found = request::numbered(&desk.store, "", number).await.map_err(failed)?.into_iter().find(own);
-    let request = found.ok_or_else(|| Fault::new(super::NO_REQUEST, "there is no request of this number"))?;
-    let matter = find(&desk.store, &[&request.matter]).await.map_err(failed)?.into_iter().next();
-    if matter.as_ref().is_some_and(|matter| !is_agreed(desk, partner, matter)) {
-        return Err(Fault::new(super::NO_REQUEST, "no agreement in force covers the request"));
-    }
-    Ok((request.status, matter))
-}
-
-/// Whether an agreement of the partner that is in force covers the matter.
-pub fn is_agreed(desk: &Desk, partner: &str, matter: &Matter) -> bool {
-    super::telling::agreed(desk, partner, matter, None).is_some()
-}
-
-/// As much of the result as the agreement of the partner shows, and the id without which it cannot open what is encrypted.
-///
-/// # Errors
-/// It cannot be opened.
-pub fn agreed_result(desk: &Desk, partner: &str, matter: &Matter) -> Result<Option<(Value, DeliveryId)>, Error> {
-    let copy = super::telling::agreed(desk, partner, matter, super::telling::result(&desk.keys, matter)?);
-    Ok(copy.and_then(|mut copy| Some((copy.event.data.record.get_mut("result")?.take(), copy.delivery))))
 }
 
 #[cfg(test)]

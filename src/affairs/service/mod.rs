@@ -14,6 +14,7 @@ use base::{config::keys::Keys, error::Code, govern::Agreements};
 use store::Store;
 
 pub mod act;
+pub mod agreed;
 mod applicant;
 pub mod drive;
 pub mod due;

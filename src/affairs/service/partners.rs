@@ -10,7 +10,7 @@ use time::Date;
 use base::{
     clock,
     envelope::Event,
-    govern::{Agreements, partner::Partner},
+    govern::{Agreements, agreement::When, partner::Partner},
 };
 
 /// In `may` of a department that works on items; `codes` are the numbers of departments.
@@ -18,6 +18,9 @@ pub const WORK: &str = "service-work";
 /// In `may` of a platform on which citizens ask. `codes` are systems, or a system and how its numbers begin where several
 /// platforms share one: `smart-community/DZ-`.
 pub const PLATFORM: &str = "service-platform";
+
+/// The fields of a request that every word about its matter has.
+const OF_A_MATTER: [&str; 4] = ["item_code", "dept", "division_code", "status"];
 
 /// Who works for a department in a division: the office of a county before that of the province, whatever their files are called.
 pub fn department<'a>(agreements: &'a Agreements, no: &str, division: &str, today: Date) -> Option<&'a Partner> {
@@ -86,6 +89,21 @@ pub fn ties(agreements: &Agreements, today: Date) -> Vec<String> {
     claims.into_iter().filter(|(_, slugs)| slugs.len() > 1).map(told).collect()
 }
 
+/// Warnings of agreements whose `where` or `own` asks for more than the state of a matter says. Who is told, and who may read, is
+/// judged without the request: a platform would hear nothing, and a department work on what it is never sent.
+pub fn unjudged(agreements: &Agreements) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for partner in agreements.partners().iter().filter(|one| one.may(WORK) || one.may(PLATFORM)) {
+        for one in partner.agreements.iter().filter(|one| one.dataset == "service-request" && one.when == When::Requested) {
+            let asked = one.filter.iter().map(|(field, _)| field).chain(&one.own);
+            warnings.extend(asked.filter(|field| !OF_A_MATTER.contains(&field.as_str())).map(|field| {
+                format!("`{}`: agreement `{}` chooses by `{field}`, which a matter does not have: choose by `item_code`, `dept` or `divisions`", partner.slug, one.id)
+            }));
+        }
+    }
+    warnings
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -128,6 +146,18 @@ mod tests {
             assert_eq!(platform(&agreements, "smart-community", "DZ-1").unwrap().slug, format!("platform-{new}"));
             assert_eq!(Vec::from_iter(lapsed(&agreements, clock::today())), [format!("platform-{old}")]);
             assert!(ties(&agreements, clock::today()).is_empty());
+        }
+    }
+
+    /// `check` said good, and the platform heard of none of its requests.
+    #[test]
+    fn a_choice_by_what_only_the_request_says_is_told() {
+        let folder = tempfile::tempdir().unwrap();
+        for (choice, warnings) in [("channel = 'web'", 1), ("item_code = '0101'", 0)] {
+            let file = DONGZHAN.replacen("when = ", &format!("where = {{ {choice} }}\nwhen = "), 1);
+            std::fs::write(folder.path().join("platform-dongzhan.toml"), file).unwrap();
+            let agreements = Agreements::load(folder.path(), &GovernKeys::new([7; 32])).unwrap();
+            assert_eq!(unjudged(&agreements).len(), warnings, "{choice}");
         }
     }
 

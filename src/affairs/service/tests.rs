@@ -417,7 +417,7 @@ async fn a_result_comes_with_the_id_that_opens_it() {
     std::fs::write(file, text).unwrap();
     let desk = Desk { agreements: Agreements::load(&folder, &govern).unwrap().into(), ..desk };
     let matter = Matter { result: desk.keys.seal(br#"{"decision":"yes","document_no":"D-1"}"#), ..dispatched("02001") };
-    let (result, id) = super::list::agreed_result(&desk, partner, &matter).unwrap().unwrap();
+    let (result, id) = super::agreed::agreed_result(&desk, partner, &matter).unwrap().unwrap();
     let (place, sealed) = (format!("{id}/result.document_no"), result["document_no"].as_str().unwrap());
     assert_eq!(base::govern::keys::decrypt(&govern.data_key(partner), &place, sealed).as_deref(), Some("D-1"));
 }

@@ -2,7 +2,12 @@
 
 use std::sync::Arc;
 
-use affairs::service::{Desk, drive, matter::Matter};
+use affairs::service::{
+    Desk,
+    act::{Said, Who, act},
+    drive,
+    matter::Matter,
+};
 use base::{
     clock,
     govern::{Agreements, keys::GovernKeys},
@@ -85,5 +90,36 @@ async fn a_matter_that_no_agreement_covers_is_not_the_departments() {
     assert_eq!(world.get("dept-housing", &format!("/v1/matters/{}", elsewhere.id)).await.0, 404);
     assert_eq!(world.step("dept-housing", &elsewhere.id, json!({ "step": "take" }), "t1").await.0, 404);
     assert_eq!(world.get("platform-community", "/v1/service-requests/SQ1").await.0, 404);
+    world.end().await;
+}
+
+/// It read the village where it is sent the county, and an officer's decision that its agreement does not list.
+#[tokio::test(flavor = "multi_thread")]
+async fn who_asks_for_a_matter_sees_it_as_agreed() {
+    let coarse = |slug: &str, text: String| match slug {
+        "dept-housing" => text.replace(r#"division_code = "plain""#, r#"division_code = "coarse""#),
+        "platform-community" => text.replace("when = ", "division_digits = 4\nwhen = "),
+        _ => text,
+    };
+    let world = World::with(None, coarse).await;
+    for (number, person) in [("SQ1", "220171197001010053"), ("SQ2", "220171197001010280")] {
+        world.say("community-platform", number, "04001", (0, "ACCEPTED"), json!({ "applicant_id_number": person })).await;
+    }
+    world.settle().await;
+    let matters = world.matters().await;
+    let decided = json!({ "step": "complete", "result": { "decision": "同意" } });
+    for matter in &matters {
+        assert_eq!(world.step("dept-housing", &matter.id, json!({ "step": "take" }), &matter.id).await.0, 200);
+    }
+    assert_eq!(world.step("dept-housing", &matters[0].id, decided, "own").await.1["result"]["decision"], "同意");
+    let said = Said { step: "complete".to_owned(), decision: "认定为重度残疾".to_owned(), ..Said::default() };
+    act(&world.hub.services(), &matters[1].id, &Who::Office("street".to_owned()), &said).await.unwrap();
+    let (_, seen) = world.get("dept-housing", &format!("/v1/matters/{}", matters[1].id)).await;
+    assert_eq!(
+        [&seen["status"], &seen["division_code"], &seen["result"]],
+        [&json!("COMPLETED"), &json!("220171000000"), &json!(null)]
+    );
+    assert_eq!(world.get("dept-housing", "/v1/matters").await.1["matters"][0]["division_code"], "220171000000");
+    assert_eq!(world.get("platform-community", "/v1/service-requests/SQ1").await.1["division_code"], "220100000000");
     world.end().await;
 }

@@ -16,7 +16,7 @@ use super::{
 use affairs::service::{
     NO_MATTER, NO_REQUEST,
     act::{self, Said, Who, act},
-    list,
+    agreed, list,
     matter::Matter,
 };
 use base::{clock, error::Fault};
@@ -43,8 +43,9 @@ pub(super) fn told(fault: Fault) -> Problem {
 
 /// A matter as its department sees it.
 fn shown(api: &Api, caller: &Caller, matter: &Matter) -> Result<Value, Problem> {
-    let mut shown = list::shown(matter);
-    shown["result"] = list::result(&api.hub.services(), matter)?.unwrap_or_default();
+    let desk = api.hub.services();
+    let mut shown = agreed::shown_to(&desk, &caller.partner, matter);
+    shown["result"] = agreed::result_for(&desk, &caller.partner, matter)?.unwrap_or_default();
     shown["legal_steps"] = json!(act::legal(matter, &Who::Department(caller.partner.clone())));
     Ok(shown)
 }
@@ -61,7 +62,8 @@ pub async fn list(
     let found = list::of_partner(&api.hub.store, &caller.partner, (at, &id), range, i64::from(page.limit) + 1).await?;
     let (matters, next) = page::cut(&found, page.limit, |last| page::cursor(last.opened_at, &last.id));
     let desk = api.hub.services();
-    let lines: Vec<Value> = matters.iter().filter(|one| list::is_agreed(&desk, &caller.partner, one)).map(list::shown).collect();
+    let agreed = matters.iter().filter(|one| agreed::is_agreed(&desk, &caller.partner, one));
+    let lines: Vec<Value> = agreed.map(|one| agreed::shown_to(&desk, &caller.partner, one)).collect();
     Ok(Json(json!({ "matters": lines, "next": next })).into_response())
 }
 
@@ -72,7 +74,7 @@ pub async fn show(
     Path(id): Path<String>,
 ) -> Result<Response, Problem> {
     let matter = list::one(&api.hub.store, &id).await.map_err(told)?;
-    if matter.partner != caller.partner || !list::is_agreed(&api.hub.services(), &caller.partner, &matter) {
+    if matter.partner != caller.partner || !agreed::is_agreed(&api.hub.services(), &caller.partner, &matter) {
         return Err(NOT_FOUND.into());
     }
     Ok(Json(shown(&api, &caller, &matter)?).into_response())
@@ -117,7 +119,7 @@ pub async fn step(
     let said = Said { step: asked.step, at, reason: asked.reason, dept: asked.dept, decision, document_no, score: 0 };
     let who = Who::Department(caller.partner.clone());
     let matter = list::one(&api.hub.store, &id).await.map_err(told)?;
-    if matter.partner == caller.partner && !list::is_agreed(&api.hub.services(), &caller.partner, &matter) {
+    if matter.partner == caller.partner && !agreed::is_agreed(&api.hub.services(), &caller.partner, &matter) {
         return Err(NOT_FOUND.into());
     }
     let done = act(&api.hub.services(), &id, &who, &said).await.map_err(told)?;

@@ -19,7 +19,7 @@ use super::{
 use adapter::event::EventMaker;
 use affairs::service::{
     act::{Said, Who, act},
-    intake, items, list, partners,
+    agreed, intake, items, partners,
 };
 use base::{
     clock,
@@ -142,13 +142,14 @@ pub async fn show(
     Path(number): Path<String>,
 ) -> Result<Response, Problem> {
     let desk = api.hub.services();
-    let (status, matter) = list::of_platform(&desk, &caller.partner, &number).await.map_err(told)?;
+    let (status, matter) = agreed::of_platform(&desk, &caller.partner, &number).await.map_err(told)?;
     // One that nobody has looked at yet is as the platform said.
-    let mut answer = matter.as_ref().map_or_else(|| json!({ "status": status }), list::shown);
+    let mut answer =
+        matter.as_ref().map_or_else(|| json!({ "status": status }), |one| agreed::shown_to(&desk, &caller.partner, one));
     answer["request_no"] = json!(number);
     answer["result"] = Value::Null;
     if let Some((result, delivery)) =
-        matter.map(|matter| list::agreed_result(&desk, &caller.partner, &matter)).transpose()?.flatten()
+        matter.map(|matter| agreed::agreed_result(&desk, &caller.partner, &matter)).transpose()?.flatten()
     {
         answer["result"] = result;
         answer["deliveryid"] = json!(delivery.as_str());
@@ -173,7 +174,7 @@ pub async fn evaluate(
 ) -> Result<Response, Problem> {
     let Judged { score, comment } = body(&bytes)?;
     let desk = api.hub.services();
-    let (_, matter) = list::of_platform(&desk, &caller.partner, &number).await.map_err(told)?;
+    let (_, matter) = agreed::of_platform(&desk, &caller.partner, &number).await.map_err(told)?;
     let id = matter.ok_or_else(|| Problem::from(NOT_FOUND))?.id;
     let said = Said { step: "evaluate".to_owned(), score, reason: comment, ..Said::default() };
     let done = act(&desk, &id, &Who::Citizen(caller.partner), &said).await.map_err(told)?;
