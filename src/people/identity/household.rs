@@ -4,12 +4,11 @@
 //! relation between persons; nothing here is ever evidence that two persons are one.
 
 mod find;
+mod known;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use rustc_hash::FxHashMap;
-
-use super::{IdentityKeys, lore::uuid, turn, write};
+use super::{IdentityKeys, turn, write};
 use base::{
     clock,
     envelope::{EventId, PersonKey, System},
@@ -17,6 +16,7 @@ use base::{
 use store::{Arg, Error, Store, Tx};
 
 pub use find::{Household, Member, of_person, one};
+use known::Known;
 
 /// One record about a family.
 #[derive(Debug, Clone)]
@@ -32,23 +32,9 @@ pub struct Family {
     pub event: EventId,
 }
 
-/// Who stands in more households, as the head of a home or a guardian by office does, leads to none of them: each new family would be
-/// held against all the others.
-const MOST_HOMES: usize = 40;
-
 /// A family by its system, and that system's id of it.
 pub type FamilyRef = (System, String);
 
-/// `s`: a source that is known. `m`: members of households that share somebody with the batch. `CROSS JOIN` keeps SQLite from
-/// beginning with the members of all households.
-const FIND: &str = "WITH asked AS (SELECT value ->> 0 AS s, value ->> 1 AS m FROM {rows}), \
-     keys AS (SELECT m AS k FROM asked UNION SELECT r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.m), \
-     near AS (SELECT DISTINCT f.household_key FROM keys CROSS JOIN household_member h CROSS JOIN household_source f \
-        WHERE h.person_key = keys.k AND f.source_id = h.source_id) \
-     SELECT 's' AS what, f.source_id AS a, f.household_key AS b, f.system AS c FROM asked a JOIN household_source f ON f.source_id = a.s \
-     UNION ALL SELECT DISTINCT 'm', f.household_key, COALESCE(r.new_key, h.person_key), f.system FROM near \
-        CROSS JOIN household_source f CROSS JOIN household_member h LEFT JOIN person_redirect r ON r.old_key = h.person_key \
-        WHERE f.household_key = near.household_key AND h.source_id = f.source_id";
 const PUT_HOUSEHOLDS: &str = "INSERT INTO household (household_key, division, head_key, changed_at) \
      SELECT value ->> 0, value ->> 1, value ->> 2, $2 FROM {rows} WHERE 1 = 1 \
      ON CONFLICT (household_key) DO UPDATE SET division = excluded.division, head_key = excluded.head_key, changed_at = excluded.changed_at";
@@ -74,7 +60,7 @@ pub(super) async fn observe(store: &Store, keys: &IdentityKeys, families: &[Fami
     turn::hold_households(&mut tx).await?;
     let mut known = Known::load(&mut tx, &families).await?;
     write::over(&mut tx, CLEAR, known.sources.keys().collect(), &[]).await?;
-    let found: Vec<String> = families.iter().map(|(source, family)| known.place(keys, source, family)).collect();
+    let found = known.place_all(keys, &families);
     put(&mut tx, &families, &found).await?;
     tx.commit().await?;
     Ok(found)
@@ -94,76 +80,6 @@ pub(super) async fn delete(store: &Store, keys: &IdentityKeys, families: &[Famil
     write::over(&mut tx, DELETE, families.iter().map(|(system, reference)| source_id(keys, system, reference)).collect(), &[])
         .await?;
     tx.commit().await
-}
-
-/// What the store knows near a batch.
-#[derive(Default)]
-struct Known {
-    sources: BTreeMap<String, String>,
-    /// The households of each person.
-    homes: FxHashMap<PersonKey, BTreeSet<String>>,
-    /// How many persons each household has.
-    sizes: FxHashMap<String, usize>,
-    /// The systems that describe each.
-    systems: FxHashMap<String, BTreeSet<System>>,
-}
-
-impl Known {
-    async fn load(tx: &mut Tx, families: &[(String, &Family)]) -> Result<Self, Error> {
-        let sources = families.iter().map(|(source, _)| (Some(source.as_str()), None));
-        let members = families.iter().flat_map(|(_, family)| &family.members).map(|(member, _)| (None, Some(member)));
-        let (rows, mut known) = (Arg::rows(sources.chain(members)), Self::default());
-        for row in tx.read(FIND, &[rows]).await? {
-            if row.str(0) == "s" {
-                known.sources.insert(row.text(1), row.text(2));
-            } else {
-                known.join(row.str(1), row.str(2).into());
-                known.systems.entry(row.text(1)).or_default().insert(row.str(3).into());
-            }
-        }
-        Ok(known)
-    }
-
-    fn join(&mut self, household: &str, person: PersonKey) {
-        if self.homes.entry(person).or_default().insert(household.to_owned()) {
-            *self.sizes.entry(household.to_owned()).or_default() += 1;
-        }
-    }
-
-    /// The household of a family: its own of before, else the one with which it shares most, else a new one.
-    fn place(&mut self, keys: &IdentityKeys, source: &str, family: &Family) -> String {
-        let members: BTreeSet<&PersonKey> = family.members.iter().map(|(member, _)| member).collect();
-        let known = self.sources.get(source).cloned();
-        let key =
-            known.or_else(|| self.like(&members, &family.system)).unwrap_or_else(|| uuid(keys.hash(b"household", &[source])));
-        self.sources.insert(source.to_owned(), key.clone());
-        self.systems.entry(key.clone()).or_default().insert(family.system.clone());
-        members.into_iter().for_each(|member| self.join(&key, member.clone()));
-        key
-    }
-
-    /// Only the households of its members are looked at: a batch has thousands of others.
-    fn like(&self, members: &BTreeSet<&PersonKey>, system: &System) -> Option<String> {
-        let homes = members.iter().filter_map(|member| self.homes.get(*member));
-        let (few, many): (Vec<_>, Vec<_>) = homes.partition(|homes| homes.len() <= MOST_HOMES);
-        let mut shared: BTreeMap<&String, usize> = BTreeMap::new();
-        for household in few.into_iter().flatten() {
-            *shared.entry(household).or_insert_with(|| many.iter().filter(|homes| homes.contains(household)).count()) += 1;
-        }
-        // A second family of one system with just half of the first is what a couple that separates leaves.
-        let has_left = |key: &String, shared: usize| {
-            shared * 2 == self.sizes[key] && self.systems.get(key).is_some_and(|all| all.contains(system))
-        };
-        let near = shared
-            .into_iter()
-            .filter(|(key, shared)| overlaps(*shared, members.len(), self.sizes[*key]) && !has_left(key, *shared));
-        near.max_by_key(|(key, shared)| (*shared, std::cmp::Reverse(*key))).map(|(key, _)| key.clone())
-    }
-}
-
-/// Half of the larger one.
-fn overlaps(shared: usize, one: usize, other: usize) -> bool {
-    shared > 0 && shared * 2 >= one.max(other)
 }
 
 async fn put(tx: &mut Tx, families: &[(String, &Family)], found: &[String]) -> Result<(), Error> {
@@ -191,76 +107,45 @@ fn source_id(keys: &IdentityKeys, system: &System, reference: &str) -> String {
 mod tests {
     use super::*;
 
-    #[test]
-    fn half_of_the_larger_one() {
-        assert!(overlaps(1, 1, 2) && overlaps(2, 4, 3) && overlaps(3, 3, 3));
-        assert!(!overlaps(1, 3, 2) && !overlaps(0, 0, 0) && !overlaps(2, 5, 2));
+    fn family(system: &str, reference: &str, members: &str) -> Family {
+        let members: Vec<(PersonKey, String)> = members.split(' ').map(|member| (member.into(), "01".to_owned())).collect();
+        let (division, head) = ("220171000000".to_owned(), members[0].0.clone());
+        Family { system: system.into(), reference: reference.to_owned(), division, head, members, event: "e".into() }
     }
+
+    /// She had taken the child along, and he saw her new community as that of his household.
+    #[tokio::test]
+    async fn a_family_that_separates_is_two_households_however_its_rows_come() {
+        let keys = IdentityKeys::new([1; 32], [2; 32]);
+        let (his, hers, elsewhere) = (family("a", "1", "he"), family("a", "2", "she child"), family("b", "2", "she child"));
+        for batch in [vec![his.clone(), hers.clone()], vec![hers.clone()], vec![elsewhere, his]] {
+            let folder = tempfile::tempdir().unwrap();
+            let store = Store::scratch(folder.path()).await.unwrap();
+            let first = observe(&store, &keys, &[family("a", "1", "he she child")]).await.unwrap().remove(0);
+            let found = observe(&store, &keys, &batch).await.unwrap();
+            assert!(batch.iter().zip(found).all(|(one, key)| (key == first) == (one.reference == "1")), "{batch:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_family_that_is_entered_anew_without_its_dead_head_keeps_its_household() {
+        let (folder, keys) = (tempfile::tempdir().unwrap(), IdentityKeys::new([1; 32], [2; 32]));
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let first = observe(&store, &keys, &[family("a", "1", "he she child")]).await.unwrap();
+        delete(&store, &keys, &[("a".into(), "1".to_owned())]).await.unwrap();
+        assert_eq!(observe(&store, &keys, &[family("a", "2", "she child")]).await.unwrap(), first);
+    }
+
     #[tokio::test]
     async fn a_household_is_found_by_the_keys_that_its_members_had() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
         store.migrate().await.unwrap();
         let keys = IdentityKeys::new([1; 32], [2; 32]);
-        let family = |system: &str, member: &str| Family {
-            system: system.into(),
-            reference: "1".to_owned(),
-            division: "220171000000".to_owned(),
-            head: member.into(),
-            members: vec![(member.into(), "01".to_owned())],
-            event: "e".into(),
-        };
-        let first = observe(&store, &keys, &[family("a", "old")]).await.unwrap();
+        let first = observe(&store, &keys, &[family("a", "1", "old")]).await.unwrap();
         let sql = "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('old', 'new', '', '', 0)";
         store.write(sql, &[]).await.unwrap();
-        assert_eq!(observe(&store, &keys, &[family("b", "new")]).await.unwrap(), first);
+        assert_eq!(observe(&store, &keys, &[family("b", "1", "new")]).await.unwrap(), first);
         assert_eq!(of_person(&store, &"new".into()).await.unwrap().len(), 1);
-    }
-
-    /// He saw her new community as that of his household.
-    #[test]
-    fn who_leaves_a_family_of_two_has_a_household_of_her_own() {
-        let keys = IdentityKeys::new([1; 32], [2; 32]);
-        let family = |system: &str, members: &[&str]| Family {
-            system: system.into(),
-            reference: String::new(),
-            division: String::new(),
-            head: members[0].into(),
-            members: members.iter().map(|member| ((*member).into(), String::new())).collect(),
-            event: "e".into(),
-        };
-        for (system, members, is_same) in [("a", &["she"][..], false), ("a", &["she", "he"], true), ("b", &["she"], true)] {
-            let mut known = Known::default();
-            let couple = known.place(&keys, "1", &family("a", &["he", "she"]));
-            assert_eq!(known.place(&keys, "2", &family(system, members)) == couple, is_same, "{system} {members:?}");
-        }
-    }
-
-    #[test]
-    fn a_guardian_of_many_leads_to_no_household_and_counts_in_each() {
-        let mut known = Known::default();
-        for number in 0..=MOST_HOMES {
-            [format!("ward{number}"), "guardian".to_owned()]
-                .into_iter()
-                .for_each(|one| known.join(&format!("h{number}"), one.as_str().into()));
-        }
-        for (members, expected) in [("guardian new", None), ("guardian ward7 new", Some("h7"))] {
-            let keys: Vec<PersonKey> = members.split(' ').map(PersonKey::from).collect();
-            assert_eq!(known.like(&keys.iter().collect(), &"a".into()).as_deref(), expected, "{members}");
-        }
-    }
-
-    #[test]
-    fn a_family_joins_the_household_with_which_it_shares_most() {
-        let mut known = Known::default();
-        for (household, members) in [("h1", "a b c"), ("h2", "b c d d"), ("h3", "e f g h i")] {
-            members.split(' ').for_each(|member| known.join(household, member.into()));
-        }
-        for (members, expected) in
-            [("b c d", Some("h2")), ("b c", Some("h1")), ("e f", None), ("e f g x", Some("h3")), ("x", None)]
-        {
-            let keys: Vec<PersonKey> = members.split(' ').map(PersonKey::from).collect();
-            assert_eq!(known.like(&keys.iter().collect(), &"a".into()).as_deref(), expected, "{members}");
-        }
     }
 }

@@ -1,0 +1,187 @@
+//! [`Known`]: the households near a batch, and to which of them a family belongs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rustc_hash::FxHashMap;
+
+use super::Family;
+use crate::identity::{IdentityKeys, lore::uuid};
+use base::envelope::{PersonKey, System};
+use store::{Arg, Error, Tx};
+
+/// Who stands in more households, as the head of a home or a guardian by office does, leads to none of them: each new family would be
+/// held against all the others.
+const MOST_HOMES: usize = 40;
+
+/// `s`: a source that is known. `m`: members of households that share somebody with the batch. `CROSS JOIN` keeps SQLite from
+/// beginning with the members of all households.
+const FIND: &str = "WITH asked AS (SELECT value ->> 0 AS s, value ->> 1 AS m FROM {rows}), \
+     keys AS (SELECT m AS k FROM asked UNION SELECT r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.m), \
+     near AS (SELECT DISTINCT f.household_key FROM keys CROSS JOIN household_member h CROSS JOIN household_source f \
+        WHERE h.person_key = keys.k AND f.source_id = h.source_id) \
+     SELECT 's' AS what, f.source_id AS a, f.household_key AS b, f.system AS c, '' AS d, f.deleted AS e \
+        FROM asked a JOIN household_source f ON f.source_id = a.s \
+     UNION ALL SELECT DISTINCT 'm', f.source_id, f.household_key, f.system, COALESCE(r.new_key, h.person_key), f.deleted FROM near \
+        CROSS JOIN household_source f CROSS JOIN household_member h LEFT JOIN person_redirect r ON r.old_key = h.person_key \
+        WHERE f.household_key = near.household_key AND h.source_id = f.source_id";
+
+/// A family as its system has described it last.
+struct Described {
+    system: System,
+    members: BTreeSet<PersonKey>,
+    is_deleted: bool,
+}
+
+/// What the store knows near a batch.
+#[derive(Default)]
+pub(super) struct Known {
+    pub sources: BTreeMap<String, String>,
+    /// The households of each person, and by how many of their families.
+    homes: FxHashMap<PersonKey, BTreeMap<String, usize>>,
+    /// How many persons each household has.
+    sizes: FxHashMap<String, usize>,
+    /// The families of each, by their sources.
+    families: FxHashMap<String, BTreeMap<String, Described>>,
+}
+
+impl Known {
+    pub async fn load(tx: &mut Tx, families: &[(String, &Family)]) -> Result<Self, Error> {
+        let sources = families.iter().map(|(source, _)| (Some(source.as_str()), None));
+        let members = families.iter().flat_map(|(_, family)| &family.members).map(|(member, _)| (None, Some(member)));
+        let (rows, mut known) = (Arg::rows(sources.chain(members)), Self::default());
+        for row in tx.read(FIND, &[rows]).await? {
+            if row.str(0) == "s" {
+                known.sources.insert(row.text(1), row.text(2));
+            } else {
+                let empty = || Described { system: row.str(3).into(), members: BTreeSet::new(), is_deleted: row.int(5) != 0 };
+                let family = known.families.entry(row.text(2)).or_default().entry(row.text(1)).or_insert_with(empty);
+                family.members.insert(row.str(4).into());
+                known.join(row.str(2), row.str(4).into());
+            }
+        }
+        Ok(known)
+    }
+
+    fn join(&mut self, household: &str, person: PersonKey) {
+        let families = self.homes.entry(person).or_default().entry(household.to_owned()).or_default();
+        *self.sizes.entry(household.to_owned()).or_default() += usize::from(*families == 0);
+        *families += 1;
+    }
+
+    fn leave(&mut self, household: &str, person: PersonKey) {
+        let homes = self.homes.entry(person).or_default();
+        if let Some(families) = homes.get_mut(household).filter(|families| **families > 1) {
+            *families -= 1;
+        } else if let Some(size) = homes.remove(household).and_then(|_| self.sizes.get_mut(household)) {
+            *size -= 1;
+        }
+    }
+
+    /// The household of each family. Those that are known come first: who has left one of them belongs there no more.
+    pub fn place_all(&mut self, keys: &IdentityKeys, families: &[(String, &Family)]) -> Vec<String> {
+        let mut order: Vec<usize> = (0..families.len()).collect();
+        order.sort_by_key(|at| !self.sources.contains_key(&families[*at].0));
+        let mut found = vec![String::new(); families.len()];
+        for at in order {
+            found[at] = self.place(keys, &families[at].0, families[at].1);
+        }
+        found
+    }
+
+    /// The household of a family: its own of before, else the one with which it shares most, else a new one.
+    fn place(&mut self, keys: &IdentityKeys, source: &str, family: &Family) -> String {
+        let members: BTreeSet<PersonKey> = family.members.iter().map(|(member, _)| member.clone()).collect();
+        let known = self.sources.get(source).cloned();
+        let key =
+            known.or_else(|| self.like(&members, &family.system)).unwrap_or_else(|| uuid(keys.hash(b"household", &[source])));
+        self.sources.insert(source.to_owned(), key.clone());
+        members.iter().for_each(|member| self.join(&key, member.clone()));
+        let described = Described { system: family.system.clone(), members, is_deleted: false };
+        let before = self.families.entry(key.clone()).or_default().insert(source.to_owned(), described);
+        before.into_iter().flat_map(|before| before.members).for_each(|member| self.leave(&key, member));
+        key
+    }
+
+    /// Only the households of its members are looked at: a batch has thousands of others.
+    fn like(&self, members: &BTreeSet<PersonKey>, system: &System) -> Option<String> {
+        let homes = members.iter().filter_map(|member| self.homes.get(member));
+        let (few, many): (Vec<_>, Vec<_>) = homes.partition(|homes| homes.len() <= MOST_HOMES);
+        let mut shared: BTreeMap<&String, usize> = BTreeMap::new();
+        for household in few.into_iter().flat_map(BTreeMap::keys) {
+            *shared.entry(household).or_insert_with(|| many.iter().filter(|homes| homes.contains_key(household)).count()) += 1;
+        }
+        // A second family of one system is what a family that separates leaves: it has just half of the first, or somebody stays
+        // in a first that is not deleted.
+        let has_left = |key: &String, shared: usize| {
+            let mut first = self.families.get(key).into_iter().flat_map(BTreeMap::values).filter(|one| one.system == *system);
+            first.any(|one| shared * 2 == self.sizes[key] || !one.is_deleted && !one.members.is_subset(members))
+        };
+        let near = shared
+            .into_iter()
+            .filter(|(key, shared)| overlaps(*shared, members.len(), self.sizes[*key]) && !has_left(key, *shared));
+        near.max_by_key(|(key, shared)| (*shared, std::cmp::Reverse(*key))).map(|(key, _)| key.clone())
+    }
+}
+
+/// Half of the larger one.
+fn overlaps(shared: usize, one: usize, other: usize) -> bool {
+    shared > 0 && shared * 2 >= one.max(other)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn half_of_the_larger_one() {
+        assert!(overlaps(1, 1, 2) && overlaps(2, 4, 3) && overlaps(3, 3, 3));
+        assert!(!overlaps(1, 3, 2) && !overlaps(0, 0, 0) && !overlaps(2, 5, 2));
+    }
+
+    /// He saw her new community as that of his household.
+    #[test]
+    fn who_leaves_a_family_of_two_has_a_household_of_her_own() {
+        let keys = IdentityKeys::new([1; 32], [2; 32]);
+        let family = |system: &str, members: &[&str]| Family {
+            system: system.into(),
+            reference: String::new(),
+            division: String::new(),
+            head: members[0].into(),
+            members: members.iter().map(|member| ((*member).into(), String::new())).collect(),
+            event: "e".into(),
+        };
+        for (system, members, is_same) in [("a", &["she"][..], false), ("a", &["she", "he"], true), ("b", &["she"], true)] {
+            let mut known = Known::default();
+            let couple = known.place(&keys, "1", &family("a", &["he", "she"]));
+            assert_eq!(known.place(&keys, "2", &family(system, members)) == couple, is_same, "{system} {members:?}");
+        }
+    }
+
+    #[test]
+    fn a_guardian_of_many_leads_to_no_household_and_counts_in_each() {
+        let mut known = Known::default();
+        for number in 0..=MOST_HOMES {
+            [format!("ward{number}"), "guardian".to_owned()]
+                .into_iter()
+                .for_each(|one| known.join(&format!("h{number}"), one.as_str().into()));
+        }
+        for (members, expected) in [("guardian new", None), ("guardian ward7 new", Some("h7"))] {
+            let keys: Vec<PersonKey> = members.split(' ').map(PersonKey::from).collect();
+            assert_eq!(known.like(&keys.into_iter().collect(), &"a".into()).as_deref(), expected, "{members}");
+        }
+    }
+
+    #[test]
+    fn a_family_joins_the_household_with_which_it_shares_most() {
+        let mut known = Known::default();
+        for (household, members) in [("h1", "a b c"), ("h2", "b c d d"), ("h3", "e f g h i")] {
+            members.split(' ').for_each(|member| known.join(household, member.into()));
+        }
+        for (members, expected) in
+            [("b c d", Some("h2")), ("b c", Some("h1")), ("e f", None), ("e f g x", Some("h3")), ("x", None)]
+        {
+            let keys: Vec<PersonKey> = members.split(' ').map(PersonKey::from).collect();
+            assert_eq!(known.like(&keys.into_iter().collect(), &"a".into()).as_deref(), expected, "{members}");
+        }
+    }
+}
