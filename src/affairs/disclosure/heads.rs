@@ -27,7 +27,7 @@ const UPSERT: &str = "INSERT INTO notice_head (object_id, head, in_dibao, left_o
 
 /// A case that gets another village or name leaves a row behind, under its id and the head that it had, with nothing but the age.
 const FORMER: &str = "INSERT INTO notice_head (object_id, head, in_dibao, left_on, child_until) \
-     SELECT h.object_id || '/' || h.head, h.head, 0, '', h.child_until FROM {rows} CROSS JOIN notice_head h \
+     SELECT DISTINCT h.object_id || '/' || h.head, h.head, 0, '', h.child_until FROM {rows} CROSS JOIN notice_head h \
      WHERE h.object_id = value ->> 0 AND h.head <> value ->> 1 ON CONFLICT (object_id) DO UPDATE SET child_until = excluded.child_until";
 
 /// A deleted case keeps nobody on a list, and puts nobody back on one.
@@ -46,6 +46,8 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(
     }
     let (hash, year) = (KeyedHash::new(&keys.hmac), clock::today().year());
     let (mut rows, mut deleted) = (BTreeMap::<String, Value>::new(), BTreeSet::new());
+    // Not only the last of a case: it may have had another in between.
+    let mut heads = BTreeSet::new();
     for event in cases {
         let object = event.object_id();
         if event.is_deletion() {
@@ -55,6 +57,7 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(
         }
         // A deletion may have nothing but the key.
         let Some(mut row) = row(&hash, &object, event, year) else { continue };
+        heads.insert((object.clone(), row[1].as_str().unwrap_or_default().to_owned()));
         // What `UPSERT` does with the end and the age that an earlier batch has said.
         for at in [3_usize, 4] {
             if let Some(former) = rows.get(&object).filter(|_| row[at].is_null()) {
@@ -70,7 +73,7 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(
     }
     if !rows.is_empty() {
         let rows = Value::Array(rows.into_values().collect()).to_string();
-        tx.put(FORMER, [Arg::from(rows.as_str())]).await?;
+        tx.put(FORMER, [Arg::rows(heads)]).await?;
         tx.put(UPSERT, [Arg::from(rows)]).await?;
     }
     if !deleted.is_empty() {

@@ -255,6 +255,21 @@ async fn a_case_counts_for_the_villages_and_names_that_it_has_had() {
     }
 }
 
+/// Its age was written over by that of the guardian, where it was back in the same batch and under another paper.
+#[tokio::test]
+async fn a_child_stays_one_through_a_batch_in_which_a_guardian_stood_in() {
+    let (world, today) = (World::new().await, base::clock::today());
+    world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
+    let child = case(&json!({ "applicant_id_number": format!("220171{}01010053", today.year() - 12) }));
+    let [guardian, again] = [json!({ "applicant_name": "李桂芝" }), json!({ "applicant_id_number": null })].map(|one| case(&one));
+    for batch in [vec![child], vec![guardian, again]] {
+        let mut tx = world.store.begin().await.unwrap();
+        note(&mut tx, &world.keys, batch.iter()).await.unwrap();
+        tx.commit().await.unwrap();
+    }
+    assert_eq!(world.on(today, "22").await[0].items[0].head_name, WITHHELD);
+}
+
 /// An end in the first hours of a list was dated before it, and the household stayed on it.
 #[tokio::test]
 async fn an_end_that_is_told_in_utc_has_its_day_in_china() {
