@@ -64,8 +64,9 @@ async fn note_requests(tx: &mut Tx, keys: &Keys, requests: &BTreeMap<String, Vec
     Ok(())
 }
 
+/// Versions of a case make one row for as long as it is one citizen's; those of the next go in the next round.
 async fn note_cases(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
-    let (mut last, mut versions) = (BTreeMap::<String, Value>::new(), BTreeMap::<String, Value>::new());
+    let (mut rows, mut versions) = (BTreeMap::<String, Vec<Value>>::new(), BTreeMap::<String, Value>::new());
     for event in events {
         let (object, is_deleted) = (event.object_id(), event.is_deletion());
         versions.insert(object.clone(), json!([object, event.sequence, i64::from(is_deleted), time_of(event)]));
@@ -73,14 +74,16 @@ async fn note_cases(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
             continue;
         }
         let Some((object, mut row)) = case(object, event) else { continue };
-        if let Some(before) = last.get(&object) {
-            row["w"] = words(before, &row);
+        let earlier = rows.entry(object).or_default();
+        if let Some(before) = earlier.pop_if(|before| before["p"] == row["p"]) {
+            row["w"] = words(&before, &row);
         }
-        last.insert(object, row);
+        earlier.push(row);
     }
     let mut followed = 0;
-    if !last.is_empty() {
-        followed = tx.execute(CASES, &[Value::Array(last.into_values().collect()).to_string().into()]).await?;
+    for round in 0..rows.values().map(Vec::len).max().unwrap_or(0) {
+        let said: Value = rows.values().filter_map(|rows| rows.get(round).cloned()).collect();
+        followed += tx.execute(CASES, &[said.to_string().into()]).await?;
     }
     let versions = Value::Array(versions.into_values().collect()).to_string();
     tx.execute(GONE, &[versions.as_str().into()]).await?;

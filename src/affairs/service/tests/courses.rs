@@ -53,14 +53,16 @@ const AID: (&str, &str) = ("SQ1", "01008");
 /// `another's`; the hub looks after so many words.
 async fn follow_cases(desk: &Desk, words: &[(u8, &str, u8)], batch: usize) {
     for words in words.chunks(batch) {
+        let mut events = Vec::new();
         for &(applied, status, day) in words {
             let record = json!({ "case_no": format!("C{applied}"), "apply_date": format!("2017-07-{applied:02}"),
                 "status": status, "applicant_key": if status == "another's" { "p2" } else { "p1" } });
             let event = Event::new("temp-aid", format!("C{applied}/{day}").into(), "assistance-case", record);
             let kind = if status == "deleted" { "assistance-case.delete" } else { "assistance-case.upsert" }.to_owned();
             let (subject, time) = (format!("C{applied}"), clock::rfc3339_of(at(day, 9)));
-            note(desk, &Event { kind, subject, time, sequence: day.into(), ..event }).await;
+            events.push(Event { kind, subject, time, sequence: day.into(), ..event });
         }
+        note_all(desk, &events).await;
         drive::cases(desk).await.unwrap();
     }
 }
@@ -90,6 +92,19 @@ async fn a_case_that_is_gone_holds_its_matter_no_longer() {
     look_at(&desk, AID, &[("WITHDRAWN", 5)]).await;
     follow_cases(&desk, &[(3, "deleted", 6)], 1).await;
     assert_eq!(look_at(&desk, AID, &[]).await.state, "WITHDRAWN", "the citizen was first");
+}
+
+/// It stayed open and became overdue, or was completed on the day of a later change.
+#[tokio::test]
+async fn an_approval_counts_though_its_case_changes_before_anybody_looks() {
+    for later in ["another's", "COUNTY_REVIEW", "APPROVED"] {
+        let dir = tempfile::tempdir().unwrap();
+        let desk = desk(dir.path()).await;
+        look_at(&desk, AID, &[("ACCEPTED", 3)]).await;
+        follow_cases(&desk, &[(3, "APPROVED", 4), (3, later, 28)], 2).await;
+        let matter = look_at(&desk, AID, &[]).await;
+        assert_eq!((matter.state.as_str(), matter.ended_at), ("COMPLETED", at(4, 9)), "{later}");
+    }
 }
 
 fn aid_case(status: &str, day: u8) -> follow::Case {
