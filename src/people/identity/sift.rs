@@ -45,7 +45,11 @@ pub(super) async fn sift<'b, 'a>(tx: &mut Tx, batch: &'b Batch<'a>) -> Result<(V
             two.0 == two.1 || batch.engine.are_told_apart(two.0, two.1) || are_two(batch, ask.reason, ask.person, Some(ask.other))
         };
         // Without a score it is about a word of its own, which counts only when a human says so.
-        ask.score.is_none() || (!is_answered() && asked.insert((ask.reason, two)))
+        if ask.score.is_none() {
+            asked.insert((ask.reason, two));
+            return true;
+        }
+        !is_answered() && asked.insert((ask.reason, two))
     };
     Ok((batch.asks.iter().filter(is_new).collect(), parted))
 }
