@@ -35,9 +35,12 @@ enum Command {
     Root,
     /// Print all rows as NDJSON. Exit code 1 if a row is too damaged for that, or a file of the archive cannot be read or was changed.
     Export {
-        /// Only this day, yyyy-mm-dd.
+        /// Only this day of the books, yyyy-mm-dd: the records that were read on it, with what became of them since.
         #[arg(long, value_parser = output::day)]
         date: Option<String>,
+        /// Only the rows that were written on this day, yyyy-mm-dd.
+        #[arg(long, value_parser = output::day, conflicts_with = "date")]
+        written: Option<String>,
     },
 }
 
@@ -65,7 +68,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             output::report(&faults);
             Ok(output::findings(!faults.is_empty()))
         }
-        Command::Export { date } => export(&store, date.as_deref()).await,
+        Command::Export { date, written } => {
+            export(&store, date.as_deref().map(whole::Day::OfTheBooks).or_else(|| written.as_deref().map(whole::Day::Written)))
+                .await
+        }
     }
 }
 
@@ -90,13 +96,13 @@ fn roots(file: &Path) -> Result<Vec<Root>, Fault> {
 }
 
 /// All rows of all chains in their order, those of the archive first. A fault is told at once: an archive that is away is slow.
-async fn export(store: &store::Store, date: Option<&str>) -> anyhow::Result<ExitCode> {
-    let wanted = |line: &Line| date.is_none_or(|date| line.bookdate == date);
+async fn export(store: &store::Store, day: Option<whole::Day<'_>>) -> anyhow::Result<ExitCode> {
+    let wanted = |line: &Line| day.is_none_or(|day| day.has(line));
     let (mut faults, mut is_faulty) = (Vec::new(), false);
     for chain in whole::chains(store).await.map_err(|error| error.fault())? {
         let mut after = i64::MIN;
         while let Some((lines, last)) =
-            whole::behind(store, &chain, after, date, &mut faults).await.map_err(|error| error.fault())?
+            whole::behind(store, &chain, after, day, &mut faults).await.map_err(|error| error.fault())?
         {
             is_faulty |= !faults.is_empty();
             output::report(&faults);
@@ -139,7 +145,7 @@ mod tests {
                    VALUES ('router.0', 1, 1, 'received', 'e', '', '2017-07-03', '', 'gone', '')";
         store.write(sql, &[]).await.unwrap();
         assert_eq!(export(&store, None).await.unwrap(), output::findings(true));
-        assert_eq!(export(&store, Some("2017-07-04")).await.unwrap(), ExitCode::SUCCESS);
+        assert_eq!(export(&store, Some(whole::Day::OfTheBooks("2017-07-04"))).await.unwrap(), ExitCode::SUCCESS);
         // These may be of any day.
         for change in [
             "kind = 'pack', body = '{}'",
@@ -149,7 +155,7 @@ mod tests {
         ] {
             store.write(&format!("UPDATE ledger SET {change}"), &[]).await.unwrap();
             for date in [None, Some("2017-07-04")] {
-                assert_eq!(export(&store, date).await.unwrap(), output::findings(true), "{change}");
+                assert_eq!(export(&store, date.map(whole::Day::OfTheBooks)).await.unwrap(), output::findings(true), "{change}");
             }
         }
     }

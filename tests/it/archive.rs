@@ -275,13 +275,20 @@ async fn an_export_of_a_day_opens_its_own_parts_only(db: Db) {
     write(&store, "router.0", &key(), "true").await;
     assert_eq!(keep_nothing(&store).await.unwrap(), 3);
     let opened = async |day: &str| {
-        whole::behind(&store, "router.0", i64::MIN, Some(day), &mut Vec::new())
+        whole::behind(&store, "router.0", i64::MIN, Some(whole::Day::OfTheBooks(day)), &mut Vec::new())
             .await
             .unwrap()
             .map(|(lines, last)| (lines.len(), last))
     };
     for (day, lines) in [("2017-07-02", 0), ("2017-07-03", 3), ("2017-07-04", 0)] {
         assert_eq!(opened(day).await, Some((lines, 3)), "{day}");
+    }
+    // What was delivered or decided on a later day was in the export of none.
+    let part = store.read("SELECT until FROM ledger_part", &[]).await.unwrap().remove(0);
+    for (day, count) in [("2017-07-03".to_owned(), 0), (base::clock::day_of(part.int(0)), 3)] {
+        let day = whole::Day::Written(&day);
+        let (lines, _) = whole::behind(&store, "router.0", i64::MIN, Some(day), &mut Vec::new()).await.unwrap().unwrap();
+        assert!(lines.len() == count && lines.last().is_none_or(|line| day.has(line)), "{day:?}");
     }
     store.write("DELETE FROM ledger_shelf WHERE shelf = 'day 2017-07-03'", &[]).await.unwrap();
     assert!(faults(&store).await.contains("CH-8101"), "that would hide rows from an export");

@@ -9,7 +9,7 @@ use super::{
     page,
 };
 use crate::{Error, Store};
-use base::error::Fault;
+use base::{clock, error::Fault};
 
 /// What follows a line.
 pub(super) enum Piece {
@@ -43,9 +43,33 @@ pub async fn left_out(store: &Store) -> Result<Vec<Fault>, Error> {
     Ok([rows, archive::listed(store).await?.1].concat())
 }
 
+/// The lines of one day, `yyyy-mm-dd`.
+#[derive(Debug, Clone, Copy)]
+pub enum Day<'a> {
+    /// Those about the records that were read on it, whenever they were written.
+    OfTheBooks(&'a str),
+    Written(&'a str),
+}
+
+impl Day<'_> {
+    pub fn has(self, line: &Line) -> bool {
+        match self {
+            Self::OfTheBooks(day) => line.bookdate == day,
+            Self::Written(day) => clock::day_of(line.at) == day,
+        }
+    }
+
+    async fn is_not_in(self, store: &Store, part: &Part) -> Result<bool, Error> {
+        match self {
+            Self::OfTheBooks(day) => index::lacks(store, part, day).await,
+            Self::Written(day) => Ok(day < clock::day_of(part.since).as_str() || clock::day_of(part.until).as_str() < day),
+        }
+    }
+}
+
 /// Some lines behind one, in their order, and behind which to go on; nothing at the end. Where a part ends the store says, not its
 /// file, which may have been changed. That, or that it cannot be read and so gives no lines, is added to `faults`.
-/// Where only one day of the books is wanted, a part without it is not opened; lines of other days may still come.
+/// Where only one day is wanted, a part without it is not opened; lines of other days may still come.
 ///
 /// # Errors
 /// The store failed.
@@ -53,13 +77,13 @@ pub async fn behind(
     store: &Store,
     chain: &str,
     seq: i64,
-    day: Option<&str>,
+    day: Option<Day<'_>>,
     faults: &mut Vec<Fault>,
 ) -> Result<Option<(Vec<Line>, i64)>, Error> {
     match piece(store, chain, seq).await? {
         Piece::Archived(part) => {
             if let Some(day) = day
-                && index::lacks(store, &part, day).await?
+                && day.is_not_in(store, &part).await?
             {
                 return Ok(Some((Vec::new(), part.last)));
             }
