@@ -34,6 +34,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let mut renewal = Renewal::of(&config);
     let hub = Hub::open_with(config, global.config.as_deref(), args.role.compiles()).await.map_err(Faults)?;
     warn_of_settings(&hub);
+    if args.once && args.role != Role::All && hub.config.bus.kind == base::config::BusKind::Embedded {
+        tracing::warn!("a single run waits for the queues of all roles, and on the embedded bus no other process empties them");
+    }
     Box::pin(witness::at_start(&hub.store, &hub.config.hub.data)).await.map_err(|error| Faults(vec![error.fault()]))?;
     let mut running = Running::start(&hub, args.role).await.map_err(Faults)?;
     let looking = tokio::spawn(witness::keep(hub.store.clone(), hub.config.hub.data.clone()));

@@ -54,7 +54,18 @@ impl Running {
             let fault = Fault::new(LEFT_UNDONE, format!("a file of `{system}` may not be read"));
             left.push(fault.hint("correct its rights; the next run reads it"));
         }
+        left.extend(self.never_begun());
         left
+    }
+
+    /// What could not even begin: a system that the settings name, and the rules.
+    fn never_begun(&self) -> Vec<Fault> {
+        let named = self.hub.config.hub.systems.iter().filter(|_| self.role.covers(Role::Adapters));
+        let unread = named.filter(|system| self.idle.iter().all(|(own, _)| own != *system));
+        let unread = unread.map(|system| format!("`{system}` was left out, and nothing of it was read"));
+        let is_unjudged = self.role.covers(Role::Router) && self.hub.policies.rules.is_err();
+        let all = unread.chain(is_unjudged.then(|| "the rules have faults, and nothing was held against them".to_owned()));
+        all.map(|message| Fault::new(LEFT_UNDONE, message).hint("`civilhub doctor` says why; the next run catches up")).collect()
     }
 
     /// Waits until the hub is drained; the systems whose readings keep failing. One that was asked for just now is not among them.
@@ -206,6 +217,22 @@ mod tests {
         failing.abort();
         assert_eq!(left.iter().map(|fault| fault.code).collect::<Vec<_>>(), [LEFT_UNDONE; 2]);
         assert!(left[0].message.contains("no queue") && left[1].message.contains("`toy`"), "{left:?}");
+        running.stop().await;
+    }
+
+    /// A nightly job stayed green while it read nothing.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_single_run_tells_of_a_named_system_and_of_rules_that_never_began() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = bare(dir.path());
+        (config.paths.adapters, config.hub.systems) = ("adapters".into(), vec!["funeral".to_owned(), "urban-dibao".to_owned()]);
+        config.paths.schemas = "schemas".into();
+        config.paths.rules = dir.path().join("rules");
+        std::fs::create_dir(&config.paths.rules).unwrap();
+        std::fs::write(config.paths.rules.join("R1.toml"), "id = ").unwrap();
+        let running = Running::start(&Hub::open(config, None).await.unwrap(), Role::All).await.unwrap();
+        let left = Box::pin(running.finish()).await;
+        assert!(left.len() == 2 && left[0].message.contains("`urban-dibao`") && left[1].message.contains("rules"), "{left:?}");
         running.stop().await;
     }
 }
