@@ -39,6 +39,9 @@ pub fn without_secrets(text: &str) -> String {
         return if has_password { HIDDEN } else { text }.to_owned();
     };
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
+    if is_mistyped(&rest[..end]) && !rest[end..].contains('@') {
+        return format!("{scheme}://{HIDDEN}");
+    }
     // The last `@`: a password may hold one that is not escaped.
     let at = rest.rfind('@').filter(|at| *at < end || rest[..*at].contains(':'));
     // Behind a `?` it may as well stand in the password of a parameter.
@@ -52,6 +55,16 @@ pub fn without_secrets(text: &str) -> String {
     });
     let place = place.split_once(['?', ';']).map_or_else(|| place.to_owned(), |(place, _)| format!("{place}?{HIDDEN}"));
     format!("{scheme}://{}{place}", user.unwrap_or_default())
+}
+
+/// Whether user and servers of an address cannot be told apart: by a sign of a Chinese keyboard, or since the `@` is missing.
+fn is_mistyped(authority: &str) -> bool {
+    let servers = authority.rsplit('@').next().unwrap_or_default().split(';').next().unwrap_or_default();
+    let has_odd_port = |server: &str| {
+        let behind_address = server.rsplit(']').next().unwrap_or_default();
+        behind_address.split_once(':').is_some_and(|(_, port)| !port.bytes().all(|byte| byte.is_ascii_digit()))
+    };
+    authority.contains(['：', '＠']) || servers.split(',').any(has_odd_port)
 }
 
 #[cfg(test)]
@@ -72,6 +85,10 @@ mod tests {
             ("postgres:/u:p@h/db", "(hidden)"),
             ("mysql://h:3306;user=u;password=x", "mysql://h:3306?(hidden)"),
             ("mysql://h:3306;user=u;password=x@y", "mysql://(hidden)"),
+            ("amqp://u：secret@h/v", "amqp://(hidden)"),
+            ("postgres://u:secret＠h/db", "postgres://(hidden)"),
+            ("amqp://u:secret127.0.0.1:5672/v", "amqp://(hidden)"),
+            ("amqp://u:p@[::1]:5672,h:5673/v", "amqp://u:(hidden)@[::1]:5672,h:5673/v"),
             ("", ""),
         ] {
             assert_eq!(without_secrets(url), expected);

@@ -1,5 +1,7 @@
 //! What a start reads beside schemas, adapters and partners: settings of log and traces, the model, the rules, the policy, the archive.
 
+use std::path::Path;
+
 use url::Url;
 
 use super::{Category::Configuration, Check, Finding, misnamed};
@@ -61,7 +63,31 @@ pub fn misleading(config: &Config) -> Vec<Fault> {
                 .push(fault.hint("if a folder of that name was written to, move what it holds; if it is meant, begin with `./`"));
         }
     }
+    faults.extend(astray(config));
     faults
+}
+
+/// Paths that begin as only a shell reads them, and folders of the operator's own in whose place the built-in files hold.
+fn astray(config: &Config) -> Vec<Fault> {
+    let paths = &config.paths;
+    let written = [
+        ("paths.inbox", paths.inbox.as_path()),
+        ("keys.file", &config.keys.file),
+        ("lake.url", Path::new(&config.lake.url)),
+        ("retention.archive", Path::new(&config.retention.archive)),
+    ];
+    let at_home = written.into_iter().filter(|(_, path)| path.starts_with("~")).map(|(key, _)| {
+        let fault = Fault::new(BAD_CONFIG, format!("`{key}` leads into a folder that is called `~`"));
+        fault.hint("write the whole path, and move there what that folder holds")
+    });
+    let own = [("rules", &paths.rules), ("policies", &paths.policies), ("workdays", &paths.workdays)];
+    let missing =
+        own.into_iter().filter(|(name, path)| **path != Path::new("config").join(name) && base::written::is_missing(path));
+    let missing = missing.map(|(name, _)| {
+        Fault::new(BAD_CONFIG, format!("`paths.{name}` names no folder: the built-in {name} hold"))
+            .hint("correct it, or leave the setting out")
+    });
+    at_home.chain(missing).collect()
 }
 
 /// What a hub starts with, and then has no supervision, no settlement or no login by its provider.
@@ -103,6 +129,17 @@ mod tests {
             assert_eq!(misleading(&config).len(), warnings, "{traces}");
             assert_eq!(export::fault(&config.traces), None);
         }
+    }
+
+    /// Rules that the operator had removed were at work again, and a drop folder `~` was made and stayed empty.
+    #[test]
+    fn paths_that_lead_nowhere_are_warned_of() {
+        let mut config = Config::load(None, None).unwrap();
+        config.paths.policies = "../../config/policies".into();
+        assert!(misleading(&config).is_empty());
+        (config.paths.rules, config.paths.inbox) = ("config/rulse".into(), "~/inbox".into());
+        let told: Vec<String> = misleading(&config).into_iter().map(|fault| fault.message).collect();
+        assert!(told.len() == 2 && told[0].contains("paths.inbox") && told[1].contains("paths.rules"), "{told:?}");
     }
 
     /// `check` had no word for any of them.
