@@ -104,6 +104,9 @@ fn category(fact: &Fact, date: &str) -> Option<&'static str> {
 /// Whether a case gave benefit on a day. Few sources tell their whole history: a case in benefit now was so since it was
 /// applied for, unless it says more; one that has ended was so until the step that ended it.
 fn in_benefit(case: &Value, date: &str) -> bool {
+    if case["granted"] == false {
+        return false;
+    }
     let benefit = |state: &str| matches!(state, "IN_BENEFIT" | "ADJUSTED");
     let over = |state: &str| matches!(state, "SUSPENDED" | "TERMINATED");
     let steps = case["history"].as_array().map(Vec::as_slice).unwrap_or_default();
@@ -124,7 +127,10 @@ fn in_benefit(case: &Value, date: &str) -> bool {
         // The first month is stated, and was reached; or nothing is told after this day but that it gives now.
         _ if case["begin_month"].is_string() || now && steps.last().is_some_and(|(day, ..)| *day <= date) => true,
         // Or the source tells only the first step and the present one.
-        _ => (now || !undated) && steps.iter().all(|(.., state)| *state == "SUBMITTED" || over(state) || now && benefit(state)),
+        _ => {
+            (now || !undated || case["granted"] == true)
+                && steps.iter().all(|(.., state)| *state == "SUBMITTED" || over(state) || now && benefit(state))
+        }
     };
     // What does not give now gave on that day only if it ended later.
     applied && given && (now || steps.iter().any(|(day, _, state)| *day > date && over(state)))
@@ -150,6 +156,20 @@ mod tests {
 
     fn foremost(facts: &[Fact], day: Date) -> Option<&'static str> {
         judge(facts, day).0.map(|(category, _)| category)
+    }
+
+    /// A refused application gave until it was closed, and a case without a day of application lost its years when it ended.
+    #[test]
+    fn an_ended_case_gave_as_the_hub_has_seen_it() {
+        let ended = |applied: &str, granted: Value| {
+            let step = |step: &str, day: &str| json!({ "step": step, "at": format!("{day}T09:00:00+08:00") });
+            let history = [step("SUBMITTED", applied), step("TERMINATED", "2017-05-01")];
+            let case = json!({ "category": "RD", "status": "TERMINATED", "apply_date": applied, "history": history, "granted": granted });
+            let facts = [fact("assistance-case", true, case)];
+            [date!(2017 - 04 - 30), date!(2017 - 05 - 01)].map(|day| foremost(&facts, day).is_some())
+        };
+        assert_eq!([ended("2017-03-01", json!(null)), ended("2017-03-01", json!(false))], [[true, false], [false; 2]]);
+        assert_eq!([ended("2017-05-01", json!(null)), ended("2017-05-01", json!(true))], [[false; 2], [true, false]]);
     }
 
     #[test]

@@ -105,7 +105,8 @@ pub(super) fn slim<'v>(field: &str, value: &'v Value) -> Cow<'v, Value> {
 
 /// Whether a complaint is about an office or somebody in it. The hotline tells that by the name alone.
 fn is_official(target: &Value) -> bool {
-    const WORDS: [&str; 9] = ["民政", "政府", "委会", "委员会", "办事处", "街道办", "书记", "主任", "干部"];
-    let name = target["name"].as_str().unwrap_or_default();
+    const WORDS: [&str; 13] =
+        ["民政", "政府", "委会", "委员会", "办事处", "街道办", "书记", "主任", "干部", "镇长", "乡长", "村长", "局长"];
+    let name = target["name"].as_str().unwrap_or_default().replace("退休干部", "");
     target["official"].as_bool().unwrap_or_else(|| WORDS.iter().any(|word| name.contains(word)))
 }

@@ -125,6 +125,9 @@ const OR_RENEW: &str = "ON CONFLICT (object_id) DO UPDATE SET event_id = exclude
 const ADD_LINKS: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 0 \
      FROM {rows} WHERE value ->> 1 <> ''";
 const OR_RENEW_LINKS: &str = "ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = 0 WHERE fact_link.gone = 1";
+/// Those of a word that a later one of its batch has replaced: an account that an allowance had for some months was paid to.
+const ADD_PASSED_LINKS: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 1 \
+     FROM {rows} WHERE value ->> 1 <> '' ON CONFLICT DO NOTHING";
 /// A link that an object states no more is kept as gone: whom it named once is still concerned by it.
 const LOSE_LINKS: &str = "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) \
      AND object_id || '/' || kind || '/' || value NOT IN \
@@ -170,7 +173,13 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
     let facts: Vec<&Fact> = facts.iter().map(Borrow::<Fact>::borrow).collect();
     let carried = past::carried(tx, keys, &facts).await?;
     let (mut last, mut kept, mut gone) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let (mut said, mut passed) = (BTreeMap::new(), Vec::new());
     for fact in facts {
+        if !fact.deleted
+            && let Some(before) = said.insert(fact.object_id.as_str(), fact)
+        {
+            passed.push(before);
+        }
         let fact = carried.get(&fact.object_id).filter(|_| !fact.deleted).unwrap_or(fact);
         last.insert(fact.object_id.as_str(), fact);
         if fact.deleted {
@@ -203,6 +212,9 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
         tx.put(format!("{ADD} {OR_RENEW}"), [fact_rows(keys, &later), at.into()]).await?;
         tx.put(LOSE_LINKS, [link_rows(&later)]).await?;
         tx.put(format!("{ADD_LINKS} {OR_RENEW_LINKS}"), [link_rows(&later)]).await?;
+    }
+    if !passed.is_empty() {
+        tx.put(ADD_PASSED_LINKS, [link_rows(&passed)]).await?;
     }
     if !gone.is_empty() {
         // What is deleted keeps its links: an account that was paid to is still the dead person's.
@@ -317,5 +329,27 @@ mod tests {
         let sql = "SELECT l.value, l.gone, f.deleted FROM fact f JOIN fact_link l ON l.object_id = f.object_id";
         let links = db.read(sql, &[]).await.unwrap();
         assert_eq!(links.iter().map(|row| (row.str(0), row.int(1), row.int(2))).collect::<Vec<_>>(), [("a", 0, 1)]);
+    }
+
+    /// A payment to the account of the months between was missed after a death.
+    #[tokio::test]
+    async fn a_word_that_its_batch_replaces_leaves_its_links_as_gone() {
+        let dir = tempfile::tempdir().unwrap();
+        let (db, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let word = |account: &str| {
+            let record = serde_json::json!({ "account_ref": format!("account:{account}") });
+            Fact::of(
+                &Event::new("toy", "e".into(), "welfare-entitlement", record),
+                "o",
+                &["p".to_owned()],
+                &KeyedHash::new(b"key"),
+            )
+            .unwrap()
+        };
+        let mut tx = db.draft();
+        store(&mut tx, &keys, &["a", "b", "c"].map(word)).await.unwrap();
+        tx.commit().await.unwrap();
+        let links = db.read("SELECT value || gone FROM fact_link ORDER BY 1", &[]).await.unwrap();
+        assert_eq!(links.iter().map(|row| row.str(0)).collect::<Vec<_>>(), ["a1", "b1", "c0", "p0"]);
     }
 }

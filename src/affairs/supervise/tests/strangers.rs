@@ -67,3 +67,47 @@ async fn a_care_fee_counts_from_when_the_need_began() {
     }
     assert_eq!(world.open().await, ["R3 p2"]);
 }
+
+fn settled(category: &str) -> Value {
+    json!({ "category": category, "status": "SETTLED", "admit_date": "2016-03-10", "aid_pay": "12.34" })
+}
+
+/// The alert was gone when the application was closed; and extreme poverty was hit beside dibao, but not beside one that was refused.
+#[tokio::test]
+async fn an_application_that_is_closed_gave_nothing() {
+    let world = World::new().await;
+    for category in ["DB", "TK"] {
+        world.tell("med-aid", "medical-settlement", category, &["p1"], settled(category)).await;
+    }
+    assert!(world.open().await.is_empty(), "nothing is known of the person");
+    for status in ["SURVEYING", "TERMINATED"] {
+        let mut word = case("UD", status);
+        word["history"][1]["at"] =
+            json!(if status == "SURVEYING" { "2016-03-01T09:00:00+08:00" } else { "2016-04-20T09:00:00+08:00" });
+        world.tell("urban-dibao", "assistance-case", "c", &["p1"], word).await;
+        assert_eq!(world.open().await, ["R5 DB", "R5 TK"], "{status}");
+    }
+}
+
+/// The only step of tekun has a stand-in for its day, and every answer of earlier years was news.
+#[tokio::test]
+async fn wages_from_before_a_case_is_known_ask_for_no_review() {
+    let world = World::new().await;
+    let remarks = json!({ "quality": [{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }] });
+    for (person, day) in [("p1", "2017-06-30"), ("p2", "2017-07-02")] {
+        world.tell("tekun", "assistance-case", person, &[person], with(case("TK", "IN_BENEFIT"), remarks.clone())).await;
+        let answer = json!({ "kinds": ["WAGE", "VEHICLE"], "outcome": "FOUND", "as_of": day });
+        world.tell("econ-verify", "asset-query", person, &[person], answer).await;
+    }
+    assert_eq!(world.open().await, ["review-vehicle p2", "review-wage p2"]);
+}
+
+#[tokio::test]
+async fn the_head_of_a_town_is_an_official_and_a_retired_one_is_none() {
+    let world = World::new().await;
+    for name in ["李镇长", "退休干部王某"] {
+        let complaint = json!({ "category": "04", "assigned_to": "220105004000", "target": { "name": name, "division_code": "220105004000" } });
+        world.tell("hotline", "complaint", name, &[], complaint).await;
+    }
+    assert_eq!(world.open().await, ["R10 李镇长"]);
+}

@@ -16,6 +16,7 @@ const CASES: &str = "earlier_cases";
 const ACCOUNTS: &str = "earlier_accounts";
 const TERMS: &str = "earlier_terms";
 const CARED_FROM: &str = "cared_from";
+const GRANTED: &str = "granted";
 
 /// Completes the fields of a fact by the word before it.
 type Take = fn(&Word, &Fact, &mut Value);
@@ -67,6 +68,9 @@ fn case(before: &Word, fact: &Fact, new: &mut Value) {
     if let Some(day) = cared_from(&old, fact).filter(|_| is_cared_for(new)) {
         new[CARED_FROM] = day.into();
     }
+    if let Some(granted) = was_granted(&old, new).filter(|granted| !granted || before.is_of_the_same(fact)) {
+        new[GRANTED] = granted.into();
+    }
     // Where a body does not say, as those of earlier versions, the case was known when it was stored.
     let since = old[KNOWN_FROM].as_str().or(before.stored_on.as_deref());
     if let Some(since) = since.filter(|since| *since < text(new, KNOWN_FROM)) {
@@ -87,6 +91,21 @@ fn case(before: &Word, fact: &Fact, new: &mut Value) {
     if !earlier.is_empty() && is_of_the_same {
         new[CASES] = earlier.into();
     }
+}
+
+/// Whether a case that gives no more ever did, where the hub has seen that and its steps do not tell it. A source without a word for a
+/// refusal closes the application, and one without a day of application dates that by the end.
+fn was_granted(old: &Value, new: &Value) -> Option<bool> {
+    let gives = |state: &str| matches!(state, "APPROVED" | "IN_BENEFIT" | "ADJUSTED");
+    let tells = new["history"].as_array().into_iter().flatten().any(|step| gives(text(step, "step")));
+    if !matches!(text(new, "status"), "SUSPENDED" | "TERMINATED") || tells || new["begin_month"].is_string() {
+        return None;
+    }
+    let granted = match text(old, "status") {
+        "SUSPENDED" | "TERMINATED" => old[GRANTED].as_bool()?,
+        state => gives(state),
+    };
+    (granted || new["status"] == "TERMINATED" && old["apply_date"] == new["apply_date"]).then_some(granted)
 }
 
 /// Who needs care gets a fee for it.

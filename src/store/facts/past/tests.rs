@@ -88,6 +88,23 @@ async fn an_ended_case_outlasts_another_head_and_an_application_before_its_last_
 }
 
 #[tokio::test]
+async fn an_ended_case_knows_whether_it_was_granted() {
+    let of = |status: &str, applied: &str| word("assistance-case", 1, json!({ "status": status, "apply_date": applied }));
+    let stated = word("assistance-case", 1, json!({ "status": "TERMINATED", "apply_date": "2017", "begin_month": "201703" }));
+    let batches = [
+        (vec![of("TERMINATED", "2014")], "null"),
+        (vec![of("SURVEYING", "2015"), of("TERMINATED", "2015")], "false"),
+        (vec![of("TERMINATED", "2015")], "false"),
+        (vec![of("TERMINATED", "2016")], "null"),
+        (vec![of("IN_BENEFIT", "2015")], "null"),
+        (vec![of("SUSPENDED", "2016"), of("TERMINATED", "2017")], "true"),
+        (vec![of("SURVEYING", "2017"), stated], "null"),
+        (vec![of("SURVEYING", "2018"), of("SUSPENDED", "2018")], "null"),
+    ];
+    check(batches, |body| vec![body["granted"].to_string().into()]).await;
+}
+
+#[tokio::test]
 async fn an_allowance_keeps_its_accounts_while_it_is_the_same_persons() {
     let of = |month, account: &str| word("welfare-entitlement", month, json!({ "account_ref": format!("account:{account}") }));
     let anothers = Fact { links: vec![(PERSON, "q".to_owned())], ..of(6, "d") };
