@@ -137,8 +137,11 @@ fn what_comes_out_counts_and_not_what_headers_say() {
     assert_eq!(verify(&json(), &pack(&many)), Err(vec![inflate::LIMIT]));
     let mut end = good.clone();
     let at = end.len() - 12;
-    end[at..at + 2].copy_from_slice(&u16::MAX.to_le_bytes());
-    assert_eq!(verify(&json(), &end), Err(vec![inflate::LIMIT]));
+    // The highest count says that the true one stands in a record before it.
+    for (count, code) in [(u16::MAX - 1, inflate::LIMIT), (u16::MAX, inflate::BROKEN)] {
+        end[at..at + 2].copy_from_slice(&count.to_le_bytes());
+        assert_eq!(verify(&json(), &end), Err(vec![code]));
+    }
 }
 
 #[test]
