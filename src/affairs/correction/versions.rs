@@ -46,7 +46,8 @@ pub(super) struct Version {
     newest: bool,
     /// It is the newest and says that the object is gone.
     pub deleted: bool,
-    at: i64,
+    /// When it was passed on, and where that stands in the ledger: the words of a batch have one time.
+    at: (i64, i64),
     pub to: Vec<To>,
     pub persons: Vec<String>,
     /// Who was told with it that the object is gone, and by which delivery.
@@ -90,7 +91,7 @@ pub(super) async fn with_withdrawals(store: &Store, object: &str, also: Option<(
     let proven: BTreeSet<String> = delivered.filter_map(|line| Some(line.said()["delivery"].as_str()?.to_owned())).collect();
     for line in lines.iter().filter(|line| line.is(Kind::Received)) {
         if let Some(version) = found.get_mut(&line.event_id) {
-            receive(version, line.at, &line.said());
+            receive(version, (line.at, line.seq), &line.said());
             version.to.iter_mut().for_each(|to| to.is_proven = proven.contains(&to.delivery()));
         }
     }
@@ -125,7 +126,7 @@ pub(super) async fn naming(
 }
 
 /// A record that was set aside and came again has a second row; a later one counts.
-fn receive(version: &mut Version, at: i64, body: &Value) {
+fn receive(version: &mut Version, at: (i64, i64), body: &Value) {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     for (to, delivery) in body["withdrawn"].as_object().into_iter().flatten() {
         version.withdrawn.insert(to.clone(), text(delivery));

@@ -20,9 +20,30 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
         return Ok(());
     }
     // Lists and figures lie under keys that may differ.
-    ledger::note(tx, keys, &last_words(&reports, |event| event.subject.as_str())).await?;
-    let last = last_words(&reports, key_of);
-    let (gone, kept): (Vec<&Event>, Vec<&Event>) = last.into_iter().partition(|event| event.is_deletion());
+    ledger::note(tx, keys, &last_words(&reports)).await?;
+    for round in rounds(&reports) {
+        store(tx, round).await?;
+    }
+    Ok(())
+}
+
+/// A statement changes a row once, and each word counts: a report that is entered again loses its checks. So the first words of all
+/// reports go together, then the second ones.
+fn rounds<'a>(reports: &[&'a Event]) -> Vec<Vec<&'a Event>> {
+    let (mut words, mut rounds) = (BTreeMap::<&str, Vec<&Event>>::new(), Vec::<Vec<&Event>>::new());
+    for &event in reports {
+        let words = words.entry(key_of(event)).or_default();
+        words.extend(Some(event).filter(|_| words.last().is_none_or(|known| known.sequence <= event.sequence)));
+    }
+    for words in words.into_values() {
+        rounds.resize_with(rounds.len().max(words.len()), Vec::new);
+        rounds.iter_mut().zip(words).for_each(|(round, word)| round.push(word));
+    }
+    rounds
+}
+
+async fn store(tx: &mut Tx, words: Vec<&Event>) -> Result<(), Error> {
+    let (gone, kept): (Vec<&Event>, Vec<&Event>) = words.into_iter().partition(|event| event.is_deletion());
     if !kept.is_empty() {
         let rows: Vec<Value> = kept.into_iter().map(row).collect();
         tx.execute(UPSERT, &[Value::Array(rows).to_string().into()]).await?;
@@ -36,11 +57,11 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
 }
 
 /// Under each key the last word of the batch holds.
-fn last_words<'a>(reports: &[&'a Event], key: fn(&Event) -> &str) -> Vec<&'a Event> {
+fn last_words<'a>(reports: &[&'a Event]) -> Vec<&'a Event> {
     let mut last: BTreeMap<&str, &Event> = BTreeMap::new();
     for &event in reports {
-        if last.get(key(event)).is_none_or(|known| known.sequence <= event.sequence) {
-            last.insert(key(event), event);
+        if last.get(event.subject.as_str()).is_none_or(|known| known.sequence <= event.sequence) {
+            last.insert(&event.subject, event);
         }
     }
     last.into_values().collect()
@@ -131,5 +152,24 @@ mod tests {
         let sql = "SELECT (SELECT seq FROM disaster_report), (SELECT CAST(SUM(population) AS BIGINT) FROM unit_population)";
         let rows = store.read(sql, &[]).await.unwrap();
         assert_eq!((rows[0].int(0), rows[0].int(1)), (1, 730));
+    }
+
+    /// It stayed returned, and its dead were in no sum.
+    #[tokio::test]
+    async fn a_report_that_is_changed_and_back_within_a_batch_is_entered_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let word = |dead: u8| {
+            let record = json!({ "report_key": "r", "status": "ENTERED", "indicators": { "A03": dead } });
+            Event::new("toy", format!("e{dead}").into(), "disaster-report", record)
+        };
+        for batch in [vec![word(3)], vec![word(4), word(3)]] {
+            store.write("UPDATE disaster_report SET status = 'RETURNED'", &[]).await.unwrap();
+            let mut tx = store.begin().await.unwrap();
+            note(&mut tx, &keys, batch.iter()).await.unwrap();
+            tx.commit().await.unwrap();
+        }
+        let row = store.read("SELECT status, event_id FROM disaster_report", &[]).await.unwrap().remove(0);
+        assert_eq!((row.str(0), row.str(1)), ("ENTERED", "e3"));
     }
 }

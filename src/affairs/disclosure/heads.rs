@@ -17,11 +17,11 @@ use base::{
 };
 use store::{Arg, Error, Row, Store, Tx};
 
-/// A record that says nothing of an end or of the age (NULL) leaves what is known.
+/// A record that says nothing of an end or of the age (NULL) leaves what is known. Last in a row stands the case that it is of.
 const UPSERT: &str = "INSERT INTO notice_head (object_id, head, in_dibao, left_on, child_until) \
      SELECT value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT), \
      COALESCE(value ->> 3, (SELECT h.left_on FROM notice_head h WHERE h.object_id = value ->> 0), ''), \
-     COALESCE(value ->> 4, (SELECT h.child_until FROM notice_head h WHERE h.object_id = value ->> 0), '') FROM {rows} WHERE true \
+     COALESCE(value ->> 4, (SELECT h.child_until FROM notice_head h WHERE h.object_id = value ->> 5), '') FROM {rows} WHERE true \
      ON CONFLICT (object_id) DO UPDATE SET head = excluded.head, in_dibao = excluded.in_dibao, left_on = excluded.left_on, \
      child_until = excluded.child_until";
 
@@ -67,7 +67,7 @@ pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(
         // What `FORMER` does for a record of an earlier batch.
         if let Some(former) = rows.remove(&object).filter(|former| former[1] != row[1]) {
             let id = format!("{object}/{}", former[1].as_str().unwrap_or_default());
-            rows.insert(id.clone(), json!([id, former[1], 0, "", former[4]]));
+            rows.insert(id.clone(), json!([id, former[1], 0, "", former[4], object]));
         }
         rows.insert(object, row);
     }
@@ -96,7 +96,7 @@ fn row(hash: &KeyedHash, object: &str, event: &Event, year: i32) -> Option<Value
     let born = text("applicant_id_number").get(6..10).and_then(|born| born.parse::<i32>().ok());
     let child_until = born.map(|born| born + 18).map(|until| if until >= year { until.to_string() } else { String::new() });
     let head = head(hash, text("division_code"), name);
-    Some(json!([object, head, i64::from(in_dibao), left_on, child_until]))
+    Some(json!([object, head, i64::from(in_dibao), left_on, child_until, object]))
 }
 
 fn head(hash: &KeyedHash, village: &str, name: &str) -> String {

@@ -255,19 +255,26 @@ async fn a_case_counts_for_the_villages_and_names_that_it_has_had() {
     }
 }
 
-/// Its age was written over by that of the guardian, where it was back in the same batch and under another paper.
+/// Under another paper it was named: where a guardian had stood in within one batch, and in a village that it had between two others.
 #[tokio::test]
-async fn a_child_stays_one_through_a_batch_in_which_a_guardian_stood_in() {
+async fn a_child_stays_one_through_the_versions_of_a_batch() {
+    let bare = |village: &str| json!({ "applicant_id_number": null, "division_code": village });
+    let (listed, other) = ("220171001001", "220171002200");
+    assert_eq!(shown_after(listed, [json!({ "applicant_name": "李桂芝" }), bare(listed)]).await, WITHHELD);
+    assert_eq!(shown_after(other, [bare(listed), bare(other)]).await, WITHHELD);
+}
+
+/// What a list shows of a child that was stored in a village, after a batch with two more versions.
+async fn shown_after(village: &str, changes: [Value; 2]) -> String {
     let (world, today) = (World::new().await, base::clock::today());
     world.note("list", &event(json!({ "kind": "LIST", "to_date": "" }), "upsert", 1)).await;
-    let child = case(&json!({ "applicant_id_number": format!("220171{}01010053", today.year() - 12) }));
-    let [guardian, again] = [json!({ "applicant_name": "李桂芝" }), json!({ "applicant_id_number": null })].map(|one| case(&one));
-    for batch in [vec![child], vec![guardian, again]] {
+    let child = case(&json!({ "applicant_id_number": format!("220171{}01010053", today.year() - 12), "division_code": village }));
+    for batch in [vec![child], changes.iter().map(case).collect()] {
         let mut tx = world.store.begin().await.unwrap();
         note(&mut tx, &world.keys, batch.iter()).await.unwrap();
         tx.commit().await.unwrap();
     }
-    assert_eq!(world.on(today, "22").await[0].items[0].head_name, WITHHELD);
+    world.on(today, "22").await[0].items[0].head_name.clone()
 }
 
 /// An end in the first hours of a list was dated before it, and the household stayed on it.

@@ -116,7 +116,8 @@ impl List<'_> {
             let former = namesakes.first().map(|(place, _)| *place).filter(is_hers);
             let place = former.filter(|_| self.is_alone(member)).unwrap_or(member.place);
             moved.extend((place != member.place).then_some((member.at, place)));
-            // The next version may be in this batch too.
+            // The next version may be in this batch too, and is held against this one.
+            filed.retain(|(other, before)| *other != place || before.said.name != now.said.name);
             filed.push((place, now));
         }
         moved

@@ -23,7 +23,12 @@ pub(super) async fn fill(items: &mut [Item], records: Records, index: &dyn Perso
             None => {}
         }
     }
+    let deleted: Vec<FamilyRef> = is_deleted.into_iter().filter_map(|(name, at_last)| at_last.then_some(name)).collect();
     if !news.is_empty() {
+        // Before them too: a family that is deleted and entered anew has left nobody behind.
+        if !deleted.is_empty() {
+            index.delete_families(&deleted).await?;
+        }
         let (events, families): (Vec<_>, Vec<_>) = news.into_iter().unzip();
         set_keys(events, index.households(&families).await?.into_iter().map(Some));
     }
@@ -31,7 +36,6 @@ pub(super) async fn fill(items: &mut [Item], records: Records, index: &dyn Perso
         let (events, names): (Vec<_>, Vec<_>) = known.into_iter().unzip();
         set_keys(events, index.recall_households(&names).await?);
     }
-    let deleted: Vec<FamilyRef> = is_deleted.into_iter().filter_map(|(name, at_last)| at_last.then_some(name)).collect();
     if deleted.is_empty() { Ok(()) } else { index.delete_families(&deleted).await }
 }
 

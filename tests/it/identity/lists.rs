@@ -82,3 +82,18 @@ async fn a_name_that_may_be_anothers_finds_no_member() {
     assert_eq!(second[0], first[0]);
     assert!([1, 2, 3, 4].iter().all(|place| !first.contains(&second[*place])));
 }
+
+/// She was held against her old word too, did not fit it, and became a second person.
+#[tokio::test]
+async fn a_member_is_corrected_and_moves_in_one_batch() {
+    let database = Database::sqlite();
+    let (index, store) = (database.index().await, database.open().await);
+    let with = |event: &str, members: &[[&str; 3]], sex: &str| -> Vec<PersonQuery> {
+        let sexed = |one: PersonQuery| PersonQuery { sex: one.number.is_none().then(|| sex.to_owned()), ..one };
+        version(event, members).into_iter().map(sexed).collect()
+    };
+    let she = named("孙丽娟");
+    let first = keys(&index, &with("1", &[FATHER, she], "1")).await;
+    let both = keys(&index, &[with("2", &[FATHER, she], "2"), with("3", &[she, FATHER], "2")].concat()).await;
+    assert_eq!((&both[1], &both[2], count(&store, "person").await), (&first[1], &first[1], 2));
+}

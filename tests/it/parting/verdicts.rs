@@ -18,6 +18,7 @@ on_both! {
     a_deleted_household_covers_nobody
     an_old_case_does_not_keep_its_applicant_in_the_household
     a_deleted_household_is_shown_no_more
+    a_family_that_is_entered_anew_with_one_less_keeps_its_household
     an_old_word_that_is_read_again_changes_no_household
     the_car_of_a_ward_is_not_the_guardians
 }
@@ -157,6 +158,17 @@ async fn a_deleted_household_is_shown_no_more(db: Db) {
     assert!(homes(&town).await.is_empty(), "nor one that an earlier version has kept");
     town.say(vec![but(home(2, true), &json!({"_of": "new", "household_ref": "family:2"}))]).await;
     assert_eq!(homes(&town).await, before, "the same people under a new number");
+}
+
+/// The deletion came after the news of its batch, and the rest of the family seemed to have left one that goes on.
+async fn a_family_that_is_entered_anew_with_one_less_keeps_its_household(db: Db) {
+    let town = namesakes(db).await;
+    let members = [("王芳", "m:1", true), ("王小虎", "m:3", true), ("王建国", "m:2", true)];
+    town.say(vec![but(family("b", &members), &json!({"_of": "home"}))]).await;
+    let before = homes(&town).await;
+    let gone = ("b", "household", json!({"_of": "home", "_gone": true, "household_ref": "family:1"}));
+    town.say(vec![gone, but(family("b", &members[..2]), &json!({"_of": "new", "household_ref": "family:2"}))]).await;
+    assert_eq!((before.len(), homes(&town).await), (1, before));
 }
 
 async fn an_old_word_that_is_read_again_changes_no_household(db: Db) {

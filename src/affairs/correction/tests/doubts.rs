@@ -58,3 +58,17 @@ async fn a_word_that_only_withdraws_can_answer_and_is_not_told_again() {
         assert_eq!((told.state.as_str(), told.delivery_id.as_str()), ("sent", "gone"), "{is_followed}");
     }
 }
+
+/// Their ids decided which was the later, and a dispute was closed as corrected by what had been there before it.
+#[tokio::test]
+async fn words_of_one_batch_and_sequence_are_in_the_order_of_the_ledger() {
+    let world = World::new().await;
+    for (sequence, event) in (1..).zip(["z", "a", "last"]) {
+        world.word(event, sequence, &["p"], &[]).await;
+    }
+    for sql in ["UPDATE ledger SET at = 1", "UPDATE object_past SET sequence = 1"] {
+        world.books.store.write(sql, &[]).await.unwrap();
+    }
+    let words = versions::of(&world.books.store, &object_of("", "/systems/tekun", "person/v1", "k1"), None).await.unwrap();
+    assert_eq!(words.iter().map(|word| word.event_id.as_str()).collect::<Vec<_>>(), ["z", "a", "last"]);
+}
