@@ -121,6 +121,7 @@ fn in_benefit(case: &Value, date: &str) -> bool {
     let mut steps: Vec<(&str, &str, &str)> = dated.collect();
     steps.sort_by_key(|(_, at, _)| *at);
     let now = benefit(case["status"].as_str().unwrap_or_default());
+    let gave = case["gave_until"].as_str().is_some_and(|until| date < until);
     let given = match steps.iter().rev().find(|(day, ..)| *day <= date) {
         Some((.., state)) if benefit(state) => true,
         Some((.., state)) if over(state) => false,
@@ -128,7 +129,7 @@ fn in_benefit(case: &Value, date: &str) -> bool {
         _ if case["begin_month"].is_string() || now && steps.last().is_some_and(|(day, ..)| *day <= date) => true,
         // Or the source tells only the first step and the present one.
         _ => {
-            (now || !undated || case["granted"] == true)
+            (now || !undated || gave)
                 && steps.iter().all(|(.., state)| *state == "SUBMITTED" || over(state) || now && benefit(state))
         }
     };
@@ -161,15 +162,18 @@ mod tests {
     /// A refused application gave until it was closed, and a case without a day of application lost its years when it ended.
     #[test]
     fn an_ended_case_gave_as_the_hub_has_seen_it() {
-        let ended = |applied: &str, granted: Value| {
+        let ended = |applied: &str, seen: &str, value: Value| {
             let step = |step: &str, day: &str| json!({ "step": step, "at": format!("{day}T09:00:00+08:00") });
-            let history = [step("SUBMITTED", applied), step("TERMINATED", "2017-05-01")];
-            let case = json!({ "category": "RD", "status": "TERMINATED", "apply_date": applied, "history": history, "granted": granted });
+            let history = [step("SUBMITTED", applied), step("TERMINATED", "2017-09-01")];
+            let case =
+                json!({ "category": "RD", "status": "TERMINATED", "apply_date": applied, "history": history, seen: value });
             let facts = [fact("assistance-case", true, case)];
-            [date!(2017 - 04 - 30), date!(2017 - 05 - 01)].map(|day| foremost(&facts, day).is_some())
+            [date!(2017 - 07 - 31), date!(2017 - 08 - 01)].map(|day| foremost(&facts, day).is_some())
         };
-        assert_eq!([ended("2017-03-01", json!(null)), ended("2017-03-01", json!(false))], [[true, false], [false; 2]]);
-        assert_eq!([ended("2017-05-01", json!(null)), ended("2017-05-01", json!(true))], [[false; 2], [true, false]]);
+        assert_eq!(ended("2017-07-01", "granted", json!(null)), [true; 2]);
+        assert_eq!(ended("2017-07-01", "granted", json!(false)), [false; 2]);
+        assert_eq!(ended("2017-09-01", "gave_until", json!(null)), [false; 2]);
+        assert_eq!(ended("2017-09-01", "gave_until", json!("2017-08-01")), [true, false]);
     }
 
     #[test]

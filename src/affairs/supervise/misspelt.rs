@@ -16,8 +16,9 @@ pub(super) const LISTED: &str = "docs/supervision.md lists the datasets and thei
 const ADDED: [&str; 11] =
     ["id", "system", "division", "deleted", "deleted_on", "own", "member", "covered", "account", "household", "certificates"];
 /// And to those of one dataset.
-const ADDED_TO: [(&str, &str); 9] = [
+const ADDED_TO: [(&str, &str); 10] = [
     ("assistance-case", "cared_from"),
+    ("assistance-case", "gave_until"),
     ("assistance-case", "granted"),
     ("assistance-case", "known_from"),
     ("assistance-payment", "former_holders"),

@@ -68,24 +68,17 @@ async fn a_care_fee_counts_from_when_the_need_began() {
     assert_eq!(world.open().await, ["R3 p2"]);
 }
 
-fn settled(category: &str) -> Value {
-    json!({ "category": category, "status": "SETTLED", "admit_date": "2016-03-10", "aid_pay": "12.34" })
-}
-
-/// The alert was gone when the application was closed; and extreme poverty was hit beside dibao, but not beside one that was refused.
+/// The alert was gone when the application was closed.
 #[tokio::test]
 async fn an_application_that_is_closed_gave_nothing() {
     let world = World::new().await;
-    for category in ["DB", "TK"] {
-        world.tell("med-aid", "medical-settlement", category, &["p1"], settled(category)).await;
-    }
-    assert!(world.open().await.is_empty(), "nothing is known of the person");
-    for status in ["SURVEYING", "TERMINATED"] {
-        let mut word = case("UD", status);
-        word["history"][1]["at"] =
-            json!(if status == "SURVEYING" { "2016-03-01T09:00:00+08:00" } else { "2016-04-20T09:00:00+08:00" });
+    let settled = json!({ "category": "DB", "status": "SETTLED", "admit_date": "2016-02-10", "aid_pay": "12.34" });
+    world.tell("med-aid", "medical-settlement", "stay", &["p1"], settled).await;
+    for (status, time) in [("SURVEYING", "2016-02-01T09:00:00+08:00"), ("TERMINATED", "2016-03-01T09:00:00+08:00")] {
+        let mut word = with(case("UD", status), json!({ "time": time }));
+        word["history"][1]["at"] = json!(time);
         world.tell("urban-dibao", "assistance-case", "c", &["p1"], word).await;
-        assert_eq!(world.open().await, ["R5 DB", "R5 TK"], "{status}");
+        assert_eq!(world.open().await, ["R5 stay"], "{status}");
     }
 }
 

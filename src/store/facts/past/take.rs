@@ -10,6 +10,7 @@ use crate::facts::{
     Fact,
     field::{ENDED_ON, KNOWN_FROM},
 };
+use base::clock;
 
 /// The fields of a body that hold its past.
 const CASES: &str = "earlier_cases";
@@ -17,6 +18,10 @@ const ACCOUNTS: &str = "earlier_accounts";
 const TERMS: &str = "earlier_terms";
 const CARED_FROM: &str = "cared_from";
 const GRANTED: &str = "granted";
+const GAVE_UNTIL: &str = "gave_until";
+
+/// Within so many days an application is decided, also after an objection.
+const DAYS_TO_DECIDE: i64 = 90;
 
 /// Completes the fields of a fact by the word before it.
 type Take = fn(&Word, &Fact, &mut Value);
@@ -68,8 +73,11 @@ fn case(before: &Word, fact: &Fact, new: &mut Value) {
     if let Some(day) = cared_from(&old, fact).filter(|_| is_cared_for(new)) {
         new[CARED_FROM] = day.into();
     }
-    if let Some(granted) = was_granted(&old, new).filter(|granted| !granted || before.is_of_the_same(fact)) {
-        new[GRANTED] = granted.into();
+    if was_refused(&old, new, &fact.day) {
+        new[GRANTED] = false.into();
+    }
+    if let Some(day) = gave_until(&old, new, &fact.day).filter(|_| before.is_of_the_same(fact)) {
+        new[GAVE_UNTIL] = day.into();
     }
     // Where a body does not say, as those of earlier versions, the case was known when it was stored.
     let since = old[KNOWN_FROM].as_str().or(before.stored_on.as_deref());
@@ -93,19 +101,29 @@ fn case(before: &Word, fact: &Fact, new: &mut Value) {
     }
 }
 
-/// Whether a case that gives no more ever did, where the hub has seen that and its steps do not tell it. A source without a word for a
-/// refusal closes the application, and one without a day of application dates that by the end.
-fn was_granted(old: &Value, new: &Value) -> Option<bool> {
-    let gives = |state: &str| matches!(state, "APPROVED" | "IN_BENEFIT" | "ADJUSTED");
+fn gives(state: &str) -> bool {
+    matches!(state, "APPROVED" | "IN_BENEFIT" | "ADJUSTED")
+}
+
+fn is_over(case: &Value) -> bool {
+    matches!(text(case, "status"), "SUSPENDED" | "TERMINATED")
+}
+
+/// A source without a word for a refusal closes the application. One that is closed later may have been granted unseen, or have been
+/// under review for a second time.
+fn was_refused(old: &Value, new: &Value, day: &str) -> bool {
     let tells = new["history"].as_array().into_iter().flatten().any(|step| gives(text(step, "step")));
-    if !matches!(text(new, "status"), "SUSPENDED" | "TERMINATED") || tells || new["begin_month"].is_string() {
-        return None;
+    if new["status"] != "TERMINATED" || tells || new["begin_month"].is_string() || old["apply_date"] != new["apply_date"] {
+        return false;
     }
-    let granted = match text(old, "status") {
-        "SUSPENDED" | "TERMINATED" => old[GRANTED].as_bool()?,
-        state => gives(state),
-    };
-    (granted || new["status"] == "TERMINATED" && old["apply_date"] == new["apply_date"]).then_some(granted)
+    let days =
+        clock::parse_day(day).zip(clock::parse_day(text(new, "apply_date"))).map(|(end, applied)| (end - applied).whole_days());
+    old[GRANTED] == false || !is_over(old) && !gives(text(old, "status")) && days.is_some_and(|days| days <= DAYS_TO_DECIDE)
+}
+
+/// The day of the first word that stopped a case which gave. A source without a day of application dates that by the last change.
+fn gave_until<'a>(old: &'a Value, new: &Value, day: &'a str) -> Option<&'a str> {
+    if gives(text(old, "status")) { Some(day) } else { old[GAVE_UNTIL].as_str() }.filter(|_| is_over(new))
 }
 
 /// Who needs care gets a fee for it.

@@ -88,20 +88,25 @@ async fn an_ended_case_outlasts_another_head_and_an_application_before_its_last_
 }
 
 #[tokio::test]
-async fn an_ended_case_knows_whether_it_was_granted() {
-    let of = |status: &str, applied: &str| word("assistance-case", 1, json!({ "status": status, "apply_date": applied }));
-    let stated = word("assistance-case", 1, json!({ "status": "TERMINATED", "apply_date": "2017", "begin_month": "201703" }));
+async fn an_ended_case_knows_whether_it_gave_and_until_when() {
+    let of =
+        |month, status: &str, applied: &str| word("assistance-case", month, json!({ "status": status, "apply_date": applied }));
+    let (old, new) = ("2014-01-01", "2017-01-01");
+    let stated = word("assistance-case", 3, json!({ "status": "TERMINATED", "apply_date": new, "begin_month": "201702" }));
     let batches = [
-        (vec![of("TERMINATED", "2014")], "null"),
-        (vec![of("SURVEYING", "2015"), of("TERMINATED", "2015")], "false"),
-        (vec![of("TERMINATED", "2015")], "false"),
-        (vec![of("TERMINATED", "2016")], "null"),
-        (vec![of("IN_BENEFIT", "2015")], "null"),
-        (vec![of("SUSPENDED", "2016"), of("TERMINATED", "2017")], "true"),
-        (vec![of("SURVEYING", "2017"), stated], "null"),
-        (vec![of("SURVEYING", "2018"), of("SUSPENDED", "2018")], "null"),
+        (vec![of(1, "TERMINATED", old)], ""),
+        (vec![of(2, "SURVEYING", new), of(3, "TERMINATED", new)], "refused"),
+        (vec![of(9, "TERMINATED", new)], "refused"),
+        (vec![of(9, "TERMINATED", "2017-08-01")], ""),
+        // A second review of a case that has given for years.
+        (vec![of(1, "SURVEYING", old), of(2, "TERMINATED", old)], ""),
+        (vec![of(2, "SURVEYING", new), stated], ""),
+        (vec![of(2, "SURVEYING", new), of(3, "SUSPENDED", new)], ""),
+        (vec![of(4, "IN_BENEFIT", new), of(5, "SUSPENDED", "2017-05-01")], "2017-05-01"),
+        (vec![of(9, "TERMINATED", "2017-09-01")], "2017-05-01"),
+        (vec![of(10, "IN_BENEFIT", new)], ""),
     ];
-    check(batches, |body| vec![body["granted"].to_string().into()]).await;
+    check(batches, |body| vec![json!((body["granted"] == false).then_some("refused")), body["gave_until"].clone()]).await;
 }
 
 #[tokio::test]
