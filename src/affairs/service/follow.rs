@@ -195,13 +195,18 @@ pub(super) fn becomes_case(item: &str) -> bool {
 
 /// What the case says that the matter became. Its states tell more than the platform's, so they are followed from the start.
 pub(super) fn case(keys: &Keys, matter: &mut Matter, case: &Case) {
-    // Its ends too: a case may be granted, and change or be gone before anybody looks.
     for (status, at) in request::states(&case.words) {
-        if meaning(&case.dataset, status).is_some_and(|(to, _)| !is_work(to) || !is_past(matter, at)) {
+        // A grant stands, whatever becomes of the case before anybody looks. Another end may have been a slip.
+        let is_grant = matches!(status, "APPROVED" | "IN_BENEFIT" | "ADJUSTED" | "active");
+        if is_grant || meaning(&case.dataset, status).is_some_and(|(to, _)| is_work(to)) && !is_past(matter, at) {
             case_word(keys, matter, case, status, at);
         }
     }
-    case_word(keys, matter, case, &case.status, case.said_at);
+    // A case may end and be gone before anybody looks.
+    let is_end = |status: &str| meaning(&case.dataset, status).is_some_and(|(to, _)| !is_work(to));
+    let unseen = request::states(&case.words).last().filter(|word| case.status == "GONE" && is_end(word.0));
+    let (status, at) = unseen.unwrap_or((case.status.as_str(), case.said_at));
+    case_word(keys, matter, case, status, at);
 }
 
 /// The last case of an open matter is gone, and will tell no end. That is no answer: the matter is left to those who had it before.
