@@ -113,11 +113,16 @@ mod tests {
         Family { system: system.into(), reference: reference.to_owned(), division, head, members, event: "e".into() }
     }
 
+    fn moved(family: Family) -> Family {
+        Family { division: "220102000000".to_owned(), ..family }
+    }
+
     /// She had taken the child along, and he saw her new community as that of his household.
     #[tokio::test]
     async fn a_family_that_separates_is_two_households_however_its_rows_come() {
         let keys = IdentityKeys::new([1; 32], [2; 32]);
-        let (his, hers, elsewhere) = (family("a", "1", "he"), family("a", "2", "she child"), family("b", "2", "she child"));
+        let (his, hers, elsewhere) =
+            (family("a", "1", "he"), moved(family("a", "2", "she child")), family("b", "2", "she child"));
         for batch in [vec![his.clone(), hers.clone()], vec![hers.clone()], vec![elsewhere, his]] {
             let folder = tempfile::tempdir().unwrap();
             let store = Store::scratch(folder.path()).await.unwrap();
@@ -129,11 +134,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_family_that_is_entered_anew_without_its_dead_head_keeps_its_household() {
-        let (folder, keys) = (tempfile::tempdir().unwrap(), IdentityKeys::new([1; 32], [2; 32]));
-        let store = Store::scratch(folder.path()).await.unwrap();
-        let first = observe(&store, &keys, &[family("a", "1", "he she child")]).await.unwrap();
-        delete(&store, &keys, &[("a".into(), "1".to_owned())]).await.unwrap();
-        assert_eq!(observe(&store, &keys, &[family("a", "2", "she child")]).await.unwrap(), first);
+        let (keys, rest) = (IdentityKeys::new([1; 32], [2; 32]), family("a", "2", "she child"));
+        for (deleted, rest) in [(Vec::new(), rest.clone()), (vec![("a".into(), "1".to_owned())], moved(rest))] {
+            let folder = tempfile::tempdir().unwrap();
+            let store = Store::scratch(folder.path()).await.unwrap();
+            let first = observe(&store, &keys, &[family("a", "1", "he she child")]).await.unwrap();
+            delete(&store, &keys, &deleted).await.unwrap();
+            assert_eq!(observe(&store, &keys, &[rest]).await.unwrap(), first, "{deleted:?}");
+        }
     }
 
     #[tokio::test]

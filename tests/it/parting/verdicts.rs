@@ -167,7 +167,8 @@ async fn a_family_that_is_entered_anew_with_one_less_keeps_its_household(db: Db)
     town.say(vec![but(family("b", &members), &json!({"_of": "home"}))]).await;
     let before = homes(&town).await;
     let gone = ("b", "household", json!({"_of": "home", "_gone": true, "household_ref": "family:1"}));
-    town.say(vec![gone, but(family("b", &members[..2]), &json!({"_of": "new", "household_ref": "family:2"}))]).await;
+    let anew = json!({"_of": "new", "household_ref": "family:2", "division_code": "220171002000"});
+    town.say(vec![gone, but(family("b", &members[..2]), &anew)]).await;
     assert_eq!((before.len(), homes(&town).await), (1, before));
 }
 

@@ -19,15 +19,18 @@ const FIND: &str = "WITH asked AS (SELECT value ->> 0 AS s, value ->> 1 AS m FRO
      keys AS (SELECT m AS k FROM asked UNION SELECT r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.m), \
      near AS (SELECT DISTINCT f.household_key FROM keys CROSS JOIN household_member h CROSS JOIN household_source f \
         WHERE h.person_key = keys.k AND f.source_id = h.source_id) \
-     SELECT 's' AS what, f.source_id AS a, f.household_key AS b, f.system AS c, '' AS d, f.deleted AS e \
+     SELECT 's' AS what, f.source_id AS a, f.household_key AS b, f.system AS c, '' AS d, f.deleted AS e, '' AS g \
         FROM asked a JOIN household_source f ON f.source_id = a.s \
-     UNION ALL SELECT DISTINCT 'm', f.source_id, f.household_key, f.system, COALESCE(r.new_key, h.person_key), f.deleted FROM near \
+     UNION ALL SELECT DISTINCT 'm', f.source_id, f.household_key, f.system, COALESCE(r.new_key, h.person_key), f.deleted, \
+        (SELECT o.division FROM household o WHERE o.household_key = f.household_key) FROM near \
         CROSS JOIN household_source f CROSS JOIN household_member h LEFT JOIN person_redirect r ON r.old_key = h.person_key \
         WHERE f.household_key = near.household_key AND h.source_id = f.source_id";
 
 /// A family as its system has described it last.
 struct Described {
     system: System,
+    /// Of a stored one, that of its household.
+    division: String,
     members: BTreeSet<PersonKey>,
     is_deleted: bool,
 }
@@ -53,7 +56,12 @@ impl Known {
             if row.str(0) == "s" {
                 known.sources.insert(row.text(1), row.text(2));
             } else {
-                let empty = || Described { system: row.str(3).into(), members: BTreeSet::new(), is_deleted: row.int(5) != 0 };
+                let empty = || Described {
+                    system: row.str(3).into(),
+                    division: row.text(6),
+                    members: BTreeSet::new(),
+                    is_deleted: row.int(5) != 0,
+                };
                 let family = known.families.entry(row.text(2)).or_default().entry(row.text(1)).or_insert_with(empty);
                 family.members.insert(row.str(4).into());
                 known.join(row.str(2), row.str(4).into());
@@ -92,29 +100,32 @@ impl Known {
     fn place(&mut self, keys: &IdentityKeys, source: &str, family: &Family) -> String {
         let members: BTreeSet<PersonKey> = family.members.iter().map(|(member, _)| member.clone()).collect();
         let known = self.sources.get(source).cloned();
-        let key =
-            known.or_else(|| self.like(&members, &family.system)).unwrap_or_else(|| uuid(keys.hash(b"household", &[source])));
+        let key = known
+            .or_else(|| self.like(&members, &family.system, &family.division))
+            .unwrap_or_else(|| uuid(keys.hash(b"household", &[source])));
         self.sources.insert(source.to_owned(), key.clone());
         members.iter().for_each(|member| self.join(&key, member.clone()));
-        let described = Described { system: family.system.clone(), members, is_deleted: false };
+        let described =
+            Described { system: family.system.clone(), division: family.division.clone(), members, is_deleted: false };
         let before = self.families.entry(key.clone()).or_default().insert(source.to_owned(), described);
         before.into_iter().flat_map(|before| before.members).for_each(|member| self.leave(&key, member));
         key
     }
 
     /// Only the households of its members are looked at: a batch has thousands of others.
-    fn like(&self, members: &BTreeSet<PersonKey>, system: &System) -> Option<String> {
+    fn like(&self, members: &BTreeSet<PersonKey>, system: &System, division: &str) -> Option<String> {
         let homes = members.iter().filter_map(|member| self.homes.get(member));
         let (few, many): (Vec<_>, Vec<_>) = homes.partition(|homes| homes.len() <= MOST_HOMES);
         let mut shared: BTreeMap<&String, usize> = BTreeMap::new();
         for household in few.into_iter().flat_map(BTreeMap::keys) {
             *shared.entry(household).or_insert_with(|| many.iter().filter(|homes| homes.contains_key(household)).count()) += 1;
         }
-        // A second family of one system is what a family that separates leaves: it has just half of the first, or somebody stays
-        // in a first that is not deleted.
+        // A second family of one system is what a family that separates leaves: it has just half of the first, or lives
+        // elsewhere while somebody stays in the first. Those who are entered anew after a death live where they did.
+        let stays = |first: &Described| !first.is_deleted && first.division != division && !first.members.is_subset(members);
         let has_left = |key: &String, shared: usize| {
             let mut first = self.families.get(key).into_iter().flat_map(BTreeMap::values).filter(|one| one.system == *system);
-            first.any(|one| shared * 2 == self.sizes[key] || !one.is_deleted && !one.members.is_subset(members))
+            first.any(|one| shared * 2 == self.sizes[key] || stays(one))
         };
         let near = shared
             .into_iter()
@@ -167,7 +178,7 @@ mod tests {
         }
         for (members, expected) in [("guardian new", None), ("guardian ward7 new", Some("h7"))] {
             let keys: Vec<PersonKey> = members.split(' ').map(PersonKey::from).collect();
-            assert_eq!(known.like(&keys.into_iter().collect(), &"a".into()).as_deref(), expected, "{members}");
+            assert_eq!(known.like(&keys.into_iter().collect(), &"a".into(), "").as_deref(), expected, "{members}");
         }
     }
 
@@ -181,7 +192,7 @@ mod tests {
             [("b c d", Some("h2")), ("b c", Some("h1")), ("e f", None), ("e f g x", Some("h3")), ("x", None)]
         {
             let keys: Vec<PersonKey> = members.split(' ').map(PersonKey::from).collect();
-            assert_eq!(known.like(&keys.into_iter().collect(), &"a".into()).as_deref(), expected, "{members}");
+            assert_eq!(known.like(&keys.into_iter().collect(), &"a".into(), "").as_deref(), expected, "{members}");
         }
     }
 }
