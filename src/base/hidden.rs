@@ -32,6 +32,10 @@ pub fn without_passwords(sentence: String) -> String {
 
 /// A URL with its password hidden, and every parameter: they hold passwords in some dialects.
 pub fn without_secrets(text: &str) -> String {
+    // Where a Chinese keyboard has written a sign, no part is known to be harmless.
+    if text.contains('＠') || text.contains('：') && text.contains('@') {
+        return HIDDEN.to_owned();
+    }
     // Who sends the settings of a hub that does not start may have written the address in any form.
     let is_named = |text: &str| ["password", "pwd="].iter().any(|word| text.to_lowercase().contains(word));
     let Some((scheme, rest)) = text.split_once("://").filter(|(scheme, _)| !is_named(scheme)) else {
@@ -39,7 +43,7 @@ pub fn without_secrets(text: &str) -> String {
         return if has_password { HIDDEN } else { text }.to_owned();
     };
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-    if is_mistyped(&rest[..end]) && !rest[end..].contains('@') {
+    if has_odd_port(&rest[..end]) && !rest[end..].contains('@') {
         return format!("{scheme}://{HIDDEN}");
     }
     // The last `@`: a password may hold one that is not escaped.
@@ -57,14 +61,14 @@ pub fn without_secrets(text: &str) -> String {
     format!("{scheme}://{}{place}", user.unwrap_or_default())
 }
 
-/// Whether user and servers of an address cannot be told apart: by a sign of a Chinese keyboard, or since the `@` is missing.
-fn is_mistyped(authority: &str) -> bool {
+/// Whether a server has a port that is no number: it may be a user and a password without their `@`.
+fn has_odd_port(authority: &str) -> bool {
     let servers = authority.rsplit('@').next().unwrap_or_default().split(';').next().unwrap_or_default();
-    let has_odd_port = |server: &str| {
+    let is_odd = |server: &str| {
         let behind_address = server.rsplit(']').next().unwrap_or_default();
         behind_address.split_once(':').is_some_and(|(_, port)| !port.bytes().all(|byte| byte.is_ascii_digit()))
     };
-    authority.contains(['：', '＠']) || servers.split(',').any(has_odd_port)
+    servers.split(',').any(is_odd)
 }
 
 #[cfg(test)]
@@ -85,8 +89,8 @@ mod tests {
             ("postgres:/u:p@h/db", "(hidden)"),
             ("mysql://h:3306;user=u;password=x", "mysql://h:3306?(hidden)"),
             ("mysql://h:3306;user=u;password=x@y", "mysql://(hidden)"),
-            ("amqp://u：secret@h/v", "amqp://(hidden)"),
-            ("postgres://u:secret＠h/db", "postgres://(hidden)"),
+            ("amqp：//u：sec/ret@h/v", "(hidden)"),
+            ("postgres://u:secret＠h/db", "(hidden)"),
             ("amqp://u:secret127.0.0.1:5672/v", "amqp://(hidden)"),
             ("amqp://u:p@[::1]:5672,h:5673/v", "amqp://u:(hidden)@[::1]:5672,h:5673/v"),
             ("", ""),
