@@ -137,14 +137,23 @@ fn holds(value: &Value, is_it: fn(&str) -> bool) -> bool {
     match value {
         Value::Null => true,
         Value::Array(items) => items.is_empty(),
-        Value::Object(fields) => with_text(value, is_it).unwrap_or_else(|| fields.keys().all(|name| is_marker(name))),
+        Value::Object(fields) => {
+            with_text(value, is_it).unwrap_or_else(|| fields.iter().all(|(name, value)| is_marker(name, value)))
+        }
         value => with_text(value, is_it).unwrap_or(false),
     }
 }
 
 /// Attributes by which writers of XML say what an empty element would hold, or that it holds nothing.
-fn is_marker(name: &str) -> bool {
-    ["@type", "@class", "@space", "@nil", "@null"].iter().any(|marker| marker.eq_ignore_ascii_case(name))
+fn is_marker(name: &str, value: &Value) -> bool {
+    let is_one_of =
+        |words: &[&str]| value.as_bytes().is_some_and(|text| words.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes())));
+    match name {
+        "@type" | "@space" => true,
+        "@nil" | "@null" | "@NULL" => is_one_of(&["true", "1", "false"]),
+        "@class" => is_one_of(&["string", "object", "array"]),
+        _ => false,
+    }
 }
 
 fn keyed(ctx: &Context, text: &str) -> String {
@@ -160,4 +169,24 @@ fn keyed(ctx: &Context, text: &str) -> String {
         }
         ready.as_ref().map(|(_, hash)| hash.hex(text)).unwrap_or_default()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An empty element with `NULL="TRUE"` refused its row as no date.
+    #[test]
+    fn a_marker_is_no_value_and_any_other_attribute_is() {
+        for (name, value, is_blank) in [
+            ("@NULL", "TRUE", true),
+            ("@nil", "false", true),
+            ("@class", "string", true),
+            ("@class", "2", false),
+            ("@Type", "DB", false),
+        ] {
+            let element = Value::Object([(name.into(), Value::from(value))].into());
+            assert_eq!(holds(&element, str::is_empty), is_blank, "{name}={value}");
+        }
+    }
 }

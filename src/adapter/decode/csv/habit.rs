@@ -76,8 +76,8 @@ impl Habit {
         self.usual >= width
     }
 
-    /// Whether a delimiter too many or too few has moved the fields of a row: one is of a sort that its column never has, and it and
-    /// all behind it, two at least, are like the columns beside theirs.
+    /// Whether a delimiter too many or too few has moved the fields of a row: one is of a sort that its column never has, a
+    /// second behind it is unlike its column too, and from the first on all are like the columns beside theirs.
     pub fn has_moved(&self, fields: &Texts, width: usize) -> bool {
         let step = match fields.len() {
             count if count > self.usual => -1,
@@ -88,7 +88,8 @@ impl Habit {
         let filled = fields.iter().map(sort).enumerate().filter(|(_, sort)| *sort != 0);
         let rest: Vec<(usize, u8)> =
             filled.skip_while(|(at, sort)| known(Some(*at)) == 0 || known(Some(*at)) & sort != 0).collect();
-        rest.len() > 1 && rest.iter().all(|(at, sort)| known(at.checked_add_signed(step)) & sort != 0)
+        rest.iter().filter(|(at, sort)| known(Some(*at)) & sort == 0).count() > 1
+            && rest.iter().all(|(at, sort)| known(at.checked_add_signed(step)) & sort != 0)
     }
 
     /// Whether the fields behind the last column are empty, and no comma of an amount has pushed the others there.

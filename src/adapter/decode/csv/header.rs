@@ -84,9 +84,11 @@ impl Csv {
     fn header_faults(&self, columns: &[String], row: u64) -> Vec<Fault> {
         // Where the header is missing a person stands in its place: a line that has none of the columns is not quoted.
         let is_header = self.columns.iter().any(|needed| columns.contains(needed));
-        // Nor is what a line end has joined to a name.
-        let is_shown = |name: &&str| is_header && is_name(name) && !name.contains('\r');
-        let known: Vec<&str> = columns.iter().map(String::as_str).filter(is_shown).collect();
+        if is_header && columns.iter().any(|name| name.replace("\r\n", "").contains('\r')) {
+            let fault = Fault::new(COLUMNS, "the header ends with CR, and the lines behind it with LF").at_row(row);
+            return vec![fault.hint("save the file anew, with one kind of line end")];
+        }
+        let known: Vec<&str> = columns.iter().map(String::as_str).filter(|name| is_header && is_name(name)).collect();
         let mut faults = Vec::new();
         for needed in self.columns.iter().filter(|needed| !columns.contains(needed)) {
             let fault = Fault::new(COLUMNS, format!("the header has no column `{needed}`")).at_row(row).at_column(needed.clone());

@@ -239,6 +239,18 @@ fn fields_that_a_delimiter_has_moved_are_told_by_their_sorts() {
     }
 }
 
+#[test]
+fn one_odd_field_has_not_moved_the_others() {
+    let text = "BH,DZ,GX,BZ\nR1,东街3号,本人,无\nR2,西街4号,本人,无\nR3,幸福村,本人\n";
+    assert!(read("encoding = 'UTF-8'", text.as_bytes()).iter().all(Result::is_ok));
+}
+
+/// The first row became names of columns.
+#[test]
+fn a_header_that_ends_otherwise_than_its_rows_is_refused() {
+    assert_eq!(verify("columns = ['A']", b"A,B\r1,2\n3,4\n5,6\n"), Err(vec![COLUMNS]));
+}
+
 /// The last field of each row ended with a CR.
 #[test]
 fn lines_may_end_as_python_on_windows_ends_them() {

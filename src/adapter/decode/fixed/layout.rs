@@ -78,6 +78,11 @@ pub struct Record {
 }
 
 impl Record {
+    /// The ends of the fields that have a text, and blanks behind it.
+    pub fn padded<'a>(&'a self, line: &'a [u8]) -> impl Iterator<Item = usize> + 'a {
+        self.fields.iter().filter(|field| matches!(field.of(line), [first, .., b' '] if *first != b' ')).map(Field::end)
+    }
+
     /// The ends of the longer fields that have no blank in their last place, nor in so many behind it.
     pub fn filled<'a>(&'a self, line: &'a [u8], more: usize) -> impl Iterator<Item = usize> + 'a {
         let is_filled = move |end: &usize| line.get(end - 1..end + more).is_some_and(|bytes| !bytes.contains(&b' '));

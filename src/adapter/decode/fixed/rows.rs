@@ -31,7 +31,8 @@ struct Lengths {
     long: bool,
     /// Whether all details had the length of the layout and CR LF; not known before the first.
     even: Option<bool>,
-    /// The ends of fields that touch what follows, in the first details that had the length of the layout.
+    /// Of the first details, the ends of the fields that a text has left room in, and of those that touched what follows.
+    padded: BTreeSet<usize>,
     touching: BTreeSet<usize>,
 }
 
@@ -48,14 +49,15 @@ impl Lengths {
     /// One byte proves nothing: any text that just fills its field touches the next.
     fn runs_over(&self, layout: &Layout, record: &Record, line: &[u8]) -> bool {
         let more = line.len().saturating_sub(layout.content());
-        self.even.is_some() && more > 1 && record.filled(line, more).any(|end| !self.touching.contains(&end))
+        more > 1 && record.filled(line, more).any(|end| self.padded.contains(&end) && !self.touching.contains(&end))
     }
 
     fn note(&mut self, layout: &Layout, record: &Record, line: &Line) {
         let is_exact = line.bytes.len() == layout.content();
         self.exact |= is_exact;
         if record.role == Role::Detail {
-            if is_exact && line.number <= FIRST_LINES {
+            if line.number <= FIRST_LINES {
+                self.padded.extend(record.padded(&line.bytes));
                 self.touching.extend(record.filled(&line.bytes, 1));
             }
             self.short |= layout.is_short(&line.bytes);

@@ -235,6 +235,7 @@ fn a_text_that_runs_over_is_told_whatever_follows_it() {
         assert_eq!(taken("", &format!("Li    男汉  \n{long}\n{long}\n")), [true, false, false], "{name}");
     }
     assert_eq!(taken("", "王小明0102  \n李小红0201    \n"), [true; 2], "names that fill their field are usual there");
+    assert_eq!(taken("", "123456      \n1234570201    \n"), [true; 2], "a number always does");
 }
 
 /// Each half passed for a record without its last blanks.

@@ -25,7 +25,7 @@ impl Results {
         let says = |text: &str| count(&book, text) > 0;
         let asks = says(r#"fullCalcOnLoad="1""#);
         // It calls itself Excel 2007, and does not ask where it is told that formulas are computed by hand.
-        if says(r#"calcId="124519""#) && (asks || says(r#"calcOnSave="0""#)) {
+        if says(r#"calcId="124519" fullCalcOnLoad="1"/>"#) || says(r#"calcId="124519" calcMode="manual" calcOnSave="0"/>"#) {
             return Self::Given(BTreeSet::new());
         }
         let is_of_poi = part("docProps/app.xml").is_some_and(|about| count(&about, ">Apache POI<") > 0);

@@ -346,7 +346,9 @@ fn as_file(options: &str, rows: &str) -> (usize, bool) {
 fn rows_within_a_text_or_under_numbered_names_are_told() {
     refused(list("<![CDATA[<item><no>1</no></item>]]>"), PATH);
     refused(list("\n &lt;item no='1'/&gt;"), PATH);
-    check(&list("<note>&lt;1</note>none"), &[]);
+    refused(list("<body>&lt;item no='1'/&gt;</body>"), PATH);
+    check(&list("&lt; 18<item no='1'/><note>&lt;item/&gt;</note>"), &[Ok(json!({"@no": "1"}))]);
+    assert_eq!(as_file("siblings = []", "<bak1 type='string'/><bak2 type='string'/>").0, 0);
     assert_eq!(as_file("siblings = []", "<item0><no>1</no></item0><item1><no>2</no></item1>").0, 1);
 }
 

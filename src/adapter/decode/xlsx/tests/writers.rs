@@ -20,7 +20,9 @@ fn a_result_that_was_given_vouches_for_its_column_alone() {
     let asks = r#"fullCalcOnLoad="1""#;
     assert_eq!(first(asks, asks), Err((2, vec![CELL_ERROR])));
     assert_eq!(first(asks, r#"calcMode="manual" calcOnSave="0""#), Err((2, vec![CELL_ERROR])));
-    assert_eq!(first("124519", "999999"), Ok(json!({"A": "1", "B": "0"})), "another program has computed");
+    for other in [r#"999999""#, r#"124519" calcMode="auto""#] {
+        assert_eq!(first(r#"124519""#, other), Ok(json!({"A": "1", "B": "0"})), "another program has computed");
+    }
 }
 
 /// A ledger of 13,400 rows was refused, with the advice to raise a limit that no option had.

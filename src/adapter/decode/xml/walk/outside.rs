@@ -109,10 +109,9 @@ impl Walker {
         if is_last && is_child {
             let before = std::mem::replace(&mut self.aside, start.name().as_ref().to_owned());
             // PHP numbers the elements of a list: `row0`, `row1`.
-            let is_digit = |c: char| c.is_ascii_digit();
-            self.repeats = before.trim_end_matches(is_digit) == self.aside.trim_end_matches(is_digit)
-                && self.is_unread(name)
-                && !has_part(name, &NOTES);
+            let is_numbered = |name: &str| name.trim_end_matches(|c: char| c.is_ascii_digit()) == self.rules.path[self.matched];
+            let is_alike = before == self.aside || is_numbered(&before) && is_numbered(name);
+            self.repeats = is_alike && self.is_unread(name) && !has_part(name, &NOTES);
             self.renamed |= self.repeats && start.attributes().next().is_some();
         } else if is_last && is_named {
             self.nearly |= !has_part(&self.aside, &REMOVALS);
@@ -188,6 +187,9 @@ impl Walker {
         self.depth -= 1;
         self.other_row = self.other_row.filter(|depth| *depth <= self.depth);
         if let Some((name, text)) = self.leaf.take() {
+            // A sender that serialises twice has its rows within a text.
+            let holds_rows = |row: &String| text.trim_start().starts_with('<') && text.contains(&format!("<{row}"));
+            self.nearly |= self.rules.path.last().is_some_and(holds_rows);
             self.facts = None;
             keep(&mut self.header, name, text);
         }
@@ -205,12 +207,6 @@ impl Walker {
         }
         if text.contains(MISFIT) && self.other_row.is_none() {
             return Err(misfit(self.rules.charset));
-        }
-        let is_in_their_place = self.matched == self.depth && self.matched + 1 == self.rules.path.len();
-        if is_in_their_place && !self.found && !self.rules.in_answer && text.trim_start().starts_with('<') {
-            let fault =
-                Fault::new(PATH, "the rows are XML within a text").expected(format!("elements `{}`", self.rules.path.join("/")));
-            return Err(fault.hint("the sender serialises twice: have it send the elements themselves"));
         }
         // The piece that makes it too long is taken too: else the others would pass for all of it.
         if let Some((_, leaf)) = self.leaf.as_mut().filter(|(_, leaf)| leaf.len() <= HEADER_BYTES) {
