@@ -218,7 +218,7 @@ pub fn document(bytes: &[u8], rules: &Rules) -> Result<Document, Fault> {
         return document(&text, &rules.clone().inside());
     }
     let whole = Whole::new(bytes, rules).map_err(|stop| broken(Some(stop), None, rules))?;
-    let (mut walker, mut events) = (Walker::new(Arc::new(rules.clone())), whole.events(0));
+    let (mut walker, mut events) = (Walker::new(Arc::new(rules.clone())).of_body(), whole.events(0));
     let mut document = Document::default();
     while let Some(row) = walker.step(&mut events)? {
         document.rows.push(row);

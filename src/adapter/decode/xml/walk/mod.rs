@@ -46,6 +46,8 @@ pub struct Walker {
     /// An element was a row, and one would have been but for its depth or the case of its name.
     found: bool,
     nearly: bool,
+    /// It is the body of a call, whose receiver looks for rows within a text and keeps them.
+    is_body: bool,
     /// The name, with its prefix, of the last element that stood where rows do and was none.
     aside: String,
     /// That one had the name of the one before it, and no object reads it; and such a one had fields, as rows do.
@@ -94,6 +96,7 @@ impl Walker {
             rooted: false,
             found: false,
             nearly: false,
+            is_body: false,
             aside: String::new(),
             repeats: false,
             renamed: false,
@@ -120,6 +123,13 @@ impl Walker {
     #[must_use]
     pub fn only_looking(mut self) -> Self {
         self.keeps = false;
+        self
+    }
+
+    /// Of the body of a call.
+    #[must_use]
+    pub fn of_body(mut self) -> Self {
+        self.is_body = true;
         self
     }
 

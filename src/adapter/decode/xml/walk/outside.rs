@@ -189,7 +189,7 @@ impl Walker {
         if let Some((name, text)) = self.leaf.take() {
             // A sender that serialises twice has its rows within a text.
             let holds_rows = |row: &String| text.trim_start().starts_with('<') && text.contains(&format!("<{row}"));
-            self.nearly |= self.rules.path.last().is_some_and(holds_rows);
+            self.nearly |= !self.is_body && self.rules.path.last().is_some_and(holds_rows);
             self.facts = None;
             keep(&mut self.header, name, text);
         }
