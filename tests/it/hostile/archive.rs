@@ -134,7 +134,7 @@ async fn sizes(hub: &mut Hub) {
     }
     let mut count = good.clone();
     let end = count.len() - 22;
-    count[end + 8..end + 12].fill(0xff);
+    count[end + 8..end + 12].fill(0xfe);
     let mut checksum = good.clone();
     let directory = checksum.windows(4).position(|window| window == b"PK\x01\x02").unwrap();
     checksum[directory + 16] ^= 0xff;
