@@ -88,7 +88,7 @@ fn row(hash: &KeyedHash, object: &str, event: &Event, year: i32) -> Option<Value
     let text = |field: &str| record[field].as_str().unwrap_or_default();
     let (name, status) = (record["applicant_name"].as_str()?, record["status"].as_str()?);
     let is_dibao = matches!(text("category"), "UD" | "RD");
-    let in_dibao = is_dibao && matches!(status, "APPROVED" | "IN_BENEFIT" | "ADJUSTED" | "SUSPENDED");
+    let in_dibao = is_dibao && (base::cases::is_granted(status) || status == "SUSPENDED");
     let ends = record["history"].as_array().into_iter().flatten().filter(|step| step["step"] == "TERMINATED");
     let ended = || ends.filter_map(|step| step["at"].as_str()?.get(..10)).max().map_or_else(|| event.day(), str::to_owned);
     // A new application may reuse the row of the case that has ended: only dibao, or another kind of aid, takes the end back.

@@ -197,7 +197,7 @@ pub(super) fn becomes_case(item: &str) -> bool {
 pub(super) fn case(keys: &Keys, matter: &mut Matter, case: &Case) {
     for (status, at) in request::states(&case.words) {
         // A grant stands, whatever becomes of the case before anybody looks. Another end may have been a slip.
-        let is_grant = matches!(status, "APPROVED" | "IN_BENEFIT" | "ADJUSTED" | "active");
+        let is_grant = cases::is_granted(status) || status == "active";
         if is_grant || meaning(&case.dataset, status).is_some_and(|(to, _)| is_work(to)) && !is_past(matter, at) {
             case_word(keys, matter, case, status, at);
         }

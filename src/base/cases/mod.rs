@@ -32,6 +32,11 @@ pub const UNKNOWN_STATE: Code = Code::new(7404);
 /// The table of all machines.
 pub const TRANSITIONS: &str = include_str!("../../../config/transitions.csv");
 
+/// Whether a case of assistance that is in this state gives it.
+pub fn is_granted(state: &str) -> bool {
+    matches!(state, "APPROVED" | "IN_BENEFIT" | "ADJUSTED")
+}
+
 /// One legal step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {

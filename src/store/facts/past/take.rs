@@ -10,7 +10,7 @@ use crate::facts::{
     Fact,
     field::{ENDED_ON, KNOWN_FROM},
 };
-use base::clock;
+use base::{cases::is_granted, clock};
 
 /// The fields of a body that hold its past.
 const CASES: &str = "earlier_cases";
@@ -87,7 +87,8 @@ fn case(before: &Word, fact: &Fact, new: &mut Value) {
     let mut earlier = earlier_cases(&mut old);
     // A family keeps its case under another head. Tekun is a person's own, and most of it has one day of application.
     let is_of_the_same = before.is_of_the_same(fact) || old["apply_date"] == new["apply_date"] && new["category"] != "TK";
-    if old["status"] == "TERMINATED" && !is_corrected(&old, new) {
+    if old["status"] == "TERMINATED" && !is_corrected(&old, new) || is_asked_anew(&old, new) {
+        old["status"] = "TERMINATED".into();
         old["division"] = before.division.as_ref().into();
         earlier.push(old);
     }
@@ -101,10 +102,6 @@ fn case(before: &Word, fact: &Fact, new: &mut Value) {
     }
 }
 
-fn gives(state: &str) -> bool {
-    matches!(state, "APPROVED" | "IN_BENEFIT" | "ADJUSTED")
-}
-
 fn is_over(case: &Value) -> bool {
     matches!(text(case, "status"), "SUSPENDED" | "TERMINATED")
 }
@@ -112,18 +109,18 @@ fn is_over(case: &Value) -> bool {
 /// A source without a word for a refusal closes the application. One that is closed later may have been granted unseen, or have been
 /// under review for a second time.
 fn was_refused(old: &Value, new: &Value, day: &str) -> bool {
-    let tells = new["history"].as_array().into_iter().flatten().any(|step| gives(text(step, "step")));
+    let tells = new["history"].as_array().into_iter().flatten().any(|step| is_granted(text(step, "step")));
     if new["status"] != "TERMINATED" || tells || new["begin_month"].is_string() || old["apply_date"] != new["apply_date"] {
         return false;
     }
     let days =
         clock::parse_day(day).zip(clock::parse_day(text(new, "apply_date"))).map(|(end, applied)| (end - applied).whole_days());
-    old[GRANTED] == false || !is_over(old) && !gives(text(old, "status")) && days.is_some_and(|days| days <= DAYS_TO_DECIDE)
+    old[GRANTED] == false || !is_over(old) && !is_granted(text(old, "status")) && days.is_some_and(|days| days <= DAYS_TO_DECIDE)
 }
 
 /// The day of the first word that stopped a case which gave. A source without a day of application dates that by the last change.
 fn gave_until<'a>(old: &'a Value, new: &Value, day: &'a str) -> Option<&'a str> {
-    if gives(text(old, "status")) { Some(day) } else { old[GAVE_UNTIL].as_str() }.filter(|_| is_over(new))
+    if is_granted(text(old, "status")) { Some(day) } else { old[GAVE_UNTIL].as_str() }.filter(|_| is_over(new))
 }
 
 /// Who needs care gets a fee for it.
@@ -139,12 +136,22 @@ fn cared_from<'a>(old: &'a Value, fact: &'a Fact) -> Option<&'a str> {
 /// Whether the next word of an ended case says that it was never granted, or only puts its day of application right. A new
 /// application may well lie before the end: that is the day on which the row was last touched.
 fn is_corrected(ended: &Value, next: &Value) -> bool {
-    let end = ended["history"].as_array().and_then(|steps| text(steps.last()?, "at").get(..10));
     match text(next, "status") {
         "REJECTED" | "NOT_ACCEPTED" | "WITHDRAWN" => ended["apply_date"] == next["apply_date"],
-        "TERMINATED" => end.is_none_or(|end| text(next, "apply_date") < end),
+        "TERMINATED" => last_changed(ended).is_none_or(|end| text(next, "apply_date") < end),
         _ => false,
     }
+}
+
+/// A family that applies again does not wait for its suspended case to be closed: the application ends it.
+fn is_asked_anew(old: &Value, new: &Value) -> bool {
+    let applied = text(new, "apply_date");
+    let is_later = text(old, "apply_date") < applied && last_changed(old).is_some_and(|suspended| suspended <= applied);
+    old["status"] == "SUSPENDED" && is_later && !is_over(new)
+}
+
+fn last_changed(case: &Value) -> Option<&str> {
+    text(case["history"].as_array()?.last()?, "at").get(..10)
 }
 
 /// Most sources state no last month and no earlier account, but the hub has seen until when it gave, and where to.

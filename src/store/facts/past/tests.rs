@@ -87,6 +87,27 @@ async fn an_ended_case_outlasts_another_head_and_an_application_before_its_last_
     check(batches, |mut body| earlier_cases(&mut body).iter().map(|case| case["apply_date"].clone()).collect()).await;
 }
 
+/// The stays before the suspension had no category any more.
+#[tokio::test]
+async fn a_new_application_ends_a_suspended_case_and_a_resumption_or_correction_does_not() {
+    let of = |status: &str, applied: &str, changed: &str| {
+        let history = [json!({ "step": status, "at": format!("{changed}T09:00:00+08:00") })];
+        word("assistance-case", 1, json!({ "category": "UD", "status": status, "apply_date": applied, "history": history }))
+    };
+    let suspended = || of("SUSPENDED", "2010-01-01", "2016-03-10");
+    let batches = [
+        (vec![suspended(), of("IN_BENEFIT", "2010-01-01", "2016-04-01")], ""),
+        (vec![suspended(), of("IN_BENEFIT", "2010-02-01", "2016-04-01")], ""),
+        (vec![suspended(), of("TERMINATED", "2016-04-01", "2016-04-01"), gone(suspended())], ""),
+        (vec![suspended(), of("SUBMITTED", "2016-09-01", "2016-09-01")], "2010-01-01 TERMINATED"),
+        (vec![of("IN_BENEFIT", "2016-09-01", "2016-10-01")], "2010-01-01 TERMINATED"),
+    ];
+    check(batches, |mut body| {
+        earlier_cases(&mut body).iter().flat_map(|case| [case["apply_date"].clone(), case["status"].clone()]).collect()
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn an_ended_case_knows_whether_it_gave_and_until_when() {
     let of =
