@@ -28,6 +28,16 @@ fn integer(value: &Value) -> Option<i64> {
     value.as_i64().or_else(|| value.as_number()?.to_string().strip_suffix(".0")?.parse().ok())
 }
 
+/// The versions of some objects, sorted for statements, which change a row once: the first of each go together, then the second.
+fn rounds<T>(objects: impl IntoIterator<Item = Vec<T>>) -> Vec<Vec<T>> {
+    let mut rounds = Vec::<Vec<T>>::new();
+    for versions in objects {
+        rounds.resize_with(rounds.len().max(versions.len()), Vec::new);
+        rounds.iter_mut().zip(versions).for_each(|(round, version)| round.push(version));
+    }
+    rounds
+}
+
 /// Yes or no as forms and exports write it, in any case and width. An empty text is no.
 fn yes_or_no(said: &str) -> Option<bool> {
     match compact_upper(said, 8).as_str() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 
 use super::{ledger, population, report::millis};
-use crate::integer;
+use crate::{integer, rounds};
 use base::{clock, config::keys::Keys, envelope::Event};
 use store::{Error, Tx};
 
@@ -21,25 +21,20 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
     }
     // Lists and figures lie under keys that may differ.
     ledger::note(tx, keys, &last_words(&reports)).await?;
-    for round in rounds(&reports) {
+    for round in rounds(news(&reports)) {
         store(tx, round).await?;
     }
     Ok(())
 }
 
-/// A statement changes a row once, and each word counts: a report that is entered again loses its checks. So the first words of all
-/// reports go together, then the second ones.
-fn rounds<'a>(reports: &[&'a Event]) -> Vec<Vec<&'a Event>> {
-    let (mut words, mut rounds) = (BTreeMap::<&str, Vec<&Event>>::new(), Vec::<Vec<&Event>>::new());
+/// The words of each report that are not old. Each counts: a report that is entered again loses its checks.
+fn news<'a>(reports: &[&'a Event]) -> Vec<Vec<&'a Event>> {
+    let mut words = BTreeMap::<&str, Vec<&Event>>::new();
     for &event in reports {
         let words = words.entry(key_of(event)).or_default();
         words.extend(Some(event).filter(|_| words.last().is_none_or(|known| known.sequence <= event.sequence)));
     }
-    for words in words.into_values() {
-        rounds.resize_with(rounds.len().max(words.len()), Vec::new);
-        rounds.iter_mut().zip(words).for_each(|(round, word)| round.push(word));
-    }
-    rounds
+    words.into_values().collect()
 }
 
 async fn store(tx: &mut Tx, words: Vec<&Event>) -> Result<(), Error> {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use time::{Date, OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{applicant::Applicants, request::word};
-use crate::integer;
+use crate::{integer, rounds};
 use base::{clock, config::keys::Keys, domain::date, envelope::Event};
 use store::{Error, Tx};
 
@@ -38,20 +38,18 @@ pub async fn note<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a
     if cases.is_empty() { Ok(()) } else { note_cases(tx, &cases).await }
 }
 
-/// A statement changes a row once, so the second versions of a batch go together after the first, and so on.
 async fn note_requests(tx: &mut Tx, keys: &Keys, requests: &BTreeMap<String, Vec<&Event>>) -> Result<(), Error> {
-    let (now, rounds) = (clock::millis(), requests.values().map(Vec::len).max().unwrap_or(0));
-    if rounds == 0 {
+    if requests.is_empty() {
         return Ok(());
     }
-    let mut applicants = Applicants::read(tx, keys, requests.keys()).await?;
-    for round in 0..rounds {
+    let (now, mut applicants) = (clock::millis(), Applicants::read(tx, keys, requests.keys()).await?);
+    for round in rounds(requests.iter().map(|(object, versions)| versions.iter().map(|event| (object, *event)).collect())) {
         let (mut said, mut gone) = (Vec::new(), Vec::new());
-        for (object, versions) in requests {
-            match versions.get(round) {
-                Some(event) if event.is_deletion() => gone.push(json!([object, event.sequence])),
-                Some(event) => said.push(row(keys, object, event, &applicants.after(object, event))),
-                None => {}
+        for (object, event) in round {
+            if event.is_deletion() {
+                gone.push(json!([object, event.sequence]));
+            } else {
+                said.push(row(keys, object, event, &applicants.after(object, event)));
             }
         }
         if !said.is_empty() {
@@ -81,9 +79,8 @@ async fn note_cases(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
         earlier.push(row);
     }
     let mut followed = 0;
-    for round in 0..rows.values().map(Vec::len).max().unwrap_or(0) {
-        let said: Value = rows.values().filter_map(|rows| rows.get(round).cloned()).collect();
-        followed += tx.execute(CASES, &[said.to_string().into()]).await?;
+    for round in rounds(rows.into_values()) {
+        followed += tx.execute(CASES, &[Value::Array(round).to_string().into()]).await?;
     }
     let versions = Value::Array(versions.into_values().collect()).to_string();
     tx.execute(GONE, &[versions.as_str().into()]).await?;
