@@ -46,21 +46,18 @@ pub fn agreed_result(desk: &Desk, partner: &str, matter: &Matter) -> Result<Opti
     Ok(copy.and_then(|mut copy| Some((copy.event.data.record.get_mut("result")?.take(), copy.delivery))))
 }
 
-/// A matter for a partner: in the forms that its agreement gives the fields, and with as much of the division as it shows.
-pub fn shown_to(desk: &Desk, partner: &str, matter: &Matter) -> Value {
-    let mut shown = shown(matter);
-    let Some(copy) =
-        telling::agreed(desk, partner, matter, Some(json!({}))).or_else(|| telling::agreed(desk, partner, matter, None))
-    else {
-        return shown;
-    };
+/// A matter for a partner: in the forms that its agreement gives the fields, and with as much of the division as it shows. None
+/// without an agreement in force.
+pub fn shown_to(desk: &Desk, partner: &str, matter: &Matter) -> Option<Value> {
+    let agreed = |result| telling::agreed(desk, partner, matter, result);
+    let (copy, mut shown) = (agreed(Some(json!({}))).or_else(|| agreed(None))?, shown(matter));
     shown["division_code"] = json!(copy.event.division);
     for (field, value) in copy.event.data.record.as_object().into_iter().flatten() {
         if let Some(plain) = shown.get_mut(field).filter(|plain| !plain.is_array()) {
             plain.clone_from(value);
         }
     }
-    shown
+    Some(shown)
 }
 
 /// The result of a matter for its department: what it has decided itself, and of another's decision what its agreement shows.

@@ -9,7 +9,6 @@ use super::{
     items,
     matter::Matter,
     request::{self, Request},
-    telling,
     work::{find, matter},
 };
 use base::{clock, domain::workday, error::Fault};
@@ -219,14 +218,6 @@ pub async fn whole(desk: &Desk, matter: &Matter) -> Result<Value, Error> {
         .map(|row| json!({ "partner": row.text(0), "state": row.text(1), "at": clock::rfc3339_of(row.int(2)) }))
         .collect();
     Ok(shown)
-}
-
-/// Result of a matter in plain, for its department and platforms.
-///
-/// # Errors
-/// It cannot be opened.
-pub fn result(desk: &Desk, matter: &Matter) -> Result<Option<Value>, store::Error> {
-    telling::result(&desk.keys, matter)
 }
 
 #[cfg(test)]

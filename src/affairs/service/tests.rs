@@ -445,7 +445,7 @@ async fn results_and_notes_outlast_a_change_of_keys() {
     let new = Desk { keys: Keys { before: None, ..both.keys.clone() }, ..both.clone() };
     for id in ["resting", "busy"] {
         let matter = super::list::one(&new.store, id).await.unwrap();
-        assert_eq!(super::list::result(&new, &matter).unwrap().unwrap()["decision"], "yes", "{id}");
+        assert_eq!(super::telling::result(&new.keys, &matter).unwrap().unwrap()["decision"], "yes", "{id}");
         let step = &matter.course[0];
         assert_eq!((step.by.as_str(), new.keys.open(&step.note)), ("an \"office\"", Some(b"why".to_vec())), "{id}");
     }

@@ -307,7 +307,7 @@ async fn a_second_case_does_not_answer_for_the_first() {
         }
         follow_cases(&desk, &words, batch).await;
         let matter = look_at(&desk, AID, &[]).await;
-        let result = list::result(&desk, &matter).unwrap().unwrap();
+        let result = telling::result(&desk.keys, &matter).unwrap().unwrap();
         assert_eq!((matter.state.as_str(), result["document_no"].as_str()), (expected, Some("C3")), "{words:?}");
     }
 }

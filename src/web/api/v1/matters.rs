@@ -44,7 +44,7 @@ pub(super) fn told(fault: Fault) -> Problem {
 /// A matter as its department sees it.
 fn shown(api: &Api, caller: &Caller, matter: &Matter) -> Result<Value, Problem> {
     let desk = api.hub.services();
-    let mut shown = agreed::shown_to(&desk, &caller.partner, matter);
+    let mut shown = agreed::shown_to(&desk, &caller.partner, matter).ok_or(NOT_FOUND)?;
     shown["result"] = agreed::result_for(&desk, &caller.partner, matter)?.unwrap_or_default();
     shown["legal_steps"] = json!(act::legal(matter, &Who::Department(caller.partner.clone())));
     Ok(shown)
@@ -62,8 +62,7 @@ pub async fn list(
     let found = list::of_partner(&api.hub.store, &caller.partner, (at, &id), range, i64::from(page.limit) + 1).await?;
     let (matters, next) = page::cut(&found, page.limit, |last| page::cursor(last.opened_at, &last.id));
     let desk = api.hub.services();
-    let agreed = matters.iter().filter(|one| agreed::is_agreed(&desk, &caller.partner, one));
-    let lines: Vec<Value> = agreed.map(|one| agreed::shown_to(&desk, &caller.partner, one)).collect();
+    let lines: Vec<Value> = matters.iter().filter_map(|one| agreed::shown_to(&desk, &caller.partner, one)).collect();
     Ok(Json(json!({ "matters": lines, "next": next })).into_response())
 }
 
@@ -74,7 +73,7 @@ pub async fn show(
     Path(id): Path<String>,
 ) -> Result<Response, Problem> {
     let matter = list::one(&api.hub.store, &id).await.map_err(told)?;
-    if matter.partner != caller.partner || !agreed::is_agreed(&api.hub.services(), &caller.partner, &matter) {
+    if matter.partner != caller.partner {
         return Err(NOT_FOUND.into());
     }
     Ok(Json(shown(&api, &caller, &matter)?).into_response())

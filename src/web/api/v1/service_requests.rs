@@ -144,8 +144,10 @@ pub async fn show(
     let desk = api.hub.services();
     let (status, matter) = agreed::of_platform(&desk, &caller.partner, &number).await.map_err(told)?;
     // One that nobody has looked at yet is as the platform said.
-    let mut answer =
-        matter.as_ref().map_or_else(|| json!({ "status": status }), |one| agreed::shown_to(&desk, &caller.partner, one));
+    let mut answer = match &matter {
+        Some(matter) => agreed::shown_to(&desk, &caller.partner, matter).ok_or(NOT_FOUND)?,
+        None => json!({ "status": status }),
+    };
     answer["request_no"] = json!(number);
     answer["result"] = Value::Null;
     if let Some((result, delivery)) =
