@@ -65,7 +65,10 @@ fn is_end_of_calendar(text: &str) -> bool {
         return counted[..end].parse::<i64>().is_ok_and(|millis| !WITHIN.contains(&millis));
     }
     let has = |word: &str| text.split(|c: char| !c.is_ascii_alphanumeric()).any(|part| part.eq_ignore_ascii_case(word));
-    text.starts_with("-0001-11-30") || has("9999") && has("dec") && has("31")
+    // Java writes the year 1 without zeros; `01` is 2001.
+    let is_first_year = has("0001") || has("1753") || text.contains("Jan 01 ") && text.ends_with(" 1");
+    let is_first = is_first_year && has("jan") && (has("1") || has("01"));
+    text.starts_with("-0001-11-30") || is_first || has("9999") && has("dec") && has("31")
 }
 
 fn read(text: &str) -> Option<Day> {
@@ -109,10 +112,11 @@ mod tests {
         let counted = ["/Date(-62135596800000)/", "/Date(-62135625600000+0800)/", "/Date(253402271999000)/"];
         let in_utc = ["0000-12-31T16:00:00Z", "9999-12-30T16:00:00.000+0000"];
         let spelt = ["Dec 31, 9999 12:00:00 AM", "Fri Dec 31 00:00:00 CST 9999", "31-DEC-9999", "-0001-11-30 00:00:00"];
-        for text in counted.into_iter().chain(in_utc).chain(spelt) {
+        let first = ["Jan 1, 0001 12:00:00 AM", "Sat Jan 01 00:00:00 CST 1", "01-JAN-0001", "Jan  1 1753 12:00AM"];
+        for text in counted.into_iter().chain(in_utc).chain(spelt).chain(first) {
             assert!(of_recent(text) && of_old(text), "{text}");
         }
-        for text in ["/Date(1499011200000+0800)/", "/Date(-315648000000)/", "/Date()/", "Dec 31, 1999 12:00:00 AM"] {
+        for text in ["/Date(1499011200000+0800)/", "/Date(-315648000000)/", "/Date()/", "Dec 31, 1999 12:00:00 AM", "01-JAN-01"] {
             assert!(!of_recent(text) && !of_old(text), "{text}");
         }
     }
