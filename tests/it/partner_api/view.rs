@@ -40,6 +40,8 @@ async fn what_was_refused_is_listed_billed_and_sent_again() {
     assert_eq!(side.get("/v1/deliveries?state=parked").await["deliveries"], json!([]));
     assert_eq!(side.signed("GET", "/v1/deliveries?state=lost", "", &[]).send().await.0, 400);
     let id = refused["id"].as_str().unwrap();
+    let alone = side.get(&format!("/v1/deliveries/{id}")).await;
+    assert_eq!((&alone["state"], &alone["since"]), (&json!("refused"), &refused["since"]), "its own route was 404");
     let bill = side.get(&format!("/v1/bills/{}?open=true", clock::iso_date(clock::today()))).await;
     let link = side.base.join(bill["link"].as_str().unwrap()).unwrap();
     let text = http::get(link.clone()).await.unwrap().text().await.unwrap();

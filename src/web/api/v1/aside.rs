@@ -16,6 +16,7 @@ use store::{Error, Row, dead::Filter};
 
 /// Letters that are looked through at once for the one of a delivery.
 const STEP: i64 = 10_000;
+const LETTERS: &str = "SELECT id, occurrence, at, code, dataset, state FROM dead WHERE stage = 'deliver' AND subscription = $1";
 
 /// Deliveries in one of the states, the oldest first.
 pub(super) async fn list(api: &Api, caller: &Caller, state: &str, page: &page::Page) -> Result<Value, Problem> {
@@ -35,8 +36,7 @@ async fn letters(api: &Api, caller: &Caller, state: &str, page: &page::Page) -> 
     let (at, id) = page.after.clone().unwrap_or((i64::MIN, String::new()));
     let mark = if state == "refused" { "=" } else { "<>" };
     let sql = format!(
-        "SELECT id, occurrence, at, code, dataset, state FROM dead WHERE state IN ('parked', 'replaying', 'underway') \
-         AND stage = 'deliver' AND subscription = $1 AND code {mark} $2 AND (at > $3 OR at = $3 AND id > $4) \
+        "{LETTERS} AND state IN ('parked', 'replaying', 'underway') AND code {mark} $2 AND (at > $3 OR at = $3 AND id > $4) \
          AND at >= $5 AND at < $6 ORDER BY at, id LIMIT $7"
     );
     let args = [
@@ -50,11 +50,14 @@ async fn letters(api: &Api, caller: &Caller, state: &str, page: &page::Page) -> 
     ];
     let rows = api.hub.store.read(&sql, &args).await?;
     let (shown, next) = page::cut(&rows, page.limit, |last| page::cursor(last.int(2), &last.text(0)));
-    let line = |row: &Row| {
-        json!({ "id": delivery(caller, &row.text(1)), "state": state, "since": moment(row.int(2)), "code": row.text(3),
-            "dataset": row.text(4), "resendable": row.text(5) == "parked" })
-    };
-    Ok(json!({ "deliveries": shown.iter().map(line).collect::<Vec<_>>(), "next": next }))
+    Ok(json!({ "deliveries": shown.iter().map(|row| letter(caller, row)).collect::<Vec<_>>(), "next": next }))
+}
+
+/// A row of [`LETTERS`] as the partner sees it.
+fn letter(caller: &Caller, row: &Row) -> Value {
+    let state = if row.str(3) == REFUSED.to_string() { "refused" } else { "parked" };
+    json!({ "id": delivery(caller, row.str(1)), "state": state, "since": moment(row.int(2)), "code": row.text(3),
+        "dataset": row.text(4), "resendable": row.str(5) == "parked" })
 }
 
 /// What lies in the mailbox and is not acknowledged; of what is still in the hub's queue only how much it is.
@@ -82,25 +85,37 @@ async fn waiting(api: &Api, caller: &Caller, page: &page::Page) -> Result<Value,
         "queued": depth.map(|depth| depth.ready + depth.unsettled) }))
 }
 
-/// Sends a delivery on its way again that was set aside; false if there is none of this id.
-pub(super) async fn replay(api: &Api, caller: &Caller, id: &str) -> Result<bool, Error> {
-    let sql = "SELECT id, occurrence FROM dead WHERE state = 'parked' AND stage = 'deliver' AND subscription = $1 AND id > $2 \
-               ORDER BY id LIMIT $3";
-    let mut after = String::new();
+/// The letter of a delivery, if it is in this state.
+async fn find(api: &Api, caller: &Caller, id: &str, state: &str) -> Result<Option<Row>, Error> {
+    let (sql, mut after) = (format!("{LETTERS} AND state = '{state}' AND id > $2 ORDER BY id LIMIT $3"), String::new());
     loop {
-        let rows = api.hub.store.read(sql, &[caller.partner.as_str().into(), after.into(), STEP.into()]).await?;
-        if let Some(row) = rows.iter().find(|row| delivery(caller, &row.text(1)) == id) {
-            let filter = Filter { id: Some(row.text(0)), subscription: Some(caller.partner.clone()), ..Filter::default() };
-            let key = std::sync::Arc::clone(&api.hub.keys.ledger);
-            let letters = replay::replayable(&api.hub.store, &filter).await?;
-            let reason = format!("{}: asked for by the partner", super::keys::signed_by(caller));
-            return Ok(replay::request(&api.hub.store, key, &letters, &reason).await? > 0);
-        }
-        match rows.last() {
-            Some(last) if rows.len() as i64 == STEP => after = last.text(0),
-            _ => return Ok(false),
+        let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into(), after.into(), STEP.into()]).await?;
+        let next = rows.last().filter(|_| rows.len() as i64 == STEP).map(|last| last.text(0));
+        match (rows.into_iter().find(|row| delivery(caller, row.str(1)) == id), next) {
+            (None, Some(next)) => after = next,
+            (found, _) => return Ok(found),
         }
     }
+}
+
+/// One delivery that was set aside, as the lists show it.
+pub(super) async fn show(api: &Api, caller: &Caller, id: &str) -> Result<Option<Value>, Error> {
+    for state in ["parked", "replaying", "underway"] {
+        if let Some(row) = find(api, caller, id, state).await? {
+            return Ok(Some(letter(caller, &row)));
+        }
+    }
+    Ok(None)
+}
+
+/// Sends a delivery on its way again that was set aside; false if there is none of this id.
+pub(super) async fn replay(api: &Api, caller: &Caller, id: &str) -> Result<bool, Error> {
+    let Some(row) = find(api, caller, id, "parked").await? else { return Ok(false) };
+    let filter = Filter { id: Some(row.text(0)), subscription: Some(caller.partner.clone()), ..Filter::default() };
+    let key = std::sync::Arc::clone(&api.hub.keys.ledger);
+    let letters = replay::replayable(&api.hub.store, &filter).await?;
+    let reason = format!("{}: asked for by the partner", super::keys::signed_by(caller));
+    Ok(replay::request(&api.hub.store, key, &letters, &reason).await? > 0)
 }
 
 /// The second table of the bill of a day: delivery, since when, state, code.

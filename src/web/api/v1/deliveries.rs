@@ -77,7 +77,11 @@ pub async fn show(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     let page = page::inside(query.as_deref())?;
-    let mut answer = delivery(&one(&api, &caller, &id).await?);
+    let mut answer = match one(&api, &caller, &id).await {
+        Ok(row) => delivery(&row),
+        // One that never came through has no receipt.
+        Err(problem) => aside::show(&api, &caller, &id).await?.ok_or(problem)?,
+    };
     let sql = "SELECT id, state, at FROM partner_resend WHERE partner = $1 AND delivery_id = $2 AND (at, id) > ($3, $4) \
                ORDER BY at, id LIMIT $5";
     let (at, resend) = page.after.unwrap_or_default();
