@@ -335,6 +335,20 @@ fn a_single_row_of_another_name_is_known_by_its_key() {
     assert_eq!(as_file("siblings = []\nkey = ['no']", &"<row><no>1</no></row>".repeat(2)), (1, false));
 }
 
+/// The changes of a day whose export had failed were an empty list, and nobody was told.
+#[test]
+fn an_error_in_the_place_of_the_rows_is_told() {
+    for (rows, bad) in [
+        ("<error>ORA-12541</error>", 1),
+        ("<count>0</count><Exception>连接超时</Exception>", 1),
+        ("<error/><error>0</error><Error> 成功 </Error>", 0),
+        ("<member><error>x</error></member>", 0),
+        ("<error>one row was left out</error><item/>", 0),
+    ] {
+        assert_eq!(as_file("", rows).0, bad, "{rows}");
+    }
+}
+
 /// The number of bad rows of a file, and whether it seems to have a row of another name.
 fn as_file(options: &str, rows: &str) -> (usize, bool) {
     let mut rows = xml(options).rows(Box::new(Cursor::new(list(rows).into_bytes()))).unwrap();

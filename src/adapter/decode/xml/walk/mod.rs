@@ -48,6 +48,8 @@ pub struct Walker {
     nearly: bool,
     /// It is the body of a call, whose receiver looks for rows within a text and keeps them.
     is_body: bool,
+    /// The sender has told of an error, beside the path.
+    failed: bool,
     /// The name, with its prefix, of the last element that stood where rows do and was none.
     aside: String,
     /// That one had the name of the one before it, and no object reads it; and such a one had fields, as rows do.
@@ -97,6 +99,7 @@ impl Walker {
             found: false,
             nearly: false,
             is_body: false,
+            failed: false,
             aside: String::new(),
             repeats: false,
             renamed: false,
@@ -170,6 +173,10 @@ impl Walker {
                     self.over = true;
                     if self.has_other_list() {
                         return Ok(Some(Err(self.other_rows())));
+                    }
+                    // What a body means that has no rows is for its receiver to say.
+                    if self.failed && !self.found && !self.is_body {
+                        return Ok(Some(Err(self.failure())));
                     }
                 }
             }

@@ -22,6 +22,9 @@ const HEADS: [&str; 10] = ["head", "col", "field", "param", "prop", "attr", "met
 const NOTES: [&str; 2] = ["message", "msg"];
 /// Parts of the names of heartbeats, whose own number may be called like the key.
 const BEATS: [&str; 3] = ["heart", "alive", "心跳"];
+/// Names of the element in which an export tells that it has failed, and what it says there when it has not.
+const FAILURES: [&str; 5] = ["error", "exception", "fault", "错误", "异常"];
+const NO_FAILURE: [&str; 12] = ["", "0", "false", "no", "none", "null", "ok", "success", "无", "否", "成功", "无数据"];
 
 impl Walker {
     /// One event outside the rows.
@@ -183,6 +186,14 @@ impl Walker {
         BadRow::new(self.number + 1, vec![fault], &[])
     }
 
+    /// The same for an export that has failed. What it says is not told either.
+    pub(super) fn failure(&self) -> BadRow {
+        let fault = Fault::new(PATH, "the document has no rows, but an error of its sender stands in their place")
+            .expected(format!("elements `{}`", self.rules.path.join("/")))
+            .hint("read the error in the file, and ask the sender for the export again");
+        BadRow::new(self.number + 1, vec![fault], &[])
+    }
+
     fn close(&mut self) {
         self.depth -= 1;
         self.other_row = self.other_row.filter(|depth| *depth <= self.depth);
@@ -190,6 +201,8 @@ impl Walker {
             // A sender that serialises twice has its rows within a text.
             let holds_rows = |row: &String| text.trim_start().starts_with('<') && text.contains(&format!("<{row}"));
             self.nearly |= !self.is_body && self.rules.path.last().is_some_and(holds_rows);
+            let is_among = |word: &str, words: &[&str]| words.iter().any(|known| known.eq_ignore_ascii_case(word.trim()));
+            self.failed |= self.matched == self.depth && is_among(&name, &FAILURES) && !is_among(&text, &NO_FAILURE);
             self.facts = None;
             keep(&mut self.header, name, text);
         }
