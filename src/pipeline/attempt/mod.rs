@@ -11,6 +11,7 @@
 pub mod probe;
 #[cfg(test)]
 mod tests;
+pub(crate) mod work;
 
 use std::ops::Range;
 

@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use async_trait::async_trait;
 use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 
@@ -17,7 +18,11 @@ use super::{
     linger::Linger,
     measure,
 };
-use crate::attempt::{Trial, Watch, probe::Child};
+use crate::attempt::{
+    Trial, Watch,
+    probe::Child,
+    work::{Handler, PAUSE, work},
+};
 use base::{
     clock,
     config::keys::Keys,
@@ -29,14 +34,13 @@ use base::{
         stage::{self, Stage},
     },
 };
-use bus::{Bus, Consumer, Queue, Received, Settle, Tag};
+use bus::{Bus, Queue, Received, Settle, Tag};
 use store::{
     Error, Store,
     control::{Orders, Subject},
     ledger::chain::Chain,
 };
 
-const PAUSE: Duration = Duration::from_millis(500);
 /// Longest pause that a receiver may ask for with Retry-After.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
@@ -63,6 +67,25 @@ pub struct Worker {
     pub orders: Orders,
 }
 
+/// A lane at work, with the chain of its receipts.
+struct Session<'a> {
+    worker: &'a Worker,
+    chain: Chain,
+    cancel: &'a CancellationToken,
+}
+
+#[async_trait]
+impl Handler for Session<'_> {
+    async fn handle(&mut self, batch: &[Received], part: Range<usize>, trial: &Trial<'_>) -> Result<Vec<(Tag, Settle)>, Error> {
+        self.worker.deliver(&mut self.chain, batch, part, trial, self.cancel).await
+    }
+
+    fn repeats(&self, _: usize, error: &Error) {
+        tracing::warn!(subscription = %self.worker.subscription, %error, "the batch is tried again");
+        record::batch_repeated(Stage::Deliver);
+    }
+}
+
 impl Worker {
     /// Runs until cancelled; a broken consumer is made anew.
     pub async fn run(self, cancel: CancellationToken) {
@@ -87,10 +110,11 @@ impl Worker {
     }
 
     async fn session(&self, cancel: &CancellationToken) -> Result<(), String> {
-        let mut chain = Chain::open(&self.store, &format!("deliver.{}", self.subscription), Arc::clone(&self.keys.ledger))
+        let chain = Chain::open(&self.store, &format!("deliver.{}", self.subscription), Arc::clone(&self.keys.ledger))
             .await
             .map_err(|error| error.to_string())?
             .packing(self.keys.packs());
+        let mut session = Session { worker: self, chain, cancel };
         let mut watch = Watch::open(&self.store, "deliver", self.child.as_ref()).await.map_err(|error| error.to_string())?;
         let mut consumer = self
             .bus
@@ -100,10 +124,8 @@ impl Worker {
         while !cancel.is_cancelled() && !self.is_paused() {
             let batch =
                 self.linger.batch(self.lane.batch_size(), consumer.as_mut(), cancel).await.map_err(|error| error.to_string())?;
-            let given_back = self
-                .handle(&mut chain, &mut watch, consumer.as_mut(), &batch, cancel)
-                .await
-                .map_err(|error| error.to_string())?;
+            let given_back =
+                work(&mut session, &mut watch, consumer.as_mut(), &batch, cancel).await.map_err(|error| error.to_string())?;
             if given_back && !cancel.is_cancelled() {
                 // Only a consumer that goes away gives its messages back to every broker.
                 tracing::debug!(subscription = %self.subscription, "what the receiver does not take is handed back for a moment");
@@ -112,58 +134,6 @@ impl Worker {
             }
         }
         Ok(())
-    }
-
-    /// Delivers and settles a batch, part by part; says whether something was given back. What comes after that is given back
-    /// too, so that the order is kept.
-    async fn handle(
-        &self,
-        chain: &mut Chain,
-        watch: &mut Watch,
-        consumer: &mut dyn Consumer,
-        batch: &[Received],
-        cancel: &CancellationToken,
-    ) -> Result<bool, bus::Error> {
-        let mut trial = match Trial::of(watch, batch).await {
-            Ok(trial) => trial,
-            Err(error) => return self.again(consumer, batch, &error, cancel).await,
-        };
-        for part in trial.parts(batch.len()) {
-            let rest = part.end;
-            if let Err(error) = trial.in_hand(batch, &part).await {
-                return self.again(consumer, &batch[part.start..], &error, cancel).await;
-            }
-            match self.deliver(chain, batch, part.clone(), &trial, cancel).await {
-                Ok(verdicts) => {
-                    let given_back = verdicts.iter().any(|(_, verdict)| *verdict == Settle::Requeue);
-                    consumer.settle(&verdicts).await?;
-                    if given_back {
-                        consumer.settle(&requeued(&batch[rest..])).await?;
-                        return Ok(true);
-                    }
-                }
-                Err(error) => {
-                    trial.failed(batch, &part, &error).await;
-                    return self.again(consumer, &batch[part.start..], &error, cancel).await;
-                }
-            }
-        }
-        Ok(false)
-    }
-
-    /// The store is away: the batch comes again, in order, to this consumer.
-    async fn again(
-        &self,
-        consumer: &mut dyn Consumer,
-        batch: &[Received],
-        error: &Error,
-        cancel: &CancellationToken,
-    ) -> Result<bool, bus::Error> {
-        tracing::warn!(subscription = %self.subscription, %error, "the batch is tried again");
-        record::batch_repeated(Stage::Deliver);
-        clock::pause(PAUSE, cancel).await;
-        consumer.settle(&requeued(batch)).await?;
-        Ok(false)
     }
 
     /// Delivers a part of a batch to its end. While the receiver is away it waits here, so that the order is kept.
@@ -255,10 +225,6 @@ fn verdict(item: &Item) -> Settle {
         Disposition::Accept | Disposition::Park(_) | Disposition::Reject(_) => Settle::Ack,
         Disposition::Retry => Settle::Requeue,
     }
-}
-
-fn requeued(batch: &[Received]) -> Vec<(Tag, Settle)> {
-    batch.iter().map(|received| (received.tag, Settle::Requeue)).collect()
 }
 
 fn settle_proven(items: &mut [Item]) {

@@ -2,11 +2,15 @@
 
 use std::{ops::Range, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
+use async_trait::async_trait;
 use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 
 use super::{Fate, Item, Router, check::check, commit::commit, dispatch, emptied, fence, measure, reconcile, reused, withdraw};
-use crate::attempt::{Trial, Watch};
+use crate::attempt::{
+    Trial, Watch,
+    work::{Handler, PAUSE, work},
+};
 use base::{
     clock,
     envelope::{
@@ -20,12 +24,10 @@ use base::{
         stage::{self, Stage, Step},
     },
 };
-use bus::{Consumer, Queue, Received, Settle, Tag, gather::Gather};
+use bus::{Queue, Received, Settle, Tag, gather::Gather};
 use people::identity::follow::late;
 use store::{Error, latest::Packer, ledger::chain::Chain};
 
-/// Pause before a broken consumer or a failed batch is tried again.
-const PAUSE: Duration = Duration::from_millis(500);
 /// Wait for the first record of a batch.
 const WAIT: Duration = Duration::from_millis(500);
 
@@ -48,70 +50,42 @@ async fn session(router: &Router, partition: u16, cancel: &CancellationToken) ->
         .await
         .map_err(|error| text(&error))?;
     let mut watch = Watch::open(&router.store, "route", router.child.as_ref()).await.map_err(|error| text(&error))?;
-    let mut writing = Writing { chain: chain.packing(router.keys.packs()), packer: Packer::new(partition) };
+    let mut session = Session { router, chain: chain.packing(router.keys.packs()), packer: Packer::new(partition), cancel };
     let mut consumer = router.bus.consume(&Queue::Records(partition), router.prefetch).await.map_err(|error| text(&error))?;
     while !cancel.is_cancelled() {
         let max = router.store.batch(router.batch);
         let gather = Gather { max, enough: max / 2, wait: WAIT, linger: router.linger };
         let batch = gather.next(consumer.as_mut(), cancel).await.map_err(|error| text(&error))?;
-        work(router, &mut writing, &mut watch, consumer.as_mut(), &batch, cancel).await.map_err(|error| text(&error))?;
+        work(&mut session, &mut watch, consumer.as_mut(), &batch, cancel).await.map_err(|error| text(&error))?;
     }
     Ok(())
 }
 
-/// What the partition writes at the end of.
-struct Writing {
+/// A partition at work, with what it writes at the end of.
+struct Session<'a> {
+    router: &'a Router,
     chain: Chain,
     packer: Packer,
+    cancel: &'a CancellationToken,
 }
 
-/// Handles and settles a batch, part by part.
-async fn work(
-    router: &Router,
-    writing: &mut Writing,
-    watch: &mut Watch,
-    consumer: &mut dyn Consumer,
-    batch: &[Received],
-    cancel: &CancellationToken,
-) -> Result<(), bus::Error> {
-    let mut trial = match Trial::of(watch, batch).await {
-        Ok(trial) => trial,
-        Err(error) => return again(consumer, batch, &error).await,
-    };
-    for part in trial.parts(batch.len()) {
-        if let Err(error) = trial.in_hand(batch, &part).await {
-            return again(consumer, &batch[part.start..], &error).await;
-        }
+#[async_trait]
+impl Handler for Session<'_> {
+    async fn handle(&mut self, batch: &[Received], part: Range<usize>, trial: &Trial<'_>) -> Result<Vec<(Tag, Settle)>, Error> {
         let step = Step::new(Stage::Route).records(part.len());
-        match step.run(handle(router, writing, batch, part.clone(), &trial, cancel)).await {
-            Ok(items) => consumer.settle(&settle(&batch[part], &items)).await?,
-            Err(error) => {
-                trial.failed(batch, &part, &error).await;
-                return again(consumer, &batch[part.start..], &error).await;
-            }
-        }
+        let items = step.run(route(self, batch, part.clone(), trial)).await?;
+        Ok(settle(&batch[part], &items))
     }
-    Ok(())
-}
 
-/// The store is away: everything comes again, in order.
-async fn again(consumer: &mut dyn Consumer, batch: &[Received], error: &Error) -> Result<(), bus::Error> {
-    tracing::warn!(records = batch.len(), error = %error, "the batch is tried again");
-    record::batch_repeated(Stage::Route);
-    tokio::time::sleep(PAUSE).await;
-    let verdicts: Vec<(Tag, Settle)> = batch.iter().map(|received| (received.tag, Settle::Requeue)).collect();
-    consumer.settle(&verdicts).await
+    fn repeats(&self, records: usize, error: &Error) {
+        tracing::warn!(records, error = %error, "the batch is tried again");
+        record::batch_repeated(Stage::Route);
+    }
 }
 
 /// Decides about a part of a batch and makes the decision durable.
-async fn handle(
-    router: &Router,
-    writing: &mut Writing,
-    batch: &[Received],
-    part: Range<usize>,
-    trial: &Trial<'_>,
-    cancel: &CancellationToken,
-) -> Result<Vec<Item>, Error> {
+async fn route(session: &mut Session<'_>, batch: &[Received], part: Range<usize>, trial: &Trial<'_>) -> Result<Vec<Item>, Error> {
+    let (router, cancel) = (session.router, session.cancel);
     let lap = Lap::begin();
     let mut items: Vec<Item> = Vec::with_capacity(part.len());
     for index in part.clone() {
@@ -138,7 +112,7 @@ async fn handle(
     }
     // Withdrawals are counted like records, and are none of the bus.
     items.append(&mut holdings.made);
-    commit(router, &mut writing.chain, &mut writing.packer, (&mut items, asked)).await?;
+    commit(router, &mut session.chain, &mut session.packer, (&mut items, asked)).await?;
     items.truncate(part.len());
     measure::routed(&items);
     measure::traced(&items, lap.end());
