@@ -134,7 +134,8 @@ async fn prepare(config: &mut Config, args: &mut Args) -> anyhow::Result<Sandbox
     config.paths.adapters = adapters;
     gather(config, &partners, args)?;
     config.paths.partners.clone_from(&partners);
-    let plans = Plans::load(config, &base::config::keys::Keys::dry_run(), Secrets::Optional).map_err(Faults)?;
+    let plans =
+        Plans::load_with(config, &base::config::keys::Keys::dry_run(), Secrets::Optional, hub::AT_START).map_err(Faults)?;
     if plans.agreements.partner(&args.partner).is_none() {
         return Err(no_such_partner(&args.partner, &plans.agreements).into());
     }
@@ -184,7 +185,7 @@ mod tests {
         let mut args = Args { partner: "bank-ceb".to_owned(), public: String::new(), listen: String::new() };
         prepare(&mut config, &mut args).await.unwrap();
 
-        let plans = Plans::load(&config, &base::config::keys::Keys::dry_run(), Secrets::Required).unwrap();
+        let plans = Plans::load_with(&config, &base::config::keys::Keys::dry_run(), Secrets::Required, hub::AT_START).unwrap();
         let partner = |slug: &str| plans.agreements.partner(slug).unwrap();
         for (slug, is_real) in [("bank-citic", false), ("bank-cib", false), ("bank-ceb", true)] {
             assert_eq!(partner(slug).query.as_ref().unwrap().url == real, is_real, "{slug}");

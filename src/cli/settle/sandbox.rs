@@ -157,6 +157,7 @@ mod tests {
         (config.hub.data, config.paths.partners) = (dir.path().join("data"), dir.path().to_owned());
         config.hub.partners = vec!["finance".to_owned()];
         prepare(&mut config, &Args { listen: String::new(), public: None }).unwrap();
-        assert_eq!(hub::Plans::load(&config, &base::config::keys::Keys::dry_run(), hub::Secrets::Required).err(), None);
+        let keys = base::config::keys::Keys::dry_run();
+        assert_eq!(hub::Plans::load_with(&config, &keys, hub::Secrets::Required, hub::AT_START).err(), None);
     }
 }

@@ -107,7 +107,7 @@ fn schemas(config: &Config, findings: &mut Vec<Finding>) -> Option<SchemaRegistr
 
 fn adapters(config: &Config, file: Option<&Path>, plans: &mut Plans) {
     let folder = &config.paths.adapters;
-    let (found, faults) = spec::load_all(folder);
+    let (found, faults) = spec::load_named(folder, &[], crate::AT_START);
     plans.findings.extend(faults.iter().map(|fault| Finding::fault(Adapters, fault)));
     plans.findings.extend(strangers(folder));
     let all: Vec<Arc<AdapterSpec>> = found.into_iter().map(Arc::new).collect();
