@@ -39,6 +39,7 @@ listen_addresses = '127.0.0.1'
 unix_socket_directories = ''
 shared_buffers = 128MB
 max_connections = 200
+dynamic_shared_memory_type = mmap # in its folder: a server that is killed leaves nothing in /dev/shm
 ${CIVILHUB_PG_SETTINGS:-}
 CONF
 }

@@ -5,24 +5,38 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cd "$here/.."
 
 # The sources through ODBC are tested with Debian's drivers; the library must be here to link. The client of
-# docs/partners.md is a program in Python.
-"$here/install.sh" unixodbc-dev odbc-postgresql odbc-mariadb openssh-server python3-cryptography sqlite3 curl xz-utils
+# docs/partners.md is a program in Python. A test that had to install its server itself would wait for the browser's packages.
+"$here/install.sh" unixodbc-dev odbc-postgresql odbc-mariadb openssh-server python3-cryptography sqlite3 curl xz-utils \
+  prometheus libfaketime pgbouncer
 # Compiling first: no server should wait for it.
 if cargo nextest --version >/dev/null 2>&1; then runner=(cargo nextest run); else runner=(cargo test); fi
 runner+=(--workspace --features odbc,faults)
 "${runner[@]}" --no-run
 
-CIVILHUB_SERVERS=$(mktemp -d)
-export CIVILHUB_SERVERS
-trap '"$here/servers.sh" down' EXIT
+# Servers and tests write some 7 GB in half a million files, which a disk takes half a minute to remove. Long forms, and what measures
+# a release, stay on the disk.
+memory_has_room() {
+  [ -w /dev/shm ] && findmnt -no OPTIONS /dev/shm | grep -qv noexec && [ "$(df -BG --output=avail /dev/shm | tail -n 1 | tr -dc 0-9)" -ge 12 ] &&
+    awk '/^MemAvailable:/ { exit $2 < 16 * 1024 * 1024 }' /proc/meminfo
+}
+home=${TMPDIR:-/tmp} settings=${CIVILHUB_PG_SETTINGS:-}
+if [ -z "${TMPDIR:-}${CIVILHUB_LONG:-}${CIVILHUB_BIN:-}" ] && memory_has_room 2>/dev/null; then
+  home=/dev/shm settings=$'max_wal_size = 1GB\n'$settings
+fi
+TMPDIR=$(mktemp -d "$home/civilhub.XXXX")
+chmod 1777 "$TMPDIR" # the databases may run as other users
+export TMPDIR CIVILHUB_SERVERS=$TMPDIR/servers
+trap '"$here/servers.sh" down; rm -rf "$TMPDIR"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
-variables=$("$here/servers.sh" up $$)
+variables=$(CIVILHUB_PG_SETTINGS=$settings "$here/servers.sh" up $$)
 eval "$variables"
 # What is generated is the same in every run, so that a change is judged by itself. Another number tries other values.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-758169}
-# Most tests wait more than they compute; .config/nextest.toml says which.
-if [ "${runner[1]}" = nextest ]; then threads=(--test-threads "$((3 * $(nproc)))"); else threads=(); fi
+# Room for one test that computes on each core and one more, and for the two groups that wait: see .config/nextest.toml.
+if [ "${runner[1]}" = nextest ]; then threads=(--test-threads "$((3 * $(nproc) + 8))"); else threads=(); fi
+# The runner would start itself once more before each test, for the sake of a Ctrl-Z at that very moment.
+export NEXTEST_DOUBLE_SPAWN=0
 # CIVILHUB_SHOW=1: what the tests print, also when all is well.
 if [ -z "${CIVILHUB_SHOW:-}" ]; then show=(); elif [ "${runner[1]}" = nextest ]; then show=(--no-capture); else show=(-- --nocapture); fi
 "${runner[@]}" "${threads[@]}" "$@" "${show[@]}"

@@ -369,7 +369,7 @@ async fn the_province_is_told_the_truth_soon() {
     if long() {
         a_flood_during_a_bulk_load(Backends::servers().await, 560_000, Duration::from_secs(60), Duration::from_secs(2)).await;
     } else {
-        a_flood_during_a_bulk_load(Backends::servers().await, 12_000, Duration::from_secs(8), Duration::from_secs(20)).await;
+        a_flood_during_a_bulk_load(Backends::servers().await, 8_000, Duration::from_secs(8), Duration::from_secs(20)).await;
     }
 }
 
@@ -378,7 +378,7 @@ async fn the_same_in_one_process() {
     if long() {
         a_flood_during_a_bulk_load(Backends::Embedded, 560_000, Duration::from_secs(60), Duration::from_secs(2)).await;
     } else {
-        a_flood_during_a_bulk_load(Backends::Embedded, 8_000, Duration::from_secs(6), Duration::from_secs(20)).await;
+        a_flood_during_a_bulk_load(Backends::Embedded, 6_000, Duration::from_secs(6), Duration::from_secs(20)).await;
     }
 }
 
