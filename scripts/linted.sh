@@ -1,10 +1,15 @@
 #!/usr/bin/env bash
-# For RUSTC_WORKSPACE_WRAPPER: compiles a crate of the workspace as rustc does, with clippy's lints on the way and no warning.
-# A crate with features is then read again without them, as a newcomer builds it: cargo would read every dependency again for that.
+# For RUSTC_WORKSPACE_WRAPPER, in a build of all tests: compiles a crate of the workspace as rustc does, with clippy's lints on the way
+# and no warning. A library with features is then read again without them, as a newcomer builds it: cargo would read every dependency
+# again for that.
 set -euo pipefail
+# The suite starts these six thousand times, and at a fixed address there is nothing to relocate.
+fixed=(-C relocation-model=static)
 # A crate is optimised for the sake of those that stand on it. Its own tests would compile for longer than they run.
-if [[ " $* " == *' --test '* ]]; then exec clippy-driver "$@" -D warnings -C opt-level=0; fi
-clippy-driver "$@" -D warnings
+if [[ " $* " == *' --test '* ]]; then exec clippy-driver "$@" -D warnings -C opt-level=0 "${fixed[@]}"; fi
+if [[ " $* " == *' --crate-type bin '* ]]; then exec clippy-driver "$@" -D warnings "${fixed[@]}"; fi
+# Clippy reads all of a library with its tests.
+"$@" -D warnings
 [[ " $* " == *' --cfg feature='* ]] || exit 0
 
 plain=()
