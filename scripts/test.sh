@@ -9,8 +9,7 @@ cd "$here/.."
 "$here/install.sh" unixodbc-dev odbc-postgresql odbc-mariadb openssh-server python3-cryptography sqlite3 curl xz-utils \
   prometheus libfaketime pgbouncer
 # Compiling first: no server should wait for it.
-if cargo nextest --version >/dev/null 2>&1; then runner=(cargo nextest run); else runner=(cargo test); fi
-runner+=(--workspace --features odbc,faults)
+runner=("$here/nextest.sh" run --workspace --features odbc,faults)
 "${runner[@]}" --no-run
 
 # Servers and tests write some 7 GB in half a million files, which a disk takes half a minute to remove. Long forms, and what measures
@@ -34,9 +33,9 @@ eval "$variables"
 # What is generated is the same in every run, so that a change is judged by itself. Another number tries other values.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-758169}
 # Room for one test that computes on each core and one more, and for the two groups that wait: see .config/nextest.toml.
-if [ "${runner[1]}" = nextest ]; then threads=(--test-threads "$((3 * $(nproc) + 8))"); else threads=(); fi
+runner+=(--test-threads "$((3 * $(nproc) + 8))")
 # The runner would start itself once more before each test, for the sake of a Ctrl-Z at that very moment.
 export NEXTEST_DOUBLE_SPAWN=0
 # CIVILHUB_SHOW=1: what the tests print, also when all is well.
-if [ -z "${CIVILHUB_SHOW:-}" ]; then show=(); elif [ "${runner[1]}" = nextest ]; then show=(--no-capture); else show=(-- --nocapture); fi
-"${runner[@]}" "${threads[@]}" "$@" "${show[@]}"
+[ -z "${CIVILHUB_SHOW:-}" ] || runner+=(--no-capture)
+"${runner[@]}" "$@"
