@@ -83,21 +83,30 @@ pub fn is_formula(text: &str) -> bool {
 
 /// What may be shown of a number: `220105********0042`, `138****5678`, `张*`.
 pub fn mask(text: &str) -> String {
-    let count = text.chars().count();
-    let (head, tail) = match count {
+    let (head, tail) = match text.chars().count() {
         0 | 1 => (0, 0),
         2..=6 => (1, 0),
         7..=10 => (2, 2),
         11..=14 => (3, 4),
         _ => (6, 4),
     };
+    starred(text, head, tail)
+}
+
+fn starred(text: &str, head: usize, tail: usize) -> String {
+    let count = text.chars().count();
     text.chars().enumerate().map(|(place, c)| if place < head || place + tail >= count { c } else { '*' }).collect()
 }
 
 /// What pages and commands show of a field of a person. The mask of an identity number hides the birth date alone, so a birth date
 /// beside it keeps no digit.
 pub fn mask_field(field: &str, text: &str) -> String {
-    if field == "birth_date" { "*".repeat(text.chars().count()) } else { mask(text) }
+    match field {
+        "birth_date" => starred(text, 0, 0),
+        // An old one has no check digit: its last four begin in the birth date.
+        "id_number" if text.len() == 15 => starred(text, 6, 3),
+        _ => mask(text),
+    }
 }
 
 /// The half-width form of one full-width character.
@@ -192,6 +201,7 @@ mod tests {
         for (field, text, shown) in [
             ("id_number", "220171197001010053", "220171********0053"),
             ("birth_date", "1970-01-01", "**********"),
+            ("id_number", "220171800315004", "220171******004"),
             ("name", "张三", "张*"),
         ] {
             assert_eq!(mask_field(field, text), shown, "{field}");
