@@ -61,12 +61,13 @@ fn delivery(row: &Row) -> Value {
     })
 }
 
-async fn one(api: &Api, caller: &Caller, id: &str) -> Result<Row, Problem> {
+async fn receipt(api: &Api, caller: &Caller, id: &str) -> Result<Option<Row>, store::Error> {
     let sql = format!("{COLUMNS} WHERE receipt.subscription = $1 AND receipt.delivery_id = $2");
-    let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into(), id.into()]).await?;
-    rows.into_iter()
-        .next()
-        .ok_or_else(|| Problem::from(NOT_FOUND).detail("no such delivery, or so old that only the bill of its day lists it"))
+    Ok(api.hub.store.read(&sql, &[caller.partner.as_str().into(), id.into()]).await?.pop())
+}
+
+fn unknown() -> Problem {
+    Problem::from(NOT_FOUND).detail("no such delivery, or so old that only the bill of its day lists it")
 }
 
 /// `GET /v1/deliveries/{id}`
@@ -77,10 +78,10 @@ pub async fn show(
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
     let page = page::inside(query.as_deref())?;
-    let mut answer = match one(&api, &caller, &id).await {
-        Ok(row) => delivery(&row),
+    let mut answer = match receipt(&api, &caller, &id).await? {
+        Some(row) => delivery(&row),
         // One that never came through has no receipt.
-        Err(problem) => aside::show(&api, &caller, &id).await?.ok_or(problem)?,
+        None => aside::show(&api, &caller, &id).await?.ok_or_else(unknown)?,
     };
     let sql = "SELECT id, state, at FROM partner_resend WHERE partner = $1 AND delivery_id = $2 AND (at, id) > ($3, $4) \
                ORDER BY at, id LIMIT $5";
@@ -105,12 +106,11 @@ pub async fn resend(
 ) -> Result<Response, Problem> {
     let resend = request.resend_id(&api.hub.store, "rs", EARLIER, &[]).await?;
     let asked = |id: &str| (StatusCode::ACCEPTED, Json(json!({ "id": resend, "delivery": id, "state": "open" }))).into_response();
-    let row = one(&api, &caller, &id).await;
-    // One that never came through, or a query: those have no receipt.
-    if row.is_err() && (aside::replay(&api, &caller, &id).await? || queries::again(&api, &caller, &id, &resend).await?) {
-        return Ok(asked(&id));
-    }
-    let row = row?;
+    let Some(row) = receipt(&api, &caller, &id).await? else {
+        // One that never came through, or a query: those have no receipt.
+        let is_sent = aside::replay(&api, &caller, &id).await? || queries::again(&api, &caller, &id, &resend).await?;
+        return if is_sent { Ok(asked(&id)) } else { Err(unknown()) };
+    };
     if row.optional_text(3).is_none() {
         return Err(Problem::from(CONFLICT).detail("the copy of this delivery is no longer kept"));
     }
