@@ -46,7 +46,7 @@ pub struct Walker {
     /// An element was a row, and one would have been but for its depth or the case of its name.
     found: bool,
     nearly: bool,
-    /// It is the body of a call, whose receiver looks for rows within a text and keeps them.
+    /// It is the body of a call: its receiver looks for rows within a text and keeps them, and says what a body without rows means.
     is_body: bool,
     /// The sender has told of an error, beside the path.
     failed: bool,
@@ -171,13 +171,7 @@ impl Walker {
                 Step::Skip => self.skip(events)?,
                 Step::End => {
                     self.over = true;
-                    if self.has_other_list() {
-                        return Ok(Some(Err(self.other_rows())));
-                    }
-                    // What a body means that has no rows is for its receiver to say.
-                    if self.failed && !self.found && !self.is_body {
-                        return Ok(Some(Err(self.failure())));
-                    }
+                    return Ok(self.instead_of_rows().map(Err));
                 }
             }
         }

@@ -178,20 +178,20 @@ impl Walker {
         !is_other && self.rules.siblings.as_ref().is_some_and(|siblings| !siblings.iter().any(reads))
     }
 
-    /// One bad row and no fault of the document, which other objects may read. The name is not told: it may be a person's.
-    pub(super) fn other_rows(&self) -> BadRow {
-        let fault = Fault::new(PATH, "the document has no rows, but a list of another name stands in their place")
+    /// What stands in the place of the rows, known at the end: one bad row and no fault of the document, which other objects may read.
+    /// Neither its name nor its text is told: they may be a person's.
+    pub(super) fn instead_of_rows(&self) -> Option<BadRow> {
+        let (what, cure) = if self.has_other_list() {
+            ("a list of another name", "if the sender has renamed them, correct `rows`, then `civilhub adapter reread`")
+        } else if self.failed && !self.found && !self.is_body {
+            ("an error of its sender", "read the error in the file, and ask the sender for the export again")
+        } else {
+            return None;
+        };
+        let fault = Fault::new(PATH, format!("the document has no rows, but {what} stands in their place"))
             .expected(format!("elements `{}`", self.rules.path.join("/")))
-            .hint("if the sender has renamed them, correct `rows`, then `civilhub adapter reread`");
-        BadRow::new(self.number + 1, vec![fault], &[])
-    }
-
-    /// The same for an export that has failed. What it says is not told either.
-    pub(super) fn failure(&self) -> BadRow {
-        let fault = Fault::new(PATH, "the document has no rows, but an error of its sender stands in their place")
-            .expected(format!("elements `{}`", self.rules.path.join("/")))
-            .hint("read the error in the file, and ask the sender for the export again");
-        BadRow::new(self.number + 1, vec![fault], &[])
+            .hint(cure);
+        Some(BadRow::new(self.number + 1, vec![fault], &[]))
     }
 
     fn close(&mut self) {
