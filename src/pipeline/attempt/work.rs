@@ -72,3 +72,66 @@ async fn give_back(consumer: &mut dyn Consumer, messages: &[Received]) -> Result
     let verdicts: Vec<(Tag, Settle)> = messages.iter().map(|received| (received.tag, Settle::Requeue)).collect();
     consumer.settle(&verdicts).await
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use store::Store;
+
+    /// Gives one message back, or fails at its part.
+    struct Stops {
+        at: Tag,
+        fails: bool,
+    }
+
+    #[async_trait]
+    impl Handler for Stops {
+        async fn handle(&mut self, batch: &[Received], part: Range<usize>, _: &Trial<'_>) -> Result<Vec<(Tag, Settle)>, Error> {
+            let tags = batch[part].iter().map(|received| received.tag);
+            if self.fails && tags.clone().any(|tag| tag == self.at) {
+                return Err(Error::Unreachable("away".to_owned()));
+            }
+            Ok(tags.map(|tag| (tag, if tag == self.at { Settle::Requeue } else { Settle::Ack })).collect())
+        }
+
+        fn repeats(&self, _: usize, _: &Error) {}
+    }
+
+    #[derive(Default)]
+    struct Settled(Vec<(Tag, Settle)>);
+
+    #[async_trait]
+    impl Consumer for Settled {
+        async fn next(&mut self, _: usize, _: Duration) -> Result<Vec<Received>, bus::Error> {
+            Ok(Vec::new())
+        }
+
+        async fn settle(&mut self, verdicts: &[(Tag, Settle)]) -> Result<(), bus::Error> {
+            self.0.extend_from_slice(verdicts);
+            Ok(())
+        }
+    }
+
+    /// A later version of a record would overtake the one that comes again.
+    #[tokio::test]
+    async fn no_part_is_handled_behind_one_that_goes_back() {
+        use Settle::{Ack, Requeue};
+        let message = |n| Received { tag: Tag(n), id: format!("m{n}"), body: bytes::Bytes::new(), redelivered: true };
+        let batch: Vec<Received> = (0..5).map(message).collect();
+        let cancel = CancellationToken::new();
+        cancel.cancel();
+        for (fails, expected) in
+            [(false, [Ack, Ack, Requeue, Requeue, Requeue]), (true, [Ack, Requeue, Requeue, Requeue, Requeue])]
+        {
+            let folder = tempfile::tempdir().unwrap();
+            let mut watch = Watch::open(&Store::scratch(folder.path()).await.unwrap(), "route", None).await.unwrap();
+            // After so many attempts the parts have one, two and two messages.
+            for _ in 0..12 {
+                watch.suspects(&batch).await.unwrap();
+            }
+            let (mut handler, mut settled) = (Stops { at: Tag(2), fails }, Settled::default());
+            assert_eq!(work(&mut handler, &mut watch, &mut settled, &batch, &cancel).await.unwrap(), !fails);
+            assert_eq!(settled.0, (0..).map(Tag).zip(expected).collect::<Vec<_>>());
+        }
+    }
+}
