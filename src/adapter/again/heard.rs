@@ -129,13 +129,12 @@ impl Heard {
             let objects: FxHashSet<&str> = questions.iter().map(|one| one.object).collect();
             heard.rejections(store, keys, &rejected, &objects).await?;
         }
-        // Only these have no other order than that in which they were heard.
-        let ties: Vec<&Question<'_>> = questions.iter().filter(|one| heard.tie(one).is_some()).collect();
-        // One whose arrival is forgotten would be taken for the later word.
-        let unheard =
-            ties.iter().filter(|one| !heard.has_arrived(one.first)).map(|one| one.event.id.as_str().to_owned()).collect();
+        // These have no other order than that in which they were heard: one whose arrival is forgotten would be taken for the later word.
+        let unordered = questions.iter().filter(|one| heard.tie(one).is_some() || heard.is_early_answer(one));
+        let unheard = unordered.filter(|one| !heard.has_arrived(one.first)).map(|one| one.event.id.as_str().to_owned()).collect();
         heard.arrived.extend(line::arrived_long_ago(store, unheard).await?);
-        let out_of_turn: Vec<&str> = ties.iter().filter(|one| one.is_out_of_turn).map(|one| one.object).collect();
+        let out_of_turn =
+            questions.iter().filter(|one| one.is_out_of_turn && heard.tie(one).is_some()).map(|one| one.object).collect();
         let events = last_events(store, out_of_turn).await?;
         let objects: FxHashMap<String, String> = events.into_iter().map(|(object, event)| (event, object)).collect();
         let lines = line::received(store, objects.keys()).await?;
@@ -163,6 +162,11 @@ impl Heard {
     /// The last word, if a record says something else of the same moment.
     fn tie(&self, one: &Question<'_>) -> Option<&Word> {
         self.last(one.object).filter(|last| last.sequence == one.event.sequence && !last.is_repeated_by(one.event))
+    }
+
+    /// Whether it is a bank's answer that is dated before the last word, which the router may put behind that.
+    fn is_early_answer(&self, one: &Question<'_>) -> bool {
+        one.event.is_bank_answer() && self.last(one.object).is_some_and(|last| last.sequence > one.event.sequence)
     }
 
     /// To a file that was first read at `read_at`, what waits of a later one has been said: objects are read one after the other,
@@ -295,8 +299,10 @@ impl Heard {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
-    use base::envelope::event::stand_in;
+    use base::{clock, envelope::event::stand_in};
 
     /// Replayed too early and then discarded, it was missed by the audit and delivered by the next reading.
     #[tokio::test]
@@ -313,6 +319,26 @@ mod tests {
             let heard = Heard::look_up(&store, &keys, "reading", &asked, std::iter::empty()).await.unwrap();
             assert_eq!((heard.has_arrived("first"), heard.has_arrived("elsewhere")), (has_arrived, false), "{state}");
         }
+    }
+
+    /// After `retention.receipts` a return that the bank had put right was the last word again.
+    #[tokio::test]
+    async fn an_early_answer_that_the_archive_has_has_arrived() {
+        use store::ledger::{Entry, Kind, archive, chain::Chain};
+        let (dir, keys) = (tempfile::tempdir().unwrap(), Keys::dry_run());
+        let store = Store::scratch(dir.path()).await.unwrap().with_archive(Arc::new(archive::Folder(dir.path().join("archive"))));
+        let event =
+            Event::new("toy", stand_in(b"").id, "assistance-payment", json!({ "status": "RETURNED", "return_code": "1001" }));
+        let (mut chain, mut tx) = (Chain::open(&store, "router.0", Arc::clone(&keys.ledger)).await.unwrap(), store.draft());
+        chain.append(&mut tx, &[Entry::of(Kind::Received, &event, json!({ "occurrence": "first" }))]).await.unwrap();
+        tx.commit().await.unwrap();
+        let (later, cancel) = (clock::millis() + 400 * clock::DAY_MS, tokio_util::sync::CancellationToken::new());
+        assert_eq!(archive::close::close(&store, &keys, later, &cancel).await.unwrap(), 1);
+        let object = event.object_id();
+        let sql = "INSERT INTO fence (object_id, sequence, said, event_id) VALUES ($1, $2, 'upsert:paid', 'later')";
+        store.write(sql, &[object.as_str().into(), (event.sequence + 2).into()]).await.unwrap();
+        let asked = [Question { first: "first", event: &event, object: &object, is_out_of_turn: false }];
+        assert!(Heard::look_up(&store, &keys, "reading", &asked, std::iter::empty()).await.unwrap().has_arrived("first"));
     }
 
     /// A record behind the first 5,000 of its batch was not known as rejected: no reading took its place.

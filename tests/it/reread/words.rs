@@ -24,6 +24,7 @@ on_both! {
     an_older_word_stays_behind_a_later_one_of_the_same_moment
     an_older_word_whose_arrival_is_forgotten_is_no_news
     a_later_file_that_is_not_read_behind_it_holds
+    a_later_file_that_was_removed_holds
     what_an_older_store_does_not_know
     unchanged_records_are_delivered_when_asked_for
     unchanged_records_that_were_lost_on_their_way_can_be_asked_for_again
@@ -97,6 +98,22 @@ async fn an_older_word_whose_arrival_is_forgotten_is_no_news(db: Db) {
     fs::rename(place.road.dir.path().join("archive"), place.road.dir.path().join("away")).unwrap();
     place.program(&format!("{MENDED}record.amount = \"9.00\"\n"));
     assert_ne!(place.look().await.changed, 0);
+}
+
+/// The reading waited for it in vain, and delivered what it had corrected.
+async fn a_later_file_that_was_removed_holds(db: Db) {
+    let place = Place::new(db, FILES).await;
+    fs::create_dir_all(place.inbox()).unwrap();
+    for (name, amount) in [("a.csv", "1.00"), ("b.csv", "2.00")] {
+        fs::write(place.inbox().join(name), csv(&[Said("P000001", "2017-07-03 09:00:00", amount, "")])).unwrap();
+        place.run().await;
+    }
+    assert_eq!(place.delivered(), "P000001 P000001");
+    fs::remove_file(place.inbox().join(".done/b.csv")).unwrap();
+    assert_eq!(place.look().await.changed, 0);
+    place.ask(Asked::default()).await.unwrap();
+    place.run().await;
+    assert_eq!((place.amounts().as_str(), place.delivered().as_str()), ("2.00", ""));
 }
 
 /// The list of a day said "alive", the changes of that day "dead", and the list was read again.

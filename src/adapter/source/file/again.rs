@@ -7,7 +7,7 @@
 mod entry;
 mod way;
 
-use std::{path::PathBuf, time::Duration};
+use std::{collections::HashSet, path::PathBuf, time::Duration};
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -55,8 +55,8 @@ pub struct Again {
     asked: source::Again,
     /// Still to be read, the next last.
     left: Option<Vec<Entry>>,
-    /// When the last file of the system was read that is not among them.
-    beside: Option<i64>,
+    /// When the last file of the system was read that is not among them: another object's, not asked for, or removed.
+    beside: i64,
     /// The file that the last read has come to; none if the drop folder failed.
     taken: Option<Entry>,
 }
@@ -64,24 +64,18 @@ pub struct Again {
 impl Again {
     pub fn new(files: FileSource, asked: &source::Again) -> Self {
         let (inbox, settle) = (files.folder.path().to_owned(), files.folder.settle());
-        Self { files, inbox, settle, asked: asked.clone(), left: None, beside: None, taken: None }
+        Self { files, inbox, settle, asked: asked.clone(), left: None, beside: 0, taken: None }
     }
 
     /// The next file behind a place.
-    async fn next(&mut self, place: &Place) -> Result<Option<Entry>, Error> {
-        if self.left.is_none() {
-            self.fetch().await?;
-            self.left = Some(self.list().await?);
+    fn next(&mut self, place: &Place) -> Option<Entry> {
+        let left = self.left.as_mut()?;
+        let before = |entry: &Entry| place.file.as_ref().is_some_and(|done| entry <= done);
+        while left.last().is_some_and(before) {
+            left.pop();
         }
-        let left = self.left.as_mut();
-        Ok(left.and_then(|left| {
-            let before = |entry: &Entry| place.file.as_ref().is_some_and(|done| entry <= done);
-            while left.last().is_some_and(before) {
-                left.pop();
-            }
-            // It stays until a place says that it was begun: after a failure it is the next again.
-            left.last().cloned()
-        }))
+        // It stays until a place says that it was begun: after a failure it is the next again.
+        left.last().cloned()
     }
 
     /// What the server has and the archive has not any more.
@@ -139,21 +133,23 @@ impl Again {
         Ok(())
     }
 
-    async fn last_beside(&mut self) -> Result<i64, Error> {
+    async fn last_beside(&mut self, entries: &[Entry]) -> Result<i64, Error> {
         let seen = &self.files.seen;
         let sql = "SELECT object, file, at FROM file_seen WHERE system = $1 AND file <> ''";
         let rows = seen.store.read(sql, &[seen.system.as_str().into()]).await.map_err(|error| unreachable(&error))?;
-        let is_read = |row: &&store::Row| {
-            row.str(0) == seen.object && self.asked.file.as_ref().is_none_or(|file| matches(file, row.str(1)))
-        };
+        let listed: HashSet<String> = entries.iter().map(Entry::own).collect();
+        let is_read = |row: &&store::Row| row.str(0) == seen.object && listed.contains(row.str(1));
         Ok(rows.iter().filter(|row| !is_read(row)).map(|row| row.int(2)).max().unwrap_or_default())
     }
 
     /// Rows of the file that is open, or of the next one.
     async fn read_file(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let mut place: Place = serde_json::from_value(position.0.clone()).unwrap_or_default();
-        if self.beside.is_none() {
-            self.beside = Some(self.last_beside().await?);
+        if self.left.is_none() {
+            self.fetch().await?;
+            let entries = self.list().await?;
+            self.beside = self.last_beside(&entries).await?;
+            self.left = Some(entries);
         }
         if let (Some(entry), Some(state)) = (place.file.clone(), place.state.take()) {
             self.taken = Some(entry.clone());
@@ -163,7 +159,7 @@ impl Again {
             let batch = self.files.go_on(state, max).await?;
             return self.batch(entry, batch).await;
         }
-        while let Some(entry) = self.next(&place).await? {
+        while let Some(entry) = self.next(&place) {
             self.taken = Some(entry.clone());
             let Some(picked) = self.begin(&entry, true).await? else { return self.wait_for_name(entry, place) };
             place.file = Some(entry.clone());
@@ -222,7 +218,7 @@ impl Again {
         let digest = state.as_ref().map_or("", |state| state.digest.as_str());
         let noted = self.files.seen.noted(digest).await.map_err(|error| unreachable(&error))?;
         let at = noted.map_or(entry.at, |noted| noted.at);
-        batch.first_read = Some(source::FirstRead { at, is_overtaken: self.beside >= Some(entry.at) });
+        batch.first_read = Some(source::FirstRead { at, is_overtaken: self.beside >= entry.at });
         if state.as_ref().is_some_and(|state| state.stage == Stage::Gone) {
             batch.bad.clear();
         }
