@@ -45,6 +45,7 @@ on_both! {
     an_export_goes_on_behind_a_changed_part
     an_export_of_a_day_opens_its_own_parts_only
     a_lost_part_holds_back_only_its_own_records
+    what_was_parked_is_forgotten_once_it_is_delivered_and_old
     a_store_that_no_newer_program_has_opened_is_read
     nothing_goes_to_a_folder_that_is_not_the_archive
     a_share_that_goes_meanwhile_takes_nothing_out_of_the_store
@@ -316,6 +317,20 @@ async fn a_lost_part_holds_back_only_its_own_records(db: Db) {
     assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), [ids(0).1.as_str()]);
     stop.cancel();
     assert_eq!(forget(&store, clock::millis(), &stop).await.unwrap(), 0, "a process that stops asks for no file");
+}
+
+/// Its part was never looked at again.
+async fn what_was_parked_is_forgotten_once_it_is_delivered_and_old(db: Db) {
+    let (store, _folder) = with_a_past(&db).await;
+    keep_400_days(&store).await.unwrap();
+    let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'toy', '2017-07-03', 'dispatched', 1, 1)";
+    store.write(sql, &[ids(1).1.as_str().into()]).await.unwrap();
+    let forgotten = async || forget(&store, clock::millis() - 400 * clock::DAY_MS, &CancellationToken::new()).await.unwrap();
+    assert_eq!(forgotten().await, 0);
+    store.write("UPDATE arrival SET open = 0, parked = 0", &[]).await.unwrap();
+    clock::advance(Duration::from_secs(450 * DAY));
+    keep_400_days(&store).await.unwrap();
+    assert_eq!(forgotten().await, 1);
 }
 
 /// An archive that the hourly upkeep adds to whenever somebody reads of it.

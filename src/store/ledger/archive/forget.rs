@@ -69,7 +69,9 @@ pub async fn forget(store: &Store, before: i64, cancel: &CancellationToken) -> R
                 return Ok(forgotten);
             }
             let young = young(store, page, before).await?;
-            awaited = awaited.max(young.values().copied().max());
+            // What is set aside may be delivered yet, and its receipt is younger than today.
+            let unsettled = is_unsettled(store, page).await?.then(clock::millis);
+            awaited = awaited.max(young.values().copied().max()).max(unsettled);
             let is_old = |record: &&Counted| !record.deliveries.iter().any(|delivery| young.contains_key(delivery.as_str()));
             forgotten += remove(store, &page.iter().filter(is_old).collect::<Vec<_>>(), before).await?;
         }
@@ -91,6 +93,11 @@ async fn young(store: &Store, records: &[Counted], before: i64) -> Result<BTreeM
     let sql = "SELECT delivery_id, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
     let rows = store.read(sql, &[deliveries]).await?;
     Ok(rows.iter().filter(|row| row.int(1) >= before).map(|row| (row.text(0), row.int(1))).collect())
+}
+
+async fn is_unsettled(store: &Store, records: &[Counted]) -> Result<bool, Error> {
+    let sql = "SELECT occurrence FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND COALESCE(open > 0, FALSE)";
+    Ok(!store.read(sql, &[Arg::rows(records.iter().map(|record| &record.occurrence))]).await?.is_empty())
 }
 
 async fn remove(store: &Store, records: &[&Counted], before: i64) -> Result<i64, Error> {
