@@ -1,7 +1,5 @@
 //! What is not offered to a receiver: what it has already, what is set aside, and what waits behind a dead letter.
 
-use std::cell::LazyCell;
-
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{
@@ -52,9 +50,8 @@ impl Worker {
     fn judge(&self, item: &mut Item, known: &mut Known) {
         let event = &item.delivery.event;
         let key = event.partitionkey.as_str();
-        // A hash, and hardly any key has letters.
-        let own = LazyCell::new(|| letter_id(event, "deliver", self.subscription.as_str()));
-        item.letter = known.letters.find(key, |held| held.id == *own).cloned();
+        let mut letters = known.letters.of_event(key, event.id.as_str()).iter();
+        item.letter = letters.find(|held| held.id == letter_id(event, "deliver", self.subscription.as_str())).cloned();
         // The same delivery twice in one batch: the second finds the first.
         let received = !known.receipts.insert(item.delivery.id.clone());
         // Set aside before, and the bus did not hear it; or its replay was taken back after the bus had it.
@@ -69,7 +66,7 @@ impl Worker {
             item.state = Step::Parked(behind());
         }
         if let Some(letter) = item.letter.as_ref().filter(|_| !aside) {
-            known.letters.through(key, &letter.id);
+            known.letters.through(key, letter);
         }
         if matches!(item.state, Step::Parked(_)) {
             let first = known.parked.entry(key.to_owned()).or_insert(turn);

@@ -91,7 +91,7 @@ pub(crate) fn fence(items: &mut [Item], known: &mut Known) {
     // Only beside letters does a record need a turn.
     let is_counted = known.newest > 0 || items.iter().any(|item| !matches!(item.fate, Fate::Open));
     for (item, turn) in items.iter_mut().zip(dead::place().max(known.newest + 1)..) {
-        if !known.seen.insert(item.event.occurrence.clone()) {
+        if !known.seen.insert(item.event.occurrence.clone()) || known.was_replayed(&item.event) {
             item.fate = Fate::Seen;
             continue;
         }
@@ -127,7 +127,7 @@ pub(crate) fn fence(items: &mut [Item], known: &mut Known) {
             }
         }
         if let Some(letter) = &item.letter {
-            known.letters.through(key, &letter.id);
+            known.letters.through(key, letter);
         }
         // A parked record holds back the rest of its key; a rejected one does not.
         if matches!(item.fate, Fate::Parked(_)) {
@@ -143,11 +143,17 @@ pub(crate) fn behind() -> Fate {
 }
 
 impl Known {
+    /// Whether it came before and has gone on from its letter. It is counted under the occurrence of its replay since, and no more
+    /// under this one.
+    fn was_replayed(&self, event: &Event) -> bool {
+        let letters = self.letters.of_event(event.partitionkey.as_str(), event.id.as_str());
+        letters.iter().any(|held| held.state == "replayed" && held.occurrence == event.occurrence.as_str())
+    }
+
     /// The letter that this record was before its replay.
     fn own_letter(&self, event: &Event) -> Option<Held> {
-        let again =
-            |held: &Held| held.event_id == event.id.as_str() && occurrence_again(&event.id, &held.occurrence) == event.occurrence;
-        self.letters.find(event.partitionkey.as_str(), again).cloned()
+        let letters = self.letters.of_event(event.partitionkey.as_str(), event.id.as_str());
+        letters.iter().find(|held| occurrence_again(&event.id, &held.occurrence) == event.occurrence).cloned()
     }
 
     /// What is new of a case is held against the state it was in. Findings travel with the record, and are filed with its batch.

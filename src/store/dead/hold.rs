@@ -3,6 +3,8 @@
 //! A letter that is parked, or on its way again and not yet through, holds its key: younger messages of the key are set
 //! aside behind it. A message that is itself a letter on its way again is held by older letters only.
 
+use std::collections::BTreeSet;
+
 use rustc_hash::FxHashMap;
 use serde_json::{Value, json};
 
@@ -37,7 +39,15 @@ impl Held {
 
 /// The letters that matter for a batch: those that hold one of its keys, and those of its own events.
 #[derive(Debug, Default)]
-pub struct Letters(FxHashMap<String, Vec<Held>>);
+pub struct Letters(FxHashMap<String, OfKey>);
+
+/// A whole payroll may wait under one key, so no record looks through all of them.
+#[derive(Debug, Default)]
+struct OfKey {
+    by_event: FxHashMap<String, Vec<Held>>,
+    /// Turns and ids of those that hold.
+    holding: BTreeSet<(i64, String)>,
+}
 
 impl Letters {
     /// One look-up for a batch of partition keys and event ids, at one stage and for one receiver (empty for the router).
@@ -50,26 +60,34 @@ impl Letters {
         for row in store.read(sql, &[Value::Array(rows).to_string().into(), stage.into(), subscription.into()]).await? {
             let held =
                 Held { id: row.text(1), event_id: row.text(2), occurrence: row.text(3), state: row.text(4), place: row.int(5) };
-            letters.0.entry(row.text(0)).or_default().push(held);
+            letters.add(row.text(0), held);
         }
         Ok(letters)
     }
 
-    /// The letter of this key that fits, if any.
-    pub fn find(&self, key: &str, fits: impl Fn(&Held) -> bool) -> Option<&Held> {
-        self.0.get(key)?.iter().find(|held| fits(held))
+    fn add(&mut self, key: String, held: Held) {
+        let letters = self.0.entry(key).or_default();
+        letters.holding.extend(held.holds().then(|| (held.place, held.id.clone())));
+        letters.by_event.entry(held.event_id.clone()).or_default().push(held);
+    }
+
+    /// The letters of one event of this key, the oldest first.
+    pub fn of_event(&self, key: &str, event: &str) -> &[Held] {
+        self.0.get(key).and_then(|letters| letters.by_event.get(event)).map_or(&[], Vec::as_slice)
     }
 
     /// Whether a message of this key must wait behind a letter; `own` is the message's own letter.
     pub fn is_held(&self, key: &str, own: Option<&Held>) -> bool {
         let turn = own.map_or(i64::MAX, |own| own.place);
-        self.0.get(key).into_iter().flatten().any(|held| held.holds() && held.place < turn)
+        self.0.get(key).and_then(|letters| letters.holding.first()).is_some_and(|(oldest, _)| *oldest < turn)
     }
 
     /// The letter has gone through: it holds nobody any more.
-    pub fn through(&mut self, key: &str, id: &str) {
-        if let Some(letters) = self.0.get_mut(key) {
-            letters.retain(|held| held.id != id);
+    pub fn through(&mut self, key: &str, letter: &Held) {
+        let Some(letters) = self.0.get_mut(key) else { return };
+        letters.holding.remove(&(letter.place, letter.id.clone()));
+        if let Some(others) = letters.by_event.get_mut(&letter.event_id) {
+            others.retain(|held| held.id != letter.id);
         }
     }
 }
@@ -81,12 +99,14 @@ mod tests {
     fn letters(states: &[(&str, i64)]) -> Letters {
         let held = |(state, place): &(&str, i64)| Held {
             id: format!("l{place}"),
-            event_id: "e".into(),
+            event_id: format!("e{place}"),
             occurrence: "o".into(),
             state: (*state).to_owned(),
             place: *place,
         };
-        Letters(FxHashMap::from_iter([("k".to_owned(), states.iter().map(held).collect())]))
+        let mut letters = Letters::default();
+        states.iter().for_each(|state| letters.add("k".to_owned(), held(state)));
+        letters
     }
 
     #[test]
@@ -106,12 +126,14 @@ mod tests {
     #[test]
     fn a_letter_on_its_way_waits_behind_older_ones_only() {
         let mut letters = letters(&[("replaying", 1), ("replayed", 2), ("parked", 3)]);
-        let turn = |letters: &Letters, id: &str| letters.is_held("k", letters.find("k", |held| held.id == id));
-        assert!(!turn(&letters, "l1"));
-        assert!(turn(&letters, "l2"));
-        letters.through("k", "l1");
-        assert!(!turn(&letters, "l2"), "the younger one does not hold the older");
-        assert!(!turn(&letters, "l3"), "a letter does not hold itself");
+        let turn = |letters: &Letters, event: &str| letters.is_held("k", letters.of_event("k", event).first());
+        assert!(!turn(&letters, "e1"));
+        assert!(turn(&letters, "e2"));
+        let first = letters.of_event("k", "e1")[0].clone();
+        letters.through("k", &first);
+        assert_eq!(letters.of_event("k", "e1"), []);
+        assert!(!turn(&letters, "e2"), "the younger one does not hold the older");
+        assert!(!turn(&letters, "e3"), "a letter does not hold itself");
         assert!(letters.is_held("k", None));
     }
 }

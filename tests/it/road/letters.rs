@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use tokio_util::sync::CancellationToken;
 
+use bus::{Bus, Confirm, Message};
 use pipeline::replay;
 use store::{control::Actor, dead::Filter};
 
@@ -21,6 +22,7 @@ on_both! {
     what_an_agreement_covers_no_more_holds_its_key
     without_an_agreement_records_wait_in_order
     a_repeat_waits_behind_the_record_that_has_no_agreement
+    a_repeat_of_what_was_replayed_and_given_up_goes_nowhere
     a_refused_delivery_holds_its_key_until_it_is_replayed
     a_replay_does_not_wait_behind_what_waits_for_it
     a_refused_delivery_that_is_given_up_lets_the_next_pass
@@ -114,6 +116,21 @@ async fn a_repeat_waits_behind_the_record_that_has_no_agreement(db: Db) {
     road.settle().await;
     assert_eq!(road.receiver("bank").log(), "P000001/1 P000001/2");
     assert_eq!(road.books().await, "3 received, 2 delivered, 1 duplicate");
+}
+
+/// The replay had taken its occurrence out of the count: it was delivered after all, and counted twice.
+async fn a_repeat_of_what_was_replayed_and_given_up_goes_nowhere(db: Db) {
+    let mut road = Road::new(db, &[]).await;
+    road.run(&[said("P000001", 1, "1.00")]).await;
+    let letter = road.store.read("SELECT body FROM dead", &[]).await.unwrap().remove(0);
+    let first = serde_json::from_slice(&store::sealed::open(&road.keys, letter.str(0)).unwrap()).unwrap();
+    assert_eq!(road.replay(code("CH-5303")).await, 1);
+    road.settle().await;
+    assert_eq!(road.discard(code("CH-5303")).await, 1);
+    road.agree(&["bank"]).await;
+    assert_eq!(road.bus.publish(vec![Message::record(&first)]).await, [Confirm::Stored]);
+    road.settle().await;
+    assert_eq!((road.receiver("bank").log().as_str(), road.books().await.as_str()), ("", "1 received, 1 rejected"));
 }
 
 async fn a_refused_delivery_holds_its_key_until_it_is_replayed(db: Db) {
