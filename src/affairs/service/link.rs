@@ -239,8 +239,9 @@ fn claim(work: &Work<'_>, matter: &Matter) -> String {
     if matter.person.is_empty() {
         return String::new();
     }
-    let mut claims = (1..).map(|number: u32| format!("{}/{}/{number}", matter.person, matter.item));
-    claims.find(|claim| !work.is_claimed(claim)).unwrap_or_default()
+    let beginning = format!("{}/{}/", matter.person, matter.item);
+    let taken = work.claims(&beginning);
+    (1..).map(|number: u32| format!("{beginning}{number}")).find(|claim| !taken.contains(claim.as_str())).unwrap_or_default()
 }
 
 /// The id of the matter that a request opens; `salt` tells a second one of it apart.

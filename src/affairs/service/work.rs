@@ -2,7 +2,7 @@
 
 mod save;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::{
     Desk,
@@ -103,9 +103,11 @@ impl<'a> Work<'a> {
         self.requests_of(&matter.id).first().map_or(matter.opened_at, |one| one.first_at)
     }
 
-    /// One that is given up here is not free yet: the store holds each row against the others as they are at that moment.
-    pub fn is_claimed(&self, claim: &str) -> bool {
-        self.matters.values().chain(self.before.values()).any(|one| one.claim == claim)
+    /// The claims that begin so. One that is given up here is not free yet: the store holds each row against the others as they are at
+    /// that moment.
+    pub fn claims(&self, beginning: &str) -> HashSet<&str> {
+        let all = self.matters.values().chain(self.before.values()).map(|one| one.claim.as_str());
+        all.filter(|claim| claim.starts_with(beginning)).collect()
     }
 
     /// The platform of a request: its partner file, or the system where it has none.
