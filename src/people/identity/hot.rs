@@ -17,6 +17,7 @@ use super::{
     link::{
         PersonNo, Rules,
         blocks::{Blocks, Near, Ranking},
+        zeros::CROWD,
     },
     lore::{Found, Statement},
     number::Class,
@@ -96,6 +97,12 @@ impl Hot {
     /// Who gives or gave the [uncut](Self::uncut) numbers of these terms.
     pub(super) fn givers(&self, numbers: impl Iterator<Item = u64>) -> BTreeSet<u32> {
         numbers.filter_map(|number| self.uncut.get(&number)).flatten().map(|person| self.root(*person)).collect()
+    }
+
+    /// Whether they are a [crowd](CROWD).
+    pub(super) fn is_crowded(&self, number: u64) -> bool {
+        let mut persons = BTreeSet::new();
+        self.uncut.get(&number).into_iter().flatten().any(|giver| persons.insert(self.root(*giver)) && persons.len() == CROWD)
     }
 
     /// Every such number, beside each of them.
@@ -203,9 +210,12 @@ impl Hot {
         for link in &batch.links {
             self.file(at(link.person), std::iter::once(&*link.statement));
         }
+        let mut survivors = BTreeSet::new();
         for (retired, _) in batch.merges.iter().filter(|(retired, _)| !batch.seats[*retired as usize].is_new) {
             self.redirect(place(batch.seats[*retired as usize].seq), at(*retired));
-            self.file(at(*retired), batch.person(*retired).heard.iter().map(|heard| &*heard.statement));
+            if survivors.insert(at(*retired)) {
+                self.file(at(*retired), batch.person(*retired).heard.iter().map(|heard| &*heard.statement));
+            }
         }
         let touched: BTreeMap<u32, &Seat> = batch.touched.iter().map(|person| (at(*person), batch.person(*person))).collect();
         for (person, seat) in touched {

@@ -58,9 +58,12 @@ pub(super) async fn load<'a>(
     statements.extend(disputed(hot, &statements, &seats));
     let near = neighbours(hot, &statements, &seats);
     seat(tx, (lore, hot), near, &mut seats).await?;
-    let givers_of_uncut = fellows((&lore.rules, hot), &statements, &seats);
-    seat(tx, (lore, hot), givers_of_uncut, &mut seats).await?;
+    // Such a number links only while no twin has it too.
+    let (crowded, others): (Vec<u64>, Vec<u64>) =
+        uncut(&lore.rules, &statements, &seats).into_iter().partition(|number| hot.is_crowded(*number));
+    seat(tx, (lore, hot), hot.givers(others.into_iter()), &mut seats).await?;
     let mut batch = Batch::new(lore, hot.last);
+    batch.engine.crowded.extend(crowded);
     // In the order of their age: of two who turn out to be one, the older keeps the key.
     let places: FxHashMap<u32, PersonNo> =
         seats.into_iter().map(|(person, seat)| (person, batch.seat(Seat::clone(&seat)))).collect();
@@ -150,11 +153,11 @@ fn neighbours(hot: &Hot, statements: &[Arc<Statement>], seats: &BTreeMap<u32, Ar
     persons
 }
 
-/// All who give a valid number ending in 000 that the statements or the seats give: it links only while no twin has it too.
-fn fellows((rules, hot): (&Rules, &Hot), statements: &[Arc<Statement>], seats: &BTreeMap<u32, Arc<Seat>>) -> BTreeSet<u32> {
+/// The terms of the valid numbers ending in 000 that the statements or the seats give.
+fn uncut(rules: &Rules, statements: &[Arc<Statement>], seats: &BTreeMap<u32, Arc<Seat>>) -> BTreeSet<u64> {
     let said = statements.iter().filter_map(|statement| joining(rules, &*statement.record));
     let seated = seats.values().filter_map(|seat| joining(rules, &*seat.profile));
-    hot.givers(said.chain(seated).map(|number| number.term()))
+    said.chain(seated).map(|number| number.term()).collect()
 }
 
 /// Whether all statements give a number under one name, which is that of its holder too. Under any other it may be a relative's.

@@ -52,7 +52,7 @@ const COUNT_NAMES: &str = "INSERT INTO name_count (hash, records, turn) \
 const ADD_GIVERS: &str = "INSERT INTO number_giver (number_hash, surname) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING";
 /// What moves when a person turns out to be an older one. `value` has `old` and `new` key. First it is noted what that is: a merge
 /// may be taken back.
-const RETIRE: [&str; 10] = [
+const RETIRE: [&str; 9] = [
     "INSERT INTO identity_moved (change, kind, id) \
      SELECT value ->> 'id', 'record', s.reference_id FROM {rows} CROSS JOIN source_record s WHERE s.person_key = value ->> 'old' \
      UNION ALL SELECT value ->> 'id', 'number', i.number_hash FROM {rows} CROSS JOIN person_identifier i \
@@ -72,13 +72,14 @@ const RETIRE: [&str; 10] = [
      WHERE person_key = value ->> 'old' AND COALESCE(state = 'open', FALSE)",
     "UPDATE review_item SET other_key = value ->> 'new' FROM {rows} \
      WHERE other_key = value ->> 'old' AND COALESCE(state = 'open', FALSE)",
-    "UPDATE review_item SET state = 'closed', decision = 'joined', closed_at = CAST(value ->> 'at' AS BIGINT) FROM {rows} \
-     WHERE COALESCE(state = 'open', FALSE) AND person_key = value ->> 'new' AND other_key = value ->> 'new' \
-     AND (reason IN ('uncertain-match', 'ambiguous') OR value ->> 'why' = 'evidence' AND fields <> '[]')",
     "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published, turn) \
      SELECT value ->> 'id', 'person.merged', value ->> 'new', value ->> 'old', value ->> 'e', CAST(value ->> 'at' AS BIGINT), 0, \
      (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows}",
 ];
+/// The questions that a merge has answered. It reads all of a survivor's, so it gets one row for each.
+const JOINED: &str = "UPDATE review_item SET state = 'closed', decision = 'joined', closed_at = CAST(value ->> 'at' AS BIGINT) FROM {rows} \
+     WHERE COALESCE(state = 'open', FALSE) AND person_key = value ->> 'new' AND other_key = value ->> 'new' \
+     AND (reason IN ('uncertain-match', 'ambiguous') OR value ->> 'why' = 'evidence' AND fields <> '[]')";
 /// What moves when a statement turns out to be another person's. Whoever has the old key is told as of a split by hand.
 const MOVE: [&str; 2] = [
     "UPDATE source_record SET person_key = value ->> 'new' FROM {rows} WHERE person_key = value ->> 'old' AND said_id = value ->> 'i'",
@@ -148,11 +149,13 @@ async fn follow_facts(tx: &mut Tx, batch: &Batch<'_>, lore: &Lore, parted: &[Str
 }
 
 /// Retires keys.
-pub(super) async fn retire(tx: &mut Tx, rows: Vec<Value>) -> Result<(), Error> {
+pub(super) async fn retire(tx: &mut Tx, mut rows: Vec<Value>) -> Result<(), Error> {
     for statement in RETIRE {
         run(tx, statement, rows.clone(), "old", &[]).await?;
     }
-    Ok(())
+    let mut survivors = BTreeSet::new();
+    rows.retain(|row| survivors.insert((row["new"].to_string(), row["why"].to_string())));
+    run(tx, JOINED, rows, "new", &[]).await.map(drop)
 }
 
 /// One statement over rows that are in order; none when there are none.

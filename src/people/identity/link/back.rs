@@ -73,7 +73,7 @@ impl Engine {
             self.verdict(&score) == Verdict::Link || (score.uncut.is_some() && is_named(&self.judge.rules, record))
         };
         if known.records > 1 {
-            strays.extend(known.loose.iter().filter(|record| !fits(record)).map(|record| (person, vec![Arc::clone(record)])));
+            strays.extend(known.doubted().iter().filter(|record| !fits(record)).map(|record| (person, vec![Arc::clone(record)])));
         }
     }
 
@@ -83,7 +83,8 @@ impl Engine {
         if from_person.records < 2 {
             return;
         }
-        for record in from_person.loose.iter().filter(|record| !self.judge.have_other_names(&***record, &*to_person.profile)) {
+        for record in from_person.doubted().iter().filter(|record| !self.judge.have_other_names(&***record, &*to_person.profile))
+        {
             let there = self.judge.score(&**record, &*to_person.profile, true);
             let fits = self.verdict(&there) == Verdict::Link;
             let own = || self.fit(record, from_person);
@@ -145,6 +146,29 @@ impl Engine {
         let is_tied = |score: Score| {
             score.at_home && self.judge.is_within(&score, Kind::Name, HOMOPHONE) && self.verdict(&score) == Verdict::Link
         };
-        known.loose.iter().filter(move |record| is_tied(self.fit(record, known))).map(|record| record.id)
+        known.doubted().iter().filter(move |record| is_tied(self.fit(record, known))).map(|record| record.id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::link::{
+        profile::Profile,
+        tests::{HOME, check},
+    };
+
+    /// Six thousand records of one person cost twelve times as much as fifteen hundred.
+    #[test]
+    fn who_has_very_many_records_gets_no_second_thoughts() {
+        let mut engine = check(&[], &[]).engine;
+        let texts = ["汪秀英", "", "1982-03-15", "女", HOME, ""].map(|text| (!text.is_empty()).then(|| text.to_owned()));
+        let record = Arc::new(Record::of(&engine.judge.rules, &texts));
+        for (records, weighed) in [(64, 64), (65, 0)] {
+            let (mut profile, loose) = (Profile::default(), vec![Arc::clone(&record); records as usize]);
+            loose.iter().for_each(|record| profile.absorb(record));
+            let person = engine.seat(Person { profile: Arc::new(profile), records, loose });
+            assert_eq!(engine.at_home(person).count(), weighed);
+        }
     }
 }

@@ -44,6 +44,8 @@ pub struct Engine {
     pub(super) holders: FxHashMap<u64, PersonNo>,
     /// Who gives or gave a valid number that ends in 000.
     pub(super) uncut: FxHashMap<u64, BTreeSet<PersonNo>>,
+    /// Those of these numbers that a [crowd](zeros::CROWD) gives.
+    pub crowded: FxHashSet<u64>,
     /// How many records of a person give a number that somebody with another name holds.
     pub(super) claims: FxHashMap<(u64, PersonNo), u32>,
     /// Pairs that a human has told apart.
@@ -74,6 +76,7 @@ impl Engine {
             judge: Judge::new(rules, weights),
             holders: FxHashMap::default(),
             uncut: FxHashMap::default(),
+            crowded: FxHashSet::default(),
             claims: FxHashMap::default(),
             cannot: FxHashSet::default(),
             doubted: FxHashSet::default(),

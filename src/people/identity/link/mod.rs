@@ -32,6 +32,7 @@ pub mod keys;
 mod known;
 pub mod model;
 mod odds;
+mod order;
 mod outcome;
 pub mod people;
 pub mod profile;

@@ -15,6 +15,9 @@ pub type PersonNo = u32;
 /// Persons whose memory is read ahead.
 pub(super) const WARM: usize = 8;
 
+/// Who has more records that may move gets no second thoughts: each new one would have all the others weighed again.
+const MOST_DOUBTED: usize = 64;
+
 /// A person.
 #[derive(Debug, Clone, Default)]
 pub struct Person {
@@ -23,6 +26,13 @@ pub struct Person {
     pub records: u32,
     /// Records that may still turn out to be somebody else's.
     pub loose: Vec<Arc<Record>>,
+}
+
+impl Person {
+    /// The records that are weighed again when something new is known.
+    pub(super) fn doubted(&self) -> &[Arc<Record>] {
+        if self.loose.len() > MOST_DOUBTED { &[] } else { &self.loose }
+    }
 }
 
 /// All persons. What is asked of many for each record stands in a table of its own: of millions most are not in the cache.

@@ -14,6 +14,9 @@ use super::{
     value::{Kind, Number, Value},
 };
 
+/// So many are not born on one day in one county: the number is an office's filler. Its givers are not looked through for one another.
+pub const CROWD: usize = 64;
+
 /// The [uncut](Number::uncut) number of a record or person, unless the birthday beside it says that it is a relative's.
 pub fn given(rules: &Rules, one: &impl Holds) -> Option<Number> {
     let number = one.each(rules.of_kind(Kind::Number)?).filter_map(of_resident).find_map(Number::uncut)?;
@@ -87,7 +90,7 @@ impl Judge {
 impl Engine {
     /// Whether two are one by such a number. Where two named persons give it, a record without a name may be of either.
     pub(super) fn is_bearer(&self, score: &Score) -> bool {
-        let is_shared = |number| self.givers(number).into_iter().filter(|giver| self.has_a_name(*giver)).count() > 1;
+        let is_shared = |number| self.crowded.contains(&number) || self.named_givers(number) > 1;
         score.uncut.is_some_and(|number| self.judge.is_within(score, Kind::Name, 0) || !is_shared(number))
     }
 
@@ -116,19 +119,73 @@ impl Engine {
     }
 
     pub(super) fn note_giver(&mut self, number: Option<Number>, person: PersonNo) {
-        if let Some(number) = number {
-            self.uncut.entry(number.term()).or_default().insert(person);
+        let Some(number) = number.map(|number| number.term()) else { return };
+        let givers = self.uncut.entry(number).or_default();
+        // Those without a name may all be one: earlier versions made a person of each such record.
+        if givers.insert(person) && givers.len().is_multiple_of(CROWD) && self.named_givers(number) >= CROWD {
+            self.crowded.insert(number);
         }
     }
 
-    /// Who gives the number of this term now.
+    /// Who gives the number of this term now; nobody of a crowd.
     fn givers(&self, number: u64) -> BTreeSet<PersonNo> {
         let gives =
             |giver: &PersonNo| given(&self.judge.rules, self.people.profile(*giver)).is_some_and(|it| it.term() == number);
-        self.uncut.get(&number).into_iter().flatten().map(|giver| self.root(*giver)).filter(gives).collect()
+        let noted = self.uncut.get(&number).filter(|_| !self.crowded.contains(&number));
+        noted.into_iter().flatten().map(|giver| self.root(*giver)).filter(gives).collect()
+    }
+
+    fn named_givers(&self, number: u64) -> usize {
+        self.givers(number).into_iter().filter(|giver| self.has_a_name(*giver)).count()
     }
 
     fn has_a_name(&self, person: PersonNo) -> bool {
         is_named(&self.judge.rules, self.people.profile(person))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::identity::link::{Record, people::Person, profile::Profile, tests::check};
+
+    const ZEROS: &str = "220171195006013000";
+
+    /// An engine with a person for each name, all of whom give one such number.
+    fn givers(names: impl Iterator<Item = String>) -> Engine {
+        let mut engine = check(&[], &[]).engine;
+        for name in names {
+            let texts = [name.as_str(), ZEROS, "", "", "", ""].map(|text| (!text.is_empty()).then(|| text.to_owned()));
+            let profile = Arc::new(Profile::of_one(&Record::of(&engine.judge.rules, &texts)));
+            engine.seat(Person { profile, records: 1, loose: Vec::new() });
+        }
+        engine
+    }
+
+    fn name(n: usize) -> String {
+        let nth = |chars: &str, place| chars.chars().nth(place).unwrap();
+        format!("{}{}花", nth("王李张刘陈杨赵黄周吴", n / 10), nth("金银玉桂兰梅菊莲翠春", n % 10))
+    }
+
+    /// Each record had all earlier givers weighed again: sixteen thousand took minutes.
+    #[test]
+    fn a_crowd_is_not_looked_through_and_gets_no_record_without_a_name() {
+        assert_eq!(givers((1..CROWD).map(name)).other_givers(0).count(), CROWD - 2);
+        let engine = givers((0..CROWD).map(name).chain([String::new()]));
+        assert_eq!(engine.other_givers(0).count(), 0);
+        let is_hers = |other: usize| {
+            let other = engine.people.profile(PersonNo::try_from(other).unwrap());
+            engine.is_bearer(&engine.judge.score(engine.people.profile(0), other, true))
+        };
+        assert_eq!([is_hers(0), is_hers(CROWD)], [true, false]);
+    }
+
+    #[test]
+    fn her_own_records_without_a_name_are_no_crowd() {
+        let mut engine = givers([name(0)].into_iter().chain(vec![String::new(); 2 * CROWD]));
+        engine.join_bearers(joining(&engine.judge.rules, engine.people.profile(0)).unwrap().term());
+        assert_eq!(engine.person(0).records as usize, 2 * CROWD + 1);
     }
 }

@@ -231,8 +231,8 @@ fn with_a_rest(short: &Name, long: &Name) -> Level {
 /// 王吉吉 for 王喆.
 fn is_in_parts(short: &Name, long: &Name) -> bool {
     let at = short.chars.iter().zip(&long.chars).take_while(|(one, other)| one == other).count();
-    let Some(parts) = short.chars.get(at).copied().and_then(parts_of) else { return false };
-    parts.chars().chain(short.chars[at + 1..].iter().copied()).eq(long.chars[at..].iter().copied())
+    let [rare, rest @ ..] = &short.chars[at..] else { return false };
+    parts_of(*rare).any(|parts| parts.chars().chain(rest.iter().copied()).eq(long.chars[at..].iter().copied()))
 }
 
 /// A character that old systems lack is left out for that reason.
@@ -321,6 +321,7 @@ mod tests {
         check("李", "王䶮", Some("none"));
         check("王吉吉", "王喆", Some("look-alike"));
         check("刘方方土宇", "刘堃宇", Some("look-alike"));
+        check("王双吉", "王喆", Some("look-alike"));
         check("王吉祥", "王喆", Some("surname"));
         check("欧?强", "欧阳国强", Some("wild"));
     }

@@ -93,7 +93,43 @@ fn bits_against(kind: Kind, bits: f32, least: f32) -> f32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::link::tests::{HOME, check};
+    use crate::identity::link::{
+        Record,
+        guard::DISTRICT,
+        profile::Profile,
+        tests::{HOME, check},
+    };
+
+    /// The home that lacked its county fitted any, and a year any day in it: either made namesakes one.
+    #[test]
+    fn what_says_less_hides_no_difference() {
+        let of = |number, born, home| ["赵浩轩", number, born, "男", home, ""];
+        let (number, born) = ("220171199904240019", "1999-04-24");
+        let he = of(number, born, "延吉市锦绣嘉园15栋3单元201室");
+        let without_county = of(number, born, "锦绣嘉园15栋3单元201室");
+        let namesake = of("", born, "东辽县万科名苑17栋4单元1102室");
+        assert!(!check(&[he, without_county, namesake], &["0", "0", "2"]).engine.questions.is_empty());
+        check(&[he, without_county, of("", born, "延吉市万科名苑17栋4单元1102室")], &["0"; 3]);
+        for year in ["1999", "1999-01-01", "1999-07-01"] {
+            check(&[he, of(number, year, ""), of("", "1999-11-03", "延吉市")], &["0", "0", "2"]);
+        }
+    }
+
+    /// Her village without the house fitted every house in it.
+    #[test]
+    fn a_village_hides_no_other_house() {
+        let judge = check(&[], &[]).engine.judge;
+        let living = |homes: &[&str]| {
+            let mut profile = Profile::default();
+            for home in homes {
+                let address = Some(format!("榆树市大岭镇双井村{home}"));
+                profile.absorb(&Record::of(&judge.rules, &[None, None, None, None, address, None]));
+            }
+            profile
+        };
+        let level = |homes: &[&str]| judge.level(&judge.score(&living(homes), &living(&["5组40号"]), true), Kind::Address);
+        assert_eq!([level(&[""]), level(&["", "3组12号"]), level(&["", "5组40号"])], [PLACE, DISTRICT, 0].map(Some));
+    }
 
     /// She went for a slip in her sister's name.
     #[test]

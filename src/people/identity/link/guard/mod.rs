@@ -50,6 +50,8 @@ pub(super) const FAR: Level = 7;
 pub(super) const DOOR: Level = 1;
 /// The level of addresses in one street or village.
 pub(super) const PLACE: Level = 2;
+/// The level of addresses that are, or may be, in one county.
+pub(super) const DISTRICT: Level = 3;
 /// The level of addresses in two counties.
 pub(super) const ELSEWHERE: Level = 4;
 

@@ -3,10 +3,10 @@
 use super::{Judge, is_part};
 use crate::identity::link::{
     compare::{self, Level, SWAPPED},
-    guard::{ANOTHER, HOMOPHONE, LETTERS, NEAR, VAGUE, YEAR},
+    guard::{ANOTHER, DISTRICT, HOMOPHONE, LETTERS, NEAR, PLACE, VAGUE, YEAR},
     profile::Holds,
     rules::Field,
-    value::{Day, Kind, Value, date::FAR_DAYS},
+    value::{Address, Day, Kind, Value, date::FAR_DAYS},
 };
 
 /// How much of a term's rarity counts when the two are only similar.
@@ -33,6 +33,9 @@ impl Judge {
                     continue;
                 }
                 let Some(mut level) = self.compare(field.kind, left, right) else { continue };
+                if hides_two_homes(place, level, [left, right], one, other) {
+                    continue;
+                }
                 if let Some(partner) = field.swap_with.filter(|_| level > compare::SWAPPED && field.kind == Kind::Text)
                     && is_swapped(place, partner, one, other)
                 {
@@ -119,12 +122,29 @@ fn telling_more(kind: Kind, one: (Level, f32), other: (Level, f32)) -> (Level, f
     }
 }
 
-/// The values of a field, but for a filling or a month where the real birthday is known: strangers have the same, and it would hide that
-/// their birthdays differ. So would a sex that one record gives against three.
+/// Whether two addresses agree so far only because one of them lacks the county or the house, which both persons have in others.
+fn hides_two_homes(place: usize, level: Level, pair: [&Value; 2], one: &impl Holds, other: &impl Holds) -> bool {
+    let [Value::Address(left), Value::Address(right)] = pair else { return false };
+    let both_have = |is_it: &dyn Fn(&Address) -> bool| {
+        let is_it = |value: &Value| matches!(value, Value::Address(home) if is_it(home));
+        one.each(place).any(is_it) && other.each(place).any(is_it)
+    };
+    [left, right].into_iter().any(|vague| match level {
+        PLACE => vague.site.door == 0 && both_have(&|home| home.site.place == vague.site.place && home.site.door != 0),
+        DISTRICT => vague.district == 0 && both_have(&|home| home.district != 0),
+        _ => false,
+    })
+}
+
+/// The values of a field, but for a filling, a year or a month where the real birthday is known: strangers have the same, and it would
+/// hide that their birthdays differ. So would a sex that one record gives against three.
 fn telling(place: usize, one: &impl Holds) -> impl Iterator<Item = &Value> {
     let is_filling = move |day: &Day| {
-        let is_real =
-            |other: &Day| if day.is_epoch() { other.year != day.year } else { other.day != 0 && day.shares_month(*other) };
+        let is_real = |other: &Day| match () {
+            () if day.is_epoch() => other.year != day.year,
+            () if day.is_year() && !other.is_vague() => other.year == day.year,
+            () => other.day != 0 && day.shares_month(*other),
+        };
         day.is_vague() && one.each(place).any(|other| matches!(other, Value::Date(other) if is_real(other)))
     };
     let is_outvoted = move |value: &Value| {

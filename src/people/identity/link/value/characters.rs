@@ -145,8 +145,9 @@ pub(super) fn has_other_sound(c: char, sound: u16) -> bool {
         && SECOND_READINGS.iter().any(|(known, reading)| *known == c && table().syllables.get(*reading) == Some(&sound))
 }
 
-pub(super) fn parts_of(c: char) -> Option<&'static str> {
-    is_in(List::Parts, c).then(|| PARTS.split_ascii_whitespace().find_map(|parts| parts.strip_prefix(c)))?
+pub(super) fn parts_of(c: char) -> impl Iterator<Item = &'static str> {
+    let listed = if is_in(List::Parts, c) { PARTS } else { "" };
+    listed.split_ascii_whitespace().filter_map(move |parts| parts.strip_prefix(c))
 }
 
 /// Beyond all syllables.

@@ -7,8 +7,8 @@ const LABELS: [&str; 5] = ["姓名", "患者", "申请人", "户主姓名", "户
 /// Forms of address before a name in letters. MRS JOHN SMITH is his wife.
 const TITLES: [&str; 3] = ["MR ", "MS ", "MISS "];
 /// Remarks behind a name that are about its bearer, the longer first. 户主 and 家属 may mean another.
-const REMARKS: [&str; 12] =
-    ["本人", "自费", "医保", "低保户", "低保", "五保户", "特困", "已故", "已死亡", "死亡", "已注销", "注销"];
+const REMARKS: &str =
+    "本人 自费 医保 低保户 低保 五保户 五保 特困户 特困 贫困户 残疾人 残疾 重残 高龄 已故 已死亡 死亡 已注销 注销";
 /// What stands before a former name in its brackets.
 const FORMER: [&str; 2] = ["曾用名", "原名"];
 
@@ -17,7 +17,8 @@ pub(super) fn without_remarks(chars: &[char]) -> &[char] {
     let is_name = |rest: &&[char]| rest.len() >= 2;
     // 王丽非本人 is not 王丽非 herself.
     let is_denied = before(chars, "非本人").filter(is_name).is_some();
-    let bare = REMARKS.iter().find_map(|remark| before(chars, remark)).filter(|_| !is_denied).or_else(|| first_of_some(chars));
+    let bare =
+        REMARKS.split(' ').find_map(|remark| before(chars, remark)).filter(|_| !is_denied).or_else(|| first_of_some(chars));
     let chars = bare.map(trimmed).filter(is_name).unwrap_or(chars);
     let digits = chars.iter().take_while(|c| c.is_ascii_digit()).count();
     let bed = || ["床", "·"].iter().find_map(|sign| behind(&chars[digits..], sign)).filter(|_| digits > 0);
@@ -89,8 +90,17 @@ mod tests {
 
     #[test]
     fn a_name_among_remarks() {
-        for text in ["12床王丽", "患者：王丽", "姓名:王丽", "王丽 低保", "王丽-自费", "王丽/本人", "患者王丽已死亡"]
-        {
+        for text in [
+            "12床王丽",
+            "患者：王丽",
+            "姓名:王丽",
+            "王丽 低保",
+            "王丽-自费",
+            "王丽/本人",
+            "患者王丽已死亡",
+            "王丽五保",
+            "王丽残疾人",
+        ] {
             assert_eq!(Name::read(text), Name::read("王丽"), "{text}");
         }
         for text in ["12、王丽", "3.王丽", "户主:王丽", "王丽等3人", "王丽等三人"] {

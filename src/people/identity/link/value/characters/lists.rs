@@ -22,9 +22,9 @@ pub(super) const SURNAMES: [(char, &str); 15] = [
 /// Readings in given names that differ from the common reading. 捍 is simplified to 扞.
 pub(super) const GIVEN: [(char, &str); 5] = [('长', "chang"), ('地', "di"), ('都', "du"), ('乾', "qian"), ('扞', "han")];
 
-/// Rare characters, each before its parts.
+/// Rare characters, each before its parts, and once more for each other way to write them.
 pub(super) const PARTS: &str = "喆吉吉 堃方方土 龑龙天 玥王月 珺王君 璟王景 瑄王宣 珮王佩 琍王利 焱火火火 淼水水水 垚土土土 犇牛牛牛 鑫金金金 赟文武贝 翀羽中 \
-     昶永日 旻日文 晟日成 烨火华 炜火韦 燚火火火火";
+     昶永日 旻日文 晟日成 烨火华 炜火韦 燚火火火火 頔由页 祎礻韦 赟斌贝 喆双吉 犇三牛 淼三水 鑫三金 焱三火 垚三土";
 
 /// Characters of given names that are read in two ways, with the less common one.
 pub(super) const SECOND_READINGS: [(char, &str); 17] = [

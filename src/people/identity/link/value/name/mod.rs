@@ -269,7 +269,7 @@ pub fn has_other_sound(c: char, sound: u16) -> bool {
 }
 
 /// The characters of which one is made, as clerks type them where a system lacks it.
-pub fn parts_of(c: char) -> Option<&'static str> {
+pub fn parts_of(c: char) -> impl Iterator<Item = &'static str> {
     characters::parts_of(c)
 }
 
