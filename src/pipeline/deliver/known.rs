@@ -28,16 +28,18 @@ impl Worker {
     pub(super) async fn skip_known(&self, items: &mut [Item]) -> Result<(), Error> {
         let keys = Arg::rows(items.iter().map(|item| (&item.delivery.id, &item.delivery.event.partitionkey)));
         let sql = "SELECT 'r', delivery_id FROM {rows} CROSS JOIN receipt WHERE delivery_id = value ->> 0 \
-                   UNION ALL SELECT DISTINCT 'p', '' FROM dead \
-                   WHERE partition_key IN (SELECT value ->> 1 FROM {rows}) AND stage = 'deliver' AND subscription = $2";
+                   UNION ALL SELECT 'p', k.name FROM (SELECT DISTINCT value ->> 1 AS name FROM {rows}) AS k \
+                   WHERE (SELECT place FROM dead WHERE partition_key = k.name AND stage = 'deliver' AND subscription = $2 \
+                   ORDER BY state, place LIMIT 1) IS NOT NULL";
         let rows = self.store.read(sql, &[keys, self.subscription.as_str().into()]).await?;
         let mut known = Known {
             receipts: rows.iter().filter(|row| row.str(0) == "r").map(|row| row.str(1).into()).collect(),
             ..Known::default()
         };
-        if rows.iter().any(|row| row.str(0) == "p") {
-            let batch: Vec<(&str, &str)> =
-                items.iter().map(|item| (item.delivery.event.partitionkey.as_str(), item.delivery.event.id.as_str())).collect();
+        let with_letters: FxHashSet<&str> = rows.iter().filter(|row| row.str(0) == "p").map(|row| row.str(1)).collect();
+        if !with_letters.is_empty() {
+            let batch = items.iter().map(|item| (item.delivery.event.partitionkey.as_str(), item.delivery.event.id.as_str()));
+            let batch: Vec<(&str, &str)> = batch.filter(|(key, _)| with_letters.contains(key)).collect();
             known.letters = Letters::look_up(&self.store, "deliver", self.subscription.as_str(), &batch).await?;
         }
         for item in items {

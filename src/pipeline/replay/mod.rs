@@ -20,7 +20,7 @@ use bus::{Bus, Confirm, Message, Route};
 use store::{
     Arg, Error, Row, Store, Tx,
     dead::{
-        hold::FOLLOWERS,
+        hold::{self, FOLLOWERS},
         json_ids,
         replayed::{self, Why},
     },
@@ -89,6 +89,11 @@ pub async fn through(tx: &mut Tx, ids: impl Iterator<Item = &str>) -> Result<(),
 /// Only what waits for no other reason follows, and not past an older letter that is set aside for a reason of its own.
 pub async fn follow(tx: &mut Tx, stage: &str, subscription: &str, keys: impl Iterator<Item = &str>) -> Result<Vec<Entry>, Error> {
     const NOTE: &str = "follows an earlier record of its key";
+    let keys = Arg::rows(keys);
+    let keys = hold::with_followers(tx, stage, subscription, keys).await?;
+    if keys.is_empty() {
+        return Ok(Vec::new());
+    }
     let codes = FOLLOWERS.map(|code| format!("'{code}'")).join(", ");
     let sql = format!(
         "UPDATE dead SET state = 'replaying', note = $4 WHERE state = 'parked' AND code IN ({codes}) AND id IN (SELECT id FROM \
@@ -96,7 +101,7 @@ pub async fn follow(tx: &mut Tx, stage: &str, subscription: &str, keys: impl Ite
           WHERE partition_key IN (SELECT value ->> 0 FROM {{rows}}) AND stage = $2 AND subscription = $3 \
           AND state IN ('parked', 'replaying', 'underway')) AS waiting WHERE held_from IS NULL OR place <= held_from) {RETURNING}"
     );
-    let rows = tx.read(&sql, &[json_ids(keys).into(), stage.into(), subscription.into(), NOTE.into()]).await?;
+    let rows = tx.read(&sql, &[Arg::rows(&keys), stage.into(), subscription.into(), NOTE.into()]).await?;
     add_parked(tx, rows.iter().filter(|row| row.text(5) == "deliver"), -1).await?;
     Ok(rows.iter().map(|row| entry(row, Kind::Replayed, NOTE)).collect())
 }

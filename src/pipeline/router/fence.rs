@@ -17,7 +17,7 @@ use store::{
     Arg, Error, Store,
     dead::{
         self,
-        hold::{Held, Letters},
+        hold::{self, Held, Letters},
     },
     latest::{self, BARE},
 };
@@ -56,10 +56,11 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Erro
          WHERE occurrence = value ->> 0 AND state <> 'early' \
          UNION ALL SELECT CASE WHEN {BARE} AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, \
          object_id, said, sequence, state, county, turn FROM {{rows}} CROSS JOIN fence WHERE object_id = value ->> 1 \
-         UNION ALL SELECT 'p', '', '', 0, '', 0, COALESCE(MAX(place), -1) FROM dead \
-         WHERE partition_key IN (SELECT value ->> 2 FROM {{rows}}) AND stage = 'route'"
+         UNION ALL SELECT 'p', k.name, '', 0, '', 0, 0 FROM (SELECT DISTINCT value ->> 2 AS name FROM {{rows}}) AS k \
+         WHERE (SELECT place FROM dead WHERE partition_key = k.name AND stage = 'route' AND subscription = '' \
+         ORDER BY state, place LIMIT 1) IS NOT NULL"
     );
-    let (mut known, mut letters) = (Known::default(), false);
+    let (mut known, mut with_letters) = (Known::default(), FxHashSet::default());
     for row in store.read(&sql, &[keys]).await? {
         match row.str(0) {
             "o" => drop(known.seen.insert(row.str(1).into())),
@@ -72,13 +73,14 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Erro
                     .said
                     .insert(row.text(1), Word { sequence: row.int(3), said: row.text(2), area: row.int(5), turn: row.int(6) });
             }
-            _ => (letters, known.newest) = (row.int(6) >= 0, row.int(6).max(0)),
+            _ => drop(with_letters.insert(row.text(1))),
         }
     }
     known.look_up_pasts(store, items).await?;
-    if letters {
-        let batch: Vec<(&str, &str)> =
-            items.iter().map(|item| (item.event.partitionkey.as_str(), item.event.id.as_str())).collect();
+    if !with_letters.is_empty() {
+        let batch = items.iter().map(|item| (item.event.partitionkey.as_str(), item.event.id.as_str()));
+        let batch: Vec<(&str, &str)> = batch.filter(|(key, _)| with_letters.contains(*key)).collect();
+        known.newest = hold::newest_routed(store, &with_letters).await?;
         known.letters = Letters::look_up(store, "route", "", &batch).await?;
     }
     Ok(known)

@@ -2,17 +2,44 @@
 //!
 //! A letter that is parked, or on its way again and not yet through, holds its key: younger messages of the key are set
 //! aside behind it. A message that is itself a letter on its way again is held by older letters only.
+//!
+//! An adapter may give a whole county one key, so its letters are read at their ends only: each statement asks for one key and one
+//! state at a time, in the order of `dead_key`. No other plan is as cheap, whatever a database has counted.
 
 use std::collections::BTreeSet;
 
-use rustc_hash::FxHashMap;
-use serde_json::{Value, json};
+use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::{Error, Store};
+use crate::{Arg, Error, Store, Tx};
 
 /// Codes of letters that wait for no reason of their own: `router::BEHIND`, `deliver::BEHIND`, `deliver::webhook::KEY_HELD`
 /// (a test compares them). They follow by themselves when what they wait for is through.
 pub const FOLLOWERS: [&str; 3] = ["CH-5304", "CH-6502", "CH-6010"];
+
+const STATES: [&str; 6] = ["parked", "rejected", "replaying", "underway", "replayed", "discarded"];
+
+/// The letters of the events of a batch, and in each state that holds a key the oldest of the others.
+const OF_BATCH: &str = "SELECT partition_key, id, event_id, occurrence, state, place FROM dead \
+     WHERE id IN (SELECT id FROM dead WHERE event_id IN (SELECT value ->> 1 FROM {rows}) \
+     AND COALESCE(stage = $2 AND subscription = $3, FALSE) \
+     UNION ALL SELECT (SELECT id FROM dead WHERE partition_key = k.name AND stage = $2 AND subscription = $3 AND state = s.name \
+     AND event_id NOT IN (SELECT value ->> 1 FROM {rows}) ORDER BY place LIMIT 1) \
+     FROM (SELECT DISTINCT value ->> 0 AS name FROM {rows}) AS k \
+     CROSS JOIN (SELECT 'parked' AS name UNION ALL SELECT 'replaying' UNION ALL SELECT 'underway') AS s) ORDER BY place";
+
+/// Keys that any letter holds but those of the batch.
+const HELD: &str = "SELECT k.name FROM (SELECT DISTINCT value ->> 0 AS name FROM {rows}) AS k \
+     CROSS JOIN (SELECT 'parked' AS name UNION ALL SELECT 'replaying' UNION ALL SELECT 'underway') AS s \
+     WHERE (SELECT place FROM dead WHERE partition_key = k.name AND stage = $2 AND subscription = $3 AND state = s.name \
+     AND id NOT IN (SELECT value ->> 1 FROM {rows}) ORDER BY place LIMIT 1) IS NOT NULL";
+
+/// Keys whose oldest parked letter is a follower. Deliveries of one record share a place.
+const FIRST_PARKED: &str = "SELECT k.name FROM (SELECT DISTINCT value ->> 0 AS name FROM {rows}) AS k \
+     WHERE (SELECT code FROM dead WHERE partition_key = k.name AND stage = $2 AND subscription = $3 AND state = 'parked' \
+     ORDER BY place, CASE WHEN code IN ($4, $5, $6) THEN 0 ELSE 1 END LIMIT 1) IN ($4, $5, $6)";
+
+const NEWEST: &str = "SELECT MAX((SELECT place FROM dead WHERE partition_key = value ->> 0 AND stage = value ->> 1 \
+     AND subscription = value ->> 2 AND state = value ->> 3 ORDER BY place DESC LIMIT 1)) FROM {rows}";
 
 /// One letter of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,11 +64,10 @@ impl Held {
     }
 }
 
-/// The letters that matter for a batch: those that hold one of its keys, and those of its own events.
+/// The letters that matter for a batch: the oldest that hold its keys, and those of its own events.
 #[derive(Debug, Default)]
 pub struct Letters(FxHashMap<String, OfKey>);
 
-/// A whole payroll may wait under one key, so no record looks through all of them.
 #[derive(Debug, Default)]
 struct OfKey {
     by_event: FxHashMap<String, Vec<Held>>,
@@ -52,12 +78,8 @@ struct OfKey {
 impl Letters {
     /// One look-up for a batch of partition keys and event ids, at one stage and for one receiver (empty for the router).
     pub async fn look_up(store: &Store, stage: &str, subscription: &str, batch: &[(&str, &str)]) -> Result<Self, Error> {
-        let rows: Vec<Value> = batch.iter().map(|(key, event)| json!([key, event])).collect();
-        let sql = "SELECT partition_key, id, event_id, occurrence, state, place FROM dead \
-                   WHERE stage = $2 AND subscription = $3 AND partition_key IN (SELECT value ->> 0 FROM {rows}) \
-                   AND (state IN ('parked', 'replaying', 'underway') OR event_id IN (SELECT value ->> 1 FROM {rows})) ORDER BY place";
         let mut letters = Self::default();
-        for row in store.read(sql, &[Value::Array(rows).to_string().into(), stage.into(), subscription.into()]).await? {
+        for row in store.read(OF_BATCH, &[Arg::rows(batch.iter().copied()), stage.into(), subscription.into()]).await? {
             let held =
                 Held { id: row.text(1), event_id: row.text(2), occurrence: row.text(3), state: row.text(4), place: row.int(5) };
             letters.add(row.text(0), held);
@@ -90,6 +112,35 @@ impl Letters {
             others.retain(|held| held.id != letter.id);
         }
     }
+}
+
+/// Those of the keys that a letter holds which is not named beside them, by its id.
+pub async fn held_by_others(tx: &mut Tx, stage: &str, subscription: &str, letters: Arg) -> Result<BTreeSet<String>, Error> {
+    let rows = tx.read(HELD, &[letters, stage.into(), subscription.into()]).await?;
+    Ok(rows.iter().map(|row| row.text(0)).collect())
+}
+
+/// Those of the keys of which a letter may follow now.
+pub async fn with_followers(tx: &mut Tx, stage: &str, subscription: &str, keys: Arg) -> Result<Vec<String>, Error> {
+    let args: Vec<Arg> = [keys].into_iter().chain([stage, subscription].into_iter().chain(FOLLOWERS).map(Arg::from)).collect();
+    Ok(tx.read(FIRST_PARKED, &args).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// The place of the newest letter of these keys at the router; 0 if they have none.
+pub async fn newest_routed(store: &Store, keys: &FxHashSet<String>) -> Result<i64, Error> {
+    let keys = in_each_state(keys.iter().map(|key| (key.as_str(), "route", "")));
+    let rows = store.read(NEWEST, &[keys]).await?;
+    Ok(rows.first().map_or(0, |row| row.int(0)))
+}
+
+/// The same of keys, each with stage and receiver.
+pub(super) async fn newest(tx: &mut Tx, keys: &[(&str, &str, &str)]) -> Result<i64, Error> {
+    Ok(tx.read(NEWEST, &[in_each_state(keys.iter().copied())]).await?.first().map_or(0, |row| row.int(0)))
+}
+
+fn in_each_state<'a>(keys: impl Iterator<Item = (&'a str, &'a str, &'a str)>) -> Arg {
+    let keys: BTreeSet<_> = keys.collect();
+    Arg::rows(keys.into_iter().flat_map(|(key, stage, subscription)| STATES.map(|state| (key, stage, subscription, state))))
 }
 
 #[cfg(test)]

@@ -125,10 +125,9 @@ pub async fn file(tx: &mut Tx, keys: &Keys, letters: &[Letter]) -> Result<Filed,
     let known = format!("SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {{rows}}) AND COALESCE(NOT {MENDED}, FALSE)");
     let known = tx.read(&known, &[old.into()]).await?.len();
     // A clock may be set back: what is set aside now stands behind the letters that its key has.
-    let held = json_ids(letters.iter().map(|letter| letter.partition_key.as_str()).filter(|key| !key.is_empty()));
-    let sql = "SELECT MAX(place) FROM dead WHERE partition_key IN (SELECT value ->> 0 FROM {rows})";
-    let newest = tx.read(sql, &[held.into()]).await?.first().map_or(0, |row| row.int(0));
-    let first = place().max(newest + 1);
+    let held = letters.iter().filter(|letter| !letter.partition_key.is_empty());
+    let held: Vec<_> = held.map(|one| (one.partition_key.as_str(), one.stage.as_str(), one.subscription.as_str())).collect();
+    let first = place().max(hold::newest(tx, &held).await? + 1);
     let row = |(index, letter): (usize, &&Letter)| {
         let code = letter.faults.first().map(|fault| fault.code.to_string()).unwrap_or_default();
         // The second guard of lists: a sender may have named its file after a citizen.

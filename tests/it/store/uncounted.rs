@@ -4,6 +4,7 @@ use store::{Arg, Backend, Row, Store};
 
 use super::{Db, scans::statement};
 
+mod letters;
 mod states;
 
 async fn without_counting(db: &Db) -> Store {

@@ -1,0 +1,77 @@
+//! An adapter gives a whole payroll one key, and it is set aside. Each batch went through all its letters, several times.
+
+use store::{Arg, Backend, Store, dead::hold::Letters};
+
+use super::{Db, most_of, statement};
+
+const LETTERS: i64 = 6_000;
+const BATCH: i64 = 10;
+
+/// A file, words of its statement, and the parameters behind the batch.
+const STATEMENTS: [(&str, &str, &[&str]); 5] = [
+    ("store/dead/hold.rs", "event_id NOT IN", &["route", ""]),
+    ("store/dead/hold.rs", "AND id NOT IN", &["route", ""]),
+    ("store/dead/hold.rs", "CASE WHEN code IN", &["route", "", "CH-5304", "CH-6502", "CH-6010"]),
+    ("store/dead/hold.rs", "place DESC", &[]),
+    ("pipeline/deliver/known.rs", "FROM dead", &[""]),
+];
+
+/// Half of them have gone through, and the others are on their way.
+async fn half_replayed(db: &Db) -> Store {
+    let store = db.open().await;
+    let sql = "INSERT INTO dead (id, event_id, place, state, stage, code, bookdate, system, subscription, partition_key, occurrence, \
+               dataset, faults, body, at, note) SELECT value ->> 0, value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, 'route', \
+               'CH-5304', '', '', '', 'payroll', '', '', '[]', '', 0, '' FROM {rows}";
+    let rows = (0..LETTERS).map(|n| (format!("e{n}"), n, if n < LETTERS / 2 { "replayed" } else { "replaying" }));
+    store.write(sql, &[Arg::rows(rows)]).await.unwrap();
+    store
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_gets_its_own_letters_and_the_next_that_holds() {
+    for backend in [Backend::Sqlite, Backend::Postgres] {
+        let db = Db::new(backend).await;
+        let store = half_replayed(&db).await;
+        let event = |n: i64| format!("e{}", LETTERS / 2 + n);
+        let events: Vec<String> = (0..BATCH).map(event).collect();
+        let batch: Vec<(&str, &str)> = events.iter().map(|event| ("payroll", event.as_str())).collect();
+        let mut letters = Letters::look_up(&store, "route", "", &batch).await.unwrap();
+        for event in &events {
+            let own = letters.of_event("payroll", event)[0].clone();
+            assert!(!letters.is_held("payroll", Some(&own)));
+            letters.through("payroll", &own);
+        }
+        assert!(letters.is_held("payroll", None));
+        assert_eq!([BATCH, BATCH + 1].map(|n| letters.of_event("payroll", &event(n)).len()), [1, 0]);
+    }
+}
+
+/// It has counted one key, and takes any other for as frequent.
+#[tokio::test(flavor = "multi_thread")]
+async fn postgres_reads_the_letters_of_a_key_at_their_ends() {
+    let db = Db::new(Backend::Postgres).await;
+    let store = half_replayed(&db).await;
+    store.write("ANALYZE dead", &[]).await.unwrap();
+    for (file, words, parameters) in STATEMENTS {
+        let sql = statement(file, words).replace("'deliver'", "'route'");
+        for (key, second) in [("payroll", "route"), ("payroll", "payroll"), ("another", "route"), ("another", "another")] {
+            let mut args = vec![Arg::rows([(key, second, "", "replaying")])];
+            args.extend(parameters.iter().copied().map(Arg::from));
+            let plan = store.read(&format!("EXPLAIN (ANALYZE, TIMING OFF) {sql}"), &args).await.unwrap();
+            assert!(most_of(&plan) <= 10, "{key}: {sql}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn sqlite_sorts_no_letters_of_a_key() {
+    let db = Db::new(Backend::Sqlite).await;
+    let store = db.open().await;
+    for (file, words, _) in STATEMENTS {
+        let plan = store.read(&format!("EXPLAIN QUERY PLAN {}", statement(file, words)), &[]).await.unwrap();
+        let by_key = plan.iter().find(|step| step.str(3).contains("dead_key (partition_key=? AND stage=? AND subscription=?"));
+        let is_sorted =
+            |step: &store::Row| step.str(3) == "USE TEMP B-TREE FOR ORDER BY" && step.int(1) == by_key.unwrap().int(1);
+        assert!(by_key.is_some() && !plan.iter().any(is_sorted), "{words}");
+    }
+}
