@@ -15,7 +15,7 @@ use base::{
     domain::{division, keyed_hash::KeyedHash, text::nfkc},
     envelope::Event,
 };
-use store::{Arg, Error, Row, Store, Tx};
+use store::{Arg, Error, Store, Tx};
 
 /// A record that says nothing of an end or of the age (NULL) leaves what is known. Last in a row stands the case that it is of.
 const UPSERT: &str = "INSERT INTO notice_head (object_id, head, in_dibao, left_on, child_until) \
@@ -35,9 +35,12 @@ const DELETED: &str = "UPDATE notice_head SET in_dibao = 0 WHERE object_id IN (S
 
 /// Dibao is as it is under the village and name that the case has today: where a village has become a community, the rural case ends
 /// and an urban one goes on. The age stays with the name: a guardian may have taken the place of a child.
-const KNOWN: &str = "SELECT h.head, c.left_on, h.child_until, (SELECT MAX(o.in_dibao) FROM notice_head o WHERE o.head = c.head) \
+const KNOWN: &str = "SELECT h.head, c.left_on, h.child_until, c.head \
      FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN notice_head h CROSS JOIN notice_head c \
      WHERE h.head = g.id AND c.object_id = replace(h.object_id, '/' || h.head, '')";
+
+/// Asked once for a name, not for each of its cases: a filler may stand in thousands.
+const IN_DIBAO: &str = "SELECT DISTINCT head FROM notice_head WHERE head IN (SELECT value ->> 0 FROM {rows}) AND in_dibao <> 0";
 
 /// Keeps what the last record of each case says of its applicant.
 pub(super) async fn note(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(), Error> {
@@ -115,6 +118,29 @@ fn villages(code: &str) -> BTreeSet<String> {
     all
 }
 
+/// What all cases of one village and name say together.
+#[derive(Default)]
+struct Cases {
+    child_until: String,
+    left_on: BTreeSet<String>,
+    in_dibao: bool,
+}
+
+async fn known(store: &Store, heads: &BTreeSet<String>) -> Result<BTreeMap<String, Cases>, Error> {
+    let rows = store.read(KNOWN, &[Arg::rows(heads)]).await?;
+    let today: BTreeSet<&str> = rows.iter().map(|row| row.str(3)).collect();
+    let in_dibao = store.read(IN_DIBAO, &[Arg::rows(today)]).await?;
+    let in_dibao: BTreeSet<&str> = in_dibao.iter().map(|row| row.str(0)).collect();
+    let mut known: BTreeMap<String, Cases> = BTreeMap::new();
+    for row in &rows {
+        let cases = known.entry(row.text(0)).or_default();
+        cases.left_on.insert(row.text(1));
+        cases.child_until = row.str(2).max(&cases.child_until).to_owned();
+        cases.in_dibao |= in_dibao.contains(row.str(3));
+    }
+    Ok(known)
+}
+
 /// The notices as they may be shown on a day, `yyyy-mm-dd`. A list whose households have all left is none.
 pub(super) async fn screened(store: &Store, keys: &Keys, day: &str, mut notices: Vec<Notice>) -> Result<Vec<Notice>, Error> {
     let hash = KeyedHash::new(&keys.hmac);
@@ -127,28 +153,23 @@ pub(super) async fn screened(store: &Store, keys: &Keys, day: &str, mut notices:
     if heads.is_empty() {
         return Ok(notices);
     }
-    let asked = [Arg::rows(&heads)];
-    let rows = store.read(KNOWN, &asked).await?;
-    let mut known: BTreeMap<&str, Vec<&Row>> = BTreeMap::new();
-    for row in &rows {
-        known.entry(row.str(0)).or_default().push(row);
-    }
+    let known = known(store, &heads).await?;
     let year = day.get(..4).unwrap_or_default();
     notices.retain_mut(|notice| {
         let had_lines = !notice.items.is_empty();
         let codes = villages(&notice.division);
         notice.items.retain_mut(|item| {
-            let own = known.get(head(&hash, &notice.division, &item.head_name).as_str());
-            let near = codes.iter().filter_map(|village| known.get(head(&hash, village, &item.head_name).as_str()));
-            let is_child = near.flatten().any(|case| case.str(2) >= year);
+            let own = known.get(&head(&hash, &notice.division, &item.head_name));
+            let mut near = codes.iter().filter_map(|village| known.get(&head(&hash, village, &item.head_name)));
+            let is_child = near.any(|cases| cases.child_until.as_str() >= year);
             if is_child {
                 WITHHELD.clone_into(&mut item.head_name);
             }
             let Some(cases) = own else { return true };
             // A list that begins after the end of a case is of a new one. The day of the end counts: sources date an end by the
             // last change of their row, so it is today again whenever a clerk touches the case.
-            let has_left = cases.iter().any(|case| (notice.from.as_str()..=day).contains(&case.str(1)));
-            notice.kind != "LIST" || !has_left || cases.iter().any(|case| case.int(3) != 0)
+            let has_left = cases.left_on.range(notice.from.clone()..).next().is_some_and(|first| first.as_str() <= day);
+            notice.kind != "LIST" || !has_left || cases.in_dibao
         });
         !had_lines || !notice.items.is_empty()
     });
