@@ -2,13 +2,13 @@
 
 use super::{kin, spelling::DIGITS};
 
-/// Labels before a name.
-const LABELS: [&str; 5] = ["姓名", "患者", "申请人", "户主姓名", "户主"];
+/// Labels before a name, the longer first.
+const LABELS: &str = "姓名 患者姓名 患者 申请人姓名 申请人 户主姓名 户主 死者姓名 死者 逝者姓名 逝者";
 /// Forms of address before a name in letters. MRS JOHN SMITH is his wife.
 const TITLES: [&str; 3] = ["MR ", "MS ", "MISS "];
 /// Remarks behind a name that are about its bearer, the longer first. 户主 and 家属 may mean another.
 const REMARKS: &str =
-    "本人 自费 医保 低保户 低保 五保户 五保 特困户 特困 贫困户 残疾人 残疾 重残 高龄 已故 已死亡 死亡 已注销 注销";
+    "本人 自费 医保 低保户 低保 五保户 五保 特困户 特困 贫困户 残疾人 残疾 重残 高龄 老人 一家 已故 已死亡 死亡 已注销 注销";
 /// What stands before a former name in its brackets.
 const FORMER: [&str; 2] = ["曾用名", "原名"];
 
@@ -22,7 +22,7 @@ pub(super) fn without_remarks(chars: &[char]) -> &[char] {
     let chars = bare.map(trimmed).filter(is_name).unwrap_or(chars);
     let digits = chars.iter().take_while(|c| c.is_ascii_digit()).count();
     let bed = || ["床", "·"].iter().find_map(|sign| behind(&chars[digits..], sign)).filter(|_| digits > 0);
-    let label = || LABELS.iter().find_map(|label| behind(chars, label));
+    let label = || LABELS.split(' ').find_map(|label| behind(chars, label));
     // Before one word it may be a part of the name.
     let title = || TITLES.iter().find_map(|title| behind(chars, title)).filter(|rest| trimmed(rest).contains(&' '));
     // 患者妈妈 is the relative of somebody who is not named.
@@ -100,6 +100,10 @@ mod tests {
             "患者王丽已死亡",
             "王丽五保",
             "王丽残疾人",
+            "死者王丽",
+            "逝者姓名：王丽",
+            "王丽老人",
+            "王丽一家",
         ] {
             assert_eq!(Name::read(text), Name::read("王丽"), "{text}");
         }
