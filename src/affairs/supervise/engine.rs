@@ -35,6 +35,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 const LOAD: u64 = 10_000;
 const REST: u32 = 9;
 const LONGEST_REST: Duration = Duration::from_secs(30);
+/// A person with more facts is a crowd, such as an account that pays a whole county.
+const CROWD: usize = 2_000;
 /// The rules have heard of these splits.
 const FOLLOWED: &str = "UPDATE identity_event SET looked = 1 FROM {rows} WHERE identity_event.id = value ->> 0";
 /// On PostgreSQL one that is being told now is followed once more: the teller locks the same rows in an order of its own.
@@ -69,14 +71,19 @@ impl Engine {
     }
 
     /// One batch; how long to rest after it. While a load waits for the routers most is left for later: it would take a quarter of
-    /// the machine from them, and all facts of a person are read again for each one that is still to come.
+    /// the machine from them, and all facts of a person are read again for each one that is still to come. So it is after
+    /// a crowd was read for a few new facts, unless others wait: while its records trickle in, it would be read without end.
     pub(super) async fn turn(&self) -> Result<Duration, Error> {
-        let began = Instant::now();
-        if !self.step().await? {
-            return Ok(PAUSE);
-        }
+        let (began, since) = (Instant::now(), clock::millis());
+        let Some(was_dear) = self.step().await? else { return Ok(PAUSE) };
         let took = began.elapsed();
-        Ok(if books::waiting(&self.store).await? > LOAD { (took * REST).min(LONGEST_REST) } else { Duration::ZERO })
+        let rests = books::waiting(&self.store).await? > LOAD || was_dear && !self.is_due_since(since).await?;
+        Ok(if rests { (took * REST).min(LONGEST_REST) } else { Duration::ZERO })
+    }
+
+    async fn is_due_since(&self, time: i64) -> Result<bool, Error> {
+        let oldest = self.store.read("SELECT due FROM fact WHERE due > 0 ORDER BY due LIMIT 1", &[]).await?;
+        Ok(oldest.first().is_some_and(|row| row.int(0) <= time))
     }
 
     /// Works on all that is due now.
@@ -84,21 +91,21 @@ impl Engine {
     /// # Errors
     /// When the store fails.
     pub async fn drain(&self) -> Result<(), Error> {
-        while self.step().await? {}
+        while self.step().await?.is_some() {}
         Ok(())
     }
 
-    /// One batch of changed facts; false when nothing was due.
-    async fn step(&self) -> Result<bool, Error> {
+    /// One batch of changed facts, if any is due. Says whether it [was dear](Verdict::is_dear).
+    async fn step(&self) -> Result<Option<bool>, Error> {
         let _alone = self.batch.lock().await;
         self.follow_merges().await?;
         self.follow_splits().await?;
-        let Some(verdict) = self.verdict().await? else { return Ok(false) };
-        let is_whole = verdict.is_whole;
+        let Some(verdict) = self.verdict().await? else { return Ok(None) };
+        let Verdict { is_whole, is_dear, .. } = verdict;
         if !verdict.file(&self.store).await? {
             tokio::time::sleep(HELD).await;
         }
-        if is_whole { Ok(true) } else { Err(sealed::shut()) }
+        if is_whole { Ok(Some(is_dear)) } else { Err(sealed::shut()) }
     }
 
     /// What the rules say of the facts that have been due longest, if any is.
@@ -120,11 +127,12 @@ impl Engine {
         let now = clock::millis();
         let done = Arg::rows(due.iter().map(|(object, at)| (object, at, if batch.shut.contains(object) { now } else { 0 })));
         let is_whole = batch.shut.is_empty();
+        let is_dear = batch.units.iter().any(|unit| unit.facts.len() > CROWD) && batch.facts.len() > 10 * due.len();
         for (rule, fault) in &found.failed {
             tracing::warn!(code = %fault.code, object = rule.as_str(), "a rule fails: `civilhub supervise backtest` tells where");
             record::upkeep_failed("supervision");
         }
-        Ok(Some(Verdict { turn, reopened, alerts: found.alerts.into_values().collect(), gone, unfound, done, is_whole }))
+        Ok(Some(Verdict { turn, reopened, alerts: found.alerts.into_values().collect(), gone, unfound, done, is_whole, is_dear }))
     }
 
     /// Persons that turned out to be one: what is known of each is now known of both, and is due again.

@@ -37,6 +37,8 @@ pub(super) struct Verdict {
     pub done: Arg,
     /// Every fact could be opened.
     pub is_whole: bool,
+    /// A crowd was read for a tenth as many changed facts, or fewer.
+    pub is_dear: bool,
 }
 
 impl Verdict {

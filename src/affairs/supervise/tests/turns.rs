@@ -42,9 +42,8 @@ async fn many_cases_of_one_person_are_held_against_samples_and_give_the_same_ale
     assert!(beside_few.count() > 150, "most name what a sample has shown");
 }
 
-/// All of them were judged five times, once for each part that was taken up.
-#[tokio::test]
-async fn all_that_is_due_of_one_person_is_done_in_one_batch() {
+/// `p1` has 6,001 payments, all of them due.
+async fn with_a_crowd() -> World {
     let world = World::new().await;
     world.tell("fund-payment", "assistance-payment", "first", &["p1"], payment("201707", "PAID", "622", "王丽")).await;
     let numbers = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 6000)";
@@ -55,14 +54,39 @@ async fn all_that_is_due_of_one_person_is_done_in_one_batch() {
     ] {
         world.store.write(&format!("{numbers} {copies}"), &[]).await.unwrap();
     }
+    world
+}
+
+/// All of them were judged five times, once for each part that was taken up.
+#[tokio::test]
+async fn all_that_is_due_of_one_person_is_done_in_one_batch() {
+    let world = with_a_crowd().await;
     let due = async || world.texts("SELECT object_id FROM fact WHERE due > 0").await.len();
     assert_eq!(due().await, 6_001);
     world.engine(Some("R1")).turn().await.unwrap();
     assert_eq!(due().await, 0);
 }
 
+/// While payments to one account came at 500 a second, all earlier ones were read again without a pause.
 #[tokio::test]
-async fn supervision_rests_beside_a_load_and_only_there() {
+async fn supervision_rests_after_a_crowd_was_read_for_little_unless_others_wait() {
+    let world = with_a_crowd().await;
+    let engine = world.engine(Some("R1"));
+    let pay = async |subject: &str, person: &str| {
+        world.tell("fund-payment", "assistance-payment", subject, &[person], payment("201708", "PAID", subject, "王丽")).await;
+    };
+    assert!(engine.turn().await.unwrap().is_zero(), "all were new");
+    pay("next", "p1").await;
+    assert!(!engine.turn().await.unwrap().is_zero());
+    pay("last", "p1").await;
+    for other in 0..300 {
+        pay(&format!("other{other}"), &format!("q{other}")).await;
+    }
+    assert!(engine.turn().await.unwrap().is_zero());
+}
+
+#[tokio::test]
+async fn supervision_rests_beside_a_load_and_not_beside_less() {
     let world = World::new().await;
     let engine = world.engine(None);
     world.tell("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-05-20" })).await;
