@@ -16,7 +16,7 @@ mod numbers;
 /// The level of two identity numbers of which one at least is damaged or not believed.
 pub(super) const DIFFERS: Level = 3;
 /// The level from which two identity numbers are two persons'.
-const CONFLICT: Level = 4;
+pub(super) const CONFLICT: Level = 4;
 /// The level of two good numbers of one birthplace and birthday.
 pub(super) const SIBLING: Level = 5;
 /// The levels of a name that sounds the same, and of one that looks so.

@@ -208,6 +208,16 @@ mod tests {
         }
     }
 
+    /// Her cut number fitted her twin's too, and hid that the masks show two.
+    #[test]
+    fn a_cut_number_hides_no_other_ending() {
+        let of = |name, number| [name, number, "1982-03-15", "女", HOME, ""];
+        let (she, twin) = (of("邝秀英", "2201821982****0242"), of("邝秀瑛", "2201821982****0680"));
+        for cut in ["22018219820315****", "220182198203150000", "220182198203150"] {
+            check(&[she, of("邝秀英", cut), twin], &["0", "0", "2"]);
+        }
+    }
+
     /// Without a column of birthdays nothing spoke against a son of one name, or a twin sister.
     #[test]
     fn birthday_and_sex_count_where_a_mask_shows_them() {

@@ -2,8 +2,8 @@
 
 use super::{Judge, is_part};
 use crate::identity::link::{
-    compare::{self, Level, SWAPPED},
-    guard::{ANOTHER, DISTRICT, HOMOPHONE, LETTERS, NEAR, PLACE, VAGUE, YEAR},
+    compare::{self, Level, SWAPPED, TWO_EDITS},
+    guard::{ANOTHER, CONFLICT, DISTRICT, HOMOPHONE, LETTERS, NEAR, PLACE, VAGUE, YEAR},
     profile::Holds,
     rules::Field,
     value::{Address, Day, Kind, Value, date::FAR_DAYS},
@@ -33,7 +33,9 @@ impl Judge {
                     continue;
                 }
                 let Some(mut level) = self.compare(field.kind, left, right) else { continue };
-                if hides_two_homes(place, level, [left, right], one, other) {
+                if hides_two_homes(place, level, [left, right], one, other)
+                    || hides_two_numbers(place, level, [left, right], one, other)
+                {
                     continue;
                 }
                 if let Some(partner) = field.swap_with.filter(|_| level > compare::SWAPPED && field.kind == Kind::Text)
@@ -134,6 +136,16 @@ fn hides_two_homes(place: usize, level: Level, pair: [&Value; 2], one: &impl Hol
         DISTRICT => vague.district == 0 && both_have(&|home| home.district != 0),
         _ => false,
     })
+}
+
+/// The same of a cut number, which fits both twins, where each has a masked one that shows by what they differ.
+fn hides_two_numbers(place: usize, level: Level, [left, right]: [&Value; 2], one: &impl Holds, other: &impl Holds) -> bool {
+    let level_of = |one, other| compare::compare(Kind::Number, one, other);
+    let fits = |given, part| level_of(given, part).is_none_or(|level| level <= TWO_EDITS);
+    let differ = |hers, theirs| fits(hers, left) && fits(theirs, right) && level_of(hers, theirs) >= Some(CONFLICT);
+    matches!(left, Value::Number(_))
+        && level == TWO_EDITS
+        && one.each(place).any(|hers| other.each(place).any(|theirs| differ(hers, theirs)))
 }
 
 /// The values of a field, but for a filling, a year or a month where the real birthday is known: strangers have the same, and it would
