@@ -49,12 +49,14 @@ async fn killed_at_any_moment_nothing_is_asked_by_two_numbers_and_every_report_c
     let began = Instant::now();
     assert!(pass(&street).wait().unwrap().success());
     let mut whole = began.elapsed();
-    let mut killed = 0;
-    for kill in 0..kills {
-        ask(kill + 1).await;
+    let (mut killed, mut requests) = (0, 1);
+    while killed < kills {
+        assert!(requests <= 4 * kills, "{killed} of {requests} were killed under way");
+        ask(requests).await;
+        requests += 1;
         let mut child = pass(&street);
         // From the first to the last step, in turns that do not follow one another.
-        let step = (kill * 7 + 3) % kills.max(1);
+        let step = (killed * 7 + 3) % kills;
         tokio::time::sleep(whole.mul_f64(0.25 + 0.75 * step as f64 / kills as f64)).await;
         match child.try_wait().unwrap() {
             None => killed += 1,
@@ -64,7 +66,6 @@ async fn killed_at_any_moment_nothing_is_asked_by_two_numbers_and_every_report_c
         child.kill().unwrap();
         child.wait().unwrap();
     }
-    assert!(killed * 2 >= kills, "{killed} of {kills} were killed under way");
     let open = "SELECT COUNT(*) FROM verification WHERE state <> 'REPORTED'";
     let deadline = Instant::now() + Duration::from_secs(240);
     while books.store.read(open, &[]).await.unwrap()[0].int(0) > 0 {
@@ -72,7 +73,7 @@ async fn killed_at_any_moment_nothing_is_asked_by_two_numbers_and_every_report_c
         let mut child = pass(&street);
         tokio::task::block_in_place(|| child.wait()).unwrap();
     }
-    once(&books, &street, kills + 1).await;
+    once(&books, &street, requests).await;
 }
 
 async fn once(books: &Books, street: &Banks, requests: usize) {
