@@ -49,6 +49,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 const HOLD: Duration = Duration::from_secs(1500);
 /// The same when the receiver may only fail at what is left of the batch: others get their turn.
 const HOLD_DOUBTED: Duration = Duration::from_secs(10);
+/// What was handed back and has not come again after so long has gone to another process.
+const TAKEN_OVER: Duration = Duration::from_secs(5);
 
 /// One receiver's end of the pipeline: its queue, its lane, its chain in the ledger.
 pub struct Worker {
@@ -92,6 +94,7 @@ impl Worker {
         measure::circuit(&self.lane);
         while !cancel.is_cancelled() {
             if self.is_paused() {
+                measure::handed_back(&self.lane);
                 clock::pause(PAUSE, &cancel).await;
                 continue;
             }
@@ -121,15 +124,19 @@ impl Worker {
             .consume(&Queue::Deliver(self.subscription.clone()), self.prefetch)
             .await
             .map_err(|error| error.to_string())?;
+        let mut idle_since = Some(Instant::now());
         while !cancel.is_cancelled() && !self.is_paused() {
             let batch =
                 self.linger.batch(self.lane.batch_size(), consumer.as_mut(), cancel).await.map_err(|error| error.to_string())?;
+            idle_since = idle_since.filter(|_| batch.is_empty());
+            if idle_since.is_some_and(|since| since.elapsed() > TAKEN_OVER) {
+                measure::handed_back(&self.lane);
+            }
             let given_back =
                 work(&mut session, &mut watch, consumer.as_mut(), &batch, cancel).await.map_err(|error| error.to_string())?;
             if given_back && !cancel.is_cancelled() {
                 // Only a consumer that goes away gives its messages back to every broker.
                 tracing::debug!(subscription = %self.subscription, "what the receiver does not take is handed back for a moment");
-                measure::handed_back(&self.lane);
                 return Ok(());
             }
         }
