@@ -51,14 +51,18 @@ async fn a_batch_gets_its_own_letters_and_the_next_that_holds() {
 async fn postgres_reads_the_letters_of_a_key_at_their_ends() {
     let db = Db::new(Backend::Postgres).await;
     let store = half_replayed(&db).await;
-    store.write("ANALYZE dead", &[]).await.unwrap();
+    let mut tx = store.begin().await.unwrap();
+    // So few rows would be joined by reading them all.
+    for sql in ["ANALYZE dead", "SET LOCAL enable_hashjoin = off", "SET LOCAL enable_mergejoin = off"] {
+        tx.execute(sql, &[]).await.unwrap();
+    }
     for (file, words, parameters) in STATEMENTS {
         let sql = statement(file, words).replace("'deliver'", "'route'");
         for (key, second) in [("payroll", "route"), ("payroll", "payroll"), ("another", "route"), ("another", "another")] {
             let mut args = vec![Arg::rows([(key, second, "", "replaying")])];
             args.extend(parameters.iter().copied().map(Arg::from));
-            let plan = store.read(&format!("EXPLAIN (ANALYZE, TIMING OFF) {sql}"), &args).await.unwrap();
-            assert!(most_of(&plan) <= 10, "{key}: {sql}");
+            let plan = tx.read(&format!("EXPLAIN (ANALYZE, TIMING OFF) {sql}"), &args).await.unwrap();
+            assert!(most_of(&plan) <= 10, "{key}: {:#?}", plan.iter().map(|step| step.str(0)).collect::<Vec<_>>());
         }
     }
 }
