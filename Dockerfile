@@ -33,8 +33,10 @@ COPY --from=build /image/usr/share/doc/civilhub /usr/share/doc/civilhub
 COPY --from=build --chown=10001:10001 /image/var/lib/civilhub /var/lib/civilhub
 USER 10001:10001
 WORKDIR /usr/share/civilhub
+# A driver without functions for Unicode takes its character set from the locale.
 ENV CIVILHUB__HUB__DATA=/var/lib/civilhub \
-    CIVILHUB__HTTP__LISTEN=0.0.0.0:8080
+    CIVILHUB__HTTP__LISTEN=0.0.0.0:8080 \
+    LANG=C.UTF-8
 EXPOSE 8080
 ENTRYPOINT ["/usr/bin/civilhub"]
 CMD ["serve"]

@@ -36,6 +36,8 @@ export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-758169}
 runner+=(--test-threads "$((3 * $(nproc) + 8))")
 # The runner would start itself once more before each test, for the sake of a Ctrl-Z at that very moment.
 export NEXTEST_DOUBLE_SPAWN=0
+# A service or a container has no locale, and drivers of databases mind that.
+unset LANG LC_ALL LC_CTYPE
 # CIVILHUB_SHOW=1: what the tests print, also when all is well.
 [ -z "${CIVILHUB_SHOW:-}" ] || runner+=(--no-capture)
 "${runner[@]}" "$@"

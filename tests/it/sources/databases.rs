@@ -7,6 +7,9 @@ use sqlx::{AnyPool, AssertSqlSafe, any::AnyPoolOptions};
 
 use super::*;
 use crate::support::{eventually, mariadb::MariaDb, postgres::Postgres, unique};
+use texts::{names_may_be_chinese, old_texts_come_as_their_bytes_say};
+
+mod texts;
 
 /// How a database is reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -229,39 +232,6 @@ async fn null_and_the_empty_text_differ(place: &Place, db: &Db) {
     assert_eq!((&rows[0]["NAME"], &rows[1]["NAME"]), (&json!(""), &Value::Null));
 }
 
-async fn old_texts_come_as_their_bytes_say(place: &Place, db: &Db) {
-    let latin1 = if db.road.server() == Server::MariaDb { "VARCHAR(20) CHARACTER SET latin1" } else { "VARCHAR(20)" };
-    // 张 and 王€ in GBK: the second holds a byte that ISO 8859-1 and code page 1252 read differently.
-    let bytes = match db.road.server() {
-        Server::Sqlite => ["CAST(x'D5C5' AS TEXT)", "CAST(x'CDF5A2E3' AS TEXT)", "CAST(x'FF' AS TEXT)"],
-        Server::Postgres => {
-            ["convert_from('\\xD5C5', 'LATIN1')", "convert_from('\\xCDF5A2E3', 'LATIN1')", "convert_from('\\xFF', 'LATIN1')"]
-        }
-        Server::MariaDb => ["x'D5C5'", "x'CDF5A2E3'", "x'FF'"],
-    };
-    db.run(&format!("CREATE TABLE t (id INTEGER PRIMARY KEY, g {latin1}, u VARCHAR(40), v VARCHAR(14))")).await;
-    for (id, bytes) in bytes.iter().enumerate() {
-        // The second text column is UTF-8 that was taken for Latin-1 and stored as UTF-8 again.
-        db.run(&format!("INSERT INTO t VALUES ({id}, {bytes}, 'å¼\u{a0}ä¸‰', '20170703090000')")).await;
-    }
-    let object = "table = 't'\nkey = ['id']\nwatermark = 'v'\nwatermark_format = 'yyyymmddhh24miss'\ngbk_in_latin1 = ['g']";
-    let (mut source, mut position) = (db.source(place, object), Position::default());
-    let (rows, faults) = drain(&mut *source, &mut position).await;
-    assert_eq!(rows.iter().map(|row| &row["g"]).collect::<Vec<_>>(), ["张", "王€"]);
-    assert_eq!((faults.len(), faults[0].place.column.as_deref()), (1, Some("g")), "{faults:?}");
-    assert_eq!(rows[0]["u"], "å¼\u{a0}ä¸‰", "what no option names stays as it is");
-    assert_eq!(base::domain::mojibake::repair(rows[0]["u"].as_str().unwrap()).unwrap(), "张三");
-    let wrong = object.replace("['id']", "['g']");
-    assert!(place.open(&format!("kind = 'sql'\n{}", db.source), &wrong).is_err(), "keys are compared in the database");
-    if db.road.server() == Server::MariaDb {
-        // The server has no Unicode for FE9F, and gave `王?`.
-        db.run("CREATE TABLE r (id INTEGER PRIMARY KEY, g VARCHAR(9) CHARACTER SET gbk, v VARCHAR(14))").await;
-        db.run("INSERT INTO r VALUES (1, _gbk x'CDF5FE9F', '20170703090000')").await;
-        let (mut source, mut position) = (db.source(place, &object.replace("'t'", "'r'")), Position::default());
-        assert_eq!(drain(&mut *source, &mut position).await.0[0]["g"], "王䶮");
-    }
-}
-
 async fn seconds_since_1970_are_a_watermark(place: &Place, db: &Db) {
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, s BIGINT)").await;
     let now = base::clock::now().unix_timestamp();
@@ -371,7 +341,8 @@ macro_rules! suite {
         mod $module {
             use super::*;
             suite!(@cases $road: equal_watermarks_and_late_commits values_stay_what_they_are null_and_the_empty_text_differ
-                old_texts_come_as_their_bytes_say seconds_since_1970_are_a_watermark counters_cross_powers_of_ten a_counter_ends_its_run_at_a_bound
+                old_texts_come_as_their_bytes_say names_may_be_chinese seconds_since_1970_are_a_watermark
+                counters_cross_powers_of_ten a_counter_ends_its_run_at_a_bound
                 values_are_bound_and_names_checked an_account_that_may_only_read_is_enough a_table_tells_its_columns_key_and_rows);
         }
     )*};

@@ -210,17 +210,16 @@ fn cell(row: &mut CursorRow<'_>, column: u16) -> Result<Option<String>, Error> {
 fn columns(connection: &Connection<'_>, schema: &str, table: &str) -> Result<Answer, Error> {
     let mut answer = Answer::empty();
     let mut owner = None;
-    for row in connection.columns("", schema, table, "").map_err(|error| classify(&error))? {
-        let row = row.map_err(|error| classify(&error))?;
-        let text = |bytes: Option<&[u8]>| bytes.map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+    let mut statement = connection.preallocate().map_err(|error| classify(&error))?;
+    let mut cursor = statement.columns_cursor("", schema, table, "").map_err(|error| classify(&error))?;
+    while let Some(mut row) = cursor.next_row().map_err(|error| classify(&error))? {
+        // The places that ODBC gives them, in rising order as drivers want it.
+        let [schema, found, name, kind] = [cell(&mut row, 2)?, cell(&mut row, 3)?, cell(&mut row, 4)?, cell(&mut row, 6)?];
         // The name is a pattern to the driver: `_` in it fits any character, and there may be one such table in every schema.
-        let found = text(row.table.as_bytes());
         let same = found.as_deref().is_some_and(|found| found == table);
-        let schema = text(row.schema.as_bytes());
         if same && *owner.get_or_insert_with(|| schema.clone()) == schema {
             let mut texts = Texts::default();
-            let values = [text(row.column_name.as_bytes()), text(row.type_name.as_bytes()), found];
-            values.iter().for_each(|value| texts.push(value.as_deref()));
+            [name, kind, found].iter().for_each(|value| texts.push(value.as_deref()));
             answer.rows.push(texts);
         }
     }
@@ -276,7 +275,7 @@ mod tests {
             ("致命错误:  用户 \"reader\" Password 认证失败", "CH-2078"),
             ("FATAL:  too many connections for role \"reader\"", "CH-2001"),
         ] {
-            let record = Record { state: State(*b"08001"), native_error: 101, message: words.as_bytes().to_vec() };
+            let record = Record { state: State(*b"08001"), native_error: 101, message: words.encode_utf16().collect() };
             let said = connecting(&odbc_api::Error::Diagnostics { record, function: "SQLDriverConnect" }).to_string();
             assert!(said.starts_with(code) && !said.contains("reader"), "{said}");
         }
