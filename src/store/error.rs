@@ -33,6 +33,8 @@ const NO_DATABASE: &str = "the server has no database of that name";
 /// A pool asks again while the server is away or full, and tells in the end only that its time is up.
 const NO_CONNECTION: &str = "no connection was to be had in time";
 const LACKING: &str = "a table, a column or a right is missing";
+/// Statements are prepared under names that each connection counts for itself: behind a pooler another's may run.
+const ANOTHERS: &str = "the answer is not of the statement that was sent";
 const DAMAGED: &str = "the file of the store is damaged";
 
 /// Why the store failed.
@@ -75,6 +77,8 @@ impl Error {
             Self::Failed(why) if why.starts_with(DAMAGED) => {
                 Fault::new(FAILED, self.to_string()).hint("restore a whole copy of it")
             }
+            Self::Failed(why) if why.starts_with(ANOTHERS) => Fault::new(FAILED, self.to_string())
+                .hint("behind PgBouncer set `pool_mode = session`; else run `civilhub migrate`"),
             _ => Fault::new(FAILED, self.to_string()).hint("run `civilhub migrate`; check disk space"),
         }
     }
@@ -144,9 +148,11 @@ impl From<sqlx::Error> for Error {
                     code if is_no_room(code) => Self::NoRoom(text),
                     code if is_lacking(code, database.message()) => Self::Failed(format!("{LACKING} ({text})")),
                     code if is_damaged(code) => Self::Failed(format!("{DAMAGED} ({text})")),
+                    "22P03" => Self::Failed(format!("{ANOTHERS} ({text})")),
                     _ => Self::Failed(text),
                 }
             }
+            sqlx::Error::Decode(_) | sqlx::Error::ColumnDecode { .. } => Self::Failed(format!("{ANOTHERS} ({error})")),
             _ => Self::Failed(error.to_string()),
         }
     }
@@ -160,7 +166,7 @@ impl From<MigrateError> for Error {
             return Self::Migration(text);
         };
         match Self::from(cause) {
-            Self::Failed(why) if why.starts_with(DAMAGED) => Self::Failed(why),
+            Self::Failed(why) if why.starts_with(DAMAGED) || why.starts_with(ANOTHERS) => Self::Failed(why),
             Self::Failed(_) | Self::Taken(_) => Self::Migration(text),
             own => own,
         }
@@ -211,6 +217,8 @@ impl Hindrance {
         match error.code().as_deref()? {
             // A prepared statement that is there already, or is there no more: each connection has its own.
             "42P05" | "26000" => Some(Self::Pooler),
+            // Or it is another's, with other parameters or columns.
+            "08P01" if matches!(routine(error), Some("exec_bind_message" | "PortalSetResultFormat")) => Some(Self::Pooler),
             // PgBouncer has one code for all that it refuses.
             "08P01" if error.message().contains("extra_float_digits") => Some(Self::Parameter),
             "42501" if routine(error) == Some("CheckMyDatabase") => Some(Self::NoRight),
@@ -264,6 +272,12 @@ mod tests {
     fn a_server_at_its_time_limit_is_not_said_to_be_down() {
         assert_eq!(["57014", "55P03", "57P01", "23505"].map(is_time_limit), [true, true, false, false]);
         assert!(Error::Unreachable(format!("{TIME_IS_UP} (code 57014)")).fault().to_string().contains("`statement_timeout`"));
+    }
+
+    /// It was told to check its disk.
+    #[test]
+    fn an_answer_of_another_form_names_the_pooler() {
+        assert!(Error::from(sqlx::Error::Decode("16 bytes".into())).fault().to_string().contains("`pool_mode = session`"));
     }
 
     /// The file opens, since its first pages are whole. The cure was `civilhub migrate`.

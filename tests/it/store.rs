@@ -439,7 +439,8 @@ async fn behind_a_pooler_the_hub_works_or_says_what_to_change() {
         }
         Ok::<_, Error>(())
     };
-    assert_eq!(error.await.unwrap_err().fault().code, store::POOLED);
+    let fault = error.await.unwrap_err().fault();
+    assert!(fault.to_string().contains("pool_mode = session"), "{fault}");
 
     let (_pooler, url) = Pooler::start(&Postgres::database().await, "session").await;
     let store = Store::open(&url).await.unwrap();
