@@ -9,14 +9,15 @@ const TITLES: [&str; 3] = ["MR ", "MS ", "MISS "];
 /// Remarks behind a name that are about its bearer, the longer first. 户主 and 家属 may mean another.
 const REMARKS: &str =
     "本人 自费 医保 低保户 低保 五保户 五保 特困户 特困 贫困户 残疾人 残疾 重残 高龄 老人 一家 已故 已死亡 死亡 已注销 注销";
+/// Words that end as a remark does, and mean somebody else: 王丽非本人 is not 王丽非 herself.
+const OF_ANOTHER: [&str; 5] = ["非本人", "家老人", "的老人", "之老人", "家残疾人"];
 /// What stands before a former name in its brackets.
 const FORMER: [&str; 2] = ["曾用名", "原名"];
 
 /// A folded name without label, bed or serial number, form of address and remark. Two characters at least stay.
 pub(super) fn without_remarks(chars: &[char]) -> &[char] {
     let is_name = |rest: &&[char]| rest.len() >= 2;
-    // 王丽非本人 is not 王丽非 herself.
-    let is_denied = before(chars, "非本人").filter(is_name).is_some();
+    let is_denied = OF_ANOTHER.iter().any(|words| before(chars, words).filter(is_name).is_some());
     let bare =
         REMARKS.split(' ').find_map(|remark| before(chars, remark)).filter(|_| !is_denied).or_else(|| first_of_some(chars));
     let chars = bare.map(trimmed).filter(is_name).unwrap_or(chars);
@@ -121,6 +122,7 @@ mod tests {
     fn what_is_no_remark() {
         assert_ne!(Name::read("MRS JOHN SMITH"), Name::read("JOHN SMITH"));
         assert_ne!(Name::read("王丽户主"), Name::read("王丽"));
+        assert_ne!(Name::read("王丽家老人"), Name::read("王丽家"));
         assert_eq!(Name::read("王医保").unwrap().chars.len(), 3);
         assert!(Name::read("姓名:不详").is_none());
         for text in ["患者家属", "患者之子", "12床之女", "户主之子", "户主王丽之子"] {
