@@ -1,5 +1,6 @@
 //! What the hub has heard of records already, asked once for a batch.
 
+mod rejected;
 pub(super) mod rivals;
 
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -10,15 +11,14 @@ use base::{
     config::keys::Keys,
     envelope::{Event, EventId, Occurrence},
 };
+use rejected::Rejected;
 use store::{
-    Arg, Error, Pages, Store,
+    Arg, Error, Store,
     dead::json_ids,
     latest::{self, BARE},
     ledger::line,
 };
 
-/// Letters that are read at once.
-const LETTERS: i64 = 5_000;
 /// What was counted with less than this has a time in milliseconds, and no turn.
 const FIRST_TURN: i64 = 1_000_000_000_000_000;
 
@@ -29,14 +29,6 @@ pub struct Question<'a> {
     pub object: &'a str,
     /// What came after its row may not follow it now: it comes out of its letter, or its file was overtaken.
     pub is_out_of_turn: bool,
-}
-
-/// A record that the router rejected.
-pub struct Rejected {
-    pub id: String,
-    pub bookdate: String,
-    sequence: i64,
-    occurrence: Occurrence,
 }
 
 /// The letter of a row.
@@ -55,7 +47,7 @@ pub struct Heard {
     words: FxHashMap<String, Word>,
     /// Objects of which a word waits for the end of this reading, and when its file was first read.
     doubted: FxHashMap<String, i64>,
-    rejected: FxHashMap<String, Vec<Rejected>>,
+    pub rejected: Rejected,
     /// Event and occurrences of the last word, where another one of the same moment has to be held against it.
     came: FxHashMap<String, (EventId, Vec<String>)>,
     /// The turn of that word: when it was handed over last or, if that is not known, heard.
@@ -127,7 +119,7 @@ impl Heard {
         heard.set_aside_again(store, questions).await?;
         if !rejected.is_empty() {
             let objects: FxHashSet<&str> = questions.iter().map(|one| one.object).collect();
-            heard.rejections(store, keys, &rejected, &objects).await?;
+            heard.rejected = Rejected::look_up(store, keys, &rejected, &objects).await?;
         }
         // These have no other order than that in which they were heard: one whose arrival is forgotten would be taken for the later word.
         let unordered = questions.iter().filter(|one| heard.tie(one).is_some() || heard.is_early_answer(one));
@@ -233,32 +225,6 @@ impl Heard {
         Ok(())
     }
 
-    /// What the router rejected of these objects. It lies among all that it rejected of their partitions: years of payments, perhaps.
-    async fn rejections(
-        &mut self,
-        store: &Store,
-        keys: &Keys,
-        partitions: &FxHashSet<String>,
-        objects: &FxHashSet<&str>,
-    ) -> Result<(), Error> {
-        let sql = "SELECT id, bookdate, body, place FROM dead WHERE partition_key IN (SELECT value ->> 0 FROM {rows}) \
-                   AND stage = 'route' AND state = 'rejected' AND (place, id) > ($2, $3) ORDER BY place, id LIMIT $4";
-        let args = [Arg::from(json_ids(partitions.iter().map(String::as_str)))];
-        let mut pages = Pages::new(store, sql, &args, vec![(3, Arg::Int(i64::MIN)), (0, Arg::from(""))], LETTERS);
-        while let Some(rows) = pages.read().await? {
-            for row in rows {
-                let Ok(event) = serde_json::from_slice::<Event>(&store::sealed::open(keys, row.str(2))?) else { continue };
-                let object = event.object_id();
-                if objects.contains(object.as_str()) {
-                    let (sequence, occurrence) = (event.sequence, event.occurrence);
-                    let one = Rejected { id: row.text(0), bookdate: row.text(1), sequence, occurrence };
-                    self.rejected.entry(object).or_default().push(one);
-                }
-            }
-        }
-        Ok(())
-    }
-
     /// Notes what becomes of a record, for those behind it in the batch.
     pub fn goes_on(&mut self, object: &str, event: &Event, fate: Fate, at: i64) {
         match fate {
@@ -288,12 +254,6 @@ impl Heard {
     /// The last word of an object.
     pub fn last(&self, object: &str) -> Option<&Word> {
         self.words.get(object)
-    }
-
-    /// What the router rejected of an object before this word of it.
-    pub fn rejected(&self, object: &str, event: &Event) -> Vec<&Rejected> {
-        let all = self.rejected.get(object).into_iter().flatten();
-        all.filter(|one| one.sequence <= event.sequence && one.occurrence != event.occurrence).collect()
     }
 }
 
@@ -339,29 +299,5 @@ mod tests {
         store.write(sql, &[object.as_str().into(), (event.sequence + 2).into()]).await.unwrap();
         let asked = [Question { first: "first", event: &event, object: &object, is_out_of_turn: false }];
         assert!(Heard::look_up(&store, &keys, "reading", &asked, std::iter::empty()).await.unwrap().has_arrived("first"));
-    }
-
-    /// A record behind the first 5,000 of its batch was not known as rejected: no reading took its place.
-    #[tokio::test]
-    async fn a_rejected_record_is_found_behind_many_others() {
-        let dir = tempfile::tempdir().unwrap();
-        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
-        let payment = |month: &str| Event { subject: month.to_owned(), ..stand_in(b"") };
-        let (other, mut june) = (payment("201705"), payment("201706"));
-        let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
-                   faults, body, at, note, place) SELECT value ->> 0, 'rejected', 'route', '', $2, '', '', '', '', '', '', '', $3, 1, '', $4 \
-                   FROM {rows}";
-        for (event, places) in [(&other, 0..LETTERS), (&june, LETTERS..LETTERS + 1)] {
-            let (place, body) = (places.start, keys.seal(&serde_json::to_vec(event).unwrap()));
-            let ids = Arg::rows(places.map(|place| format!("d{place}")));
-            store.write(sql, &[ids, june.partitionkey.as_str().into(), body.into(), place.into()]).await.unwrap();
-        }
-        june.occurrence = Occurrence::derive(&june.id, "again");
-        let object = june.object_id();
-        let asked = [Question { first: "", event: &june, object: &object, is_out_of_turn: false }];
-        let heard = Heard::look_up(&store, &keys, "reading", &asked, std::iter::empty()).await.unwrap();
-        let found: Vec<&str> = heard.rejected(&object, &june).into_iter().map(|one| one.id.as_str()).collect();
-        assert_eq!(found, [format!("d{LETTERS}")]);
-        assert_eq!(heard.rejected.len(), 1, "nothing is kept of other objects");
     }
 }

@@ -196,7 +196,7 @@ impl Reader {
     fn judge(&self, item: &mut Item, batch: &Batch, letter: &str, heard: &mut Heard, missing: &mut Vec<Missing>) -> Vec<String> {
         let (event, row, read_at) = (&item.event, &batch.rows[item.row], batch.first_read.map(|first| first.at));
         let letter = heard.letters.get(letter);
-        let rejected = heard.rejected(&item.object, event);
+        let rejected = heard.rejected.day_before(&item.object, event);
         item.turn = letter.filter(|_| row.origin.starts_with(OF_LETTER)).map(|letter| letter.place);
         let filed = item.turn.filter(|turn| heard.came_after(&item.object, *turn)).map(|_| 0);
         // A row may take back what it said itself, whenever the router heard that.
@@ -207,7 +207,7 @@ impl Reader {
         let filed = filed.or_else(|| read.filter(|_| !heard.came_as(&item.object, of_row)));
         let beside = Beside {
             heard: has_arrived,
-            mended: letter.is_some() || !rejected.is_empty(),
+            mended: letter.is_some() || rejected.is_some(),
             filed,
             followed: batch.first_read.is_some_and(|first| !first.is_overtaken),
             deliver: self.deliver,
@@ -244,10 +244,10 @@ impl Reader {
             missing.push(Missing { place: item.first.as_str().to_owned(), object: item.object.clone() });
         }
         // It takes the place of what was refused in the books of that day.
-        if let Some(day) = letter.map(|letter| &letter.bookdate).or_else(|| rejected.first().map(|one| &one.bookdate)) {
+        if let Some(day) = letter.map(|letter| &letter.bookdate).or(rejected) {
             event.bookdate.clone_from(day);
         }
-        let replaced = rejected.iter().map(|one| one.id.clone()).collect();
+        let replaced = heard.rejected.replace(&item.object, event);
         heard.goes_on(&item.object, event, item.fate, read_at.unwrap_or_default());
         replaced
     }
