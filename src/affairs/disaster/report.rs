@@ -96,9 +96,10 @@ const COLUMNS: &str = "report_key, event_no, division, seq, report_type, hazard,
 /// # Errors
 /// When the store fails.
 pub async fn load(store: &Store, event_no: &str, stem: &str) -> Result<Vec<Report>, Error> {
-    // One list: for an `OR` PostgreSQL reads the reports of all disasters.
+    // One list: for an `OR` PostgreSQL reads the reports of all disasters. A range: each of hundreds of reports that are sent at
+    // once asks for those of its place.
     let sql = format!(
-        "SELECT {COLUMNS} FROM disaster_report WHERE substr(division, 1, length($2)) = $2 AND event_no IN \
+        "SELECT {COLUMNS} FROM disaster_report WHERE division BETWEEN $2 AND $2 || '999999999999' AND event_no IN \
          (SELECT CAST($1 AS TEXT) UNION SELECT event_no FROM disaster_merge WHERE into_event = $1) ORDER BY division, event_no, seq"
     );
     let mut reports: Vec<Report> = store.read(&sql, &[event_no.into(), stem.into()]).await?.iter().map(read).collect();
