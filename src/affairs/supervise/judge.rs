@@ -12,7 +12,7 @@ use super::{
     rule::Rule,
     shown::{self, Shown},
     unit::{Seen, Unit},
-    view::View,
+    view::{Sharers, View},
 };
 use base::error::Fault;
 use map::MapRuntime;
@@ -71,10 +71,15 @@ impl Trial<'_> {
     fn hold(&mut self, rule: &Rule, view: &mut View<'_>, open: &mut Vec<&Shown<'_>>) {
         // A condition goes over all facts of the person, who may have thousands: it is asked once for records that are alike to it.
         let mut answers: FxHashMap<String, Option<Value>> = FxHashMap::default();
+        let sharers = rule.form.sharing.filter(|_| !open.is_empty()).map(|by| Sharers::among(view, by));
         open.retain(|(fact, seen)| {
-            let Some(evidence) = answers.entry(rule.seen_of(seen)).or_insert_with(|| self.ask(rule, view, seen)) else {
-                return true;
+            let mut alike = rule.seen_of(seen);
+            alike.extend(sharers.iter().flat_map(|sharers| sharers.by.of(seen)));
+            let ask = || match &sharers {
+                Some(sharers) => self.ask(rule, &mut sharers.beside(view, seen), seen),
+                None => self.ask(rule, view, seen),
             };
+            let Some(evidence) = answers.entry(alike).or_insert_with(ask) else { return true };
             let alert = alert_of(rule, fact, self.unit, evidence.clone());
             let first = self.found.alerts.entry(alert.id.clone()).or_insert(alert);
             if rule.form.reopens {

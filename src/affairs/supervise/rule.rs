@@ -9,6 +9,7 @@ use super::{
     BAD_CONDITION, BAD_RULE, CONDITION_FAILED,
     misspelt::{self, LISTED},
     removed::OWN,
+    view::Shared,
 };
 use base::{error::Fault, schema::SchemaRegistry};
 use map::{Input, MapContext, MapRuntime, Mapper};
@@ -82,6 +83,9 @@ pub struct Form {
     /// A hit beside some records of `of` is one beside all, so of very many a sample is tried first.
     #[serde(default, skip_serializing)]
     pub pairwise: bool,
+    /// The condition sees only the facts that have one of these in common with the record.
+    #[serde(default, skip_serializing)]
+    pub sharing: Option<Shared>,
     /// The condition, in VRL: `true`, or the list of facts that show it.
     #[serde(skip_serializing)]
     pub when: String,

@@ -1,11 +1,13 @@
-//! [`View`]: the facts that a condition is given beside the record, all or a sample.
+//! [`View`]: the facts that a condition is given beside the record, all, a sample, or those that share something with it.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
     iter::successors,
 };
 
+use rustc_hash::FxHashMap;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::rule::Rule;
@@ -54,5 +56,54 @@ impl<'a> View<'a> {
             Self { by_dataset, input: Input::default() }
         };
         successors(Some(GROWTH), |size| Some(size * GROWTH)).take_while(|size| *size < records.len()).map(sample).collect()
+    }
+}
+
+/// What facts may have in common.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Shared {
+    Account,
+    Household,
+    Certificates,
+}
+
+impl Shared {
+    pub(super) fn of(self, fact: &Value) -> impl Iterator<Item = &str> {
+        let field = &fact[match self {
+            Self::Account => "account",
+            Self::Household => "household",
+            Self::Certificates => "certificates",
+        }];
+        field.as_array().map_or_else(|| std::slice::from_ref(field), Vec::as_slice).iter().filter_map(Value::as_str)
+    }
+}
+
+/// The facts of a view by what they share. An official files hundreds of households, and each filing is about one of them.
+pub(super) struct Sharers<'a> {
+    pub by: Shared,
+    /// Each with its dataset, and its place there.
+    facts: FxHashMap<&'a str, Vec<(&'a str, usize)>>,
+}
+
+impl<'a> Sharers<'a> {
+    pub fn among(all: &View<'a>, by: Shared) -> Self {
+        let mut facts: FxHashMap<_, Vec<_>> = FxHashMap::default();
+        for (dataset, of_dataset) in &all.by_dataset {
+            for (place, fact) in of_dataset.iter().enumerate() {
+                by.of(fact).for_each(|value| facts.entry(value).or_default().push((*dataset, place)));
+            }
+        }
+        Self { by, facts }
+    }
+
+    /// Those that have something in common with a record, in the order of the view.
+    pub fn beside(&self, all: &View<'a>, fact: &Value) -> View<'a> {
+        let places: BTreeSet<_> = self.by.of(fact).filter_map(|value| self.facts.get(value)).flatten().collect();
+        let mut view = View::default();
+        for (dataset, place) in places {
+            view.by_dataset.entry(*dataset).or_default().push(all.by_dataset[dataset][*place]);
+        }
+        view
     }
 }

@@ -42,6 +42,33 @@ async fn many_cases_of_one_person_are_held_against_samples_and_give_the_same_ale
     assert!(beside_few.count() > 150, "most name what a sample has shown");
 }
 
+/// Each filing of an official was held against the cases of all: a thousand took a minute.
+#[tokio::test]
+async fn a_rule_sees_only_the_facts_that_share_what_it_names_and_gives_the_same_alerts() {
+    let world = World::new().await;
+    for number in 0..40 {
+        let mut granted = case("UD", ["APPROVED", "TERMINATED"][number % 2]);
+        (granted["household_ref"], granted["near_relative"]) = (json!(format!("family:F{number}")), json!(true));
+        world.tell("s", "assistance-case", &format!("case {number}"), &[&format!("p{number}")], granted).await;
+        let filing =
+            json!({ "kind": "NEAR_RELATIVE", "status": "valid", "household_ref": format!("certificate:F{}", number + 10) });
+        world.tell("s", "oversight-filing", &format!("filing {number}"), &["official"], filing).await;
+    }
+    let found = async |text: &str| {
+        let rules = vec![rule::Rule::parse(text, "own.toml").unwrap()];
+        let alerts = Engine::new(world.store.clone(), Keys::dry_run(), rules).backtest().await.unwrap().alerts;
+        alerts.into_values().map(|alert| (alert.subject, alert.evidence)).collect::<Vec<_>>()
+    };
+    for (id, hits) in [("R7", 15), ("R7-unfiled", 5)] {
+        let text = std::fs::read_to_string(format!("../../config/rules/{id}.toml")).unwrap();
+        let shared = found(&text).await;
+        assert_eq!((shared.len(), &shared), (hits, &found(&text.replace("sharing = ", "# ")).await), "{id}");
+    }
+    let counting = "id = 'own'\nname = ''\nseverity = 'low'\nowner = 'county'\nof = 'oversight-filing'\nsharing = 'certificates'\n\
+        when = 'length(array(.facts.\"assistance-case\") ?? []) == 1'";
+    assert_eq!(found(counting).await.len(), 30);
+}
+
 /// `p1` has 6,001 payments, all of them due.
 async fn with_a_crowd() -> World {
     let world = World::new().await;
