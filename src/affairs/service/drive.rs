@@ -114,9 +114,10 @@ async fn place_all(desk: &Desk, ids: &[String]) -> Result<(), Error> {
     saved
 }
 
-/// Last comes how many cases the matter still has.
+/// Last comes whether the matter still has a case.
 const CASES: &str = "SELECT object_id, matter, system, dataset, case_no, status, said_at, sequence, words, \
-     (SELECT COUNT(*) FROM service_case o WHERE o.matter = c.matter AND o.status <> 'GONE') FROM service_case c \
+     (SELECT COUNT(*) FROM (SELECT 1 FROM service_case o WHERE o.matter = c.matter AND o.status <> 'GONE' LIMIT 1) one) \
+     FROM service_case c \
      WHERE news = 1 AND (said_at, object_id, matter) > ($1, $2, $3) ORDER BY said_at, object_id, matter LIMIT $4";
 const SEEN: &str = "UPDATE service_case SET news = 0 FROM {rows} WHERE object_id = value ->> 0 AND matter = value ->> 1 \
      AND sequence = CAST(value ->> 2 AS BIGINT) AND status = value ->> 3";

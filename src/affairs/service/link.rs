@@ -122,10 +122,27 @@ fn stated(work: &Work<'_>, request: &Request) -> Option<String> {
         stands(one) || !one.matter.is_empty() && work.requests_of(&one.matter).into_iter().any(stands)
     };
     let swallows = |matter_of: &Request, one: &Request| is_over(matter_of) && is_wanted(one);
-    let fits = |one: &&Request| !one.matter.is_empty() && are_stated(request, one);
+    let own = if request.matter.is_empty() { Vec::new() } else { work.requests_of(&request.matter) };
+    let is_taken = |one: &Request| match one.origin_no == request.request_no {
+        true => is_handed_over(work, one, &own),
+        false => is_handed_over(work, request, &work.requests_of(&one.matter)),
+    };
+    let fits = |one: &&Request| !one.matter.is_empty() && are_stated(request, one) && !is_taken(one);
     let other = work.requests.values().filter(fits).find(|one| !swallows(one, request) && !swallows(request, one))?;
     let decided = request.link == HAND || other.link == HAND || other.matter == request.matter;
     (!decided).then(|| other.matter.clone())
+}
+
+/// Whether the request that one names as its origin has gone to its platform already, as another's. Then the number fills a form, and would
+/// make one matter of all who come. `matter` has the requests of the one that is named.
+fn is_handed_over(work: &Work<'_>, naming: &Request, matter: &[&Request]) -> bool {
+    let is_anothers = |one: &Request| one.object_id != naming.object_id && (one.person.is_empty() || one.person != naming.person);
+    let is_rival = |one: &Request| one.origin_no == naming.origin_no && one.request_no != naming.origin_no && is_anothers(one);
+    let is_citizens = |one: &Request| one.request_no == naming.origin_no && !is_anothers(one);
+    matter.iter().all(|one| one.object_id != naming.object_id && !is_citizens(one))
+        && matter
+            .iter()
+            .any(|one| is_rival(one) && !follow::is_given_up(&one.status) && work.platform(one) == work.platform(naming))
 }
 
 /// A number that is mistyped, or that two platforms give out, names what another citizen asked, of another item or in another county.
@@ -143,7 +160,7 @@ pub(super) fn one_names_other(one: &Request, other: &Request) -> bool {
 
 /// The oldest matter of the same citizen and item that was open when this was asked, and that the platform has no part in.
 fn derived(work: &Work<'_>, request: &Request) -> Option<String> {
-    if request.person.is_empty() || request.link == HAND {
+    if request.person.is_empty() || request.link == HAND || work.crowds.has(&request.person, &request.item) {
         return None;
     }
     let had = work.matters.get(&request.matter);
@@ -236,7 +253,7 @@ pub(super) fn set(work: &mut Work<'_>, request: &str, matter: &str, link: &str) 
 
 /// The first free number of the citizen and item. Two processes that open a matter each would take the same one.
 fn claim(work: &Work<'_>, matter: &Matter) -> String {
-    if matter.person.is_empty() {
+    if matter.person.is_empty() || work.crowds.has(&matter.person, &matter.item) {
         return String::new();
     }
     let beginning = format!("{}/{}/", matter.person, matter.item);

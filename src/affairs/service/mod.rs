@@ -16,6 +16,7 @@ use store::Store;
 pub mod act;
 pub mod agreed;
 mod applicant;
+mod crowd;
 pub mod drive;
 pub mod due;
 mod follow;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use time::{Date, OffsetDateTime, format_description::well_known::Rfc3339};
 
-use super::{applicant::Applicants, request::word};
+use super::{applicant::Applicants, crowd, request::word};
 use crate::{integer, rounds};
 use base::{clock, config::keys::Keys, domain::date, envelope::Event};
 use store::{Error, Tx};
@@ -80,7 +80,7 @@ async fn note_cases(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
     }
     let mut followed = 0;
     for round in rounds(rows.into_values()) {
-        followed += tx.execute(CASES, &[Value::Array(round).to_string().into()]).await?;
+        followed += tx.execute(CASES, &[Value::Array(round).to_string().into(), crowd::MOST.into()]).await?;
     }
     let versions = Value::Array(versions.into_values().collect()).to_string();
     tx.execute(GONE, &[versions.as_str().into()]).await?;
@@ -152,13 +152,19 @@ const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no
 /// a merge has overtaken its batch.
 /// The kind of a case says which items it answers, whichever system tells it; the system decides only where the kind names none.
 /// One that has ended hears only that the case which was refused is approved after all.
+/// The case of a [crowd] stays with the matters that it has, and gets no more.
 /// Old news changes nothing, and words that nobody has looked at yet stay before the new ones.
 const CASES: &str = "WITH today AS (SELECT value, \
         COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = value ->> 'p'), value ->> 'p') AS k FROM {rows}), \
-     named AS (SELECT value, k FROM today UNION ALL SELECT value, r.old_key FROM today CROSS JOIN person_redirect r WHERE r.new_key = today.k) \
+     named AS (SELECT value, k FROM today UNION ALL SELECT value, r.old_key FROM today CROSS JOIN person_redirect r WHERE r.new_key = today.k), \
+     counted AS (SELECT value, k, \
+        (SELECT 1 FROM service_matter o WHERE o.person = named.k AND o.ended_at + 0 = 0 LIMIT 1 OFFSET $2) AS crowd FROM named), \
+     near AS (SELECT value, k, o.id FROM counted CROSS JOIN service_matter o WHERE crowd IS NULL AND o.person = counted.k \
+        UNION ALL SELECT value, k, c.matter FROM counted CROSS JOIN service_case c WHERE crowd = 1 AND c.object_id = value ->> 'id') \
      INSERT INTO service_case (object_id, matter, system, dataset, case_no, status, said_at, sequence, news, words) \
      SELECT value ->> 'id', m.id, value ->> 'sys', value ->> 'set', value ->> 'no', value ->> 'st', CAST(value ->> 'at' AS BIGINT), \
-     CAST(value ->> 'seq' AS BIGINT), 1, value ->> 'w' FROM named n CROSS JOIN service_matter m WHERE m.person = n.k AND m.system <> '' \
+     CAST(value ->> 'seq' AS BIGINT), 1, value ->> 'w' FROM near n CROSS JOIN service_matter m \
+     WHERE m.id = n.id AND m.person || '' = n.k AND m.system <> '' \
      AND (m.ended_at = 0 OR value ->> 'st' IN ('APPROVED', 'IN_BENEFIT') AND EXISTS (SELECT 1 FROM service_case c \
         WHERE c.object_id = value ->> 'id' AND c.matter = m.id AND c.status IN ('REJECTED', 'NOT_ACCEPTED', 'GONE'))) \
      AND m.opened_at < CAST(value ->> 'until' AS BIGINT) \

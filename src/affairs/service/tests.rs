@@ -1,4 +1,5 @@
 mod courses;
+mod crowds;
 mod histories;
 mod lapsed;
 mod officers;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::{
     Desk,
+    crowd::Crowds,
     link::HAND,
     matter::{JOINED, Matter},
     partners,
@@ -18,7 +19,7 @@ use store::{Arg, Error, Row, Store};
 /// those of requests that state its number or whose number it states.
 const ABOUT: &str = "SELECT m.body FROM {rows} JOIN service_matter m ON m.id = value ->> 0 \
      UNION SELECT m.body FROM {rows} JOIN service_matter m ON m.person = value ->> 1 AND m.item = value ->> 2 \
-     AND (m.ended_at = 0 OR m.ended_at >= CAST(value ->> 3 AS BIGINT)) \
+     AND (m.ended_at = 0 OR m.ended_at >= CAST(value ->> 3 AS BIGINT)) AND value ->> 1 <> '' \
      UNION SELECT m.body FROM {rows} JOIN service_request r ON r.request_no = value ->> 4 AND r.request_no <> '' \
      JOIN service_matter m ON m.id = r.matter \
      UNION SELECT m.body FROM {rows} JOIN service_request r ON r.origin_no = value ->> 5 AND r.origin_no <> '' \
@@ -29,6 +30,8 @@ pub(super) struct Work<'a> {
     pub matters: BTreeMap<String, Matter>,
     before: BTreeMap<String, Matter>,
     pub requests: BTreeMap<String, Request>,
+    /// Citizens whose other matters were not read.
+    pub crowds: Crowds,
     /// Requests whose news is worked on, each with the matter in which it was when it was read.
     heard: BTreeMap<String, String>,
     /// Those whose matter or link has changed.
@@ -62,11 +65,13 @@ impl<'a> Work<'a> {
 
     /// Requests, and every matter that they may be about.
     pub async fn about(desk: &'a Desk, requests: Vec<Request>) -> Result<Self, Error> {
-        let rows = Arg::rows(
-            requests.iter().map(|one| (&one.matter, &one.person, &one.item, one.first_at, &one.origin_no, &one.request_no)),
-        );
+        let crowds = Crowds::among(&desk.store, &requests).await?;
+        let rows = Arg::rows(requests.iter().map(|one| {
+            let person = if crowds.has(&one.person, &one.item) { "" } else { &one.person };
+            (&one.matter, person, &one.item, one.first_at, &one.origin_no, &one.request_no)
+        }));
         let matters = desk.store.read(ABOUT, &[rows]).await?.iter().filter_map(matter).collect();
-        Self::with(desk, matters, requests).await
+        Ok(Self { crowds, ..Self::with(desk, matters, requests).await? })
     }
 
     async fn with(desk: &'a Desk, matters: Vec<Matter>, fresh: Vec<Request>) -> Result<Self, Error> {
@@ -76,12 +81,13 @@ impl<'a> Work<'a> {
         let heard = fresh.iter().map(|one| (one.object_id.clone(), one.matter.clone())).collect();
         requests.extend(fresh.into_iter().map(|one| (one.object_id.clone(), one)));
         let matters: BTreeMap<String, Matter> = matters.into_iter().map(|one| (one.id.clone(), one)).collect();
-        let (touched, brought, recalled) = Default::default();
+        let (crowds, touched, brought, recalled) = Default::default();
         Ok(Self {
             desk,
             before: matters.clone(),
             matters,
             requests,
+            crowds,
             heard,
             touched,
             brought,

@@ -1,0 +1,38 @@
+//! Citizens with more matters at a time than anybody has: a clerk who enters her own number for all who come, or a platform's test
+//! person. That two requests are theirs says nothing, and each would be held against all the others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::request::Request;
+use store::{Arg, Error, Store};
+
+/// Matters that a citizen has at one time, at most.
+pub(super) const MOST: i64 = 100;
+
+/// Rows: citizen, item, and since when the matters count.
+const CROWDED: &str = "SELECT value ->> 0, value ->> 1 FROM {rows} WHERE (SELECT 1 FROM service_matter m \
+     WHERE m.person = value ->> 0 AND m.item = value ->> 1 AND (m.ended_at = 0 OR m.ended_at >= CAST(value ->> 2 AS BIGINT)) \
+     LIMIT 1 OFFSET $2) IS NOT NULL";
+
+/// The items of each such citizen.
+#[derive(Debug, Default)]
+pub(super) struct Crowds(BTreeMap<String, BTreeSet<String>>);
+
+impl Crowds {
+    /// Those of whom one of these requests is.
+    pub async fn among(store: &Store, requests: &[Request]) -> Result<Self, Error> {
+        let mut since: BTreeMap<(&String, &String), i64> = BTreeMap::new();
+        for one in requests.iter().filter(|one| !one.person.is_empty()) {
+            since.entry((&one.person, &one.item)).and_modify(|at| *at = one.first_at.min(*at)).or_insert(one.first_at);
+        }
+        let mut crowds = Self::default();
+        for row in store.read(CROWDED, &[Arg::rows(since), MOST.into()]).await? {
+            crowds.0.entry(row.text(0)).or_default().insert(row.text(1));
+        }
+        Ok(crowds)
+    }
+
+    pub fn has(&self, person: &str, item: &str) -> bool {
+        self.0.get(person).is_some_and(|items| items.contains(item))
+    }
+}
