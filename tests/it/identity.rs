@@ -59,6 +59,7 @@ mod cases;
 mod chance;
 mod commands;
 mod corrected;
+mod crowd;
 mod files;
 mod kills;
 mod lasting;

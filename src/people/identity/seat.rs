@@ -83,7 +83,8 @@ impl Seat {
         self.heard[place].records -= 1;
         if self.heard[place].records == 0 {
             let gone = self.heard.remove(place);
-            self.kept.extend((!doubted).then_some(gone.statement));
+            let is_last = gone.statement.number.as_ref().is_some_and(|number| !self.states(number));
+            self.kept.extend((!doubted && is_last).then_some(gone.statement));
         }
     }
 

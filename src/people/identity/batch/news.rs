@@ -15,6 +15,9 @@ use crate::identity::{
     write::review_id,
 };
 
+/// Who has more different records is summed up once, at the end of the batch: one word more or less changes nothing beside so many.
+const CROWD: usize = 256;
+
 impl<'a> Batch<'a> {
     pub(super) fn by_news(&mut self, asked: Word<'a>, statement: &Arc<Statement>, known: &Known) -> Decision {
         let Some(before) = &known.statement else { return self.stay(asked, statement, known) };
@@ -33,15 +36,23 @@ impl<'a> Batch<'a> {
         // Else its word waits for a human.
         if self.links.len() > links {
             self.note_merges(asked);
-            let now = self.root(decision.person);
-            let seat = &mut self.seats[now as usize];
-            seat.unhear(&before.id, asked.system.as_str(), known.remarks.contains(OTHER_NAME));
-            seat.settle(&self.lore.rules);
-            self.engine.reseat(now, seat.linked());
+            self.outdate(self.root(decision.person), before, asked, known);
             tied.extend(stays.then_some(statement.record.id));
             self.pin(self.root(person), &tied);
         }
         decision
+    }
+
+    /// What a record said before is not said of its person any more.
+    fn outdate(&mut self, person: PersonNo, before: &Statement, asked: Word<'_>, known: &Known) {
+        let seat = &mut self.seats[person as usize];
+        seat.unhear(&before.id, asked.system.as_str(), known.remarks.contains(OTHER_NAME));
+        // The engine must not have second thoughts about it, and has none among so many that may move.
+        let is_fixed = before.record.id == 0 || self.engine.person(person).loose.len() > CROWD;
+        if seat.heard.len() <= CROWD || !is_fixed {
+            seat.settle(&self.lore.rules);
+            self.engine.reseat(person, seat.linked());
+        }
     }
 
     /// Whether a record gives its number again, now beside a birthday a generation away: a ward has put the baby into its mother's file.
@@ -76,6 +87,9 @@ impl<'a> Batch<'a> {
     }
 
     fn pin(&mut self, person: PersonNo, records: &[u64]) {
+        if records.is_empty() {
+            return;
+        }
         let heard = self.seats[person as usize].heard.iter_mut();
         for heard in heard.filter(|heard| records.contains(&heard.statement.record.id)) {
             heard.pinned = true;
