@@ -80,7 +80,7 @@ const WHO: &str = "者|人|人员|对象|患者|病人|氏|男|女|汉|儿|婴|�
 const YET: &str = "暂|暂时|尚|还|";
 const NOT: &str = "未|不|无|没|没有|待|无法";
 /// Descriptions of somebody, and what is said of one who gives no name.
-const OF_SOMEBODY: [Phrase; 9] = [
+const OF_SOMEBODY: [Phrase; 12] = [
     &[STATE, AGE, WHO],
     &[STATE, STATE, AGE, WHO],
     &[AGE, "男孩|女孩|男人|女人|妇女|男士|女士|先生|姑娘|伙子"],
@@ -89,6 +89,9 @@ const OF_SOMEBODY: [Phrase; 9] = [
     &[YET, NOT, "留|留下|取|起|报|知|知道|告知|提供|登记|", "名字|姓名"],
     &[YET, NOT, "留|取|起|命|具|署", "名"],
     &["不便|不愿|不肯|拒绝", "留|透露|告知|提供", "名|名字|姓名|"],
+    &["低保|五保|特困|贫困|脱贫|空挂|农|黑", "户|对象|人员"],
+    &["患儿|学生|成员|家庭成员|新增|新增人员|新增成员|未落户|已注销|外籍|外籍人士|外籍人员|外国人"],
+    &["120|110", "患者|病人|送来"],
     &["名字|姓氏|身源", NOT, "详|明|知|清|定"],
 ];
 /// What clerks, spreadsheets and programs write for nothing.
@@ -251,7 +254,7 @@ mod tests {
     #[test]
     fn phrases_are_no_names_for_the_index_and_change_no_key() {
         let somebody = "流浪者 走失老人2 被拐儿童（女） 遗弃女婴 残疾乞讨人员 盲流 来电人 小男孩 先生 哑女 未留名 暂未取名 没名字 不便透露 名字不详 \
-            无名患者 无名死婴 弃男婴 车祸伤者 临时患者 独居老人 留守儿童 死者 无人认领 路人甲 无名A 无名_01 女婴Ｂ 新生儿-1 伤员#3";
+            无名患者 无名死婴 弃男婴 车祸伤者 临时患者 独居老人 留守儿童 低保户 五保对象 家庭成员2 患儿 120患者 死者 无人认领 路人甲 无名A 无名_01 女婴Ｂ 新生儿-1 伤员#3";
         let nothing =
             "待确认 尚未核实 暂缺 查无此人 #N/A ＃REF! #DIV/0! undefined Test1 not\u{3000}known 无记录 无法辨认 测试患者";
         for (texts, why) in [(somebody, Unnamed::Somebody), (nothing, Unnamed::Unknown)] {

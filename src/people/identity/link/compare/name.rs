@@ -414,7 +414,7 @@ mod tests {
         }
         check("王丽", "王丽宝", Some("dropped"));
         check("欧阳金", "欧阳金宝", Some("dropped"));
-        check("葛建国", "葛建国 男", Some("dropped"));
+        check("葛建国", "葛建国男", Some("dropped"));
         for remark in ["已迁出", "已办", "学生", "组长", "孤儿"] {
             check("王子涵", &format!("王子涵{remark}"), Some("one-character"));
         }

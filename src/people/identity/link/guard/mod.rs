@@ -92,6 +92,8 @@ impl Judge {
             || self.may_be_brother_and_sister(score, one, other)
             || self.may_be_twins_of_one_sound(score, one, other)
             || self.may_be_two_children(score, one, other)
+            || self.may_be_of_two_births(score, one, other)
+            || (number != Some(0) && self.may_be_spouses(score))
             || self.have_reversed_names(score, one, other)
             || self.has_a_character_more(score, one, other);
         let by_numbers = by_number || by_namesake || by_documents || is_hidden || is_second;

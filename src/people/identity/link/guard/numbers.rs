@@ -144,6 +144,14 @@ impl Judge {
         place.is_some_and(|place| are_years_apart(place, one, other, GENERATION))
     }
 
+    /// Whether birthday and sex both contradict a number that speaks for it: a wife stands under her husband's name and number. Two slips
+    /// in one record are rarer.
+    pub(super) fn may_be_spouses(&self, score: &Score) -> bool {
+        self.has_number_for_it(score)
+            && self.level(score, Kind::Date) >= Some(YEAR)
+            && self.level(score, Kind::Category) > Some(0)
+    }
+
     /// The field of birthdays, if one is wrong beside the very name and number, and says nothing then. The holder's child would be a
     /// generation younger.
     pub(in super::super) fn mistyped_birthday(&self, score: &Score, one: &impl Holds, other: &impl Holds) -> Option<usize> {
@@ -153,7 +161,7 @@ impl Judge {
             one.each(number).any(|left| left.term() == held.term()) && other.each(number).any(|right| right.term() == held.term())
         };
         let is_held = proven(number, one).chain(proven(number, other)).any(is_given);
-        (is_held && !are_years_apart(date, one, other, GENERATION)).then_some(date)
+        (is_held && !self.may_be_spouses(score) && !are_years_apart(date, one, other, GENERATION)).then_some(date)
     }
 
     pub(in super::super) fn have_one_birthday(&self, score: &Score) -> bool {
@@ -162,7 +170,7 @@ impl Judge {
 }
 
 /// Whether so many years lie between any birthday of the one and any of the other.
-fn are_years_apart(place: usize, one: &impl Holds, other: &impl Holds, years: u16) -> bool {
+pub(super) fn are_years_apart(place: usize, one: &impl Holds, other: &impl Holds, years: u16) -> bool {
     let are_far = |left: &Value, right: &Value| match (left, right) {
         (Value::Date(left), Value::Date(right)) => left.year.abs_diff(right.year) >= years,
         _ => false,
@@ -262,6 +270,33 @@ mod tests {
         }
         for number in ["22017119820315****", "220172198203150000"] {
             check(&[she, of(number)], &["0", "0"]);
+        }
+    }
+
+    #[test]
+    fn birthday_and_sex_are_not_both_a_slip() {
+        let of = |born, sex| ["邝文", "220171198203150251", born, sex, HOME, "14005802577"];
+        let his = of("1982-03-15", "男");
+        assert_eq!(check(&[his, of("1984-11-02", "女")], &["0", "1"]).engine.questions.len(), 1);
+        check(&[his, of("1984-11-02", "男")], &["0", "0"]);
+        check(&[his, of("1982-03-15", "女")], &["0", "0"]);
+    }
+
+    #[test]
+    fn an_age_shows_a_child_under_its_mothers_name_and_number() {
+        let of = |born| ["邝雨", "220171198203150243", born, "女", HOME, "14005802577"];
+        for (age, person) in [("3天", "1"), ("5个月", "1"), ("1岁2个月", "1"), ("44岁", "0")] {
+            check(&[of("1982-03-15"), of(age)], &["0", person]);
+        }
+    }
+
+    #[test]
+    fn a_made_up_ending_is_no_twins_number() {
+        let of = |number| ["邝雨", number, "1982-03-15", "女", "", ""];
+        for number in ["220171198203159999", "220171198203151111", "220171198203151234"] {
+            check(&[of("220171198203150243"), of(number)], &["0", "0"]);
+            let twin = |name| [name, number, "1982-03-15", "女", HOME, ""];
+            check(&[twin("邝雨欣"), twin("邝雨婷")], &["0", "1"]);
         }
     }
 }

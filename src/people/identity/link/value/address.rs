@@ -8,6 +8,7 @@ use super::{
     join, place,
     site::{self, HOUSE, Site, is_district, short},
     spelling,
+    town::before_village,
 };
 use base::domain::division;
 
@@ -64,11 +65,16 @@ impl Address {
         let whole = rest.get(large..).unwrap_or_default().split(HOUSE).filter(|part| !part.is_empty());
         let full = whole.fold(hash(&district.or(city)), |full, part| join(full, hash(part)));
         let full = if stages == [0; 2] { full } else { join(full, hash(&stages)) };
-        let [city, district] = [city, district].map(|name| name.map_or(0, |name| short(hash(name))));
         let town = site::town(&parts, numbers);
+        let unsaid = district.zip(parts.last()).filter(|_| town == 0).and_then(|(county, last)| before_village(county, last));
+        let [city, district] = [city, district].map(|name| name.map_or(0, |name| short(hash(name))));
         let inside = Inside::of(parts.last().copied().unwrap_or_default(), numbers, stages).within(&rest);
         let inside = inside.in_hamlet(site::hamlet(&parts, numbers));
-        let (site, also) = (Site::of(&parts, numbers), Site::beside(&parts, numbers));
+        let site = Site::of(&parts, numbers);
+        let (town, also) = match unsaid {
+            Some((town, village)) => (short(hash(place::behind_county(town))), Site::of(&[village], numbers)),
+            None => (town, Site::beside(&parts, numbers)),
+        };
         // Where a mask hides one name of a home, the other is its only one.
         let is_masked = parts.last().is_some_and(|last| site::is_hidden(last));
         let (site, also) = if is_masked { (also, Site::default()) } else { (site, also) };

@@ -31,6 +31,8 @@ const NO_LABEL: &str = "父母妈爸妻夫之孩子女儿兄弟姐妹哥爷奶�
 const CARDS: [&str; 3] = ["警官证", "士兵证", "文职干部证"];
 /// An office's own numbers begin with the year or the province.
 const OFFICES: [&str; 3] = ["19", "20", "22"];
+/// What stands before the count of those who have no number: 临时, 无, 无证.
+const TEMPORARY: [&str; 5] = ["LS", "TEMP", "TMP", "WU", "WZ"];
 /// Districts, branches and ranks that stand before the number of a card of the forces.
 const FORCES: &str = "军陆海空炮火武警参政后联装北沈兰济南广成士兵文职离退";
 /// Length of a passport's number (ICAO 9303), in whatever mixture of letters and digits.
@@ -57,7 +59,7 @@ pub(super) fn read(text: &str) -> Option<Document> {
     let length = match (others, letters, plain.len()) {
         (0, 0, _) if is_filling(&digits) => return None,
         // An office counts those who have none: 无证000001.
-        _ if plain.starts_with(['无', '暂', '临', '未']) => return None,
+        _ if plain.starts_with(['无', '暂', '临', '未']) || is_temporary(&plain) => return None,
         // Officers: the district or branch, and a number.
         (1..=3, 0, _)
             if (others < 3 || text.contains('字')) && digits.len() <= 10 && !plain.starts_with(|c: char| c.is_ascii()) =>
@@ -161,9 +163,16 @@ fn is_day(digits: &str) -> bool {
     (1900..2100).contains(&part(0..4)) && (1..=12).contains(&part(4..6)) && (1..=31).contains(&part(6..8))
 }
 
-/// 1234567890 or 00000001, typed to fill a form.
+/// LS0000001, which every office gives out; or the beginning of a number that is filled up: O220000000.
+fn is_temporary(plain: &str) -> bool {
+    let is_counted = |prefix: &&str| plain.strip_prefix(prefix).is_some_and(|count| count.starts_with("00"));
+    TEMPORARY.iter().any(is_counted) || plain.ends_with("0000000")
+}
+
+/// 1234567890, 987654321 or 00000001, typed to fill a form.
 fn is_filling(digits: &[char]) -> bool {
-    digits.iter().copied().eq("1234567890".chars().take(digits.len())) || digits.iter().skip_while(|c| **c == '0').count() < 3
+    let counts = |run: &str| digits.iter().copied().eq(run.chars().take(digits.len()));
+    counts("1234567890") || counts("9876543210") || digits.iter().skip_while(|c| **c == '0').count() < 3
 }
 
 #[cfg(test)]
@@ -254,6 +263,10 @@ mod tests {
             "1234567890",
             "00000001",
             "无证000123",
+            "LS0000123",
+            "temp00001",
+            "O220000000",
+            "987654321",
             "2.20171E+17",
             "220171E17",
             "13904310001",

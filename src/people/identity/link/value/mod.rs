@@ -19,6 +19,7 @@ mod site;
 mod spelling;
 pub mod text;
 mod title;
+mod town;
 
 use std::{
     borrow::Cow,

@@ -6,6 +6,8 @@ use base::domain::unnamed::{Unnamed, nameless};
 
 const OPENING: [char; 3] = ['(', '（', '['];
 const CLOSING: [char; 3] = [')', '）', ']'];
+/// So begin words for who stands under the number of a parent, or of the head of the household.
+const DEPENDANTS: [&str; 6] = ["患儿", "学生", "成员", "家庭成员", "新增", "未落户"];
 
 /// Whether a text names nobody, and why.
 pub fn names_nobody(text: &str) -> Option<Unnamed> {
@@ -26,7 +28,9 @@ pub fn names_nobody(text: &str) -> Option<Unnamed> {
 pub fn lends_number(text: &str, is_born_as_numbered: bool) -> bool {
     // 无名男婴 is nobody's.
     let is_relative = |part: &str| kin::is_relation(part) || (nameless(part).is_none() && kin::names_a_relative(part));
-    names_nobody(text) == Some(Unnamed::Somebody) && (!is_born_as_numbered || parts(text.trim()).any(is_relative))
+    let is_dependant = || DEPENDANTS.iter().any(|word| text.trim().starts_with(word));
+    names_nobody(text) == Some(Unnamed::Somebody)
+        && (!is_born_as_numbered || is_dependant() || parts(text.trim()).any(is_relative))
 }
 
 /// What stands between brackets and around them, but for 女, which may be the sex of who has the number.
@@ -69,12 +73,13 @@ mod tests {
     fn the_birthday_in_a_number_does_not_make_it_a_relatives_own() {
         let (number, born) = ("220171198203150243", "1982-03-15");
         let of = |name| [name, number, born, "女", "", ""];
-        for name in "新生儿 女婴 死婴 配偶 儿子(邝雨) 新生儿(母邝雨) 无名(母亲:邝雨) 待确认(邝雨之子) (邝雨)妻".split(' ')
+        for name in
+            "新生儿 患儿 家庭成员2 女婴 死婴 配偶 儿子(邝雨) 新生儿(母邝雨) 无名(母亲:邝雨) 待确认(邝雨之子) (邝雨)妻".split(' ')
         {
             assert!(is_anothers(number, Some(born), name), "{name}");
             check(&[of("邝雨"), of(name)], &["0", "1"]);
         }
-        for name in "弃婴 弃婴(女) 无名女婴 无名氏 哑巴".split(' ') {
+        for name in "弃婴 弃婴(女) 低保户 无名女婴 无名氏 哑巴".split(' ') {
             assert!(!is_anothers(number, Some(born), name), "{name}");
             check(&[of("邝雨"), of(name)], &["0", "0"]);
         }

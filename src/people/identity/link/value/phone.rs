@@ -195,11 +195,12 @@ pub fn are_near(mut one: u64, mut other: u64) -> bool {
 }
 
 /// Whether a number is a known filler, or begins with 1 as mobile ones do and ends in eight digits that are alike or count up
-/// or down. Fixed lines may end so: those of hotels and offices do.
+/// or down. Fixed lines may end so: those of hotels and offices do. No mobile number begins with 123, and one of 400 or 800 is a company's.
 fn is_filler(digits: &[u8]) -> bool {
     let end = &digits[digits.len().saturating_sub(8)..];
     let steps = |step: u8| end.windows(2).all(|pair| (pair[0] + step) % 10 == pair[1]);
-    FILLERS.contains(&whole(digits)) || digits.first() == Some(&1) && [0, 1, 9].into_iter().any(steps)
+    let is_nobodys = matches!((digits, digits.len()), ([1, 2, 3, ..], 11) | ([4 | 8, 0, 0, ..], 10));
+    is_nobodys || FILLERS.contains(&whole(digits)) || digits.first() == Some(&1) && [0, 1, 9].into_iter().any(steps)
 }
 
 #[cfg(test)]
@@ -252,7 +253,11 @@ mod tests {
         for text in fillers {
             assert!(Phone::read(text).is_none(), "{text}");
         }
-        assert!(["2147483647", "4294967295"].iter().all(|text| Phone::read(text).is_none()));
+        assert!(
+            ["2147483647", "4294967295", "12345678910", "12312312312", "400-812-3123"]
+                .iter()
+                .all(|text| Phone::read(text).is_none())
+        );
         assert!(["0431-00000000", "0432-0000001", "0431-11111111"].iter().all(|text| Phone::read(text).is_none()));
         assert!(["139****7722", "139XXXX7722", "1.40524E+10", "8.58008e+07"].iter().all(|text| Phone::read(text).is_none()));
         for text in ["1.4000001234E10", "1.4000001234e+10", "14000001234 20230105", "14000001234/20231231"] {

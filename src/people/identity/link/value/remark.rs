@@ -54,7 +54,7 @@ pub(super) fn former(chars: &[char]) -> Option<&[char]> {
     remarks.find_map(|remark| FORMER.iter().find_map(|word| behind(remark, word))).map(trimmed).filter(|name| name.len() >= 2)
 }
 
-fn behind<'a>(chars: &'a [char], word: &str) -> Option<&'a [char]> {
+pub(super) fn behind<'a>(chars: &'a [char], word: &str) -> Option<&'a [char]> {
     word.chars().try_fold(chars, |rest, c| rest.strip_prefix(&[c]))
 }
 

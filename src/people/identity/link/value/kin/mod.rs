@@ -9,7 +9,10 @@ pub use beside::{adds_a_relative, announces_a_child, hints_at_another, may_mean_
 pub use mark::Mark;
 pub use relation::Kin;
 
-use super::title::{FREQUENT, is_compound};
+use super::{
+    remark::behind,
+    title::{FREQUENT, begins_with_surname, is_compound},
+};
 use base::domain::text::is_ideograph;
 use relation::{CHILD, DAUGHTER, ENDS, SEX, SON, WIFE, WOMAN, described, distant, ended, numbered, unheard_of};
 
@@ -25,6 +28,8 @@ const PARENT: [&str; 12] =
     ["母·", "父·", "母亲姓名", "父亲姓名", "母亲", "父亲", "其母亲", "其父亲", "其母", "其父", "妈妈·", "爸爸·"];
 /// Those who are somebody's without being kin. What a name's bearer may be by herself, as 保姆 or 同学, is not among them.
 const CLOSE: &str = "邻居 朋友 同事 战友 工友 室友 老乡 男友 女友 男朋友 女朋友 未婚夫 未婚妻 亲家";
+/// What stands in brackets before the name of whom a record may be about, when another has brought it: 李国强(死者王丽).
+const ABOUT: [&str; 7] = ["死者", "逝者", "亡者", "患者", "患儿", "病人", "代"];
 /// With 小子, 丫头 or 姑娘 behind one of these, old people of the countryside stand in the register: 吴二小子.
 const CALLED: &str = "大二三四五六七八九小老黑白胖";
 
@@ -63,6 +68,7 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
         ['女'] => Some(Kin(SEX | WOMAN | DAUGHTER)),
         ['B', '1'..='9'] => Some(Kin(CHILD).counted(numbered(inside).1)),
         ['之', word @ ..] if !word.is_empty() => described(inside).or_else(|| Some(unheard_of(word))),
+        _ if is_about_another(before, inside) => Some(unheard_of(inside)),
         _ => described(inside).or_else(|| distant(inside)).or_else(|| only_in_brackets(inside)),
     };
     match meant {
@@ -83,6 +89,17 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
     }
 }
 
+/// Whose name and number stand beside it cannot be told, and a death must not end the aid of who reported it.
+fn is_about_another(name: &[char], remark: &[char]) -> bool {
+    let mut named = ABOUT.iter().filter_map(|label| behind(remark, label));
+    !name.is_empty() && named.any(|other| is_plain_name(other) && other != name)
+}
+
+/// A frequent surname and a given name, and no more.
+fn is_plain_name(chars: &[char]) -> bool {
+    matches!(chars.len(), 2 | 3) && begins_with_surname(chars) && chars.iter().all(|c| is_ideograph(*c))
+}
+
 /// Words that outside brackets may end an own name, as in 迈克尔WILSON; those that say for whom the name is used; and a relation in
 /// the words of a clerk: 系其子, 患者家属, 老伴儿.
 fn only_in_brackets(inside: &[char]) -> Option<Kin> {
@@ -98,7 +115,11 @@ fn only_in_brackets(inside: &[char]) -> Option<Kin> {
     match inside.iter().filter(|c| **c != ' ').collect::<String>().as_str() {
         "SON" | "BOY" | "BABYBOY" | "男胎" => Some(Kin(SON)),
         "DAUGHTER" | "GIRL" | "BABYGIRL" | "女胎" => Some(Kin(DAUGHTER)),
-        "母亲姓名" | "母名" | "待产儿" | "新生" | "未出生" | "遗腹子" | "脐血" => Some(Kin(CHILD)),
+        "母亲姓名" | "母名" | "待产儿" | "新生" | "未出生" | "遗腹子" | "脐血" | "待取名" => {
+            Some(Kin(CHILD))
+        }
+        "借卡" | "借证" | "冒名" | "顶名" | "冒名顶替" | "非患者" => described(&['非', '本', '人']),
+        "未亡人" => Some(Kin(SEX | WOMAN | WIFE)),
         "引产儿" | "死产" | "死产儿" => described(&['死', '胎']),
         "SPOUSE" => described(&['配', '偶']),
         word if CLOSE.split(' ').any(|close| close == word) => Some(unheard_of(inside)),
@@ -154,9 +175,10 @@ fn in_words(chars: Vec<char>) -> (Vec<char>, Kin) {
         if let Some(length) = own {
             return (rest[length..].to_vec(), Kin::OWN);
         }
-        // In an own name 之 stands last or right behind the surname. 的 may be a syllable of any name that is written by ear.
+        // In an own name 之 stands last or right behind the surname. 的 may be a syllable of a name that is written by ear.
         let is_named = count(&chars[..at]) >= 2 && !is_compound(&chars[..at]);
-        if chars[at] == '之' && is_named && rest.first().is_some_and(|c| is_ideograph(*c) && !JAPANESE.contains(*c)) {
+        let is_possessive = chars[at] == '之' || (is_plain_name(&chars[..at]) && count(rest) >= 2);
+        if is_possessive && is_named && rest.first().is_some_and(|c| is_ideograph(*c) && !JAPANESE.contains(*c)) {
             return (ended(&chars[..at]).to_vec(), unheard_of(rest));
         }
     }
@@ -429,5 +451,22 @@ mod tests {
         assert_eq!((name.as_str(), kin.settle(Some("2")), kin.settle(None)), ("李国强", Kin::OWN, Kin::OWN));
         assert_eq!(kin.settle(Some("1")), of("李国强之女").1);
         assert!(of("李国强(妻)").1.has_own_number(Some("2")) && !of("李国强(妻)").1.has_own_number(Some("1")));
+    }
+
+    /// The death of his wife became his own.
+    #[test]
+    fn a_remark_that_names_somebody_else_keeps_a_record_from_who_has_the_number() {
+        use crate::identity::link::tests::{HOME, check};
+        let number = "220171198203150251";
+        let beside = |name| [["李文", number, "1982-03-15", "男", HOME, ""], [name, number, "", "", HOME, ""]];
+        let others = "李文(死者王丽) 李文(患儿:李明) 李文(代王丽华) 李文(借卡) 李文(顶名) 李文(未亡人) 李文(待取名) 李文的大人";
+        let own = "李文(患者李文) 李文(患者本人) 李文(代办) 李文(代领人王丽) 李文(患儿)";
+        for (names, person) in [(others, "1"), (own, "0")] {
+            for name in names.split(' ') {
+                println!("{name}");
+                check(&beside(name), &["0", person]);
+            }
+        }
+        assert_eq!(of("王丽(未亡人)").1.settle(Some("2")), Kin::OWN);
     }
 }

@@ -16,7 +16,7 @@ use base::domain::unnamed::{Unnamed, nameless};
 mod letters;
 mod standard;
 
-use standard::{TONES, dotted, fold, is_toned, spelt, unbracketed};
+use standard::{TONES, boxed, dotted, fold, is_toned, spelt, unbracketed, with_sex_in_brackets};
 
 /// Stands for a character that a source could not write.
 pub const WILD: char = '?';
@@ -61,9 +61,10 @@ impl Name {
         if text.is_ascii() && text.contains("<<") && !text.contains('>') {
             text = text.replace('<', " ").into();
         }
+        let text = with_sex_in_brackets(&text).map_or(text, Into::into);
         let is_normal = text.chars().all(|c| matches!(c, '一'..='\u{9fff}')) || is_nfkc_quick(text.chars()) == IsNormalized::Yes;
         let folded = if is_normal { fold(text.chars()) } else { fold(text.chars().map(dotted).nfkc()) };
-        let folded = with_former_in_brackets(unbracketed(folded));
+        let folded = with_former_in_brackets(unbracketed(boxed(folded)));
         let bare = without_remarks(&folded);
         let bare = match (bare.len() < folded.len()).then(|| nameless(&bare.iter().collect::<String>())).flatten() {
             Some(Unnamed::Unknown) => return None,

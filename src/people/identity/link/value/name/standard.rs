@@ -14,6 +14,9 @@ use base::domain::{
 /// The tones of pinyin where a keyboard has no accents; the last is the neutral one.
 pub(super) const TONES: [char; 5] = ['1', '2', '3', '4', '5'];
 
+/// With 口 behind them these are surnames in Japan.
+const BEFORE_MOUTH: &str = "山川野谷井出原坂滝樋関浜堀溝沢";
+
 /// Whether every syllable has its tone behind it: `wang2 fang1`. The digit of `WANG FANG2` counts namesakes.
 pub(super) fn is_toned(text: &str) -> bool {
     text.is_ascii()
@@ -132,6 +135,25 @@ fn is_again(sounds: &[u16], rest: &[char]) -> bool {
     is_foreign || (spelt.len() > 1 && sounds.first() == spelt.first())
 }
 
+/// `王丽华(女)` for `王丽华 女` and `王丽华/女`. Not where a register spaces all characters: `王 亚 男`.
+pub(super) fn with_sex_in_brackets(text: &str) -> Option<String> {
+    let spaced = text.strip_suffix(['男', '女'])?;
+    let name = spaced.trim_end_matches(|c: char| c.is_whitespace() || "/／,，、".contains(c));
+    let is_whole = name.len() < spaced.len() && name.chars().nth(1).is_some() && !name.contains(char::is_whitespace);
+    is_whole.then(|| format!("{name}({})", &text[spaced.len()..]))
+}
+
+/// 口 is what a keyboard has for the box that a screen shows in the place of a rare character. It is itself in a surname: 山口.
+pub(super) fn boxed(mut folded: Vec<char>) -> Vec<char> {
+    for at in 1..folded.len().min(3) {
+        let is_surname = || at == 1 && (folded.len() > 3 || BEFORE_MOUTH.contains(folded[0]));
+        if matches!(folded[at], '口' | '囗') && !is_surname() {
+            folded[at] = WILD;
+        }
+    }
+    folded
+}
+
 /// Dots that would not be dots any more after NFKC.
 pub(super) fn dotted(c: char) -> char {
     if is_dot(c) { '·' } else { c }
@@ -195,4 +217,25 @@ fn without_marks(c: char) -> impl Iterator<Item = char> {
         c => c,
     };
     c.to_uppercase().nfd().map(plain).filter(char::is_ascii_alphabetic)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Name;
+
+    #[test]
+    fn a_sex_that_stands_apart_is_as_one_in_brackets() {
+        for text in ["王丽华 女", "王丽华/女", "王丽华，女", "王丽华\u{3000}女"] {
+            assert_eq!(Name::read(text), Name::read("王丽华(女)"), "{text}");
+        }
+        assert_eq!([Name::read("王 亚 男"), Name::read("王\u{3000}男")], [Name::read("王亚男"), Name::read("王男")]);
+    }
+
+    #[test]
+    fn a_mouth_is_a_box() {
+        for (typed, shown) in [("赵玉口", "赵玉□"), ("赵口强", "赵□强"), ("赵囗", "赵□")] {
+            assert_eq!(Name::read(typed), Name::read(shown), "{typed}");
+        }
+        assert!(["山口智", "田口百惠"].iter().all(|name| !Name::read(name).unwrap().is_partial()));
+    }
 }

@@ -117,6 +117,10 @@ impl Number {
             chars[known..18].fill(HIDDEN);
             return Self { chars, length: 18, class: Class::Bad, birth: None, form: 0, may_be_uncut: is_valid, is_filled };
         }
+        if !is_valid && birth.is_some() && is_made_up(&chars[14..18]) {
+            chars[14..18].fill(HIDDEN);
+            return Self::of_any(chars, 18);
+        }
         let class = if is_valid { Class::Strong } else { Class::Bad };
         Self { chars, length: u8::try_from(length).unwrap_or(0), class, birth, form: 0, may_be_uncut: false, is_filled: false }
     }
@@ -143,6 +147,11 @@ impl Number {
         let class = if matches!(&chars[14..17], b"996" | b"997" | b"998" | b"999") { Class::Odd } else { Class::Old };
         Self { chars, length: 18, class, birth, form: 0, may_be_uncut: false, is_filled: false }
     }
+}
+
+/// What clerks write behind county and birthday who know no more. Taken for digits, it would be a twin's beside the true number.
+fn is_made_up(ending: &[u8]) -> bool {
+    ending == b"1234" || ending.iter().all(|digit| *digit == ending[0])
 }
 
 /// Half width and upper case. Keyboards for Chinese have more than one sign for the ten at the end.

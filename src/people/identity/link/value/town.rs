@@ -1,0 +1,38 @@
+//! The town before a village, where the word for its kind is left out: 大岭兴隆村.
+
+use std::sync::LazyLock;
+
+use rustc_hash::FxHashSet;
+
+use super::place::stem;
+use base::domain::division;
+
+/// The stems of each county of Jilin and of each of its towns.
+static TOWNS: LazyLock<FxHashSet<[&'static str; 2]>> = LazyLock::new(|| {
+    let with_county = |town: &'static division::Division| {
+        let name = town.name.strip_suffix(['镇', '乡'])?;
+        Some([stem(division::find(&town.parent.to_string())?.name), name])
+    };
+    division::all().into_iter().filter(|it| it.level == 4).filter_map(with_county).collect()
+});
+
+/// The town of this county that the name of a village begins with, and the village. Two characters stay of each: 太平川村 is one name.
+pub(super) fn before_village<'a>(county: &str, name: &'a str) -> Option<(&'a str, &'a str)> {
+    let cuts = name.strip_suffix('村')?.char_indices().skip(2).map(|(at, _)| name.split_at(at));
+    cuts.filter(|(town, village)| village.chars().nth(2).is_some() && TOWNS.contains(&[county, town])).last()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Address;
+
+    #[test]
+    fn a_town_without_its_kind_is_that_town() {
+        let read = |text| Address::read(text).unwrap();
+        let (short, whole) = (read("榆树市大岭兴隆村3组"), read("榆树市大岭镇兴隆村3组"));
+        assert_eq!((short.also, short.town), (whole.site, whole.town));
+        // A village may be called after its town.
+        assert_eq!(short.site, read("榆树市大岭镇大岭兴隆村3组").site);
+        assert_eq!(["榆树市大岭子村3组", "敦化市大岭兴隆村3组"].map(|text| read(text).town), [0, 0]);
+    }
+}
