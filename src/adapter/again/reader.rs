@@ -196,7 +196,8 @@ impl Reader {
     fn judge(&self, item: &mut Item, batch: &Batch, letter: &str, heard: &mut Heard, missing: &mut Vec<Missing>) -> Vec<String> {
         let (event, row, read_at) = (&item.event, &batch.rows[item.row], batch.first_read.map(|first| first.at));
         let letter = heard.letters.get(letter);
-        let rejected = heard.rejected.day_before(&item.object, event);
+        let rejected = heard.rejected.day_before(&item.object, event).cloned();
+        let replaced = heard.rejected.replace(&item.object, event);
         item.turn = letter.filter(|_| row.origin.starts_with(OF_LETTER)).map(|letter| letter.place);
         let filed = item.turn.filter(|turn| heard.came_after(&item.object, *turn)).map(|_| 0);
         // A row may take back what it said itself, whenever the router heard that.
@@ -244,10 +245,9 @@ impl Reader {
             missing.push(Missing { place: item.first.as_str().to_owned(), object: item.object.clone() });
         }
         // It takes the place of what was refused in the books of that day.
-        if let Some(day) = letter.map(|letter| &letter.bookdate).or(rejected) {
+        if let Some(day) = letter.map(|letter| &letter.bookdate).or(rejected.as_ref()) {
             event.bookdate.clone_from(day);
         }
-        let replaced = heard.rejected.replace(&item.object, event);
         heard.goes_on(&item.object, event, item.fate, read_at.unwrap_or_default());
         replaced
     }

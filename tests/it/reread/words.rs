@@ -32,6 +32,23 @@ on_both! {
     the_same_beside_a_word_of_its_moment_that_was_heard_late
     a_reading_that_is_killed_goes_on
     a_look_counts_a_dead_letter_once
+    a_rejected_word_behind_a_later_one_of_its_moment_is_replaced
+}
+
+/// It goes on with an earlier time than its letter has.
+async fn a_rejected_word_behind_a_later_one_of_its_moment_is_replaced(db: Db) {
+    let place = Place::new(db, FILES).await;
+    fs::create_dir_all(place.inbox()).unwrap();
+    for (name, amount, kind) in [("a.csv", "1.00", "amount"), ("b.csv", "2.00", "")] {
+        fs::write(place.inbox().join(name), csv(&[Said("P000001", "2017-07-03 09:00:00", amount, kind)])).unwrap();
+        place.run().await;
+    }
+    assert_eq!(place.letters().await, 1);
+    place.program(MENDED);
+    place.ask(Asked { file: Some("a.csv".to_owned()), ..Asked::default() }).await.unwrap();
+    place.run().await;
+    assert_eq!((place.letters().await, place.amounts().as_str()), (0, "2.00"));
+    assert!(place.road.books().await.starts_with("2 received"), "{}", place.road.books().await);
 }
 
 /// Each later version of the object counted the letter again.
