@@ -22,6 +22,8 @@ pub(super) const FIRST: &str = "first";
 pub(super) const STATED: &str = "stated";
 pub(super) const DERIVED: &str = "derived";
 pub(super) const HAND: &str = "hand";
+/// How often a request is handed to one platform, at most: one that went to the wrong community goes again.
+const HAND_OVERS: usize = 3;
 /// Milliseconds between two requests that may be about one matter, where no promised day says more.
 const TOGETHER: i64 = 30 * clock::DAY_MS;
 
@@ -133,16 +135,11 @@ fn stated(work: &Work<'_>, request: &Request) -> Option<String> {
     (!decided).then(|| other.matter.clone())
 }
 
-/// Whether the request that one names as its origin has gone to its platform already, as another's. Then the number fills a form, and would
+/// Whether the request that one names as its origin has gone to its platform too often already. Then the number fills a form, and would
 /// make one matter of all who come. `matter` has the requests of the one that is named.
 fn is_handed_over(work: &Work<'_>, naming: &Request, matter: &[&Request]) -> bool {
-    let is_anothers = |one: &Request| one.object_id != naming.object_id && (one.person.is_empty() || one.person != naming.person);
-    let is_rival = |one: &Request| one.origin_no == naming.origin_no && one.request_no != naming.origin_no && is_anothers(one);
-    let is_citizens = |one: &Request| one.request_no == naming.origin_no && !is_anothers(one);
-    matter.iter().all(|one| one.object_id != naming.object_id && !is_citizens(one))
-        && matter
-            .iter()
-            .any(|one| is_rival(one) && !follow::is_given_up(&one.status) && work.platform(one) == work.platform(naming))
+    let is_rival = |one: &Request| one.origin_no == naming.origin_no && work.platform(one) == work.platform(naming);
+    matter.iter().all(|one| one.object_id != naming.object_id) && matter.iter().filter(|one| is_rival(one)).count() >= HAND_OVERS
 }
 
 /// A number that is mistyped, or that two platforms give out, names what another citizen asked, of another item or in another county.

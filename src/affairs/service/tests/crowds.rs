@@ -24,19 +24,28 @@ fn naming(number: &str, person: &str, origin: &str) -> Event {
 
 /// Eight thousand citizens had one matter, and one answer.
 #[tokio::test]
-async fn a_number_that_all_give_as_their_origin_joins_one_of_them_at_most() {
-    for are_named in [true, false] {
+async fn a_number_that_all_give_as_their_origin_joins_three_of_them_at_most() {
+    let persons: [fn(usize) -> String; 3] = [|n| format!("p{n}"), |_| String::new(), |_| "p0".to_owned()];
+    for person in persons {
         let dir = tempfile::tempdir().unwrap();
         let desk = desk(dir.path()).await;
         let first = |day| version("community-platform", ("0", "01008"), "p0", ("ACCEPTED", day));
-        let person = |n: usize| if are_named { format!("p{n}") } else { String::new() };
         read(&desk, &[first(3)]).await;
         read(&desk, &(1..=300).map(|n| naming(&format!("H{n}"), &person(n), "0")).collect::<Vec<_>>()).await;
         read(&desk, &[first(5)]).await;
-        assert_eq!(count(&desk, "service_matter WHERE state <> 'JOINED'").await, 300, "{are_named}");
-        read(&desk, &[naming("own", "p0", "0")]).await;
-        assert_eq!(list::one(&desk.store, "own").await.unwrap().number, "0", "its own citizen is still believed");
+        assert_eq!(count(&desk, "service_matter WHERE state <> 'JOINED'").await, 298, "{}", person(1));
     }
+}
+
+/// The platform knows its citizens by their requests alone, so the two look like two citizens'.
+#[tokio::test]
+async fn a_request_that_is_handed_over_again_stays_one_matter() {
+    let dir = tempfile::tempdir().unwrap();
+    let desk = desk(dir.path()).await;
+    read(&desk, &[version("community-platform", ("SQ1", "01008"), "p0", ("ACCEPTED", 3))]).await;
+    read(&desk, &[naming("H1", "p1", "SQ1")]).await;
+    read(&desk, &[naming("H2", "p2", "SQ1")]).await;
+    assert_eq!(count(&desk, "service_matter WHERE state <> 'JOINED'").await, 1);
 }
 
 /// Each case of a clerk's number was tied to each of her matters, and the first approval completed them all.
