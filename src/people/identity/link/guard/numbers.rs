@@ -283,14 +283,6 @@ mod tests {
     }
 
     #[test]
-    fn an_age_shows_a_child_under_its_mothers_name_and_number() {
-        let of = |born| ["邝雨", "220171198203150243", born, "女", HOME, "14005802577"];
-        for (age, person) in [("3天", "1"), ("5个月", "1"), ("1岁2个月", "1"), ("44岁", "0")] {
-            check(&[of("1982-03-15"), of(age)], &["0", person]);
-        }
-    }
-
-    #[test]
     fn a_made_up_ending_is_no_twins_number() {
         let of = |number| ["邝雨", number, "1982-03-15", "女", "", ""];
         for number in ["220171198203159999", "220171198203151111", "220171198203151234"] {
@@ -298,5 +290,7 @@ mod tests {
             let twin = |name| [name, number, "1982-03-15", "女", HOME, ""];
             check(&[twin("邝雨欣"), twin("邝雨婷")], &["0", "1"]);
         }
+        let filled = |home| ["邝桂兰", "220171190001019999", "", "女", home, ""];
+        check(&[filled("榆树市五棵树镇太平村3组"), filled("榆树市弓棚镇永安村5组")], &["0", "1"]);
     }
 }

@@ -15,10 +15,6 @@ use base::{
 pub const FAR_DAYS: i64 = 60;
 /// What follows the digits of an age.
 const AGES: [&str; 5] = ["岁", "歲", "周岁", "虚岁", "个月"];
-/// What follows the digits of the age of a baby.
-const BABY: [&str; 7] = ["天", "日龄", "小时", "分钟", "个月", "月龄", "周龄"];
-/// Up to this age it is that of a child, whenever it was written down.
-const CHILD: u32 = 13;
 const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 
 /// Year, month and day; month and day 0 when only the year is known. The day need not exist: digits may be swapped.
@@ -42,8 +38,7 @@ impl Day {
         let written = || in_words(text).or_else(|| in_digits(text));
         // The digits of 1953年八月5日 are only a part of it.
         let is_spelt = !text.is_ascii() && text.contains(DIGITS);
-        let (year, month, day) =
-            if zoned || is_spelt { moment().or_else(written) } else { written().or_else(moment) }.or_else(|| of_child(text))?;
+        let (year, month, day) = if zoned || is_spelt { moment().or_else(written) } else { written().or_else(moment) }?;
         let [month, day] = [month, day].map(|part| u8::try_from(part).unwrap_or(0));
         // What systems write when they know nothing: the first day that they can count, or the last.
         let is_filling = (year, month, day) <= (1900, 1, 1) || (year, month, day) >= (2099, 12, 31);
@@ -201,16 +196,6 @@ fn is_age(before: &str, behind: &str) -> bool {
     let is_in_brackets = start.ends_with(['(', '（']) && behind.starts_with([')', '）']);
     let has_unit = || AGES.iter().any(|unit| behind.trim_start().starts_with(*unit));
     (is_in_brackets || has_unit()) && before[start.len()..].chars().count() <= 3
-}
-
-/// The year for the age of a child that stands alone: 3天, 1岁2个月. It tells the child from a parent under one name and number. That of a
-/// grown-up may be years old, and would tell her from herself.
-fn of_child(text: &str) -> Option<(u32, u32, u32)> {
-    let unit = text.trim_start_matches(|c: char| c.is_ascii_digit());
-    let count: u32 = text[..text.len() - unit.len()].parse().ok()?;
-    let is_in = |units: &[&str]| units.iter().any(|word| unit.trim_start().starts_with(word));
-    let years = if is_in(&BABY) { 0 } else { is_in(&AGES).then_some(count)? };
-    (years <= CHILD).then(|| (clock::today().year().unsigned_abs() - years, 0, 0))
 }
 
 /// The same with the name of the month: `Wed Aug 05 00:00:00 CST 1953`, `05-AUG-1953`.

@@ -2,12 +2,16 @@
 //! of whoever has the number: for (新生儿)王丽 and (王丽)之子 the mother.
 
 use super::{escaped::spaced, kin};
-use base::domain::unnamed::{Unnamed, nameless};
+use base::domain::unnamed::{Unnamed, nameless, unnamed};
 
 const OPENING: [char; 3] = ['(', '（', '['];
 const CLOSING: [char; 3] = [')', '）', ']'];
-/// So begin words for who stands under the number of a parent, or of the head of the household.
-const DEPENDANTS: [&str; 6] = ["患儿", "学生", "成员", "家庭成员", "新增", "未落户"];
+/// So begin words for who stands under the number of a parent, of the head of the household, or of who came along.
+const DEPENDANTS: &str = "患儿 患兒 学生 學生 成员 成員 家庭成 新增 未落户 黑户 外国人 外籍 120 110";
+/// So end words for a status, behind which a name may stand in brackets: 低保户(李小明).
+const STATUS: [&str; 3] = ["户", "对象", "人员"];
+/// So end places where somebody was found.
+const PLACES: [char; 13] = ['站', '路', '街', '村', '口', '院', '场', '区', '桥', '园', '市', '镇', '所'];
 
 /// Whether a text names nobody, and why.
 pub fn names_nobody(text: &str) -> Option<Unnamed> {
@@ -28,9 +32,20 @@ pub fn names_nobody(text: &str) -> Option<Unnamed> {
 pub fn lends_number(text: &str, is_born_as_numbered: bool) -> bool {
     // 无名男婴 is nobody's.
     let is_relative = |part: &str| kin::is_relation(part) || (nameless(part).is_none() && kin::names_a_relative(part));
-    let is_dependant = || DEPENDANTS.iter().any(|word| text.trim().starts_with(word));
     names_nobody(text) == Some(Unnamed::Somebody)
-        && (!is_born_as_numbered || is_dependant() || parts(text.trim()).any(is_relative))
+        && (!is_born_as_numbered || may_be_a_dependant(text) || parts(text.trim()).any(is_relative))
+}
+
+fn may_be_a_dependant(text: &str) -> bool {
+    let text: String = text.split_whitespace().collect();
+    let mut parts = parts(&text);
+    let first = parts.next().unwrap_or_default();
+    DEPENDANTS.split(' ').any(|word| first.starts_with(word))
+        || STATUS.iter().any(|end| first.ends_with(end)) && parts.any(|part| has_letters(part) && nameless(part).is_none())
+}
+
+fn has_letters(text: &str) -> bool {
+    text.chars().filter(|c| c.is_alphabetic()).count() > 1
 }
 
 /// What stands between brackets and around them, but for 女, which may be the sex of who has the number.
@@ -38,10 +53,10 @@ fn parts(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| OPENING.contains(&c) || CLOSING.contains(&c)).filter(|part| *part != "女")
 }
 
-/// Whether a name follows a remark: (无名氏)12 is counted, and (无名氏)火车站 was found there.
+/// Whether a name follows a remark: (无名氏)12 is counted, and (无名氏)火车站 was found there. But (学生)李小明 has one.
 fn is_named(remark: &str, rest: &str) -> bool {
-    rest.chars().filter(|c| c.is_alphabetic()).count() > 1
-        && (nameless(remark).is_none() || kin::names_a_relative(&format!("({remark}){rest}")))
+    let describes = || unnamed(remark).is_none() && !rest.ends_with(PLACES) && !kin::speaks_of_a_relative(remark);
+    has_letters(rest) && (nameless(remark).is_none() || describes() || kin::names_a_relative(&format!("({remark}){rest}")))
 }
 
 #[cfg(test)]
@@ -83,5 +98,18 @@ mod tests {
             assert!(!is_anothers(number, Some(born), name), "{name}");
             check(&[of("邝雨"), of(name)], &["0", "0"]);
         }
+    }
+
+    /// The word for the status was all that was read, and the record was that of who has the number.
+    #[test]
+    fn a_name_beside_a_status_counts() {
+        let of = |name| [name, "220171198203150243", "1982-03-15", "女", "", ""];
+        for name in "(学生)李小明 (低保户)李小明 (独居老人)李小明 低保户(李小明) 患\u{3000}儿 黑户 120送来".split(' ')
+        {
+            println!("{name}");
+            check(&[of("邝雨"), of(name)], &["0", "1"]);
+        }
+        assert_eq!(Value::read(Kind::Name, "(低保户)邝雨"), Value::read(Kind::Name, "邝雨"));
+        assert!(super::names_nobody("(流浪者)火车站").is_some());
     }
 }

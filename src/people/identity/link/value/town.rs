@@ -16,15 +16,26 @@ static TOWNS: LazyLock<FxHashSet<[&'static str; 2]>> = LazyLock::new(|| {
     division::all().into_iter().filter(|it| it.level == 4).filter_map(with_county).collect()
 });
 
+/// The stem of each county, and each village that is listed with a long name: 烧锅营子村 does not lie in 烧锅镇.
+static VILLAGES: LazyLock<FxHashSet<[&'static str; 2]>> = LazyLock::new(|| {
+    let with_county = |village: &'static division::Division| {
+        let name = village.name.strip_suffix("委会").filter(|name| name.chars().nth(4).is_some())?;
+        Some([stem(division::find(village.code.to_string().get(..6)?)?.name), name])
+    };
+    division::all().into_iter().filter(|it| it.level == 5).filter_map(with_county).collect()
+});
+
 /// The town of this county that the name of a village begins with, and the village. Two characters stay of each: 太平川村 is one name.
 pub(super) fn before_village<'a>(county: &str, name: &'a str) -> Option<(&'a str, &'a str)> {
     let cuts = name.strip_suffix('村')?.char_indices().skip(2).map(|(at, _)| name.split_at(at));
-    cuts.filter(|(town, village)| village.chars().nth(2).is_some() && TOWNS.contains(&[county, town])).last()
+    let cut = cuts.filter(|(town, village)| village.chars().nth(2).is_some() && TOWNS.contains(&[county, town])).last();
+    cut.filter(|_| !VILLAGES.contains(&[county, name]))
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::Address;
+    use crate::identity::link::tests::check;
 
     #[test]
     fn a_town_without_its_kind_is_that_town() {
@@ -33,6 +44,14 @@ mod tests {
         assert_eq!((short.also, short.town), (whole.site, whole.town));
         // A village may be called after its town.
         assert_eq!(short.site, read("榆树市大岭镇大岭兴隆村3组").site);
-        assert_eq!(["榆树市大岭子村3组", "敦化市大岭兴隆村3组"].map(|text| read(text).town), [0, 0]);
+        assert_eq!(["榆树市大岭子村3组", "敦化市大岭兴隆村3组", "农安县烧锅营子村3组"].map(|text| read(text).town), [0; 3]);
+    }
+
+    #[test]
+    fn it_still_meets_its_other_spellings() {
+        let at = |home| ["蹇德福", "", "", "男", home, ""];
+        for other in ["榆树市大岭兴隆村王家屯3组17号", "榆树市大岭兴隆3组17号"] {
+            check(&[at("榆树市大岭兴隆村3组17号"), at(other)], &["0", "0"]);
+        }
     }
 }

@@ -15,7 +15,7 @@ use base::domain::{
 pub(super) const TONES: [char; 5] = ['1', '2', '3', '4', '5'];
 
 /// With 口 behind them these are surnames in Japan.
-const BEFORE_MOUTH: &str = "山川野谷井出原坂滝樋関浜堀溝沢";
+const BEFORE_MOUTH: &str = "山川野谷井出原坂滝樋関浜堀溝沢森矢";
 
 /// Whether every syllable has its tone behind it: `wang2 fang1`. The digit of `WANG FANG2` counts namesakes.
 pub(super) fn is_toned(text: &str) -> bool {
@@ -140,7 +140,7 @@ pub(super) fn with_sex_in_brackets(text: &str) -> Option<String> {
     let spaced = text.strip_suffix(['男', '女'])?;
     let name = spaced.trim_end_matches(|c: char| c.is_whitespace() || "/／,，、".contains(c));
     let is_whole = name.len() < spaced.len() && name.chars().nth(1).is_some() && !name.contains(char::is_whitespace);
-    is_whole.then(|| format!("{name}({})", &text[spaced.len()..]))
+    (is_whole && !name.ends_with(['之', '的'])).then(|| format!("{name}({})", &text[spaced.len()..]))
 }
 
 /// 口 is what a keyboard has for the box that a screen shows in the place of a rare character. It is itself in a surname: 山口.
@@ -228,6 +228,7 @@ mod tests {
         for text in ["王丽华 女", "王丽华/女", "王丽华，女", "王丽华\u{3000}女"] {
             assert_eq!(Name::read(text), Name::read("王丽华(女)"), "{text}");
         }
+        assert_eq!(Name::read("王丽华之 女"), Name::read("王丽华之女"));
         assert_eq!([Name::read("王 亚 男"), Name::read("王\u{3000}男")], [Name::read("王亚男"), Name::read("王男")]);
     }
 

@@ -117,7 +117,7 @@ impl Number {
             chars[known..18].fill(HIDDEN);
             return Self { chars, length: 18, class: Class::Bad, birth: None, form: 0, may_be_uncut: is_valid, is_filled };
         }
-        if !is_valid && birth.is_some() && is_made_up(&chars[14..18]) {
+        if !is_valid && birth.is_some() && is_made_up(&chars[6..18]) {
             chars[14..18].fill(HIDDEN);
             return Self::of_any(chars, 18);
         }
@@ -150,8 +150,10 @@ impl Number {
 }
 
 /// What clerks write behind county and birthday who know no more. Taken for digits, it would be a twin's beside the true number.
-fn is_made_up(ending: &[u8]) -> bool {
-    ending == b"1234" || ending.iter().all(|digit| *digit == ending[0])
+/// Behind 1900-01-01 nothing is known at all.
+fn is_made_up(behind_county: &[u8]) -> bool {
+    let (born, ending) = behind_county.split_at(8);
+    matches!(ending, b"9999" | b"1111" | b"1234") && born != b"19000101"
 }
 
 /// Half width and upper case. Keyboards for Chinese have more than one sign for the ten at the end.
