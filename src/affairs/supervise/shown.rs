@@ -60,17 +60,18 @@ fn add_reversals(facts: &mut [Shown<'_>]) {
 
 /// Gives each payment the allowances that had its account in its month, and have another now.
 fn add_former_holders(facts: &mut [Shown<'_>]) {
-    let mut former: Vec<(&String, Value)> = Vec::new();
+    let mut former: BTreeMap<&str, Vec<(&String, Value)>> = BTreeMap::new();
     for (fact, seen) in &*facts {
         for [account, until] in &fact.former_accounts {
             let mut allowance = seen.clone();
             allowance["account"] = json!(account);
-            former.push((until, allowance));
+            former.entry(account).or_default().push((until, allowance));
         }
     }
     for (_, seen) in facts.iter_mut().filter(|(fact, _)| !former.is_empty() && fact.dataset == "assistance-payment") {
         let is_then = |until: &str| seen["period"].as_str().is_some_and(|period| period <= until);
-        let holders = former.iter().filter(|(until, allowance)| allowance["account"] == seen["account"] && is_then(until));
+        let of_account = seen["account"].as_str().and_then(|account| former.get(account));
+        let holders = of_account.into_iter().flatten().filter(|(until, _)| is_then(until));
         seen["former_holders"] = holders.map(|(_, allowance)| allowance.clone()).collect();
     }
 }
