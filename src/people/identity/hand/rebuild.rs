@@ -44,10 +44,10 @@ impl StoreIndex {
     }
 
     async fn derive(&self, tx: &mut Tx, persons: &[&PersonKey]) -> Result<(), Error> {
-        let (mut seats, mut filed) = self.filed(tx, persons).await?;
+        let (mut seats, filed) = self.filed(tx, persons).await?;
         let owners = self.owners(tx, persons, &filed).await?;
-        let mut remarks = Vec::new();
-        for record in &mut filed {
+        let (mut remarks, mut doubted) = (Vec::new(), BTreeSet::new());
+        for record in &filed {
             let Some(claim) = &record.claim else { continue };
             let theirs = owners.get(&claim.number.hash).is_some_and(|owner| owner == persons[record.person].as_str());
             let mut words: BTreeSet<&str> = record.remarks.split(' ').filter(|word| !word.is_empty()).collect();
@@ -56,10 +56,11 @@ impl StoreIndex {
                 let text = words.into_iter().collect::<Vec<_>>().join(" ");
                 remarks.push(json!({"r": record.reference, "m": text}));
             }
-            let gives =
-                |heard: &&mut Heard| heard.statement.number.as_ref().is_some_and(|number| number.hash == claim.number.hash);
-            for heard in seats[record.person].heard.iter_mut().filter(gives) {
-                heard.doubted |= !theirs;
+            doubted.extend((!theirs).then_some((record.person, claim.number.hash.as_str())));
+        }
+        for (person, seat) in seats.iter_mut().enumerate() {
+            for heard in &mut seat.heard {
+                heard.doubted = heard.statement.number.as_ref().is_some_and(|number| doubted.contains(&(person, &number.hash)));
             }
         }
         write::run(tx, REMARK, remarks, "r", &[]).await?;

@@ -58,7 +58,9 @@ fn comparable(said: Said) -> Said {
 /// The keys that came with records of a part, and with none of the others.
 pub(super) fn keys_of(part: &[Filed], rest: &[Filed]) -> BTreeSet<String> {
     let mut keys: BTreeSet<String> = part.iter().map(|filed| filed.first_key.clone()).collect();
-    keys.retain(|first| rest.iter().all(|filed| filed.first_key != *first));
+    for filed in rest {
+        keys.remove(&filed.first_key);
+    }
     keys
 }
 

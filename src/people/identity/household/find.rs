@@ -26,7 +26,7 @@ const OF_PERSON: &str = "SELECT DISTINCT f.household_key FROM household_member h
      AND f.deleted = 0 ORDER BY 1";
 /// The last column names a description if a deleted one was written after it.
 const ONE: &str = "SELECT k.household_key, k.division, COALESCE(q.new_key, k.head_key), COALESCE(r.new_key, h.person_key), h.relation, f.system, \
-     CASE WHEN EXISTS (SELECT 1 FROM household_source d WHERE d.household_key = k.household_key AND d.deleted = 1 AND d.at >= f.at) \
+     CASE WHEN f.at <= (SELECT MAX(d.at) FROM household_source d WHERE d.household_key = $1 AND d.deleted = 1) \
         THEN f.source_id ELSE '' END \
      FROM household k JOIN household_source f ON f.household_key = k.household_key JOIN household_member h ON h.source_id = f.source_id \
      LEFT JOIN person_redirect r ON r.old_key = h.person_key LEFT JOIN person_redirect q ON q.old_key = k.head_key \
