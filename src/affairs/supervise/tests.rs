@@ -12,6 +12,7 @@ use store::{
 };
 
 mod accounts;
+mod crowds;
 mod delivered;
 mod innocent;
 mod later;

@@ -27,13 +27,26 @@ const APART: &str = "WITH doubt AS MATERIALIZED (SELECT r.id, r.opened_at, r.per
      WHERE 0 < (SELECT COUNT(*) FROM cannot_link c WHERE c.one_key = a.k AND c.other_key = b.k AND c.lifted_at = 0 \
      AND (c.reason IN ('review', 'split') OR c.reason = 'undone' AND c.at <= a.opened_at))";
 
-/// The pairs in which these persons are.
+/// Open questions about one person, at most. With more the number is a clerk's or fills a form, and says nothing of who gives it.
+const MOST: i64 = 40;
+
+/// Those of the persons in the rows who have more.
+const CROWDED: &str = "SELECT value ->> 0 FROM {rows} WHERE (SELECT 1 FROM review_item r \
+     WHERE r.person_key = value ->> 0 AND COALESCE(r.closed_at = 0, FALSE) UNION ALL SELECT 1 FROM review_item r \
+     WHERE r.other_key = value ->> 0 AND COALESCE(r.closed_at = 0, FALSE) LIMIT 1 OFFSET $2) IS NOT NULL";
+
+/// The pairs in which these persons are, but for those with somebody whose number very many give.
 ///
 /// # Errors
 /// The store failed.
 pub async fn pairs(store: &Store, persons: &[String]) -> Result<Vec<[String; 2]>, Error> {
     let mut open = store.read(OPEN, &[Arg::rows(persons)]).await?;
     open.retain(|question| pair(question).is_some());
+    if !open.is_empty() {
+        let sides = Arg::rows(open.iter().filter_map(pair).flatten().collect::<BTreeSet<_>>());
+        let crowds: BTreeSet<String> = store.read(CROWDED, &[sides, MOST.into()]).await?.iter().map(|row| row.text(0)).collect();
+        open.retain(|question| pair(question).into_iter().flatten().all(|side| !crowds.contains(side)));
+    }
     if !open.is_empty() {
         let ids: Vec<String> = open.iter().map(|question| question.text(0)).collect();
         let apart: BTreeSet<String> = store.read(APART, &[Arg::rows(&ids)]).await?.iter().map(|row| row.text(0)).collect();

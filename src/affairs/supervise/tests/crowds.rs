@@ -1,0 +1,39 @@
+//! A number that a clerk enters for all who come.
+
+use serde_json::json;
+
+use super::{World, case};
+
+/// From twenty on the rule ran out of steps.
+#[tokio::test]
+async fn hundreds_of_marriages_of_one_person_are_judged() {
+    let world = World::new().await;
+    world.tell("urban-dibao", "assistance-case", "case", &["p1"], case("UD", "IN_BENEFIT")).await;
+    for year in 2018..2218 {
+        for (business, month) in [("IA", 2), ("ID", 3)].into_iter().take(if year == 2020 { 1 } else { 2 }) {
+            let act = json!({ "business": business, "registered_at": format!("{year}-0{month}-01") });
+            world.tell("marriage", "marriage-registration", &format!("{business}{year}"), &["p1"], act).await;
+        }
+    }
+    let found = world.engine(Some("R4")).backtest().await.unwrap();
+    let named = found.alerts.values().flat_map(|alert| alert.evidence.as_array().unwrap()).map(|cause| &cause["subject"]);
+    assert!(found.failed.is_empty());
+    assert_eq!(named.collect::<Vec<_>>(), ["IA2020"]);
+}
+
+/// Each was held against all facts of the holder, and accused of a second case.
+#[tokio::test]
+async fn strangers_who_give_one_number_are_not_its_holder() {
+    let asked = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \
+                 closed_at) VALUES ($1, 'number-held-by-other-name', 'open', $1, 'holder', '', '', '', '', 0, 0)";
+    for (strangers, is_accused) in [(40, true), (41, false)] {
+        let world = World::new().await;
+        world.tell("urban-dibao", "assistance-case", "own", &["holder"], case("UD", "IN_BENEFIT")).await;
+        for stranger in (0..strangers).map(|number| format!("p{number}")) {
+            world.tell("rural-dibao", "assistance-case", &stranger, &[&stranger], case("RD", "IN_BENEFIT")).await;
+            world.store.write(asked, &[stranger.into()]).await.unwrap();
+        }
+        let found = world.engine(Some("R2")).backtest().await.unwrap();
+        assert_eq!(!found.alerts.is_empty(), is_accused, "{strangers}");
+    }
+}
