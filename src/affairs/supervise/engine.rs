@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 pub use super::judge::Found;
 use super::{
     TOO_MANY_FACTS, causes,
-    gather::{Batch, around, due_beside, gather},
+    gather::{Batch, around, due_beside, due_of_crowds, gather},
     judge::judge_unit,
     pages::Pages,
     rule::Rule,
@@ -117,9 +117,18 @@ impl Engine {
         if first.is_empty() {
             return Ok(None);
         }
-        let due = due_beside(&self.store, first).await?;
-        let objects: Vec<String> = due.keys().cloned().collect();
-        let batch = around(&self.store, &self.keys, &objects).await?;
+        let mut due = due_beside(&self.store, first).await?;
+        let mut objects: Vec<String> = due.keys().cloned().collect();
+        let mut batch = around(&self.store, &self.keys, &objects).await?;
+        let mut more = due_of_crowds(&self.store, &batch, CROWD).await?;
+        more.retain(|(object, _)| !due.contains_key(object));
+        // Else a crowd would be judged again for each part of them.
+        if more.len() > usize::try_from(DUE).unwrap_or_default() {
+            drop(batch);
+            due.extend(more);
+            objects = due.keys().cloned().collect();
+            batch = around(&self.store, &self.keys, &objects).await?;
+        }
         let mut found = self.judge(&batch);
         let reopened = causes::follow(&self.store, &self.rules, &batch, &mut found).await?;
         let (gone, unfound) = self.gone(&batch, &objects, &reopened, &mut found).await?;

@@ -15,7 +15,7 @@ use super::unit::{Link, MOST, Near, Own, Seen, Unit, unit};
 use base::{config::keys::Keys, domain::name};
 use links::{Links, hold};
 use people::identity::shared;
-use store::{Arg, Error, Store, facts::past};
+use store::{Arg, Error, Rows, Store, facts::past};
 
 /// The units of a batch and their facts.
 #[derive(Debug, Default)]
@@ -56,6 +56,18 @@ pub(super) async fn due_beside(store: &Store, first: Vec<(String, i64)>) -> Resu
     let most = i64::try_from(MOST).unwrap_or(i64::MAX);
     let beside = store.read(sql, &[Arg::rows(first.iter().map(|(object, _)| object)), most.into()]).await?;
     Ok(beside.iter().map(|row| (row.text(0), row.int(1))).chain(first).collect())
+}
+
+/// The changed facts among those of persons with more than `crowd`. The lines of banks name nobody, and are a person's by the account.
+pub(super) async fn due_of_crowds(store: &Store, batch: &Batch, crowd: usize) -> Result<Vec<(String, i64)>, Error> {
+    let of_crowds = batch.units.iter().filter(|unit| unit.facts.len() > crowd).flat_map(|unit| &unit.facts);
+    let objects: Rows = of_crowds.map(|(place, _)| &batch.facts[*place].object_id).take(MOST).collect();
+    if objects.is_empty() {
+        return Ok(Vec::new());
+    }
+    let sql =
+        "SELECT f.object_id, f.due FROM {rows} CROSS JOIN fact f WHERE f.object_id = value ->> 0 AND COALESCE(f.due > 0, FALSE)";
+    Ok(store.read(sql, &[objects.into()]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
 /// Those of the objects that name nobody.

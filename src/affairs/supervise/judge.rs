@@ -71,12 +71,15 @@ impl Trial<'_> {
     fn hold(&mut self, rule: &Rule, view: &mut View<'_>, open: &mut Vec<&Shown<'_>>) {
         // A condition goes over all facts of the person, who may have thousands: it is asked once for records that are alike to it.
         let mut answers: FxHashMap<String, Option<Value>> = FxHashMap::default();
-        let sharers = rule.form.sharing.filter(|_| !open.is_empty()).map(|by| Sharers::among(view, by));
+        let mut sharers = if open.is_empty() { None } else { Sharers::among(view, rule) };
+        let shared = |seen: &Value| rule.form.sharing.iter().flat_map(|by| by.of(seen)).collect::<String>();
+        if sharers.is_some() {
+            open.sort_by_cached_key(|(_, seen)| shared(seen));
+        }
         open.retain(|(fact, seen)| {
-            let mut alike = rule.seen_of(seen);
-            alike.extend(sharers.iter().flat_map(|sharers| sharers.by.of(seen)));
-            let ask = || match &sharers {
-                Some(sharers) => self.ask(rule, &mut sharers.beside(view, seen), seen),
+            let alike = rule.seen_of(seen) + &shared(seen);
+            let ask = || match &mut sharers {
+                Some(sharers) => self.ask(rule, sharers.beside(view, rule, seen), seen),
                 None => self.ask(rule, view, seen),
             };
             let Some(evidence) = answers.entry(alike).or_insert_with(ask) else { return true };

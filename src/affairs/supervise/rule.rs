@@ -86,6 +86,9 @@ pub struct Form {
     /// The condition sees only the facts that have one of these in common with the record.
     #[serde(default, skip_serializing)]
     pub sharing: Option<Shared>,
+    /// Datasets of which it sees all facts nevertheless.
+    #[serde(default, skip_serializing)]
+    pub whole: Vec<String>,
     /// The condition, in VRL: `true`, or the list of facts that show it.
     #[serde(skip_serializing)]
     pub when: String,
@@ -117,7 +120,8 @@ impl Rule {
     pub fn parse(text: &str, file: &str) -> Result<Self, Vec<Fault>> {
         let form: Form = toml::from_str(text)
             .map_err(|error| vec![base::written::at_toml(Fault::new(BAD_RULE, error.message()).in_file(file), text, &error)])?;
-        let unknown = std::iter::once(&form.of).chain(&form.evidence).find(|dataset| fields_of(dataset).is_none());
+        let unknown =
+            std::iter::once(&form.of).chain(&form.evidence).chain(&form.whole).find(|dataset| fields_of(dataset).is_none());
         if let Some(dataset) = unknown {
             let fault = Fault::new(BAD_RULE, format!("no facts are kept of `{dataset}`")).in_file(file);
             return Err(vec![fault.meant(dataset, FIELDS.map(|(name, _)| name), LISTED)]);

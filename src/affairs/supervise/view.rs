@@ -42,6 +42,19 @@ impl<'a> View<'a> {
         Ok(&self.input)
     }
 
+    /// A view of some facts; none if a rule sees no others in this one, which other rules have filled already.
+    fn only(&self, rule: &Rule, places: &BTreeSet<&Place<'a>>) -> Option<Self> {
+        let seen = self.by_dataset.iter().filter(|(dataset, _)| rule.looks_at(dataset));
+        if places.len() == seen.map(|(_, facts)| facts.len()).sum::<usize>() {
+            return None;
+        }
+        let mut view = Self::default();
+        for (dataset, place) in places {
+            view.by_dataset.entry(*dataset).or_default().push(self.by_dataset[dataset][*place]);
+        }
+        Some(view)
+    }
+
     /// Views with ever more of the records of one dataset, short of all. Of thousands that exclude one another most are hit beside
     /// the first few, and only the rest is held against more.
     pub fn samples(&self, dataset: &'a str) -> Vec<Self> {
@@ -81,29 +94,45 @@ impl Shared {
 
 /// The facts of a view by what they share. An official files hundreds of households, and each filing is about one of them.
 pub(super) struct Sharers<'a> {
-    pub by: Shared,
-    /// Each with its dataset, and its place there.
-    facts: FxHashMap<&'a str, Vec<(&'a str, usize)>>,
+    by: Shared,
+    facts: FxHashMap<&'a str, Vec<Place<'a>>>,
+    /// Those of the datasets that every record sees whole.
+    always: Vec<Place<'a>>,
+    /// What the last record shared, and its view; none if that had all facts.
+    last: Option<(Vec<String>, Option<View<'a>>)>,
 }
 
+/// A dataset, and a place among its facts.
+type Place<'a> = (&'a str, usize);
+
 impl<'a> Sharers<'a> {
-    pub fn among(all: &View<'a>, by: Shared) -> Self {
-        let mut facts: FxHashMap<_, Vec<_>> = FxHashMap::default();
-        for (dataset, of_dataset) in &all.by_dataset {
+    /// Of the datasets that a rule looks at, if it says `sharing`.
+    pub fn among(all: &View<'a>, rule: &Rule) -> Option<Self> {
+        let mut sharers = Self { by: rule.form.sharing?, facts: FxHashMap::default(), always: Vec::new(), last: None };
+        for (dataset, of_dataset) in all.by_dataset.iter().filter(|(dataset, _)| rule.looks_at(dataset)) {
+            let is_whole = rule.form.whole.iter().any(|whole| whole == dataset);
             for (place, fact) in of_dataset.iter().enumerate() {
-                by.of(fact).for_each(|value| facts.entry(value).or_default().push((*dataset, place)));
+                if is_whole {
+                    sharers.always.push((*dataset, place));
+                } else {
+                    sharers.by.of(fact).for_each(|value| sharers.facts.entry(value).or_default().push((*dataset, place)));
+                }
             }
         }
-        Self { by, facts }
+        Some(sharers)
     }
 
-    /// Those that have something in common with a record, in the order of the view.
-    pub fn beside(&self, all: &View<'a>, fact: &Value) -> View<'a> {
-        let places: BTreeSet<_> = self.by.of(fact).filter_map(|value| self.facts.get(value)).flatten().collect();
-        let mut view = View::default();
-        for (dataset, place) in places {
-            view.by_dataset.entry(*dataset).or_default().push(all.by_dataset[dataset][*place]);
-        }
-        view
+    /// The facts that have something in common with a record, in the order of the view. Records that share the same, and follow one
+    /// another, have one view: thousands are paid to one account.
+    pub fn beside<'s>(&'s mut self, all: &'s mut View<'a>, rule: &Rule, fact: &Value) -> &'s mut View<'a> {
+        let shared: Vec<String> = self.by.of(fact).map(str::to_owned).collect();
+        self.last.take_if(|(before, _)| *before != shared);
+        let (_, view) = self.last.get_or_insert_with(|| {
+            let sharing = shared.iter().filter_map(|value| self.facts.get(value.as_str())).flatten();
+            let places: BTreeSet<&Place<'a>> = sharing.chain(&self.always).collect();
+            let view = all.only(rule, &places);
+            (shared, view)
+        });
+        view.as_mut().unwrap_or(all)
     }
 }

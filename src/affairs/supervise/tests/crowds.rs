@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{World, case};
+use super::{World, case, grant, payment};
 
 /// From twenty on the rule ran out of steps.
 #[tokio::test]
@@ -36,4 +36,24 @@ async fn strangers_who_give_one_number_are_not_its_holder() {
         let found = world.engine(Some("R2")).backtest().await.unwrap();
         assert_eq!(!found.alerts.is_empty(), is_accused, "{strangers}");
     }
+}
+
+/// Each line of the bank was held against all payments of the clerk, and all of them again for each 256 lines.
+#[tokio::test]
+async fn the_lines_to_a_thousand_accounts_of_one_person_are_judged_in_one_batch() {
+    let world = World::new().await;
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-30" })).await;
+    let accounts = || (1..=1_100).map(|number| format!("622{number:04}"));
+    for account in accounts() {
+        world.tell("urban-dibao", "assistance-payment", &account, &["p1"], grant("UD", "201704", &account, "王丽")).await;
+    }
+    world.store.write("UPDATE fact SET due = 0", &[]).await.unwrap();
+    for account in accounts() {
+        let line = payment("201706", "PAID", &account, if account.ends_with('0') { "赵强" } else { "王丽" });
+        world.tell("fund-payment", "assistance-payment", &account, &[&format!("account:{account}")], line).await;
+    }
+    world.engine(None).turn().await.unwrap();
+    assert!(world.texts("SELECT object_id FROM fact WHERE due > 0").await.is_empty());
+    let found = world.texts("SELECT rule || ' ' || COUNT(*) FROM alert GROUP BY rule ORDER BY rule").await;
+    assert_eq!(found, ["R1 1100", "R8 110"]);
 }
