@@ -30,10 +30,11 @@ const APART: &str = "WITH doubt AS MATERIALIZED (SELECT r.id, r.opened_at, r.per
 /// Open questions about one person, at most. With more the number is a clerk's or fills a form, and says nothing of who gives it.
 const MOST: i64 = 40;
 
-/// Those of the persons in the rows who have more.
-const CROWDED: &str = "SELECT value ->> 0 FROM {rows} WHERE (SELECT 1 FROM review_item r \
-     WHERE r.person_key = value ->> 0 AND COALESCE(r.closed_at = 0, FALSE) UNION ALL SELECT 1 FROM review_item r \
-     WHERE r.other_key = value ->> 0 AND COALESCE(r.closed_at = 0, FALSE) LIMIT 1 OFFSET $2) IS NOT NULL";
+/// Those of the persons in the rows who have more. Asked for each by itself, PostgreSQL would read all questions as often.
+const CROWDED: &str = "SELECT k FROM (SELECT r.person_key AS k FROM {rows} CROSS JOIN review_item r \
+     WHERE r.person_key = value ->> 0 AND COALESCE(r.closed_at = 0, FALSE) \
+     UNION ALL SELECT r.other_key FROM {rows} CROSS JOIN review_item r \
+     WHERE r.other_key = value ->> 0 AND COALESCE(r.closed_at = 0, FALSE)) q GROUP BY k HAVING COUNT(*) > $2";
 
 /// The pairs in which these persons are, but for those with somebody whose number very many give.
 ///

@@ -108,8 +108,7 @@ fn in_one_place(one: &Address, other: &Address, near: bool) -> Option<Level> {
         () => (left.door == right.door && !one.inside.differs(other.inside)).then_some(1),
     };
     // Only second names of one kind can contradict: a village says nothing against an estate.
-    let are_crossed = one.site.place != other.site.place;
-    if one.also.place == 0 || other.also.place == 0 || one.has_estate() != other.has_estate() || are_crossed {
+    if one.also.place == 0 || other.also.place == 0 || one.has_estate() != other.has_estate() {
         return [meet(one.site, other.site), meet(one.also, other.site), meet(one.site, other.also)].into_iter().flatten().min();
     }
     // Many a village has a 王家屯. The very room shows that an estate is only spelt otherwise.
