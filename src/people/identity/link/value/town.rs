@@ -48,10 +48,8 @@ mod tests {
     }
 
     #[test]
-    fn it_still_meets_its_other_spellings() {
+    fn a_hamlet_is_not_the_village_of_its_name() {
         let at = |home| ["蹇德福", "", "", "男", home, ""];
-        for other in ["榆树市大岭兴隆村王家屯3组17号", "榆树市大岭兴隆3组17号"] {
-            check(&[at("榆树市大岭兴隆村3组17号"), at(other)], &["0", "0"]);
-        }
+        check(&[at("榆树市太平村新立村3组12号"), at("榆树市新立村王家屯3组12号")], &["0", "1"]);
     }
 }

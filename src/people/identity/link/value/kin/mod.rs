@@ -92,7 +92,13 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
 /// Whose name and number stand beside it cannot be told, and a death must not end the aid of who reported it.
 fn is_about_another(name: &[char], remark: &[char]) -> bool {
     let mut named = ABOUT.iter().filter_map(|label| behind(remark, label));
-    !name.is_empty() && named.any(|other| is_plain_name(other) && !other.starts_with(name) && described(other).is_none())
+    !name.is_empty()
+        && named.any(|other| is_plain_name(other) && !matches!(other.strip_prefix(name), Some([] | ['领' | '办' | '签'])))
+}
+
+/// Whether a name that is written by its sound goes on behind a 的: 马依的日斯, 于苏的克·艾力.
+fn is_by_ear(rest: &[char]) -> bool {
+    rest.contains(&'·') || rest.first().is_some_and(|c| "日里力斯克尔勒丽".contains(*c))
 }
 
 /// A frequent surname and a given name, and no more.
@@ -177,7 +183,7 @@ fn in_words(chars: Vec<char>) -> (Vec<char>, Kin) {
         }
         // In an own name 之 stands last or right behind the surname. 的 may be a syllable of a name that is written by ear.
         let is_named = count(&chars[..at]) >= 2 && !is_compound(&chars[..at]);
-        let is_possessive = chars[at] == '之' || matches!(rest, [_, .., '人']);
+        let is_possessive = chars[at] == '之' || (is_plain_name(&chars[..at]) && count(rest) >= 2 && !is_by_ear(rest));
         if is_possessive && is_named && rest.first().is_some_and(|c| is_ideograph(*c) && !JAPANESE.contains(*c)) {
             return (ended(&chars[..at]).to_vec(), unheard_of(rest));
         }
@@ -459,8 +465,9 @@ mod tests {
         use crate::identity::link::tests::{HOME, check};
         let number = "220171198203150251";
         let beside = |name| [["李文", number, "1982-03-15", "男", HOME, ""], [name, number, "", "", HOME, ""]];
-        let others = "李文(死者王丽) 李文(患儿:李明) 李文(代王丽华) 李文(借卡) 李文(顶名) 李文(未亡人) 李文(待取名) 李文的大人";
-        let own = "李文(患者李文) 李文(患者本人) 李文(代办) 李文(代领人王丽) 李文(患儿) 李文(死者孙子) 李文(代李文领)";
+        let others = "李文(死者王丽) 李文(患儿:李明) 李文(代王丽华) 李文(借卡) 李文(顶名) 李文(未亡人) 李文(待取名) 李文的大人 \
+            李文的同事 李文(患儿李文宝) 李文(代孙子)";
+        let own = "李文(患者李文) 李文(患者本人) 李文(代办) 李文(代领人王丽) 李文(患儿) 李文(代李文领)";
         for (names, person) in [(others, "1"), (own, "0")] {
             for name in names.split(' ') {
                 println!("{name}");

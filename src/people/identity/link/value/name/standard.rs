@@ -140,7 +140,7 @@ pub(super) fn with_sex_in_brackets(text: &str) -> Option<String> {
     let spaced = text.strip_suffix(['男', '女'])?;
     let name = spaced.trim_end_matches(|c: char| c.is_whitespace() || "/／,，、".contains(c));
     let is_whole = name.len() < spaced.len() && name.chars().nth(1).is_some() && !name.contains(char::is_whitespace);
-    (is_whole && !name.ends_with(['之', '的'])).then(|| format!("{name}({})", &text[spaced.len()..]))
+    (is_whole && !name.ends_with('之')).then(|| format!("{name}({})", &text[spaced.len()..]))
 }
 
 /// 口 is what a keyboard has for the box that a screen shows in the place of a rare character. It is itself in a surname: 山口.

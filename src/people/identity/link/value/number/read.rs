@@ -153,7 +153,7 @@ impl Number {
 /// Behind 1900-01-01 nothing is known at all.
 fn is_made_up(behind_county: &[u8]) -> bool {
     let (born, ending) = behind_county.split_at(8);
-    matches!(ending, b"9999" | b"1111" | b"1234") && born != b"19000101"
+    (ending == b"1234" || ending.iter().all(|digit| *digit == ending[0])) && born != b"19000101"
 }
 
 /// Half width and upper case. Keyboards for Chinese have more than one sign for the ten at the end.
