@@ -7,7 +7,7 @@
 # Without network: scripts/vendor.sh first, then  docker build --network=none -t civilhub .
 # With sources through ODBC: --build-arg FEATURES=odbc --target odbc  (needs the network; Debian under it, for drivers)
 
-ARG RUST_IMAGE=rust:1.95-bookworm
+ARG RUST_IMAGE=rust:1.100-bookworm
 
 FROM ${RUST_IMAGE} AS build
 ARG FEATURES=""

@@ -54,9 +54,9 @@ pub fn text(bytes: &[u8]) -> io::Result<String> {
 /// Refuses UTF-16 without a mark, which passes for UTF-8 or GBK that no parser understands. Its signs and digits have one zero each;
 /// the zeros of a damaged or binary file are few, or stand together.
 pub fn refuse_unmarked(start: &[u8]) -> io::Result<()> {
-    let pairs = || start.chunks_exact(2).take(2048);
+    let pairs = || start.as_chunks::<2>().0.iter().take(2048);
     let signs = pairs().filter(|pair| pair.contains(&0)).count();
-    let is_wide = signs > 3 && signs * 8 > pairs().count() && !pairs().any(|pair| pair == [0, 0]);
+    let is_wide = signs > 3 && signs * 8 > pairs().count() && !pairs().any(|pair| *pair == [0, 0]);
     if is_wide && Encoding::for_bom(start).is_none() {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "it looks like UTF-16 without a mark; save it as UTF-8"));
     }

@@ -119,7 +119,7 @@ async fn client(key: &dyn Sign, keyid: &str, url: &url::Url, left: &AtomicUsize)
     let client = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(60)).build();
     let client = client.map_err(|error| failed(&error))?;
     let mut times = Vec::new();
-    while left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
+    while left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
         let began = Instant::now();
         let mut headers = HeaderMap::new();
         let signer = Signer { key, keyid };

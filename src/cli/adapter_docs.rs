@@ -5,7 +5,7 @@ use std::{
     process::ExitCode,
 };
 
-use rand::RngCore;
+use rand::Rng;
 
 use super::{Global, adapter::find, adapter_lint::registry, output};
 use adapter::spec::AdapterSpec;

@@ -102,7 +102,7 @@ mod tests {
     fn what_is_written_is_a_configuration_and_is_not_written_twice() {
         let dir = tempfile::tempdir().unwrap();
         let args = Args { dir: dir.path().join("hub"), all: true };
-        run(&args).unwrap();
+        assert_eq!(run(&args).unwrap(), ExitCode::SUCCESS);
         let config = Config::load(Some(&args.dir.join("civilhub.toml")), None).unwrap();
         assert_eq!((config.bus.partitions, config.console.separate_duties), (2, true));
         let year = Some(std::time::Duration::from_secs(400 * 86_400));

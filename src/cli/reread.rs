@@ -125,7 +125,7 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
     if args.dry_run {
         let context = SourceContext { store: store.clone(), inbox: config.inbox(), env: config.env.clone() };
         let sights = look(&spec, &asked, &store, &keys, &context).await.map_err(Faults)?;
-        return show(&sights, args.format);
+        return show(&sights, args.format).map(|()| ExitCode::SUCCESS);
     }
     warn_unless_read(&config, &store, system).await?;
     ask(&store, &keys, &spec, &asked, &args.by, args.format).await
@@ -159,13 +159,13 @@ async fn ask(
     Ok(ExitCode::SUCCESS)
 }
 
-fn show(sights: &[Sight], format: output::Format) -> anyhow::Result<ExitCode> {
+fn show(sights: &[Sight], format: output::Format) -> anyhow::Result<()> {
     for fault in sights.iter().filter_map(below_total) {
         output::remark(format_args!("warning {fault}"));
     }
     if format.is_json() {
         output::json(&sights)?;
-        return Ok(ExitCode::SUCCESS);
+        return Ok(());
     }
     let cells = sights.iter().map(|sight| {
         let [rows, changed, mended, refused, missing] =
@@ -176,7 +176,7 @@ fn show(sights: &[Sight], format: output::Format) -> anyhow::Result<ExitCode> {
         "{}",
         output::table(["object", "rows", "would be sent", "dead letters closed", "refused", "never arrived"], cells)
     );
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 /// Rows that no page shows are in none of the counts. It is no failure: good servers count other things than rows, too.

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::error::Error;
 use base::clock;

@@ -23,7 +23,7 @@ pub(super) async fn write(table: &Table, least: u64) -> Result<bool, Error> {
     if version < last.version + distance(last, least) {
         return Ok(false);
     }
-    table.patiently(checkpoints::create_checkpoint(&table.delta, None)).await?.map_err(|error| table.error(error))?;
+    table.patiently(checkpoints::create_checkpoint(&table.delta)).await?.map_err(|error| table.error(error))?;
     // After a power cut an empty one would keep every reader from the table.
     table.flush(&entry::path(&entry::checkpoint(version))).await?;
     table.flush(&entry::path(POINTER)).await?;

@@ -36,7 +36,7 @@ pub(super) async fn compact(writer: &Mutex<Writer>, ingest_date: &str, target_by
         writer.table.refresh().await?;
         (writer.table.clone(), Arc::clone(&writer.options))
     };
-    let files = small::chosen(&table, &options, ingest_date, target_bytes);
+    let files = small::chosen(table.files().await?, &options, ingest_date, target_bytes);
     let stated: Option<u64> = files.iter().map(counts::stated).sum();
     if files.len() < 2 {
         return Ok(None);
@@ -83,8 +83,7 @@ async fn commit(
     let app_id = format!("civilhub-merge/{}", table.dataset);
     for _ in 0..ATTEMPTS {
         table.refresh().await?;
-        let state = table.delta.snapshot().map_err(|error| table.error(error))?;
-        let present: HashSet<String> = state.log_data().iter().map(|file| file.path().into_owned()).collect();
+        let present: HashSet<String> = table.files().await?.iter().map(|file| file.path().into_owned()).collect();
         if !files.iter().all(|file| present.contains(file.path().as_ref())) {
             break;
         }
@@ -99,7 +98,7 @@ async fn commit(
 
 /// The columns of the table as they are in its files: also those that this program does not know.
 fn file_schema(table: &Table) -> Result<SchemaRef, Error> {
-    let state = table.delta.snapshot().map_err(|error| table.error(error))?;
+    let state = table.delta.state().map_err(|error| table.error(error))?;
     let schema = state.snapshot().arrow_schema();
     let fields: Vec<_> = schema.fields().iter().filter(|field| field.name() != INGEST_DATE).cloned().collect();
     Ok(Arc::new(Schema::new(fields)))

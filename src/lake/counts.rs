@@ -20,7 +20,7 @@ pub async fn counts(root: &str, storage: &HashMap<String, String>) -> Result<Vec
     let root = location(root)?;
     let failed = |error| Error::table(ROOT, error);
     let lake = DeltaTableBuilder::from_url(root.clone()).map_err(failed)?.with_storage_options(storage.clone());
-    let store = lake.build_storage().map_err(failed)?.object_store(None);
+    let store = lake.build_storage().map_err(failed)?.object_store();
     let listed = limited(ROOT, TIME_LIMIT, store.list_with_delimiter(None)).await?;
     let folders = listed.map_err(|error| Error::reason(ROOT, error))?.common_prefixes;
     let mut counts = Vec::with_capacity(folders.len());
@@ -33,7 +33,7 @@ pub async fn counts(root: &str, storage: &HashMap<String, String>) -> Result<Vec
             continue;
         }
         limited(dataset, TIME_LIMIT, table.load()).await?.map_err(failed)?;
-        let state = table.snapshot().map_err(failed)?;
+        let state = limited(dataset, TIME_LIMIT, table.eager_snapshot()).await?.map_err(failed)?;
         counts.push((dataset.to_owned(), state.log_data().iter().map(|file| rows(&file)).sum()));
     }
     counts.sort();

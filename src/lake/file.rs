@@ -20,7 +20,7 @@ use deltalake_core::{
         file::properties::WriterProperties,
     },
 };
-use rand::Rng as _;
+use rand::RngExt as _;
 use serde_json::json;
 use time::OffsetDateTime;
 

@@ -203,7 +203,7 @@ impl LakeTarget {
         let mut bytes = 0;
         for writer in self.writers.values() {
             let writer = writer.lock().await;
-            bytes += writer.table.bytes() + writer.history;
+            bytes += writer.table.bytes().await + writer.history;
         }
         bytes
     }

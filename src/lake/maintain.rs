@@ -54,7 +54,8 @@ impl<'a> Round<'a> {
         if self.noted(checkpoint::write(&table, self.options.checkpoint_every).await) == Some(true) {
             self.done.checkpoints.push(table.dataset.clone());
         }
-        for day in small::due(&table, self.options) {
+        let files = self.noted(table.files().await).unwrap_or_default();
+        for day in small::due(files, self.options) {
             if let Some(merged) = self.noted(compact::compact(writer, &day, self.options.target_bytes).await).flatten() {
                 self.done.compacted.push(merged);
                 break;

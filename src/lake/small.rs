@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use deltalake_core::kernel::LogicalFileView;
 
-use super::{LakeOptions, columns::INGEST_DATE, counts, table::Table};
+use super::{LakeOptions, columns::INGEST_DATE, counts};
 use base::clock;
 
 /// The most files that one merge takes: bounds its time and its commit.
@@ -16,17 +16,17 @@ const FILES_AT_ONCE: usize = 1_024;
 pub(super) const WEEK_MS: i64 = 7 * clock::DAY_MS;
 
 /// The partitions with something to merge, the fullest first.
-pub(super) fn due(table: &Table, options: &LakeOptions) -> Vec<String> {
+pub(super) fn due(files: Vec<LogicalFileView>, options: &LakeOptions) -> Vec<String> {
     let last_week = clock::day_of(clock::millis() - WEEK_MS)..clock::iso_date(clock::today());
     let most = |day: &String| if last_week.contains(day) { 1 } else { options.small_files };
-    let mut due: Vec<_> = by_day(table, options).into_iter().filter(|(day, files)| files.len() > most(day)).collect();
+    let mut due: Vec<_> = by_day(files, options).into_iter().filter(|(day, files)| files.len() > most(day)).collect();
     due.sort_by_key(|(_, files)| std::cmp::Reverse(files.len()));
     due.into_iter().map(|(day, _)| day).collect()
 }
 
 /// The files of one merge, the oldest first; together they stay below `target_bytes`.
-pub(super) fn chosen(table: &Table, options: &LakeOptions, day: &str, target_bytes: u64) -> Vec<LogicalFileView> {
-    let mut files = by_day(table, options).remove(day).unwrap_or_default();
+pub(super) fn chosen(files: Vec<LogicalFileView>, options: &LakeOptions, day: &str, target_bytes: u64) -> Vec<LogicalFileView> {
+    let mut files = by_day(files, options).remove(day).unwrap_or_default();
     files.sort_by_cached_key(counts::rows);
     let mut bytes = 0;
     let fitting = files.iter().take(FILES_AT_ONCE).take_while(|file| {
@@ -53,12 +53,9 @@ fn alike(rows: &[u64]) -> usize {
 }
 
 /// A file with deleted rows is left alone: its vector belongs to the file as it is.
-fn by_day(table: &Table, options: &LakeOptions) -> BTreeMap<String, Vec<LogicalFileView>> {
+fn by_day(files: Vec<LogicalFileView>, options: &LakeOptions) -> BTreeMap<String, Vec<LogicalFileView>> {
     let mut days: BTreeMap<String, Vec<_>> = BTreeMap::new();
-    let Ok(state) = table.delta.snapshot() else { return days };
-    for file in
-        state.log_data().iter().filter(|file| size(file) < options.small_file && file.deletion_vector_descriptor().is_none())
-    {
+    for file in files.into_iter().filter(|file| size(file) < options.small_file && file.deletion_vector_descriptor().is_none()) {
         if let Some(day) = file.partition_values_map().remove(INGEST_DATE).flatten() {
             days.entry(day).or_default().push(file);
         }

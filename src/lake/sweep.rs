@@ -54,14 +54,13 @@ pub(super) async fn sweep(table: &Table, options: &LakeOptions, spared: Option<R
             Err(error) => return Err(failed(error)),
         }
     }
-    Ok(Swept { removed, history: (i64::try_from(bytes).unwrap_or(i64::MAX) - table.bytes()).max(0) })
+    Ok(Swept { removed, history: (i64::try_from(bytes).unwrap_or(i64::MAX) - table.bytes().await).max(0) })
 }
 
 /// A copy that took the files before the log names some that it lacks. No reader gets past them, and what they replaced may be the
 /// only copy of their rows.
 async fn refuse_missing_files(table: &Table) -> Result<(), Error> {
-    let state = table.delta.snapshot().map_err(|error| table.error(error))?;
-    let mut missing: HashSet<Path> = state.log_data().iter().map(|file| file.object_store_path()).collect();
+    let mut missing: HashSet<Path> = table.files().await?.iter().map(|file| file.object_store_path()).collect();
     let mut files = table.delta.object_store().list(None);
     while let Some(file) = table.limited(files.try_next()).await?.map_err(|error| Error::reason(&table.dataset, error))? {
         missing.remove(&file.location);
@@ -74,7 +73,7 @@ async fn refuse_missing_files(table: &Table) -> Result<(), Error> {
 
 /// The library only finds them: with its own removal come commits that clean the log as it sees fit.
 async fn unreferenced(table: &Table, young: Duration) -> Result<Vec<String>, Error> {
-    let kept = table.delta.snapshot().map_err(|error| table.error(error))?.table_config().deleted_file_retention_duration();
+    let kept = table.delta.state().map_err(|error| table.error(error))?.table_config().deleted_file_retention_duration();
     let age = chrono::Duration::from_std(kept.max(young)).map_err(|error| Error::reason(&table.dataset, error))?;
     // `VacuumMode::Lite` would leave most replaced files for good: a checkpoint forgets them as soon as they are due.
     let vacuum = table.delta.clone().vacuum().with_mode(VacuumMode::Full).with_retention_period(age).with_dry_run(true);
@@ -106,14 +105,14 @@ async fn remove_partial(table: &Table, age: Duration) -> Result<usize, Error> {
 /// Up to the checkpoint that the log names at most: the library would take a part of one for the whole, as another engine leaves it
 /// that is killed.
 async fn shorten_log(table: &Table) -> Result<(), Error> {
-    let set = table.delta.snapshot().map_err(|error| table.error(error))?.table_config();
+    let set = table.delta.state().map_err(|error| table.error(error))?.table_config();
     if !set.enable_expired_log_cleanup() {
         return Ok(());
     }
     let before = clock::millis().saturating_sub(i64::try_from(set.log_retention_duration().as_millis()).unwrap_or(i64::MAX));
     let whole = checkpoint::pointer(table).await?.version.min(table.version().unwrap_or_default());
     let log = table.delta.log_store();
-    let cleaned = checkpoints::cleanup_expired_logs_for(whole, log.as_ref(), before.max(0), None);
+    let cleaned = checkpoints::cleanup_expired_logs_for(whole, log.as_ref(), before.max(0));
     table.patiently(cleaned).await?.map(drop).map_err(|error| table.error(error))
 }
 

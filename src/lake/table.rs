@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use deltalake_core::{
     DeltaTable, DeltaTableError,
+    kernel::LogicalFileView,
     kernel::{
         Action, Transaction,
         transaction::{CommitBuilder, CommitProperties, PROTOCOL, TransactionError},
@@ -20,6 +21,7 @@ use deltalake_core::{
         object_store::{Error as StorageError, ObjectStoreExt as _, path::Path},
     },
     protocol::{DeltaOperation, SaveMode},
+    table::state::DeltaTableState,
 };
 
 use super::{
@@ -50,11 +52,18 @@ pub(super) async fn limited<T>(dataset: &str, limit: Duration, work: impl Future
     tokio::time::timeout(limit, work).await.map_err(timed_out)
 }
 
+/// Brings a state to the end of the log, with its files: else each look at them would read the log again, every minute.
+async fn update(delta: &mut DeltaTable) -> Result<(), DeltaTableError> {
+    delta.update_state().await?;
+    delta.state = Some(DeltaTableState::new(delta.eager_snapshot().await?));
+    Ok(())
+}
+
 impl Table {
     /// Takes in what was committed since the last look, by anyone.
     pub(super) async fn refresh(&mut self) -> Result<(), Error> {
         let mut delta = self.delta.clone();
-        let read = self.limited(delta.update_state()).await?;
+        let read = self.limited(update(&mut delta)).await?;
         read.map_err(|error| self.error(error))?;
         self.note_end(delta.version()).await?;
         self.delta = delta;
@@ -65,7 +74,7 @@ impl Table {
     pub(super) async fn read_anew(&mut self) -> Result<(), Error> {
         let mut delta = self.delta.clone();
         delta.state = None;
-        let read = self.patiently(delta.update_state()).await?;
+        let read = self.patiently(update(&mut delta)).await?;
         read.map_err(|error| self.error(error))?;
         self.delta = delta;
         Ok(())
@@ -117,14 +126,14 @@ impl Table {
     }
 
     /// Refuses a table that another engine has given a feature which its writers must know, and the library does not. It claims
-    /// deletion vectors, but a merge would bring back the rows that they delete.
+    /// deletion vectors, but a merge would bring back the rows that they delete; and the commits of a catalog, which the hub has none of.
     pub(super) fn refuse_foreign_features(&self) -> Result<(), Error> {
         let Some(state) = &self.delta.state else { return Ok(()) };
-        let has_vectors =
-            state.protocol().writer_features().into_iter().flatten().any(|one| one.to_string() == "deletionVectors");
+        let has = |feature| state.protocol().writer_features().into_iter().flatten().any(|one| one.to_string() == feature);
         let features = match PROTOCOL.can_write_to(state) {
             Err(error) => error.to_string(),
-            Ok(()) if has_vectors => "deletion vectors".to_owned(),
+            Ok(()) if has("deletionVectors") => "deletion vectors".to_owned(),
+            Ok(()) if has("catalogManaged") => "commits through a catalog".to_owned(),
             Ok(()) => return Ok(()),
         };
         let message = format!("the table of `{}` has features of Delta that the hub cannot write ({features})", self.dataset);
@@ -138,7 +147,7 @@ impl Table {
 
     /// The last transaction number of an application id; 0 for none.
     pub(super) async fn transaction(&self, app_id: &str) -> Result<i64, Error> {
-        let state = self.delta.snapshot().map_err(|error| self.error(error))?;
+        let state = self.delta.state().map_err(|error| self.error(error))?;
         let log = self.delta.log_store();
         let found = self.limited(state.transaction_version(log.as_ref(), app_id)).await?;
         Ok(found.map_err(|error| self.error(error))?.unwrap_or(0))
@@ -186,7 +195,7 @@ impl Table {
         self.loaded().await?;
         let log = self.delta.log_store();
         let committed = {
-            let state = self.delta.snapshot().map_err(|error| self.error(error))?;
+            let state = self.delta.state().map_err(|error| self.error(error))?;
             let commit = CommitBuilder::from(properties).with_actions(actions).build(Some(state), log, operation);
             let write = async { commit.into_prepared_commit_future().await?.await };
             self.limited(write).await
@@ -222,8 +231,14 @@ impl Table {
     }
 
     /// Bytes of the files that hold its rows.
-    pub(super) fn bytes(&self) -> i64 {
-        self.delta.snapshot().map_or(0, |state| state.log_data().iter().map(|file| file.size()).sum())
+    pub(super) async fn bytes(&self) -> i64 {
+        self.files().await.map_or(0, |files| files.iter().map(LogicalFileView::size).sum())
+    }
+
+    /// The files that hold its rows.
+    pub(super) async fn files(&self) -> Result<Vec<LogicalFileView>, Error> {
+        let state = self.patiently(self.delta.eager_snapshot()).await?.map_err(|error| self.error(error))?;
+        Ok(state.log_data().iter().collect())
     }
 
     pub(super) async fn patiently<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {

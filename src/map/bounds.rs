@@ -36,15 +36,6 @@ pub fn check(text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Calls of `get` in a program.
-pub(super) fn gets(text: &str) -> usize {
-    let mut scan = Scan::of(text);
-    while scan.at < scan.bytes.len() {
-        scan.token();
-    }
-    scan.gets
-}
-
 /// What the statement under way has, inside one pair of brackets.
 #[derive(Default)]
 struct Level {
@@ -60,13 +51,11 @@ struct Scan<'a> {
     depth: usize,
     /// The last token wants another one.
     open: bool,
-    /// Calls of `get`.
-    gets: usize,
 }
 
 impl<'a> Scan<'a> {
     fn of(text: &'a str) -> Self {
-        Self { bytes: text.as_bytes(), at: 0, levels: vec![Level::default()], depth: 0, open: false, gets: 0 }
+        Self { bytes: text.as_bytes(), at: 0, levels: vec![Level::default()], depth: 0, open: false }
     }
 
     fn token(&mut self) {
@@ -124,8 +113,6 @@ impl<'a> Scan<'a> {
         if KEYWORDS.contains(&&rest[..end]) {
             return self.operator(end);
         }
-        let is_call = [b"(".as_slice(), b"!("].iter().any(|call| rest[end..].starts_with(call));
-        self.gets += usize::from(is_call && &rest[..end] == b"get");
         self.at += end;
         self.open = false;
     }

@@ -83,8 +83,6 @@ pub struct Mapper {
     source: diagnose::Source,
     context: Arc<MapContext>,
     warnings: Vec<Fault>,
-    /// Calls of `get`.
-    gets: usize,
 }
 
 impl Mapper {
@@ -101,7 +99,7 @@ impl Mapper {
         match catch_unwind(AssertUnwindSafe(compile)) {
             Ok(Ok(result)) => {
                 let warnings = source.compile_faults(&result.warnings);
-                Ok(Self { program: Opaque::new(result.program), source, context, warnings, gets: bounds::gets(text) })
+                Ok(Self { program: Opaque::new(result.program), source, context, warnings })
             }
             Ok(Err(diagnostics)) => Err(source.refusal(&diagnostics)),
             Err(_) => Err(vec![Fault::new(PROGRAM_INVALID, "the compiler crashed on the program").in_file(file)]),
@@ -117,11 +115,8 @@ impl Mapper {
     pub fn members_read(&self, field: &str) -> Option<BTreeSet<String>> {
         let queries = self.program.info().target_queries.iter().filter(|path| path.prefix == vrl::path::PathPrefix::Event);
         let mut members = BTreeSet::new();
-        // The compiler notes `.` for each call of `get`, whatever it is called with.
-        let mut gets = self.gets;
         for query in queries {
             match query.path.segments.as_slice() {
-                [] if gets > 0 => gets -= 1,
                 [OwnedSegment::Field(first), ..] if first.as_str() != field => {}
                 [_, OwnedSegment::Field(member), ..] => drop(members.insert(member.to_string())),
                 _ => return None,

@@ -32,7 +32,7 @@ fn news<'a>(reports: &[&'a Event]) -> Vec<Vec<&'a Event>> {
     let mut words = BTreeMap::<&str, Vec<&Event>>::new();
     for &event in reports {
         let words = words.entry(key_of(event)).or_default();
-        words.extend(Some(event).filter(|_| words.last().is_none_or(|known| known.sequence <= event.sequence)));
+        words.extend(words.last().is_none_or(|known| known.sequence <= event.sequence).then_some(event));
     }
     words.into_values().collect()
 }

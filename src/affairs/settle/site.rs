@@ -1,6 +1,6 @@
 //! Institutions that are connected: who keys requests with which secret, and from where.
 
-use rand::RngCore;
+use rand::Rng;
 use serde::Serialize;
 use serde_json::json;
 

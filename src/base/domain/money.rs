@@ -45,8 +45,8 @@ pub fn yuan(value: &str) -> Result<String, Refusal> {
     digits.retain(|c| c != ',');
     let unsigned = digits.strip_prefix(['-', '+']).unwrap_or(&digits);
     let form = unsigned.contains(|c: char| c.is_ascii_digit()) && unsigned.bytes().all(|c| c.is_ascii_digit() || c == b'.');
-    let amount: Decimal = Some(&digits)
-        .filter(|_| form)
+    let amount: Decimal = form
+        .then_some(&digits)
         .and_then(|digits| digits.parse().ok())
         .ok_or_else(|| Refusal::new(MONEY, "the amount is not a decimal number", EXPECTED))?;
     if amount.normalize().scale() > 2 {

@@ -53,7 +53,7 @@ pub fn code_of_keyword(keyword: &str) -> Code {
         "enum" | "const" | "x-codes" => WRONG_CODE,
         "minimum" | "maximum" | "exclusiveMinimum" | "exclusiveMaximum" | "multipleOf" => OUT_OF_RANGE,
         "minItems" | "maxItems" | "uniqueItems" | "contains" | "additionalItems" | "unevaluatedItems" | "minProperties"
-        | "maxProperties" => WRONG_COUNT,
+        | "maxProperties" | "minContains" | "maxContains" => WRONG_COUNT,
         "x-filled-by" => super::dataset::NO_PERSON_KEY,
         _ => WRONG_COMBINATION,
     }
@@ -190,6 +190,8 @@ fn words(kind: &Kind, subject: &str, names: &Names) -> (String, String) {
         Kind::MaxItems { limit } => ("has too many items".to_owned(), format!("at most {limit}")),
         Kind::UniqueItems => ("has an item twice".to_owned(), "each item once".to_owned()),
         Kind::Contains => ("lacks an item it must have".to_owned(), String::new()),
+        Kind::MinContains { limit } => ("has too few items of a kind that it must have".to_owned(), format!("at least {limit}")),
+        Kind::MaxContains { limit } => ("has too many items of one kind".to_owned(), format!("at most {limit}")),
         Kind::MinProperties { limit } => ("has too few fields".to_owned(), format!("at least {limit}")),
         Kind::MaxProperties { limit } => ("has too many fields".to_owned(), format!("at most {limit}")),
         Kind::AnyOf { .. } | Kind::OneOfNotValid { .. } => ("matches none of the forms it may have".to_owned(), String::new()),

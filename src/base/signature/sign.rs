@@ -2,7 +2,7 @@
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use rand::RngCore;
+use rand::Rng;
 
 use super::{
     Error,

@@ -69,7 +69,9 @@ pub fn zip(bytes: &[u8]) -> Counted {
 /// The `dbase` crate looks for memos in a file: the places of memos are read as numbers instead.
 fn dbf_without_memos(bytes: &[u8]) -> Counted {
     let mut bytes = bytes.to_vec();
-    for descriptor in bytes.get_mut(32..).unwrap_or_default().chunks_exact_mut(32).take_while(|field| field[0] != b'\r') {
+    for descriptor in
+        bytes.get_mut(32..).unwrap_or_default().as_chunks_mut::<32>().0.iter_mut().take_while(|field| field[0] != b'\r')
+    {
         if descriptor[11] == b'M' {
             descriptor[11] = b'C';
         }

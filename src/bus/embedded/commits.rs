@@ -87,7 +87,7 @@ pub(super) fn copy(old: &Path, new: &Path) -> io::Result<bool> {
 mod tests {
     use std::time::Duration;
 
-    use rand::{RngCore, SeedableRng, rngs::StdRng};
+    use rand::{Rng, SeedableRng, rngs::StdRng};
 
     use super::*;
     use crate::{

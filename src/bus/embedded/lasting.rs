@@ -117,7 +117,7 @@ impl Drop for Lasting {
 
 #[cfg(test)]
 mod tests {
-    use rand::{RngCore, SeedableRng, rngs::StdRng};
+    use rand::{Rng, SeedableRng, rngs::StdRng};
 
     use super::*;
     use crate::Route;

@@ -185,7 +185,7 @@ mod tests {
         assert_eq!(json!(sites.find("H1").await.unwrap().unwrap().secrets), json!([first["secret"]]));
         assert!(end(&sites, "H1").await.is_err());
         sites.store.write("ALTER TABLE away RENAME TO partner_key", &[]).await.unwrap();
-        end(&sites, "H1").await.unwrap();
+        assert_eq!(end(&sites, "H1").await.unwrap(), ExitCode::SUCCESS);
         assert_ne!(keys::of(&sites.store, "hospitals:H1").await.unwrap()[0].valid_to, 0);
         let rows = sites.store.read("SELECT body FROM ledger WHERE chain = 'operator' ORDER BY seq", &[]).await.unwrap();
         assert!(rows.iter().all(|row| !row.str(0).contains(first["secret"].as_str().unwrap())));

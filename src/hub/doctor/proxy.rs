@@ -30,7 +30,7 @@ mod tests {
     /// The doctor, which knocks by itself, found the source open, and the hub took the proxy's 403 for a wrong token.
     #[test]
     fn a_proxy_on_the_way_is_named_without_its_password() {
-        let proxies = Matcher::builder().all("http://u:geheim@proxy.example:3128").no("10.0.0.0/8").build();
+        let proxies = Matcher::builder().all("http://u:geheim@proxy.example:3128").no("10.0.0.0/8").build_strict().unwrap();
         let found = |address: &str| judge(&proxies, Category::Sources, "source `a`", address);
         let said = format!("{:?}", found("http://u:geheim@hall.example:8080/列表?token=geheim").unwrap());
         assert!(said.contains("`proxy.example`") && said.contains("`hall.example`") && !said.contains("geheim"), "{said}");

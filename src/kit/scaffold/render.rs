@@ -126,7 +126,7 @@ fn dbf(form: &Form, rows: &[Value], original: &[u8]) -> Vec<u8> {
         count.copy_from_slice(&u32::try_from(rows.len()).unwrap_or(u32::MAX).to_le_bytes());
     }
     let descriptors = original.get(DBF_HEAD..header).unwrap_or_default();
-    let fields: Vec<&[u8]> = descriptors.chunks_exact(DBF_HEAD).take_while(|field| field[0] != 0x0d).collect();
+    let fields: Vec<_> = descriptors.as_chunks::<DBF_HEAD>().0.iter().take_while(|field| field[0] != 0x0d).collect();
     for row in rows {
         bytes.push(b' ');
         for field in &fields {

@@ -184,7 +184,7 @@ fn dbf(bytes: &[u8]) -> Option<Form> {
     let records = bytes.get(header..).filter(|_| version && has_zeros && header >= 33)?;
     let utf8 = !records.is_ascii() && encoding(records) == "UTF-8";
     let mut form = Form::new("dbf", bytes).with("encoding", if utf8 { "UTF-8" } else { "GBK" });
-    if bytes[32..header].chunks_exact(32).take_while(|field| field[0] != 0x0d).any(|field| field[11] == b'M') {
+    if bytes[32..header].as_chunks::<32>().0.iter().take_while(|field| field[0] != 0x0d).any(|field| field[11] == b'M') {
         // dBase keeps its memos in a .DBT, which is not read.
         form = form.with("memo", if matches!(bytes[0], 0x83 | 0x8b | 0xcb) { "none" } else { "fpt" });
     }

@@ -137,7 +137,7 @@ fn header(rows: &[Vec<String>]) -> Option<Vec<String>> {
             })
             .collect();
         // A title is alone in its row: it is no part of a header.
-        let two = Some(both).filter(|_| filled(above) > 1 && filled(row) > 0);
+        let two = (filled(above) > 1 && filled(row) > 0).then_some(both);
         let ways = [Some(row.clone()), two, lowest_line(&rows[..=at])];
         let ways = ways.into_iter().flatten().map(|names| unsigned(names, &rows[at + 1..]));
         for names in ways.filter(|names| filled(names) > 1 && is_header(names)) {

@@ -35,7 +35,7 @@ fn is_mostly_utf8(bytes: &[u8]) -> bool {
 
 /// UTF-16 by its mark, or by the zeros of its first letters and digits.
 fn wide_of(bytes: &[u8]) -> Option<&'static Encoding> {
-    let pairs = || bytes.chunks_exact(2).take(64);
+    let pairs = || bytes.as_chunks::<2>().0.iter().take(64);
     let latin = pairs().filter(|pair| pair[0] != 0 && pair[1] == 0).count();
     wide(bytes).or_else(|| (latin > 3 && latin * 3 > pairs().count()).then_some(UTF_16LE))
 }

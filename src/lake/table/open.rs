@@ -133,7 +133,7 @@ impl Table {
     }
 
     fn missing(&self, columns: &Columns) -> Result<Vec<StructField>, Error> {
-        let schema = self.delta.snapshot().map_err(|error| self.error(error))?.schema();
+        let schema = self.delta.state().map_err(|error| self.error(error))?.schema();
         let present: HashMap<String, &StructField> = schema.fields().map(|field| (field.name().to_lowercase(), field)).collect();
         let (mut missing, mut faults) = (Vec::new(), Vec::new());
         for field in columns.delta() {

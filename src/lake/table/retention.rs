@@ -71,7 +71,7 @@ impl Table {
     }
 
     fn kept(&self) -> Result<[Kept; 2], Error> {
-        let state = self.delta.snapshot().map_err(|error| self.error(error))?;
+        let state = self.delta.state().map_err(|error| self.error(error))?;
         let (texts, set) = (state.metadata().configuration(), state.table_config());
         let both = [
             (TableProperty::LogRetentionDuration, set.log_retention_duration),

@@ -61,7 +61,7 @@ impl Function for HubFunction {
     fn identifier(&self) -> &'static str {
         self.name
     }
-    fn usage(&self) -> &'static str {
+    fn description(&self) -> &'static str {
         self.usage
     }
     fn category(&self) -> &'static str {
@@ -83,9 +83,9 @@ impl Function for HubFunction {
         match self.form {
             Form::Unary(call) => {
                 let insists = ctx.get_external_context::<unseen::Calls>().is_some_and(|calls| calls.insists(ctx.span().start()));
-                Ok(UnaryCall { value: arguments.required("value"), call, insists }.as_expr())
+                Ok(UnaryCall { value: arguments.required("value"), call, insists }.into())
             }
-            Form::Plain(plain) => Ok(PlainCall { value: arguments.required("value"), plain }.as_expr()),
+            Form::Plain(plain) => Ok(PlainCall { value: arguments.required("value"), plain }.into()),
             Form::Lookup(_, compile) => compile(state, ctx, arguments),
         }
     }

@@ -55,7 +55,7 @@ const CLEAR_NUMBERS: &[Parameter] = &[
 fn compile_clear_numbers(state: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
     let is_name = arguments.optional_literal("name", state)? == Some(Value::Boolean(true));
     let call = if is_name { numbers::in_name } else { numbers::in_text };
-    Ok(PlainCall { value: arguments.required("value"), plain: Plain::Text(call) }.as_expr())
+    Ok(PlainCall { value: arguments.required("value"), plain: Plain::Text(call) }.into())
 }
 
 /// The only one of them that says yes or no.
@@ -70,7 +70,7 @@ const FILLER: &[Parameter] = &[
 fn compile_filler_date(state: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
     let is_old = arguments.optional_literal("old", state)? == Some(Value::Boolean(true));
     let call = if is_old { filler::of_old } else { filler::of_recent };
-    Ok(PlainCall { value: arguments.required("value"), plain: Plain::Is(call) }.as_expr())
+    Ok(PlainCall { value: arguments.required("value"), plain: Plain::Is(call) }.into())
 }
 
 const CODE: &[Parameter] = &[
@@ -89,7 +89,7 @@ fn compile_code(state: &TypeState, ctx: &mut FunctionCompileContext, arguments: 
         .cloned()
         .ok_or_else(|| UnknownList::boxed(&name, context, ctx.span()))?;
     let codes = list.entries.iter().map(|entry| Value::from(entry.code.as_str())).collect();
-    Ok(CodeCall { value: arguments.required("value"), list, codes }.as_expr())
+    Ok(CodeCall { value: arguments.required("value"), list, codes }.into())
 }
 
 #[derive(Debug, Clone)]
@@ -157,7 +157,7 @@ const DIVISION: &[Parameter] = &[
 fn compile_division(state: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
     let foreign = arguments.optional_literal("foreign", state)? == Some(Value::Boolean(true));
     let call = if foreign { division::normalise_anywhere } else { division::normalise };
-    Ok(UnaryCall { value: arguments.required("value"), call, insists: false }.as_expr())
+    Ok(UnaryCall { value: arguments.required("value"), call, insists: false }.into())
 }
 
 const TOWNSHIP: &[Parameter] = &[
@@ -167,7 +167,7 @@ const TOWNSHIP: &[Parameter] = &[
 
 /// `township!(county, name)`.
 fn compile_township(_: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
-    Ok(TownshipCall { county: arguments.required("county"), name: arguments.required("name") }.as_expr())
+    Ok(TownshipCall { county: arguments.required("county"), name: arguments.required("name") }.into())
 }
 
 #[derive(Debug, Clone)]

@@ -115,7 +115,7 @@ impl Desk {
     /// # Errors
     /// As [`Self::answer`]; or its persons have changed since.
     pub async fn answer_shown(&self, id: &str, answer: Answer, reason: &str, stamp: &str) -> Result<Item, Fault> {
-        Box::pin(self.decide(id, answer, reason, false, Some(stamp).filter(|_| answer != Answer::Later))).await
+        Box::pin(self.decide(id, answer, reason, false, (answer != Answer::Later).then_some(stamp))).await
     }
 
     async fn decide(&self, id: &str, answer: Answer, reason: &str, despite: bool, stamp: Option<&str>) -> Result<Item, Fault> {

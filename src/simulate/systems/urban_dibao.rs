@@ -217,8 +217,8 @@ impl System for UrbanDibao {
         let head = Recorded::draw(&family.members[0].who, HABITS, &mut random);
         self.family_row(&case, &head, &mut random, truth)?;
         self.member_row(&case, 0, &head, &mut random, truth)?;
-        for place in 1..family.members.len() {
-            let recorded = Recorded::draw(&family.members[place].who, HABITS, &mut random);
+        for (place, member) in family.members.iter().enumerate().skip(1) {
+            let recorded = Recorded::draw(&member.who, HABITS, &mut random);
             self.member_row(&case, place, &recorded, &mut random, truth)?;
         }
         for back in (0..MONTHS).rev() {

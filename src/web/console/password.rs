@@ -1,7 +1,7 @@
 //! Passwords: Argon2id with the parameters that OWASP names, written as `argon2id$<salt>$<hash>`.
 
 use argon2::{Algorithm, Argon2, Params, Version};
-use rand::RngCore;
+use rand::Rng;
 use subtle::ConstantTimeEq;
 
 /// Shortest password.

@@ -1,7 +1,7 @@
 //! The second factor: codes by time (RFC 6238: HMAC-SHA-1, 30 seconds, six digits), as every authenticator has them.
 
 use hmac::{Hmac, KeyInit, Mac};
-use rand::RngCore;
+use rand::Rng;
 use sha1::Sha1;
 
 /// Seconds of a step.

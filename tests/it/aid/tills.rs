@@ -220,7 +220,7 @@ async fn a_sale_of_which_a_fund_pays_a_part_uses_the_cap(db: Db) {
 
 /// Random sales of three tills, some of them twice: what was given is what the policy pays and what the county bears.
 async fn whatever_a_till_sends_the_patient_loses_nothing(db: Db) {
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
     let side = Side::start(&db, 3).await;
     let seed = rand::random::<u64>();
     let mut random = StdRng::seed_from_u64(seed);

@@ -39,7 +39,7 @@ async fn the_process_to_kill() {
     let bus = EmbeddedBus::open(folder.as_ref()).unwrap();
     bus.declare(&topology()).await.unwrap();
     let mut consumer = bus.consume(&lake_queue(), 10_000).await.unwrap();
-    for batch in 0.. {
+    for batch in 0..100_000_000 {
         publish_all(&*bus, deliveries(batch * 10..batch * 10 + 10)).await;
         if batch % 4 == 3 {
             let received = receive(&mut *consumer, 10).await;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use super::{Province, Stub, all_is_well, drain, hub, province::HandIn};
 use crate::support::hub::{Backends, Books, HubFolder, total};

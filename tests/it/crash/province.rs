@@ -122,7 +122,7 @@ pub async fn rows_of_lake(lake: &Path) -> BTreeMap<String, Vec<String>> {
         let mut table = DeltaTableBuilder::from_url(url).unwrap().build().unwrap();
         table.load().await.unwrap();
         let mut ids = Vec::new();
-        for uri in table.get_file_uris().unwrap() {
+        for uri in table.get_file_uris().await.unwrap() {
             ids.extend(delivery_ids(Path::new(uri.trim_start_matches("file://"))));
         }
         rows.insert(name(&folder), ids);

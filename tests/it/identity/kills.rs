@@ -4,7 +4,7 @@
 
 use std::{process::Stdio, time::Duration};
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use store::Store;
 use tokio::process::{Child, Command};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use people::identity::{PersonIndex, PersonQuery, review::Answer};
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
 use super::{
     Database, count,

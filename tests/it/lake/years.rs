@@ -40,7 +40,7 @@ async fn checkpoints_are_thinned_and_every_version_is_still_read() {
     for version in [0, 1, 5, 8, 9, 24] {
         let builder = DeltaTableBuilder::from_url(url::Url::from_directory_path(&table).unwrap()).unwrap();
         let then = builder.with_version(version).load().await.unwrap();
-        assert_eq!(then.get_file_uris().unwrap().count() as u64, version);
+        assert_eq!(then.get_file_uris().await.unwrap().count() as u64, version);
     }
     assert_eq!(next.bytes().await.unsigned_abs(), bytes(&table), "the log is counted too");
     assert_eq!((delivered(&target.deliver(&people(24..25)).await), bench.counts().await["person"]), (1, 25));

@@ -3,7 +3,7 @@
 use std::{ops::Range, panic::AssertUnwindSafe};
 
 use futures_util::FutureExt;
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use store::Backend;
 
 use super::{Db, HOMES, PHONES, Town, payment, person};

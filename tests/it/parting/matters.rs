@@ -7,7 +7,7 @@ use std::{
 
 use affairs::service::{self, drive, persons};
 use base::{clock, config::keys::Keys};
-use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 

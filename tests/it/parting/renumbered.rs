@@ -9,7 +9,7 @@ use people::identity::{
     review::{Answer, CHANGED_BACK, Item, Lapse},
 };
 use rand::{
-    Rng,
+    RngExt,
     rngs::StdRng,
     seq::{IndexedRandom, SliceRandom},
 };

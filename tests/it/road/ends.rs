@@ -105,7 +105,7 @@ impl Target for At {
             meanwhile.await;
         }
         let away = Fault::new(Code::new(9901), "away");
-        if self.0.away.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |calls| calls.checked_sub(1)).is_ok() {
+        if self.0.away.try_update(Ordering::SeqCst, Ordering::SeqCst, |calls| calls.checked_sub(1)).is_ok() {
             return vec![Outcome::Unavailable { fault: away, retry_after: Some(Duration::from_millis(50)) }; batch.len()];
         }
         let mut held = BTreeSet::new();

@@ -60,7 +60,7 @@ impl Header {
         let records = u64::from(u32::from_le_bytes([start[4], start[5], start[6], start[7]]));
         let mut header = Self { records, length: length as u64, record_length, code_page: start[29], fields: Vec::new() };
         let mut offset = 1;
-        for descriptor in body.chunks_exact(32).take_while(|descriptor| descriptor[0] != 0x0d) {
+        for descriptor in body.as_chunks::<32>().0.iter().take_while(|descriptor| descriptor[0] != 0x0d) {
             let field = Field::read(descriptor, offset, charset)?;
             offset += field.length;
             header.fields.push(field);
@@ -77,7 +77,9 @@ impl Header {
 fn give_bits(fields: &mut [Field], descriptors: &[u8]) {
     let Some(flags) = fields.iter().find(|field| field.kind == FLAGS).map(|field| field.offset * 8) else { return };
     let mut bits = flags..;
-    for (field, descriptor) in fields.iter_mut().zip(descriptors.chunks_exact(32)).filter(|(field, _)| field.kind != FLAGS) {
+    for (field, descriptor) in
+        fields.iter_mut().zip(descriptors.as_chunks::<32>().0.iter()).filter(|(field, _)| field.kind != FLAGS)
+    {
         field.short = if matches!(field.kind, b'V' | b'Q') { bits.next() } else { None };
         field.null = if descriptor[18] & NULLABLE != 0 { bits.next() } else { None };
     }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, io::Cursor, panic::catch_unwind};
 use calamine::{Cell, DataRef, Reader, Sheet, SheetType, SheetVisible, Xlsx};
 
 pub use super::web::is_page;
-use super::{Kind, Limits, Options, Plan, Which, cell, head, old, read, scan::scan, web, zeros::Codes};
+use super::{Kind, Limits, Options, Plan, Which, cell, head, old, old_codes, read, scan::scan, web};
 use base::{domain::text::nfkc, error::Fault};
 
 /// Worksheets that are looked at.
@@ -27,7 +27,7 @@ pub fn look(bytes: &[u8], rows: u32) -> Result<Sheets, Fault> {
     let limits = Limits::of(&Options::default());
     // The library may panic on what it does not expect.
     if old::is_old(bytes) {
-        return catch_unwind(|| old_sheets(old_book(bytes)?, rows).ok_or_else(old::broken)).map_err(|_| old::broken())?;
+        return catch_unwind(|| old_sheets(&old::stream(bytes, &limits)?, &limits, rows)).map_err(|_| old::broken())?;
     }
     if let Some((_, tables)) = web::tables(bytes, &limits, None)? {
         return Ok(tables.iter().take(SHEETS).map(|table| web_rows(table, rows)).collect());
@@ -121,9 +121,11 @@ fn sheets(bytes: &[u8], most: u32) -> Option<Sheets> {
     let mut found = Vec::new();
     for name in names(book.sheets_metadata()) {
         let mut rows = Vec::new();
+        let formats = read::formats(&mut book, &name).ok()?;
         let mut cells = book.worksheet_cells_reader(&name).ok()?;
         while let Some(cell) = cells.next_cell().ok()?.filter(|cell| cell.get_position().0 < most) {
-            put(&mut rows, &cell, is_1904);
+            let at = cell.get_position();
+            put(&mut rows, &Cell::new(at, read::value(cell.get_value().clone(), false, formats.get(&at))), is_1904);
         }
         found.push(rows);
     }
@@ -143,20 +145,22 @@ fn old_book(bytes: &[u8]) -> Result<old::Book, Fault> {
     old::open(&old::stream(bytes, &limits)?, &limits)
 }
 
-fn old_sheets(mut book: old::Book, most: u32) -> Option<Sheets> {
+fn old_sheets(stream: &[u8], limits: &Limits, most: u32) -> Result<Sheets, Fault> {
+    let mut book = old::open(stream, limits)?;
     let is_1904 = book.has_1904_epoch();
     let mut found = Vec::new();
     for name in names(book.sheets_metadata()) {
         let mut rows = Vec::new();
-        let range = book.worksheet_range(&name).ok()?;
+        let range = book.worksheet_range(&name).map_err(|_| old::broken())?;
+        let index = book.sheets_metadata().iter().position(|sheet| sheet.name == name).unwrap_or_default();
         // An error is the end of the look.
-        let _ = old::rows(&range, &Codes::new(), |row, cells| {
+        let _ = old::rows(&range, &old_codes::of_sheet(stream, index), |row, cells| {
             cells.iter().for_each(|cell| put(&mut rows, cell, is_1904));
             if row < most { Ok(()) } else { Err(()) }
         });
         found.push(rows);
     }
-    Some(found)
+    Ok(found)
 }
 
 fn put(rows: &mut Vec<Vec<String>>, cell: &Cell<DataRef<'_>>, is_1904: bool) {

@@ -18,6 +18,7 @@ use super::{Format, Input, RowReader, inflate};
 use base::error::{Code, Fault};
 
 mod cell;
+mod format;
 mod head;
 pub mod look;
 mod markup;

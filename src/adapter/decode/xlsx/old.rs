@@ -14,8 +14,8 @@ use cfb::{CompoundFile, Version};
 
 use super::{
     BROKEN, Limits,
+    format::{Format, Formats},
     old_scan::scan,
-    zeros::{Codes, Zeros},
 };
 use base::error::Fault;
 
@@ -122,14 +122,14 @@ pub fn two(bytes: &[u8], at: usize) -> Option<u16> {
 /// Those of `each`.
 pub fn rows<E>(
     range: &Range<Data>,
-    zeros: &Codes,
+    formats: &Formats,
     mut each: impl FnMut(u32, &[Cell<DataRef<'_>>]) -> Result<(), E>,
 ) -> Result<(), E> {
     let (top, left) = range.start().unwrap_or_default();
     for (row, values) in (top..).zip(range.rows()) {
         let filled = (left..).zip(values).filter(|(_, value)| !matches!(value, Data::Empty));
         let cells: Vec<Cell<DataRef<'_>>> =
-            filled.map(|(column, value)| Cell::new((row, column), shown(value, zeros.get(&(row, column))))).collect();
+            filled.map(|(column, value)| Cell::new((row, column), shown(value, formats.get(&(row, column))))).collect();
         if !cells.is_empty() {
             each(row, &cells)?;
         }
@@ -137,9 +137,12 @@ pub fn rows<E>(
     Ok(())
 }
 
-fn shown<'a>(value: &'a Data, zeros: Option<&Arc<Zeros>>) -> DataRef<'a> {
+fn shown<'a>(value: &'a Data, format: Option<&Arc<Format>>) -> DataRef<'a> {
     let value = of(value);
-    zeros.and_then(|zeros| zeros.shown(&value)).map_or(value, DataRef::String)
+    match format {
+        Some(format) => format.read(value),
+        None => value,
+    }
 }
 
 fn of(value: &Data) -> DataRef<'_> {

@@ -1,12 +1,12 @@
-//! What the library forgets of the cells of an `.xls`: which show codes, and which have a formula.
+//! What the library forgets of the cells of an `.xls`: their formats, and which have a formula.
 //!
 //! Formats have numbers, styles name a format, and each cell names a style ([MS-XLS] 2.4.126, 2.4.353).
 
 use std::{collections::HashMap, sync::Arc};
 
 use super::{
+    format::{Format, Formats},
     old::{record, two},
-    zeros::{Codes, Zeros},
 };
 
 const FORMAT: u16 = 0x041e;
@@ -27,16 +27,16 @@ const POI: [u8; 14] = [0, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0];
 const JEXCEL: [u8; 14] = [0, 0, 0, 0, 0, 0, 0x10, 0x40, 2, 0, 0, 0, 0xe0, 0xfc];
 
 /// The places of a sheet, counted from 0 in the order of the workbook; nothing if no format is such a one.
-pub fn of_sheet(stream: &[u8], index: usize) -> Codes {
+pub fn of_sheet(stream: &[u8], index: usize) -> Formats {
     let (mut formats, mut styles) = (HashMap::new(), Vec::new());
     for (kind, content) in records(stream) {
         match kind {
-            FORMAT => drop(format(content).map(|(number, zeros)| formats.insert(number, Arc::new(zeros)))),
+            FORMAT => drop(format(content).map(|(number, format)| formats.insert(number, Arc::new(format)))),
             STYLE => styles.push(two(content, 2).and_then(|format| formats.get(&format).cloned())),
             _ => {}
         }
     }
-    if formats.is_empty() { Codes::new() } else { cells(sheet(stream, index), &styles) }
+    if formats.is_empty() { Formats::new() } else { cells(sheet(stream, index), &styles) }
 }
 
 /// The places of formulas whose results are what their writer puts there without computing. An empty text and 0 may be true results:
@@ -71,33 +71,35 @@ fn all_records(mut rest: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     })
 }
 
-fn cells(sheet: &[u8], styles: &[Option<Arc<Zeros>>]) -> Codes {
-    let mut found = Codes::new();
+fn cells(sheet: &[u8], styles: &[Option<Arc<Format>>]) -> Formats {
+    let mut found = Formats::new();
     for (kind, content) in records(sheet) {
         let (Some(row), Some(column)) = (two(content, 0), two(content, 2)) else { continue };
         let mut note = |column: u16, style: Option<u16>| {
-            if let Some(Some(zeros)) = style.and_then(|style| styles.get(usize::from(style))) {
-                found.insert((row.into(), column.into()), Arc::clone(zeros));
+            if let Some(Some(format)) = style.and_then(|style| styles.get(usize::from(style))) {
+                found.insert((row.into(), column.into()), Arc::clone(format));
             }
         };
         match kind {
             NUMBER | SHORT | FORMULA => note(column, two(content, 4)),
             // Six bytes for each cell, and the last column behind them.
-            SHORTS => (column..).zip(content[4..].chunks_exact(6)).for_each(|(column, cell)| note(column, two(cell, 0))),
+            SHORTS => {
+                (column..).zip(content[4..].as_chunks::<6>().0.iter()).for_each(|(column, cell)| note(column, two(cell, 0)))
+            }
             _ => {}
         }
     }
     found
 }
 
-/// The number of a format, if it is one of zeros. Its text has one byte or two for each character.
-fn format(content: &[u8]) -> Option<(u16, Zeros)> {
+/// The number of a format, if it says how a cell is read. Its text has one byte or two for each character.
+fn format(content: &[u8]) -> Option<(u16, Format)> {
     let (length, wide) = (usize::from(two(content, 2)?), content.get(4)? & 1 == 1);
     let text: String = if wide {
-        let units = content.get(5..5 + 2 * length)?.chunks_exact(2).map(|pair| u16::from_le_bytes([pair[0], pair[1]]));
+        let units = content.get(5..5 + 2 * length)?.as_chunks::<2>().0.iter().map(|pair| u16::from_le_bytes(*pair));
         char::decode_utf16(units).filter_map(Result::ok).collect()
     } else {
         content.get(5..5 + length)?.iter().map(|byte| char::from(*byte)).collect()
     };
-    Some((two(content, 0)?, Zeros::of(&text)?))
+    Some((two(content, 0)?, Format::of(&text)?))
 }

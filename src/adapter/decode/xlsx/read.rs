@@ -1,17 +1,22 @@
 //! From the bytes of a workbook to the cells of its sheets, whatever wrote it.
 
-use std::{collections::BTreeMap, io::Cursor, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    io::{Cursor, Read, Seek},
+    sync::Arc,
+};
 
 use calamine::{Cell, CellErrorType, Data, DataRef, Reader, SheetType, SheetVisible, Style, Xlsx, XlsxError};
 
 use super::{
-    BROKEN, Plan, SHEET, Which, old, old_codes, parts,
+    BROKEN, Plan, SHEET, Which,
+    format::{Format, Formats},
+    old, old_codes, parts,
     results::Results,
     scan::scan,
     table::Table,
     thread::{Out, Stop},
     web,
-    zeros::{Codes, Zeros},
 };
 use crate::glob::matches;
 use base::{domain::text::nfkc, error::Fault};
@@ -20,8 +25,6 @@ use base::{domain::text::nfkc, error::Fault};
 fn library(error: &XlsxError) -> Fault {
     match error {
         XlsxError::Password => old::password(),
-        XlsxError::CellError(_) => Fault::new(BROKEN, "a cell holds an error of a formula that is not known, such as `#SPILL!`")
-            .hint("repair the formula, or paste its value, and send the workbook again"),
         _ => old::broken(),
     }
 }
@@ -52,7 +55,7 @@ pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Re
     for (place, name) in choose(book.sheets_metadata(), &plan.sheet)? {
         let merged = if plan.fill_merged { book.merge_cells_by_sheet_name(&name) } else { Ok(Vec::new()) };
         let merged = merged.map_err(|error| library(&error))?;
-        let zeros = codes(&mut book, &name).map_err(|error| library(&error))?;
+        let formats = formats(&mut book, &name).map_err(|error| library(&error))?;
         let mut table = Table::new(plan, place, &name, merged, is_1904);
         let mut cells = book.worksheet_cells_reader(&name).map_err(|error| library(&error))?;
         let (mut row, mut at) = (Vec::new(), None);
@@ -68,7 +71,7 @@ pub fn read(bytes: Vec<u8>, plan: &Plan, scanned: bool, out: &mut Out<'_>) -> Re
             let is_unknown = cell.formula.is_some()
                 && (cell.value == DataRef::Empty
                     || number(&cell.value).is_some_and(|number| !results.believe(cell.pos.1, number)));
-            row.push(Cell::new(cell.pos, value(cell.value, is_unknown, zeros.get(&cell.pos))));
+            row.push(Cell::new(cell.pos, value(cell.value, is_unknown, formats.get(&cell.pos))));
         }
         if let Some(last) = at {
             table.row(last, &row, out)?;
@@ -88,25 +91,25 @@ fn number(value: &DataRef<'_>) -> Option<f64> {
 }
 
 /// What a cell shows. Programs that write workbooks leave it to Excel to compute their formulas: until then nobody knows.
-fn value<'a>(value: DataRef<'a>, is_unknown: bool, zeros: Option<&Arc<Zeros>>) -> DataRef<'a> {
-    match zeros.and_then(|zeros| zeros.shown(&value)) {
+pub fn value<'a>(value: DataRef<'a>, is_unknown: bool, format: Option<&Arc<Format>>) -> DataRef<'a> {
+    match format {
         _ if is_unknown => DataRef::Error(CellErrorType::GettingData),
-        Some(text) => DataRef::String(text),
+        Some(format) => format.read(value),
         None => value,
     }
 }
 
-/// Places of cells whose numbers are codes by their format. Few workbooks have any.
-fn codes(book: &mut Xlsx<Cursor<Vec<u8>>>, name: &str) -> Result<Codes, XlsxError> {
+/// Places of cells whose formats say how they are read. Few workbooks have any.
+pub fn formats<R: Read + Seek>(book: &mut Xlsx<R>, name: &str) -> Result<Formats, XlsxError> {
     let mut cells = book.worksheet_cells_reader(name)?;
-    let format = |style: &Style| Zeros::of(&style.number_format.as_ref()?.format_code).map(Arc::new);
-    let formats: Vec<Option<Arc<Zeros>>> = cells.styles().iter().map(format).collect();
-    let mut found = Codes::new();
+    let format = |style: &Style| Format::of(&style.number_format.as_ref()?.format_code).map(Arc::new);
+    let formats: Vec<Option<Arc<Format>>> = cells.styles().iter().map(format).collect();
+    let mut found = Formats::new();
     while formats.iter().any(Option::is_some)
         && let Some((row, column, style)) = cells.next_style_id()?
     {
-        if let Some(Some(zeros)) = formats.get(style) {
-            found.insert((row, column), Arc::clone(zeros));
+        if let Some(Some(format)) = formats.get(style) {
+            found.insert((row, column), Arc::clone(format));
         }
     }
     Ok(found)
@@ -122,7 +125,7 @@ fn read_old(bytes: &[u8], plan: &Plan, out: &mut Out<'_>) -> Result<(), Stop> {
         let merged = if plan.fill_merged { book.merge_cells_by_sheet_name(&name).unwrap_or_default() } else { Vec::new() };
         let mut table = Table::new(plan, place, &name, merged, book.has_1904_epoch());
         let index = book.sheets_metadata().iter().position(|sheet| sheet.name == name).unwrap_or_default();
-        let zeros = old_codes::of_sheet(&stream, index);
+        let formats = old_codes::of_sheet(&stream, index);
         let mut range = book.worksheet_range(&name).map_err(|_| old::broken())?;
         let unknown = if is_computed { Vec::new() } else { old_codes::uncomputed(&stream, index) };
         for at in unknown {
@@ -131,7 +134,7 @@ fn read_old(bytes: &[u8], plan: &Plan, out: &mut Out<'_>) -> Result<(), Stop> {
                 range.set_value(at, Data::Error(CellErrorType::GettingData));
             }
         }
-        old::rows(&range, &zeros, |row, cells| table.row(row, cells, out))?;
+        old::rows(&range, &formats, |row, cells| table.row(row, cells, out))?;
         found.note(table.finish(out)?, plan)?;
     }
     found.end()

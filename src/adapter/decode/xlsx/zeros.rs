@@ -2,17 +2,12 @@
 //! is another one. What other formats do with a number (separators, percent, a currency) changes how it looks and not what
 //! it is, and is left out.
 
-use std::{collections::HashMap, sync::Arc};
-
 use calamine::DataRef;
 
 /// Longest code that is shown so; a longer number has lost its digits.
 const LONGEST: usize = 15;
 /// Longest format of a code. Each of its cells becomes as long, however short it is in the file.
 const PIECES: usize = 64;
-
-/// The formats of cells that have such a one, by row and column.
-pub type Codes = HashMap<(u32, u32), Arc<Zeros>>;
 
 /// A format of nothing but digits and texts beside them.
 #[derive(Debug, Clone, PartialEq)]

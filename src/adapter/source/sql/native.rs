@@ -28,6 +28,7 @@ use base::{error::Fault, servers};
 use map::data::Texts;
 
 mod mysql;
+mod real;
 
 /// Connections of one source.
 const CONNECTIONS: u32 = 2;
@@ -225,8 +226,12 @@ fn of_sqlite(row: &SqliteRow, columns: usize) -> Result<Texts, sqlx::Error> {
             texts.push(None);
             continue;
         }
+        if value.type_info().name() == "REAL" {
+            texts.push(Some(&real::text(<f64 as Decode<Sqlite>>::decode(value).map_err(sqlx::Error::Decode)?)));
+            continue;
+        }
         let is_blob = value.type_info().name() == "BLOB";
-        // Numbers come as SQLite writes them.
+        // Whole numbers come as SQLite writes them.
         let bytes = <&[u8] as Decode<Sqlite>>::decode(value).map_err(sqlx::Error::Decode)?;
         if is_blob {
             texts.push(Some(&hex::encode(bytes)));

@@ -1,6 +1,6 @@
 //! What becomes of a matter does not depend on when the hub looks, or on who tells it first.
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use serde_json::json;
 
 use super::{at, desk, dispatched, hear, hrss, keys, said};

@@ -95,7 +95,7 @@ impl Request {
     /// The hub's number of the settlement: the same for the same key.
     pub fn settle_no(&self) -> String {
         let day = clock::iso_date(self.settled_on).replace('-', "");
-        format!("JS{day}{}", &base::envelope::unlike_numbers(&Sha256::digest(self.idem_key())[..8]))
+        format!("JS{day}{}", base::envelope::unlike_numbers(&Sha256::digest(self.idem_key())[..8]))
     }
 
     /// A keyed hash of all that decides about money: what a pre-settlement and its settlement have in common.

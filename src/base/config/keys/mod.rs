@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ed25519_dalek::{SigningKey, VerifyingKey};
-use rand::{TryRngCore, rngs::OsRng};
+use rand::{TryRng, rngs::SysRng};
 
 use crate::{
     cipher::Cipher,
@@ -99,7 +99,7 @@ impl Keys {
     fn fresh() -> Result<Self, String> {
         let mut bytes = [[0_u8; 32]; 3];
         for key in &mut bytes {
-            OsRng.try_fill_bytes(key).map_err(|error| error.to_string())?;
+            SysRng.try_fill_bytes(key).map_err(|error| error.to_string())?;
         }
         let [hmac, aes, ledger] = bytes;
         Ok(Self {

@@ -100,7 +100,7 @@ impl<R> Event<R> {
 
     /// Its division as a number; 0 of a deletion, which often does not know it.
     pub fn area(&self) -> i64 {
-        Some(&self.division).filter(|_| !self.is_deletion()).and_then(|digits| digits.parse().ok()).unwrap_or(0)
+        if self.is_deletion() { 0 } else { self.division.parse().unwrap_or(0) }
     }
 
     /// Whether it puts its object into another [area](Self::area) than a word before it: other partners and offices may have to get

@@ -5,7 +5,7 @@
 //! read too.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use rand::{TryRngCore, rngs::OsRng};
+use rand::{TryRng, rngs::SysRng};
 use secrecy::{ExposeSecret, SecretString};
 
 use super::{Algorithm, BAD_KEY, Sign, Verify, bad, public_of, secret_of};
@@ -89,7 +89,7 @@ pub fn generate(algorithm: Algorithm) -> Result<(SecretString, Box<dyn Verify>),
     // A random text is beyond the order of a curve with a chance of 2^-32 at most.
     for _ in 0..8 {
         let mut bytes = [0; 32];
-        OsRng.try_fill_bytes(&mut bytes).map_err(|_| Fault::new(BAD_KEY, "the machine gives no random numbers"))?;
+        SysRng.try_fill_bytes(&mut bytes).map_err(|_| Fault::new(BAD_KEY, "the machine gives no random numbers"))?;
         if let Some(key) = secret_of(algorithm, &bytes) {
             let text = format!("{}-secret:{}", algorithm.as_str(), STANDARD.encode(bytes));
             return Ok((SecretString::from(text), key.public()));

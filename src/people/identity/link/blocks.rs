@@ -19,7 +19,7 @@ pub struct Blocks {
     /// Most keys have one person or two, who need no list.
     entries: Table,
     pairs: Vec<[u32; 2]>,
-    lists: Vec<SmallVec<[u32; 4]>>,
+    lists: Vec<SmallVec<u32, 4>>,
     /// Persons in lists, but for the first two of each.
     listed: usize,
     most: usize,
@@ -53,7 +53,7 @@ impl Blocks {
             NOBODY => *entry = person,
             list @ LIST.. => self.join(list, person),
             pair @ PAIR.. if !self.pairs[(pair - PAIR) as usize].contains(&person) => {
-                self.lists.push(SmallVec::from_slice(&self.pairs[(pair - PAIR) as usize]));
+                self.lists.push(SmallVec::from(&self.pairs[(pair - PAIR) as usize]));
                 let list = LIST + last(&self.lists);
                 *entry = list;
                 self.join(list, person);

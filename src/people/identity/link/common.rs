@@ -1,7 +1,7 @@
 //! Numbers that many names give: what an office types for all who have none, or that of a guardian for all wards.
 
 use rustc_hash::FxHashMap;
-use smallvec::{Array, SmallVec};
+use smallvec::SmallVec;
 
 use super::{
     profile::Holds,
@@ -17,13 +17,13 @@ pub const MANY: usize = 5;
 /// Who gives one number.
 #[derive(Default)]
 struct Givers {
-    surnames: SmallVec<[char; 4]>,
+    surnames: SmallVec<char, 4>,
     /// The names beside which its birthday is stated.
-    born: SmallVec<[u64; 2]>,
+    born: SmallVec<u64, 2>,
 }
 
 /// Notes each once, until there are many.
-fn note<A: Array<Item: PartialEq>>(seen: &mut SmallVec<A>, new: Option<A::Item>) {
+fn note<T: PartialEq, const N: usize>(seen: &mut SmallVec<T, N>, new: Option<T>) {
     seen.extend(new.filter(|new| seen.len() < MANY && !seen.contains(new)));
 }
 

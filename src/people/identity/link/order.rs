@@ -101,9 +101,8 @@ pub(super) fn order(rules: &Rules, raws: &[Raw], records: &[Record]) -> Vec<usiz
     let claims = Claims::of(rules, records);
     // A record without a name whose number ends in 000 waits too: by then it shows whether twins give that.
     let is_nameless = |record: &Record| zeros::joining(rules, record).is_some() && !zeros::is_named(rules, record);
-    let terms = |record: &Record| {
-        record.values.iter().map(|value| value.as_ref().map(Value::term)).collect::<SmallVec<[_; MOST_FIELDS]>>()
-    };
+    let terms =
+        |record: &Record| record.values.iter().map(|value| value.as_ref().map(Value::term)).collect::<SmallVec<_, MOST_FIELDS>>();
     // Without a home a namesake's record links by name and birthday, and its telephone would bring those that have another.
     let has_home = |record: &Record| {
         record.values.iter().flatten().any(|value| matches!(value, Value::Address(home) if home.site.place != 0))

@@ -9,7 +9,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
-use rand::{TryRngCore, rngs::OsRng};
+use rand::{TryRng, rngs::SysRng};
 use secrecy::SecretString;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -149,7 +149,7 @@ async fn find(api: &Api, caller: &Caller, id: &str) -> Result<Row, Problem> {
 
 fn fresh_secret() -> Result<String, Problem> {
     let mut seed = [0_u8; 32];
-    OsRng.try_fill_bytes(&mut seed).map_err(|_| Problem::from(UNAVAILABLE))?;
+    SysRng.try_fill_bytes(&mut seed).map_err(|_| Problem::from(UNAVAILABLE))?;
     Ok(format!("whsk_{}", STANDARD.encode(seed)))
 }
 

@@ -30,7 +30,7 @@ fn field(text: &mut String, part: Range<usize>, delimiter: u8) -> (Range<usize>,
     let start = part.start + 1;
     let close = find(start, b'"').unwrap_or(part.end);
     if close + 1 >= part.end || bytes[close + 1] == delimiter {
-        return (start..close, Some(close + 2).filter(|_| close + 1 < part.end));
+        return (start..close, (close + 1 < part.end).then_some(close + 2));
     }
     // A quote in the text, or something behind the closing one: the field is written anew behind the record.
     let (whole, next) = quoted(&text[start..part.end], char::from(delimiter));

@@ -7,6 +7,8 @@ use russh::{AlgorithmKind, Preferred, cipher, client::GexParams, kex, keys::Algo
 use super::{SFTP_HANDSHAKE, options::Place};
 use base::error::Fault;
 
+/// Offered last: they take seconds, but a hardened server may have no others.
+const LARGE_GROUPS: [kex::Name; 4] = [kex::DH_G15_SHA512, kex::DH_G16_SHA512, kex::DH_G17_SHA512, kex::DH_G18_SHA512];
 /// Allowed by `sftp_legacy`: what servers before OpenSSH 6.5 have, and those that Windows programs of that time brought along.
 const OLD_EXCHANGES: [kex::Name; 3] = [kex::DH_GEX_SHA1, kex::DH_G14_SHA1, kex::DH_G1_SHA1];
 const OLD_SUMS: [mac::Name; 2] = [mac::HMAC_SHA1_ETM, mac::HMAC_SHA1];
@@ -23,7 +25,8 @@ pub fn preferred(place: &Place, shown: &[Algorithm]) -> Preferred {
         None => !shown.iter().any(|shown| is_like(algorithm, shown)),
     };
     let key: Vec<Algorithm> = default.key.iter().filter(wanted).cloned().collect();
-    let mut preferred = Preferred { key: Cow::Owned(key), ..default };
+    let kex = default.kex.iter().chain(&LARGE_GROUPS).copied().collect();
+    let mut preferred = Preferred { key: Cow::Owned(key), kex, ..default };
     if place.legacy {
         preferred.kex = preferred.kex.iter().chain(&OLD_EXCHANGES).copied().collect();
         preferred.mac = preferred.mac.iter().chain(&OLD_SUMS).copied().collect();

@@ -67,8 +67,8 @@ pub(super) async fn get_in(place: &Place) -> Result<Handle<Gate>, Error> {
 async fn connect(place: &Place) -> Result<Handle<Gate>, Error> {
     let mut shown = Vec::new();
     loop {
-        let preferred = preferred(place, &shown);
-        let config = client::Config { inactivity_timeout: Some(STEP), preferred, gex: group(), ..client::Config::default() };
+        let mut config = client::Config::default();
+        (config.inactivity_timeout, config.preferred, config.gex) = (Some(STEP), preferred(place, &shown), group());
         let gate = Gate { pinned: place.pinned.clone() };
         match limited(client::connect(Arc::new(config), (place.host.as_str(), place.port), gate)).await? {
             Ok(handle) => return Ok(handle),

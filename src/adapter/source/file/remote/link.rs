@@ -15,7 +15,7 @@ use super::{
     Look, SFTP_REFUSED, SFTP_UNREACHABLE, STEP,
     connect::{Gate, account, get_in},
     options::Place,
-    wire,
+    raw_name,
 };
 use crate::source::Error;
 use base::{error::Fault, opaque::Opaque};
@@ -42,7 +42,7 @@ impl Link {
         let session = async {
             let channel = handle.channel_open_session().await.map_err(|_| broken("no channel"))?;
             channel.request_subsystem(true, "sftp").await.map_err(|_| broken("no SFTP subsystem"))?;
-            SftpSession::new(wire::between(channel.into_stream())).await.map_err(|_| mute())
+            SftpSession::new(channel.into_stream()).await.map_err(|_| mute())
         };
         let sftp = limited(session).await??;
         sftp.set_timeout(AHEAD * STEP.as_secs());
@@ -53,12 +53,12 @@ impl Link {
     /// It is an error if there are none, and the server does not say enough of an entry whose name `is_wanted`.
     pub async fn list(&self, path: &str, is_wanted: impl Fn(&str) -> bool + Send) -> Result<Listing, Error> {
         let entries = limited(self.sftp.read_dir(path)).await?.map_err(|error| classify(&error))?;
-        files(entries.map(|entry| (entry.file_name(), entry.metadata())), is_wanted)
+        files(entries.map(|entry| (raw_name::listed(&entry.file_name()), entry.metadata())), is_wanted)
     }
 
     /// One file now; none if it is gone or no regular file.
     pub async fn look(&self, path: &str) -> Result<Option<Look>, Error> {
-        match limited(self.sftp.symlink_metadata(path)).await? {
+        match limited(self.sftp.symlink_metadata(raw_name::bytes(path))).await? {
             Ok(metadata) if metadata.file_type().is_file() => {
                 Ok(metadata.size.zip(metadata.mtime).map(|(size, modified)| Look { size, modified }))
             }
@@ -69,7 +69,7 @@ impl Link {
     }
 
     pub async fn read(&self, path: &str) -> Result<File, Error> {
-        limited(self.sftp.open(path)).await?.map_err(|error| classify(&error))
+        limited(self.sftp.open(raw_name::bytes(path))).await?.map_err(|error| classify(&error))
     }
 
     /// A whole file, or its first `most` bytes.
@@ -101,7 +101,7 @@ impl Link {
     }
 
     async fn remove(&self, path: &str) -> Result<(), Error> {
-        match limited(self.sftp.remove_file(path)).await? {
+        match limited(self.sftp.remove_file(raw_name::bytes(path))).await? {
             Err(error) if !is_missing(&error) => Err(classify(&error)),
             _ => Ok(()),
         }

@@ -168,7 +168,8 @@ mod tests {
     async fn visit(methods: &[MethodKind], prompt: &'static str, password: &str) -> (Answer, usize) {
         let keys = vec![PrivateKey::from(Ed25519Keypair::from_seed(&[7; 32]))];
         let methods = MethodSet::from(methods);
-        let config = server::Config { keys, methods, auth_rejection_time: Duration::ZERO, ..server::Config::default() };
+        let mut config = server::Config::default();
+        (config.keys, config.methods, config.auth_rejection_time) = (keys, methods, Duration::ZERO);
         let ((near, far), tries) = (tokio::io::duplex(64 * 1024), Arc::new(AtomicUsize::new(0)));
         let (_server, handle) = tokio::join!(
             Box::pin(server::run_stream(Arc::new(config), far, Server { prompt, tries: Arc::clone(&tries) })),

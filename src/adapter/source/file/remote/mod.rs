@@ -24,11 +24,11 @@ mod link;
 mod login;
 mod options;
 mod order;
+mod raw_name;
 mod stay;
 mod take;
 #[cfg(test)]
 mod tests;
-mod wire;
 
 pub use link::Link;
 pub use options::{Options, Place};

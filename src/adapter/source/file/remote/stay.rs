@@ -1,6 +1,6 @@
 //! [`Stay`]: files that are wanted and cannot be fetched. They keep no other from coming, and are told when nothing else comes.
 
-use super::{LONGEST_NAME, SFTP_NAME, SFTP_TOO_LARGE, wire};
+use super::{LONGEST_NAME, SFTP_NAME, SFTP_TOO_LARGE, raw_name};
 use crate::{glob, source::file::archive::decoded};
 use base::error::Fault;
 
@@ -37,7 +37,7 @@ impl Stay {
 /// The name that a listed file gets in the drop folder, if it fits. Some names in GBK are UTF-8 too, of other characters: the one
 /// that fits is meant.
 pub fn own_name(globs: &[String], listed: &str) -> Option<String> {
-    let bytes = wire::bytes(listed);
+    let bytes = raw_name::bytes(listed);
     let readings = [std::str::from_utf8(&bytes).ok().map(str::to_owned), decoded(&bytes)];
     readings.into_iter().flatten().find(|name| globs.iter().any(|glob| glob::matches(glob, name)))
 }
@@ -45,5 +45,5 @@ pub fn own_name(globs: &[String], listed: &str) -> Option<String> {
 /// Whether a name is neither UTF-8 nor GBK, or was garbled by the server, and may fit as its sender wrote it.
 pub fn may_fit(globs: &[String], listed: &str) -> bool {
     let fits = |glob: &String| glob::matches(&glob.replace(|sign: char| sign == '?' || !sign.is_ascii(), "*"), listed);
-    decoded(&wire::bytes(listed)).is_none_or(|name| name.contains(char::REPLACEMENT_CHARACTER)) && globs.iter().any(fits)
+    decoded(&raw_name::bytes(listed)).is_none_or(|name| name.contains(char::REPLACEMENT_CHARACTER)) && globs.iter().any(fits)
 }

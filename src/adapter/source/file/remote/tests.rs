@@ -11,7 +11,9 @@ use russh::{
     keys::{HashAlg, PrivateKey, ssh_key::private::Ed25519Keypair},
     server::{self, Auth, ChannelOpenHandle, Msg, Session},
 };
-use russh_sftp::protocol::{Attrs, Data, File, FileAttributes, Handle, Name, OpenFlags, Status, StatusCode};
+use russh_sftp::protocol::{
+    Attrs, Data, File, FileAttributes, Handle, Name, OpenFlags, SftpHandle, SftpString, Status, StatusCode,
+};
 use tokio::net::TcpListener;
 
 use super::*;
@@ -61,12 +63,12 @@ impl russh_sftp::server::Handler for Server {
         StatusCode::OpUnsupported
     }
 
-    async fn opendir(&mut self, id: u32, handle: String) -> Result<Handle, StatusCode> {
+    async fn opendir(&mut self, id: u32, path: SftpString) -> Result<Handle, StatusCode> {
         self.is_listed = self.is_removed.load(Ordering::SeqCst);
-        Ok(Handle { id, handle })
+        Ok(Handle { id, handle: path.into() })
     }
 
-    async fn readdir(&mut self, id: u32, _: String) -> Result<Name, StatusCode> {
+    async fn readdir(&mut self, id: u32, _: SftpHandle) -> Result<Name, StatusCode> {
         if std::mem::replace(&mut self.is_listed, true) {
             return Err(StatusCode::Eof);
         }
@@ -75,35 +77,35 @@ impl russh_sftp::server::Handler for Server {
         Ok(Name { id, files })
     }
 
-    async fn lstat(&mut self, id: u32, _: String) -> Result<Attrs, StatusCode> {
+    async fn lstat(&mut self, id: u32, _: SftpString) -> Result<Attrs, StatusCode> {
         if self.is_removed.load(Ordering::SeqCst) {
             return Err(StatusCode::NoSuchFile);
         }
         Ok(Attrs { id, attrs: self.alone.clone() })
     }
 
-    async fn open(&mut self, id: u32, handle: String, _: OpenFlags, _: FileAttributes) -> Result<Handle, StatusCode> {
-        if handle.strip_prefix("/in/") == Some(*self.locked.lock().await) {
+    async fn open(&mut self, id: u32, path: SftpString, _: OpenFlags, _: FileAttributes) -> Result<Handle, StatusCode> {
+        if path.strip_prefix(b"/in/") == Some(self.locked.lock().await.as_bytes()) {
             return Err(StatusCode::Failure);
         }
-        if handle.ends_with("gone.csv") {
+        if path.ends_with(b"gone.csv") {
             self.is_removed.store(true, Ordering::SeqCst);
             return Err(StatusCode::NoSuchFile);
         }
         self.alone.mtime = self.alone.mtime.map(|time| time + u32::from(self.is_written));
-        Ok(Handle { id, handle })
+        Ok(Handle { id, handle: path.into() })
     }
 
-    async fn read(&mut self, id: u32, handle: String, offset: u64, _: u32) -> Result<Data, StatusCode> {
-        self.is_removed.fetch_or(handle.ends_with("once.csv"), Ordering::SeqCst);
+    async fn read(&mut self, id: u32, handle: SftpHandle, offset: u64, _: u32) -> Result<Data, StatusCode> {
+        self.is_removed.fetch_or(handle.as_ref().ends_with(b"once.csv"), Ordering::SeqCst);
         if offset == 0 { Ok(Data { id, data: CONTENT.to_vec() }) } else { Err(StatusCode::Eof) }
     }
 
-    async fn close(&mut self, id: u32, _: String) -> Result<Status, StatusCode> {
+    async fn close(&mut self, id: u32, _: SftpHandle) -> Result<Status, StatusCode> {
         Ok(done(id))
     }
 
-    async fn remove(&mut self, id: u32, _: String) -> Result<Status, StatusCode> {
+    async fn remove(&mut self, id: u32, _: SftpString) -> Result<Status, StatusCode> {
         self.is_removed.store(true, Ordering::SeqCst);
         Ok(done(id))
     }
@@ -122,7 +124,9 @@ async fn source_of(handler: Server, dir: &Path) -> Remote {
     let key = PrivateKey::from(Ed25519Keypair::from_seed(&[7; 32]));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, pinned) = (listener.local_addr().unwrap(), key.fingerprint(HashAlg::Sha256).to_string());
-    let config = Arc::new(server::Config { keys: vec![key], auth_rejection_time: Duration::ZERO, ..server::Config::default() });
+    let mut config = server::Config::default();
+    (config.keys, config.auth_rejection_time) = (vec![key], Duration::ZERO);
+    let config = Arc::new(config);
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             // The session goes on by itself.

@@ -115,8 +115,8 @@ fn with_century(year: u32) -> u32 {
 }
 
 /// The runs of digits up to the day, each with its length.
-fn groups(text: &str) -> Option<SmallVec<[(u32, usize); 4]>> {
-    let mut groups: SmallVec<[(u32, usize); 4]> = SmallVec::new();
+fn groups(text: &str) -> Option<SmallVec<(u32, usize), 4>> {
+    let mut groups: SmallVec<(u32, usize), 4> = SmallVec::new();
     let mut open = false;
     for (at, c) in text.char_indices().map(|(at, c)| (at, half_width(c))) {
         let (before, behind) = text.split_at(at);

@@ -58,7 +58,7 @@ impl Inside {
         // The first number of a street is no building's: an estate may stand behind it.
         let outer = if is_ward(numbers) { 2 } else { usize::from(is_of_street(part, numbers)) };
         let words = numbers.split(|c: char| c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).chain([""]);
-        let steps: SmallVec<[(&str, &str); 8]> = runs(numbers).zip(words).collect();
+        let steps: SmallVec<(&str, &str), 8> = runs(numbers).zip(words).collect();
         let inner = || steps.iter().copied().skip(outer.max(1));
         // Behind 501室 a postal code or a telephone may stand.
         let last = inner().find(|(digits, word)| digits.len() >= 3 && word.starts_with('室')).or_else(|| inner().next_back());

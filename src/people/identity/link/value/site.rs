@@ -219,8 +219,8 @@ fn half(hash: u64) -> u32 {
 
 /// Cuts after each ending; a name has two characters at least, so that `大街`, `街道` and `社区` end once.
 /// Behind a prefecture or county of Jilin, which may also stand before the `names`, all cities and counties are known by name.
-pub(super) fn parts(names: &str, mut is_in_jilin: bool) -> SmallVec<[&str; 8]> {
-    let mut parts: SmallVec<[&str; 8]> = SmallVec::new();
+pub(super) fn parts(names: &str, mut is_in_jilin: bool) -> SmallVec<&str, 8> {
+    let mut parts: SmallVec<&str, 8> = SmallVec::new();
     let (mut start, mut length, mut last) = (0, 0, ' ');
     for (at, c) in names.char_indices() {
         let before = std::mem::replace(&mut last, c);

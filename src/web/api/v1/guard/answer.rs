@@ -8,7 +8,7 @@ use axum::{
     response::Response,
 };
 use flate2::{Compression, write::GzEncoder};
-use rand::RngCore;
+use rand::Rng;
 use sha2::{Digest, Sha256};
 
 use super::super::problem::{BROKEN, Problem, Told};

@@ -218,7 +218,7 @@ fn behind_a_newborn(chars: &[char]) -> Option<(&[char], Kin)> {
     let (word, name) = chars.split_at(label.chars().count());
     let name = name.strip_prefix(&['·']).unwrap_or(name);
     let kin = if PARENT.contains(label) { Kin(CHILD) } else { described(word)? };
-    Some((name, kin)).filter(|_| count(name) >= 2)
+    (count(name) >= 2).then_some((name, kin))
 }
 
 /// `B/O王丽`; `王丽B1` and `王丽B2`, her twins.

@@ -29,9 +29,9 @@ const LONGEST: usize = 24;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Name {
     /// Simplified characters, or the letters when the name is written in letters only.
-    pub chars: SmallVec<[char; 4]>,
+    pub chars: SmallVec<char, 4>,
     /// A syllable for each character, or those that the letters spell.
-    pub sounds: SmallVec<[u16; 8]>,
+    pub sounds: SmallVec<u16, 8>,
     /// Equal for equal names.
     pub term: u64,
     /// Equal for names of the same syllables in any order; 0 when a character is unknown.
@@ -89,7 +89,7 @@ impl Name {
     fn in_letters(folded: &[char]) -> Self {
         let text: String = folded.iter().collect();
         let runs = text.split([' ', '·']).filter(|run| !run.is_empty());
-        let sounds: SmallVec<[u16; 8]> = runs.flat_map(characters::syllables).take(LONGEST).collect();
+        let sounds: SmallVec<u16, 8> = runs.flat_map(characters::syllables).take(LONGEST).collect();
         let chars = folded.iter().copied().filter(char::is_ascii_alphabetic).collect();
         let (term, sorted) = (hash(&("letters", &sounds[..])), sorted(&sounds));
         Self {
@@ -249,7 +249,7 @@ impl Name {
 }
 
 fn sorted(sounds: &[u16]) -> u64 {
-    let mut sounds = SmallVec::<[u16; 8]>::from_slice(sounds);
+    let mut sounds = SmallVec::<u16, 8>::from(sounds);
     sounds.sort_unstable();
     hash(&sounds)
 }

@@ -75,7 +75,7 @@ fn may_be_read(c: char, sound: u16) -> bool {
 }
 
 /// Characters, their sounds and the ends of parts. Of a character that was typed as a syllable the sound is known.
-pub(super) fn spelt(folded: &[char]) -> (SmallVec<[char; 4]>, SmallVec<[u16; 8]>, u32) {
+pub(super) fn spelt(folded: &[char]) -> (SmallVec<char, 4>, SmallVec<u16, 8>, u32) {
     let (mut chars, mut sounds, mut ends) = (SmallVec::new(), SmallVec::new(), 0);
     let mut at = 0;
     while at < folded.len() && chars.len() < LONGEST {

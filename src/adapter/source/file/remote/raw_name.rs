@@ -1,0 +1,43 @@
+//! Names that are not UTF-8. To SFTP a name is bytes; the hub keeps texts, in which such bytes are written out.
+
+/// Stands before the two hex digits of a byte.
+const MARK: char = char::REPLACEMENT_CHARACTER;
+
+/// A name as a text: unchanged if it is UTF-8 and has no mark.
+pub fn listed(name: &[u8]) -> String {
+    let sign = |byte: &u8| if byte.is_ascii() { char::from(*byte).to_string() } else { format!("{MARK}{byte:02x}") };
+    match std::str::from_utf8(name) {
+        Ok(text) if !text.contains(MARK) => text.to_owned(),
+        _ => name.iter().map(sign).collect(),
+    }
+}
+
+/// The bytes that a listed name, or a path that ends in one, has on the server.
+pub fn bytes(listed: &str) -> Vec<u8> {
+    let mut parts = listed.split(MARK);
+    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
+    for part in parts {
+        match part.split_at_checked(2).and_then(|(byte, rest)| Some((u8::from_str_radix(byte, 16).ok()?, rest))) {
+            Some((byte, rest)) => {
+                bytes.push(byte);
+                bytes.extend_from_slice(rest.as_bytes());
+            }
+            None => bytes.extend(format!("{MARK}{part}").into_bytes()),
+        }
+    }
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_name_is_asked_for_as_it_was_listed() {
+        let names: [&[u8]; 4] = [b"a.csv", "低保.csv".as_bytes(), b"\xb5\xcd\x81\x5cab.csv", "\u{fffd}41".as_bytes()];
+        for name in names {
+            assert_eq!(bytes(&listed(name)), name);
+        }
+        assert_eq!(listed("低保.csv".as_bytes()), "低保.csv");
+    }
+}

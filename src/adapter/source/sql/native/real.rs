@@ -1,0 +1,48 @@
+//! A REAL of SQLite as text, with the fifteen digits that it wrote until 3.51. With its seventeen of today `19.99 * 100` is no amount,
+//! and rows that nobody has touched would be news.
+
+pub(super) fn text(value: f64) -> String {
+    let (sign, size) = (if value < 0.0 { "-" } else { "" }, value.abs());
+    if size.is_infinite() {
+        return format!("{sign}Inf");
+    }
+    // SQLite rounds a half up, Rust to the even digit.
+    let is_half = format!("{size:.30e}").get(16..32) == Some("5000000000000000");
+    let rounded = format!("{:.14e}", if is_half { size.next_up() } else { size });
+    let (digits, power) = rounded.split_once('e').unwrap_or_default();
+    match power.parse().unwrap_or(0) {
+        power @ -4..15_i32 => {
+            let places = (14 - power).unsigned_abs() as usize;
+            format!("{sign}{}", trimmed(&format!("{:.places$}", rounded.parse().unwrap_or(size))))
+        }
+        power => format!("{sign}{}e{power:+03}", trimmed(digits)),
+    }
+}
+
+/// With one decimal at least, and no zero at the end of more.
+fn trimmed(number: &str) -> String {
+    let (whole, decimals) = number.split_once('.').unwrap_or((number, ""));
+    format!("{whole}.{:0<1}", decimals.trim_end_matches('0'))
+}
+
+#[cfg(test)]
+mod tests {
+    /// As `sqlite3` 3.40 prints them.
+    #[test]
+    fn a_computed_amount_has_no_noise() {
+        for (value, expected) in [
+            (19.99 * 100.0, "1999.0"),
+            (1.1 * 3.0, "3.3"),
+            (-480.5, "-480.5"),
+            (-0.0, "0.0"),
+            (0.0001, "0.0001"),
+            (0.000_012, "1.2e-05"),
+            (100_000_000_000_000.5, "100000000000001.0"),
+            (1e15, "1.0e+15"),
+            (220_171_198_203_150_243.0, "2.2017119820315e+17"),
+            (f64::NEG_INFINITY, "-Inf"),
+        ] {
+            assert_eq!(super::text(value), expected);
+        }
+    }
+}
