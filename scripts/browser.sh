@@ -19,14 +19,14 @@ out=$(cd "$out" && pwd)
 exec 9>"$tools/lock"
 flock 9
 scripts/install.sh chromium-headless-shell fonts-wqy-zenhei libreoffice-calc-nogui python3 python3-venv >&2
-if [ ! -e "$tools/ready-2" ]; then
+if [ ! -e "$tools/ready-3" ]; then
   command -v npm >/dev/null || scripts/install.sh npm
   rm -rf "$tools/venv" "$tools/package"
   python3 -m venv "$tools/venv"
   # Its own browsers are not fetched: they are a command of their own.
-  "$tools/venv/bin/pip" install --quiet --disable-pip-version-check playwright==1.55.0 openpyxl==3.1.5 >&2
-  (cd "$tools" && npm pack --silent axe-core@4.10.3 >/dev/null && tar xzf axe-core-*.tgz package/axe.min.js && rm axe-core-*.tgz)
-  touch "$tools/ready-2"
+  "$tools/venv/bin/pip" install --quiet --disable-pip-version-check playwright==1.66.1 openpyxl==3.1.5 >&2
+  (cd "$tools" && npm pack --silent axe-core@4.14.2 >/dev/null && tar xzf axe-core-*.tgz package/axe.min.js && rm axe-core-*.tgz)
+  touch "$tools/ready-3"
 fi
 flock -u 9
 

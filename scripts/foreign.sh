@@ -10,10 +10,10 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 tools=${CIVILHUB_FOREIGN_TOOLS:-${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/civilhub-foreign}
 language=${1:-python}
 if [ "$language" = python ]; then
-  packages="standardwebhooks==1.4.2 cloudevents==2.2.0 http-message-signatures==3.0.0 zeep==4.3.3 openapi-python-client==0.29.1 ruff cryptography requests duckdb==2.0.1 deltalake==1.7.0 pyarrow"
+  packages="standardwebhooks==1.4.2 cloudevents==2.2.0 http-message-signatures==3.0.0 zeep==5.0.0 openapi-python-client==0.29.1 ruff cryptography requests duckdb==2.0.1 deltalake==1.8.0 pyarrow"
 else
-  # All of them run on Node 18, which Debian 12 has, and on 20.
-  packages="standardwebhooks@1.4.2 cloudevents@9.0.0 openapi-typescript@7.13.0 openapi-fetch@0.17.0 typescript@5.9.3 @types/node@18.19.130"
+  # openapi-typescript calls TypeScript 5 as a library; 7 checks the types.
+  packages="standardwebhooks@1.4.2 cloudevents@10.0.0 openapi-typescript@7.13.0 openapi-fetch@0.17.0 typescript@5.9.3 checker@npm:typescript@7.1.2 @types/node@26.6.13"
 fi
 home=$tools/$language-$(echo "$packages" | md5sum | cut -c1-8)
 mkdir -p "$tools"
@@ -25,7 +25,7 @@ flock 9
 with_uv() {
   local index
   python3 -m venv --without-pip "$home" &&
-    python3 -m pip --python "$home/bin/python" install --quiet --disable-pip-version-check --no-compile uv==0.14.0 || return
+    python3 -m pip --python "$home/bin/python" install --quiet --disable-pip-version-check --no-compile uv==0.14.1 || return
   index=${PIP_INDEX_URL:-$(python3 -m pip config get global.index-url 2>/dev/null || true)}
   [ -z "$index" ] || local -x UV_DEFAULT_INDEX=$index
   "$home/bin/uv" pip install --quiet --no-cache --python "$home/bin/python" "$@"
@@ -48,21 +48,25 @@ if [ "$language" = python ]; then
   exit
 fi
 
+# shellcheck source=scripts/lib.sh
+. scripts/lib.sh
+with_node
 if [ ! -e "$home/ready" ]; then
-  command -v npm >/dev/null || scripts/install.sh npm
   mkdir -p "$home"
   echo '{ "private": true, "type": "module" }' >"$home/package.json"
   # shellcheck disable=SC2086
   npm install --prefix "$home" --silent --no-audit --no-fund --ignore-scripts $packages >&2
   touch "$home/ready"
 fi
-program=$home/$(cat "$2" scripts/foreign.ts | md5sum | cut -c1-8)
-if [ ! -e "$program/foreign.js" ]; then
+program=$home/$(command -v node | cat - "$2" scripts/foreign.ts | md5sum | cut -c1-8)
+if [ ! -x "$program/foreign.ts" ]; then
   rm -rf "$program"
   mkdir "$program"
-  cp scripts/foreign.ts "$program"
+  echo "#!$(command -v node)" | cat - scripts/foreign.ts >"$program/foreign.ts"
   # Not `api.d.ts`: the types of the description are checked, only those of the libraries are not.
   "$home/node_modules/.bin/openapi-typescript" "$2" --output "$program/api.ts" >&2
-  "$home/node_modules/.bin/tsc" --strict --skipLibCheck --noEmitOnError --target es2022 --module nodenext "$program/foreign.ts" >&2
+  (cd "$home" && node node_modules/checker/bin/tsc --strict --skipLibCheck --noEmit --erasableSyntaxOnly --allowImportingTsExtensions \
+    --types node --module nodenext "$program/foreign.ts") >&2
+  chmod +x "$program/foreign.ts"
 fi
-echo "$program/foreign.js"
+echo "$program/foreign.ts"

@@ -8,16 +8,15 @@ import { createHash, createPrivateKey, randomBytes, sign } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
+import { text } from "node:stream/consumers";
 import { CloudEvent, HTTP } from "cloudevents";
 import createClient, { type Middleware } from "openapi-fetch";
 import { Webhook } from "standardwebhooks";
-import type { paths } from "./api.js";
+import type { paths } from "./api.ts";
 
 function receive(secret: string): void {
   const server = createServer(async (request, response) => {
-    const parts: Buffer[] = [];
-    for await (const part of request) parts.push(part as Buffer);
-    const body = Buffer.concat(parts).toString();
+    const body = await text(request);
     new Webhook(secret).verify(body, request.headers as Record<string, string>);
     const event = HTTP.toEvent({ headers: request.headers, body });
     assert(event instanceof CloudEvent && event.validate());

@@ -13,6 +13,23 @@ fetched() {
   echo "$home/$1"
 }
 
+# Puts Node.js 26, which runs TypeScript as it is, and npm on the path. Debian 12 has Node.js 18: there it comes from conda-forge, and
+# without micromamba from the registry of npm.
+with_node() {
+  local least=26 home
+  [ "$(node -p "parseInt(process.versions.node) >= $least" 2>/dev/null)" != true ] || return 0
+  if command -v micromamba >/dev/null; then
+    home=$(fetched "nodejs=$least")
+  else
+    command -v npm >/dev/null || scripts/install.sh npm
+    home=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/civilhub-node-$least
+    [ -x "$home/node_modules/node/bin/node" ] || npm install --prefix "$home" --silent --no-audit --no-fund --ignore-scripts \
+      "node@npm:node-linux-$(node -p process.arch)@$least" >&2
+    home=$home/node_modules/node
+  fi
+  PATH=$home/bin:$PATH
+}
+
 # A free odd port below the range that the kernel hands out by itself. A server may need seconds before it listens, so the port
 # is claimed for an hour: no other that starts beside it gets the same.
 free_port() {

@@ -10,7 +10,9 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 python3 -c 'import ensurepip, venv' 2>/dev/null || scripts/install.sh python3 python3-venv
-command -v npm >/dev/null || scripts/install.sh npm
+# shellcheck source=scripts/lib.sh
+. scripts/lib.sh
+with_node
 CIVILHUB_BIN=$(scripts/optimised.sh)
 export CIVILHUB_BIN CIVILHUB_RECORDS=${CIVILHUB_RECORDS:-100000} CIVILHUB_ROUNDS=${CIVILHUB_ROUNDS:-1}
 folder=$(mktemp -d)
@@ -24,13 +26,12 @@ trap finish EXIT
 
 python3 -m venv "$folder/python"
 "$folder/python/bin/pip" install --quiet --disable-pip-version-check \
-  'faststream[rabbit]==0.7.8' aio-pika==10.2.1 jsonschema-rs==0.66.1 orjson==3.13.0 uvloop==0.24.0
-# Node-RED 4 runs on every Node from 18 on, which Debian 12 has.
-echo '{ "private": true }' >"$folder/package.json"
+  'faststream[rabbit]==0.7.9' aio-pika==10.2.11 jsonschema-rs==0.68.0 orjson==3.13.0 uvloop==0.24.0
+echo '{ "private": true, "type": "module" }' >"$folder/package.json"
 npm install --prefix "$folder" --silent --no-audit --no-fund --ignore-scripts \
-  node-red@4.1.18 amqplib@2.4.4 ajv@8.20.0 ajv-formats@3.0.1 typescript@5.9.3 @types/node@18.19.130
+  node-red@5.0.12 amqplib@2.4.6 ajv@8.21.0 ajv-formats@3.0.1 typescript@7.1.2 @types/node@26.6.13
 cp scripts/peers/*.ts "$folder"
-(cd "$folder" && node_modules/.bin/tsc --strict --noEmitOnError --types node --target es2022 --module nodenext settings.ts)
+(cd "$folder" && node_modules/.bin/tsc --strict --noEmit --erasableSyntaxOnly --allowImportingTsExtensions --types node --module nodenext settings.ts)
 
 url=$(scripts/rabbit.sh up "$folder/rabbit" $$)
 TMPDIR=$folder NODE_ENV=production PYTHONDONTWRITEBYTECODE=1 "$folder/python/bin/python" scripts/peers/referee.py "$url" "$folder" &

@@ -1,7 +1,7 @@
 // The payments of `make bench-peers` in TypeScript: made, mapped, checked. CIVILHUB_PEERS names the file with the referee's orders.
 import { createHmac } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { Ajv2020 } from "ajv/dist/2020";
+import { Ajv2020 } from "ajv/dist/2020.js";
 import addFormats from "ajv-formats";
 
 type Row = Record<"T" | "XH" | "HM" | "ZHH" | "JE" | "FHM" | "SJ", string>;

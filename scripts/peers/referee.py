@@ -1,6 +1,6 @@
 """Sends the same payments through the hub and its peers, one after the other, and prints what each took. Exit code 1 if a count is wrong.
 
-referee.py URL FOLDER     FOLDER has the packages and the compiled settings of Node-RED; scripts/peers.sh says what the variables mean
+referee.py URL FOLDER     FOLDER has the packages and the settings of Node-RED; scripts/peers.sh says what the variables mean
 """
 
 import asyncio
@@ -30,7 +30,7 @@ def civilhub(url: str, records: int) -> Result:
 
 def node_red(folder: Path) -> list[str]:
     """One instance has all three flows: one for each is no faster where the broker takes the other core."""
-    program, settings, home = folder / "node_modules/node-red/red.js", folder / "settings.js", folder / "home"
+    program, settings, home = folder / "node_modules/node-red/red.js", folder / "settings.ts", folder / "home"
     return ["node", str(program), "--settings", str(settings), "--userDir", str(home), str(HERE / "flows.json")]
 
 

@@ -1,7 +1,7 @@
 // Settings of the Node-RED of `make bench-peers`. The function nodes of flows.json call amqplib through `functionGlobalContext`, as
 // Node-RED's manual says, and messages go through the flow in batches.
 import { type ConfirmChannel, type ConsumeMessage, connect } from "amqplib";
-import { line, mapped, orders, type Payment, valid } from "./payments.js";
+import { line, mapped, orders, type Payment, valid } from "./payments.ts";
 
 const BATCH = 500;
 /** Longest wait for a batch to fill, in milliseconds. */
@@ -88,7 +88,7 @@ const road = {
   },
 };
 
-export = {
+const settings = {
   // No editor, no API, no port.
   httpAdminRoot: false,
   httpNodeRoot: false,
@@ -100,3 +100,6 @@ export = {
   credentialSecret: false,
   logging: { console: { level: "error" } },
 };
+
+// Node-RED reads its settings with `require`.
+export { settings as "module.exports" };

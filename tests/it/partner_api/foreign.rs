@@ -98,7 +98,7 @@ async fn official_libraries_of_node_agree_with_the_hub() {
     let description = dir.path().join("openapi.json");
     std::fs::write(&description, openapi::document().to_string()).unwrap();
     let program = script("foreign.sh", &["node", description.to_str().unwrap()]).await;
-    let foreign = Foreign(vec!["node".to_owned(), program]);
+    let foreign = Foreign(vec![program]);
     let form = ("envelope = \"standard\"\n", "signing = \"hmac-sha256\"\n");
     let side = heard(&foreign, &["receive", SHARED], SHARED, form).await;
     let [base, keyid, file] = side.way_in();
