@@ -351,7 +351,7 @@ mod tests {
     #[test]
     fn samples_without_object_or_counterpart_fail() {
         for samples in [("xx.a.ndjson", ""), ("ry.a.expected.ndjson", "")] {
-            assert!(matches!(outcome(&[samples], true), Outcome::Failed(_)), "{samples:?}");
+            std::assert_matches!(outcome(&[samples], true), Outcome::Failed(_), "{samples:?}");
         }
     }
 

@@ -168,7 +168,7 @@ mod tests {
         bus.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
         assert!(bus.takes_messages().await.is_ok(), "nobody has published: it is tried");
         bus.note(&[Confirm::Stored, Confirm::Nacked]);
-        assert!(matches!(bus.takes_messages().await, Err(Error::Blocked(_))));
+        std::assert_matches!(bus.takes_messages().await, Err(Error::Blocked(_)));
         bus.close().await;
     }
 }

@@ -273,7 +273,7 @@ mod tests {
             })
         };
         let whole = other("220171UD2017 0701 0000 0001");
-        assert!(matches!(whole, Some(What::Record { subject, .. }) if subject == "220171UD2017070100000001"));
+        std::assert_matches!(whole, Some(What::Record { subject, .. }) if subject == "220171UD2017070100000001");
         assert!(other("12 34").is_none() && other("1234").is_none());
     }
 }

@@ -168,6 +168,6 @@ mod tests {
     fn the_writer_is_named_as_parquet_prescribes() {
         let properties = super::properties();
         let words: Vec<&str> = properties.created_by().split(' ').collect();
-        assert!(matches!(words[..], [_, "version", _, "(build", build] if build.ends_with(')')), "{words:?}");
+        std::assert_matches!(words[..], [_, "version", _, "(build", build] if build.ends_with(')'), "{words:?}");
     }
 }

@@ -348,7 +348,7 @@ fn a_loop_that_nests_values_does_not_overflow_the_stack() {
         .spawn(move || run(text, json!({})).unwrap_err()[0].code)
         .unwrap()
         .join();
-    assert!(matches!(done.unwrap(), PROGRAM_RUNAWAY | OUTPUT_INVALID));
+    std::assert_matches!(done.unwrap(), PROGRAM_RUNAWAY | OUTPUT_INVALID);
 }
 
 #[test]

@@ -25,7 +25,7 @@ async fn a_full_disk_leaves_no_connection_inside_a_transaction() {
         // For this connection the file is as large as it may be.
         tx.read("PRAGMA max_page_count = 1", &[]).await.unwrap();
         let full = tx.execute(row, &["x".repeat(1 << 20).into()]).await;
-        assert!(matches!(full, Err(Error::NoRoom(_))), "{full:?}");
+        std::assert_matches!(full, Err(Error::NoRoom(_)));
         drop(tx);
         assert_eq!(store.takes_writes().await.unwrap_err().fault().code, NO_ROOM);
     }

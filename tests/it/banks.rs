@@ -44,7 +44,7 @@ async fn every_household_ends_in_the_right_report() {
         let (paper, ask) = household(number);
         authorisation::put(&books, &paper).await.unwrap().unwrap();
         let begun = request::begin(&books, &ask, "operator").await.unwrap();
-        assert!(matches!(begun, Begun::Open { .. }), "{begun:?}");
+        std::assert_matches!(begun, Begun::Open { .. });
     }
     let start = clock::millis();
     street.quiet(start).await;

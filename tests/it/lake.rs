@@ -272,7 +272,7 @@ async fn one_bad_record_stops_only_itself() {
     assert_eq!(fault.code, lake::UNKNOWN_DATASET);
     assert_eq!(bench.counts().await, HashMap::from([("person".into(), 1), ("assistance-payment".into(), 1)]));
     let only_bad = target.deliver(&batch[1..2]).await;
-    assert!(matches!(only_bad[0], Outcome::Refused(_)), "a refused delivery was not claimed");
+    std::assert_matches!(only_bad[0], Outcome::Refused(_), "a refused delivery was not claimed");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

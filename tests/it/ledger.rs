@@ -145,7 +145,7 @@ async fn two_writers_do_not_fork_a_chain(db: Db) {
         let mut two = Chain::open(&store, "c", key()).await.unwrap();
         append(&store, &mut one, &entries(first_row, 1)).await.unwrap();
         let lost = append(&store, &mut two, &entries(90, 1)).await.unwrap_err();
-        assert!(matches!(lost, Error::Taken(_)), "{lost}");
+        std::assert_matches!(lost, Error::Taken(_), "{lost}");
         append(&store, &mut two, &entries(first_row + 1, 1)).await.unwrap();
         assert!(append(&store, &mut one, &entries(91, 1)).await.is_err());
     }

@@ -82,7 +82,7 @@ async fn problems(url: &str, name: &str, number: &str) -> Vec<(String, String)> 
             .header("x-signature", hex::encode(mac.finalize().into_bytes()))
             .header("x-delivery-id", format!("{number}-{at}"));
         let answer = request.body(body).send().await.unwrap();
-        assert!(matches!(answer.status().as_u16(), 202 | 400), "the body was not read: {}", answer.status());
+        std::assert_matches!(answer.status().as_u16(), 202 | 400, "the body was not read: {}", answer.status());
         texts.push((format!("POST {at}: {}", answer.status()), answer.text().await.unwrap()));
     }
     for path in [format!("/in/{number}/report"), format!("/in/disaster-report/{number}"), format!("/{name}")] {

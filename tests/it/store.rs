@@ -227,7 +227,7 @@ async fn errors_name_no_values(db: Db) {
         ("INSERT INTO push_counted (no_such_column) VALUES ($1)", vec![SECRET.into()]),
     ] {
         let error = store.write(sql, &args).await.unwrap_err();
-        assert!(matches!(error, Error::Failed(_) | Error::Taken(_)), "{sql}: {error}");
+        std::assert_matches!(error, Error::Failed(_) | Error::Taken(_), "{sql}: {error}");
         assert!(!format!("{error:?} {}", error.fault()).contains(SECRET), "{error:?}");
         assert_eq!(error.is_of_no_record(), sql.contains("no_such"), "{sql}: {error}");
     }
@@ -275,7 +275,7 @@ async fn an_unknown_database_is_unreachable() {
     let url = Postgres::database().await;
     let (server, _) = url.rsplit_once('/').unwrap();
     let error = Store::open(&format!("{server}/no_such_database")).await.map(|_| ()).unwrap_err();
-    assert!(matches!(error, Error::Unreachable(_)), "{error}");
+    std::assert_matches!(error, Error::Unreachable(_), "{error}");
 }
 
 /// Router, lanes and letters change the same records side by side; whatever they do, the sums are those of a count.

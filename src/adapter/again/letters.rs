@@ -100,7 +100,7 @@ mod tests {
         store.write(sql, &[newer.seal(br#"{"NO":"1"}"#).into()]).await.unwrap();
         let mut letters = Letters { store, keys, system: "toy".into(), object: "PAY".to_owned(), since: 0 };
         let held = letters.read(&Position::default(), 10).await;
-        assert!(matches!(held, Err(Error::Unreachable(fault)) if fault.code == store::sealed::SEALED));
+        std::assert_matches!(held, Err(Error::Unreachable(fault)) if fault.code == store::sealed::SEALED);
         letters.keys = newer;
         assert_eq!(letters.read(&Position::default(), 10).await.unwrap().rows.len(), 1);
     }

@@ -261,7 +261,7 @@ mod tests {
         let rows = read(&format, br#"{"data":{"list":[{"a":1},2]}}"#);
         assert_eq!(rows, [Ok(json!({"a": 1})), Err((2, SHAPE))]);
         let rows = read(&format, br#"{"data":{"list":[{"a":"\ud842"},{"a":2}]}}"#);
-        assert!(matches!(&rows[..], [Err((1, _)), Ok(_)]), "one bad value refused the file: {rows:?}");
+        std::assert_matches!(&rows[..], [Err((1, _)), Ok(_)], "one bad value refused the file: {rows:?}");
         assert!(format.verify(&mut Cursor::new(r#"{"x":"\ud842","data":{"list":[]}}"#)).is_err());
         let faults = format.verify(&mut Cursor::new(r#"{"data":{}}"#)).unwrap_err();
         assert_eq!(faults[0].code, SHAPE);

@@ -341,7 +341,7 @@ async fn news_that_another_process_has_placed_meanwhile_is_not_placed_again() {
     let second = place(&read_by_both).await;
     let told = desk.store.read("SELECT id FROM service_telling WHERE partner = 'platform-dongzhan'", &[]).await.unwrap();
     assert_eq!(told.len(), 1);
-    assert!(matches!(second, Err(store::Error::Taken(_))), "{second:?}");
+    std::assert_matches!(second, Err(store::Error::Taken(_)));
     // Two officers each handed one of its two requests over, and the department kept a matter of nobody.
     let mut ids = Vec::new();
     for number in ["SL1", "SL2", "SL3"] {

@@ -308,7 +308,7 @@ fn a_missing_variable_and_a_missing_token_are_states_unless_the_partner_must_be_
     let open = Agreements::load(&dir, &nothing_set()).unwrap();
     for partner in open.partners() {
         assert_eq!(partner.endpoint(), partner::Endpoint::None, "{}", partner.slug);
-        assert!(matches!(&partner.transport, partner::Transport::Mailbox(mailbox) if mailbox.tokens.is_empty()));
+        std::assert_matches!(&partner.transport, partner::Transport::Mailbox(mailbox) if mailbox.tokens.is_empty());
     }
     assert_eq!(open.partners()[0].unreachable.as_ref().unwrap().to_string(), "the variable `JLBANK_SECRET` is not set");
     assert_eq!(open.partners()[1].unreachable, Some(partner::Unreachable::NoToken));

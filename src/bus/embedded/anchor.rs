@@ -81,7 +81,7 @@ mod tests {
                 fs::rename(copied, &dir).unwrap();
             }
             assert_eq!(publish(&bus).await, Confirm::Nacked, "{case}");
-            assert!(matches!(bus.takes_messages().await, Err(Error::Gone(_))), "{case}");
+            std::assert_matches!(bus.takes_messages().await, Err(Error::Gone(_)), "{case}");
             bus.close().await;
             if case == "moved" {
                 fs::rename(&aside, &dir).unwrap();

@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn what_cannot_be_opened_just_now_is_not_lost() {
         let read = |number| readable::<()>(Err(fjall::Error::Storage(fjall::LsmError::Io(io::Error::from_raw_os_error(number)))));
-        assert!(matches!(read(5), Ok(None)), "a bad sector");
+        std::assert_matches!(read(5), Ok(None), "a bad sector");
         assert!(read(24).unwrap_err().fault().hint.unwrap().contains("LimitNOFILE"));
 
         let dir = tempfile::tempdir().unwrap();

@@ -190,7 +190,7 @@ mod tests {
         for (slug, is_real) in [("bank-citic", false), ("bank-cib", false), ("bank-ceb", true)] {
             assert_eq!(partner(slug).query.as_ref().unwrap().url == real, is_real, "{slug}");
         }
-        assert!(matches!(partner("finance").transport, base::govern::partner::Transport::Mailbox(_)));
+        std::assert_matches!(partner("finance").transport, base::govern::partner::Transport::Mailbox(_));
     }
 
     /// It got a second `may`, and the sandbox refused it as no TOML.

@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn what_cannot_be_read_stops_only_itself() {
         let away = Fault::new(store::ledger::archive::AWAY, "away");
-        assert!(matches!(readable::<()>(Err(Error::Unfit(Box::new(away)))), Ok(None)));
+        std::assert_matches!(readable::<()>(Err(Error::Unfit(Box::new(away)))), Ok(None));
         assert!(readable::<()>(Err(Error::Unreachable("away".to_owned()))).is_err());
     }
 

@@ -35,6 +35,6 @@ mod tests {
                    VALUES ('bank', $1, 60, 0, 0), ('looked', $1, 0, 0, 0), ('old', $2, 5, 0, 0)";
         store.write(sql, &[clock::millis().into(), (clock::millis() - LATELY_MS).into()]).await.unwrap();
         let findings = look(&store).await.unwrap();
-        assert!(matches!(&findings[..], [one] if one.message.contains("`bank`") && one.message.contains("60")), "{findings:?}");
+        std::assert_matches!(&findings[..], [one] if one.message.contains("`bank`") && one.message.contains("60"), "{findings:?}");
     }
 }

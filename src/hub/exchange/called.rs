@@ -189,7 +189,7 @@ mod tests {
             let headers = packed.then_some((header::CONTENT_ENCODING, HeaderValue::from_static("gzip"))).into_iter().collect();
             let answer = Answer { status: StatusCode::from_u16(status).unwrap(), headers, body: vec![b'<'; length].into() };
             let reply = Speech::Json.reply(&answer, "Q-1");
-            assert!(matches!(&reply, Reply::Unavailable(fault) if fault.message.contains(cause)), "{reply:?}");
+            std::assert_matches!(&reply, Reply::Unavailable(fault) if fault.message.contains(cause));
         }
     }
 

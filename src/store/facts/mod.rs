@@ -268,7 +268,7 @@ mod tests {
             tx.commit().await
         };
         keep("a", true).await.unwrap();
-        assert!(matches!(keep("b", true).await, Err(Error::Taken(_))));
+        std::assert_matches!(keep("b", true).await, Err(Error::Taken(_)));
         keep("b", false).await.unwrap();
         let links = db.read("SELECT value, gone FROM fact_link ORDER BY value", &[]).await.unwrap();
         assert_eq!(links.iter().map(|row| (row.str(0), row.int(1))).collect::<Vec<_>>(), [("a", 1), ("b", 0)]);

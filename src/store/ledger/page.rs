@@ -158,6 +158,6 @@ mod tests {
             assert_eq!(behind(&store, "router.0", 0, LINES).await.unwrap(), expected, "{change}");
         }
         store.write("DROP TABLE ledger", &[]).await.unwrap();
-        assert!(matches!(behind(&store, "router.0", 0, LINES).await, Err(Error::Failed(_))), "a failure is no broken row");
+        std::assert_matches!(behind(&store, "router.0", 0, LINES).await, Err(Error::Failed(_)), "a failure is no broken row");
     }
 }

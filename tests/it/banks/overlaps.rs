@@ -32,7 +32,7 @@ async fn a_query_that_is_taken_back_takes_no_answer(books: &Books) {
     let revoke = Box::pin(authorisation::revoke(books, &paper.no, "li", "moved away"));
     let (stood, taken) = overlap(&books.store, &query, revoke, Box::pin(answer::take(books, "ICBC", &value))).await;
     assert!(stood.unwrap());
-    assert!(matches!(taken.unwrap(), Taken::Refused(_)));
+    std::assert_matches!(taken.unwrap(), Taken::Refused(_));
 }
 
 /// The accounts stayed in the store for good.
@@ -41,7 +41,7 @@ async fn a_request_that_is_closed_takes_no_answer(books: &Books) {
     let destroy = Box::pin(report::destroy(books, clock::millis() + 2 * 86_400_000, 1));
     let (closed, taken) = overlap(&books.store, &query, destroy, Box::pin(answer::take(books, "ICBC", &value))).await;
     assert!(closed.unwrap() > 0);
-    assert!(matches!(taken.unwrap(), Taken::Refused(_)));
+    std::assert_matches!(taken.unwrap(), Taken::Refused(_));
 }
 
 /// The answer had its query and waited for the ledger, the other had the ledger and waited for the query: a deadlock.
@@ -53,18 +53,18 @@ async fn an_answer_that_comes_first_keeps_its_request_open(books: &Books) {
     let (value, query) = said(books, 3, "1.00").await;
     let destroy = Box::pin(report::destroy(books, clock::millis() + 2 * 86_400_000, 1));
     let (taken, closed) = overlap(&books.store, &query, Box::pin(answer::take(books, "ICBC", &value)), destroy).await;
-    assert!(matches!(taken.unwrap(), Taken::New { .. }));
+    std::assert_matches!(taken.unwrap(), Taken::New { .. });
     assert_eq!(closed.unwrap(), 0);
 }
 
 /// The next report had other figures and did not say why.
 async fn a_correction_that_a_report_missed_is_named_in_the_next(books: &Books) {
     let (first, second) = (said(books, 0, "1.00").await.0, said(books, 0, "2.00").await.0);
-    assert!(matches!(answer::take(books, "ICBC", &first).await.unwrap(), Taken::New { .. }));
+    std::assert_matches!(answer::take(books, "ICBC", &first).await.unwrap(), Taken::New { .. });
     let (issue, correct) = (Box::pin(report::issue_due(books)), Box::pin(answer::take(books, "ICBC", &second)));
     let (issued, taken) = overlap(&books.store, "SELECT 1 FROM ledger_head", issue, correct).await;
     assert_eq!(issued.unwrap(), 1);
-    assert!(matches!(taken.unwrap(), Taken::Corrected { .. }));
+    std::assert_matches!(taken.unwrap(), Taken::Corrected { .. });
     assert_eq!(report::issue_due(books).await.unwrap(), 1);
     let newest = report::newest(books, "HD-0").await.unwrap().unwrap();
     assert_eq!(newest["corrections"], json!([{ "provider": "ICBC", "member": 0 }]));

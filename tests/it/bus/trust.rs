@@ -21,7 +21,7 @@ async fn an_authority_is_trusted_when_the_address_names_it() {
     let look = async |url: &str| health::look(url, "", &[], Duration::from_secs(10)).await;
 
     let unknown = look(&url).await;
-    assert!(matches!(&unknown, Err(Trouble::Certificate(why)) if why.contains("UnknownIssuer")), "{unknown:?}");
+    std::assert_matches!(&unknown, Err(Trouble::Certificate(why)) if why.contains("UnknownIssuer"));
     assert_eq!(look(&format!("{url}?cacertfile=/no/such.pem")).await, Err(Trouble::File("cacertfile")));
     let trusted = format!("{url}?cacertfile={}", file("broker-ca.pem").display());
     assert!(look(&trusted).await.is_err(), "the broker wants to see a certificate");

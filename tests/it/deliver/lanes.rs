@@ -43,7 +43,7 @@ async fn the_circuit_opens_probes_with_one_and_closes() {
     let outcomes = lane.deliver(&batch).await;
     let Outcome::Unavailable { retry_after: Some(pause), .. } = &outcomes[19] else { panic!("{outcomes:?}") };
     assert!(*pause >= Duration::from_millis(100) && *pause <= Duration::from_millis(200));
-    assert!(matches!(lane.state(), State::Open { .. }));
+    std::assert_matches!(lane.state(), State::Open { .. });
     let calls = receiver.calls();
     tokio::time::sleep(*pause).await;
     assert_eq!(code(&lane.deliver(&batch).await[0]), Some(answer::SERVER_ERROR));

@@ -230,7 +230,7 @@ async fn after_a_restore_no_cursor_and_no_number_of_a_file_is_given_out_again() 
         }
         boxes.append(&partner, &batch, 4).await.unwrap().unwrap();
         boxes.append(&new, &other, 1).await.unwrap().unwrap();
-        assert!(matches!(boxes.acknowledge(&partner, 7).await.unwrap(), Acknowledged::UpTo(_)));
+        std::assert_matches!(boxes.acknowledge(&partner, 7).await.unwrap(), Acknowledged::UpTo(_));
         let page = boxes.read(&partner, 7, 9).await.unwrap();
         assert_eq!((page.letters.len(), boxes.read(&new, 7, 9).await.unwrap().letters.len()), (4, 1));
         boxes.acknowledge(&partner, page.letters[3].cursor).await.unwrap();

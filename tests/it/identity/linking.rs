@@ -93,7 +93,7 @@ pub(super) async fn evidence_links_asks_or_parts(database: &Database) {
     let index = database.index().await;
     let wild = one(&index, said("b", "1", ["张?强", "", "1970-01-01", "1", HOME, ""])).await;
     assert_eq!(wild.key, first.key);
-    assert!(matches!(&wild.evidence, Evidence::Match { tenths, model } if *tenths >= 180 && !model.is_empty()), "{wild:?}");
+    std::assert_matches!(&wild.evidence, Evidence::Match { tenths, model } if *tenths >= 180 && !model.is_empty(), "{wild:?}");
     let lunar = one(&index, said("c", "1", ["張國強", "", "1969-11-24", "", HOME, "+86 140-0580-2577"])).await;
     assert_eq!(lunar.key, first.key);
     let slip = one(&index, said("d", "1", ["张国强", "220171197001010052", "1970-01-01", "", "", ""])).await;

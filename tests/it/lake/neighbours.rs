@@ -118,7 +118,7 @@ async fn a_feature_that_the_hub_cannot_write_is_named() {
         bench.commit_as_other("protocol", |before| *before = protocol);
         let target = bench.open(LakeOptions::default().keeping(10 * DAY)).await;
         let outcome = target.deliver(&people(3..4)).await.remove(0);
-        assert!(matches!(&outcome, Outcome::Unavailable { fault, .. } if fault.code == lake::FOREIGN_FEATURE), "{outcome:?}");
+        std::assert_matches!(&outcome, Outcome::Unavailable { fault, .. } if fault.code == lake::FOREIGN_FEATURE);
         assert_eq!(target.maintain().await.unwrap_err().fault().code, lake::FOREIGN_FEATURE);
         drop(target);
         fs::remove_file(bench.entry(4, "json")).unwrap();

@@ -104,7 +104,7 @@ async fn a_file_that_could_not_be_put_does_not_outlive_its_agreement() {
     eventually(Duration::from_secs(20), "it is given up", async || store.read(sql, &[]).await.unwrap().len() == 1).await;
     running.stop().await;
     let files: Vec<String> = listed(&out).iter().map(|name| std::fs::read_to_string(out.join(name)).unwrap()).collect();
-    assert!(matches!(&files[..], [file] if file.contains("220171UD2017070100000001") && !file.contains("480.00")), "{files:?}");
+    std::assert_matches!(&files[..], [file] if file.contains("220171UD2017070100000001") && !file.contains("480.00"), "{files:?}");
 }
 
 /// After thirty days its deliveries went into a second file, and the first waited for ever. After seven, its bytes went as soon as
@@ -151,7 +151,7 @@ async fn a_damaged_file_stops_only_itself() {
     let sql = "SELECT name FROM partner_file WHERE state = 'REFUSED'";
     eventually(Duration::from_secs(10), "it is given up", async || store.read(sql, &[]).await.unwrap().len() == 1).await;
     let files: Vec<String> = listed(&out).iter().map(|name| std::fs::read_to_string(out.join(name)).unwrap()).collect();
-    assert!(matches!(&files[..], [file] if file.contains("220171UD2017070100000001")), "{files:?}");
+    std::assert_matches!(&files[..], [file] if file.contains("220171UD2017070100000001"), "{files:?}");
     side.running.stop().await;
 }
 

@@ -109,7 +109,7 @@ pub(super) fn funeral_tables_read_back_with_deleted_rows_and_both_code_pages(dir
                 (Some(first), "repeat") => assert_eq!(first, row),
                 (Some(first), "stale") => assert!(row["HHSJ"] < first["HHSJ"]),
                 (Some(_), _) => panic!("`HHH` twice without a planted fault"),
-                (None, "impossible_date") => assert!(matches!(&row["SWRQ"][4..], "0230" | "1301")),
+                (None, "impossible_date") => std::assert_matches!(&row["SWRQ"][4..], "0230" | "1301"),
                 (None, "wrong_check_digit") => assert!(!valid(&row["SFZH"].to_uppercase())),
                 (None, "old_number") => assert_eq!(row["SFZH"].len(), 15),
                 (None, _) => assert!(row["SFZH"].is_empty() || valid(&row["SFZH"].to_uppercase())),

@@ -313,7 +313,7 @@ async fn an_account_that_may_only_read_is_enough(place: &Place, db: &Db) {
     let (mut source, mut position) = (reader.source(place, OBJECT), Position::default());
     assert_eq!(ids(&drain(&mut *source, &mut position).await.0), ["A"]);
     let missing = reader.source(place, &OBJECT.replace("T_FAMILY", "T_NONE")).read(&Position::default(), 1).await;
-    assert!(matches!(&missing, Err(Error::Refused(fault)) if fault.code == source::sql::TABLE), "{missing:?}");
+    std::assert_matches!(&missing, Err(Error::Refused(fault)) if fault.code == source::sql::TABLE);
 }
 
 /// What `adapter new` asks a database before there is an adapter.
@@ -432,7 +432,7 @@ async fn what_is_wrong_with_an_odbc_source_is_told_without_its_password() {
     };
     for url in ["odbc:no-such-source", "odbc:Driver={No Such Driver};PWD=hush"] {
         let error = read(url, "oracle").await;
-        assert!(matches!(&error, Error::Refused(fault) if fault.code == source::sql::ODBC_DRIVER), "{url}: {error:?}");
+        std::assert_matches!(&error, Error::Refused(fault) if fault.code == source::sql::ODBC_DRIVER, "{url}: {error:?}");
         assert!(!error.to_string().contains("hush"));
     }
     let gone = read("odbc:Driver={PostgreSQL Unicode};Server=127.0.0.1;Port=1;Database=x;UID=u;PWD=hush", "postgres").await;
@@ -465,6 +465,6 @@ async fn a_program_without_odbc_says_what_it_lacks() {
     let place = Place::new().await;
     let mut reader = place.open("kind = 'sql'\nurl = 'odbc:dibao'\ndialect = 'oracle'", OBJECT).unwrap();
     let error = reader.read(&Position::default(), 1).await.unwrap_err();
-    assert!(matches!(&error, Error::Refused(fault) if fault.code == source::sql::ODBC_MISSING), "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == source::sql::ODBC_MISSING, "{error}");
     assert!(error.to_string().contains("--features odbc"), "{error}");
 }

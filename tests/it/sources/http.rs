@@ -309,7 +309,7 @@ async fn a_busy_server_is_given_time_and_a_broken_one_is_unreachable() {
     assert!(batch.rows.len() == 1 && started.elapsed() >= Duration::from_secs(1), "Retry-After was not obeyed");
     *legacy.first.lock().unwrap() = vec![(500, "0"); 5];
     let failed = place.open(&source, PULL).unwrap().read(&Position::default(), 9).await;
-    assert!(matches!(failed, Err(Error::Unreachable(_))), "{failed:?}");
+    std::assert_matches!(failed, Err(Error::Unreachable(_)));
 }
 
 #[tokio::test]
@@ -320,11 +320,11 @@ async fn lasting_refusals_are_not_tried_again() {
         *legacy.first.lock().unwrap() = vec![(status, "0")];
         let before = legacy.calls.load(Ordering::SeqCst);
         let refused = place.open(&source, PULL).unwrap().read(&Position::default(), 9).await;
-        assert!(matches!(refused, Err(Error::Refused(_))), "{refused:?}");
+        std::assert_matches!(refused, Err(Error::Refused(_)));
         assert_eq!(legacy.calls.load(Ordering::SeqCst), before + 1);
     }
     let wrong = place.open(&source.replace("t0ken", "other"), PULL).unwrap().read(&Position::default(), 9).await;
-    assert!(matches!(&wrong, Err(Error::Refused(fault)) if !fault.to_string().contains("other")), "{wrong:?}");
+    std::assert_matches!(&wrong, Err(Error::Refused(fault)) if !fault.to_string().contains("other"));
 }
 
 #[tokio::test]
@@ -353,7 +353,7 @@ async fn hostile_answers_are_refused_with_bounded_memory() {
         assert_eq!((batch.rows.len(), batch.more, codes), (0, false, vec![code.to_owned(); 2]), "{path}");
     }
     let refused = place.open(&source, &PULL.replace("/api/accept", "/same")).unwrap().read(&Position::default(), 9).await;
-    assert!(matches!(refused, Err(Error::Refused(_))), "{refused:?}");
+    std::assert_matches!(refused, Err(Error::Refused(_)));
     assert!(place.open("kind = 'http_pull'\nbase = 'file:///etc'", PULL).is_err());
 }
 

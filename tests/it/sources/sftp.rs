@@ -65,7 +65,7 @@ async fn large_files_are_bounded_and_may_be_taken_away() {
             Err(error) => break error,
         }
     };
-    assert!(matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_TOO_LARGE), "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_TOO_LARGE, "{error}");
     assert_eq!(rows, 20_000);
     assert!(!server.files().join("k1.csv").exists() && server.files().join("k2.csv").exists());
 }
@@ -92,7 +92,7 @@ async fn a_name_in_gbk_is_fetched_and_one_in_no_charset_is_told() {
     assert_eq!(fs::read_dir(server.files()).unwrap().count(), 2, "it is removed, and the others were not fetched again");
     put(b"\xff\xff.csv", "A\n4\n");
     let error = source.read(&position, 1).await.unwrap_err();
-    assert!(matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_NAME), "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_NAME, "{error}");
 }
 
 /// The second was taken for the first, which had been removed.
@@ -154,14 +154,14 @@ async fn the_wrong_server_and_the_wrong_account_are_told_apart() {
     let (place, server) = (Place::new().await, Sshd::start().await);
     let read = async |options: String| open(&place, &options).read(&Position::default(), 1).await.unwrap_err();
     let error = read(server.source_with(&server.other_key(), &server.files())).await;
-    assert!(matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_HOST_KEY), "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_HOST_KEY, "{error}");
     let error = read(server.source().replace("sftp://", "sftp://nobody-").to_owned()).await;
-    assert!(matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_REFUSED), "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_REFUSED, "{error}");
     let host = server.source().split("sftp_host_key = '").nth(1).unwrap().trim_end_matches('\'').to_owned();
     let error = read(server.source_with(&host, Path::new("/no/such/folder"))).await;
-    assert!(matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_REFUSED), "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_REFUSED, "{error}");
     let gone = server.source().replace("127.0.0.1:", "127.0.0.1:1/");
-    assert!(matches!(read(gone).await, Error::Unreachable(_)));
+    std::assert_matches!(read(gone).await, Error::Unreachable(_));
     for wrong in
         ["sftp = 'sftp://u@h/x'", "sftp_limit = 5", "sftp = 'ftp://u@h/x'\nsftp_password = 'p'\nsftp_host_key = 'SHA256:x'"]
     {
@@ -204,5 +204,5 @@ async fn the_pinned_key_is_asked_for_among_several() {
     }
     let unknown = format!("SHA256:{}", "a".repeat(43));
     let error = open(&place, &server.source_with(&unknown, &server.files())).read(&Position::default(), 1).await.unwrap_err();
-    assert!(matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_HOST_KEY), "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == remote::SFTP_HOST_KEY, "{error}");
 }

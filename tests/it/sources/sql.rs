@@ -139,14 +139,14 @@ async fn a_bulk_load_of_one_second_keeps_the_position_small() {
 async fn missing_databases_tables_and_columns_are_told_apart() {
     let place = Place::new().await;
     let gone = place.open("kind = 'sql'\nurl = 'sqlite:///no/such/file.db'", OBJECT).unwrap().read(&Position::default(), 1).await;
-    assert!(matches!(gone, Err(Error::Unreachable(_))), "{gone:?}");
+    std::assert_matches!(gone, Err(Error::Unreachable(_)));
     let db = Db::sqlite(&place).await;
     let missing = db.source(&place, OBJECT).read(&Position::default(), 1).await;
-    assert!(matches!(&missing, Err(Error::Refused(fault)) if fault.code == source::sql::TABLE), "{missing:?}");
+    std::assert_matches!(&missing, Err(Error::Refused(fault)) if fault.code == source::sql::TABLE);
     db.tables().await;
     let object = format!("{OBJECT}\ncolumns = ['NAMEE']");
     let wrong = db.source(&place, &object).read(&Position::default(), 1).await;
-    assert!(matches!(&wrong, Err(Error::Refused(fault)) if fault.hint.as_deref() == Some("did you mean `NAME`?")), "{wrong:?}");
+    std::assert_matches!(&wrong, Err(Error::Refused(fault)) if fault.hint.as_deref() == Some("did you mean `NAME`?"));
     let faults =
         place.open("kind = 'sql'\nurl = 'sqlite:x'", "table = 'a; DROP TABLE b'\nkey = ['x']\nwatermark = 'y'").err().unwrap();
     assert_eq!(faults[0].code, source::sql::IDENTIFIER);

@@ -124,7 +124,7 @@ async fn a_token_that_is_not_taken_any_more_is_renewed_once() {
     assert_eq!(server.granted.load(Ordering::SeqCst), 2);
     server.revoked.store(99, Ordering::SeqCst);
     let refused = pull.read(&Position::default(), 99).await;
-    assert!(matches!(&refused, Err(Error::Refused(fault)) if fault.code.to_string() == "CH-2080"), "{refused:?}");
+    std::assert_matches!(&refused, Err(Error::Refused(fault)) if fault.code.to_string() == "CH-2080");
     assert_eq!(server.granted.load(Ordering::SeqCst), 3);
 }
 
@@ -164,7 +164,7 @@ async fn a_cursor_that_runs_out_restarts_the_run_from_the_stored_position() {
     }
     *server.expire.lock().unwrap() = vec!["410"; 9];
     let failed = place.open(&source, PULL).unwrap().read(&position, 9).await;
-    assert!(matches!(&failed, Err(Error::Unreachable(fault)) if fault.code.to_string() == "CH-3473"), "{failed:?}");
+    std::assert_matches!(&failed, Err(Error::Unreachable(fault)) if fault.code.to_string() == "CH-3473");
 }
 
 #[tokio::test]
@@ -173,7 +173,7 @@ async fn a_cursor_that_leads_back_is_refused() {
     let (server, source) = start().await;
     server.loops.store(1, Ordering::SeqCst);
     let refused = place.open(&source, PULL).unwrap().read(&Position::default(), 9).await;
-    assert!(matches!(&refused, Err(Error::Refused(fault)) if fault.code.to_string() == "CH-3472"), "{refused:?}");
+    std::assert_matches!(&refused, Err(Error::Refused(fault)) if fault.code.to_string() == "CH-3472");
     assert!(place.open(&source, &PULL.replace("next = '/next'", "")).is_err());
     assert!(place.open(&source, &PULL.replace("code = '/code'", "")).is_err());
 }

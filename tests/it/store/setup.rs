@@ -49,7 +49,7 @@ async fn drawbacks(url: &str) -> Vec<String> {
 async fn a_new_store_orders_by_bytes_in_any_language() {
     let url = made_with(LANGUAGE).await;
     let store = migrated(&url).await;
-    assert!(matches!(columns(&store).await, (1.., 0)));
+    std::assert_matches!(columns(&store).await, (1.., 0));
     store.write("INSERT INTO push_counted (occurrence, at) VALUES ('a', 1), ('B', 1), ('_', 1)", &[]).await.unwrap();
     let rows = store.read("SELECT occurrence FROM push_counted ORDER BY 1", &[]).await.unwrap();
     assert_eq!(rows.iter().map(|row| row.text(0)).collect::<String>(), "B_a");
@@ -61,7 +61,7 @@ async fn a_store_of_format_1_keeps_its_order_in_all_tables_and_is_told_the_price
     let plain = "LOCALE_PROVIDER libc LOCALE 'C' TEMPLATE template0";
     for (options, told) in [(LANGUAGE, 1), (plain, 0)] {
         let url = begun_in_format_1(options).await;
-        assert!(matches!(columns(&migrated(&url).await).await, (0, 1..)));
+        std::assert_matches!(columns(&migrated(&url).await).await, (0, 1..));
         assert_eq!(drawbacks(&url).await.iter().filter(|message| message.contains("rules of a language")).count(), told);
     }
 }
@@ -106,7 +106,7 @@ async fn a_role_without_rights_has_its_store_in_its_own_schema_beside_the_tables
     let sql = format!("CREATE ROLE {role} LOGIN; CREATE SCHEMA AUTHORIZATION {role}; CREATE TABLE public.fence (object_id TEXT)");
     sqlx::raw_sql(AssertSqlSafe(sql)).execute(&sqlx::PgPool::connect(&url).await.unwrap()).await.unwrap();
     let store = migrated(&url.replacen("postgres@", &format!("{role}@"), 1)).await;
-    assert!(matches!(columns(&store).await, (1.., 0)));
+    std::assert_matches!(columns(&store).await, (1.., 0));
     store.takes_writes().await.unwrap();
 }
 
@@ -147,7 +147,7 @@ async fn the_defaults_of_a_server_take_no_guarantee_away() {
             assert_eq!(store.begin().await.unwrap().read(sql, &[]).await.unwrap()[0].text(0), "on, read committed");
         }
     }
-    assert!(matches!(&drawbacks(server.url()).await[..], [only] if only.contains("fsync")));
+    std::assert_matches!(&drawbacks(server.url()).await[..], [only] if only.contains("fsync"));
 }
 
 /// The search path begins with the schema that is named like the user, once there is one. A second, empty store was made in it.

@@ -71,7 +71,7 @@ pub fn answer(method: &str, path: &str, status: u16, answer: &Value) {
     let path = path.split('?').next().unwrap();
     let what = format!("{status} to {method} {path}");
     let Some(operation) = operation(method, path) else {
-        assert!(matches!(status, 404 | 405), "{what}: nobody described it");
+        std::assert_matches!(status, 404 | 405, "{what}: nobody described it");
         return fits("#/components/schemas/Problem", true, answer, &what);
     };
     let response = operation["responses"].get(status.to_string()).unwrap_or_else(|| panic!("{what} is not described: {answer}"));

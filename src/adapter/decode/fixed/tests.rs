@@ -190,7 +190,7 @@ fn a_name_that_moves_the_fields_behind_it_costs_its_record() {
         let record = format!("D0002{name}00048050{:10}\r\n", "");
         let record = encoding_rs::GB18030.encode(&record).0.into_owned();
         let rows = read([head(2, 0), record, detail(3, "李?", 200), b"\x1a\r\n".to_vec()].concat());
-        assert!(matches!(rows[..], [Err((2, RECORD_LENGTH)), Ok(_)]), "{name}: {rows:?}");
+        std::assert_matches!(rows[..], [Err((2, RECORD_LENGTH)), Ok(_)], "{name}: {rows:?}");
     }
 }
 

@@ -232,7 +232,7 @@ fn a_row_beside_the_path_is_refused() {
     let rules = Rules::new(&"rows = 'all/list/item'".parse().unwrap()).unwrap();
     let text = b"<all><before><item a='1'/></before><list><head><item>0</item></head><item/></list><LIST><item/></LIST></all>";
     let read = document(text, &rules).unwrap();
-    assert!(matches!(read.rows[..], [Ok(_), Ok(_)]), "{:?}", read.rows);
+    std::assert_matches!(read.rows[..], [Ok(_), Ok(_)], "{:?}", read.rows);
     assert_eq!(read.header["item"], "0");
 }
 
@@ -299,7 +299,7 @@ fn a_damaged_row_of_another_object_stops_only_itself() {
     ];
     for (damage, fact) in damaged {
         let bytes = [&b"<list><member"[..], damage, "</member><item a='1'/><member a='张'/></list>".as_bytes()].concat();
-        assert!(matches!(read(&members, &bytes).unwrap()[..], [Err(_), Ok(_)]), "{fact}");
+        std::assert_matches!(read(&members, &bytes).unwrap()[..], [Err(_), Ok(_)], "{fact}");
         assert_eq!(read(&xml(siblings), &bytes).unwrap(), [Ok(json!({"@a": "1"}))], "{fact}");
         let rules = Rules::new(&format!("rows = 'list/item'\n{siblings}").parse().unwrap()).unwrap();
         assert_eq!(document(&bytes, &rules).unwrap().header[fact], json!({"damaged": true}));

@@ -310,14 +310,14 @@ mod tests {
     #[test]
     fn a_refusal_in_gbk_leads_to_the_log_of_the_server() {
         let error = sqlx::Error::Protocol("Postgres returned a non-UTF-8 string for its error message.".to_owned());
-        assert!(matches!(classify(&error), Error::Unreachable(fault) if fault.message == servers::UNREADABLE));
+        std::assert_matches!(classify(&error), Error::Unreachable(fault) if fault.message == servers::UNREADABLE);
     }
 
     /// The client was said to have failed.
     #[test]
     fn a_misspelt_mode_is_named_with_those_that_there_are() {
         let error = "verify_full".parse::<sqlx::postgres::PgSslMode>().unwrap_err();
-        assert!(matches!(classify(&error), Error::Unreachable(fault) if fault.message.contains("`verify-full`")));
+        std::assert_matches!(classify(&error), Error::Unreachable(fault) if fault.message.contains("`verify-full`"));
     }
 
     /// A file that another has locked stands for a server that is silent.

@@ -27,7 +27,7 @@ async fn members_that_have_changed_places_correct_nothing() {
     let got = |names: [&str; 3]| [("p", json!({ "name": names }))];
     let before = got(["张伟", "李娜", "张伟"]);
     assert_eq!(verdict("/name/0", [&before, &got(["李娜", "张伟", "张伟"])]).await, Verdict::Unknown);
-    assert!(matches!(verdict("/name/0", [&before, &got(["张玮", "李娜", "张伟"])]).await, Verdict::Changed(_)));
+    std::assert_matches!(verdict("/name/0", [&before, &got(["张玮", "李娜", "张伟"])]).await, Verdict::Changed(_));
 }
 
 /// Its copy was made before its agreement had the field, and passed for one in which the value was gone.
@@ -35,7 +35,7 @@ async fn members_that_have_changed_places_correct_nothing() {
 async fn a_copy_that_lacks_what_another_has_corrects_nothing() {
     let (plain, masked) = (("p", json!({ "name": "张伟" })), ("m", json!({ "name": "张*" })));
     assert_eq!(verdict("/name", [std::slice::from_ref(&plain), &[("p", json!({})), masked]]).await, Verdict::Unknown);
-    assert!(matches!(verdict("/name", [&[plain], &[("p", json!({}))]]).await, Verdict::Changed(_)));
+    std::assert_matches!(verdict("/name", [&[plain], &[("p", json!({}))]]).await, Verdict::Changed(_));
 }
 
 /// The dispute awaited its record for ever, or the receiver was told a second time.

@@ -70,12 +70,12 @@ async fn a_corrected_answer_makes_the_next_report() {
     assert_eq!((kept.len(), before.answers[0].balance.as_deref()), (1, Some("1200.50")));
     // What was on its way for long does not take the place of what is newer.
     let old = answer::take(&desk.books, "JLBANK", &said("1.00", "2017-07-03T09:00:00+08:00")).await.unwrap();
-    assert!(matches!(old, Taken::Refused(fault) if fault.code == SECOND_ANSWER));
+    std::assert_matches!(old, Taken::Refused(fault) if fault.code == SECOND_ANSWER);
     assert_eq!(next().await, 0);
     // Nor after a correction without a time, which made the hub forget the time that it had.
     assert_eq!(answer::take(&desk.books, "JLBANK", &said("98000.00", "")).await.unwrap(), taken);
     let retried = answer::take(&desk.books, "JLBANK", &said("1.00", "2017-07-03T09:00:00+08:00")).await.unwrap();
-    assert!(matches!(retried, Taken::Refused(fault) if fault.code == SECOND_ANSWER));
+    std::assert_matches!(retried, Taken::Refused(fault) if fault.code == SECOND_ANSWER);
     // Who read only the report did not learn that a correction was refused.
     for (balance, refused) in [("9万", json!([{ "provider": "JLBANK", "member": 0 }])), ("98000.00", Value::Null)] {
         answer::take(&desk.books, "JLBANK", &said(balance, "")).await.unwrap();

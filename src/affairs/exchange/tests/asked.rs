@@ -75,19 +75,19 @@ async fn a_provider_sees_what_it_owes_and_may_have_it_again() {
     assert!(owed::list(&desk.books, "ICBC", (0, ""), 10).await.unwrap().is_empty());
     for id in [owed[0].number.as_str(), delivery] {
         let again = owed::again(&desk.books, &desk.agreements, "CMB", id, owed::Way::Called).await.unwrap();
-        assert!(matches!(again, owed::Again::Sent));
+        std::assert_matches!(again, owed::Again::Sent);
         assert_eq!((next().await, next().await), (1, 0));
     }
     let boxed = owed::again(&desk.books, &desk.agreements, "CMB", delivery, owed::Way::Mailbox).await.unwrap();
-    assert!(matches!(boxed, owed::Again::Event(again) if again.deliveryid == event.deliveryid));
-    assert!(matches!(
+    std::assert_matches!(boxed, owed::Again::Event(again) if again.deliveryid == event.deliveryid);
+    std::assert_matches!(
         owed::again(&desk.books, &desk.agreements, "ICBC", delivery, owed::Way::Mailbox).await.unwrap(),
         owed::Again::None
-    ));
+    );
     // A partner that was paused could have every open query laid into its mailbox.
     control::pause(&desk.books.store, &desk.books.keys.ledger, Subject::Partner, "bank-cmb", ("li", "")).await.unwrap();
     let boxed = owed::again(&desk.books, &desk.agreements, "CMB", delivery, owed::Way::Mailbox).await.unwrap();
-    assert!(matches!(boxed, owed::Again::Paused));
+    std::assert_matches!(boxed, owed::Again::Paused);
 }
 
 #[tokio::test]

@@ -65,7 +65,7 @@ async fn a_guardian_signs_for_a_child() {
     let child = json!({ "name": "王小明", "id_number": "X1", "id_type": "99", "birth_date": born, "guardian": "王建国" });
     let members = json!({ "members": [{ "name": "王建国", "id_number": WIFE, "signed": true }, child] });
     authorisation::put(&desk.books, &paper(members)).await.unwrap().unwrap();
-    assert!(matches!(begin(&desk.books, &ask(json!({})), "operator").await.unwrap(), Begun::Open { queries: 17, .. }));
+    std::assert_matches!(begin(&desk.books, &ask(json!({})), "operator").await.unwrap(), Begun::Open { queries: 17, .. });
 }
 
 /// Any text counted as a guardian's signature, and banks were asked about an adult who had not signed.
@@ -149,16 +149,16 @@ async fn a_birthday_stops_neither_the_others_nor_what_is_under_way() {
     members[1]["birth_date"] = "2002-03-05".into();
     let signed = paper(json!({ "signed_at": "2021-01-01", "members": members }));
     authorisation::put(&desk.books, &signed).await.unwrap().unwrap();
-    assert!(matches!(begin(&desk.books, &both("HD1"), "operator").await.unwrap(), Begun::Open { queries: 34, .. }));
+    std::assert_matches!(begin(&desk.books, &both("HD1"), "operator").await.unwrap(), Begun::Open { queries: 34, .. });
     // Now the birthday lies between the signature and today.
     desk.books.store.write("UPDATE authorisation SET signed_at = '2017-06-28'", &[]).await.unwrap();
     let street = Street::new(&[]);
     pass(&desk.books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap();
     assert_eq!(report::newest(&desk.books, "HD1").await.unwrap().unwrap()["result"], "WITHIN");
-    assert!(matches!(begin(&desk.books, &both("HD2"), "operator").await.unwrap(),
-        Begun::Refused { fault, .. } if fault.code == INCOMPLETE));
+    std::assert_matches!(begin(&desk.books, &both("HD2"), "operator").await.unwrap(),
+        Begun::Refused { fault, .. } if fault.code == INCOMPLETE);
     let alone = ask(json!({ "request_no": "HD3" }));
-    assert!(matches!(begin(&desk.books, &alone, "operator").await.unwrap(), Begun::Open { .. }));
+    std::assert_matches!(begin(&desk.books, &alone, "operator").await.unwrap(), Begun::Open { .. });
 }
 
 #[tokio::test]
@@ -177,8 +177,8 @@ async fn revoked_between_request_and_sending_nothing_leaves() {
     pass(&desk.books, &desk.agreements, &street.providers(), clock::millis()).await.unwrap();
     assert_eq!((street.packets(), rows(&desk.books, "refused").await), (0, 1));
     assert_eq!(report::newest(&desk.books, "HD1").await.unwrap().unwrap()["result"], "INVALID");
-    assert!(matches!(begin(&desk.books, &ask(json!({ "request_no": "HD2" })), "operator").await.unwrap(),
-        Begun::Refused { fault, .. } if fault.code == REVOKED));
+    std::assert_matches!(begin(&desk.books, &ask(json!({ "request_no": "HD2" })), "operator").await.unwrap(),
+        Begun::Refused { fault, .. } if fault.code == REVOKED);
 }
 
 /// The bank could not see the query any more, and the report waited for its answer until the deadline.
@@ -345,7 +345,7 @@ async fn what_was_taken_with_a_wrong_number_is_known_again_and_can_be_revoked() 
     request.request_no = Some("HD2".to_owned());
     assert!(begin(books, &request, "operator").await.is_err());
     let adult = ask(json!({ "request_no": "HD3" }));
-    assert!(matches!(begin(books, &adult, "operator").await.unwrap(), Begun::Open { .. }));
+    std::assert_matches!(begin(books, &adult, "operator").await.unwrap(), Begun::Open { .. });
     assert!(authorisation::revoke(books, "SQ1", "li", "by a call").await.unwrap());
 }
 

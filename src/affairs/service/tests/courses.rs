@@ -231,7 +231,7 @@ async fn versions_that_another_process_has_heard_are_not_heard_again() {
     note(&desk, &say(("PROCESSING", 6))).await;
     let mut work = Work::about(&desk, read).await.unwrap();
     link::place(&mut work, &ids);
-    assert!(matches!(work.save().await, Err(store::Error::Taken(_))));
+    std::assert_matches!(work.save().await, Err(store::Error::Taken(_)));
     assert_eq!(look(&desk, &[]).await.state, "PROCESSING");
 }
 

@@ -173,5 +173,5 @@ async fn a_word_is_looked_for_within_the_division() {
         }
     }
     let (_, args) = Choice::open("220101001").search(store.backend(), &places).unwrap();
-    assert!(matches!(&args[0], Arg::Text(rows) if rows == r#"[["division","220101000000","220101999999"]]"#), "{args:?}");
+    std::assert_matches!(&args[0], Arg::Text(rows) if rows == r#"[["division","220101000000","220101999999"]]"#, "{args:?}");
 }

@@ -161,7 +161,7 @@ mod tests {
         let circuit = Circuit::new(Pauses::default());
         let now = Instant::now() + circuit.failed(Instant::now(), None, 1.0) + SECOND;
         assert_eq!(circuit.admit(now), Admission::Probe);
-        assert!(matches!(circuit.admit(now), Admission::Wait(_)), "the probe is out");
+        std::assert_matches!(circuit.admit(now), Admission::Wait(_), "the probe is out");
         assert_eq!(circuit.admit(now + SECOND * 300), Admission::Probe, "its holder vanished");
     }
 }

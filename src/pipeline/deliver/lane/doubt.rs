@@ -151,7 +151,7 @@ mod tests {
         let lane = Lane::new("bank".into(), Box::new(Picky(answer::SERVER_ERROR)), Settings { pauses, ..Settings::default() });
         for _ in 0..20 {
             let outcomes = lane.deliver(&[delivery("bad")]).await;
-            assert!(matches!(outcomes[0], Outcome::Unavailable { .. }), "{outcomes:?}");
+            std::assert_matches!(outcomes[0], Outcome::Unavailable { .. }, "{outcomes:?}");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }

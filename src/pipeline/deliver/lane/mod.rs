@@ -278,10 +278,10 @@ mod tests {
         let busy = Outcome::Unavailable { fault: Fault::new(BUSY, "busy"), retry_after: Some(HOUR) };
         let lane = Lane::new("bank".into(), Box::new(Says(vec![busy])), Settings::default());
         let second = lane.beside(Box::new(Says(vec![Outcome::Delivered { receipt: "HTTP 204".to_owned() }])));
-        assert!(matches!(second.deliver(&[delivery("a")]).await[0], Outcome::Delivered { .. }));
+        std::assert_matches!(second.deliver(&[delivery("a")]).await[0], Outcome::Delivered { .. });
         lane.deliver(&[delivery("b")]).await;
         let again = second.deliver(&[delivery("a")]).await;
-        assert!(matches!(again[0], Outcome::Unavailable { retry_after: Some(pause), .. } if pause > HOUR / 2), "{again:?}");
+        std::assert_matches!(again[0], Outcome::Unavailable { retry_after: Some(pause), .. } if pause > HOUR / 2, "{again:?}");
     }
 
     /// During a replay a partner was called at twice its rate; with one rate for both, the replay took nearly all of it.

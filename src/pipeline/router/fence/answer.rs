@@ -121,7 +121,7 @@ mod tests {
         store.write(past, &[items[0].object.as_str().into()]).await.unwrap();
         known.look_up_pasts(&store, &items[1..]).await.unwrap();
         fence(&mut items[1..], &mut known);
-        assert!(matches!(items[1].fate, Fate::Superseded));
+        std::assert_matches!(items[1].fate, Fate::Superseded);
     }
 
     #[test]

@@ -275,6 +275,6 @@ mod tests {
         let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes, digest, mark_rows) \
                    VALUES ('router.0', 1, 9, '', '', 0, 0, '', 0, '', 0)";
         store.write(sql, &[]).await.unwrap();
-        assert!(matches!(next(&store, &key, &trusted, "router.0", &known, 9).await, Err(Error::Taken(_))));
+        std::assert_matches!(next(&store, &key, &trusted, "router.0", &known, 9).await, Err(Error::Taken(_)));
     }
 }

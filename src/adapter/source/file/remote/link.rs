@@ -210,7 +210,7 @@ mod tests {
             }
         };
         let ((), poured) = tokio::join!(biased; trickle, pour(&mut line, &mut bytes, limit));
-        assert!(matches!(poured, Err(Error::Unreachable(_))));
+        std::assert_matches!(poured, Err(Error::Unreachable(_)));
         assert_eq!(bytes, b"xxxxxx");
     }
 
