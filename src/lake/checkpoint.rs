@@ -3,8 +3,11 @@
 //! Each names all files of the table and those that were replaced within a month. Written at a fixed distance and all kept, their
 //! bytes would grow with the square of the commits.
 
+use std::collections::HashSet;
+
 use deltalake_core::checkpoints;
-use object_store::ObjectStoreExt as _;
+use futures_util::TryStreamExt as _;
+use object_store::{ObjectStoreExt as _, path::Path};
 
 use super::{
     entry::{self, POINTER, Pointer},
@@ -36,15 +39,17 @@ pub(super) async fn needless(table: &Table, least: u64, versions: Vec<u64>) -> R
     Ok(thinned(versions.into_iter().filter(|version| *version <= last.version).collect(), distance(last, least)))
 }
 
-/// Whether the commit after the newest checkpoint is there, or none is due. The library carries a state forward without missing
-/// it, while no reader gets past it.
+/// Whether all commits since the newest checkpoint are there. The library carries a state forward without missing one, while no
+/// reader gets past it.
 pub(super) async fn is_followed(table: &Table) -> Result<bool, Error> {
-    let next = pointer(table).await?.version + 1;
-    if table.version().is_none_or(|version| version < next) {
-        return Ok(true);
-    }
-    let (store, commit) = (table.delta.object_store(), entry::path(&entry::commit(next)));
-    Ok(table.limited(store.head(&commit)).await?.is_ok())
+    let (last, Some(version)) = (pointer(table).await?.version, table.version()) else { return Ok(true) };
+    let due = if last == 0 { 0 } else { last + 1 }..=version;
+    // Every name of that version sorts behind its digits alone.
+    let (store, before) = (table.delta.object_store(), entry::path(&format!("{last:020}")));
+    let files = store.list_with_offset(Some(&Path::from(entry::LOG)), &before).try_collect::<Vec<_>>();
+    let Ok(files) = table.limited(files).await? else { return Ok(false) };
+    let there: HashSet<u64> = files.iter().filter_map(|file| entry::commit_of(&file.location)).collect();
+    Ok(due.into_iter().all(|version| there.contains(&version)))
 }
 
 fn distance(last: Pointer, least: u64) -> u64 {

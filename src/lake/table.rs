@@ -212,7 +212,7 @@ impl Table {
         let version = committed.version;
         // From here on the rows are in the table: a failure leaves the batch open, and it is found again.
         self.flush_commit(version).await?;
-        // No receipt for a commit that cannot be read: only now does the library see a gap in the log.
+        // No receipt for a commit that cannot be read.
         self.delta.state = None;
         let done = self.limited(committed.into_future()).await?.map_err(|error| self.error(error))?;
         self.delta.state = Some(done.snapshot);
