@@ -32,6 +32,7 @@ async fn a_full_disk_leaves_no_connection_inside_a_transaction() {
     store.write(row, &["small".into()]).await.unwrap();
     assert!(store.takes_writes().await.is_err(), "one small write does not show that there is room again");
     let mut tx = store.begin().await.unwrap();
+    tx.read("PRAGMA max_page_count = 1000000", &[]).await.unwrap();
     tx.execute(row, &["dropped".into()]).await.unwrap();
     drop(tx);
     store.write(row, &["x".repeat(1 << 20).into()]).await.unwrap();

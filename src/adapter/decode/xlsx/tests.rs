@@ -268,16 +268,6 @@ fn numbers_of_a_format_of_zeros_are_codes() {
     assert_eq!(read("columns = ['A']", &book), expected);
 }
 
-/// 480 was 24 April 1901.
-#[test]
-fn numbers_of_the_chinese_general_format_are_numbers() {
-    let styles = r#"<styleSheet><numFmts><numFmt numFmtId="165" formatCode="G/通用格式"/></numFmts>
-        <cellXfs><xf numFmtId="0"/><xf numFmtId="165"/></cellXfs></styleSheet>"#;
-    let book = raw_styled(&sheet(r#"<row r="2"><c r="A2" s="1"><v>480</v></c></row>"#), styles);
-    assert_eq!(read("columns = ['A']", &book), [Ok(json!({"A": "480"}))]);
-    assert_eq!(super::look::look(&book, 5).unwrap()[0][1], ["480"]);
-}
-
 /// A formula that no Excel had opened yet was an empty cell: beds and residents of a centre vanished.
 #[test]
 fn a_formula_without_its_result_is_unknown() {

@@ -8,11 +8,11 @@ use std::{
 
 use futures_util::{Stream, TryStreamExt, future::BoxFuture};
 use sqlx::{
-    Any, AnyPool, AssertSqlSafe, Database, Decode, Executor, MySql, MySqlPool, Row, Sqlite, SqlitePool, TypeInfo, ValueRef,
+    Any, AnyPool, AssertSqlSafe, Database, Decode, Executor, MySql, MySqlPool, Row, Sqlite, SqlitePool, ValueRef,
     any::{AnyConnectOptions, AnyRow, AnyTypeInfoKind},
     mysql::{MySqlConnectOptions, MySqlDatabaseError},
     pool::{PoolConnection, PoolOptions},
-    sqlite::{SqliteConnectOptions, SqliteRow},
+    sqlite::SqliteConnectOptions,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -28,7 +28,7 @@ use base::{error::Fault, servers};
 use map::data::Texts;
 
 mod mysql;
-mod real;
+mod sqlite;
 
 /// Connections of one source.
 const CONNECTIONS: u32 = 2;
@@ -145,7 +145,7 @@ impl Native {
                     let given_up = CancellationToken::new();
                     let _waiting = given_up.clone().drop_guard();
                     let mut connection = working_until(pool, given_up).await.map_err(|error| classify(&error))?;
-                    collect(statement.persistent(is_kept).fetch(&mut *connection), |row| of_sqlite(row, columns)).await
+                    collect(statement.persistent(is_kept).fetch(&mut *connection), |row| sqlite::texts(row, columns)).await
                 }
                 Pool::MySql(pool) => {
                     let statement = query.args.into_iter().fold(sqlx::query::<MySql>(sql), |statement, arg| statement.bind(arg));
@@ -215,31 +215,6 @@ async fn collect<R>(
         }
     }
     Ok(answer)
-}
-
-/// Each value by its own type: SQLite keeps numbers and bytes in columns of text, and texts that are no UTF-8.
-fn of_sqlite(row: &SqliteRow, columns: usize) -> Result<Texts, sqlx::Error> {
-    let mut texts = Texts::with_capacity(columns, 16 * columns);
-    for column in 0..columns {
-        let value = row.try_get_raw(column)?;
-        if value.is_null() {
-            texts.push(None);
-            continue;
-        }
-        if value.type_info().name() == "REAL" {
-            texts.push(Some(&real::text(<f64 as Decode<Sqlite>>::decode(value).map_err(sqlx::Error::Decode)?)));
-            continue;
-        }
-        let is_blob = value.type_info().name() == "BLOB";
-        // Whole numbers come as SQLite writes them.
-        let bytes = <&[u8] as Decode<Sqlite>>::decode(value).map_err(sqlx::Error::Decode)?;
-        if is_blob {
-            texts.push(Some(&hex::encode(bytes)));
-        } else {
-            texts.push(Some(std::str::from_utf8(bytes).unwrap_or(NOT_UTF8_TEXT)));
-        }
-    }
-    Ok(texts)
 }
 
 /// Values that the database made text; MariaDB gives some of them a binary type.

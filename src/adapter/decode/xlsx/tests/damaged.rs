@@ -94,7 +94,7 @@ fn what_an_xlsx_declares_and_repeats_is_counted() {
 #[test]
 fn a_look_keeps_neither_far_cells_nor_long_texts() {
     let long = "a".repeat(400);
-    let cells = format!(r#"<row r="2"><c r="A2" t="inlineStr"><is><t>{long}</t></is></c><c r="ZZZ2"/></row>"#);
+    let cells = format!(r#"<row r="2"><c r="A2" t="inlineStr"><is><t>{long}</t></is></c><c r="XFD2"/></row>"#);
     assert_eq!(look::look(&raw(&sheet(&cells), &[]), 2).unwrap()[0][1], [&long[..300]]);
 }
 

@@ -50,3 +50,13 @@ fn a_small_workbook_may_end_in_the_form_for_large_ones() {
     assert_eq!(large(1 << 40, body.len()), Err(inflate::LIMIT));
     assert_eq!(large(4, 0), Err(inflate::BROKEN), "the library would look for another record");
 }
+
+/// 480 was 24 April 1901.
+#[test]
+fn numbers_of_the_chinese_general_format_are_numbers() {
+    let styles = r#"<styleSheet><numFmts><numFmt numFmtId="165" formatCode="G/通用格式"/></numFmts>
+        <cellXfs><xf numFmtId="0"/><xf numFmtId="165"/></cellXfs></styleSheet>"#;
+    let book = raw_styled(&sheet(r#"<row r="2"><c r="A2" s="1"><v>480</v></c></row>"#), styles);
+    assert_eq!(read("columns = ['A']", &book), [Ok(json!({"A": "480"}))]);
+    assert_eq!(look::look(&book, 5).unwrap()[0][1], ["480"]);
+}

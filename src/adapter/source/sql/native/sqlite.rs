@@ -1,7 +1,38 @@
-//! A REAL of SQLite as text, with the fifteen digits that it wrote until 3.51. With its seventeen of today `19.99 * 100` is no amount,
-//! and rows that nobody has touched would be news.
+//! The values of a row of SQLite as texts.
 
-pub(super) fn text(value: f64) -> String {
+use sqlx::{Decode, Row, Sqlite, TypeInfo, ValueRef, sqlite::SqliteRow};
+
+use crate::source::sql::table::NOT_UTF8_TEXT;
+use map::data::Texts;
+
+/// Each value by its own type: SQLite keeps numbers and bytes in columns of text, and texts that are no UTF-8.
+pub(super) fn texts(row: &SqliteRow, columns: usize) -> Result<Texts, sqlx::Error> {
+    let mut texts = Texts::with_capacity(columns, 16 * columns);
+    for column in 0..columns {
+        let value = row.try_get_raw(column)?;
+        if value.is_null() {
+            texts.push(None);
+            continue;
+        }
+        if value.type_info().name() == "REAL" {
+            texts.push(Some(&real(<f64 as Decode<Sqlite>>::decode(value).map_err(sqlx::Error::Decode)?)));
+            continue;
+        }
+        let is_blob = value.type_info().name() == "BLOB";
+        // Whole numbers come as SQLite writes them.
+        let bytes = <&[u8] as Decode<Sqlite>>::decode(value).map_err(sqlx::Error::Decode)?;
+        if is_blob {
+            texts.push(Some(&hex::encode(bytes)));
+        } else {
+            texts.push(Some(std::str::from_utf8(bytes).unwrap_or(NOT_UTF8_TEXT)));
+        }
+    }
+    Ok(texts)
+}
+
+/// With the fifteen digits that SQLite wrote until 3.51. With its seventeen of today `19.99 * 100` is no amount, and rows that nobody
+/// has touched would be news.
+fn real(value: f64) -> String {
     let (sign, size) = (if value < 0.0 { "-" } else { "" }, value.abs());
     if size.is_infinite() {
         return format!("{sign}Inf");
@@ -42,7 +73,7 @@ mod tests {
             (220_171_198_203_150_243.0, "2.2017119820315e+17"),
             (f64::NEG_INFINITY, "-Inf"),
         ] {
-            assert_eq!(super::text(value), expected);
+            assert_eq!(super::real(value), expected);
         }
     }
 }
