@@ -3,11 +3,7 @@
 //! Each names all files of the table and those that were replaced within a month. Written at a fixed distance and all kept, their
 //! bytes would grow with the square of the commits.
 
-use std::collections::HashSet;
-
 use deltalake_core::checkpoints;
-use futures_util::TryStreamExt as _;
-use object_store::{ObjectStoreExt as _, path::Path};
 
 use super::{
     entry::{self, POINTER, Pointer},
@@ -22,7 +18,7 @@ const ONE_IN: usize = 16;
 
 /// Writes a checkpoint if the last one is too many commits ago; `least` is the distance in a small table.
 pub(super) async fn write(table: &Table, least: u64) -> Result<bool, Error> {
-    let (version, last) = (table.version().unwrap_or_default(), pointer(table).await?);
+    let (version, last) = (table.version().unwrap_or_default(), table.pointer().await?);
     if version < last.version + distance(last, least) {
         return Ok(false);
     }
@@ -35,21 +31,8 @@ pub(super) async fn write(table: &Table, least: u64) -> Result<bool, Error> {
 
 /// Which of the checkpoints that a log has can go. Every version is still read: from an earlier one and the commits since.
 pub(super) async fn needless(table: &Table, least: u64, versions: Vec<u64>) -> Result<Vec<u64>, Error> {
-    let last = pointer(table).await?;
+    let last = table.pointer().await?;
     Ok(thinned(versions.into_iter().filter(|version| *version <= last.version).collect(), distance(last, least)))
-}
-
-/// Whether all commits since the newest checkpoint are there. The library carries a state forward without missing one, while no
-/// reader gets past it.
-pub(super) async fn is_followed(table: &Table) -> Result<bool, Error> {
-    let (last, Some(version)) = (pointer(table).await?.version, table.version()) else { return Ok(true) };
-    let due = if last == 0 { 0 } else { last + 1 }..=version;
-    // Every name of that version sorts behind its digits alone.
-    let (store, before) = (table.delta.object_store(), entry::path(&format!("{last:020}")));
-    let files = store.list_with_offset(Some(&Path::from(entry::LOG)), &before).try_collect::<Vec<_>>();
-    let Ok(files) = table.limited(files).await? else { return Ok(false) };
-    let there: HashSet<u64> = files.iter().filter_map(|file| entry::commit_of(&file.location)).collect();
-    Ok(due.into_iter().all(|version| there.contains(&version)))
 }
 
 fn distance(last: Pointer, least: u64) -> u64 {
@@ -68,15 +51,6 @@ fn thinned(mut versions: Vec<u64>, distance: u64) -> Vec<u64> {
         !stays
     });
     versions
-}
-
-/// The newest checkpoint, as the log itself says; version 0 for none.
-pub(super) async fn pointer(table: &Table) -> Result<Pointer, Error> {
-    let Ok(found) = table.limited(table.delta.object_store().get(&entry::path(POINTER))).await? else {
-        return Ok(Pointer::default());
-    };
-    let bytes = table.limited(found.bytes()).await?.map_err(|error| Error::reason(&table.dataset, error))?;
-    Ok(Pointer::read(&bytes).unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -110,7 +110,7 @@ async fn shorten_log(table: &Table) -> Result<(), Error> {
         return Ok(());
     }
     let before = clock::millis().saturating_sub(i64::try_from(set.log_retention_duration().as_millis()).unwrap_or(i64::MAX));
-    let whole = checkpoint::pointer(table).await?.version.min(table.version().unwrap_or_default());
+    let whole = table.pointer().await?.version.min(table.version().unwrap_or_default());
     let log = table.delta.log_store();
     let cleaned = checkpoints::cleanup_expired_logs_for(whole, log.as_ref(), before.max(0));
     table.patiently(cleaned).await?.map(drop).map_err(|error| table.error(error))

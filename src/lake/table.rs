@@ -3,6 +3,7 @@
 //! The loaded state is kept and advanced by what was committed since; the log is not replayed per batch. When the
 //! outcome of a step is unknown the state is dropped and read again at the next use.
 
+mod log;
 mod open;
 mod retention;
 
@@ -63,6 +64,9 @@ impl Table {
     /// Takes in what was committed since the last look, by anyone.
     pub(super) async fn refresh(&mut self) -> Result<(), Error> {
         let mut delta = self.delta.clone();
+        if !self.is_followed().await? {
+            delta.state = None;
+        }
         let read = self.limited(update(&mut delta)).await?;
         read.map_err(|error| self.error(error))?;
         self.note_end(delta.version()).await?;

@@ -19,7 +19,6 @@ use tokio::sync::OwnedMutexGuard;
 use super::{
     LakeOptions,
     book::{Batch, Book},
-    checkpoint,
     columns::Columns,
     error::{Error, MISSING},
     file::{self, Stats},
@@ -177,7 +176,7 @@ impl Writer {
 
     /// Claims, writes and commits; the batch that carries the deliveries, or `None` when others came between.
     async fn commit(&mut self, encoded: &Encoded) -> Result<Option<Batch>, Error> {
-        if !checkpoint::is_followed(&self.table).await? {
+        if !self.table.is_followed().await? {
             // The table is read anew, as a reader would.
             self.table.delta.state = None;
         }

@@ -190,6 +190,7 @@ async fn a_log_that_lacks_a_commit_gives_no_receipt_until_it_is_back() {
             let outcomes = target.deliver(&people(number..number + 1)).await;
             std::assert_matches!(outcomes[..], [Outcome::Unavailable { .. }], "without {version}: {outcomes:?}");
         }
+        assert!(target.maintain().await.is_err());
         assert!(!lost.exists(), "another commit in its place would hide that rows are missing");
         assert!(LakeTarget::open(&bench.place().0, bench.store().await, &schemas(), LakeOptions::default()).await.is_err());
         fs::rename(&kept, &lost).unwrap();

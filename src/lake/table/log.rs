@@ -1,0 +1,36 @@
+//! The log of a table from its newest checkpoint on, as the storage has it.
+
+use std::collections::HashSet;
+
+use futures_util::TryStreamExt as _;
+use object_store::{ObjectStoreExt as _, path::Path};
+
+use super::Table;
+use crate::{
+    entry::{self, POINTER, Pointer},
+    error::Error,
+};
+
+impl Table {
+    /// The newest checkpoint, as the log itself says; version 0 for none.
+    pub(crate) async fn pointer(&self) -> Result<Pointer, Error> {
+        let Ok(found) = self.limited(self.delta.object_store().get(&entry::path(POINTER))).await? else {
+            return Ok(Pointer::default());
+        };
+        let bytes = self.limited(found.bytes()).await?.map_err(|error| Error::reason(&self.dataset, error))?;
+        Ok(Pointer::read(&bytes).unwrap_or_default())
+    }
+
+    /// Whether all commits since the newest checkpoint are there. The library carries a state forward without missing one, while no
+    /// reader gets past it.
+    pub(crate) async fn is_followed(&self) -> Result<bool, Error> {
+        let (last, Some(version)) = (self.pointer().await?.version, self.version()) else { return Ok(true) };
+        let due = if last == 0 { 0 } else { last + 1 }..=version;
+        // Every name of that version sorts behind its digits alone.
+        let (store, before) = (self.delta.object_store(), entry::path(&format!("{last:020}")));
+        let files = store.list_with_offset(Some(&Path::from(entry::LOG)), &before).try_collect::<Vec<_>>();
+        let Ok(files) = self.limited(files).await? else { return Ok(false) };
+        let there: HashSet<u64> = files.iter().filter_map(|file| entry::commit_of(&file.location)).collect();
+        Ok(due.into_iter().all(|version| there.contains(&version)))
+    }
+}
