@@ -13,13 +13,13 @@ pub type Formats = HashMap<(u32, u32), Arc<Format>>;
 pub enum Format {
     /// The number is a code.
     Code(Zeros),
-    /// It is a number, though the library takes a letter of the format for an era: `G/通用格式`, `0.00kg`.
+    /// It is a number, though the library takes a letter of the format for a part of a date: `G/通用格式`, `0.00 RMB`.
     Number,
 }
 
 impl Format {
     pub fn of(format: &str) -> Option<Self> {
-        Zeros::of(format).map(Self::Code).or_else(|| looks_like_an_era(format).then_some(Self::Number))
+        Zeros::of(format).map(Self::Code).or_else(|| looks_like_a_date(format).then_some(Self::Number))
     }
 
     /// What a cell of this format holds.
@@ -32,12 +32,11 @@ impl Format {
     }
 }
 
-/// Whether it has digits, or is the general format of a Chinese or Japanese Excel, and of the letters of a date only those of an era.
-fn looks_like_an_era(format: &str) -> bool {
-    let signs = signs(format).replace("e+", "").replace("e-", "");
-    (signs.contains(['0', '#', '?']) || signs.contains("g/"))
-        && signs.contains(['b', 'e', 'g'])
-        && !signs.contains(['y', 'm', 'd', 'h', 's'])
+/// Whether it has letters of a date, and those are only an era's or stand beside the digits of an amount.
+fn looks_like_a_date(format: &str) -> bool {
+    let signs = ["e+", "e-", "general"].iter().fold(signs(format), |signs, word| signs.replace(word, ""));
+    let is_amount = (signs.contains('#') || signs.contains("0.0")) && !signs.contains("yy");
+    if signs.contains(['y', 'm', 'd', 'h', 's']) { is_amount } else { signs.contains(['b', 'e', 'g']) }
 }
 
 /// The first section in lower case, without its texts and brackets.
@@ -60,13 +59,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_amount_is_no_day_of_an_era() {
-        for format in ["G/通用格式", "G/通用格式\"元\"", "[DBNum2][$-804]G/通用格式", "G/標準", "0.00kg"] {
+    fn an_amount_is_no_day() {
+        for format in
+            ["G/通用格式", "G/通用格式\"元\"", "[DBNum2][$-804]G/通用格式", "G/標準", "0.00kg", "Text", "RMB#,##0.00", "0.00m²"]
+        {
             assert_eq!(Format::of(format), Some(Format::Number), "{format}");
         }
-        for format in
-            ["General", "0.00", "0.00E+00", "0.0\"kg\"", "[Red]0", "yyyy-mm-dd", "ggge\"年\"m\"月\"", "e/m/d", "mm:ss.0"]
-        {
+        for format in [
+            "General",
+            "0.00",
+            "0.00E+00",
+            "0.0\"kg\"",
+            "[Red]0",
+            "yyyy-mm-dd",
+            "ggge\"年\"m\"月\"",
+            "e/m/d",
+            "mm:ss.0",
+            "yyyy-mm-dd 00:00:00.0",
+            "d日",
+        ] {
             assert_eq!(Format::of(format), None, "{format}");
         }
     }
