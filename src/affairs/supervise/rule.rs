@@ -274,6 +274,16 @@ mod tests {
     }
 
     #[test]
+    fn a_condition_that_reads_by_get_is_given_what_it_may_read() {
+        let of = |when: &str| {
+            let text = format!("id = 'own'\nname = ''\nseverity = 'low'\nowner = 'county'\nof = 'household'\nwhen = '{when}'");
+            Rule::parse(&text, "own.toml").unwrap().looks_at("funeral-record")
+        };
+        assert!(of(r#"get!(., ["facts", "funeral-record"]) != null"#));
+        assert!(!of(r#"get!({ "a": 1 }, [.fact.hukou_type]) != null"#));
+    }
+
+    #[test]
     fn a_misspelt_amount_loads_and_is_named() {
         let rule = Rule::parse(&BUILT_IN[0].1.replace(r#"amount = "amount""#, r#"amount = "amont""#), "R1.toml").unwrap();
         assert!(rule.warnings(&schemas())[0].message.contains("`amont`"));
