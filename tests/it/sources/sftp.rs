@@ -193,6 +193,18 @@ async fn a_server_that_knows_only_sha_1_is_let_in_on_demand() {
     assert_eq!(drain(&mut *source, &mut position).await.0.len(), 1);
 }
 
+/// Each is behind a feature of the library, or not among its defaults.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hardened_server_with_one_exchange_and_one_cipher_is_read() {
+    for (exchange, cipher) in [("ecdh-sha2-nistp256", "aes128-gcm@openssh.com"), ("diffie-hellman-group16-sha512", "aes128-ctr")]
+    {
+        let only = format!("KexAlgorithms {exchange}\nCiphers {cipher}");
+        let (place, server) = (Place::new().await, Sshd::with(&[("SSHD_MORE", &only)]).await);
+        fs::write(server.files().join("k1.csv"), "A,B\n1,2\n").unwrap();
+        assert_eq!(drain(&mut *open(&place, &server.source()), &mut Position::default()).await.0.len(), 1, "{exchange}");
+    }
+}
+
 /// A server shows one of its keys: a right RSA key was called another host key, because the server has a newer one as well.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_pinned_key_is_asked_for_among_several() {

@@ -7,8 +7,16 @@ use russh::{AlgorithmKind, Preferred, cipher, client::GexParams, kex, keys::Algo
 use super::{SFTP_HANDSHAKE, options::Place};
 use base::error::Fault;
 
-/// Offered last: they take seconds, but a hardened server may have no others.
-const LARGE_GROUPS: [kex::Name; 4] = [kex::DH_G15_SHA512, kex::DH_G16_SHA512, kex::DH_G17_SHA512, kex::DH_G18_SHA512];
+/// Offered behind the library's own: a hardened server may have no others. The large groups take seconds.
+const MORE_EXCHANGES: [kex::Name; 7] = [
+    kex::ECDH_SHA2_NISTP256,
+    kex::ECDH_SHA2_NISTP384,
+    kex::ECDH_SHA2_NISTP521,
+    kex::DH_G15_SHA512,
+    kex::DH_G16_SHA512,
+    kex::DH_G17_SHA512,
+    kex::DH_G18_SHA512,
+];
 /// Allowed by `sftp_legacy`: what servers before OpenSSH 6.5 have, and those that Windows programs of that time brought along.
 const OLD_EXCHANGES: [kex::Name; 3] = [kex::DH_GEX_SHA1, kex::DH_G14_SHA1, kex::DH_G1_SHA1];
 const OLD_SUMS: [mac::Name; 2] = [mac::HMAC_SHA1_ETM, mac::HMAC_SHA1];
@@ -25,8 +33,9 @@ pub fn preferred(place: &Place, shown: &[Algorithm]) -> Preferred {
         None => !shown.iter().any(|shown| is_like(algorithm, shown)),
     };
     let key: Vec<Algorithm> = default.key.iter().filter(wanted).cloned().collect();
-    let kex = default.kex.iter().chain(&LARGE_GROUPS).copied().collect();
-    let mut preferred = Preferred { key: Cow::Owned(key), kex, ..default };
+    let kex = default.kex.iter().chain(&MORE_EXCHANGES).copied().collect();
+    let cipher = default.cipher.iter().chain([&cipher::AES_128_GCM]).copied().collect();
+    let mut preferred = Preferred { key: Cow::Owned(key), kex, cipher, ..default };
     if place.legacy {
         preferred.kex = preferred.kex.iter().chain(&OLD_EXCHANGES).copied().collect();
         preferred.mac = preferred.mac.iter().chain(&OLD_SUMS).copied().collect();
