@@ -176,6 +176,7 @@ pub fn run() -> ExitCode {
     // The default hook prints what a panic says, which may quote a row.
     map::hide_panic_payloads();
     base::machine::allow_more_files();
+    base::machine::give_memory_back_soon();
     // The client of databases asks for it under `verify-ca`, and rustls panics rather than choose among the two that are linked.
     let _ = tokio_rustls::rustls::crypto::aws_lc_rs::default_provider().install_default();
     let runtime = match hub::bulk::threads(hub::bulk::THREADS).build() {
