@@ -1,6 +1,6 @@
 //! Identity numbers as evidence: how much one proves.
 
-use super::link::value::{Day, Kind, Name, Number, Value, lends_number};
+use super::link::value::{Day, Kind, Name, Number, Value, age, lends_number};
 
 /// What a number proves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,8 @@ pub fn classify(text: &str, stated_birth: Option<&str>, name: Option<&str>) -> (
     if let (Some(number), Some(mut name)) = (&mut number, name.and_then(Name::read)) {
         name.settle(number);
     }
-    let stated = stated_birth.and_then(Day::read);
+    let born = number.as_ref().and_then(Number::shown_birth).map(Day::of);
+    let stated = stated_birth.and_then(|text| Day::read(text).or_else(|| age::year_of_child(text, born)));
     if let Some(number) = number.as_mut().filter(|number| number.is_labelled_anothers(text, stated)) {
         number.lend();
     }

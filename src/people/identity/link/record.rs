@@ -4,7 +4,7 @@ use super::{
     profile::Profile,
     rules::Rules,
     score,
-    value::{Day, Kind, Value, lends_number},
+    value::{Day, Kind, Value, age, lends_number},
 };
 use crate::identity::number::Class;
 
@@ -42,6 +42,7 @@ impl Record {
         let read = |(place, field): (usize, &super::rules::Field)| field.read(texts.get(place)?.as_deref()?);
         let mut record = Self { id: 0, derived: 0, values: rules.fields.iter().enumerate().map(read).collect() };
         record.settle(rules, texts);
+        record.date_a_child(rules, texts);
         record.beside_number(rules, derives)
     }
 
@@ -94,6 +95,21 @@ impl Record {
             self.values[sex] = self.values[sex].take().or_else(|| Value::read(Kind::Category, called.sex?));
         }
         (self.values[name], self.values[number]) = (called, given);
+    }
+
+    /// Gives a child whose age stands for its birthday the year that tells it from its mother. One that is described as hers needs none.
+    fn date_a_child(&mut self, rules: &Rules, texts: &[Option<String>]) {
+        let Some(date) = rules.of_kind(Kind::Date).filter(|date| self.values[*date].is_none()) else { return };
+        let Some(text) = texts.get(date).and_then(Option::as_deref) else { return };
+        let mut born = None;
+        for value in self.values.iter().flatten() {
+            match value {
+                Value::Name(name) if !name.kin.is_own() => return,
+                Value::Number(number) => born = number.shown_birth().map(Day::of),
+                _ => {}
+            }
+        }
+        self.values[date] = age::year_of_child(text, born).map(Value::Date);
     }
 
     /// Drops a birthday that is the one in the number: programs fill it in from there, whatever the number is worth.

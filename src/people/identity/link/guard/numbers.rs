@@ -5,11 +5,8 @@ use crate::identity::link::{
     compare::{GROUP, TWO_EDITS},
     profile::Holds,
     score::{Judge, Score, proven},
-    value::{Kind, Value, number::HIDDEN},
+    value::{Kind, Value, age::GENERATION, number::HIDDEN},
 };
-
-/// Years between a mother and her child at least.
-const GENERATION: u16 = 14;
 
 impl Judge {
     /// A damaged number beside them is compared more kindly, and would hide it.

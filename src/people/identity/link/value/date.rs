@@ -55,6 +55,11 @@ impl Day {
         Self::new(u16::try_from(date.year()).unwrap_or(0), date.month().into(), date.day())
     }
 
+    /// Some day of that year.
+    pub(super) fn in_year(year: u16) -> Self {
+        Self::new(year, 0, 0)
+    }
+
     /// The day of the calendar, if there is one.
     pub fn date(self) -> Option<Date> {
         date(self.year, self.month, self.day)

@@ -1,6 +1,7 @@
 //! Field values in standard form, made once and compared many times.
 
 pub mod address;
+pub mod age;
 mod characters;
 pub mod date;
 mod document;

@@ -12,10 +12,23 @@ const DEPENDANTS: &str = "患儿 患兒 学生 學生 成员 成員 家庭成 �
 const STATUS: [&str; 3] = ["户", "对象", "人员"];
 /// So end places where somebody was found.
 const PLACES: [char; 13] = ['站', '路', '街', '村', '口', '院', '场', '区', '桥', '园', '市', '镇', '所'];
+/// Labels that say that the record is about who stands in the brackets behind them. Behind 户主 may stand the head of who is meant.
+const ABOUT: [&str; 5] = ["死者", "逝者", "患者", "申请人", "姓名"];
+
+/// The 王丽 of 死者(王丽); any other text as it is. Brackets may also say how somebody came: 患者(车祸).
+pub(super) fn unlabelled(text: &str) -> &str {
+    let behind = ABOUT.iter().find_map(|label| text.trim().strip_prefix(label));
+    let inside = behind.and_then(|rest| rest.trim_start().strip_prefix(OPENING)?.strip_suffix(CLOSING));
+    let is_name = |name: &&str| {
+        let chars: Vec<char> = name.chars().collect();
+        kin::is_plain_name(&chars) && !name.ends_with(PLACES) && !kin::speaks_of_a_relative(name)
+    };
+    inside.filter(is_name).unwrap_or(text)
+}
 
 /// Whether a text names nobody, and why.
 pub fn names_nobody(text: &str) -> Option<Unnamed> {
-    let text = spaced(text.trim());
+    let text = spaced(unlabelled(text).trim());
     let text = &*text;
     let why = match text.strip_prefix(OPENING).and_then(|rest| rest.split_once(CLOSING)) {
         // Who is named stands within.
@@ -98,6 +111,22 @@ mod tests {
             assert!(!is_anothers(number, Some(born), name), "{name}");
             check(&[of("邝雨"), of(name)], &["0", "0"]);
         }
+    }
+
+    /// The death did not find her, and her aid went on.
+    #[test]
+    fn a_name_in_brackets_behind_a_label_is_the_name() {
+        let of = |name| [name, "220171198203150243", "", "", "", ""];
+        for name in ["死者(王丽)", "患者（王丽）", "申请人 (王丽)"] {
+            assert_eq!(Value::read(Kind::Name, name), Value::read(Kind::Name, "王丽"), "{name}");
+            check(&[of("王丽"), of(name)], &["0", "0"]);
+        }
+        for name in ["死者(李国强)", "死者(王丽之子)", "户主(王丽)"] {
+            check(&[of("王丽"), of(name)], &["0", "1"]);
+        }
+        assert!(
+            ["死者(不详)", "患者(车祸)", "死者(王家村)", "死者(孙女)"].iter().all(|text| super::names_nobody(text).is_some())
+        );
     }
 
     /// The word for the status was all that was read, and the record was that of who has the number.

@@ -44,7 +44,9 @@ pub fn hints_at_another(name: &[char], rest: &[char]) -> bool {
         _ if distant(rest).is_some() => true,
         // A household goes by the name and number of its head.
         ['孤', '儿'] | ['家', '庭'] | ['家', '庭', '户'] => false,
-        ['家', '长', ..] | ['当', '家', ..] | ['老', '头'] | ['代' | '经', '办', ..] | ['新', '生', ..] => true,
+        ['家', '长', ..] | ['当', '家', ..] | ['老', '头'] | ['代' | '经', '办', ..] | ['新' | '所', '生', ..] => {
+            true
+        }
         // 王丽家老二 is of her house; 欧阳家明 is a name.
         _ => rest != name && ((rest.starts_with(&['家']) && !is_compound(name)) || rest.iter().any(|c| TELLING.contains(*c))),
     }

@@ -102,7 +102,7 @@ fn is_by_ear(rest: &[char]) -> bool {
 }
 
 /// A frequent surname and a given name, and no more.
-fn is_plain_name(chars: &[char]) -> bool {
+pub(super) fn is_plain_name(chars: &[char]) -> bool {
     matches!(chars.len(), 2 | 3) && begins_with_surname(chars) && chars.iter().all(|c| is_ideograph(*c))
 }
 
@@ -121,7 +121,7 @@ fn only_in_brackets(inside: &[char]) -> Option<Kin> {
     match inside.iter().filter(|c| **c != ' ').collect::<String>().as_str() {
         "SON" | "BOY" | "BABYBOY" | "男胎" => Some(Kin(SON)),
         "DAUGHTER" | "GIRL" | "BABYGIRL" | "女胎" => Some(Kin(DAUGHTER)),
-        "母亲姓名" | "母名" | "待产儿" | "新生" | "未出生" | "遗腹子" | "脐血" | "待取名" => {
+        "母亲姓名" | "母名" | "待产儿" | "新生" | "未出生" | "遗腹子" | "脐血" | "脐带血" | "待取名" => {
             Some(Kin(CHILD))
         }
         "借卡" | "借证" | "冒名" | "顶名" | "冒名顶替" | "非患者" => described(&['非', '本', '人']),

@@ -8,6 +8,7 @@ use super::{
     escaped::{spaced, unescaped},
     hash, join,
     kin::{self, Kin, Mark},
+    nobody::unlabelled,
     remark::{former, with_former_in_brackets, without_remarks},
     title::{begins_with_surname, sex_of, without_title},
 };
@@ -52,7 +53,7 @@ pub struct Name {
 impl Name {
     /// Standardises. Nothing, when no character can be read.
     pub fn read(text: &str) -> Option<Self> {
-        let parted = spaced(text);
+        let parted = spaced(unlabelled(text));
         let mut text = unescaped(&parted);
         if is_toned(&text) {
             text = text.replace(TONES, " ").into();
