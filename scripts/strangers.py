@@ -4,7 +4,7 @@ not fitted to one simulator. Everybody is invented.
 
   scripts/strangers.py write FOLDER [SEED] [PERSONS]         writes one file of records for each kind of register, and its truth
   scripts/strangers.py check FOLDER CIVILHUB [OPTION...]     links every file and prints how well, whole and by group of persons
-  scripts/strangers.py missed FOLDER KIND [COUNT]            prints pairs that the last check got wrong
+  scripts/strangers.py missed FOLDER KIND [COUNT]            prints pairs that the last check got wrong, and counts the missed ones by cause
 
 The kinds: `mixed` (all that follows), `spreadsheet` (numbers that went through a spreadsheet, dates in every form), `village` (no house
 numbers, one telephone for everybody, many namesakes), `frontier` (Korean, Mongol and Uighur names, letters for characters),
@@ -15,14 +15,16 @@ and the number of the row above, mostly a relative's).
 
 import csv
 import json
+import re
 import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterable
+from itertools import combinations
 from pathlib import Path
 from typing import NamedTuple
 
-from strangers_world import REGISTERS, World
+from strangers_world import REGISTERS, World, check_digit
 
 
 class Truth(NamedTuple):
@@ -138,11 +140,46 @@ def check(folder: Path, civilhub: str, options: list[str]) -> None:
         print(f"  {group:16} {part if part.true or part.found else 'no two records of one person, and none joined'}")
 
 
+def valid_numbers(records: Iterable[dict[str, object]]) -> set[str]:
+    """Those that no spreadsheet has cut, as fifteen digits."""
+    texts = [re.sub(r"[\s']", "", str(record.get("id_number") or "")).upper() for record in records]
+    whole = (text for text in texts if re.fullmatch(r"\d{17}[\dX]", text) and check_digit(text[:17]) == text[17])
+    return {text[:6] + text[8:17] for text in whole if not text.endswith("000")} | {text for text in texts if re.fullmatch(r"\d{15}", text)}
+
+
+def names(records: Iterable[dict[str, object]]) -> set[str]:
+    return {re.sub(r"\(户主\)|[\s·.•,]", "", str(record["name"])).upper() for record in records}
+
+
+def causes(truth: dict[str, Truth], found: dict[str, str], records: dict[str, dict[str, object]]) -> Counter[str]:
+    """Missed pairs, by the first thing that keeps the two clusters of a person apart."""
+    clusters: dict[str, dict[str, list[str]]] = {}
+    for record, one in truth.items():
+        clusters.setdefault(one.person, {}).setdefault(found[record], []).append(record)
+    counts: Counter[str] = Counter()
+    for one, other in (two for own in clusters.values() for two in combinations(own.values(), 2)):
+        left, right = ([records[record] for record in side] for side in (one, other))
+        numbers = valid_numbers(left), valid_numbers(right)
+        if {truth[record].part for record in one}.isdisjoint(truth[record].part for record in other):
+            cause = "nothing in common but name, sex and county"
+        elif all(numbers) and numbers[0].isdisjoint(numbers[1]):
+            cause = "two valid numbers"
+        elif numbers[0].isdisjoint(numbers[1]) and names(left).isdisjoint(names(right)):
+            cause = "another name, and no number in common"
+        else:
+            cause = "other causes"
+        counts[cause] += len(one) * len(other)
+    return counts
+
+
 def missed(folder: Path, kind: str, count: int) -> None:
     """Records that were joined wrongly, then such as were not found."""
     truth, found = truth_of(folder / f"{kind}.truth.csv"), clusters_of(folder / f"{kind}.clusters.csv")
     lines = [json.loads(line) for line in (folder / f"{kind}.ndjson").read_text().splitlines()]
     records = {line.pop("record_id"): line for line in lines}
+    whole = Pairs.of(truth, found, truth)
+    print(f"of {whole.true} true pairs {whole.true - whole.both} are missed")
+    print(*(f"  {count:6} {cause}" for cause, count in causes(truth, found, records).most_common()), sep="\n")
     for title, one, other in [("joined", found, {id: it.person for id, it in truth.items()}),
                               ("parted", {id: it.person for id, it in truth.items()}, found)]:
         members: dict[str, list[str]] = {}
