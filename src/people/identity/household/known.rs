@@ -27,6 +27,7 @@ const FIND: &str = "WITH asked AS (SELECT value ->> 0 AS s, value ->> 1 AS m FRO
         WHERE f.household_key = near.household_key AND h.source_id = f.source_id";
 
 /// A family as its system has described it last.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Described {
     system: System,
     /// Of a stored one, that of its household.
@@ -43,8 +44,10 @@ pub(super) struct Known {
     homes: FxHashMap<PersonKey, BTreeMap<String, usize>>,
     /// How many persons each household has.
     sizes: FxHashMap<String, usize>,
-    /// The families of each, by their sources.
-    families: FxHashMap<String, BTreeMap<String, Described>>,
+    /// The families by their sources.
+    described: FxHashMap<String, Described>,
+    /// Those of each household, and how many are just so: a system may enter one person as thousands of families.
+    families: FxHashMap<String, BTreeMap<Described, usize>>,
 }
 
 impl Known {
@@ -52,6 +55,7 @@ impl Known {
         let sources = families.iter().map(|(source, _)| (Some(source.as_str()), None));
         let members = families.iter().flat_map(|(_, family)| &family.members).map(|(member, _)| (None, Some(member)));
         let (rows, mut known) = (Arg::rows(sources.chain(members)), Self::default());
+        let mut stored = FxHashMap::default();
         for row in tx.read(FIND, &[rows]).await? {
             if row.str(0) == "s" {
                 known.sources.insert(row.text(1), row.text(2));
@@ -62,12 +66,27 @@ impl Known {
                     members: BTreeSet::new(),
                     is_deleted: row.int(5) != 0,
                 };
-                let family = known.families.entry(row.text(2)).or_default().entry(row.text(1)).or_insert_with(empty);
+                let family = stored.entry((row.text(2), row.text(1))).or_insert_with(empty);
                 family.members.insert(row.str(4).into());
                 known.join(row.str(2), row.str(4).into());
             }
         }
+        for ((household, source), family) in stored {
+            known.describe(&household, source, family);
+        }
         Ok(known)
+    }
+
+    /// Notes what a source says now, and gives what it said before.
+    fn describe(&mut self, household: &str, source: String, family: Described) -> Option<Described> {
+        let families = self.families.entry(household.to_owned()).or_default();
+        *families.entry(family.clone()).or_default() += 1;
+        let before = self.described.insert(source, family)?;
+        match families.get_mut(&before) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(families.remove(&before)),
+        }
+        Some(before)
     }
 
     fn join(&mut self, household: &str, person: PersonKey) {
@@ -107,7 +126,7 @@ impl Known {
         members.iter().for_each(|member| self.join(&key, member.clone()));
         let described =
             Described { system: family.system.clone(), division: family.division.clone(), members, is_deleted: false };
-        let before = self.families.entry(key.clone()).or_default().insert(source.to_owned(), described);
+        let before = self.describe(&key, source.to_owned(), described);
         before.into_iter().flat_map(|before| before.members).for_each(|member| self.leave(&key, member));
         key
     }
@@ -124,7 +143,7 @@ impl Known {
         // elsewhere while somebody stays in the first. Those who are entered anew after a death live where they did.
         let stays = |first: &Described| !first.is_deleted && first.division != division && !first.members.is_subset(members);
         let has_left = |key: &String, shared: usize| {
-            let mut first = self.families.get(key).into_iter().flat_map(BTreeMap::values).filter(|one| one.system == *system);
+            let mut first = self.families.get(key).into_iter().flat_map(BTreeMap::keys).filter(|one| one.system == *system);
             first.any(|one| shared * 2 == self.sizes[key] || stays(one))
         };
         let near = shared
@@ -166,6 +185,27 @@ mod tests {
             let couple = known.place(&keys, "1", &family("a", &["he", "she"]));
             assert_eq!(known.place(&keys, "2", &family(system, members)) == couple, is_same, "{system} {members:?}");
         }
+    }
+
+    /// Each new one was held against all before it.
+    #[test]
+    fn families_that_are_just_alike_are_looked_at_once() {
+        let (keys, mut known) = (IdentityKeys::new([1; 32], [2; 32]), Known::default());
+        let family = |division: &str| Family {
+            system: "a".into(),
+            reference: String::new(),
+            division: division.to_owned(),
+            head: "she".into(),
+            members: vec![("she".into(), String::new())],
+            event: "e".into(),
+        };
+        let homes: BTreeSet<String> = (0..1_000).map(|source| known.place(&keys, &source.to_string(), &family("here"))).collect();
+        let counts = |known: &Known| known.families.values().flat_map(BTreeMap::values).copied().collect::<Vec<_>>();
+        assert_eq!((homes.len(), counts(&known)), (1, vec![1_000]));
+        known.place(&keys, "7", &family("there"));
+        assert_eq!(counts(&known), [999, 1]);
+        known.place(&keys, "7", &family("here"));
+        assert_eq!(counts(&known), [1_000]);
     }
 
     #[test]
