@@ -1,6 +1,10 @@
 //! The task that takes disputes on: into the owner's queue, from the corrected record to every receipt, to the end.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
@@ -11,6 +15,7 @@ use super::{
     list::{self, COLUMNS, Dispute},
     newer::{Look, fix, look},
     versions::{self, To},
+    waiting::Waiting,
     withdraw,
 };
 use base::{clock, govern::Agreements};
@@ -20,11 +25,14 @@ use store::{Error, ledger::Kind};
 const PAUSE: Duration = Duration::from_secs(1);
 /// Disputes read in one go.
 const PAGE: i64 = 500;
+/// Of a dispute, that a receipt is still missing.
+const WAITS: &str = "EXISTS (SELECT 1 FROM dispute_receiver r WHERE r.dispute_id = dispute.id AND r.state IN ('due', 'sent'))";
 
 /// The task of a running hub.
 pub async fn run(bus: Arc<dyn Bus>, books: Books, agreements: Arc<Agreements>, cancel: CancellationToken) {
+    let mut waiting = Waiting::default();
     while !cancel.is_cancelled() {
-        if let Err(error) = step(bus.as_ref(), &books, &agreements).await {
+        if let Err(error) = pass(bus.as_ref(), &books, &agreements, &mut waiting).await {
             tracing::warn!(code = %error.fault().code, "disputes are looked at again");
         }
         clock::pause(PAUSE, &cancel).await;
@@ -36,6 +44,11 @@ pub async fn run(bus: Arc<dyn Bus>, books: Books, agreements: Arc<Agreements>, c
 /// # Errors
 /// The store or the bus failed, or another process was quicker, at one dispute at least; what was done is kept.
 pub async fn step(bus: &dyn Bus, books: &Books, agreements: &Agreements) -> Result<usize, Error> {
+    pass(bus, books, agreements, &mut Waiting::default()).await
+}
+
+/// The same, without those that wait for receipts and were looked at not long ago.
+async fn pass(bus: &dyn Bus, books: &Books, agreements: &Agreements, waiting: &mut Waiting) -> Result<usize, Error> {
     // One that cannot go on holds up no other.
     let mut failed = None;
     for dispute in in_state(books, "state = 'opened'").await? {
@@ -48,7 +61,9 @@ pub async fn step(bus: &dyn Bus, books: &Books, agreements: &Agreements) -> Resu
         failed = compare_news(books, agreements, &dispute).await.err().or(failed);
     }
     let mut closed = 0;
-    for dispute in in_state(books, "state = 'answered'").await? {
+    let ready = in_state(books, &format!("state = 'answered' AND NOT {WAITS}")).await?;
+    let due = waiting.due(in_state(books, &format!("state = 'answered' AND {WAITS}")).await?, Instant::now());
+    for dispute in ready.into_iter().chain(due) {
         match finish(bus, books, agreements, &dispute).await {
             Ok(done) => closed += usize::from(done),
             Err(error) => failed = Some(error),

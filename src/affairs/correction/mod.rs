@@ -21,6 +21,7 @@ pub mod list;
 mod newer;
 pub mod open;
 mod versions;
+mod waiting;
 pub mod withdraw;
 
 pub use book::{Books, CHAIN};

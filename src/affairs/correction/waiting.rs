@@ -1,0 +1,52 @@
+//! [`Waiting`]: when an answered dispute is asked about its receipts again.
+//!
+//! A look reads all versions of the record, also in the archive. Most receipts come within seconds; that of a paused partner may take
+//! weeks, and so may those of all disputes beside it.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use super::list::Dispute;
+
+/// The pause after a look is this part of the time that the dispute has waited.
+const PART: u32 = 10;
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+
+/// Of each dispute that waits, when this process saw it first, and when it looks next.
+#[derive(Default)]
+pub(super) struct Waiting(BTreeMap<String, (Instant, Instant)>);
+
+impl Waiting {
+    /// Those of all that wait whose turn it is. Who is not among them any more is forgotten.
+    pub(super) fn due(&mut self, mut all: Vec<Dispute>, now: Instant) -> Vec<Dispute> {
+        let mut before = std::mem::take(&mut self.0);
+        all.retain(|dispute| {
+            let (since, next) = before.remove(&dispute.id).unwrap_or((now, now));
+            let is_due = next <= now;
+            let next = if is_due { now + ((now - since) / PART).min(LONGEST_PAUSE) } else { next };
+            self.0.insert(dispute.id.clone(), (since, next));
+            is_due
+        });
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each was read every second, for as long as its partner was paused.
+    #[test]
+    fn who_has_waited_long_is_looked_at_once_a_minute_and_a_new_one_at_once() {
+        let (mut waiting, start) = (Waiting::default(), Instant::now());
+        let dispute = |id: &str| Dispute { id: id.to_owned(), ..Dispute::default() };
+        let at = |second| start + Duration::from_secs(second);
+        let looks: Vec<u64> = (0..3_600).filter(|second| !waiting.due(vec![dispute("old")], at(*second)).is_empty()).collect();
+        assert_eq!(looks[..10], [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
+        assert!(looks.len() < 110 && looks.windows(2).all(|pair| pair[1] - pair[0] <= 60), "{looks:?}");
+        let due = waiting.due(vec![dispute("new")], at(3_600));
+        assert_eq!((due.len(), waiting.0.len()), (1, 1));
+    }
+}
