@@ -19,21 +19,21 @@ pub enum Format {
 
 impl Format {
     pub fn of(format: &str) -> Option<Self> {
-        Zeros::of(format).map(Self::Code).or_else(|| looks_like_a_date(format).then_some(Self::Number))
+        Zeros::of(format).map(Self::Code).or_else(|| is_mistaken_for_a_date(format).then_some(Self::Number))
     }
+}
 
-    /// What a cell of this format holds.
-    pub fn read<'a>(&self, value: DataRef<'a>) -> DataRef<'a> {
-        match (self, value) {
-            (Self::Code(zeros), value) => zeros.shown(&value).map_or(value, DataRef::String),
-            (Self::Number, DataRef::DateTime(moment)) => DataRef::Float(moment.as_f64()),
-            (Self::Number, value) => value,
-        }
+/// What a cell holds, by its format if it has such a one.
+pub fn shown<'a>(value: DataRef<'a>, format: Option<&Arc<Format>>) -> DataRef<'a> {
+    match (format.map(Arc::as_ref), value) {
+        (Some(Format::Code(zeros)), value) => zeros.shown(&value).map_or(value, DataRef::String),
+        (Some(Format::Number), DataRef::DateTime(moment)) => DataRef::Float(moment.as_f64()),
+        (_, value) => value,
     }
 }
 
 /// Whether it has letters of a date, and those are only an era's or stand beside the digits of an amount.
-fn looks_like_a_date(format: &str) -> bool {
+fn is_mistaken_for_a_date(format: &str) -> bool {
     let signs = ["e+", "e-", "general"].iter().fold(signs(format), |signs, word| signs.replace(word, ""));
     let is_amount = (signs.contains('#') || signs.contains("0.0")) && !signs.contains("yy");
     if signs.contains(['y', 'm', 'd', 'h', 's']) { is_amount } else { signs.contains(['b', 'e', 'g']) }

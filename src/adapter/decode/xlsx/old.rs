@@ -6,7 +6,6 @@
 use std::{
     borrow::Cow,
     io::{self, Cursor, Read, Write},
-    sync::Arc,
 };
 
 use calamine::{Cell, Data, DataRef, Range, Xls, XlsOptions};
@@ -14,7 +13,7 @@ use cfb::{CompoundFile, Version};
 
 use super::{
     BROKEN, Limits,
-    format::{Format, Formats},
+    format::{Formats, shown},
     old_scan::scan,
 };
 use base::error::Fault;
@@ -129,20 +128,12 @@ pub fn rows<E>(
     for (row, values) in (top..).zip(range.rows()) {
         let filled = (left..).zip(values).filter(|(_, value)| !matches!(value, Data::Empty));
         let cells: Vec<Cell<DataRef<'_>>> =
-            filled.map(|(column, value)| Cell::new((row, column), shown(value, formats.get(&(row, column))))).collect();
+            filled.map(|(column, value)| Cell::new((row, column), shown(of(value), formats.get(&(row, column))))).collect();
         if !cells.is_empty() {
             each(row, &cells)?;
         }
     }
     Ok(())
-}
-
-fn shown<'a>(value: &'a Data, format: Option<&Arc<Format>>) -> DataRef<'a> {
-    let value = of(value);
-    match format {
-        Some(format) => format.read(value),
-        None => value,
-    }
 }
 
 fn of(value: &Data) -> DataRef<'_> {

@@ -10,7 +10,7 @@ use calamine::{Cell, CellErrorType, Data, DataRef, Reader, SheetType, SheetVisib
 
 use super::{
     BROKEN, Plan, SHEET, Which,
-    format::{Format, Formats},
+    format::{Format, Formats, shown},
     old, old_codes, parts,
     results::Results,
     scan::scan,
@@ -92,11 +92,7 @@ fn number(value: &DataRef<'_>) -> Option<f64> {
 
 /// What a cell shows. Programs that write workbooks leave it to Excel to compute their formulas: until then nobody knows.
 pub fn value<'a>(value: DataRef<'a>, is_unknown: bool, format: Option<&Arc<Format>>) -> DataRef<'a> {
-    match format {
-        _ if is_unknown => DataRef::Error(CellErrorType::GettingData),
-        Some(format) => format.read(value),
-        None => value,
-    }
+    if is_unknown { DataRef::Error(CellErrorType::GettingData) } else { shown(value, format) }
 }
 
 /// Places of cells whose formats say how they are read. Few workbooks have any.
