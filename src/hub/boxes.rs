@@ -50,25 +50,27 @@ enum Where {
 
 /// The folder of a partner file. `seed` is of the hub's key for this bank alone.
 pub(super) fn open(partner: &str, endpoint: &QueryEndpoint, form: Form, seed: [u8; 32]) -> Result<Files, Vec<Fault>> {
-    let bad = |text: &str, expected: &str| vec![Fault::new(NO_BOX, text).at_column("url").expected(expected)];
     let place = match endpoint.url.strip_prefix("file://") {
         Some(path) if Path::new(path).is_absolute() => Where::Disk(PathBuf::from(path)),
         Some(_) => return Err(bad("the folder of the bank is not named in full", "file:///folder")),
-        None => {
-            let Some((key, host_key)) = &endpoint.sftp else {
-                return Err(bad("the folder of the bank has no key", "key_file, host_key"));
-            };
-            let options = Options::of(&endpoint.url, &key.display().to_string(), host_key);
-            let place =
-                options.place()?.ok_or_else(|| bad("the folder of the bank cannot be read", "sftp://user@host/folder"))?;
-            Where::Server { place, every: endpoint.every, looked: Mutex::default() }
-        }
+        None => Where::Server { place: server(endpoint)?, every: endpoint.every, looked: Mutex::default() },
     };
     let secret = format!("ed25519-secret:{}", STANDARD.encode(seed));
     let key = algorithm::secret(&secret.into()).map_err(|fault| vec![fault])?;
     let agreed = endpoint.public_key.iter().chain(&endpoint.next_public_key);
     let bank = agreed.map(String::as_str).map(algorithm::public).collect::<Result<Vec<_>, _>>().map_err(|fault| vec![fault])?;
     Ok(Files { partner: partner.to_owned(), lying: Mutex::default(), form, place, key, bank })
+}
+
+/// The SFTP server of a partner file, and how the hub gets in.
+pub(super) fn server(endpoint: &QueryEndpoint) -> Result<Place, Vec<Fault>> {
+    let (key, host_key) = endpoint.sftp.as_ref().ok_or_else(|| bad("the folder of the bank has no key", "key_file, host_key"))?;
+    let place = Options::of(&endpoint.url, &key.display().to_string(), host_key).place()?;
+    place.ok_or_else(|| bad("the folder of the bank cannot be read", "sftp://user@host/folder"))
+}
+
+fn bad(text: &str, expected: &str) -> Vec<Fault> {
+    vec![Fault::new(NO_BOX, text).at_column("url").expected(expected)]
 }
 
 /// Writes a file for the partner, and says whether its folder had to be made.

@@ -4,6 +4,7 @@
 mod doors;
 mod rights;
 mod rules;
+mod sftp;
 mod site;
 
 use std::{fs, os::unix::fs::PermissionsExt};

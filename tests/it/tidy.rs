@@ -130,7 +130,7 @@ const MAY: &[(&str, &str)] = &[
     ("fuzz::web", "check shelf"),
     ("hub::alive", "digest"),
     ("hub::astray", "keyed"),
-    ("hub::doctor", "agreed alive digest exchange lasting oidc retention tables tls validity witness"),
+    ("hub::doctor", "agreed alive boxes digest exchange lasting oidc retention tables tls validity witness"),
     ("hub::exchange", "boxes lasting query_xml"),
     ("hub::flow", "alive"),
     ("hub::folder", "boxes exchange"),

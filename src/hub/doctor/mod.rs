@@ -33,6 +33,7 @@ mod reach;
 mod retired;
 mod roots;
 mod rules;
+mod sftp;
 mod shared;
 mod shelf;
 mod sources;
@@ -222,6 +223,7 @@ fn checks(config: &Config, plans: plans::Plans, pre: bool) -> Vec<Check> {
     checks.push(shelf::check(config));
     checks.extend(broker::check(config, &plans.queues(config), pre));
     checks.extend(reach::checks(&plans.partners));
+    checks.extend(sftp::checks(&plans.partners));
     checks.extend(aid::check(config, &plans.partners));
     checks.extend(contracts::check(config, &plans.partners).filter(|_| !pre));
     checks.extend(sources::checks(config, &plans.adapters));

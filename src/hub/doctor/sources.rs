@@ -7,7 +7,7 @@ use url::Url;
 
 use super::{
     Category::Sources,
-    Check, Finding, Seen, Status, proxy, reach,
+    Check, Finding, Seen, Status, proxy, reach, sftp,
     wire::{self, Door},
 };
 use adapter::{
@@ -68,7 +68,7 @@ async fn look(spec: &AdapterSpec, env: &BTreeMap<String, String>, inbox: &Path) 
             seen
         }
         SourceKind::Soap => service(slug, &text("url")).await,
-        SourceKind::File if source.contains_key("sftp") => service(slug, &text("sftp")).await,
+        SourceKind::File if source.contains_key("sftp") => server(slug, &source, &text("sftp")).await,
         SourceKind::File => folder(slug, &inbox.join(slug)).into(),
         SourceKind::HttpPush => Finding::ok(Sources, format!("source `{slug}` calls the hub; there is nothing to reach")).into(),
     }
@@ -168,6 +168,17 @@ async fn service(slug: &str, address: &str) -> Seen {
         seen.findings = vec![Finding::fail(Sources, UNREACHABLE, message, fault.hint.unwrap_or_default())];
     }
     seen.findings.extend(proxied);
+    seen
+}
+
+/// An SFTP server whose port opens is logged in to.
+async fn server(slug: &str, source: &toml::Table, address: &str) -> Seen {
+    let mut seen = service(slug, address).await;
+    if let Ok(Some(place)) = source::file::server(source)
+        && let Some(opened) = seen.findings.first_mut().filter(|first| first.status == Status::Ok)
+    {
+        *opened = sftp::enter(Sources, &format!("source `{slug}`"), &place, &[""]).await;
+    }
     seen
 }
 

@@ -41,7 +41,7 @@ mod waiting;
 pub use away::forget;
 pub(crate) use name::may_be_parts;
 pub use returned::NEWS_OR_COPY;
-pub use setup::{Files, files_of, open, open_again, tell_siblings};
+pub use setup::{Files, files_of, open, open_again, server, tell_siblings};
 
 use away::Away;
 use backlog::Kin;

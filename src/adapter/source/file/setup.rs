@@ -8,7 +8,7 @@ use super::{
     backlog::Kin,
     cut::Waits,
     folder::Folder,
-    remote::{Options, Remote},
+    remote::{Options, Place, Remote},
     sheets,
     state::Seen,
 };
@@ -45,7 +45,15 @@ pub fn open(
     Ok(made.into_iter().map(|(name, source)| (name, Box::new(source) as Box<dyn Source>)).collect())
 }
 
-/// The same for files that were read before and put away, see [`again`].
+/// The SFTP server that the options of a system name, if any.
+///
+/// # Errors
+/// Every unknown or wrong option.
+pub fn server(source: &toml::Table) -> Result<Option<Place>, Vec<Fault>> {
+    source_options::<Options>(source)?.place()
+}
+
+/// The same as [`open`] for files that were read before and put away, see [`again`].
 ///
 /// # Errors
 /// As [`open`].

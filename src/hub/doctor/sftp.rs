@@ -1,0 +1,77 @@
+//! SFTP servers of sources and partners: whether they show the agreed key, let the hub in, and list its folders.
+
+use std::time::Duration;
+
+use super::{Category, Check, Finding};
+use crate::boxes;
+use adapter::source::{
+    self,
+    file::remote::{Link, Place, SFTP_UNREACHABLE},
+};
+use base::{
+    error::Fault,
+    govern::partner::{Partner, QueryEndpoint, Transport},
+};
+
+/// For handshake, login and listings together.
+const LIMIT: Duration = Duration::from_secs(15);
+
+/// The folders in which partners get deliveries or queries.
+pub(super) fn checks(partners: &[Partner]) -> Vec<Check> {
+    let mut checks = Vec::new();
+    for partner in partners {
+        if let Transport::Files(files) = &partner.transport {
+            checks.extend(check(format!("the folder of partner `{}`", partner.slug), &files.folder));
+        }
+        if let Some(query) = partner.query.as_ref().filter(|_| partner.answers.is_some()) {
+            checks.extend(check(format!("the folder for queries of `{}`", partner.slug), query));
+        }
+    }
+    checks
+}
+
+fn check(what: String, endpoint: &QueryEndpoint) -> Option<Check> {
+    let endpoint = endpoint.url.starts_with("sftp:").then(|| endpoint.clone())?;
+    Some(Check::new(Category::Partners, what.clone(), LIMIT.as_secs() + 5, async move {
+        match boxes::server(&endpoint) {
+            Ok(place) => vec![enter(Category::Partners, &what, &place, &["out", "in"]).await],
+            Err(faults) => faults.iter().map(|fault| failed(Category::Partners, &what, fault)).collect(),
+        }
+    }))
+}
+
+/// Logs in as the hub would, and lists these folders below that of the place. Nothing is fetched or put.
+pub(super) async fn enter(category: Category, what: &str, place: &Place, folders: &[&str]) -> Finding {
+    let what = format!("{what} at {}:{}", place.host, place.port);
+    match tokio::time::timeout(LIMIT, Box::pin(list(place, folders))).await {
+        Ok(Ok(())) => Finding::ok(category, format!("{what} lets the hub in")),
+        Ok(Err(fault)) => failed(category, &what, &fault),
+        Err(_) => {
+            let message = format!("{what}: the SFTP server has not answered within {} s", LIMIT.as_secs());
+            Finding::fail(category, SFTP_UNREACHABLE, message, "check the address, the network and that it is a server of SSH")
+        }
+    }
+}
+
+async fn list(place: &Place, folders: &[&str]) -> Result<(), Fault> {
+    let link = Link::open(place).await.map_err(source::Error::fault)?;
+    let listed = async {
+        for folder in folders {
+            let path = format!("{}/{folder}", place.path.trim_end_matches('/'));
+            let named = |error: source::Error| {
+                let fault = error.fault();
+                Fault { message: format!("{} (`{path}`)", fault.message), ..fault }
+            };
+            link.list(&path, |_| false).await.map_err(named)?;
+        }
+        Ok(())
+    };
+    let listed = listed.await;
+    link.close().await;
+    listed
+}
+
+fn failed(category: Category, what: &str, fault: &Fault) -> Finding {
+    let finding = Finding::fault(category, fault);
+    Finding { message: format!("{what}: {}", finding.message), ..finding }
+}
