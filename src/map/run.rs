@@ -56,6 +56,7 @@ pub struct MapRuntime {
     read_at: Value,
     today: Value,
     zone: TimeZone,
+    steps: u64,
 }
 
 /// What a program sees under `%`, kept from row to row: no program can change it, and rows of one file differ in their
@@ -83,9 +84,15 @@ impl MapRuntime {
         // Legacy time stamps are UTC+8 without summer time; the sign of `Etc` zones is turned round.
         let zone = TimeZone::parse("Etc/GMT-8").unwrap_or_default();
         let engine = Runtime::new(RuntimeState::default());
-        let mut runtime = Self { runtime: engine, secrets, beside: None, read_at: Value::Null, today: Value::Null, zone };
+        let mut runtime =
+            Self { runtime: engine, secrets, beside: None, read_at: Value::Null, today: Value::Null, zone, steps: 0 };
         runtime.set_clock(read_at);
         runtime
+    }
+
+    /// Steps that all its programs have taken: a measure of work that is the same on any machine.
+    pub fn steps(&self) -> u64 {
+        self.steps
     }
 
     /// Sets `%read_at` and `%today`; once per batch is enough.
@@ -163,7 +170,9 @@ impl Mapper {
         };
         let engine = &mut runtime.runtime;
         let run = AssertUnwindSafe(|| engine.resolve_with_control(target, &self.program, &zone, &mut control));
-        match catch_unwind(run) {
+        let ended = catch_unwind(run);
+        runtime.steps += steps - left;
+        match ended {
             Ok(Ok(value)) => Ok(value),
             Ok(Err(Terminate::Interrupted)) => Err(Box::new(self.runaway(steps))),
             Ok(Err(Terminate::Abort(error) | Terminate::Error(error))) => Err(Box::new(self.source.run_fault(&error))),

@@ -13,7 +13,7 @@ pub use super::judge::Found;
 use super::{
     TOO_MANY_FACTS, causes,
     gather::{Batch, around, due_beside, due_of_crowds, gather},
-    judge::judge_unit,
+    judge::{MOST_STEPS, judge_unit},
     pages::Pages,
     rule::Rule,
     verdict::{self, Verdict},
@@ -51,11 +51,13 @@ pub struct Engine {
     rules: Arc<[Rule]>,
     /// Held for a batch: two tasks would take the same one.
     batch: Mutex<()>,
+    /// Of one rule over one person.
+    pub(super) steps: u64,
 }
 
 impl Engine {
     pub fn new(store: Store, keys: Keys, rules: impl Into<Arc<[Rule]>>) -> Self {
-        Self { store, keys, rules: rules.into(), batch: Mutex::default() }
+        Self { store, keys, rules: rules.into(), batch: Mutex::default(), steps: MOST_STEPS }
     }
 
     /// Works on what is due until cancelled.
@@ -202,7 +204,7 @@ impl Engine {
             found.alerts.extend(holding.map(|alert| (alert.id.clone(), alert.clone())));
             over.retain(|row| {
                 let holds = found.alerts.contains_key(row.str(0)) || again.alerts.contains_key(row.str(0));
-                !holds && !again.failed.contains_key(row.str(1))
+                !holds && !again.failed.contains_key(row.str(1)) && !again.unjudged.contains(row.str(0))
             });
         }
         let unfound: Rows = open.iter().filter(|row| row.str(1) == alert::NUMBER_NOT_USED).map(|row| row.str(2)).collect();
@@ -225,6 +227,7 @@ impl Engine {
             all.looked += found.looked;
             all.asked += found.asked;
             all.failed.extend(found.failed);
+            all.unjudged.extend(found.unjudged);
             for (id, alert) in found.alerts {
                 all.alerts.entry(id).or_insert(alert);
             }
@@ -265,7 +268,7 @@ impl Engine {
                 .collect();
             let rules: Vec<&Rule> = self.rules.iter().filter(|rule| present.contains(rule.form.of.as_str())).collect();
             if !rules.is_empty() {
-                judge_unit(&rules, batch, unit, &mut runtime, &mut found);
+                judge_unit(&rules, batch, unit, self.steps, &mut runtime, &mut found);
             }
         }
         found

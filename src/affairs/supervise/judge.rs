@@ -7,7 +7,7 @@ use rustc_hash::FxHashMap;
 use serde_json::{Value, json};
 
 use super::{
-    causes,
+    TOO_MANY_FACTS, causes,
     gather::Batch,
     rule::Rule,
     shown::{self, Shown},
@@ -20,6 +20,9 @@ use store::facts::alert::{Alert, id_of};
 
 /// Facts named as evidence, at most, unless they are causes: one that is left out could not open a closed alert.
 const SHOWN: usize = 10;
+/// Steps that one rule may take over one person, tens of seconds. Thousands of cases beside thousands of settlements would take
+/// an hour, in which nobody else is looked at.
+pub(super) const MOST_STEPS: u64 = 200_000_000;
 /// The widest amount of a record: ten digits before the point.
 const MOST_FEN: u64 = 999_999_999_999;
 
@@ -29,30 +32,36 @@ pub struct Found {
     pub alerts: BTreeMap<String, Alert>,
     /// Conditions that failed, the first of each rule.
     pub failed: BTreeMap<String, Fault>,
+    /// The alerts that would be those of records for which a rule had no steps left: nothing is known of them.
+    pub unjudged: BTreeSet<String>,
     /// Records that were looked at.
     pub looked: usize,
     /// How often a condition was run for them.
     pub asked: usize,
 }
 
-/// Holds the rules against one person's facts.
-pub(super) fn judge_unit(rules: &[&Rule], batch: &Batch, unit: &Unit, runtime: &mut MapRuntime, found: &mut Found) {
+/// Holds the rules against one person's facts, each for so many `steps`.
+pub(super) fn judge_unit(rules: &[&Rule], batch: &Batch, unit: &Unit, steps: u64, runtime: &mut MapRuntime, found: &mut Found) {
     let (facts, earlier) = (shown::present(batch, unit), shown::earlier(batch, unit));
     let mut all = View::default();
     for (fact, seen) in facts.iter().chain(&earlier) {
         all.by_dataset.entry(&fact.dataset).or_default().push(seen);
     }
     let places = facts.iter().enumerate().map(|(place, (fact, _))| (fact.object_id.as_str(), place)).collect();
-    let mut trial = Trial { unit, facts: &facts, places, runtime, found };
+    let mut trial = Trial { unit, facts: &facts, places, runtime, found, last_step: 0 };
     for rule in rules {
         let mut open: Vec<&Shown<'_>> = facts.iter().filter(|(fact, _)| fact.dataset == rule.form.of && !fact.deleted).collect();
+        // Should the steps run out, the others have had their turn before.
+        open.sort_by_key(|(fact, _)| !fact.is_new);
         trial.found.looked += open.len();
+        trial.last_step = trial.runtime.steps().saturating_add(steps);
         if rule.form.pairwise {
             for mut sample in all.samples(&rule.form.of) {
                 trial.hold(rule, &mut sample, &mut open);
             }
         }
-        trial.hold(rule, &mut all, &mut open);
+        let unjudged = trial.hold(rule, &mut all, &mut open);
+        trial.leave_out(rule, &unjudged);
     }
 }
 
@@ -64,11 +73,14 @@ struct Trial<'a> {
     places: FxHashMap<&'a str, usize>,
     runtime: &'a mut MapRuntime,
     found: &'a mut Found,
+    /// From this one on the rule in hand is asked no more.
+    last_step: u64,
 }
 
 impl Trial<'_> {
-    /// Asks the condition about each of these records. Those that it hits get their alert and leave the list.
-    fn hold(&mut self, rule: &Rule, view: &mut View<'_>, open: &mut Vec<&Shown<'_>>) {
+    /// Asks the condition about each of these records. Those that it hits get their alert and leave the list. Gives those for which
+    /// no steps were left.
+    fn hold<'f>(&mut self, rule: &Rule, view: &mut View<'_>, open: &mut Vec<&Shown<'f>>) -> Vec<&'f Seen> {
         // A condition goes over all facts of the person, who may have thousands: it is asked once for records that are alike to it.
         let mut answers: FxHashMap<String, Option<Value>> = FxHashMap::default();
         let mut sharers = if open.is_empty() { None } else { Sharers::among(view, rule) };
@@ -76,8 +88,13 @@ impl Trial<'_> {
         if sharers.is_some() {
             open.sort_by_cached_key(|(_, seen)| shared(seen));
         }
+        let mut unjudged = Vec::new();
         open.retain(|(fact, seen)| {
             let alike = rule.seen_of(seen) + &shared(seen);
+            if self.runtime.steps() >= self.last_step && !answers.contains_key(&alike) {
+                unjudged.push(*fact);
+                return true;
+            }
             let ask = || match &mut sharers {
                 Some(sharers) => self.ask(rule, sharers.beside(view, rule, seen), seen),
                 None => self.ask(rule, view, seen),
@@ -90,6 +107,15 @@ impl Trial<'_> {
             }
             false
         });
+        unjudged
+    }
+
+    fn leave_out(&mut self, rule: &Rule, unjudged: &[&Seen]) {
+        let Some(first) = unjudged.first() else { return };
+        let (object, event_id, records) = (rule.form.id.as_str(), first.event_id.as_str(), unjudged.len());
+        tracing::warn!(code = %TOO_MANY_FACTS, object, event_id, records, "a rule leaves out records of a person who has too many");
+        self.found.looked -= records;
+        self.found.unjudged.extend(unjudged.iter().map(|fact| id_of(object, &fact.object_id)));
     }
 
     /// The evidence, if the condition hits a record.

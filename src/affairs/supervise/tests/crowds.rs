@@ -57,3 +57,30 @@ async fn the_lines_to_a_thousand_accounts_of_one_person_are_judged_in_one_batch(
     let found = world.texts("SELECT rule || ' ' || COUNT(*) FROM alert GROUP BY rule ORDER BY rule").await;
     assert_eq!(found, ["R1 1100", "R8 110"]);
 }
+
+/// Each case was held against each death, however many: thousands of both kept the rules from everybody else for an hour.
+#[tokio::test]
+async fn a_rule_ends_over_one_person_and_what_it_leaves_out_keeps_its_alerts() {
+    let world = World::new().await;
+    let reviewed = |day: usize| {
+        let mut case = case("UD", "IN_BENEFIT");
+        case["history"][1]["at"] = json!(format!("2017-01-{day:02}T09:00:00+08:00"));
+        case
+    };
+    for (person, count) in [("crowd", 28), ("other", 1)] {
+        for day in 1..=count {
+            let name = format!("{person}{day}");
+            world.tell("urban-dibao", "assistance-case", &name, &[person], reviewed(day)).await;
+            world.tell("funeral", "funeral-record", &name, &[person], json!({ "died_on": "2017-04-30" })).await;
+        }
+    }
+    world.engine(Some("review-death")).drain().await.unwrap();
+    let mut hasty = world.engine(Some("review-death"));
+    hasty.steps = 1;
+    let found = hasty.backtest().await.unwrap();
+    assert_eq!((found.asked, found.looked, found.alerts.len(), found.unjudged.len()), (2, 2, 2, 27));
+    // What is new comes first, wherever its key puts it.
+    world.tell("urban-dibao", "assistance-case", "late", &["crowd"], reviewed(29)).await;
+    hasty.drain().await.unwrap();
+    assert_eq!(world.texts("SELECT state || COUNT(*) FROM alert GROUP BY state").await, ["open30"]);
+}
