@@ -11,7 +11,9 @@ if [ -z "${CIVILHUB_OLD:-}" ]; then
   if [ ! -x "$CIVILHUB_OLD/civilhub" ]; then
     mkdir -p "$CIVILHUB_OLD"
     git archive "$commit" | tar x -C "$CIVILHUB_OLD"
-    (cd "$CIVILHUB_OLD" && CARGO_TARGET_DIR=target cargo build --locked --bin civilhub)
+    # Its profiles optimise more than one test needs. Only its lints stand behind them.
+    sed -i '/^\[profile/,$d' "$CIVILHUB_OLD/Cargo.toml"
+    (cd "$CIVILHUB_OLD" && CARGO_TARGET_DIR=target CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false cargo build --locked --bin civilhub)
     mv "$CIVILHUB_OLD/target/debug/civilhub" "$CIVILHUB_OLD"
     rm -rf "$CIVILHUB_OLD/target"
   fi
