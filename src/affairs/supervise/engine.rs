@@ -18,7 +18,7 @@ use super::{
     rule::Rule,
     verdict::{self, Verdict},
 };
-use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash, telemetry::record};
+use base::{clock, config::keys::Keys, domain::keyed_hash::KeyedHash, error::Fault, telemetry::record};
 use map::MapRuntime;
 use store::{
     Arg, Backend, Error, Rows, Store,
@@ -231,6 +231,12 @@ impl Engine {
             for (id, alert) in found.alerts {
                 all.alerts.entry(id).or_insert(alert);
             }
+        }
+        // A command has no log.
+        if !all.unjudged.is_empty() {
+            let message = format!("{} records are left out: the steps for their persons have run out", all.unjudged.len());
+            let hint = "let the condition go over fewer facts, as by `sharing` or `pairwise`";
+            all.failed.insert(String::new(), Fault::new(TOO_MANY_FACTS, message).hint(hint));
         }
         Ok(all)
     }

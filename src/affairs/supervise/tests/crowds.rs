@@ -79,6 +79,7 @@ async fn a_rule_ends_over_one_person_and_what_it_leaves_out_keeps_its_alerts() {
     hasty.steps = 1;
     let found = hasty.backtest().await.unwrap();
     assert_eq!((found.asked, found.looked, found.alerts.len(), found.unjudged.len()), (2, 2, 2, 27));
+    assert_eq!(found.failed.values().map(|fault| fault.code).collect::<Vec<_>>(), [crate::supervise::TOO_MANY_FACTS]);
     // What is new comes first, wherever its key puts it.
     world.tell("urban-dibao", "assistance-case", "late", &["crowd"], reviewed(29)).await;
     hasty.drain().await.unwrap();
