@@ -8,6 +8,7 @@ mod once;
 mod outage;
 mod receivers;
 mod router;
+pub mod routes;
 
 use std::{
     collections::BTreeMap,
@@ -27,14 +28,14 @@ use adapter::{
     ingest::BatchLimiter,
     spec::CompileMode,
 };
-use affairs::{community, settlement::processing::publish, supervise::engine::RuleEngine};
-use base::{
-    error::{Fault, Faults},
-    telemetry::{label, record},
-};
-use hub::{AT_START, Hub, agreement_audit, bulk::BulkRuntime, exchange, reload, restart, tls::ActiveCertificates, watch::Watch};
+use control::ControlView;
+use errors::{Fault, Faults};
 use lake::LakeTarget;
-use store::control::ControlView;
+use runtime::{AT_START, Hub, agreement_audit, bulk::BulkRuntime, monitor::Watch, reload, restart};
+use server::tls::ActiveCertificates;
+use settlement::processing::publish;
+use supervision::engine::RuleEngine;
+use telemetry::{label, record};
 
 /// The shutdown deadline for closing the database. The Helm chart allows 30 s, of which running batches may use 25 s.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(28);
@@ -185,7 +186,7 @@ impl RunningHub {
     /// Starts the tasks for verifications, settlements and community services.
     fn start_exchange(&mut self) {
         // Skip only the invalid provider. A fatal error would block every agreement change, including terminations.
-        let (providers, faults) = self.hub.usable_providers();
+        let (providers, faults) = exchange::usable_providers(&self.hub);
         if !faults.is_empty() {
             tracing::error!(error = %Faults(faults), "a provider is away: its address or keys cannot be used");
         }
@@ -307,9 +308,9 @@ fn with_listen_addresses(hub: &Arc<Hub>, (listen, secured): (Option<SocketAddr>,
 mod tests {
     use std::{fs, future::pending, path::Path};
 
-    use base::config::Config;
     use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology};
-    use hub::reload::ReloadWatcher;
+    use runtime::reload::ReloadWatcher;
+    use settings::Config;
 
     use super::*;
 
@@ -418,7 +419,7 @@ mod tests {
         let changed = tokio::time::timeout(Duration::from_secs(60), renewal.next(&hub)).await.unwrap();
         let running = Box::pin(running.reload(&changed)).await.unwrap();
         assert!(Arc::ptr_eq(&running.hub.agreements, &changed.agreements));
-        let (providers, faults) = running.hub.usable_providers();
+        let (providers, faults) = exchange::usable_providers(&running.hub);
         assert_eq!((providers.len(), faults.len()), (0, 1), "nor do its queries go into a mailbox");
         running.stop().await;
     }

@@ -13,7 +13,7 @@ from typing import Any
 import aio_pika
 from aio_pika.abc import AbstractChannel, AbstractQueue
 
-# As the hub declares its own, in src/bus/rabbit/topology.rs.
+# As the hub declares its own, in src/platform/bus/rabbit/topology.rs.
 QUORUM: dict[str, Any] = {"x-queue-type": "quorum"}
 WORK = QUORUM | {
     "x-dead-letter-exchange": "",

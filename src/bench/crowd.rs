@@ -12,11 +12,11 @@ use super::{
     meter::{Measure, Meter},
     pipeline::{Rows, dead_letter_error, delivered_count, payment, start_with},
 };
-use affairs::supervise::{engine::RuleEngine, rule};
-use base::error::Fault;
-use hub::Hub;
-use map::Row;
+use errors::Fault;
+use mapping::Row;
+use runtime::Hub;
 use simulate::numbers;
+use supervision::{engine::RuleEngine, rule};
 
 /// The number of accounts used in rotation for ordinary payments.
 const ACCOUNTS: u64 = 10_000;

@@ -8,12 +8,10 @@ use super::{
     meter::Meter,
     people::{self, Entry, Scores},
 };
-use ::people::identity::{IdentityKeys, PersonIndex, PersonQuery, StoreIndex, timings::Phase};
-use base::{
-    envelope::{ContentHash, EventId},
-    error::Fault,
-};
-use store::{Error, Store};
+use db::{Error, Store};
+use errors::Fault;
+use identity::index::{IdentityKeys, PersonIndex, PersonQuery, StoreIndex, timings::Phase};
+use model::event::{ContentHash, EventId};
 
 /// Fixed keys for the benchmark's index, so that an interrupted run can be resumed.
 const KEYS: ([u8; 32], [u8; 32]) = ([11; 32], [12; 32]);

@@ -8,8 +8,9 @@ use super::{
     meter::Meter,
     people::{self, People, Scores, agreement},
 };
-use ::people::identity::link::{Engine, Model, RawRecord, Record, Rules, Weights, batch};
-use base::{clock::cpu_time, error::Fault};
+use errors::Fault;
+use identity::linkage::{Engine, Model, RawRecord, Record, Rules, Weights, batch};
+use model::clock::cpu_time;
 
 /// The number of records timed at each index size.
 const WINDOW: usize = 100_000;

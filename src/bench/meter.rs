@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
-use base::clock::cpu_time;
+use model::clock::cpu_time;
 
 /// The throughput and resource use of one benchmark run.
 #[derive(Debug, Clone, Serialize)]

@@ -15,19 +15,17 @@ use serde_json::json;
 
 use super::meter::{Measure, Meter};
 use crate::roles::{Role, RunningHub};
-use affairs::verification::{UNREADABLE, authorisation, request};
-use base::{
-    clock,
-    config::Config,
-    error::Fault,
-    signature::{
-        algorithm::{self, Algorithm, Sign},
-        sign::Signer,
-    },
+use api::v1::keys;
+use crypto::signature::{
+    algorithm::{self, Algorithm, Sign},
+    sign::Signer,
 };
-use hub::Hub;
+use errors::Fault;
+use model::clock;
+use runtime::Hub;
+use settings::Config;
 use simulate::serve::mock_banks::{self, BankProtocol, banks};
-use web::api::v1::keys;
+use verification::{UNREADABLE, authorisation, request};
 
 /// The slug of the partner that sends the signed requests.
 const PARTNER: &str = "bench";
@@ -69,10 +67,10 @@ pub async fn prepare(config: &mut Config, folder: &Path) -> Result<(), Fault> {
         std::fs::create_dir_all(made).map_err(|error| failed(&error))?;
     }
     // Use the built-in examples, because a department's files may contain a real bank's URL.
-    let examples = shipped::examples()?;
+    let examples = assets::examples()?;
     for bank in banks() {
         let name = format!("bank-{}.toml", bank.code.to_ascii_lowercase());
-        base::agreements::example::copy(examples.join(&name), partners.join(&name)).map_err(|error| failed(&error))?;
+        model::agreements::example::copy(examples.join(&name), partners.join(&name)).map_err(|error| failed(&error))?;
         let speech = BankProtocol::of(&bank.transport);
         let url = mock_banks::start(&folder.join("banks"), &bank.code, speech, Arc::default()).await;
         // The lower-case name overrides the bank's real URL, wherever that is set.
@@ -91,7 +89,7 @@ pub async fn prepare(config: &mut Config, folder: &Path) -> Result<(), Fault> {
 /// The API is not running, or rejects a request.
 pub async fn measure_signed_requests(running: &RunningHub, name: Algorithm, count: usize) -> Result<SignedRequestResult, Fault> {
     let (secret, public) = algorithm::generate(name)?;
-    let added = keys::add(&running.hub.store, PARTNER, public.as_ref(), store::control::Actor::unrecorded("bench"))
+    let added = keys::add(&running.hub.store, PARTNER, public.as_ref(), ledger::actor::Actor::unrecorded("bench"))
         .await
         .map_err(|error| error.fault())?;
     let keyid = added.ok_or_else(|| failed(&"no key"))?.id();
@@ -157,7 +155,7 @@ pub async fn measure_verifications(hub: &Arc<Hub>, requests: usize) -> Result<Ve
         request::begin(&books, &ask.map_err(|error| failed(&error))?, "bench").await?;
     }
     let meter = Meter::start();
-    let running = RunningHub::start(hub, Role::Exchange).await.map_err(|faults| failed(&base::error::Faults(faults)))?;
+    let running = RunningHub::start(hub, Role::Exchange).await.map_err(|faults| failed(&errors::Faults(faults)))?;
     let wanted = i64::try_from(requests).unwrap_or(i64::MAX);
     let mut reports = 0;
     while reports < wanted {
@@ -184,7 +182,7 @@ mod tests {
     async fn a_bank_is_asked_at_its_simulator() {
         let (dir, mut config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
         config.paths.partners = dir.path().join("department");
-        base::agreements::example::copy_all(&shipped::examples().unwrap(), &config.paths.partners).unwrap();
+        model::agreements::example::copy_all(&assets::examples().unwrap(), &config.paths.partners).unwrap();
         std::fs::write(config.paths.partners.join("bank-icbc.toml"), "[query]\nurl = 'real'").unwrap();
         config.env.insert("bank_icbc_query_url".to_owned(), "real".to_owned());
         prepare(&mut config, dir.path()).await.unwrap();

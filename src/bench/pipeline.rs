@@ -18,21 +18,20 @@ use super::meter::{Measure, Meter};
 use adapter::{
     ingest::{AdapterContext, BatchLimiter},
     run::Poller,
-    source::{self, Batch, Position, Source},
 };
-use base::{
-    envelope::{Delivery, Outcome, SubscriptionId, Target},
-    error::{Code, Fault},
-};
-use hub::Hub;
-use lake::LakeTarget;
-use map::{Row, data::RowMetadata};
-use pipeline::deliver::{
+use control::ControlView;
+use dispatcher::{
     lane::{self, Lane},
     linger::Linger,
     worker::Worker,
 };
-use store::{control::ControlView, ledger::books::books};
+use errors::{Code, Fault};
+use lake::LakeTarget;
+use ledger::books::books;
+use mapping::{Row, data::RowMetadata};
+use model::event::{Delivery, Outcome, SubscriptionId, Target};
+use runtime::Hub;
+use sources::{Batch, Position, Source};
 
 /// The benchmark cannot run or finish, for example because the `fund-payment` adapter or the partner is missing.
 pub const NOT_READY: Code = Code::new(1008);
@@ -180,7 +179,7 @@ pub(super) struct Rows<F> {
 
 #[async_trait]
 impl<F: Fn(u64) -> Row + Send + Sync> Source for Rows<F> {
-    async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, source::Error> {
+    async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, sources::Error> {
         let start = position.0.as_u64().unwrap_or(0);
         let end = (start + max as u64).min(self.count);
         let rows = (start..end).map(&self.row).collect();

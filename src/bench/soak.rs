@@ -17,10 +17,10 @@ use super::{
     meter::memory_and_descriptors,
     pipeline::{self, dead_letter_error, delivered_count, row, start},
 };
-use adapter::source::{self, Batch, Position, Source};
-use base::error::Fault;
-use hub::Hub;
-use store::ledger::books;
+use errors::Fault;
+use ledger::books;
+use runtime::Hub;
+use sources::{Batch, Position, Source};
 
 /// The number of resource samples taken during a run.
 const SAMPLES: u32 = 60;
@@ -156,7 +156,7 @@ struct PacedSource {
 
 #[async_trait]
 impl Source for PacedSource {
-    async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, source::Error> {
+    async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, sources::Error> {
         let start = position.0.as_u64().unwrap_or(0);
         let due = |now: Instant| {
             #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a positive count of records")]

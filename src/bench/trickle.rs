@@ -6,13 +6,13 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::pipeline::NOT_READY;
-use base::{
-    clock,
-    envelope::{ContentHash, Delivery, DeliveryId, Event, EventId, Outcome, Target},
-    error::Fault,
-};
-use hub::Hub;
+use errors::Fault;
 use lake::{LakeOptions, LakeTarget};
+use model::{
+    clock,
+    event::{ContentHash, Delivery, DeliveryId, Event, EventId, Outcome, Target},
+};
+use runtime::Hub;
 
 const DAY: Duration = Duration::from_secs(86_400);
 const DATASET: &str = "assistance-payment";

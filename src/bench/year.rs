@@ -13,13 +13,13 @@ use super::{
     pipeline::{NOT_READY, PAYMENTS, dead_letter_error, delivered_count, payments, start_with},
     trickle::{expect_rows, run_maintenance},
 };
-use base::{clock, error::Fault};
-use hub::{Hub, retention, storage_usage};
+use db::{Error, Store};
+use errors::Fault;
 use lake::{LakeOptions, LakeTarget};
-use store::{
-    Error, Store,
-    ledger::{archive, books, trace, verify},
-};
+use ledger::{archive, books, trace, verify};
+use model::clock;
+use retention::storage_usage;
+use runtime::Hub;
 
 const MONTHS: u64 = 12;
 const DAY: Duration = Duration::from_secs(86_400);

@@ -8,12 +8,12 @@ use super::{
     Global, adapter_docs as docs, adapter_kit, adapter_lint as lint, adapter_new as new, adapter_run as run,
     adapter_test as test, control, load, output, reread,
 };
+use ::control::PauseTarget;
 use adapter::{
     sample,
     spec::{self, AdapterSpec, ObjectSpec},
 };
-use base::error::{Code, Fault, Faults};
-use store::control::PauseTarget;
+use errors::{Code, Fault, Faults};
 
 /// No adapter has this name, or the input file matches none of the adapter's objects.
 pub const NO_SUCH_ADAPTER: Code = Code::new(1011);
@@ -80,11 +80,11 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         }
         Command::List(format) => list(&dir, format),
         Command::Run(args) => run::run(global, &dir, args).await,
-        Command::New(args) => new::new(global, &shipped::writable_adapters(dir)?, &args).await,
+        Command::New(args) => new::new(global, &assets::writable_adapters(dir)?, &args).await,
         Command::Infer(args) => new::infer(&dir, &args),
         Command::Coverage(args) => adapter_kit::coverage(&dir, &args),
         Command::Docs(args) => docs::docs(global, &args),
-        Command::Play(args) => docs::play(global, &shipped::writable_adapters(dir)?, &args).await,
+        Command::Play(args) => docs::play(global, &assets::writable_adapters(dir)?, &args).await,
         Command::Lint(args) => lint::run(global, &dir, args).await,
         Command::Test(args) => test::run(global, &dir, &args),
     }

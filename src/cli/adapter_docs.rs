@@ -9,9 +9,10 @@ use rand::Rng;
 
 use super::{Global, adapter::find, adapter_lint::registry, output};
 use adapter::spec::AdapterSpec;
-use base::{config::keys::Keys, error::Faults};
-use hub::{HubDefinitions, SecretsPolicy};
-use kit::{docs, play, scaffold::unwritten};
+use adapter_tools::{docs, play, scaffold::unwritten};
+use errors::Faults;
+use runtime::{HubDefinitions, SecretsPolicy};
+use settings::keys::Keys;
 
 #[derive(clap::Args)]
 pub(super) struct DocsArgs {

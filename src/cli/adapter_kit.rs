@@ -9,8 +9,8 @@ use serde_json::json;
 
 use super::{adapter::find, output};
 use adapter::spec::{self, AdapterSpec};
-use base::error::{Fault, Faults};
-use kit::coverage;
+use adapter_tools::coverage;
+use errors::{Fault, Faults};
 
 /// Selects one adapter or all adapters.
 #[derive(clap::Args)]
@@ -68,7 +68,7 @@ pub(super) fn coverage(dir: &Path, args: &CoverageArgs) -> anyhow::Result<ExitCo
         .iter()
         .filter(|one| one.percent() < usize::from(args.min))
         .map(|one| {
-            Fault::new(kit::COVERAGE, format!("{} % of the fields of `{}` are mapped", one.percent(), one.system))
+            Fault::new(adapter_tools::COVERAGE, format!("{} % of the fields of `{}` are mapped", one.percent(), one.system))
                 .expected(format!("{} % at least", args.min))
                 .hint("map the fields, or list them in `[ignore]` with the reason")
         })

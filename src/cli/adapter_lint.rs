@@ -11,9 +11,10 @@ use super::{
     output,
 };
 use adapter::spec::AdapterSpec;
-use base::{error::Faults, schema::SchemaRegistry};
-use kit::lint::{self, Finding};
-use store::Store;
+use adapter_tools::lint::{self, Finding};
+use db::Store;
+use errors::Faults;
+use model::schema::SchemaRegistry;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -25,7 +26,7 @@ pub(super) struct Args {
 
 /// Loads the configured schemas together with the hub's code lists.
 pub(super) fn registry(global: &Global) -> anyhow::Result<SchemaRegistry> {
-    Ok(hub::registry(&global.config()?).map_err(Faults)?)
+    Ok(runtime::registry(&global.config()?).map_err(Faults)?)
 }
 
 pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Result<ExitCode> {

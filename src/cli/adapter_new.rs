@@ -13,9 +13,9 @@ use super::{
     adapter_lint::registry,
     output,
 };
-use adapter::source::live;
-use base::error::{Fault, Faults};
-use kit::{infer, scaffold};
+use adapter_tools::{infer, scaffold};
+use errors::{Fault, Faults};
+use sources::live;
 
 #[derive(clap::Args)]
 pub(super) struct NewArgs {

@@ -16,19 +16,15 @@ use super::{
 use adapter::{
     event::EventMaker,
     sample,
-    source::{self, ObjectOptions, SourceContext},
     spec::{AdapterSpec, FileNameCache, ObjectSpec, SourceKind},
 };
-use base::{
-    clock,
-    config::{Config, keys::Keys},
-    domain::keyed_hash::KeyedHash,
-    error::{Code, Fault, Faults},
-    schema::SchemaRegistry,
-};
-use kit::{conformance, shared_keys::SharedKeys};
-use map::{MapRuntime, Row};
-use store::Store;
+use adapter_tools::{conformance, shared_keys::SharedKeys};
+use db::Store;
+use errors::{Code, Fault, Faults};
+use mapping::{MapRuntime, Row};
+use model::{china::keyed_hash::KeyedHash, clock, schema::SchemaRegistry};
+use settings::{Config, keys::Keys};
+use sources::{ObjectOptions, SourceContext};
 
 /// The system cannot be queried with `--live`, because it pushes its data or sends files.
 pub const NOT_QUERYABLE: Code = Code::new(1027);
@@ -174,7 +170,7 @@ impl Mapping {
         let objects: Vec<ObjectOptions> = wanted.iter().copied().map(ObjectOptions::from).collect();
         let context =
             SourceContext { store: Store::open("sqlite::memory:").await?, inbox: config.inbox(), env: config.env.clone() };
-        let sources = source::open(&spec.slug, &spec.source, &objects, &context).map_err(Faults)?;
+        let sources = sources::open(&spec.slug, &spec.source, &objects, &context).map_err(Faults)?;
         for (object, (name, mut source)) in wanted.iter().zip(sources) {
             match tokio::time::timeout(SAMPLE_TIMEOUT, source.glance(limit)).await {
                 Ok(Ok(batch)) => {
@@ -184,7 +180,7 @@ impl Mapping {
                 Ok(Err(error)) => self.report_errors(&[error.fault()]),
                 Err(_) => {
                     let fault =
-                        Fault::new(source::UNREACHABLE, format!("`{name}` gave no row within {} s", SAMPLE_TIMEOUT.as_secs()));
+                        Fault::new(sources::UNREACHABLE, format!("`{name}` gave no row within {} s", SAMPLE_TIMEOUT.as_secs()));
                     self.report_errors(&[fault.hint("put an index on the column of the watermark")]);
                 }
             }

@@ -15,8 +15,8 @@ use adapter::{
     sample,
     spec::AdapterSpec,
 };
-use base::schema::SchemaRegistry;
-use kit::conformance::{self, CheckResult};
+use adapter_tools::conformance::{self, CheckResult};
+use model::schema::SchemaRegistry;
 
 /// Such a case passes like any other, and would be taken for proof that the adapter works.
 const ONLY_FAULTS: &str =

@@ -3,12 +3,11 @@
 use std::{collections::BTreeSet, process::ExitCode};
 
 use super::{Global, ledger::print, output, trace::format_timestamp};
-use base::{clock, envelope::PersonKey, error::Fault};
-use people::identity::all_keys;
-use store::{
-    Store,
-    ledger::{archive, line},
-};
+use db::Store;
+use errors::Fault;
+use identity::index::all_keys;
+use ledger::{archive, line};
+use model::{clock, event::PersonKey};
 
 /// The entry kinds that routers and delivery lanes write. Other ledger chains are never archived.
 const KINDS: [&str; 8] = ["received", "delivered", "rejected", "parked", "superseded", "duplicate", "flagged", "replayed"];
@@ -102,7 +101,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 
 /// Returns the ledger rows about a person, without duplicates. Rows from before a merge are filed under the former keys, and
 /// one event may name several of those keys.
-async fn of_person(store: &Store, key: &str) -> Result<Vec<line::LedgerRow>, store::Error> {
+async fn of_person(store: &Store, key: &str) -> Result<Vec<line::LedgerRow>, db::Error> {
     let keys = all_keys(store, key).await?;
     let mut lines: Vec<line::LedgerRow> = line::of_persons(store, keys).await?.into_iter().map(|(_, line)| line).collect();
     lines.dedup();

@@ -3,17 +3,13 @@
 use serde_json::json;
 
 use super::{control::user, output};
-use base::{
-    clock,
-    config::{Config, keys::Keys},
-    error::Fault,
-    telemetry::log::redact_numbers,
-};
-use people::identity::IdentityKeys;
-use store::{
-    Store,
-    ledger::{Entry, Kind, chain},
-};
+use db::Store;
+use errors::Fault;
+use identity::index::IdentityKeys;
+use ledger::{Entry, Kind, chain};
+use model::clock;
+use settings::{Config, keys::Keys};
+use telemetry::log::redact_numbers;
 
 /// A description of the unmasked data that a command is about to show.
 pub(super) struct DataAccess<'a> {
@@ -57,7 +53,7 @@ pub(super) async fn keys(config: &Config, store: &Store) -> Result<Option<Keys>,
     let fits = IdentityKeys::of(&keys).verify_against(store).await;
     match fits {
         Ok(()) => Ok(Some(keys)),
-        Err(store::Error::Unfit(_)) => Ok(None),
+        Err(db::Error::Unfit(_)) => Ok(None),
         Err(error) => Err(error.fault()),
     }
 }

@@ -6,12 +6,10 @@ use serde::Serialize;
 
 use super::{Global, output};
 use crate::bench::{meter::Measure, pipeline, relay, soak};
-use base::{
-    config::{BusKind, Config},
-    error::Faults,
-};
 use bus::Topology;
-use hub::Hub;
+use errors::Faults;
+use runtime::Hub;
+use settings::{BusKind, Config};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

@@ -9,8 +9,9 @@ use crate::{
     bench::partners::{self, SignedRequestResult, VerificationResult},
     roles::{Role, RunningHub},
 };
-use base::{error::Faults, signature::algorithm::Algorithm};
-use hub::Hub;
+use crypto::signature::algorithm::Algorithm;
+use errors::Faults;
+use runtime::Hub;
 use simulate::serve::mock_banks::banks;
 
 #[derive(clap::Args)]

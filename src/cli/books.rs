@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use serde_json::json;
 
 use super::{Global, control::By, output};
-use store::ledger::{
+use ledger::{
     books::{self, BalanceRow},
     writeoff,
 };

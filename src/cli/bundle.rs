@@ -21,14 +21,13 @@ use zip::{ZipWriter, write::SimpleFileOptions};
 
 use super::{Global, init::NOT_WRITTEN, output, schema::unreadable};
 use adapter::spec::CompileMode;
-use base::{
-    clock,
-    config::{Config, keys::Keys, origin},
-    error::Fault,
-    telemetry::log::redact_numbers,
-};
-use hub::{HubDefinitions, SecretsPolicy, doctor};
-use store::{Store, health, ledger::books};
+use db::{Store, health};
+use errors::Fault;
+use ledger::books;
+use model::clock;
+use runtime::{HubDefinitions, SecretsPolicy};
+use settings::{Config, keys::Keys, origin};
+use telemetry::log::redact_numbers;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -108,7 +107,7 @@ fn plans(config: &Config) -> Value {
     match HubDefinitions::load_with(config, &Keys::dry_run(), SecretsPolicy::Optional, CompileMode::WhenNeeded) {
         Err(faults) => json!({ "faults": faults.iter().map(|fault| fault.code.to_string()).collect::<Vec<_>>() }),
         Ok(plans) => {
-            let agreement = |agreement: &base::agreements::agreement::Agreement| json!({ "id": agreement.id, "dataset": agreement.dataset, "from": clock::iso_date(agreement.valid_from), "to": clock::iso_date(agreement.valid_to), "fields": agreement.fields.len() });
+            let agreement = |agreement: &model::agreements::agreement::Agreement| json!({ "id": agreement.id, "dataset": agreement.dataset, "from": clock::iso_date(agreement.valid_from), "to": clock::iso_date(agreement.valid_to), "fields": agreement.fields.len() });
             let partners = plans.agreements.partners().iter();
             json!({
                 "schemas": plans.registry.iter().map(|schema| schema.id()).collect::<Vec<_>>(),
@@ -140,14 +139,14 @@ async fn counts(store: &Store) -> Vec<(&'static str, String)> {
     let dead = "SELECT code, stage, state, system, dataset, subscription, COUNT(*), MIN(at), MAX(at) FROM dead \
                 GROUP BY code, stage, state, system, dataset, subscription ORDER BY 1, 2, 3, 4, 5, 6";
     if let Ok(rows) = store.read(dead, &[]).await {
-        let row = |row: &store::Row| {
+        let row = |row: &db::Row| {
             json!({ "code": row.text(0), "stage": row.text(1), "state": row.text(2), "system": row.text(3), "dataset": row.text(4),
                     "subscription": row.text(5), "letters": row.int(6), "first": row.int(7), "last": row.int(8) })
         };
         entries.push(("dead.json", pretty(&rows.iter().map(row).collect())));
     }
     if let Ok(rows) = store.read("SELECT queue, messages, at, settled, oldest_at FROM queue_depth ORDER BY queue", &[]).await {
-        let row = |row: &store::Row| json!({ "queue": row.text(0), "messages": row.int(1), "at": row.int(2), "settled": row.int(3), "oldest_at": row.int(4) });
+        let row = |row: &db::Row| json!({ "queue": row.text(0), "messages": row.int(1), "at": row.int(2), "settled": row.int(3), "oldest_at": row.int(4) });
         entries.push(("queues.json", pretty(&rows.iter().map(row).collect())));
     }
     entries

@@ -6,23 +6,23 @@ use serde_json::json;
 
 use super::{Global, output};
 use adapter::spec::AdapterSpec;
-use affairs::{community, supervise::rule};
-use base::{
+use adapter_tools::lint;
+use crypto::signature::algorithm;
+use db::Store;
+use dispatcher::webhook::Webhook;
+use errors::Fault;
+use model::{
     agreements::partner::{Partner, Transport},
     clock,
-    config::keys::Keys,
-    envelope::BACKFILL,
-    error::Fault,
-    signature::algorithm,
+    event::BACKFILL,
 };
-use hub::{HubDefinitions, SecretsPolicy, doctor};
-use kit::lint;
-use pipeline::deliver::webhook::Webhook;
-use store::Store;
+use runtime::{HubDefinitions, SecretsPolicy};
+use settings::keys::Keys;
+use supervision::rule;
 
 /// The system names that the hub uses for itself in events, reconciliation and the ledger.
 const RESERVED_SYSTEMS: [&str; 7] =
-    [BACKFILL, people::stewardship::SYSTEM, community::SYSTEM, "console", "exchange", "settlement", "supervise"];
+    [BACKFILL, identity::stewardship::SYSTEM, community::SYSTEM, "console", "exchange", "settlement", "supervise"];
 
 /// Returns a warning if an adapter has the name of a hub component. It is not an error, because an adapter that has already
 /// delivered records cannot simply be renamed.
@@ -37,7 +37,7 @@ pub(super) fn reserved_name_warning(slug: &str) -> Option<String> {
 /// Returns errors in the policy, the model, the rules, the log and trace settings, and the console's login settings.
 fn settings_errors(global: &Global) -> Vec<Fault> {
     let Ok(config) = global.config() else { return Vec::new() };
-    [doctor::degrading_errors(&config), hub::oidc::faults(&config), doctor::startup_errors(&config)].concat()
+    [doctor::degrading_errors(&config), auth::oidc::faults(&config), doctor::startup_errors(&config)].concat()
 }
 
 pub(super) async fn run(global: &Global, format: output::Format) -> anyhow::Result<ExitCode> {
@@ -61,8 +61,8 @@ pub(super) async fn run(global: &Global, format: output::Format) -> anyhow::Resu
                 warnings.extend(rules.iter().flat_map(|rule| rule.warnings(&plans.registry)).map(|fault| fault.to_string()));
                 let mut doors = webhook_errors(&plans);
                 doors.extend(plans.adapters.iter().flat_map(|spec| spec.missing_schemas(&plans.registry)));
-                doors.extend(hub::lake_faults(plans.agreements.partners(), &plans.registry));
-                match hub::connected(plans.adapters.clone(), &config.hub.systems, global.config.as_deref()) {
+                doors.extend(runtime::lake_faults(plans.agreements.partners(), &plans.registry));
+                match runtime::connected(plans.adapters.clone(), &config.hub.systems, global.config.as_deref()) {
                     Ok(adapters) => warnings.extend(adapters.iter().flat_map(|spec| source_warnings(spec, &store))),
                     Err(faults) => doors.extend(faults),
                 }
@@ -127,7 +127,7 @@ fn warnings(plans: &HubDefinitions) -> Vec<String> {
 
 /// Returns warnings that explain why verification queries cannot be sent to a provider. The hub still starts.
 fn provider_warnings(partner: &Partner) -> Vec<String> {
-    let faults = hub::exchange::provider_at_url(&Keys::dry_run(), partner).err().unwrap_or_default();
+    let faults = exchange::provider_at_url(&Keys::dry_run(), partner).err().unwrap_or_default();
     faults.iter().map(|fault| format!("`{}` will not be asked: {fault}", partner.slug)).collect()
 }
 
@@ -141,14 +141,14 @@ fn file_transport_warnings(partner: &Partner) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use base::agreements::{Agreements, keys::AgreementKeys};
+    use model::agreements::{Agreements, keys::AgreementKeys};
 
     use super::*;
 
     /// A mistyped key was found good, and its partner got nothing from then on.
     #[test]
     fn a_key_of_files_that_cannot_be_used_is_told() {
-        let (dir, good) = (tempfile::tempdir().unwrap(), hub::exchange::public_key(&Keys::dry_run(), "finance"));
+        let (dir, good) = (tempfile::tempdir().unwrap(), exchange::public_key(&Keys::dry_run(), "finance"));
         for (keys, expected) in [
             (format!("public_key = '{good}'\nnext_public_key = '{good}'"), Some(0)),
             (format!("public_key = '{good}'\nnext_public_key = 'ed25519:short'"), Some(1)),
@@ -169,7 +169,7 @@ mod tests {
     #[test]
     fn an_adapter_that_is_named_as_a_part_of_the_hub_is_told() {
         let (dir, root) = (tempfile::tempdir().unwrap(), std::path::Path::new(env!("CARGO_MANIFEST_DIR")));
-        let mut config = base::config::Config::load(None, None).unwrap();
+        let mut config = settings::Config::load(None, None).unwrap();
         (config.paths.schemas, config.paths.partners) = (root.join("schemas"), dir.path().to_owned());
         let (mut plans, _) = HubDefinitions::of_good_partners(&config, &Keys::dry_run()).unwrap();
         for (slug, expected) in [("funeral", false), ("console", true), ("person-index", true), ("community-services", true)] {

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use super::{Global, audit, output, trace::format_timestamp};
-use people::stewardship::citizen::{CitizenReport, Record};
+use identity::stewardship::citizen::{CitizenReport, Record};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -27,7 +27,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         let sight = audit::DataAccess {
             what: "citizen",
             about: &about,
-            system: people::stewardship::SYSTEM,
+            system: identity::stewardship::SYSTEM,
             dataset: "person",
             reason: "",
         };
@@ -52,7 +52,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 }
 
 fn heading(citizen: &CitizenReport) -> String {
-    let keys = |keys: &[base::envelope::PersonKey]| keys.iter().map(|key| key.as_str()).collect::<Vec<_>>().join(", ");
+    let keys = |keys: &[model::event::PersonKey]| keys.iter().map(|key| key.as_str()).collect::<Vec<_>>().join(", ");
     let mut lines = vec![format!("Person {}", citizen.person_key)];
     if !citizen.former_keys.is_empty() {
         lines.push(format!("Former keys: {}", keys(&citizen.former_keys)));
@@ -95,7 +95,7 @@ pub(super) fn records(records: &[Record]) -> comfy_table::Table {
 
 fn history(records: &[Record]) -> comfy_table::Table {
     let words = records.iter().flat_map(|record| record.history.iter().map(move |word| (record, word)));
-    let row = |(record, word): (&Record, &people::stewardship::citizen::RecordVersion)| {
+    let row = |(record, word): (&Record, &identity::stewardship::citizen::RecordVersion)| {
         let says = word.says.iter().map(|(field, value)| format!("{field} {value}")).collect::<Vec<_>>().join("\n");
         [format_timestamp(word.at), record.system.clone(), record.id.clone(), says]
     };

@@ -3,10 +3,8 @@
 use std::process::ExitCode;
 
 use super::{Global, output};
-use base::{
-    config::origin::{self, Entry},
-    error::Faults,
-};
+use errors::Faults;
+use settings::origin::{self, Entry};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

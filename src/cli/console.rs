@@ -5,12 +5,13 @@ use std::{io::Read, path::PathBuf, process::ExitCode};
 use serde_json::json;
 
 use super::{Global, output, trace::format_timestamp};
-use base::{config::origin::without_secrets, error::Fault};
-use store::Store;
-use web::console::{
+use console::{
     BAD_ACCOUNT, Role,
     account::{self, Account, NewAccount},
 };
+use db::Store;
+use errors::Fault;
+use settings::origin::without_secrets;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -82,7 +83,7 @@ impl Secret {
     fn read(&self) -> Result<String, Fault> {
         let mut text = String::new();
         let read = match &self.password_file {
-            Some(path) => base::text_file::read(path).map(|read| text = read),
+            Some(path) => files::text_file::read(path).map(|read| text = read),
             None => std::io::stdin().take(4096).read_to_string(&mut text).map(|_| ()),
         };
         read.map_err(|error| Fault::new(BAD_ACCOUNT, format!("the password cannot be read: {error}")))?;
@@ -147,7 +148,7 @@ async fn list(store: &Store, format: output::Format) -> anyhow::Result<()> {
     }
     let row = |account: &Account| {
         let locked =
-            if account.locked_until > base::clock::millis() { format_timestamp(account.locked_until) } else { String::new() };
+            if account.locked_until > model::clock::millis() { format_timestamp(account.locked_until) } else { String::new() };
         let (name, role, login) = (account.name.clone(), account.role.as_str().to_owned(), account.login.to_owned());
         [name, role, account.division.clone(), login, account.state.clone(), locked, format_timestamp(account.created_at)]
     };

@@ -7,12 +7,12 @@ use std::{
 };
 
 use super::{Global, output};
-use base::config::{Config, keys::Keys};
-use store::{
+use control::PauseTarget;
+use db::{
     Store,
-    control::{self, PauseTarget},
     process::{self, Process},
 };
+use settings::{Config, keys::Keys};
 
 /// The `--by` option, which names the operator for the audit log.
 #[derive(clap::Args)]
@@ -88,12 +88,12 @@ const WAIT_NOTICE_DELAY: Duration = Duration::from_secs(5);
 /// Waits until running routers have loaded the local adapter and partner files, and warns on timeout. An operator who
 /// corrects a file and then resends records expects the correction to apply.
 pub(super) async fn wait_for_reload(config: &Config, store: &Store, keys: &Keys) -> anyhow::Result<()> {
-    if hub::HubDefinitions::of_partners(config, keys).is_err() {
+    if runtime::HubDefinitions::of_partners(config, keys).is_err() {
         eprintln!(
             "warning: a partner file or a schema has a fault, and its last good version holds; `civilhub check` says which"
         );
     }
-    let here = hub::digests(config, keys);
+    let here = runtime::digests(config, keys);
     let (began, mut told) = (Instant::now(), false);
     loop {
         let running = process::routers(process::list(store).await.map_err(|error| error.fault())?, config.bus.kind);

@@ -6,13 +6,11 @@ use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
 use super::{Global, control, output, trace::format_timestamp};
-use base::{config::keys::Keys, error::Fault};
-use pipeline::replay;
-use store::{
-    Store,
-    control::Actor,
-    dead::{self, Filter, Summary},
-};
+use db::Store;
+use dead_letters::{Filter, Summary, replay};
+use errors::Fault;
+use ledger::actor::Actor;
+use settings::keys::Keys;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -62,7 +60,7 @@ enum Command {
     Stop,
 }
 
-/// The state names, as serialised by [`dead::State`].
+/// The state names, as serialised by [`dead_letters::State`].
 const STATES: [&str; 6] = ["parked", "rejected", "replaying", "underway", "replayed", "discarded"];
 
 #[derive(clap::Args)]
@@ -158,7 +156,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 }
 
 async fn groups(store: &Store, division: &str, limit: i64, format: output::Format) -> anyhow::Result<ExitCode> {
-    let groups = dead::groups(store, base::domain::division::stem(division), limit).await.map_err(|error| error.fault())?;
+    let groups =
+        dead_letters::groups(store, model::china::division::stem(division), limit).await.map_err(|error| error.fault())?;
     output::warn_if_limited(groups.len(), limit);
     if format.is_json() {
         output::json(&groups)?;
@@ -208,7 +207,7 @@ fn concurrent_change_warning(count: u64, asked: u64) -> Option<String> {
 }
 
 async fn list(store: &Store, filter: Filter, format: output::Format) -> anyhow::Result<ExitCode> {
-    let letters = dead::list(store, &filter).await.map_err(|error| error.fault())?;
+    let letters = dead_letters::list(store, &filter).await.map_err(|error| error.fault())?;
     output::warn_if_limited(letters.len(), filter.limit);
     if format.is_json() {
         output::json(&letters)?;
@@ -243,7 +242,7 @@ fn faults(faults: &Value) -> String {
 }
 
 async fn show(store: &Store, keys: &Keys, adapters: &Path, id: String, format: output::Format) -> anyhow::Result<ExitCode> {
-    let letters = dead::list(store, &Filter { id: Some(id.clone()), limit: 1, ..Filter::default() })
+    let letters = dead_letters::list(store, &Filter { id: Some(id.clone()), limit: 1, ..Filter::default() })
         .await
         .map_err(|error| error.fault())?;
     let Some(letter) = letters.first() else {
@@ -252,7 +251,7 @@ async fn show(store: &Store, keys: &Keys, adapters: &Path, id: String, format: o
     // For a rejected row, `dataset` holds the name of the adapter object. If the adapter is missing, field names stay hidden.
     let spec = adapter::spec::list_all(adapters).0.into_iter().find(|spec| spec.slug.as_str() == letter.system);
     let stated = spec.map(|spec| spec.declared_field_names(&letter.dataset)).unwrap_or_default();
-    let body = dead::masked_body(store, keys, &id, &stated).await.map_err(|error| error.fault())?;
+    let body = dead_letters::masked_body(store, keys, &id, &stated).await.map_err(|error| error.fault())?;
     if format.is_json() {
         output::json(&json!({ "letter": letter, "body": body }))?;
     } else {

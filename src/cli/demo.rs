@@ -18,14 +18,12 @@ use crate::{
     demo::{bank, province, sources},
     roles::{Role, RunningHub},
 };
-use base::{
-    config::Config,
-    error::{Code, Fault, Faults},
-    permissions, telemetry,
-};
 use bus::STORAGE;
-use hub::{Hub, depths};
-use store::{Store, ledger};
+use db::Store;
+use errors::{Code, Fault, Faults};
+use files::permissions;
+use runtime::{Hub, depths};
+use settings::Config;
 use summary::summary;
 
 /// The demo could not write the simulated data or start its stub systems.
@@ -48,7 +46,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let mut config = trial::config_with_partners(global, "data/demo").await?;
     // Let a visitor explore the whole console with one account.
     config.console.separate_duties = false;
-    permissions::set_umask(&config.hub.data, &hub::doctor::lake_folder(&config).unwrap_or_default());
+    permissions::set_umask(&config.hub.data, &doctor::lake_folder(&config).unwrap_or_default());
     // Lock before writing anything. A second demo would otherwise write its own stub bank into the first demo's partner
     // files.
     let _lock = lock(&config.hub.data)?;

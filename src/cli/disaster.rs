@@ -10,13 +10,15 @@ use std::{
 use serde_json::json;
 
 use super::{Global, audit, control::user, input, output};
-use affairs::disaster::{
+use db::Store;
+use disaster::{
     BAD_FIGURES, agency_figures, person_lists,
     report_actions::{self, Officer, ReportAction, Step},
 };
-use base::{config::Config, error::Fault};
 use display::{list, lists, parse_time, reports, show};
-use store::{Store, control::Actor};
+use errors::Fault;
+use ledger::actor::Actor;
+use settings::Config;
 
 #[derive(clap::Args)]
 pub(super) struct Args {

@@ -3,11 +3,11 @@
 use std::process::ExitCode;
 
 use super::{Global, output};
-use affairs::{
-    disaster::{pad_division_code, stem},
-    disclosure::{self, INVALID_NOTICE_QUERY},
-};
-use base::{clock, config::keys::Keys, domain::division, error::Fault};
+use disaster::{pad_division_code, stem};
+use disclosure::INVALID_NOTICE_QUERY;
+use errors::Fault;
+use model::{china::division, clock};
+use settings::keys::Keys;
 
 #[derive(clap::Args)]
 pub(super) struct Args {

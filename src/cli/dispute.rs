@@ -7,20 +7,20 @@ use std::process::ExitCode;
 use serde_json::{Value, json};
 
 use super::{Global, control::user, output};
-use affairs::correction::{
+use display::{dispute_json, last_day, queue, show};
+use disputes::{
     Claim, Disputant, DisputeStore, DisputeTarget, INVALID_TEXT, NOT_RECEIVED,
     answer::{self, Answer, AnswerOutcome},
     list::{self, Filter},
     open,
 };
-use base::{
+use errors::{Fault, Faults};
+use model::{
     agreements::Agreements,
-    config::{Config, keys::Keys},
-    envelope::{in_groups, without_groups},
-    error::{Fault, Faults},
+    event::{in_groups, without_groups},
 };
-use display::{dispute_json, last_day, queue, show};
-use hub::SecretsPolicy;
+use runtime::SecretsPolicy;
+use settings::{Config, keys::Keys};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -120,8 +120,8 @@ struct DisputeContext {
 
 impl DisputeContext {
     fn agreements(&self) -> anyhow::Result<Agreements> {
-        let registry = hub::registry(&self.config).map_err(Faults)?;
-        Ok(hub::agreements(&self.config, &self.keys, SecretsPolicy::Optional, &registry).map_err(Faults)?)
+        let registry = runtime::registry(&self.config).map_err(Faults)?;
+        Ok(runtime::agreements(&self.config, &self.keys, SecretsPolicy::Optional, &registry).map_err(Faults)?)
     }
 }
 
@@ -197,7 +197,7 @@ fn record(
     subject: String,
     event: Option<String>,
 ) -> anyhow::Result<DisputeTarget> {
-    let registry = hub::registry(&desk.config).map_err(Faults)?;
+    let registry = runtime::registry(&desk.config).map_err(Faults)?;
     let schema = registry
         .latest(&dataset.into())
         .ok_or_else(|| Fault::new(NOT_RECEIVED, "there is no such dataset").hint("`civilhub schema list` shows them"))?;

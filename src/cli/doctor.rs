@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, process::ExitCode, sync::Arc};
 
 use super::{Global, output};
 use adapter::spec::{self, AdapterSpec};
-use hub::doctor::{self, Category, Finding, Status};
-use kit::infer::{self, Drift};
+use adapter_tools::infer::{self, Drift};
+use doctor::{Category, Finding, Status};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

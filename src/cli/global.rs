@@ -3,13 +3,11 @@
 use std::{io::IsTerminal, path::PathBuf, time::Duration};
 
 use super::output;
-use base::{
-    config::{self as settings, Config, keys::Keys},
-    error::{Fault, Faults},
-};
-use hub::person_index;
-use people::stewardship::StewardshipService;
-use store::Store;
+use db::Store;
+use errors::{Fault, Faults};
+use identity::stewardship::StewardshipService;
+use runtime::person_index;
+use settings::{Config, keys::Keys};
 
 /// How long a command waits for the database before it prints a notice.
 const WAIT_NOTICE_DELAY: Duration = Duration::from_secs(3);
@@ -28,7 +26,7 @@ pub(crate) struct Global {
 impl Global {
     pub(crate) fn config(&self) -> Result<Config, Faults> {
         let mut config = Config::load(self.config.as_deref(), self.data.as_deref()).map_err(Faults)?;
-        shipped::use_embedded_defaults(&mut config).map_err(|fault| Faults(vec![fault]))?;
+        assets::use_embedded_defaults(&mut config).map_err(|fault| Faults(vec![fault]))?;
         Ok(config)
     }
 
@@ -44,13 +42,13 @@ impl Global {
             if let Err(error) = file.try_exists()
                 && error.kind() == std::io::ErrorKind::PermissionDenied
             {
-                return Err(base::permissions::data_dir_error(file.parent().unwrap_or(&file), &error).into());
+                return Err(files::permissions::data_dir_error(file.parent().unwrap_or(&file), &error).into());
             }
             let fault = Fault::new(output::NO_STORE, format!("there is no store at `{}`", file.display()))
                 .hint("give the folder of a hub with --data, or start one with `civilhub demo`");
             return Err(fault.into());
         }
-        let archive = hub::retention::archive(&config)?;
+        let archive = runtime::archive(&config)?;
         let opening = Store::open_with(&url, config.store.connections);
         let store =
             notify_if_slow(opening, WAIT_NOTICE_DELAY, say_waiting).await.map_err(|error| error.fault())?.with_archive(archive);
@@ -79,7 +77,7 @@ fn say_waiting() {
 /// key file from before a key rotation.
 pub(crate) async fn load_checked_keys(config: &Config, store: &Store) -> Result<Keys, Fault> {
     let keys = Keys::load(&config.key_file())?;
-    people::identity::IdentityKeys::of(&keys).verify_against(store).await.map_err(|error| error.fault())?;
+    identity::index::IdentityKeys::of(&keys).verify_against(store).await.map_err(|error| error.fault())?;
     Ok(keys)
 }
 

@@ -8,10 +8,8 @@ use std::{
 };
 
 use super::output;
-use base::{
-    config::DEFAULTS,
-    error::{Code, Fault},
-};
+use errors::{Code, Fault};
+use settings::DEFAULTS;
 
 /// A file could not be written, or already exists.
 pub(super) const NOT_WRITTEN: Code = Code::new(1043);
@@ -29,7 +27,7 @@ pub(super) struct Args {
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     let mut files = vec![(PathBuf::from("civilhub.toml"), settings().into_bytes())];
-    for (name, content) in shipped::FILES {
+    for (name, content) in assets::FILES {
         let partner = name.strip_prefix("config/partners/");
         if partner.is_some() || args.all {
             let name = partner.map_or_else(|| PathBuf::from(name), |name| Path::new("config/partners/examples").join(name));
@@ -79,7 +77,7 @@ fn settings() -> String {
 
 #[cfg(test)]
 mod tests {
-    use base::config::Config;
+    use settings::Config;
 
     use super::*;
 

@@ -7,7 +7,7 @@ use std::{
     path::Path,
 };
 
-use base::text_file;
+use files::text_file;
 
 /// The byte order mark of UTF-8.
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";

@@ -8,17 +8,12 @@ use std::{
 use serde_json::json;
 
 use super::{Global, control::user, load_checked_keys, output};
-use base::{
-    config::keys::{BAD_KEYS, Keys},
-    error::Fault,
-};
-use people::identity::{IdentityKeys, keys::PURPOSES};
-use store::{
-    Store,
-    control::Actor,
-    process,
-    reseal::{self, NOT_ROTATED},
-};
+use control::reseal::{self, NOT_ROTATED};
+use db::{Store, process};
+use errors::Fault;
+use identity::index::{IdentityKeys, keys::PURPOSES};
+use ledger::actor::Actor;
+use settings::keys::{BAD_KEYS, Keys};
 
 /// Milliseconds without a heartbeat after which a process counts as gone. Before that, it may just be stalled.
 const GONE_MS: i64 = 300_000;
@@ -68,8 +63,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
     store.migrate().await.map_err(|error| error.fault())?;
     let running = process::list(&store).await.map_err(|error| error.fault())?;
-    let here = hub::digests(&config, &keys);
-    let has_these = |process: &process::Process| process.plans.get(hub::KEYS) == here.get(hub::KEYS);
+    let here = runtime::digests(&config, &keys);
+    let has_these = |process: &process::Process| process.plans.get(runtime::KEYS) == here.get(runtime::KEYS);
     if let Some(other) = running.iter().find(|process| !process.ended && process.silent_ms < GONE_MS && !has_these(process)) {
         let fault =
             Fault::new(NOT_ROTATED, format!("a process runs with other keys: `{}` on {}, {}", other.role, other.host, other.pid));
@@ -92,7 +87,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let signed = reseal::resign_ledger(&store, &keys).await.map_err(|error| error.fault())?;
     let sealed = reseal::reseal(&store, &keys, &PURPOSES, &tell).await.map_err(|error| error.fault())?;
     IdentityKeys::of(&Keys { before: None, ..keys.clone() }).verify_against(&store).await.map_err(|error| error.fault())?;
-    let both = out.with_extension(format!("until-{}.toml", base::clock::millis()));
+    let both = out.with_extension(format!("until-{}.toml", model::clock::millis()));
     keys.replace(&both)?;
     retire_old_keys(&store, &keys, &out).await?;
     output::say!(
@@ -105,7 +100,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 /// Records the finished rotation in the ledger, then writes the key file without the old keys. The command can be rerun until
 /// the file is written, so the ledger entry cannot be lost. A rerun recognises its entry by the public key.
 async fn retire_old_keys(store: &Store, keys: &Keys, out: &Path) -> Result<(), Fault> {
-    let failed = |error: store::Error| error.fault();
+    let failed = |error: db::Error| error.fault();
     let key = hex::encode(keys.ledger.verifying_key().as_bytes());
     let sql = "SELECT seq FROM ledger WHERE chain = 'operator' AND kind = 'decided' AND body LIKE $1";
     if store.read(sql, &[format!("%\"signer\":\"{key}\"%").into()]).await.map_err(failed)?.is_empty() {
@@ -120,7 +115,7 @@ async fn retire_old_keys(store: &Store, keys: &Keys, out: &Path) -> Result<(), F
 #[cfg(test)]
 mod tests {
     use super::*;
-    use people::identity::keys::WRONG_KEY;
+    use identity::index::keys::WRONG_KEY;
 
     /// A machine that had kept the file from before a change made new keys of it, and said to copy them over the good ones.
     #[tokio::test]

@@ -6,11 +6,9 @@ use std::{
 };
 
 use super::{Global, output};
-use base::{
-    config::keys::Keys,
-    error::{Code, Fault},
-};
-use store::ledger::{full_chain, line::LedgerRow, root::Root, verify};
+use errors::{Code, Fault};
+use ledger::{full_chain, line::LedgerRow, root::Root, verify};
+use settings::keys::Keys;
 
 /// The file given to `ledger verify --root` is unreadable or contains no valid roots.
 const ROOT_UNREADABLE: Code = Code::new(8104);
@@ -54,7 +52,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             let (keys, ever) = (keys.signers(), [keys.signers(), keys.retired.to_vec()].concat());
             let roots = root.as_deref().map(roots).transpose()?.unwrap_or_default();
             let mut report = verify::verify_by(&store, &keys).await.map_err(|error| error.fault())?;
-            report.faults.extend(store::ledger::root::compare(&roots, &store, &ever).await.map_err(|error| error.fault())?);
+            report.faults.extend(ledger::root::compare(&roots, &store, &ever).await.map_err(|error| error.fault())?);
             if format.is_json() {
                 output::json(&report)?;
             } else {
@@ -85,7 +83,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 /// Reads ledger roots from a file, one per line.
 fn roots(file: &Path) -> Result<Vec<Root>, Fault> {
     let place = file.display().to_string();
-    let text = base::text_file::read(file)
+    let text = files::text_file::read(file)
         .map_err(|error| Fault::new(ROOT_UNREADABLE, format!("the file cannot be read: {error}")).in_file(&place))?;
     let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
     let read = |(at, line): (usize, &str)| {
@@ -104,7 +102,7 @@ fn roots(file: &Path) -> Result<Vec<Root>, Fault> {
 
 /// Prints the rows of all chains in order, archived rows first. Errors are reported immediately, because an unavailable
 /// archive makes the export slow.
-async fn export(store: &store::Store, day: Option<full_chain::DayFilter<'_>>) -> anyhow::Result<ExitCode> {
+async fn export(store: &db::Store, day: Option<full_chain::DayFilter<'_>>) -> anyhow::Result<ExitCode> {
     let wanted = |line: &LedgerRow| day.is_none_or(|day| day.has(line));
     let (mut faults, mut is_faulty) = (Vec::new(), false);
     for chain in full_chain::chains(store).await.map_err(|error| error.fault())? {
@@ -148,7 +146,7 @@ mod tests {
     #[tokio::test]
     async fn an_export_goes_on_behind_a_damaged_row() {
         let dir = tempfile::tempdir().unwrap();
-        let store = store::Store::scratch(dir.path()).await.unwrap();
+        let store = db::Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
                    VALUES ('router.0', 1, 1, 'received', 'e', '', '2017-07-03', '', 'gone', '')";
         store.write(sql, &[]).await.unwrap();

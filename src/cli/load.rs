@@ -7,9 +7,10 @@ use super::{
     control::{user, warn_unless_read},
     output,
 };
-use adapter::{load::held, spec};
-use base::error::Fault;
-use store::control::Actor;
+use adapter::spec;
+use errors::Fault;
+use ledger::actor::Actor;
+use sources::load::held;
 
 #[derive(clap::Args)]
 pub(super) struct Args {

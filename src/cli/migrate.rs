@@ -3,14 +3,16 @@
 use std::{process::ExitCode, time::Duration};
 
 use super::{Global, output};
-use base::{config::origin::without_secrets, error::Fault, permissions};
-use hub::former_prefix::FormerFiles;
-use store::{
+use control::transfer;
+use db::{
     Store,
     health::{self, ConnectError, MigrationInfo, MigrationState},
-    ledger::books,
-    transfer,
 };
+use errors::Fault;
+use files::permissions;
+use ledger::books;
+use runtime::former_prefix::FormerFiles;
+use settings::origin::without_secrets;
 
 /// Timeout for inspecting the database.
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -52,13 +54,13 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
     if url.starts_with("sqlite:") {
         // Warn only for a new database. For an existing one, SQLite gives its auxiliary files to the database file's owner.
-        if base::config::sqlite::file(&url).is_some_and(|file| !file.is_file())
+        if settings::sqlite::file(&url).is_some_and(|file| !file.is_file())
             && let Some(fault) = permissions::root_user_warning(&config.hub.data)
         {
             eprintln!("warning: {fault}");
         }
         // On a new hub, the data folder does not exist yet.
-        permissions::set_umask(&config.hub.data, &hub::doctor::lake_folder(&config).unwrap_or_default());
+        permissions::set_umask(&config.hub.data, &doctor::lake_folder(&config).unwrap_or_default());
         permissions::secure_data_dir(&config.hub.data, &config.inbox())
             .map_err(|error| permissions::data_dir_error(&config.hub.data, &error))?;
     }
@@ -79,7 +81,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 }
 
 async fn transfer(from: &str, to: &str) -> anyhow::Result<ExitCode> {
-    let failed = |error: store::Error| error.fault();
+    let failed = |error: db::Error| error.fault();
     // Do not create the source file if it is missing.
     let from = if from.contains('?') { from.to_owned() } else { format!("{from}?mode=rw") };
     Box::pin(transfer::ensure_not_in_use(&from)).await.map_err(failed)?;
@@ -89,7 +91,9 @@ async fn transfer(from: &str, to: &str) -> anyhow::Result<ExitCode> {
     let (before, after) =
         (books::confirmed_books(&old, None).await.map_err(failed)?, books::confirmed_books(&new, None).await.map_err(failed)?);
     if before != after {
-        return Err(Fault::new(transfer::NOT_MOVED, "the books differ").hint("go on with the old store, and report this").into());
+        return Err(Fault::new(db::moved::NOT_MOVED, "the books differ")
+            .hint("go on with the old store, and report this")
+            .into());
     }
     let (received, gap) = after.iter().fold((0, 0), |(received, gap), line| (received + line.received, gap + line.gap));
     output::say!("{rows} rows are moved; the books are the same: {received} records received, gap {gap}");
@@ -102,10 +106,10 @@ async fn transfer(from: &str, to: &str) -> anyhow::Result<ExitCode> {
 
 /// Gives a clear error for a missing source file. SQLite reports only an error number, and the usual hint would point to the
 /// target database.
-fn source_open_error(from: &str, error: &store::Error) -> Fault {
-    match (error, base::config::sqlite::file(from)) {
-        (store::Error::Unreachable(_), Some(file)) if matches!(file.try_exists(), Ok(false)) => {
-            Fault::new(store::UNREACHABLE, format!("there is no store at `{}`", file.display()))
+fn source_open_error(from: &str, error: &db::Error) -> Fault {
+    match (error, settings::sqlite::file(from)) {
+        (db::Error::Unreachable(_), Some(file)) if matches!(file.try_exists(), Ok(false)) => {
+            Fault::new(db::UNREACHABLE, format!("there is no store at `{}`", file.display()))
                 .hint("correct `--from`; a path from the root begins with `sqlite:///`")
         }
         _ => error.fault(),
@@ -118,7 +122,7 @@ async fn plan(url: &str, format: output::Format) -> anyhow::Result<ExitCode> {
         Err(ConnectError::NoFile) => health::fresh(),
         Err(ConnectError::Hindered(hindrance)) => return Err(hindrance.fault().into()),
         Err(trouble) => {
-            let fault = Fault::new(store::UNREACHABLE, format!("`{}`: {trouble}", without_secrets(url)));
+            let fault = Fault::new(db::UNREACHABLE, format!("`{}`: {trouble}", without_secrets(url)));
             return Err(fault.hint("`civilhub doctor` says more").into());
         }
     };

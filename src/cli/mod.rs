@@ -69,7 +69,6 @@ use std::{path::PathBuf, process::ExitCode, time::Duration};
 
 use clap::{CommandFactory, Parser, Subcommand};
 
-use base::config as settings;
 use global::{Global, load_checked_keys};
 
 /// The integration hub of a provincial Department of Civil Affairs.
@@ -181,13 +180,13 @@ pub fn run() -> ExitCode {
     };
     cli.global.config = cli.global.config.or_else(settings::default_file);
     // The default panic hook prints the panic message, which may quote a source row.
-    map::hide_panic_payloads();
-    base::machine::allow_more_files();
-    base::machine::give_memory_back_soon();
+    mapping::hide_panic_payloads();
+    settings::resources::allow_more_files();
+    settings::resources::give_memory_back_soon();
     // The database client needs a default crypto provider for `verify-ca`. Two are linked, and rustls panics unless one is
     // chosen.
     let _ = tokio_rustls::rustls::crypto::aws_lc_rs::default_provider().install_default();
-    let runtime = match hub::bulk::runtime_builder(hub::bulk::THREADS).build() {
+    let runtime = match runtime::bulk::runtime_builder(runtime::bulk::THREADS).build() {
         Ok(runtime) => runtime,
         Err(error) => {
             eprintln!("civilhub: cannot start: {error}");

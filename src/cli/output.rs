@@ -12,7 +12,7 @@ use clap::{Args, ValueEnum};
 use comfy_table::{ContentArrangement, Table, presets::UTF8_FULL_CONDENSED};
 use serde::Serialize;
 
-use base::error::{Code, Fault, Faults};
+use errors::{Code, Fault, Faults};
 
 /// The command needs an existing database, but there is none at the configured location.
 pub(super) const NO_STORE: Code = Code::new(1003);
@@ -108,7 +108,7 @@ pub(crate) fn limit(text: &str) -> Result<i64, std::num::ParseIntError> {
 
 /// Parses a `yyyy-mm-dd` argument.
 pub(crate) fn day(text: &str) -> Result<String, String> {
-    base::clock::parse_day(text).map(base::clock::iso_date).ok_or_else(|| "not a day such as 2017-07-03".to_owned())
+    model::clock::parse_day(text).map(model::clock::iso_date).ok_or_else(|| "not a day such as 2017-07-03".to_owned())
 }
 
 /// Parses a division code prefix, where an empty string means all divisions. Other text is rejected, because it would match

@@ -7,12 +7,14 @@ use std::{
 };
 
 use super::Global;
-use base::{clock, config::keys::Keys, error::Faults};
-use hub::SecretsPolicy;
-use pipeline::router::check;
+use errors::Faults;
+use model::clock;
+use router::check;
+use runtime::SecretsPolicy;
+use settings::keys::Keys;
 
 pub(super) fn decode_file() -> anyhow::Result<ExitCode> {
-    adapter::source::file::probe::run(std::io::stdin().lock(), std::io::stdout().lock())?;
+    sources::file::probe::run(std::io::stdin().lock(), std::io::stdout().lock())?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -22,8 +24,8 @@ pub(super) fn run(global: &Global) -> anyhow::Result<ExitCode> {
     let keys = Keys::load(&config.key_file())?;
     // Tolerate invalid adapter and partner files, as the hub does. A probe that cannot start cannot identify a poison
     // message.
-    let registry = hub::registry(&config).map_err(Faults)?;
-    let (agreements, _) = hub::valid_agreements(&config, &keys, SecretsPolicy::Optional, &registry, None).map_err(Faults)?;
+    let registry = runtime::registry(&config).map_err(Faults)?;
+    let (agreements, _) = runtime::valid_agreements(&config, &keys, SecretsPolicy::Optional, &registry, None).map_err(Faults)?;
     let mut output = std::io::stdout().lock();
     writeln!(output, "ready")?;
     output.flush()?;

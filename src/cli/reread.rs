@@ -17,14 +17,13 @@ use adapter::{
         look::{Sight, look},
         order::{self, Asked, Order},
     },
-    source::{BELOW_TOTAL, SourceContext},
     spec::{AdapterSpec, SourceKind},
 };
-use base::{
-    config::keys::Keys,
-    error::{Fault, Faults},
-};
-use store::{Store, control::Actor};
+use db::Store;
+use errors::{Fault, Faults};
+use ledger::actor::Actor;
+use settings::keys::Keys;
+use sources::{BELOW_TOTAL, SourceContext};
 
 /// Maximum number of reread jobs that `--status` lists.
 const STATUS_LIMIT: i64 = 50;

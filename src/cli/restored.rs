@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use super::{Global, output};
-use base::error::Fault;
-use people::identity::keys::WRONG_KEY;
+use errors::Fault;
+use identity::index::keys::WRONG_KEY;
 
 pub(super) async fn run(global: &Global) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
@@ -15,7 +15,7 @@ pub(super) async fn run(global: &Global) -> anyhow::Result<ExitCode> {
         return Err(fault.hint("put the copy in its place first; is `store.url` that of the service?").into());
     }
     store.migrate().await.map_err(|error| error.fault())?;
-    let moved = store::restored::record_restore(&store).await.map_err(|error| error.fault())?;
+    let moved = db::restored::record_restore(&store).await.map_err(|error| error.fault())?;
     output::say!("cursors, names of files, sequences and versions of reports jump ahead; {moved} deliveries wait in mailboxes");
     output::say!("every system is read again at the start: `civilhub adapter reread <system> --status`");
     output::say!("ask pushing systems to send again, and senders of files for those that the drop folders have lost");

@@ -10,13 +10,11 @@ use serde_json::{Value, json};
 
 use super::{Global, input, output};
 use adapter::{sample::INPUT_UNREADABLE, spec};
-use base::{
-    config::keys::Keys,
-    error::{Code, Fault, Faults},
-    json::{self, Limits},
-    schema::{self, SchemaRegistry},
-};
-use hub::HubDefinitions;
+use errors::{Code, Fault, Faults};
+use files::json::{self, Limits};
+use model::schema::{self, SchemaRegistry};
+use runtime::HubDefinitions;
+use settings::keys::Keys;
 
 /// The new schema version rejects records that the old one accepted, or removes something that receivers rely on.
 pub const INCOMPATIBLE: Code = Code::new(1010);
@@ -56,7 +54,7 @@ pub(super) fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
 }
 
 fn registry(global: &Global) -> anyhow::Result<SchemaRegistry> {
-    Ok(hub::registry(&global.config()?).map_err(Faults)?)
+    Ok(runtime::registry(&global.config()?).map_err(Faults)?)
 }
 
 /// Loads partners and adapter settings without compiling mapping scripts. The settings already name each adapter's datasets.

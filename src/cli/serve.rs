@@ -4,10 +4,11 @@ use std::{process::ExitCode, sync::Arc};
 
 use super::{Global, hangup::Hangup, output};
 use crate::roles::{Role, RunningHub};
-use base::{error::Faults, permissions, telemetry};
-use hub::{Hub, reload::ReloadWatcher, restore_detection};
-use people::identity::IdentityKeys;
-use store::control::PauseTarget;
+use control::PauseTarget;
+use errors::Faults;
+use files::permissions;
+use identity::index::IdentityKeys;
+use runtime::{Hub, monitor::restore_detection, reload::ReloadWatcher};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -26,7 +27,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     // Listen for SIGHUP before startup, which may take minutes.
     let hangup = (!args.once).then(Hangup::listen);
     if args.once {
-        adapter::source::file::use_short_quiet_period();
+        sources::file::use_short_quiet_period();
     }
     let config = global.config()?;
     set_up_process(&config, args.role)?;
@@ -35,7 +36,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let mut renewal = ReloadWatcher::of(&config);
     let hub = Hub::open_with(config, global.config.as_deref(), args.role.compiles()).await.map_err(Faults)?;
     warn_of_settings(&hub);
-    if args.once && args.role != Role::All && hub.config.bus.kind == base::config::BusKind::Embedded {
+    if args.once && args.role != Role::All && hub.config.bus.kind == settings::BusKind::Embedded {
         tracing::warn!("a single run waits for the queues of all roles, and on the embedded bus no other process empties them");
     }
     Box::pin(restore_detection::at_start(&hub.store, &hub.config.hub.data)).await.map_err(|error| Faults(vec![error.fault()]))?;
@@ -85,8 +86,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 }
 
 /// Sets the file permissions of this process, and starts logging and tracing.
-fn set_up_process(config: &base::config::Config, role: Role) -> anyhow::Result<()> {
-    permissions::set_umask(&config.hub.data, &hub::doctor::lake_folder(config).unwrap_or_default());
+fn set_up_process(config: &settings::Config, role: Role) -> anyhow::Result<()> {
+    permissions::set_umask(&config.hub.data, &doctor::lake_folder(config).unwrap_or_default());
     telemetry::log::init(&config.log)?;
     if let Some(fault) = permissions::root_user_warning(&config.hub.data) {
         tracing::warn!(reason = %fault, "the hub runs as root");
@@ -106,10 +107,10 @@ fn log_reload(renewal: &ReloadWatcher) {
 /// Logs ineffective settings, and resources that partners or adapters wrongly share, for operators who run neither `check`
 /// nor `doctor`.
 fn warn_of_settings(hub: &Hub) {
-    for fault in hub::doctor::moot(&hub.config, &hub.adapters, hub.agreements.partners()) {
+    for fault in doctor::moot(&hub.config, &hub.adapters, hub.agreements.partners()) {
         tracing::warn!(code = %fault.code, reason = %fault, "a setting has no effect");
     }
-    for fault in hub::doctor::shared(&hub.config, &hub.adapters, hub.agreements.partners()) {
+    for fault in doctor::shared(&hub.config, &hub.adapters, hub.agreements.partners()) {
         tracing::warn!(code = %fault.code, reason = %fault, "two partners or adapters share what each should have alone");
     }
 }

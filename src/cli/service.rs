@@ -7,20 +7,18 @@ use std::{process::ExitCode, sync::Arc};
 use serde_json::json;
 
 use super::{Global, control::user, output};
-use affairs::community::{
+use community::{
     CommunityServices,
     actions::{self, MatterActor, StepInput},
     link, list,
     matter::Matter,
     partners,
 };
-use base::{
-    agreements::Agreements,
-    config::{Config, keys::Keys},
-    error::Faults,
-};
 use display::{department_number, items, matters, show, view};
-use hub::SecretsPolicy;
+use errors::Faults;
+use model::agreements::Agreements;
+use runtime::SecretsPolicy;
+use settings::{Config, keys::Keys};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -137,7 +135,7 @@ fn known_state(text: &str) -> Result<String, String> {
         return Ok("all".to_owned());
     }
     let mut known = vec!["open", "all", "JOINED"];
-    known.extend(base::cases::machines().get("service").into_iter().flat_map(base::cases::StateMachine::states));
+    known.extend(model::cases::machines().get("service").into_iter().flat_map(model::cases::StateMachine::states));
     let found = known.iter().find(|state| state.eq_ignore_ascii_case(text));
     found.map(|state| (*state).to_owned()).ok_or_else(|| format!("not one of {}", known.join(", ")))
 }
@@ -146,7 +144,7 @@ fn known_state(text: &str) -> Result<String, String> {
 /// partner are listed in either case.
 fn partners_with_files(config: &Config) -> Option<Vec<String>> {
     // The empty placeholder for a missing folder does not show which partner files the hub has.
-    if shipped::has_no_partners(config) {
+    if assets::has_no_partners(config) {
         return None;
     }
     Agreements::slugs_in(&config.paths.partners).inspect_err(|fault| output::print_stderr(format_args!("warning {fault}"))).ok()
@@ -154,9 +152,10 @@ fn partners_with_files(config: &Config) -> Option<Vec<String>> {
 
 /// Removes the partners whose agreement has expired, if the partner files can be loaded.
 fn in_force(config: &Config, keys: &Keys, mut slugs: Vec<String>) -> Vec<String> {
-    let agreements =
-        hub::registry(config).ok().and_then(|registry| hub::agreements(config, keys, SecretsPolicy::Optional, &registry).ok());
-    for lapsed in agreements.iter().flat_map(|agreements| partners::lapsed(agreements, base::clock::today())) {
+    let agreements = runtime::registry(config)
+        .ok()
+        .and_then(|registry| runtime::agreements(config, keys, SecretsPolicy::Optional, &registry).ok());
+    for lapsed in agreements.iter().flat_map(|agreements| partners::lapsed(agreements, model::clock::today())) {
         slugs.retain(|slug| slug != lapsed);
     }
     slugs
@@ -173,8 +172,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let agreements = if matches!(args.command, Command::View { .. } | Command::List { .. } | Command::Show { .. }) {
         Agreements::default()
     } else {
-        let registry = hub::registry(&config).map_err(Faults)?;
-        hub::agreements(&config, &keys, SecretsPolicy::Optional, &registry).map_err(Faults)?
+        let registry = runtime::registry(&config).map_err(Faults)?;
+        runtime::agreements(&config, &keys, SecretsPolicy::Optional, &registry).map_err(Faults)?
     };
     let desk = CommunityServices { store, keys, agreements: Arc::new(agreements), officer: Some(user()) };
     match args.command {
@@ -183,7 +182,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::List { department, state, division, overdue, stranded, limit, format } => {
             let dept = department_number(department.as_deref())?;
             let state = if state == "all" { String::new() } else { state };
-            let stem = base::domain::division::stem(&division).to_owned();
+            let stem = model::china::division::stem(&division).to_owned();
             let partners =
                 stranded.then(|| partners_with_files(&config)).flatten().map(|slugs| in_force(&config, &desk.keys, slugs));
             matters(&desk, &list::Filter { dept, state, stem, overdue, stranded, partners, limit }, format).await
@@ -239,7 +238,7 @@ mod tests {
     #[test]
     fn a_missing_folder_does_not_say_that_all_files_are_gone() {
         let mut config = Config::load(None, None).unwrap();
-        config.paths.partners = shipped::examples().unwrap();
+        config.paths.partners = assets::examples().unwrap();
         assert!(partners_with_files(&config).unwrap().iter().any(|slug| slug == "dept-hrss"));
         config.paths.partners.set_file_name("nobody");
         assert_eq!(partners_with_files(&config), None);

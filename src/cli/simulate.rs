@@ -5,7 +5,8 @@ use std::{path::PathBuf, process::ExitCode};
 use indicatif::ProgressBar;
 
 use super::output;
-use base::{clock, error::Faults};
+use errors::Faults;
+use model::clock;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -27,7 +28,7 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let today = match &args.today {
-        Some(text) => base::domain::date::cn_date(text).map_err(|refusal| refusal.fault())?,
+        Some(text) => model::china::date::cn_date(text).map_err(|refusal| refusal.fault())?,
         None => clock::today(),
     };
     let options = simulate::Options { persons: args.persons, seed: args.seed, out: args.out, today };

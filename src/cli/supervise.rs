@@ -5,22 +5,18 @@ use std::{path::PathBuf, process::ExitCode};
 use serde_json::json;
 
 use super::{Global, audit, control, load_checked_keys, output};
-use affairs::supervise::{
+use db::Store;
+use errors::{Fault, Faults};
+use model::china::{key, keyed_hash::KeyedHash};
+use settings::keys::Keys;
+use supervision::{
     BAD_RULE, NO_ALERT, actions,
     engine::{Findings, RuleEngine},
     removed::{self, REMOVED},
     rule::{self, Rule},
     score,
 };
-use base::{
-    config::keys::Keys,
-    domain::{key, keyed_hash::KeyedHash},
-    error::{Fault, Faults},
-};
-use store::{
-    Store,
-    facts::alert::{self, Alert, Filter},
-};
+use versions::facts::alert::{self, Alert, Filter};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -111,7 +107,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Backtest { rule, format } => return backtest(global, &rule, format).await,
         Command::Alerts { rule, state, division, limit, format } => {
             let (config, store) = global.store().await?;
-            let division = division.map(|code| base::domain::division::stem(&code).to_owned());
+            let division = division.map(|code| model::china::division::stem(&code).to_owned());
             let filter = Filter { rule, state, division, limit };
             let alerts = alert::list(&store, &filter).await.map_err(|error| error.fault())?;
             if alerts.is_empty()
@@ -197,12 +193,12 @@ fn serialized_name(value: &impl serde::Serialize) -> String {
 }
 
 async fn backtest(global: &Global, file: &PathBuf, format: output::Format) -> anyhow::Result<ExitCode> {
-    let text = base::text_file::read(file)
+    let text = files::text_file::read(file)
         .map_err(|error| Fault::new(BAD_RULE, format!("the rule cannot be read: {error}")).in_file(file.display().to_string()))?;
     let rule = Rule::parse(&text, &file.display().to_string()).map_err(Faults)?;
     // `check` has not seen this file, because it is not among the rules yet. If the schemas cannot be loaded, only the check
     // of codes is skipped.
-    let registry = hub::registry(&global.config()?).unwrap_or_default();
+    let registry = runtime::registry(&global.config()?).unwrap_or_default();
     for warning in rule.warnings(&registry) {
         output::warn_unknown(&warning);
     }

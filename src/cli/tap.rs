@@ -5,17 +5,14 @@ use std::{fs, os::unix::fs::MetadataExt, path::Path, process::ExitCode, time::Du
 use serde_json::{Value, json};
 
 use super::{Global, audit, output};
-use base::{
-    clock,
-    config::{BusKind, Config},
-    error::Fault,
-};
 use bus::{
     Queue,
     embedded::{EmbeddedBus, copy},
     rabbit::tap,
 };
-use store::dead;
+use errors::Fault;
+use model::clock;
+use settings::{BusKind, Config};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -82,7 +79,7 @@ async fn audit_queue_access(global: &Global, queue: &str) -> anyhow::Result<()> 
 
 fn show(id: &str, body: &[u8], masked: bool) {
     let message = match (masked, serde_json::from_slice::<Value>(body)) {
-        (true, Ok(event)) => dead::masked(body, event.get("specversion").is_some(), &[]),
+        (true, Ok(event)) => dead_letters::masked(body, event.get("specversion").is_some(), &[]),
         (false, Ok(event)) => event,
         (_, Err(_)) => json!(format!("{} bytes that are not JSON", body.len())),
     };

@@ -4,7 +4,7 @@
 use std::{io::IsTerminal, process::ExitCode, time::Duration};
 
 use super::{Global, output, serve::stop_signal, trace::format_timestamp};
-use hub::throughput::{ThroughputReport, compare, look};
+use runtime::monitor::throughput::{ThroughputReport, compare, look};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

@@ -3,8 +3,9 @@
 use std::process::ExitCode;
 
 use super::{Global, output};
-use base::{clock, domain::key, error::Fault};
-use store::ledger::trace::{self, TraceStep};
+use errors::Fault;
+use ledger::trace::{self, TraceStep};
+use model::{china::key, clock};
 
 #[derive(clap::Args)]
 pub(super) struct Args {

@@ -4,12 +4,10 @@
 use std::path::{Path, PathBuf};
 
 use super::Global;
-use base::{
-    config::{ANY_HOST, BusKind, Config, SYSTEM, keys::Keys},
-    error::{Code, Fault},
-};
-use people::identity::IdentityKeys;
-use store::Store;
+use db::Store;
+use errors::{Code, Fault};
+use identity::index::IdentityKeys;
+use settings::{ANY_HOST, BusKind, Config, SYSTEM, keys::Keys};
 
 /// A demo, sandbox or benchmark was about to use a real hub's resources.
 const REAL_HUB: Code = Code::new(1045);
@@ -65,12 +63,12 @@ pub(super) async fn config_with_partners(global: &Global, folder: &str) -> anyho
 /// empty configuration finds the machine-wide files, and cannot tell whether a real hub uses them.
 fn choose_files(config: &mut Config, machine: &Path) -> Result<(), Fault> {
     if is_same(&config.paths.partners, &machine.join("partners")) {
-        config.paths.partners = shipped::examples()?;
+        config.paths.partners = assets::examples()?;
     }
     if is_same(&config.paths.adapters, &machine.join("adapters")) {
-        config.paths.adapters = shipped::embedded_adapters()?;
+        config.paths.adapters = assets::embedded_adapters()?;
     }
-    shipped::with_examples(config)
+    assets::with_examples(config)
 }
 
 /// Fails if the partner files or variables belong to an installed hub that has run, because they point to real systems. A
@@ -89,7 +87,7 @@ async fn no_real_addresses(global: &Global, config: &Config) -> Result<(), Fault
 
 /// Fails if a hub has already run on this database. Benchmarks call it before they write.
 pub(super) async fn require_unused_database(url: &str) -> Result<(), Fault> {
-    if hub::doctor::has_run(url).await.map_err(|error| error.fault())? {
+    if doctor::has_run(url).await.map_err(|error| error.fault())? {
         let fault =
             Fault::new(REAL_HUB, "a hub or a measurement has run on this store, and invented records would get among its own");
         return Err(fault.hint("give an empty database with --store"));
@@ -104,7 +102,7 @@ fn refusal(what: &str) -> Fault {
 
 /// Builds the error for a configured database that cannot be checked. The trial never opens that database itself, so nothing
 /// else would stop it.
-fn unverifiable_hub_error(error: &store::Error) -> Fault {
+fn unverifiable_hub_error(error: &db::Error) -> Fault {
     refusal(&format!("the settings are those of a hub whose store does not tell whether it has run ({error})"))
 }
 
@@ -118,14 +116,14 @@ fn is_same(one: &Path, other: &Path) -> bool {
 }
 
 fn has_partners(folder: &Path) -> bool {
-    base::text_file::tomls(folder).is_ok_and(|files| !files.is_empty())
+    files::text_file::tomls(folder).is_ok_and(|files| !files.is_empty())
 }
 
 /// Returns whether a real hub has run on the configured database. A trial's database is either in the trial's folder or
 /// matches the keys stored there.
-async fn has_real_hub_run(config: &Config) -> Result<bool, store::Error> {
+async fn has_real_hub_run(config: &Config) -> Result<bool, db::Error> {
     let is_marked = was_used_by_trial(&config.hub.data);
-    if (is_marked && config.store.url.is_empty()) || !hub::doctor::has_run(&config.store_url()).await? {
+    if (is_marked && config.store.url.is_empty()) || !doctor::has_run(&config.store_url()).await? {
         return Ok(false);
     }
     Ok(!(is_marked && config.key_file().starts_with(&config.hub.data) && keys_fit(config).await))
@@ -181,7 +179,7 @@ mod tests {
 
     /// The store in a folder, of a hub that waits for its first record.
     async fn has_run_in(folder: &Path) -> Store {
-        let store = Store::open(&base::config::sqlite::url(&folder.join("hub.db"))).await.unwrap();
+        let store = Store::open(&settings::sqlite::url(&folder.join("hub.db"))).await.unwrap();
         store.migrate().await.unwrap();
         store.write("INSERT INTO queue_depth (queue, messages, at) VALUES ('records.0', 0, 0)", &[]).await.unwrap();
         store
@@ -202,7 +200,7 @@ mod tests {
     async fn a_named_store_is_a_demos_if_the_keys_in_its_folder_fit() {
         let dir = tempfile::tempdir().unwrap();
         let (store, own) = (Box::pin(has_run_in(dir.path())).await, dir.path().join("own"));
-        let global = global(dir.path(), &format!("store.url = '{}'", base::config::sqlite::url(&dir.path().join("hub.db"))));
+        let global = global(dir.path(), &format!("store.url = '{}'", settings::sqlite::url(&dir.path().join("hub.db"))));
         fs::create_dir(&own).unwrap();
         fs::write(own.join(DEMO_LOCK), "").unwrap();
         let keys = Keys::load_or_create(&own.join("keys.toml")).unwrap();
@@ -229,7 +227,7 @@ mod tests {
     async fn only_a_store_that_answers_or_is_not_there_is_unused() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("hub.db");
-        let url = base::config::sqlite::url(&file);
+        let url = settings::sqlite::url(&file);
         let global = global(dir.path(), &format!("hub.data = '{0}'\nkeys.file = '{0}/keys.toml'", dir.path().display()));
         assert!(Box::pin(config(&global, "")).await.is_ok(), "a first installation");
         fs::write(&file, [7_u8; 8_192]).unwrap();
@@ -237,7 +235,7 @@ mod tests {
         assert!(Box::pin(require_unused_database(&url)).await.is_err());
         let empty = dir.path().join("empty.db");
         fs::write(&empty, "").unwrap();
-        assert!(Box::pin(require_unused_database(&base::config::sqlite::url(&empty))).await.is_ok(), "it has no tables yet");
+        assert!(Box::pin(require_unused_database(&settings::sqlite::url(&empty))).await.is_ok(), "it has no tables yet");
     }
 
     /// A hub that keeps its partners in its data folder was taken for a sandbox.
@@ -267,14 +265,14 @@ mod tests {
         }
         // As in the folder of the service.
         std::os::unix::fs::symlink(&machine, dir.path().join("config")).unwrap();
-        for (found, used) in [(dir.path().join("config/partners"), shipped::examples().unwrap()), (own.clone(), own)] {
+        for (found, used) in [(dir.path().join("config/partners"), assets::examples().unwrap()), (own.clone(), own)] {
             config.paths.partners = found;
             choose_files(&mut config, &machine).unwrap();
             assert_eq!(config.paths.partners, used);
         }
         config.paths.adapters = machine.join("adapters");
         choose_files(&mut config, &machine).unwrap();
-        assert_eq!(config.paths.adapters, shipped::embedded_adapters().unwrap(), "real systems would be read");
+        assert_eq!(config.paths.adapters, assets::embedded_adapters().unwrap(), "real systems would be read");
     }
 
     /// With a department's settings a demo put invented payments into the folder of its finance office.

@@ -9,7 +9,10 @@ use serde_json::{Value, json};
 
 use super::{Global, audit, control::user, input, output};
 use adapter::spec::CompileMode;
-use affairs::verification::{
+use errors::{Fault, Faults};
+use model::clock;
+use runtime::{Hub, SecretsPolicy};
+use verification::{
     NO_AUTHORISATION, NO_REQUEST, UNREADABLE,
     appeal::{self, AppealInput},
     authorisation::{self, Authorisation},
@@ -19,11 +22,6 @@ use affairs::verification::{
     storage::VerificationStore,
     worker,
 };
-use base::{
-    clock,
-    error::{Fault, Faults},
-};
-use hub::{Hub, SecretsPolicy};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -118,8 +116,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let keys = crate::cli::load_checked_keys(&config, &store).await?;
     // Only commands that create queries need the provider list. The others work without partner files.
     let roll = if matches!(args.command, Command::Request { .. } | Command::Decide { .. }) {
-        let registry = hub::registry(&config).map_err(Faults)?;
-        ProviderRegistry::new(&hub::agreements(&config, &keys, SecretsPolicy::Optional, &registry).map_err(Faults)?)
+        let registry = runtime::registry(&config).map_err(Faults)?;
+        ProviderRegistry::new(&runtime::agreements(&config, &keys, SecretsPolicy::Optional, &registry).map_err(Faults)?)
     } else {
         ProviderRegistry::default()
     };
@@ -225,12 +223,12 @@ fn no_report() -> Fault {
 fn read<T: serde::de::DeserializeOwned>(file: &Path) -> Result<T, Fault> {
     let fault = |message: String| Fault::new(UNREADABLE, message).in_file(file.display().to_string());
     let text = input::text(file).map_err(|error| fault(format!("the file cannot be read: {error}")))?;
-    if let Some(twice) = base::json::find_duplicate_key(&text) {
+    if let Some(twice) = files::json::find_duplicate_key(&text) {
         return Err(Fault { code: UNREADABLE, ..twice.in_file(file.display().to_string()) });
     }
     serde_json::from_str(&text).map_err(|error| {
         if !error.is_data() {
-            return base::text_file::at_json(fault("the file is not JSON".to_owned()), &text, &error);
+            return files::text_file::at_json(fault("the file is not JSON".to_owned()), &text, &error);
         }
         // Report only the field name, because serde's message for a wrong type may quote the value.
         let field = error.to_string().split('`').nth(1).filter(|_| error.to_string().contains("field")).map(str::to_owned);
@@ -290,7 +288,7 @@ fn show(value: &Value, format: output::Format) -> anyhow::Result<ExitCode> {
 
 async fn run_one_pass(global: &Global, format: output::Format) -> anyhow::Result<ExitCode> {
     let hub = Hub::open_with(global.config()?, None, CompileMode::WhenNeeded).await.map_err(Faults)?;
-    let providers = hub.providers().map_err(Faults)?;
+    let providers = exchange::providers(&hub).map_err(Faults)?;
     let done = worker::pass(&hub.books(), &hub.agreements, &providers, clock::millis()).await.map_err(|error| error.fault())?;
     let answer = json!({ "sent": done.sent, "answered": done.answered, "refused": done.refused, "expired": done.expired,
         "cancelled": done.cancelled, "reports": done.reports });
@@ -301,8 +299,8 @@ async fn run_one_pass(global: &Global, format: output::Format) -> anyhow::Result
 
 #[cfg(test)]
 mod tests {
-    use base::config::keys::Keys;
-    use store::Store;
+    use db::Store;
+    use settings::keys::Keys;
 
     use super::*;
 

@@ -34,7 +34,7 @@ pub fn partners(from: &Path, data: &Path, stub: SocketAddr) -> std::io::Result<P
         if entry.path().extension().is_none_or(|ending| ending != "toml") {
             continue;
         }
-        let text = base::agreements::example::renewed(&std::fs::read_to_string(entry.path())?);
+        let text = model::agreements::example::renewed(&std::fs::read_to_string(entry.path())?);
         std::fs::write(to.join(entry.file_name()), for_the_demo(&text, (entry.file_name() == PARTNER).then_some(stub)))?;
     }
     Ok(to)

@@ -2,7 +2,7 @@
 
 use std::{fs, io, path::Path};
 
-use base::clock;
+use model::clock;
 use simulate::{Options, Summary};
 
 /// The file whose presence shows that the exports are complete.

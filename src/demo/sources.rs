@@ -34,7 +34,7 @@ pub async fn start(dir: &Path) -> Result<(Vec<MockServer>, Vec<(String, String)>
     for (slug, file) in DATABASES {
         let path = dir.join(slug).join(file);
         let path = std::path::absolute(&path).map_err(Error::file(&path))?;
-        values.push((variable(slug, "URL"), base::config::sqlite::url(&path)));
+        values.push((variable(slug, "URL"), settings::sqlite::url(&path)));
     }
     let mut mocks = Vec::new();
     for system in [ASSIST_HALL, ELDERCARE, VOLUNTEER] {

@@ -5,8 +5,8 @@ use std::{collections::HashMap, io, path::Path};
 
 use serde_json::Value;
 
-use hub::Hub;
-use store::Row;
+use db::Row;
+use runtime::Hub;
 
 /// The counts of planted and rejected rows for one system.
 #[derive(Debug, Clone, Default)]

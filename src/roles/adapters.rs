@@ -7,12 +7,13 @@ use adapter::{
     again::{audit, options_of, run::Again},
     ingest::AdapterContext,
     run::Poller,
-    source::{self, SourceContext},
     source_status,
     spec::{AdapterSpec, SourceKind},
 };
-use base::{error::Fault, telemetry::record};
-use hub::{Hub, retention};
+use errors::Fault;
+use runtime::Hub;
+use sources::SourceContext;
+use telemetry::record;
 
 impl RunningHub {
     pub(super) fn shared(&self) -> AdapterContext {
@@ -25,10 +26,10 @@ impl RunningHub {
     /// the others.
     pub(super) async fn start_adapters(&mut self) {
         self.spawn_loop(retention::sweep);
-        hub::watch::sources_read_before(&self.hub).await;
+        runtime::monitor::sources_read_before(&self.hub).await;
         let (mut opened, mut unopened) = (Vec::new(), Vec::new());
         for spec in self.hub.adapters.clone() {
-            match source::open(&spec.slug, &spec.source, &options_of(&spec), &context(&self.hub)) {
+            match sources::open(&spec.slug, &spec.source, &options_of(&spec), &context(&self.hub)) {
                 Ok(objects) => {
                     opened.push(spec.slug.to_string());
                     let idle = Arc::new(AtomicBool::new(false));
@@ -80,7 +81,7 @@ mod tests {
 
     use super::*;
     use crate::roles::{Role, tests::bare};
-    use store::control::{self, PauseTarget};
+    use control::PauseTarget;
 
     /// Their orders stayed open, for nobody reads them; and a source was gone through as soon as its pause ended.
     #[tokio::test(flavor = "multi_thread")]

@@ -6,12 +6,12 @@ use super::{
     RunningHub,
     receivers::{target, with_batches, worker},
 };
-use base::{
-    agreements::partner::{Partner, Transport},
-    error::{Fault, Faults},
-};
-use hub::{file_target::FileTarget, maintenance, resend, retention};
-use pipeline::deliver::lane::Lane;
+use dispatcher::lane::Lane;
+use errors::{Fault, Faults};
+use model::agreements::partner::{Partner, Transport};
+use redelivery::on_request;
+use retention::maintenance;
+use targets::file::FileTarget;
 
 impl RunningHub {
     /// Starts the delivery workers and lake maintenance. Returns the partners to which this process can deliver.
@@ -53,7 +53,7 @@ impl RunningHub {
         }
         let boxed = matches!(partner.transport, Transport::Mailbox(_) | Transport::Files(_));
         let lane = Arc::new(with_batches(&self.hub, partner, live.second_lane(target), "resend"));
-        self.spawn_loop(move |hub, cancel| resend::run(hub, Arc::clone(&lane), boxed, cancel));
+        self.spawn_loop(move |hub, cancel| on_request::run(hub, Arc::clone(&lane), boxed, cancel));
         Ok(())
     }
 }

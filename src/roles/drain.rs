@@ -4,11 +4,10 @@ use std::{sync::atomic::Ordering, time::Duration};
 
 use super::{Role, RunningHub};
 use adapter::again::stall::Stall;
-use affairs::community;
 use bus::Queue;
-use people::stewardship::notify;
-use pipeline::{backfill, replay};
-use store::control::{ControlView, PauseTarget};
+use control::{ControlView, PauseTarget};
+use dead_letters::replay;
+use identity::stewardship::notify;
 
 impl RunningHub {
     /// Returns whether all sources are fully read, all replays are sent and all queues are empty. It ignores anything
@@ -103,8 +102,7 @@ mod tests {
     use super::*;
     use crate::roles::tests::{bank, bare};
     use bus::{Confirm, Message, Route};
-    use hub::Hub;
-    use store::control;
+    use runtime::Hub;
 
     /// `serve --once` waited until somebody resumed the partner; later it failed beside one for which nothing waited.
     #[tokio::test(flavor = "multi_thread")]
@@ -123,7 +121,7 @@ mod tests {
         let asked = backfill::BackfillRequest { partner: partner.as_str().to_owned(), ..backfill::BackfillRequest::default() };
         backfill::create_job(&hub.store, &hub.keys, &asked, "li").await.unwrap();
         assert_eq!(running.paused().await, left);
-        backfill::stop(&hub.store, partner.as_str(), control::Actor::new("wang", &hub.keys)).await.unwrap();
+        backfill::stop(&hub.store, partner.as_str(), ledger::actor::Actor::new("wang", &hub.keys)).await.unwrap();
         let noted = "SELECT body ->> 'who' FROM ledger WHERE chain = 'operator' AND kind = 'decided'";
         assert_eq!(hub.store.read(noted, &[]).await.unwrap()[0].str(0), "wang", "the ledger says who stopped it");
         let message = Message { route: Route::Deliver(partner.clone()), id: "a".to_owned(), body: b"{}".as_slice().into() };

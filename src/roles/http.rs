@@ -12,20 +12,20 @@ use adapter::{
     again::options_of,
     ingest::AdapterContext,
     intake::PushIntake,
-    source::{SourceContext, http_push},
     spec::{AdapterSpec, SourceKind},
 };
-use base::error::Fault;
-use hub::{
+use dispatcher::mailbox::{self, routes::Tokens};
+use errors::Fault;
+use server::{
     listen::ListenAddress,
     tls::{Peer, TlsListener},
 };
-use pipeline::deliver::mailbox::{self, routes::Tokens};
+use sources::{SourceContext, http_push};
 
 impl RunningHub {
     pub(super) async fn start_http(&mut self) -> Result<(), Vec<Fault>> {
         let hub = &self.hub;
-        let failed = |text: String| vec![Fault::new(hub::tls::LISTEN, text).hint("choose another `http.listen`")];
+        let failed = |text: String| vec![Fault::new(server::tls::LISTEN, text).hint("choose another `http.listen`")];
         let specs: Vec<Arc<AdapterSpec>> =
             hub.adapters.iter().filter(|spec| spec.kind == SourceKind::HttpPush).cloned().collect();
         let mut sources = Vec::new();
@@ -42,7 +42,8 @@ impl RunningHub {
         let mailboxes =
             mailbox::routes::routes(hub.mailboxes(), Tokens::new(hub.agreements.partners()), Arc::clone(&hub.agreements));
         let mailboxes = mailboxes.layer(axum::middleware::map_request(with_certificate));
-        let (app, partners) = web::routes(Arc::clone(hub), mailboxes.merge(http_push::routes(sources, Arc::new(intake))));
+        let (app, partners) =
+            crate::roles::routes::routes(Arc::clone(hub), mailboxes.merge(http_push::routes(sources, Arc::new(intake))));
         let secured = if hub.config.tls.partners_only { partners } else { app.clone() };
         self.listen_tls(secured).await.map_err(|fault| vec![fault])?;
         self.listen(app).await.map_err(|error| failed(format!("cannot listen on `{}`: {error}", self.hub.config.http.listen)))
@@ -51,7 +52,7 @@ impl RunningHub {
     /// Serves only health probes and metrics, for roles without an HTTP API. If another process has taken the address, the
     /// role runs without them.
     pub(super) async fn start_probes(&mut self) {
-        if let Err(error) = self.listen(web::probes(Arc::clone(&self.hub))).await {
+        if let Err(error) = self.listen(crate::roles::routes::probes(Arc::clone(&self.hub))).await {
             tracing::warn!(%error, "no probes and metrics: choose another `http.listen` for this process");
         }
     }
@@ -59,7 +60,7 @@ impl RunningHub {
     /// Serves health probes and answers everything else with 503, because clients would not retry after a 404.
     pub(super) async fn start_unavailable(&mut self) {
         let later = || async { axum::http::StatusCode::SERVICE_UNAVAILABLE };
-        if let Err(error) = self.listen(web::probes(Arc::clone(&self.hub)).fallback(later)).await {
+        if let Err(error) = self.listen(crate::roles::routes::probes(Arc::clone(&self.hub)).fallback(later)).await {
             tracing::warn!(%error, "no probes and metrics until the next start");
         }
     }
@@ -74,7 +75,7 @@ impl RunningHub {
         self.certificates = Some(listener.in_use());
         self.secured = Some(listener.address());
         let app = app.layer(Extension(ListenAddress(listener.address())));
-        self.tasks.spawn(hub::listen::serve(listener, app, self.cancel.clone()));
+        self.tasks.spawn(server::listen::serve(listener, app, self.cancel.clone()));
         Ok(())
     }
 
@@ -83,7 +84,7 @@ impl RunningHub {
         let address = listener.local_addr()?;
         self.listen = Some(address);
         let app = app.layer(Extension(ListenAddress(address)));
-        self.tasks.spawn(hub::listen::serve(listener, app, self.cancel.clone()));
+        self.tasks.spawn(server::listen::serve(listener, app, self.cancel.clone()));
         Ok(())
     }
 }

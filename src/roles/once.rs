@@ -4,16 +4,13 @@
 use std::sync::atomic::Ordering;
 
 use super::{Role, RunningHub};
-use adapter::{source::file::FOLDER, source_status};
-use base::{
-    clock,
-    error::{Code, Fault},
-};
-use hub::{astray, maintenance, retention};
-use store::{
-    control::{ControlView, PauseTarget},
-    ledger::outstanding,
-};
+use adapter::source_status;
+use control::{ControlView, PauseTarget};
+use errors::{Code, Fault};
+use ledger::outstanding;
+use model::clock;
+use retention::maintenance;
+use sources::file::FOLDER;
 
 /// A `--once` run left work that keeps failing for the next run.
 const LEFT_UNDONE: Code = Code::new(1049);
@@ -108,7 +105,7 @@ impl RunningHub {
     /// Returns whether a hub-generated record from before `before` is still unrouted, or an unpaused receiver has outstanding
     /// deliveries. Also returns true if the database fails.
     async fn has_outstanding(&self, before: i64) -> bool {
-        let Ok(false) = astray::has_unrouted(&self.hub.store, before).await else { return true };
+        let Ok(false) = redelivery::has_unrouted(&self.hub.store, before).await else { return true };
         let Ok(waiting) = outstanding::receivers(&self.hub.store).await else { return true };
         self.unpaused().iter().any(|name| waiting.contains(name))
     }
@@ -129,8 +126,8 @@ mod tests {
     use super::*;
     use crate::roles::tests::{bank, bare};
     use adapter::again::stall::Stall;
-    use affairs::supervise::{engine::RuleEngine, rule::Rule};
-    use hub::Hub;
+    use runtime::Hub;
+    use supervision::{engine::RuleEngine, rule::Rule};
 
     /// `serve --once` ended with success before lost deliveries were looked for and rules had looked, and never forgot anything.
     #[tokio::test(flavor = "multi_thread")]

@@ -6,15 +6,16 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::{RunningHub, with_listen_addresses};
-use base::{config::BusKind, error::Fault};
-use hub::Hub;
-use store::{Backend, Store};
+use db::{Backend, Store};
+use errors::Fault;
+use runtime::Hub;
+use settings::BusKind;
 
 impl RunningHub {
     /// Stops the roles but keeps the process alive. If the database file [is gone](is_gone), this process may hold the only
     /// copy of the latest changes.
     pub(super) async fn suspend_roles(&mut self) {
-        tracing::error!(code = %store::UNREACHABLE, "the store takes nothing: no role runs until the hub is started again");
+        tracing::error!(code = %db::UNREACHABLE, "the store takes nothing: no role runs until the hub is started again");
         self.halt().await;
         (self.cancel, self.tasks) = (CancellationToken::new(), JoinSet::new());
         self.hub = with_listen_addresses(&self.hub, (self.listen, self.secured));
@@ -25,13 +26,13 @@ impl RunningHub {
 /// Returns whether the SQLite file was removed or replaced. This state lasts until the next start.
 pub(super) async fn is_database_file_gone(store: &Store) -> bool {
     store.backend() == Backend::Sqlite
-        && matches!(store.read("SELECT 1", &[]).await, Err(store::Error::Unreachable(why)) if why == store::GONE)
+        && matches!(store.read("SELECT 1", &[]).await, Err(db::Error::Unreachable(why)) if why == db::GONE)
 }
 
 /// Returns whether a start failed because the database was unavailable, which does not mean that the new configuration is
 /// invalid.
 pub(super) fn is_database_outage(faults: &[Fault]) -> bool {
-    faults.iter().any(|fault| fault.code == store::UNREACHABLE)
+    faults.iter().any(|fault| fault.code == db::UNREACHABLE)
 }
 
 /// Declares the queues. An unavailable RabbitMQ is not an error, because the bus remembers the queues and declares them on
@@ -82,7 +83,7 @@ mod tests {
         Box::pin(changed.store.close()).await;
         let changed = Arc::new(changed);
         let faults = Box::pin(running.reload(&changed)).await.err().unwrap();
-        assert_eq!(faults[0].code, store::UNREACHABLE);
+        assert_eq!(faults[0].code, db::UNREACHABLE);
         hub.bus.close().await;
     }
 

@@ -4,21 +4,22 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 
-use base::{
-    agreements::partner::{Partner, Transport},
-    envelope::{Delivery, Outcome, SubscriptionId, Target},
-    error::Fault,
-};
-use hub::{Hub, configured_webhook::ConfiguredWebhook, file_target::FileTarget, registered_webhook::RegisteredWebhook};
-use lake::{LakeOptions, LakeTarget};
-use pipeline::deliver::{
+use control::ControlView;
+use dispatcher::{
     lane::{self, Lane},
     linger::Linger,
     mailbox::Mailbox,
     webhook::Webhook,
     worker::Worker,
 };
-use store::control::ControlView;
+use errors::Fault;
+use lake::{LakeOptions, LakeTarget};
+use model::{
+    agreements::partner::{Partner, Transport},
+    event::{Delivery, Outcome, SubscriptionId, Target},
+};
+use runtime::Hub;
+use targets::{configured_webhook::ConfiguredWebhook, file::FileTarget, registered_webhook::RegisteredWebhook};
 
 /// Number of small batches that the lake commits at one-second intervals, before it slows to one per minute.
 const QUICK_COMMITS: u32 = 3_600;

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use super::RunningHub;
-use affairs::{correction, supervise};
-use base::error::Faults;
+use api::batch_intake;
 use bus::PRIORITY;
-use hub::{astray, batches, identity_subscribers, persons, statistics};
-use people::stewardship::notify;
-use pipeline::{backfill, broker_dlq, replay, router::Router};
+use dead_letters::{broker_dlq, replay};
+use errors::Faults;
+use identity::stewardship::notify;
+use router::Router;
+use runtime::{monitor::statistics, persons};
+use targets::identity_subscribers;
 
 impl RunningHub {
     /// Loads the person index and only then consumes the partitions, so that other routers can serve them in the meantime.
@@ -35,7 +37,7 @@ impl RunningHub {
         self.tasks.spawn(Arc::new(hurried).run(PRIORITY, self.cancel.clone()));
         match hub.policies.rules.clone() {
             Ok(rules) => {
-                let engine = Arc::new(supervise::engine::RuleEngine::new(hub.store.clone(), hub.keys.clone(), rules));
+                let engine = Arc::new(supervision::engine::RuleEngine::new(hub.store.clone(), hub.keys.clone(), rules));
                 self.engine = Some(Arc::clone(&engine));
                 self.spawn_loop_on(&bulk, move |_, cancel| Arc::clone(&engine).run(cancel));
             }
@@ -48,9 +50,9 @@ impl RunningHub {
             let (bus, store, keys) = (Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone());
             notify::run(bus, store, keys, move || identity_subscribers::partners(Arc::clone(&hub)), cancel)
         });
-        self.spawn_loop(batches::run);
+        self.spawn_loop(batch_intake::run);
         self.spawn_loop(|hub, cancel| {
-            correction::worker::run(Arc::clone(&hub.bus), hub.disputes(), Arc::clone(&hub.agreements), cancel)
+            disputes::worker::run(Arc::clone(&hub.bus), hub.disputes(), Arc::clone(&hub.agreements), cancel)
         });
         self.spawn_loop(|hub, cancel| {
             let late = backfill::BackfillSender {
@@ -64,7 +66,7 @@ impl RunningHub {
             late.run(cancel)
         });
         let failures = Arc::clone(&self.failed_searches);
-        self.spawn_loop(move |hub, cancel| astray::run(hub, Arc::clone(&failures), cancel));
+        self.spawn_loop(move |hub, cancel| redelivery::run(hub, Arc::clone(&failures), cancel));
         self.spawn_loop(|hub, cancel| statistics::run(hub.store.clone(), cancel));
         self.spawn_loop(|hub, cancel| broker_dlq::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));
     }

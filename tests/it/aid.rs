@@ -12,7 +12,7 @@ pub(crate) mod tills;
 
 use std::time::Duration;
 
-use base::clock;
+use model::clock;
 use serde_json::{Value, json};
 
 use crate::support::http;
@@ -163,7 +163,7 @@ async fn a_stay_from_its_admission_to_its_statement(db: Db) {
     let sql = "SELECT COUNT(*) FROM ledger l JOIN person_event e ON e.event_id = l.event_id WHERE l.chain = 'settlement' AND l.kind = 'delivered'";
     assert_eq!(count(sql).await, 2);
     let key = side.running.hub.keys.ledger.verifying_key();
-    assert!(store::ledger::verify::verify(store, &key).await.unwrap().faults.is_empty());
+    assert!(ledger::verify::verify(store, &key).await.unwrap().faults.is_empty());
     side.running.stop().await;
 }
 
@@ -447,7 +447,7 @@ fn an_engineer_follows_the_page() {
 /// The contract of an institution decides from the next minute on; what is refused names the reason.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_institution_whose_contract_ended_admits_nobody() {
-    let db = Db::new(store::Backend::Sqlite).await;
+    let db = Db::new(db::Backend::Sqlite).await;
     let side = Side::start(&db, 1).await;
     let record = json!({ "institution_code": "med-aid:220171H00002", "name": "示范机构", "type": "HOSPITAL", "division_code": "220171001000",
         "designated": true, "contract_from": "2017-01-01", "contract_to": "2017-06-30", "status": "open" });
@@ -462,7 +462,7 @@ async fn an_institution_whose_contract_ended_admits_nobody() {
 /// The county moves both days of its one row. The stays of the old term were refused from then on.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_renewed_contract_still_holds_for_the_days_of_the_old_one() {
-    let db = Db::new(store::Backend::Sqlite).await;
+    let db = Db::new(db::Backend::Sqlite).await;
     let side = Side::start(&db, 1).await;
     for (from, to) in [("2017-01-01", "2017-06-30"), ("2017-07-02", "2018-06-30")] {
         let record = json!({ "institution_code": "med-aid:220171H00002", "name": "示范机构", "type": "HOSPITAL", "status": "open",

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use base::telemetry::metric::{Kind, Metric};
+use telemetry::metric::{Kind, Metric};
 
 use crate::support::script;
 

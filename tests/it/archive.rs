@@ -2,30 +2,28 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
+use db::{ArchiveStorage, Error, Store};
 use ed25519_dalek::SigningKey;
-use serde_json::json;
-use store::{
-    Error, Store,
-    ledger::{
-        Entry, Kind,
-        archive::{
-            self, ArchiveStorage, Folder, Share,
-            close::{close, count_older},
-            purge::forget,
-        },
-        chain::Chain,
-        full_chain, line,
-        root::Root,
-        trace,
+use ledger::{
+    Entry, Kind,
+    archive::{
+        self, Folder, Share,
+        close::{close, count_older},
+        purge::forget,
     },
+    chain::Chain,
+    full_chain, line,
+    root::Root,
+    trace,
 };
+use serde_json::json;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
-use base::{
+use errors::Code;
+use model::{
     clock,
-    envelope::{ContentHash, DeliveryId, EventId, IdPrefix, Occurrence},
-    error::Code,
+    event::{ContentHash, DeliveryId, EventId, IdPrefix, Occurrence},
 };
 
 use crate::{
@@ -127,7 +125,7 @@ async fn what_is_old_leaves_the_store_and_is_found(db: Db) {
     assert_eq!((count(&store).await, keep_400_days(&store).await.unwrap()), (10, 0));
     let report = verified(&store).await;
     assert_eq!((report.chains, report.rows, report.faults.len()), (2, 5_010, 0));
-    assert_eq!(store::ledger::root::compare(&[root], &store, &[key().verifying_key()]).await.unwrap(), []);
+    assert_eq!(ledger::root::compare(&[root], &store, &[key().verifying_key()]).await.unwrap(), []);
     let told = |steps: &[trace::TraceStep]| serde_json::to_value(steps).unwrap();
     for id in [event.as_str(), occurrence.as_str(), delivery.as_str()] {
         assert_eq!(told(&trace::trace(&store, id).await.unwrap()), told(&before), "{id}");
@@ -286,7 +284,7 @@ async fn an_export_of_a_day_opens_its_own_parts_only(db: Db) {
     }
     // What was delivered or decided on a later day was in the export of none.
     let part = store.read("SELECT until FROM ledger_part", &[]).await.unwrap().remove(0);
-    for (day, count) in [("2017-07-03".to_owned(), 0), (base::clock::day_of(part.int(0)), 3)] {
+    for (day, count) in [("2017-07-03".to_owned(), 0), (model::clock::day_of(part.int(0)), 3)] {
         let day = full_chain::DayFilter::Written(&day);
         let (lines, _) = full_chain::read_after(&store, "router.0", i64::MIN, Some(day), &mut Vec::new()).await.unwrap().unwrap();
         assert!(lines.len() == count && lines.last().is_none_or(|line| day.has(line)), "{day:?}");

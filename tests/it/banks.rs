@@ -9,15 +9,15 @@ mod wrong;
 
 use std::{collections::BTreeSet, sync::atomic::Ordering, time::Duration};
 
-use affairs::verification::{
+use model::clock;
+use serde_json::{Value, json};
+use simulate::serve::mock_banks::{self, BankProtocol, banks};
+use verification::{
     appeal::{self, AppealInput},
     authorisation,
     request::{self, RequestOutcome},
     worker,
 };
-use base::clock;
-use serde_json::{Value, json};
-use simulate::serve::mock_banks::{self, BankProtocol, banks};
 
 use street::{Banks, Street, household};
 
@@ -207,7 +207,7 @@ async fn a_bank_that_got_half_a_file_gets_it_again_and_one_that_refuses_it_is_na
     let state = "SELECT COUNT(*) FROM verification_query WHERE provider = $1 AND state = $2";
     assert!(street.number(state, &["CITIC".into(), "REFUSED".into()]).await == 0);
     assert_eq!(street.number(state, &["JLRCU".into(), "REFUSED".into()]).await, household(1).1.members.len() as i64);
-    let report = affairs::verification::report::newest(&books, "HD-1").await.unwrap().unwrap();
+    let report = verification::report::newest(&books, "HD-1").await.unwrap().unwrap();
     assert_eq!(report["coverage"]["missing"][0]["queries"][0]["code"], "CH-6806", "{report}");
 }
 
@@ -236,7 +236,7 @@ async fn a_bank_that_leaves_a_query_open_is_reminded_once() {
     let due = street.number("SELECT MAX(due_at) FROM verification_query", &[]).await;
     assert!(due > reminder);
     street.quiet(due).await;
-    let report = affairs::verification::report::newest(&books, ask.request_no.as_deref().unwrap()).await.unwrap().unwrap();
+    let report = verification::report::newest(&books, ask.request_no.as_deref().unwrap()).await.unwrap().unwrap();
     assert_eq!((&report["result"], street.seen("JTRCB").len()), (&json!("PARTIAL"), seen.len()));
 }
 
@@ -255,7 +255,7 @@ async fn an_appeal_has_one_bank_asked_again_when_two_people_agree() {
     let early = appeal::file_appeal(&books, &number, "ICBC", word("clerk 1")).await.unwrap_err();
     assert_eq!(early.code, appeal::NO_APPEAL, "there is no report yet");
     street.quiet(clock::millis()).await;
-    let first = affairs::verification::report::newest(&books, &number).await.unwrap().unwrap();
+    let first = verification::report::newest(&books, &number).await.unwrap().unwrap();
     assert_eq!((&first["version"], &first["appeals"]), (&json!(1), &json!([])), "{first}");
     assert_eq!(
         appeal::file_appeal(&books, &number, "CEB", word("clerk 1")).await.unwrap_err().code,
@@ -277,7 +277,7 @@ async fn an_appeal_has_one_bank_asked_again_when_two_people_agree() {
     street.quiet(clock::millis()).await;
     let seen = ["ICBC", "ABC", "CITIC"].map(|code| street.seen(code).len());
     assert_eq!(seen, [2 * persons, persons, persons], "this bank alone");
-    let second = affairs::verification::report::newest(&books, &number).await.unwrap().unwrap();
+    let second = verification::report::newest(&books, &number).await.unwrap().unwrap();
     assert_eq!((&second["version"], &second["appeals"][0]["result"]), (&json!(2), &json!("CONFIRMED")), "{second}");
     assert_eq!((&second["total"], &second["coverage"]), (&first["total"], &first["coverage"]), "nothing counts twice");
     assert!(second["appeals"][0]["as_of"].as_str() > second["as_of"].as_str(), "the second answer is about a later day");
@@ -287,7 +287,7 @@ async fn an_appeal_has_one_bank_asked_again_when_two_people_agree() {
     appeal::decide(&books, &id, "head of office", true).await.unwrap();
     street.pass(clock::millis()).await;
     street.pass(clock::millis() + 30 * 86_400_000).await;
-    let third = affairs::verification::report::newest(&books, &number).await.unwrap().unwrap();
+    let third = verification::report::newest(&books, &number).await.unwrap().unwrap();
     let results: Vec<&Value> = third["appeals"].as_array().unwrap().iter().map(|one| &one["result"]).collect();
     assert!(results.contains(&&json!("NO_ANSWER")) && third["version"] == 3, "{third}");
     assert_eq!(third["total"], first["total"]);

@@ -2,13 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use base::envelope::{PartitionKey, SubscriptionId};
 use bus::{
     Bus, Confirm, Consumer, Message, Queue, Received, Route, Settle, Tag, Topology,
     embedded::EmbeddedBus,
     rabbit::{RabbitBus, RabbitOptions},
 };
 use bytes::Bytes;
+use model::event::{PartitionKey, SubscriptionId};
 use tempfile::TempDir;
 
 use crate::support::{broker::Broker, logs, unique};

@@ -5,8 +5,8 @@ use std::{
     process::{Command, Output},
 };
 
-use base::config::{Config, DEFAULTS};
 use serde_json::Value;
+use settings::{Config, DEFAULTS};
 
 use crate::support::{
     demo::demo,
@@ -137,7 +137,8 @@ fn layers_lie_over_one_another() {
 fn the_default_file_is_the_reference_of_all_keys() {
     let config = Config::load(None, None).unwrap();
     let file: toml::Table = toml::from_str(DEFAULTS).unwrap();
-    let read = |file| std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/base/config").join(file)).unwrap();
+    let read =
+        |file| std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/platform/settings").join(file)).unwrap();
     let source = read("mod.rs") + &read("sections.rs") + &read("retention.rs");
     // Unknown keys are refused, so every key of the file is a field. The other way round: the fields of each section's struct.
     let fields = |name: &str| -> Vec<String> {

@@ -4,19 +4,17 @@ mod offices;
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use affairs::correction::{list, worker};
-use base::{
+use db::Store;
+use disputes::{list, worker};
+use ledger::{archive::close::close, verify};
+use model::{
     agreements::{Agreements, keys::AgreementKeys},
     clock,
-    config::{Config, keys::Keys},
-    envelope::Event,
+    event::Event,
 };
-use hub::Hub;
+use runtime::Hub;
 use serde_json::{Value, json};
-use store::{
-    Store,
-    ledger::{archive::close::close, verify},
-};
+use settings::{Config, keys::Keys};
 use tempfile::TempDir;
 
 use crate::support::{
@@ -410,7 +408,7 @@ async fn the_fix_comes_through_the_adapter_of_a_hub_that_is_killed() {
         let sql =
             "SELECT delivery_id FROM partner_sent WHERE dataset = 'assistance-payment' ORDER BY at DESC, delivery_id LIMIT 1";
         let id = store.read(sql, &[]).await.unwrap()[0].text(0);
-        serde_json::from_slice::<Event>(&store::copies::DeliveryTable::Sent.read(&store, &keys, &[&id]).await.unwrap()[&id])
+        serde_json::from_slice::<Event>(&versions::copies::DeliveryTable::Sent.read(&store, &keys, &[&id]).await.unwrap()[&id])
             .unwrap()
     };
     let wrong = newest().await;

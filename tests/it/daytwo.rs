@@ -115,8 +115,8 @@ async fn a_tap_on_the_embedded_bus_takes_nothing() {
         expect(code, &["tap", queue, "--data", dir.path().to_str().unwrap()]);
     }
     // So far there was no store to tell.
-    base::config::keys::Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
-    let store = store::Store::open(&base::config::sqlite::url(&dir.path().join("hub.db"))).await.unwrap();
+    settings::keys::Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
+    let store = db::Store::open(&settings::sqlite::url(&dir.path().join("hub.db"))).await.unwrap();
     store.migrate().await.unwrap();
     assert_eq!((tap(&["--masked"]).len(), tap(&[]).len()), (2, 2));
     let seen = store.read("SELECT event_id FROM ledger WHERE chain = 'console' AND kind = 'seen'", &[]).await.unwrap();
@@ -246,7 +246,7 @@ async fn nothing_of_a_citizen_survives_in_a_bundle() {
         for secret in secrets.iter().map(String::as_str).chain(["13812345678", "c3RhbmQtaW4"]) {
             assert!(!text.contains(secret), "{} in {}", secret.chars().take(1).collect::<String>(), name);
         }
-        assert_eq!(base::telemetry::log::redact_numbers(&text), text, "{}", name);
+        assert_eq!(telemetry::log::redact_numbers(&text), text, "{}", name);
         if name == "hub.log" {
             assert!(text.contains("the hub is stopping"), "the hub's own lines are there: {text}");
         }

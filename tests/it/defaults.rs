@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, fs, path::Path};
 
-use base::config::keys::Keys;
 use serde_json::{Value, json};
+use settings::keys::Keys;
 
 use crate::support::program;
 

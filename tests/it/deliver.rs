@@ -13,14 +13,14 @@ mod scripted;
 
 use std::time::Duration;
 
-use base::{
-    agreements::partner::{Signing, Webhook as Settings},
-    envelope::{ContentHash, Delivery, DeliveryId, Event, EventId, Occurrence, Outcome, PartitionKey, SubscriptionId, System},
-    error::Code,
-};
-use pipeline::deliver::{
+use dispatcher::{
     signing::{Signer, Verifier},
     webhook::Webhook,
+};
+use errors::Code;
+use model::{
+    agreements::partner::{Signing, Webhook as Settings},
+    event::{ContentHash, Delivery, DeliveryId, Event, EventId, Occurrence, Outcome, PartitionKey, SubscriptionId, System},
 };
 use receiver::{Mood, Receiver};
 use secrecy::SecretString;

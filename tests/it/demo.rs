@@ -24,10 +24,10 @@ async fn no_source_differs_from_its_adapter(data: &Path) {
     for spec in &mut adapters {
         spec.dir.push("elsewhere");
     }
-    let known = adapters.iter().map(|spec| (spec.slug.to_string(), kit::infer::known(spec))).collect();
+    let known = adapters.iter().map(|spec| (spec.slug.to_string(), adapter_tools::infer::known(spec))).collect();
     let adapters: Vec<_> = adapters.into_iter().map(Arc::new).collect();
-    let store = store::Store::open(&base::config::sqlite::url(&data.join("hub.db"))).await.unwrap();
-    let drifts = kit::infer::source_drift(&store, &adapters, &known).await.unwrap();
+    let store = db::Store::open(&settings::sqlite::url(&data.join("hub.db"))).await.unwrap();
+    let drifts = adapter_tools::infer::source_drift(&store, &adapters, &known).await.unwrap();
     assert!(drifts.contains_key("hotline") && drifts.values().all(Vec::is_empty), "{drifts:?}");
     store.close().await;
 }
@@ -100,7 +100,7 @@ async fn a_demo_balances_finds_every_planted_fault_and_repeats_without_effect() 
     alerts::each_rule_finds_what_was_planted_and_nothing_else(data);
 
     // Records that a damaged bus had lost were no reason for another exit code.
-    let store = store::Store::open(&base::config::sqlite::url(&data.join("hub.db"))).await.unwrap();
+    let store = db::Store::open(&settings::sqlite::url(&data.join("hub.db"))).await.unwrap();
     store.write("INSERT INTO handed_over VALUES ('funeral', '2017-07-03', 100000, 0)", &[]).await.unwrap();
     store.close().await;
     let short = program::Done::from(demo().env("CIVILHUB__HUB__SYSTEMS", "funeral").output().unwrap());
@@ -114,7 +114,7 @@ async fn no_demo_and_no_sandbox_works_where_a_real_hub_does() {
     let (real, own) = (folder.path().join("real"), folder.path().join("own"));
     std::fs::create_dir(&real).unwrap();
     let url = format!("sqlite://{}", real.join("hub.db").display());
-    let store = store::Store::open(&url).await.unwrap();
+    let store = db::Store::open(&url).await.unwrap();
     store.migrate().await.unwrap();
     store.write("INSERT INTO handed_over VALUES ('funeral', '2017-07-03', 1, 0)", &[]).await.unwrap();
     let apart = ["--data", own.to_str().unwrap()];

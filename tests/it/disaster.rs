@@ -11,16 +11,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use affairs::disaster::{self, view};
-use base::{clock, domain::division};
+use db::Store;
+use disaster::view;
 use hmac::{Hmac, KeyInit, Mac};
+use model::{china::division, clock};
 use serde_json::{Value, json};
 use sha2::Sha256;
 use simulate::{
     numbers,
     write::gb18030::{Trailer, TrailerFile},
 };
-use store::Store;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 
@@ -384,7 +384,7 @@ async fn the_same_in_one_process() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn figures_that_come_during_a_check_are_not_checked() {
-    let db = crate::store::Db::new(store::Backend::Postgres).await;
+    let db = crate::store::Db::new(db::Backend::Postgres).await;
     let store = db.open().await;
     let sql = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, \
                revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use affairs::disclosure;
-use base::{
-    clock,
-    config::Config,
-    envelope::{Event, event::placeholder_event},
-};
 use civilhub::roles::{Role, RunningHub};
-use hub::Hub;
+use model::{
+    clock,
+    event::{Event, event::placeholder_event},
+};
+use runtime::Hub;
 use serde_json::{Value, json};
+use settings::Config;
 use time::Duration;
 
 use crate::support::{described, http, program};

@@ -193,7 +193,7 @@ fn the_page_on_capacity_has_every_table() {
 /// The console calls states, kinds and roles as the glossary does, in both languages.
 #[test]
 fn the_words_of_the_console_stand_in_the_glossary() {
-    let source = fs::read_to_string(root().join("src/web/console/i18n.rs")).unwrap();
+    let source = fs::read_to_string(root().join("src/http/console/i18n.rs")).unwrap();
     let words: Vec<(&str, &str)> =
         source.lines().filter_map(|line| line.trim().strip_prefix("(\"")?.strip_suffix("\"),")?.split_once("\", \"")).collect();
     assert!(words.len() > 40, "{words:?}");
@@ -232,7 +232,7 @@ fn pages_help_and_messages_use_the_terms_of_the_field() {
     for (name, text) in pages() {
         found.extend(text.lines().filter(|line| is_ours(line)).map(|line| format!("{}: {line}", name.display())));
     }
-    for (name, text) in texts("src/cli", &[".rs"]).into_iter().chain(texts("src/web/console/pages", &[".rs"])) {
+    for (name, text) in texts("src/cli", &[".rs"]).into_iter().chain(texts("src/http/console/pages", &[".rs"])) {
         let said = text.lines().flat_map(|line| match line.trim().strip_prefix("///") {
             // Of the command line they are its help.
             Some(help) => Vec::from_iter(name.starts_with(root().join("src/cli")).then_some(help)),
@@ -312,7 +312,7 @@ fn the_household_of_the_page_is_verified() {
         command
     };
     assert!(civilhub(&["init", "."]).status().unwrap().success());
-    base::agreements::example::copy(
+    model::agreements::example::copy(
         dir.join("config/partners/examples/bank-icbc.toml"),
         dir.join("config/partners/bank-icbc.toml"),
     )

@@ -8,7 +8,7 @@
 
 use std::{collections::BTreeMap, fs, panic, path::Path, path::PathBuf, sync::Once, time::Instant};
 
-use ::fuzz::{self as bodies, TARGETS, Target};
+use fuzz::{TARGETS, Target};
 
 mod mutate;
 mod seeds;
@@ -73,7 +73,7 @@ fn run(target: &Target, name: &str, bytes: &[u8]) {
 
 fn fuzz(name: &str) {
     show_panics();
-    let target = bodies::named(name).unwrap();
+    let target = fuzz::named(name).unwrap();
     let started = Instant::now();
     let inputs = inputs(target);
     assert!(!inputs.is_empty(), "{name} has no seeds");
@@ -145,7 +145,7 @@ fn seeds_are_written() {
 #[test]
 fn the_seeds_reach_what_they_are_for() {
     for (target, least) in [("csv", 6), ("fixed", 8), ("dbf", 5), ("xlsx", 10), ("archive", 4)] {
-        let labels = bodies::labels(target);
+        let labels = fuzz::labels(target);
         let seeds = seeds::of(target);
         assert!(seeds.len() >= least, "{target}: {} seeds for {labels:?}", seeds.len());
         let mut read = BTreeMap::new();
@@ -155,7 +155,7 @@ fn the_seeds_reach_what_they_are_for() {
             assert!(labels.contains(&label), "{target}: {label} is not among {labels:?}");
             if label.contains('/') {
                 let is_read = read.entry(label).or_insert(false);
-                *is_read = *is_read || bodies::good_rows(target, bytes) > 0;
+                *is_read = *is_read || fuzz::good_rows(target, bytes) > 0;
             }
         }
         assert!(!read.is_empty() && read.values().all(|is_read| *is_read), "{target}: {read:?}");

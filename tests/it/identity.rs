@@ -5,12 +5,12 @@
 
 use std::{collections::HashSet, sync::Arc};
 
-use base::envelope::PersonKey;
-use people::identity::{
+use ::model::event::PersonKey;
+use db::{Arg, Store};
+use identity::index::{
     Evidence, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex,
-    index::{IdentityEvent, OUTBOX},
+    store_index::{IdentityEvent, OUTBOX},
 };
-use store::{Arg, Store};
 
 use crate::support::{postgres::Postgres, tables};
 
@@ -490,8 +490,8 @@ mod checks {
 
     async fn columns(store: &Store, table: &str) -> Vec<String> {
         let sql = match store.backend() {
-            store::Backend::Sqlite => "SELECT name FROM pragma_table_info($1)",
-            store::Backend::Postgres => "SELECT CAST(column_name AS TEXT) FROM information_schema.columns WHERE table_name = $1",
+            db::Backend::Sqlite => "SELECT name FROM pragma_table_info($1)",
+            db::Backend::Postgres => "SELECT CAST(column_name AS TEXT) FROM information_schema.columns WHERE table_name = $1",
         };
         store.read(sql, &[Arg::from(table)]).await.unwrap().iter().map(|row| row.text(0)).collect()
     }

@@ -12,18 +12,19 @@ use std::{
 use adapter::{
     ingest::{AdapterContext, BatchLimiter},
     intake::PushIntake,
-    source::{
-        Batch,
-        http_push::{Intake, IntakeError},
-    },
     spec::AdapterSpec,
 };
-use base::config::keys::Keys;
 use bus::{Bus, Confirm, Message, Topology, embedded::EmbeddedBus};
+use control::ControlView;
+use db::Store;
 use futures_util::{FutureExt, future::join_all};
-use map::Row;
+use mapping::Row;
 use serde_json::json;
-use store::{Store, control::ControlView};
+use settings::keys::Keys;
+use sources::{
+    Batch,
+    http_push::{Intake, IntakeError},
+};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;

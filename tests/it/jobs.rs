@@ -7,9 +7,9 @@ use std::{
     time::Duration,
 };
 
-use base::config::keys::Keys;
-use people::identity::keys::PURPOSES;
-use store::Store;
+use db::Store;
+use identity::index::keys::PURPOSES;
+use settings::keys::Keys;
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
@@ -302,10 +302,8 @@ async fn a_hub_of_the_first_version_is_upgraded_and_moves_to_postgresql() {
         &[],
     );
     let store = Store::open(&new).await.unwrap();
-    eventually(Duration::from_secs(20), "the new store is in use", async || {
-        !store::process::list(&store).await.unwrap().is_empty()
-    })
-    .await;
+    eventually(Duration::from_secs(20), "the new store is in use", async || !db::process::list(&store).await.unwrap().is_empty())
+        .await;
 }
 
 /// Every text of the store is looked at: nothing needs the old key any more.
@@ -332,12 +330,9 @@ async fn keys_are_changed_beside_a_hub_that_goes_on() {
     let store = Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
     let columns = "SELECT m.name, c.name FROM sqlite_master m, pragma_table_info(m.name) c WHERE m.type = 'table' AND c.type = 'TEXT' AND m.name NOT GLOB '_sqlx_*'";
     let (mut sealed, mut left) = (0, Vec::new());
-    let reseals = Keys {
-        before: Some(base::config::keys::PreviousKeys { aes: old.aes, ledger: old.ledger.verifying_key() }),
-        ..new.clone()
-    };
-    let reads =
-        Keys { before: Some(base::config::keys::PreviousKeys { aes: new.aes, ledger: new.ledger.verifying_key() }), ..old };
+    let reseals =
+        Keys { before: Some(settings::keys::PreviousKeys { aes: old.aes, ledger: old.ledger.verifying_key() }), ..new.clone() };
+    let reads = Keys { before: Some(settings::keys::PreviousKeys { aes: new.aes, ledger: new.ledger.verifying_key() }), ..old };
     for column in store.read(columns, &[]).await.unwrap() {
         let (table, name) = (column.text(0), column.text(1));
         for row in store.read(&format!("SELECT \"{name}\" FROM \"{table}\""), &[]).await.unwrap() {

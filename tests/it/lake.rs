@@ -13,16 +13,16 @@ use std::{
     time::Duration,
 };
 
-use base::{
-    clock,
-    envelope::{Delivery, DeliveryId, Event, Outcome, Target},
-};
+use db::Store;
 use lake::{
     LakeOptions, LakeSchema, LakeTarget,
     step::{StepHook, WriteStep},
 };
+use model::{
+    clock,
+    event::{Delivery, DeliveryId, Event, Outcome, Target},
+};
 use serde_json::{Value, json};
-use store::Store;
 use tokio::sync::OnceCell;
 
 use crate::support::postgres::Postgres;

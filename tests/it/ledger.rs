@@ -2,18 +2,16 @@
 
 use std::sync::Arc;
 
-use base::config::keys::{Keys, PreviousKeys};
+use db::{Error, Store};
 use ed25519_dalek::SigningKey;
-use serde_json::json;
-use store::{
-    Error, Store,
-    ledger::{
-        Entry, Kind,
-        chain::{Chain, append_shared},
-        root::{self, Root},
-        verify::{self, Report},
-    },
+use ledger::{
+    Entry, Kind,
+    chain::{Chain, append_shared},
+    root::{self, Root},
+    verify::{self, Report},
 };
+use serde_json::json;
+use settings::keys::{Keys, PreviousKeys};
 
 use crate::store::{Db, on_both};
 
@@ -73,7 +71,7 @@ pub async fn verified(store: &Store) -> Report {
 
 /// Code, chain and row of each fault.
 pub fn found(report: &Report) -> Vec<String> {
-    let fault = |fault: &base::error::Fault| {
+    let fault = |fault: &errors::Fault| {
         format!("{} {}:{}", fault.code, fault.place.file.as_deref().unwrap_or(""), fault.place.row.unwrap_or(0))
     };
     report.faults.iter().map(fault).collect()
@@ -236,7 +234,7 @@ async fn a_tail_that_is_cut_is_found(db: Db) {
     assert_eq!(kept.key, hex::encode(key().verifying_key().as_bytes()), "by it others check the signature");
     assert_eq!(
         found(&Report {
-            faults: store::ledger::root::compare(std::slice::from_ref(&kept), &store, &[key().verifying_key()]).await.unwrap(),
+            faults: ledger::root::compare(std::slice::from_ref(&kept), &store, &[key().verifying_key()]).await.unwrap(),
             ..Report::default()
         }),
         [""; 0]
@@ -251,7 +249,7 @@ async fn a_tail_that_is_cut_is_found(db: Db) {
     store.write("DELETE FROM ledger_checkpoint", &[]).await.unwrap();
     assert_eq!(found(&verified(&store).await), [""; 0]);
     let against = async |root: &Root| Report {
-        faults: store::ledger::root::compare(std::slice::from_ref(root), &store, &[key().verifying_key()]).await.unwrap(),
+        faults: ledger::root::compare(std::slice::from_ref(root), &store, &[key().verifying_key()]).await.unwrap(),
         ..Report::default()
     };
     assert_eq!(found(&against(&kept).await), ["CH-8102 c:1200"]);
@@ -369,7 +367,7 @@ async fn writers_with_old_and_new_keys_take_turns(db: Db) {
     good(&store).await;
     let mut idle = Chain::open(&store, "c", Arc::clone(&new.ledger)).await.unwrap();
     assert_eq!(found(&verify::verify_by(&store, &new.signers()).await.unwrap()), [""; 0]);
-    store::reseal::resign_ledger(&store, &new).await.unwrap();
+    control::reseal::resign_ledger(&store, &new).await.unwrap();
     // It has read its end before that was signed anew.
     append(&store, &mut idle, &entries(12, 1)).await.unwrap();
     let only = new.ledger.verifying_key();
@@ -386,7 +384,7 @@ async fn roots_of_the_store_outlast_a_change_of_keys(db: Db) {
     root::store_if_due(&store, &keys()).await.unwrap();
     let before = Some(PreviousKeys { aes: [0; 32], ledger: key().verifying_key() });
     let keys = Keys { ledger: Arc::new(SigningKey::from_bytes(&[8; 32])), before, ..Keys::dry_run() };
-    assert_eq!(store::reseal::resign_ledger(&store, &keys).await.unwrap(), 2, "the head and the root");
+    assert_eq!(control::reseal::resign_ledger(&store, &keys).await.unwrap(), 2, "the head and the root");
     let new = keys.ledger.verifying_key();
     assert_eq!(found(&verify::verify(&store, &new).await.unwrap()), [""; 0]);
     store.write(r#"UPDATE ledger_root SET root = replace(root, '"c"', '"d"')"#, &[]).await.unwrap();
@@ -413,7 +411,7 @@ async fn a_verification_beside_a_writer_finds_nothing(db: Db) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn memory_does_not_grow_with_the_ledger() {
-    let db = Db::new(store::Backend::Sqlite).await;
+    let db = Db::new(db::Backend::Sqlite).await;
     let store = db.open().await;
     let mut chain = Chain::open(&store, "c", key()).await.unwrap();
     let mut part = entries(0, 5000);

@@ -1,7 +1,7 @@
 //! Lists of the command line that have a limit which no option raises.
 
-use base::config::keys::Keys;
-use store::Store;
+use db::Store;
+use settings::keys::Keys;
 
 use crate::support::{program::expect, tables};
 

@@ -19,19 +19,19 @@ use std::{
 
 use adapter::{
     ingest::{AdapterContext, BatchLimiter},
-    load::{LOAD_HELD, held},
     run::Poller,
-    source::{self, ObjectOptions, SourceContext},
     spec::AdapterSpec,
 };
-use base::config::keys::Keys;
 use bus::{Bus, Queue, Topology, embedded::EmbeddedBus};
+use control::ControlView;
+use db::Store;
+use dead_letters::Filter;
+use ledger::{actor::Actor, books};
 use serde_json::Value;
-use store::{
-    Store,
-    control::{Actor, ControlView},
-    dead::{self, Filter},
-    ledger::books,
+use settings::keys::Keys;
+use sources::{
+    ObjectOptions, SourceContext,
+    load::{LOAD_HELD, held},
 };
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
@@ -115,11 +115,11 @@ impl Cards {
     async fn read_until(&self, is_over: impl AsyncFn(bool) -> bool) {
         let context = SourceContext { store: self.store.clone(), inbox: self.inbox(), env: Default::default() };
         let objects: Vec<ObjectOptions> = self.spec.objects.iter().map(ObjectOptions::from).collect();
-        let objects = source::open(&self.spec.slug, &self.spec.source, &objects, &context).unwrap();
+        let objects = sources::open(&self.spec.slug, &self.spec.source, &objects, &context).unwrap();
         self.poll(objects, is_over).await;
     }
 
-    async fn poll(&self, objects: Vec<(String, Box<dyn source::Source>)>, is_over: impl AsyncFn(bool) -> bool) {
+    async fn poll(&self, objects: Vec<(String, Box<dyn sources::Source>)>, is_over: impl AsyncFn(bool) -> bool) {
         let (cancel, idle) = (CancellationToken::new(), Arc::new(AtomicBool::new(false)));
         let bus: Arc<dyn Bus> = Arc::<EmbeddedBus>::clone(&self.bus);
         let shared = AdapterContext {
@@ -316,7 +316,7 @@ async fn a_large_drop_is_held_until_somebody_decides(db: Db) {
     assert!(cards_of.deleted().await.is_empty());
     let held = cards_of.loads("held").await;
     assert_eq!((held[0].known, held[0].vanished), (40, 20));
-    let letters = dead::list(&cards_of.store, &Filter { limit: 10, ..Filter::default() }).await.unwrap();
+    let letters = dead_letters::list(&cards_of.store, &Filter { limit: 10, ..Filter::default() }).await.unwrap();
     assert!(letters[0].faults.to_string().contains(&LOAD_HELD.to_string()), "{:?}", letters[0].faults);
     // Upserts of the held file have gone on; the next complete file decides anew.
     cards_of.put("full20170702.csv", cards(9..20));

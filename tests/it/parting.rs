@@ -13,15 +13,15 @@ mod verdicts;
 
 use std::sync::Arc;
 
-use affairs::settlement::{
+use bus::{Confirm, Queue, embedded::EmbeddedBus};
+use identity::index::{household, manual::DecisionContext};
+use serde_json::{Value, json};
+use settings::keys::Keys;
+use settlement::{
     institution_api::{Caller, InstitutionApi, InstitutionCall},
     policy::Policy,
     processing::{SettlementRequest, SettlementService, opening::Balances},
 };
-use base::config::keys::Keys;
-use bus::{Confirm, Queue, embedded::EmbeddedBus};
-use people::identity::{household, manual::DecisionContext};
-use serde_json::{Value, json};
 use time::macros::date;
 
 use crate::{
@@ -193,7 +193,7 @@ async fn a_payment_that_a_split_overtakes_follows_it(db: Db) {
 /// It changed links without holding their facts, and so in another order than a router: each could wait for the other.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_split_that_waits_for_a_fact_holds_no_link() {
-    let town = namesakes(Db::new(store::Backend::Postgres).await).await;
+    let town = namesakes(Db::new(db::Backend::Postgres).await).await;
     let merged = merge(&town).await;
     grant(&town, true).await;
     let mut router = town.desk.store.begin().await.unwrap();
@@ -277,7 +277,7 @@ async fn a_split_waits_for_the_merge_that_the_bus_refused(db: Db) {
 /// The record came before the merge, and was kept too late for the list of the split: the receiver had it under the other citizen.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_merge_that_is_taken_back_before_it_is_told_keeps_no_record() {
-    let town = namesakes(Db::new(store::Backend::Postgres).await).await;
+    let town = namesakes(Db::new(db::Backend::Postgres).await).await;
     town.say(vec![payment("b", "m:1")]).await;
     town.tell().await;
     town.desk.undo(&merge(&town).await, "namesakes").await.unwrap();
@@ -358,10 +358,10 @@ async fn a_damaged_settlement_keeps_no_other_untold(db: Db) {
     let more = "INSERT INTO settlement (settle_no, idem_key, request_hash, institution, visit_no, person, year, category, service, division, \
                 county, total, aid, personal, deductible, status, reverses, settled_on, settled_at, recon, clearing_no, body) \
                 SELECT value ->> 0, value ->> 0, '', '', 'v1', '', 0, '', '', '', '', 0, 0, 0, 0, 'SETTLED', '', '', 0, '', '', 'damaged' FROM {rows}";
-    town.desk.store.write(more, &[store::Arg::rows((0..600).map(|number| format!("S{number}")))]).await.unwrap();
-    let tell = || affairs::settlement::processing::publish::publish_batch(town.bus.as_ref(), &town.desk.store, &keys);
+    town.desk.store.write(more, &[db::Arg::rows((0..600).map(|number| format!("S{number}")))]).await.unwrap();
+    let tell = || settlement::processing::publish::publish_batch(town.bus.as_ref(), &town.desk.store, &keys);
     assert_eq!(tell().await.unwrap(), 1);
-    assert_eq!(tell().await.unwrap_err().fault().code, store::sealed::UNDECRYPTABLE);
+    assert_eq!(tell().await.unwrap_err().fault().code, db::sealed::UNDECRYPTABLE);
     assert_eq!(town.texts("SELECT DISTINCT visit_no FROM settlement WHERE told = ''", &[]).await, ["v1"]);
 }
 

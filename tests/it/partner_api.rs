@@ -19,23 +19,23 @@ mod view;
 
 use std::{path::Path, sync::Arc, time::Duration};
 
+use api::v1::keys;
 use axum::http::{HeaderMap, HeaderValue};
-use base::{
-    clock,
-    config::Config,
-    envelope::{ContentHash, Event, EventId, Occurrence},
-    signature::{
-        algorithm::{self, Algorithm, Sign},
-        digest,
-        sign::Signer,
-    },
-};
 use bus::{Confirm, Message};
 use civilhub::roles::{Role, RunningHub};
-use hub::Hub;
+use crypto::signature::{
+    algorithm::{self, Algorithm, Sign},
+    digest,
+    sign::Signer,
+};
+use model::{
+    clock,
+    event::{ContentHash, Event, EventId, Occurrence},
+};
+use runtime::Hub;
 use serde_json::{Value, json};
+use settings::Config;
 use tempfile::TempDir;
-use web::api::v1::keys;
 
 use crate::support::{described, events, eventually};
 
@@ -87,7 +87,7 @@ async fn side_with(name: Algorithm, text: &str, change: impl FnOnce(&mut Config)
     let (hub, running) = start_with(dir.path(), &[("finance", text)], change).await;
     let (secret, public) = algorithm::generate(name).unwrap();
     let added =
-        keys::add(&hub.store, "finance", public.as_ref(), store::control::Actor::unrecorded("test")).await.unwrap().unwrap();
+        keys::add(&hub.store, "finance", public.as_ref(), ledger::actor::Actor::unrecorded("test")).await.unwrap().unwrap();
     let base = format!("http://{}", running.listen.unwrap()).parse().unwrap();
     Side { dir, running, base, key: algorithm::secret(&secret).unwrap(), keyid: added.id() }
 }

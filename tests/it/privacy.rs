@@ -74,7 +74,7 @@ async fn problems(url: &str, name: &str, number: &str) -> Vec<(String, String)> 
     ];
     let mut texts = Vec::new();
     for (at, body) in bodies.into_iter().enumerate() {
-        let timestamp = base::clock::now().unix_timestamp().to_string();
+        let timestamp = model::clock::now().unix_timestamp().to_string();
         let mut mac = Hmac::<Sha256>::new_from_slice(b"demo-push-secret").unwrap();
         mac.update(format!("{timestamp}.{body}").as_bytes());
         let request = http::client().post(format!("{url}/in/disaster-report/report")).header("x-timestamp", timestamp);

@@ -29,14 +29,12 @@ use adapter::{
     },
     ingest::{AdapterContext, BatchLimiter},
     run::Poller,
-    source::{self, SourceContext},
     spec::AdapterSpec,
 };
 use bus::{Bus, Topology};
-use store::{
-    control::ControlView,
-    dead::{self, Filter},
-};
+use control::ControlView;
+use dead_letters::Filter;
+use sources::SourceContext;
 use tokio_util::sync::CancellationToken;
 
 use crate::{road::Road, store::Db, support::eventually};
@@ -145,7 +143,7 @@ impl Place {
         let (cancel, spec) = (CancellationToken::new(), self.spec());
         let (orders, watch) = ControlView::of(&self.road.store).await.unwrap();
         let watching = tokio::spawn(watch.run());
-        let objects = source::open(&spec.slug, &spec.source, &options_of(&spec), &self.context()).unwrap();
+        let objects = sources::open(&spec.slug, &spec.source, &options_of(&spec), &self.context()).unwrap();
         let idle = Arc::new(AtomicBool::new(false));
         let (again, every) = (Some(Again::new(self.context())), Duration::from_secs(3600));
         let shared = AdapterContext { bus, ..self.shared(&cancel, orders) };
@@ -182,7 +180,7 @@ impl Place {
 
     async fn letters(&self) -> usize {
         let filter = Filter { limit: 100, ..Filter::default() };
-        let letters = dead::list(&self.road.store, &filter).await.unwrap();
+        let letters = dead_letters::list(&self.road.store, &filter).await.unwrap();
         letters.iter().filter(|letter| matches!(letter.state.as_str(), "rejected" | "parked")).count()
     }
 

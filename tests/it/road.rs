@@ -26,29 +26,29 @@ use std::{
 use adapter::{
     ingest::{AdapterContext, BatchLimiter},
     run::Poller,
-    source::Source,
     spec::AdapterSpec,
 };
-use base::{
+use bus::{Bus, Queue, Topology, embedded::EmbeddedBus};
+use control::ControlView;
+use db::{RecordProjection, Store};
+use dead_letters::replay;
+use dispatcher::{
+    lane::{Lane, Settings, circuit::CircuitBackoff},
+    linger::Linger,
+    worker::Worker,
+};
+use ends::{At, Rows, Said, Script, rows};
+use identity::index::{IdentityKeys, StoreIndex};
+use ledger::archive::Folder;
+use model::{
     agreements::{Agreements, keys::AgreementKeys},
-    config::keys::Keys,
-    domain::keyed_hash::KeyedHash,
-    envelope::SubscriptionId,
+    china::keyed_hash::KeyedHash,
+    event::SubscriptionId,
     schema::SchemaRegistry,
 };
-use bus::{Bus, Queue, Topology, embedded::EmbeddedBus};
-use ends::{At, Rows, Said, Script, rows};
-use people::identity::{IdentityKeys, StoreIndex};
-use pipeline::{
-    deliver::{
-        lane::{Lane, Settings, circuit::CircuitBackoff},
-        linger::Linger,
-        worker::Worker,
-    },
-    replay,
-    router::Router,
-};
-use store::{RecordProjection, Store, control::ControlView, ledger::archive::Folder};
+use router::Router;
+use settings::keys::Keys;
+use sources::Source;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -84,7 +84,7 @@ impl Road {
             registry: Arc::new(SchemaRegistry::load(&schemas, Arc::new(|_: &str, _: &str| Some(true))).unwrap()),
             agreements: Arc::default(),
             receivers: BTreeMap::new(),
-            registers: affairs::registers(),
+            registers: runtime::projections::registers(),
             dir,
             _db: db,
         };

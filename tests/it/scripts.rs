@@ -1,7 +1,7 @@
 //! What a script or a timer goes by: a command that could not look must not end as one that found all well.
 
-use base::config::keys::Keys;
-use store::Store;
+use db::Store;
+use settings::keys::Keys;
 
 use crate::support::{program::expect, script_with, tables};
 

@@ -7,14 +7,15 @@ mod strangers;
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use affairs::community::{
+use community::{
     list::{self, Filter},
     worker,
 };
-use base::{clock, config::Config, envelope::Event};
-use hub::Hub;
+use ledger::verify;
+use model::{clock, event::Event};
+use runtime::Hub;
 use serde_json::{Value, json};
-use store::ledger::verify;
+use settings::Config;
 use tempfile::TempDir;
 
 use crate::support::{called::Called, events, eventually, postgres::Postgres};
@@ -140,7 +141,7 @@ impl World {
         self.mail(who, count).await.iter().map(text).collect()
     }
 
-    async fn matters(&self) -> Vec<affairs::community::matter::Matter> {
+    async fn matters(&self) -> Vec<community::matter::Matter> {
         list::list(&self.hub.store, &Filter { limit: 1000, ..Filter::default() }).await.unwrap()
     }
 

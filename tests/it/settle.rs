@@ -7,7 +7,11 @@ mod safe_defaults;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use affairs::settlement::{
+use db::Store;
+use identity::index::{IdentityKeys, PersonIndex, PersonQuery, StoreIndex};
+use serde_json::{Value, json};
+use settings::keys::Keys;
+use settlement::{
     policy::{BUILT_IN, Policy},
     processing::{
         ALREADY_SETTLED, BAD_REQUEST, Error, KEY_REUSED, NO_DIFFERENCE, NO_STATEMENT, NOT_AS_PRESETTLED, NOT_REVERSIBLE,
@@ -18,10 +22,6 @@ use affairs::settlement::{
         reconciliation::SiteLine,
     },
 };
-use base::config::keys::Keys;
-use people::identity::{IdentityKeys, PersonIndex, PersonQuery, StoreIndex};
-use serde_json::{Value, json};
-use store::Store;
 
 use crate::{
     store::{Db, on_both},
@@ -55,7 +55,7 @@ fn request(visit: &str, more: Value) -> SettlementRequest {
     SettlementRequest::read(object.as_object().unwrap()).unwrap()
 }
 
-fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> base::error::Code {
+fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> errors::Code {
     result.unwrap_err().fault().code
 }
 
@@ -73,14 +73,14 @@ async fn what_was_settled_is_answered_again(db: Db) {
     assert_eq!(code(desk.settle(&request("v1", json!({ "seq": 2 }))).await), ALREADY_SETTLED);
     // Cancelled after the window had read it, a visit was paid all the same.
     let gone = SettlementRequest { registered: true, ..request("v3", json!({})) };
-    assert_eq!(code(desk.settle(&gone).await), affairs::settlement::NOT_REGISTERED);
+    assert_eq!(code(desk.settle(&gone).await), settlement::NOT_REGISTERED);
     let left = desk.quote(&request("v2", json!({ "total": "9000", "in_scope": "9000" }))).await.unwrap();
     assert_eq!((left.aid_pay.as_str(), left.capped), ("1400.00", true), "600 of 2,000 were used, once");
     // Once its rule had got a later first day, the repeat of a paid bill was refused, and the patient was asked for the whole.
     let later = Policy::parse(&BUILT_IN.replace("2017-01-01", "2017-08-01")).unwrap();
     let desk = SettlementService::new(store.clone(), Keys::dry_run(), Arc::new(later));
     assert_eq!(desk.settle(&bill).await.unwrap(), again);
-    assert_eq!(code(desk.settle(&request("v4", json!({}))).await), affairs::settlement::NO_RULE);
+    assert_eq!(code(desk.settle(&request("v4", json!({}))).await), settlement::NO_RULE);
 }
 
 async fn a_stay_is_settled_as_it_was_presettled(db: Db) {
@@ -363,7 +363,7 @@ async fn the_window_is_told_who_is_entitled(db: Db) {
     // The case names the head only; the household is what holds it to this member, who was linked under an older key.
     fact(&store, "household", &[("person", "old-key"), ("household", "h1")], json!({})).await;
     fact(&store, "case", &[("household", "h1"), ("person", "p9")], case("RD", "IN_BENEFIT")).await;
-    let day = |text: &str| base::domain::date::cn_date(text).unwrap();
+    let day = |text: &str| model::china::date::cn_date(text).unwrap();
     let before = desk(&store).eligibility(number, day("2015-07-03")).await.unwrap();
     assert!(!before.eligible && before.reason.is_some() && before.cap_left.is_empty());
     let window = desk(&store);
@@ -386,7 +386,7 @@ async fn the_window_is_told_who_is_entitled(db: Db) {
 async fn the_window_finds_a_number_that_ends_in_zeros(db: Db) {
     let (store, number) = (db.open().await, "220171195006013000");
     let index = StoreIndex::new(store.clone(), IdentityKeys::of(&Keys::dry_run())).unwrap();
-    let day = base::domain::date::cn_date("2017-07-03").unwrap();
+    let day = model::china::date::cn_date("2017-07-03").unwrap();
     // With the twin it shows that it was cut.
     for (name, is_eligible) in [("王金花", true), ("王银花", false)] {
         let query = PersonQuery {

@@ -10,15 +10,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base::{
-    config::Config,
-    envelope::{Event, PartitionKey},
-};
 use bus::{Confirm, Message, Queue};
 use civilhub::roles::{Role, RunningHub};
-use hub::Hub;
+use ledger::books;
+use model::event::{Event, PartitionKey};
+use runtime::Hub;
 use serde_json::json;
-use store::ledger::books;
+use settings::Config;
 use stub::{Mood, Stub};
 
 use crate::support::{events::said, eventually, once::without_second_try};

@@ -11,10 +11,11 @@ use std::{
     time::Duration,
 };
 
-use adapter::source::{self, Batch, Error, ObjectOptions, Position, Source, SourceContext};
-use base::{envelope::System, error::Fault};
+use db::Store;
+use errors::Fault;
+use model::event::System;
 use serde_json::{Value, json};
-use store::Store;
+use sources::{Batch, Error, ObjectOptions, Position, Source, SourceContext};
 use tempfile::TempDir;
 
 mod altered;
@@ -64,7 +65,7 @@ impl Place {
         let options: toml::Table = object.parse().unwrap();
         let key = options.get("key").map(|key| key.clone().try_into().unwrap()).unwrap_or_default();
         let object = ObjectOptions { name: "OBJ".to_owned(), key, options };
-        let mut sources = source::open(&System::from("sample"), &source.parse().unwrap(), &[object], &self.context)?;
+        let mut sources = sources::open(&System::from("sample"), &source.parse().unwrap(), &[object], &self.context)?;
         Ok(sources.remove(0).1)
     }
 
@@ -101,15 +102,15 @@ async fn wrong_options_of_all_objects_are_listed_at_once() {
     let object =
         |name: &str, options: &str| ObjectOptions { name: name.into(), key: Vec::new(), options: options.parse().unwrap() };
     let objects = [object("A", "files = '*.csv'\nformat = 'cvs'"), object("B", "files = '../x'\nformat = 'csv'\ndelimitr = ';'")];
-    let faults = source::open(&System::from("s"), &"kind = 'file'".parse().unwrap(), &objects, &place.context).err().unwrap();
+    let faults = sources::open(&System::from("s"), &"kind = 'file'".parse().unwrap(), &objects, &place.context).err().unwrap();
     let texts: Vec<String> = faults.iter().map(ToString::to_string).collect();
     assert_eq!(faults.len(), 3, "{texts:?}");
     assert!(texts[0].contains("/object/A") && texts[0].contains("did you mean `csv`?"), "{texts:?}");
     assert!(texts.iter().any(|text| text.contains("did you mean `delimiter`?")), "{texts:?}");
     let faults = place.open("kind = 'sqll'", "").err().unwrap();
-    assert_eq!((faults[0].code, faults[0].hint.as_deref()), (source::UNKNOWN_KIND, Some("did you mean `sql`?")));
+    assert_eq!((faults[0].code, faults[0].hint.as_deref()), (sources::UNKNOWN_KIND, Some("did you mean `sql`?")));
     let faults = place.open("kind = 'sql'\nurl = '${HUB_TEST_NO_SUCH_URL}'", "").err().unwrap();
-    assert_eq!(faults[0].code, source::secrets::SECRET_MISSING);
+    assert_eq!(faults[0].code, sources::secrets::SECRET_MISSING);
 }
 
 /// `civilhub check` opens every source without a runtime and without a network.

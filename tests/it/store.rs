@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use base::config::keys::Keys;
+use control::reseal;
+use db::{Arg, Backend, Error, Store, Tx};
 use serde_json::{Value, json};
-use store::{Arg, Backend, Error, Store, Tx, reseal};
+use settings::keys::Keys;
 use tempfile::TempDir;
 
 use crate::support::{eventually, order::waiting, postgres::Postgres, script, tables};
@@ -50,13 +51,13 @@ macro_rules! on_both {
         mod sqlite {
             $(#[tokio::test(flavor = "multi_thread")]
             async fn $name() {
-                super::$name(super::Db::new(store::Backend::Sqlite).await).await;
+                super::$name(super::Db::new(db::Backend::Sqlite).await).await;
             })*
         }
         mod postgres {
             $(#[tokio::test(flavor = "multi_thread")]
             async fn $name() {
-                super::$name(super::Db::new(store::Backend::Postgres).await).await;
+                super::$name(super::Db::new(db::Backend::Postgres).await).await;
             })*
         }
     };
@@ -119,7 +120,7 @@ async fn kinds_of_failures_that_are_as_many_have_one_order(db: Db) {
     let letters = receivers.enumerate().map(|(id, receiver)| json!([id.to_string(), receiver]));
     store.write(sql, &[rows(letters)]).await.unwrap();
     for (limit, expected) in [(200, "zabcdefghi"), (4, "zabc")] {
-        let groups = store::dead::groups(&store, "", limit).await.unwrap();
+        let groups = dead_letters::groups(&store, "", limit).await.unwrap();
         assert_eq!(groups.iter().map(|group| group.subscription.as_str()).collect::<String>(), expected);
     }
 }
@@ -323,7 +324,7 @@ async fn the_tally_is_the_count_of_all_records(db: Db) {
     let tally = "SELECT what, CAST(SUM(records) AS BIGINT) FROM tally GROUP BY what HAVING SUM(records) <> 0 ORDER BY what";
     assert!(counted.len() > 2, "{counted:?}");
     assert_eq!(read(tally).await, counted);
-    store::ledger::books::merge_tallies(&store).await.unwrap();
+    ledger::books::merge_tallies(&store).await.unwrap();
     assert_eq!(read(tally).await, counted);
 }
 
@@ -459,9 +460,12 @@ async fn tables_that_grow_quickly_are_counted_soon() {
     let known = "SELECT CAST(reltuples AS BIGINT) FROM pg_class WHERE relname = 'push_counted'";
     // A server says with a delay what was written.
     eventually(Duration::from_secs(20), "the table is counted", async || {
-        hub::statistics::analyze_outgrown(&store).await.unwrap();
+        runtime::monitor::statistics::analyze_outgrown(&store).await.unwrap();
         count(&store, known).await == 5_000
     })
     .await;
-    eventually(Duration::from_secs(20), "once", async || hub::statistics::analyze_outgrown(&store).await.unwrap() == 0).await;
+    eventually(Duration::from_secs(20), "once", async || {
+        runtime::monitor::statistics::analyze_outgrown(&store).await.unwrap() == 0
+    })
+    .await;
 }

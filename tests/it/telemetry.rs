@@ -11,18 +11,15 @@ use std::{
 
 use crate::support::{events::said, http};
 use async_trait::async_trait;
-use base::{
-    config::Config,
-    envelope::{Event, PartitionKey},
-    telemetry::trace::{Context, stamp},
-};
 use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Route, Topology};
 use civilhub::roles::{Role, RunningHub};
-use hub::Hub;
+use ledger::trace::trace;
+use model::event::{Event, PartitionKey};
+use runtime::Hub;
 use serde_json::{Value, json};
-use store::ledger::trace::trace;
+use settings::Config;
+use telemetry::trace::{Context, stamp};
 use tokio::net::TcpListener;
-use web::api;
 
 const TOKEN: &str = "a-token-of-the-telemetry-test-that-is-long-enough";
 /// Stands in a source by mistake: must not be seen anywhere.
@@ -297,8 +294,8 @@ async fn a_store_that_is_locked_is_soon_shown_as_away() {
     let folder = tempfile::tempdir().unwrap();
     let hub = open(folder.path(), "telemetry-locked").await;
     let _lock = hub.store.begin().await.unwrap();
-    tokio::spawn(hub::watch::Watch::new(&hub, "api").run(tokio_util::sync::CancellationToken::new()));
-    let away = async || base::telemetry::text().unwrap().contains("civilhub_dependency_up{dependency=\"store\"} 0");
+    tokio::spawn(runtime::monitor::Watch::new(&hub, "api").run(tokio_util::sync::CancellationToken::new()));
+    let away = async || telemetry::text().unwrap().contains("civilhub_dependency_up{dependency=\"store\"} 0");
     crate::support::eventually(Duration::from_secs(18), "the store is shown as away", away).await;
 }
 

@@ -177,10 +177,9 @@ fn every_code_is_unique_and_in_the_docs() {
 
 #[test]
 fn the_codes_of_followers_are_those_that_are_raised() {
-    use pipeline::{deliver, router};
-    use store::dead::hold::FOLLOWERS;
+    use dead_letters::hold::FOLLOWERS;
     let raised =
-        [router::BLOCKED_BY_EARLIER, deliver::BLOCKED_BY_EARLIER, deliver::webhook::KEY_HELD].map(|code| code.to_string());
+        [router::BLOCKED_BY_EARLIER, dispatcher::BLOCKED_BY_EARLIER, dispatcher::webhook::KEY_HELD].map(|code| code.to_string());
     assert_eq!(FOLLOWERS.map(str::to_owned), raised);
 }
 
@@ -190,7 +189,10 @@ fn only_the_command_line_prints() {
         .into_iter()
         // The second scans the sources for the same words.
         .filter(|(path, _)| {
-            !path.starts_with("src/cli") && path != "src/base/telemetry/tidy.rs" && !path.ends_with("build.rs") && !is_test(path)
+            !path.starts_with("src/cli")
+                && path != "src/platform/telemetry/tidy.rs"
+                && !path.ends_with("build.rs")
+                && !is_test(path)
         })
         .filter(|(_, text)| ["println!", "print!(", "dbg!"].iter().any(|word| code(text).contains(word)))
         .map(|(path, _)| path)
@@ -264,7 +266,7 @@ fn identity_numbers(text: &str) -> Vec<&str> {
 fn no_identity_numbers_outside_samples_and_tests() {
     assert_eq!(identity_numbers("a 11010519491231002X, 220171197001010053"), ["11010519491231002X"]);
     // The worked example of GB 11643, which linking must know, and numbers that are wrong on purpose in its tests.
-    let exempt = "src/people/identity/link";
+    let exempt = "src/identity/linkage";
     let mut found = Vec::new();
     for folder in ["src", "adapters", "config", "schemas", "docs", "migrations"] {
         for end in [".rs", ".md", ".toml", ".vrl", ".json", ".sql"] {

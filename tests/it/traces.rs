@@ -91,7 +91,7 @@ async fn one_trace_spans_three_processes() {
 fn nothing_personal(spans: &[Span]) {
     for span in spans {
         for text in span.attributes.values().chain(span.process.values()) {
-            assert!(text.is_ascii() && base::telemetry::log::redact_numbers(text) == *text, "{text}");
+            assert!(text.is_ascii() && telemetry::log::redact_numbers(text) == *text, "{text}");
         }
     }
 }

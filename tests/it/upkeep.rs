@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, time::Duration};
 
-use base::permissions::open_to_others;
+use files::permissions::open_to_others;
 use serde_json::Value;
 use tempfile::TempDir;
 

@@ -51,7 +51,7 @@ async fn a_hub_of_the_first_version_goes_on_where_it_was_killed() {
     lake::agrees(&data).await;
     let verified = expect(0, &["ledger", "verify", "--data", folder]).stdout;
     assert!(verified.contains(" 0 faults"), "{verified}");
-    let store = store::Store::open(&base::config::sqlite::url(&data.join("hub.db"))).await.unwrap();
+    let store = db::Store::open(&settings::sqlite::url(&data.join("hub.db"))).await.unwrap();
     assert!(!store.read("SELECT seq FROM ledger_root", &[]).await.unwrap().is_empty(), "the hub takes roots by itself");
     store.close().await;
     // The keys of that time open what was sealed with them.
@@ -74,7 +74,7 @@ async fn a_large_store_is_told_how_long_its_steps_take() {
     let data = unpacked(dir.path());
     let plan = || expect(0, &["migrate", "plan", "--data", data.to_str().unwrap()]).stdout;
     assert!(!plan().contains("take some"));
-    let store = store::Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
+    let store = db::Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
     for sql in [
         "INSERT INTO arrival (rowid, occurrence, system, bookdate, state, open, parked) VALUES (12100000, 'o', '', '', 'duplicate', 0, 0)",
         "INSERT INTO receipt (rowid, delivery_id, subscription, at, receipt) VALUES (24000000, 'd', '', 0, '')",
@@ -103,7 +103,7 @@ async fn a_pilot_moves_to_postgresql_and_goes_on_there() {
     assert!(missing.code == Some(1) && missing.stderr.contains("CH-8001"), "{}", missing.stderr);
     assert!(missing.stderr.contains("there is no store at `/no/such/hub.db`"), "{}", missing.stderr);
     // As a hub of the first version: it has the file open, and says nowhere that it lives.
-    let running = store::Store::open(&old).await.unwrap();
+    let running = db::Store::open(&old).await.unwrap();
     running.read("SELECT system FROM handed_over LIMIT 1", &[]).await.unwrap();
     let early = expect(1, &["migrate", "--from", &old, "--to", &new]).stderr;
     assert!(early.contains("has the old store open"), "{early}");
@@ -114,7 +114,7 @@ async fn a_pilot_moves_to_postgresql_and_goes_on_there() {
     assert!(forgotten.contains("has moved to PostgreSQL"), "{forgotten}");
     // Once the old file was cleared away, an empty one was made in its place.
     std::fs::write(data.join("gone.db.moved"), "").unwrap();
-    assert!(store::Store::open(&base::config::sqlite::url(&data.join("gone.db"))).await.is_err());
+    assert!(db::Store::open(&settings::sqlite::url(&data.join("gone.db"))).await.is_err());
     // As when the command is killed behind its commit: given again, it asked for another database.
     std::fs::remove_file(data.join("hub.db.moved")).unwrap();
     assert_eq!(expect(0, &["migrate", "--from", &old, "--to", &new]).stdout, moved);
@@ -132,7 +132,7 @@ async fn a_pilot_moves_to_postgresql_and_goes_on_there() {
     assert!(total("received") >= 2_246, "{books}");
     assert_eq!((total("gap"), total("in_flight"), total("parked")), (0, 0, 0), "{books}");
     // No delivery is in the lake twice, and none is missing.
-    let delivered = books["rows"].as_array().unwrap().iter().filter(|line| line["system"] != affairs::community::SYSTEM);
+    let delivered = books["rows"].as_array().unwrap().iter().filter(|line| line["system"] != community::SYSTEM);
     let delivered: i64 = delivered.map(|line| line["delivered"].as_i64().unwrap()).sum();
     let tables = ::lake::counts(data.join("lake").to_str().unwrap(), &HashMap::default()).await.unwrap();
     assert_eq!(i64::try_from(tables.into_iter().map(|(_, rows)| rows).sum::<u64>()).unwrap(), delivered);

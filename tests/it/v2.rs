@@ -63,9 +63,9 @@ impl Fixture {
         self.assert_ledger_and_dead_letters_are_readable();
 
         // The lake has every delivered record once. Notifications of community services do not go there.
-        let rows = books["rows"].as_array().unwrap().iter().filter(|row| row["system"] != affairs::community::SYSTEM);
+        let rows = books["rows"].as_array().unwrap().iter().filter(|row| row["system"] != community::SYSTEM);
         let delivered: u64 = rows.map(|row| row["delivered"].as_u64().unwrap()).sum();
-        let tables = ::lake::counts(self.data.join("lake").to_str().unwrap(), &HashMap::default()).await.unwrap();
+        let tables = lake::counts(self.data.join("lake").to_str().unwrap(), &HashMap::default()).await.unwrap();
         assert_eq!(tables.into_iter().map(|(_, rows)| rows).sum::<u64>(), delivered);
 
         // The bank's stub ignores a repeated `webhook-id`, so a repeat here would have come under another one.

@@ -1,10 +1,8 @@
 //! `civilhub books write-off`, on a store whose source has counted records that no router got.
 
-use base::config::keys::Keys;
-use store::{
-    Store,
-    ledger::{books::books, source_counts, writeoff::LateArrivals},
-};
+use db::Store;
+use ledger::{books::books, source_counts, writeoff::LateArrivals};
+use settings::keys::Keys;
 
 use crate::support::{process::runs_with, program::expect, tables};
 

@@ -9,8 +9,8 @@ from render import SOURCES, of_kind, one, render
 
 Manifests = list[dict[str, Any]]
 PARTNERS, OFFICERS = "hub.civil-affairs.example", "console.civil-affairs.example"
-API = ("src/web/api/v1/*.rs", "src/web/api/soap/*.rs", "src/pipeline/deliver/mailbox/routes.rs")
-PUSH = ("src/adapter/source/http_push/handler.rs",)
+API = ("src/http/api/v1/*.rs", "src/http/api/soap/*.rs", "src/delivery/dispatcher/mailbox/routes.rs")
+PUSH = ("src/ingest/sources/http_push/handler.rs",)
 
 
 def routes(*patterns: str) -> set[str]:
@@ -60,17 +60,17 @@ class Hosts(unittest.TestCase):
             self.assertEqual({service(render(scenario), PARTNERS, route) for route in routes(*PUSH)}, {"intake"}, scenario)
 
     def test_partners_reach_nothing_else(self) -> None:
-        others = routes("src/web/**/*.rs") - routes(*API)
+        others = routes("src/roles/routes/**/*.rs") - routes(*API)
         self.assertLessEqual({"/", "/metrics", "/readyz", "/v1/status", "/console", "/console/login"}, others)
         for scenario in (*self.SCENARIOS, "tls", "sandbox"):
             host = next(host for host, path, _ in places(render(scenario)) if path == "/soap")
             self.assertEqual([route for route in sorted(others) if service(render(scenario), host, route)], [], scenario)
 
     def test_officers_reach_the_console_alone(self) -> None:
-        console = routes("src/web/console/**/*.rs")
+        console = routes("src/http/console/**/*.rs")
         self.assertGreater(len(console), 30)
         for scenario in self.SCENARIOS:
-            reached = {r for r in routes("src/web/**/*.rs", *API, *PUSH) if service(render(scenario), OFFICERS, r)}
+            reached = {r for r in routes("src/roles/routes/**/*.rs", *API, *PUSH) if service(render(scenario), OFFICERS, r)}
             self.assertEqual(reached, console, scenario)
 
     def test_nobody_is_served_unless_asked_for(self) -> None:
@@ -92,7 +92,7 @@ class Bodies(unittest.TestCase):
     LIMITS = ("nginx.ingress.kubernetes.io/proxy-body-size", "nginx.org/client-max-body-size")
 
     def test_the_longest_file_of_a_partner_passes(self) -> None:
-        guard = (SOURCES / "src/web/api/v1/guard.rs").read_text()
+        guard = (SOURCES / "src/http/api/v1/guard.rs").read_text()
         longest = int(re.findall(r"MAX_FILE_BYTES: usize = (\d+) << 20;", guard)[0])
         for scenario in ("production", "tls", "sandbox"):
             for name in self.LIMITS:

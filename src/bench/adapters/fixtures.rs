@@ -4,7 +4,8 @@ use md5::{Digest, Md5};
 use serde_json::Value;
 
 use super::not_measured;
-use base::{domain::division, error::Fault};
+use errors::Fault;
+use model::china::division;
 use simulate::write::{
     soap,
     xlsx::{self, Cell, Sheet},

@@ -16,12 +16,12 @@ use adapter::{
     event::EventMaker,
     spec::{AdapterSpec, ObjectSpec},
 };
-use base::{
+use errors::{Code, Fault};
+use mapping::{MapRuntime, Row};
+use model::{
+    china::keyed_hash::KeyedHash,
     clock::{self, cpu_time},
-    domain::keyed_hash::KeyedHash,
-    error::{Code, Fault},
 };
-use map::{MapRuntime, Row};
 
 mod baseline;
 mod fixtures;

@@ -17,13 +17,13 @@ use super::{
     not_measured, tables,
 };
 use adapter::{
-    decode::{self, BadRow, DecodedRow, Format, Input},
-    load, sample,
-    source::{ObjectOptions, file::parse_file_options, http_pull, http_push, soap},
+    sample,
     spec::{AdapterSpec, ObjectSpec},
 };
-use base::error::Fault;
-use map::{Row, data::empty_metadata};
+use errors::Fault;
+use formats::{BadRow, DecodedRow, Format, Input};
+use mapping::{Row, data::empty_metadata};
+use sources::{ObjectOptions, file::parse_file_options, http_pull, http_push, load, soap};
 
 /// The definition of one format's benchmark.
 pub struct Plan {
@@ -152,7 +152,7 @@ fn xlsx(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
 fn xml(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
     let file = fixtures::xml(&made.sample, "EVENT", made.rows)?;
     let format =
-        decode::open("xml", &http_push::xml_options(&made.object.options)).map_err(first_or("the options were refused"))?;
+        formats::open("xml", &http_push::xml_options(&made.object.options)).map_err(first_or("the options were refused"))?;
     file_of(made, file, Arc::from(format), |bytes| {
         // The library reads UTF-8 only.
         Box::new(move || baseline::xml(&encoding_rs::GB18030.decode_without_bom_handling(&bytes).0, "EVENT"))
@@ -178,7 +178,7 @@ fn json(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
 
 fn ndjson(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
     let file = fixtures::ndjson(&made.sample, made.rows)?;
-    let format = decode::open("ndjson", &toml::Table::new()).map_err(first_or("the options were refused"))?;
+    let format = formats::open("ndjson", &toml::Table::new()).map_err(first_or("the options were refused"))?;
     file_of(made, file, Arc::from(format), |bytes| Box::new(move || baseline::ndjson(&bytes)))
 }
 

@@ -8,13 +8,12 @@ use sqlx::{ConnectOptions, Row as _, sqlite::SqliteConnectOptions};
 use time::{Duration, macros::datetime};
 
 use super::{Counted, first_or, not_measured};
-use adapter::{
-    source::{Error, ObjectOptions, Position, sql},
-    spec::AdapterSpec,
-};
-use base::{clock, error::Fault};
-use map::Row;
+use adapter::spec::AdapterSpec;
+use errors::Fault;
+use mapping::Row;
+use model::clock;
 use simulate::write::sqlite::{Buffer, Database};
+use sources::{Error, ObjectOptions, Position, sql};
 
 /// Rows per read, matching the `router.batch` that the hub's adapters request.
 const BATCH: usize = 2048;

@@ -7,7 +7,7 @@ use super::{
     home::Home,
     typos::{ANY, LOOK_ALIKES, TRADITIONAL, exchange, one_digit, two_swapped},
 };
-use base::clock::iso_date;
+use model::clock::iso_date;
 use simulate::{
     calendar::age,
     names, numbers,
@@ -201,7 +201,7 @@ fn sex(man: bool, system: &str, random: &mut Random) -> String {
 
 /// Returns a birth date in the lunar calendar. It is exact in seven of eight cases, and otherwise an estimate.
 fn lunar(birth: Date, random: &mut Random) -> Date {
-    let exact = people::identity::link::value::date::lunar_day(birth);
+    let exact = identity::linkage::value::date::lunar_day(birth);
     match exact {
         Some(day) if random.chance(8_750) => day,
         _ => birth.checked_sub(Duration::days(random.between(20, 50))).unwrap_or(birth),

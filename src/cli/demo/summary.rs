@@ -7,8 +7,8 @@ use super::{
     failed,
 };
 use crate::{demo::verdict, roles::RunningHub};
-use hub::Hub;
-use store::{dead::Filter, ledger};
+use dead_letters::Filter;
+use runtime::Hub;
 
 /// Prints the reconciliation, the accuracy of error detection, three rejected records, the trace of one record, and the lake
 /// tables.
@@ -19,7 +19,7 @@ pub(super) async fn summary(running: &RunningHub, took: Duration, dir: &Path) ->
     let verdicts = verdict::score_detection(hub, dir).await.map_err(|error| failed(&error))?;
     output::say!("\nWhat the hub refused against what the simulator planted\n{}", verdict_table(&verdicts));
     let filter = Filter { state: Some("rejected".to_owned()), limit: 3, ..Filter::default() };
-    let letters = store::dead::list(&hub.store, &filter).await.map_err(|error| error.fault())?;
+    let letters = dead_letters::list(&hub.store, &filter).await.map_err(|error| error.fault())?;
     output::say!(
         "\nThree rejected records and why (civilhub dead list --data {})\n{}",
         output::shell_quote(&hub.config.hub.data),
@@ -46,7 +46,7 @@ fn verdict_table(verdicts: &[verdict::DetectionScore]) -> comfy_table::Table {
 }
 
 /// Returns the id of a delivered event, preferably a payment delivered to a partner.
-async fn example(store: &store::Store) -> Result<Option<String>, store::Error> {
+async fn example(store: &db::Store) -> Result<Option<String>, db::Error> {
     let mut any = None;
     for chain in ledger::page::chains(store).await? {
         let lines = ledger::page::before(store, &chain, i64::MAX, ledger::page::LINES).await?;

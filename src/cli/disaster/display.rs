@@ -4,14 +4,15 @@ use serde_json::{Value, json};
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::super::output;
-use affairs::disaster::{
-    self, NO_EVENT, agency_figures, pad_division_code,
+use db::Store;
+use disaster::{
+    NO_EVENT, agency_figures, pad_division_code,
     person_lists::PersonList,
     plausibility, stem,
     view::{self, View},
 };
-use base::{clock, domain::division, error::Fault};
-use store::Store;
+use errors::Fault;
+use model::{china::division, clock};
 
 /// Parses an RFC 3339 argument into Unix milliseconds. Defaults to the current time.
 pub(super) fn parse_time(text: Option<&str>) -> Result<i64, Fault> {

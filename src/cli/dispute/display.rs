@@ -5,13 +5,13 @@ use std::{path::Path, process::ExitCode};
 use serde_json::{Value, json};
 
 use super::super::{adapter::ensure_exists, control::user, output, trace::format_timestamp};
-use affairs::correction::{
+use disputes::{
     DisputeStore,
     list::{self, Dispute, Filter, Receiver},
 };
-use base::{
+use model::{
+    china::{key, workday},
     clock,
-    domain::{key, workday},
 };
 
 pub(super) fn dispute_json(dispute: &Dispute) -> Value {

@@ -13,7 +13,7 @@ use crate::bench::{
     linking::{self, Growth, Linking, ModeResult},
     people,
 };
-use ::people::identity::link::{Model, Rules};
+use identity::linkage::{Model, Rules};
 
 #[derive(clap::Args)]
 pub(in crate::cli) struct Args {

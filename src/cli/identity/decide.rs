@@ -3,11 +3,12 @@
 use std::process::ExitCode;
 
 use super::super::{Global, audit::with_user, output, trace::format_timestamp};
-use base::{envelope::PersonKey, error::Fault};
-use people::identity::{
+use errors::Fault;
+use identity::index::{
     household,
     manual::{Change, no_person},
 };
+use model::event::PersonKey;
 
 #[derive(clap::Args)]
 pub(super) struct Merge {

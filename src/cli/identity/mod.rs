@@ -15,8 +15,8 @@ use std::{
 
 use super::Global;
 use crate::bench::meter::Meter;
-use base::error::{Code, Fault};
-use people::identity::link::{FieldMapping, Model, RawRecord, Rules, batch, input, train};
+use errors::{Code, Fault};
+use identity::linkage::{FieldMapping, Model, RawRecord, Rules, batch, input, train};
 
 /// An input or output file of the command cannot be read or written.
 pub(super) const FILE: Code = Code::new(5406);
@@ -213,7 +213,7 @@ fn model(path: &Path) -> Result<Model, Fault> {
 }
 
 fn text(path: &Path) -> Result<String, Fault> {
-    base::text_file::read(path).map_err(|error| fault(path, &error))
+    files::text_file::read(path).map_err(|error| fault(path, &error))
 }
 
 pub(super) fn fault(path: &Path, error: &std::io::Error) -> Fault {

@@ -5,14 +5,17 @@ use std::{collections::HashMap, fs::Permissions, os::unix::fs::PermissionsExt, p
 use serde_json::{Value, json};
 
 use super::{fault, write};
-use base::{envelope::PersonKey, error::Fault};
-use people::identity::{
-    dry_run::{DryRunResult, simulate_linking},
-    link::{Model, RawRecord, Rules, input::BAD_NAMES},
-    review::ReviewTask,
-    standard::RawAttributes,
+use db::Store;
+use errors::Fault;
+use identity::{
+    index::{
+        dry_run::{DryRunResult, simulate_linking},
+        review::ReviewTask,
+        standard::RawAttributes,
+    },
+    linkage::{Model, RawRecord, Rules, input::BAD_NAMES},
 };
-use store::Store;
+use model::event::PersonKey;
 
 /// The record ids of each person.
 type Members<'a> = HashMap<&'a PersonKey, Vec<&'a str>>;
@@ -32,7 +35,7 @@ pub(super) async fn run(
     }
     let private = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
     let folder = private.map_err(|error| fault(&std::env::temp_dir(), &error))?;
-    let url = base::config::sqlite::url(&folder.path().join("index.db"));
+    let url = settings::sqlite::url(&folder.path().join("index.db"));
     let store = Store::open(&url).await.map_err(|error| error.fault())?;
     let DryRunResult { persons, questions } = simulate_linking(&store, rules, model, raws).await?;
     store.close().await;

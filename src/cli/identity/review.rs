@@ -8,8 +8,8 @@ use std::{
 use serde_json::json;
 
 use super::super::{Global, audit, citizen, output, trace::format_timestamp};
-use people::{
-    identity::review::{Answer, ObsoleteReason, ReviewSides, ReviewTask},
+use identity::{
+    index::review::{Answer, ObsoleteReason, ReviewSides, ReviewTask},
     stewardship::{StewardshipService, citizen::record},
 };
 
@@ -149,7 +149,7 @@ async fn show(desk: &StewardshipService, id: &str, plain: bool, format: output::
     let lapse = desk.obsolete_reason(id).await;
     if format.is_json() {
         let records =
-            |side: &[people::identity::person::SourceRecord]| side.iter().map(|filed| record(filed, plain)).collect::<Vec<_>>();
+            |side: &[identity::index::person::SourceRecord]| side.iter().map(|filed| record(filed, plain)).collect::<Vec<_>>();
         let (person, other) = (records(&sides.person), records(&sides.other));
         output::json(&json!({"review": sides.item, "person": person, "other": other, "lapse": lapse}))?;
     } else {

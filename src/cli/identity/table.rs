@@ -7,14 +7,14 @@ use std::{
 
 use serde_json::json;
 
-use adapter::decode::{self, DecodedRow};
-use base::error::Fault;
-use kit::sniff::{FileFormat, sniff};
-use map::data::Cells;
-use people::identity::link::{
+use adapter_tools::sniff::{FileFormat, sniff};
+use errors::Fault;
+use formats::DecodedRow;
+use identity::linkage::{
     FieldMapping, Input, Rules,
     input::{self, BAD_LINE},
 };
+use mapping::data::Cells;
 
 /// Number of leading bytes used to detect a CSV file.
 const HEAD: usize = 64 << 10;
@@ -67,7 +67,7 @@ impl Table {
         reader
             .read_to_end(&mut bytes)
             .map_err(|error| Fault::new(BAD_LINE, format!("the input cannot be read: {}", error.kind())))?;
-        let (format, mut bytes) = (decode::open("csv", &self.form.options).map_err(first_error)?, Cursor::new(bytes));
+        let (format, mut bytes) = (formats::open("csv", &self.form.options).map_err(first_error)?, Cursor::new(bytes));
         format.verify(&mut bytes).map_err(first_error)?;
         let (mut rows, mut input) = (format.rows(Box::new(bytes)).map_err(first_error)?, Input::default());
         while let Some(row) = rows.next() {

@@ -11,11 +11,12 @@ use std::{
 use serde_json::{Value, json};
 
 use super::fault;
-use base::{domain::text::is_formula, durable::is_same_file};
-use people::identity::{
-    explain::why,
-    link::{MatchMethod, RawRecord, batch::Clusters, score::Score},
+use files::durable::is_same_file;
+use identity::{
+    index::explain::why,
+    linkage::{MatchMethod, RawRecord, batch::Clusters, score::Score},
 };
+use model::china::text::is_formula;
 
 /// The column headers of the cluster CSV.
 pub(super) const CLUSTERS: [&str; 2] = ["record_id", "cluster_id"];

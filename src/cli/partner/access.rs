@@ -7,14 +7,12 @@ use secrecy::{ExposeSecret, SecretString};
 use serde_json::Value;
 
 use super::call::{fault, http};
-use base::{
-    clock,
-    error::Fault,
-    signature::{
-        algorithm::{self, Sign},
-        sign::Signer,
-    },
+use crypto::signature::{
+    algorithm::{self, Sign},
+    sign::Signer,
 };
+use errors::Fault;
+use model::clock;
 
 /// Maximum number of attempts for a request that the hub marks as retryable.
 const TRIES: u32 = 5;
@@ -43,7 +41,7 @@ pub(super) struct SigningClient {
 
 impl Access {
     pub fn open(self) -> Result<SigningClient, Fault> {
-        let secret = base::text_file::read(&self.key).map_err(|error| fault(format!("the key cannot be read: {error}")))?;
+        let secret = files::text_file::read(&self.key).map_err(|error| fault(format!("the key cannot be read: {error}")))?;
         let secret = SecretString::from(secret);
         Ok(SigningClient { client: http()?, hub: self.hub, key: algorithm::secret(&secret)?, keyid: self.keyid, secret })
     }

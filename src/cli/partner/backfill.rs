@@ -7,13 +7,10 @@ use serde_json::{Value, json};
 
 use super::{Global, ensure_partner_exists, no_such_partner, output, plans};
 use crate::cli::{audit, control::By, trace::format_timestamp};
-use base::{
-    agreements::agreement::DisclosureMode,
-    clock,
-    error::{Code, Fault},
-};
-use pipeline::backfill::{self, BackfillJob, BackfillRequest, Counts};
-use store::control::Actor;
+use backfill::{BackfillJob, BackfillRequest, Counts};
+use errors::{Code, Fault};
+use ledger::actor::Actor;
+use model::{agreements::agreement::DisclosureMode, clock};
 
 /// The partner has no such agreement, or no agreement in force that delivers records automatically.
 pub const NOT_FILLED: Code = Code::new(6606);

@@ -6,14 +6,12 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use secrecy::SecretString;
 
 use super::output;
-use base::{
-    clock,
-    error::{Code, Fault},
-    signature::{
-        algorithm,
-        sign::{Signer, nonce},
-    },
+use crypto::signature::{
+    algorithm,
+    sign::{Signer, nonce},
 };
+use errors::{Code, Fault};
+use model::clock;
 
 /// The partner API could not be called.
 pub const NOT_CALLED: Code = Code::new(6604);
@@ -43,7 +41,7 @@ pub(super) fn fault(message: impl Into<String>) -> Fault {
 }
 
 pub(super) async fn run(args: Args) -> anyhow::Result<ExitCode> {
-    let secret = base::text_file::read(&args.key).map_err(|error| fault(format!("the key cannot be read: {error}")))?;
+    let secret = files::text_file::read(&args.key).map_err(|error| fault(format!("the key cannot be read: {error}")))?;
     let key = algorithm::secret(&SecretString::from(secret))?;
     let body = match args.body.strip_prefix('@') {
         Some(file) => std::fs::read(file).map_err(|error| fault(format!("the body cannot be read: {error}")))?,

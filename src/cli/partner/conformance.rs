@@ -9,16 +9,14 @@ use serde_json::{Value, json};
 pub(super) use certificate::check;
 
 use super::{Global, no_such_partner, output, sandbox};
-use affairs::verification::providers::ProviderRegistry;
-use base::{
-    clock,
-    config::keys::Keys,
-    error::{Fault, Faults},
-};
+use api::v1::keys;
 use certificate::{NO_CERTIFICATE, SUITE, sign};
-use hub::SecretsPolicy;
-use store::{Arg, Error, Store};
-use web::api::v1::keys;
+use db::{Arg, Error, Store};
+use errors::{Fault, Faults};
+use model::clock;
+use runtime::SecretsPolicy;
+use settings::keys::Keys;
+use verification::providers::ProviderRegistry;
 
 /// Validity period of a certificate, in days.
 const CERTIFICATE_DAYS: i64 = 365;
@@ -155,8 +153,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     sandbox::use_sandbox_partners(&mut config);
     store.migrate().await.map_err(|error| error.fault())?;
     // Do not load adapters, because sandbox users have none.
-    let registry = hub::registry(&config).map_err(Faults)?;
-    let agreements = hub::agreements(&config, &Keys::dry_run(), SecretsPolicy::Optional, &registry).map_err(Faults)?;
+    let registry = runtime::registry(&config).map_err(Faults)?;
+    let agreements = runtime::agreements(&config, &Keys::dry_run(), SecretsPolicy::Optional, &registry).map_err(Faults)?;
     if agreements.partner(&args.partner).is_none() {
         return Err(no_such_partner(&args.partner, &agreements).into());
     }

@@ -6,8 +6,9 @@ use serde_json::json;
 
 use super::{Global, no_such_partner, output, plans};
 use crate::cli::control::By;
-use hub::former_prefix::FormerFiles;
-use store::{control::Actor, dataschema};
+use control::dataschema;
+use ledger::actor::Actor;
+use runtime::former_prefix::FormerFiles;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -34,7 +35,7 @@ fn prefix(text: &str) -> Result<String, String> {
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
-    let failed = |error: store::Error| error.fault();
+    let failed = |error: db::Error| error.fault();
     let (config, store) = global.store().await?;
     store.migrate().await.map_err(failed)?;
     let keys = crate::cli::load_checked_keys(&config, &store).await?;

@@ -9,7 +9,9 @@ use serde_json::{Map, Value, json};
 use time::Date;
 
 use super::{no_such_partner, output};
-use base::{
+use errors::Faults;
+use input::{event, records};
+use model::{
     agreements::{
         Outgoing,
         agreement::{Agreement, AgreementVerdict},
@@ -17,12 +19,10 @@ use base::{
         plan::WithholdReason,
     },
     clock,
-    envelope::{Dataset, Event},
-    error::Faults,
+    event::{Dataset, Event},
     schema::Field,
 };
-use hub::HubDefinitions;
-use input::{event, records};
+use runtime::HubDefinitions;
 
 /// The arguments of `partner explain`.
 pub(super) struct ExplainRequest {

@@ -13,13 +13,12 @@ use serde_json::{Value, json};
 
 use super::{Global, conformance, ensure_partner_exists, no_such_partner, output, plans, sandbox};
 use crate::cli::{audit, control::user};
-use base::{
-    clock,
-    error::Fault,
-    signature::algorithm::{self, Algorithm, BAD_KEY},
-};
-use store::{Store, control::Actor};
-use web::api::v1::keys;
+use api::v1::keys;
+use crypto::signature::algorithm::{self, Algorithm, BAD_KEY};
+use db::Store;
+use errors::Fault;
+use ledger::actor::Actor;
+use model::clock;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -108,7 +107,7 @@ async fn data_key(global: &Global, partner: &str, out: &Path) -> anyhow::Result<
     plans.agreements.partner(partner).ok_or_else(|| no_such_partner(partner, &plans.agreements))?;
     let (file, who) = (create(out)?, user());
     let noted = record_key_export(&desk.store, Actor::new(&who, &desk.keys), partner).await.map_err(|error| error.fault());
-    let written = noted.and_then(|()| write(&file, out, &hub::govern_keys(&desk.keys).data_key(partner)));
+    let written = noted.and_then(|()| write(&file, out, &runtime::govern_keys(&desk.keys).data_key(partner)));
     if written.is_err() {
         // Remove the file, because it would block a retry.
         let _ = fs::remove_file(out);
@@ -117,7 +116,7 @@ async fn data_key(global: &Global, partner: &str, out: &Path) -> anyhow::Result<
     Ok(ExitCode::SUCCESS)
 }
 
-async fn record_key_export(store: &Store, by: Actor<'_>, partner: &str) -> Result<(), store::Error> {
+async fn record_key_export(store: &Store, by: Actor<'_>, partner: &str) -> Result<(), db::Error> {
     let mut tx = store.begin().await?;
     by.record_decision(&mut tx, "", json!({ "decision": "key-data", "partner": partner })).await?;
     tx.commit().await
@@ -140,7 +139,7 @@ async fn public_keys(global: &Global, command: Public) -> anyhow::Result<ExitCod
         Public::Add { public, certificate, format, .. } => {
             let plans = plans(&config, &partner)?;
             let known = plans.agreements.partner(&partner).ok_or_else(|| no_such_partner(&partner, &plans.agreements))?;
-            let text = base::text_file::read(&public).unwrap_or(public);
+            let text = files::text_file::read(&public).unwrap_or(public);
             let key = algorithm::public(&text)?;
             if let Some(signer) = &known.conformance {
                 conformance::check(&certificate.unwrap_or_default(), &partner, &key.write(), signer)?;

@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use time::Date;
 
 use super::output;
-use base::{
+use model::{
     agreements::{agreement::Agreement, partner::Partner, reidentification},
     clock,
 };
-use hub::HubDefinitions;
+use runtime::HubDefinitions;
 
 pub(super) fn run(plans: &HubDefinitions, format: output::Format) -> anyhow::Result<()> {
     let today = clock::today();
@@ -22,7 +22,7 @@ pub(super) fn run(plans: &HubDefinitions, format: output::Format) -> anyhow::Res
     let heads = ["partner", "name", "endpoint", "datasets", "agreements", "runs out"];
     output::say!("{}", output::table(heads, partners.iter().map(|partner| cells(partner, today))));
     for partner in partners {
-        for warning in warnings(partner, today).into_iter().chain(hub::doctor::unmet(partner, &plans.registry)) {
+        for warning in warnings(partner, today).into_iter().chain(doctor::unmet(partner, &plans.registry)) {
             eprintln!("warning {warning}");
         }
     }
@@ -50,7 +50,7 @@ pub(in crate::cli) fn warnings(partner: &Partner, today: Date) -> Vec<String> {
         .iter()
         .filter_map(sentence)
         .chain(reidentification::warnings(partner))
-        .chain(hub::doctor::unanswerable(partner).iter().map(ToString::to_string))
+        .chain(doctor::unanswerable(partner).iter().map(ToString::to_string))
         .collect()
 }
 
@@ -102,7 +102,7 @@ mod tests {
     use std::{fs, path::Path};
 
     use super::*;
-    use base::agreements::{Agreements, keys::AgreementKeys};
+    use model::agreements::{Agreements, keys::AgreementKeys};
 
     /// Such a file passed every check, and no query of that bank could be answered.
     #[test]

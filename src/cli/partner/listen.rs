@@ -15,17 +15,17 @@ use super::{
     access::{Access, SigningClient},
     output,
 };
-use base::{
-    agreements::{network::Network, partner::Signing},
-    clock,
-    envelope::event::MEDIA_TYPE,
-    error::Fault,
-    signature::sign::nonce,
-};
-use pipeline::deliver::{
+use crypto::signature::sign::nonce;
+use dispatcher::{
     egress::{Client, Limits},
     signing::Signer,
     webhook::content_type,
+};
+use errors::Fault;
+use model::{
+    agreements::{network::Network, partner::Signing},
+    clock,
+    event::event::MEDIA_TYPE,
 };
 
 /// Polling interval for an empty mailbox.
@@ -101,7 +101,7 @@ async fn forward_event(program: &LocalReceiver, entry: &Value) {
     let event = &entry["event"];
     let text = |name: &str| event[name].as_str().unwrap_or_default();
     if event.is_null() {
-        let why = if entry["withheld"]["code"] == json!(pipeline::deliver::mailbox::DAMAGED) {
+        let why = if entry["withheld"]["code"] == json!(dispatcher::mailbox::DAMAGED) {
             "it is damaged"
         } else {
             "its agreement or authorisation has ended"
@@ -114,7 +114,7 @@ async fn forward_event(program: &LocalReceiver, entry: &Value) {
         let mut headers = program.signer.headers(text("deliveryid"), clock::now().unix_timestamp(), body.as_bytes());
         headers.insert(header::CONTENT_TYPE, content_type(MEDIA_TYPE));
         let (good, said) = match program.client.post(headers, body.clone().into()).await {
-            Ok(answer) if answer.status.is_success() && pipeline::deliver::webhook::body::reports_failure(&answer.body) => {
+            Ok(answer) if answer.status.is_success() && dispatcher::webhook::body::reports_failure(&answer.body) => {
                 (false, format!("{} with a failure in the body", answer.status.as_u16()))
             }
             Ok(answer) => (answer.status.is_success(), answer.status.as_u16().to_string()),

@@ -18,13 +18,11 @@ pub(super) use list::warnings;
 use std::{path::PathBuf, process::ExitCode};
 
 use super::{Global, control, output};
-use base::{
-    agreements::Agreements,
-    config::{Config, keys::Keys},
-    error::{Code, Fault, Faults},
-};
-use hub::HubDefinitions;
-use store::control::PauseTarget;
+use ::control::PauseTarget;
+use errors::{Code, Fault, Faults};
+use model::agreements::Agreements;
+use runtime::HubDefinitions;
+use settings::{Config, keys::Keys};
 
 /// There is no partner of this name.
 pub const NO_SUCH_PARTNER: Code = Code::new(6601);
@@ -137,7 +135,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Explain { partner, record, dataset, on, format } => {
             let config = global.config()?;
             let mut plans = plans(&config, &partner)?;
-            match hub::doctor::stored_schemes(&config).await {
+            match doctor::stored_schemes(&config).await {
                 Ok(schemes) => plans.agreements = plans.agreements.with_schemes(schemes),
                 Err(error) => eprintln!("warning: keys are shown as a new partner would receive them: {}", error.fault()),
             }
@@ -171,7 +169,7 @@ fn keys_if_any(config: &Config) -> anyhow::Result<Keys> {
 fn no_such_partner(name: &str, agreements: &Agreements) -> Fault {
     let known: Vec<&str> = agreements.partners().iter().map(|partner| partner.slug.as_str()).collect();
     let fault = Fault::new(NO_SUCH_PARTNER, format!("there is no partner `{name}`"));
-    match base::error::nearest(name, &known) {
+    match errors::nearest(name, &known) {
         Some(near) => fault.hint(format!("did you mean `{near}`?")),
         None if known.is_empty() => fault.hint("there is no partner file at all: give their folder with paths.partners"),
         None => fault.expected(format!("one of {}", known.join(", "))),

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{Global, no_such_partner, output, plans};
 use crate::cli::control::By;
-use pipeline::backfill::rekey::{self, Counts};
+use backfill::rekey::{self, Counts};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -28,7 +28,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let slug = args.partner.as_str();
     let (keys, plans) = (crate::cli::load_checked_keys(&config, &store).await?, plans(&config, slug)?);
     let partner = plans.agreements.partner(slug).ok_or_else(|| no_such_partner(slug, &plans.agreements))?;
-    let unkept = store::latest::count_hash_only(&store).await.map_err(|error| error.fault())?;
+    let unkept = versions::latest::count_hash_only(&store).await.map_err(|error| error.fault())?;
     let (result, has_work) = if args.dry_run {
         let counts = Box::pin(rekey::preview(&store, &keys, &plans.agreements, partner)).await.map_err(|error| error.fault())?;
         if !args.format.is_json() && !counts.is_empty() {

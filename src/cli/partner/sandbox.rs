@@ -12,19 +12,16 @@ use toml::{Table, Value};
 
 use super::{Global, no_such_partner, output};
 use crate::roles::{Role, RunningHub};
-use affairs::verification::providers::ProviderRegistry;
-use base::{
-    config::Config,
-    error::{Code, Fault, Faults},
-    signature::algorithm,
-    telemetry,
-};
-use hub::{
+use api::v1::keys;
+use crypto::signature::algorithm;
+use errors::{Code, Fault, Faults};
+use runtime::{
     Hub, HubDefinitions, SecretsPolicy,
     sandbox::{self, Sandbox},
 };
+use settings::Config;
 use simulate::serve::mock_banks::{self, BankBehaviour, BankProtocol};
-use web::api::v1::keys;
+use verification::providers::ProviderRegistry;
 
 /// The sandbox could not write its folder or start its banks.
 pub const NO_SANDBOX: Code = Code::new(6605);
@@ -51,11 +48,11 @@ pub(super) async fn run(global: &Global, mut args: Args) -> anyhow::Result<ExitC
     let mut config = crate::cli::trial::config(global, "data/sandbox").await?;
     telemetry::log::init(&config.log)?;
     let banks = prepare(&mut config, &mut args).await?;
-    let text = base::text_file::read(&args.public).unwrap_or_else(|_| args.public.clone());
+    let text = files::text_file::read(&args.public).unwrap_or_else(|_| args.public.clone());
     let public = algorithm::public(&text)?;
     let hub = Hub::open(config, None).await.map_err(Faults)?;
     let _ = hub.sandbox.set(banks);
-    let key = keys::add(&hub.store, &args.partner, public.as_ref(), store::control::Actor::unrecorded("sandbox"))
+    let key = keys::add(&hub.store, &args.partner, public.as_ref(), ledger::actor::Actor::unrecorded("sandbox"))
         .await
         .map_err(|error| error.fault())?;
     let key = key.ok_or_else(|| failed(&"the key was retired, or four keys are good already"))?;
@@ -83,8 +80,8 @@ pub(super) fn use_sandbox_partners(config: &mut Config) {
 /// Copies the partner files into the sandbox. The department's files override the built-in examples, and a file named on the
 /// command line overrides both. The partner under test gets permission to request verifications, unless its file sets `may`.
 fn copy_partner_files(config: &Config, partners: &Path, args: &mut Args) -> anyhow::Result<()> {
-    let files = |folder: &Path| base::text_file::tomls(folder).unwrap_or_default();
-    let examples = shipped::examples()?;
+    let files = |folder: &Path| files::text_file::tomls(folder).unwrap_or_default();
+    let examples = assets::examples()?;
     let mut all = files(&examples);
     all.extend(files(&config.paths.partners));
     if Path::new(&args.partner).extension().is_some_and(|ending| ending == "toml") {
@@ -93,14 +90,14 @@ fn copy_partner_files(config: &Config, partners: &Path, args: &mut Args) -> anyh
         all.push(file);
     }
     for file in all {
-        let mut text = base::agreements::example::renewed(&base::text_file::read(&file).map_err(|error| failed(&error))?);
+        let mut text = model::agreements::example::renewed(&files::text_file::read(&file).map_err(|error| failed(&error))?);
         let own = file.file_stem().is_some_and(|stem| stem == args.partner.as_str());
         if own && text.parse::<Table>().is_ok_and(|file| !file.contains_key("may")) {
             text = format!("may = [\"verification\"]\n{text}");
         }
         let name = file.file_name().unwrap_or_default();
         if !own {
-            let example = base::text_file::read(examples.join(name)).unwrap_or_default();
+            let example = files::text_file::read(examples.join(name)).unwrap_or_default();
             text = strip_real_endpoints(&text, &example).unwrap_or(text);
         }
         std::fs::write(partners.join(name), text).map_err(|error| failed(&error))?;
@@ -137,7 +134,7 @@ async fn prepare(config: &mut Config, args: &mut Args) -> anyhow::Result<Sandbox
     config.paths.adapters = adapters;
     copy_partner_files(config, &partners, args)?;
     config.paths.partners.clone_from(&partners);
-    let plans = HubDefinitions::load_with(config, &base::config::keys::Keys::dry_run(), SecretsPolicy::Optional, hub::AT_START)
+    let plans = HubDefinitions::load_with(config, &settings::keys::Keys::dry_run(), SecretsPolicy::Optional, runtime::AT_START)
         .map_err(Faults)?;
     if plans.agreements.partner(&args.partner).is_none() {
         return Err(no_such_partner(&args.partner, &plans.agreements).into());
@@ -178,7 +175,7 @@ mod tests {
         ];
         for (slug, from, to) in changes {
             let name = format!("{slug}.toml");
-            let text = base::text_file::read(shipped::examples().unwrap().join(&name)).unwrap();
+            let text = files::text_file::read(assets::examples().unwrap().join(&name)).unwrap();
             assert!(text.contains(from), "{slug}");
             std::fs::write(department.join(name), text.replace(from, &to)).unwrap();
         }
@@ -189,13 +186,13 @@ mod tests {
         prepare(&mut config, &mut args).await.unwrap();
 
         let plans =
-            HubDefinitions::load_with(&config, &base::config::keys::Keys::dry_run(), SecretsPolicy::Required, hub::AT_START)
+            HubDefinitions::load_with(&config, &settings::keys::Keys::dry_run(), SecretsPolicy::Required, runtime::AT_START)
                 .unwrap();
         let partner = |slug: &str| plans.agreements.partner(slug).unwrap();
         for (slug, is_real) in [("bank-citic", false), ("bank-cib", false), ("bank-ceb", true)] {
             assert_eq!(partner(slug).query.as_ref().unwrap().url == real, is_real, "{slug}");
         }
-        std::assert_matches!(partner("finance").transport, base::agreements::partner::Transport::Mailbox(_));
+        std::assert_matches!(partner("finance").transport, model::agreements::partner::Transport::Mailbox(_));
     }
 
     /// It got a second `may`, and the sandbox refused it as no TOML.

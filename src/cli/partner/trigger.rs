@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use serde_json::{Value, json};
 
 use super::{access::Access, output};
-use base::signature::sign::nonce;
+use crypto::signature::sign::nonce;
 
 #[derive(clap::Args)]
 pub(super) struct Args {

@@ -3,8 +3,9 @@
 use std::process::ExitCode;
 
 use super::super::output;
-use affairs::community::{CommunityServices, NO_DEPARTMENT, deadlines::DeadlineStatus, items, list};
-use base::{clock, domain::workday, error::Fault};
+use community::{CommunityServices, NO_DEPARTMENT, deadlines::DeadlineStatus, items, list};
+use errors::Fault;
+use model::{china::workday, clock};
 
 /// Resolves a department number or slug to its number. Returns an empty string for `None`.
 pub(super) fn department_number(name: Option<&str>) -> Result<String, Fault> {
@@ -32,7 +33,7 @@ pub(super) fn items(department: Option<&str>, format: output::Format) -> anyhow:
 
 pub(super) async fn view(desk: &CommunityServices, division: &str, format: output::Format) -> anyhow::Result<ExitCode> {
     let lines =
-        list::department_summaries(&desk.store, base::domain::division::stem(division)).await.map_err(|error| error.fault())?;
+        list::department_summaries(&desk.store, model::china::division::stem(division)).await.map_err(|error| error.fault())?;
     let overdue = lines.iter().any(|line| line.overdue > 0);
     if format.is_json() {
         output::json(&lines)?;

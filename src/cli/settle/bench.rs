@@ -4,12 +4,13 @@ use std::{path::Path, process::ExitCode, sync::Arc};
 
 use super::{super::Global, requests::policy};
 use crate::cli::output;
-use affairs::settlement::processing::{
+use db::Store;
+use model::clock;
+use settings::keys::Keys;
+use settlement::processing::{
     SettlementService,
     bench::{self, BenchResult, LoadProfile},
 };
-use base::{clock, config::keys::Keys};
-use store::Store;
 
 #[derive(clap::Args)]
 pub(in crate::cli) struct Args {
@@ -39,7 +40,7 @@ pub(in crate::cli) async fn run(global: &Global, args: &Args, folder: &Path) -> 
         crate::cli::trial::require_unused_database(&args.store).await?;
     }
     let url = match args.store.as_str() {
-        "sqlite" => base::config::sqlite::url(&folder.join("hub.db")),
+        "sqlite" => settings::sqlite::url(&folder.join("hub.db")),
         url => url.to_owned(),
     };
     let store = Store::open(&url).await.map_err(|error| error.fault())?;

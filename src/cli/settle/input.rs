@@ -5,11 +5,9 @@ use std::{collections::BTreeMap, path::Path};
 use serde_json::Value;
 
 use super::super::input;
-use affairs::settlement::BAD_CASE;
-use base::{
-    error::{Fault, Faults},
-    json::{self, Limits},
-};
+use errors::{Fault, Faults};
+use files::json::{self, Limits};
+use settlement::BAD_CASE;
 
 /// Parser limits for a whole JSON document, or for one NDJSON line.
 const LIMITS: Limits = Limits { bytes: 256 << 20, depth: 64, faults: 100_000, memory: 2 << 30 };

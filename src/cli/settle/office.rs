@@ -8,7 +8,7 @@ use super::{
     super::{Global, output},
     requests::open,
 };
-use affairs::settlement::processing::{
+use settlement::processing::{
     clearing::{self, ClearingStep},
     dispute::{self, Ruling},
 };
@@ -124,8 +124,8 @@ fn differences(found: &[dispute::Difference]) -> comfy_table::Table {
 }
 
 pub(super) async fn clearing(global: &Global, args: &Clearing) -> anyhow::Result<ExitCode> {
-    if args.issue && Some(args.month.as_str()) > base::clock::iso_date(base::clock::today()).get(..7) {
-        let fault = base::error::Fault::new(affairs::settlement::BAD_DAY, "the month has not begun");
+    if args.issue && Some(args.month.as_str()) > model::clock::iso_date(model::clock::today()).get(..7) {
+        let fault = errors::Fault::new(settlement::BAD_DAY, "the month has not begun");
         return Err(fault.hint("look at the year: a statement that is issued never changes").into());
     }
     let desk = open(global).await?;
@@ -168,7 +168,7 @@ fn show(statements: &[clearing::ClearingStatement], format: output::Format) -> a
 
 pub(super) async fn reverse_or_adjust(global: &Global, args: &TakeBack, adjust: bool) -> anyhow::Result<ExitCode> {
     let desk = open(global).await?;
-    let on = args.date.as_deref().and_then(base::clock::parse_day);
+    let on = args.date.as_deref().and_then(model::clock::parse_day);
     let twin = if adjust {
         desk.adjust(&args.settle_no, &args.reason, on).await
     } else {

@@ -6,13 +6,11 @@ use super::{
     super::{Global, input, output},
     requests::open,
 };
-use affairs::settlement::{
+use errors::{Fault, Faults};
+use model::clock;
+use settlement::{
     BAD_BALANCE_FILE,
     processing::{Error, opening::Balances},
-};
-use base::{
-    clock,
-    error::{Fault, Faults},
 };
 
 #[derive(clap::Args)]

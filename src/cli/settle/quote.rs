@@ -9,11 +9,12 @@ use super::{
     super::{Global, output},
     input::{read, records},
 };
-use affairs::settlement::{
+use errors::Fault;
+use model::clock;
+use settlement::{
     case::{AidCase, Quote},
     policy::Policy,
 };
-use base::{clock, error::Fault};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -42,9 +43,7 @@ struct QuoteLine<'a> {
 pub(super) fn run(global: &Global, args: &Args) -> anyhow::Result<ExitCode> {
     let policy = match &args.policy {
         Some(path) if !path.is_file() => {
-            return Err(Fault::new(affairs::settlement::BAD_POLICY, "there is no such file")
-                .in_file(path.display().to_string())
-                .into());
+            return Err(Fault::new(settlement::BAD_POLICY, "there is no such file").in_file(path.display().to_string()).into());
         }
         Some(path) => Policy::load(path)?,
         None => Policy::load(&global.config()?.paths.policies.join("medical-aid.json"))?,

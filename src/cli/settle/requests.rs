@@ -9,19 +9,19 @@ use super::{
     super::{Global, control::user, output},
     input::{read, records},
 };
-use affairs::settlement::{
+use db::Store;
+use errors::{Fault, Faults};
+use files::{
+    json::{self, Limits},
+    permissions,
+};
+use model::china::date;
+use settings::sqlite;
+use settlement::{
     institution_api::{InstitutionApi, reject_partial_reversal},
     policy::Policy,
     processing::{BAD_REQUEST, NOT_FOUND, SettlementRequest, SettlementService, reconciliation::SiteLine},
 };
-use base::{
-    config::sqlite,
-    domain::date,
-    error::{Fault, Faults},
-    json::{self, Limits},
-    permissions,
-};
-use store::Store;
 
 const LIMITS: Limits = Limits { bytes: 256 << 20, depth: 64, faults: 1_000, memory: 2 << 30 };
 
@@ -75,7 +75,7 @@ pub(super) async fn open(global: &Global) -> anyhow::Result<SettlementService> {
     };
     made.map_err(|error| permissions::data_dir_error(&config.hub.data, &error))?;
     // Create the key file if this is a new hub.
-    Box::pin(hub::load_hub_keys(&config)).await?;
+    Box::pin(runtime::load_hub_keys(&config)).await?;
     let store = Store::open_with(&config.store_url(), config.store.connections).await.map_err(|error| error.fault())?;
     store.migrate().await.map_err(|error| error.fault())?;
     // Check the keys. The hub could not decrypt data encrypted with other keys, so it would never be delivered.
@@ -116,7 +116,7 @@ async fn execute_request(window: &InstitutionApi, request: &Value) -> Result<Val
     let text = |field: &str| text(object, field);
     let day = |field: &str| {
         date::cn_date(&text(field)?).map_err(|refusal| {
-            Fault::new(affairs::settlement::BAD_DAY, refusal.message).at_pointer(format!("/{field}")).expected(refusal.expected)
+            Fault::new(settlement::BAD_DAY, refusal.message).at_pointer(format!("/{field}")).expected(refusal.expected)
         })
     };
     let bill = async || Box::pin(window.manual_request(object)).await.map_err(|error| error.fault());
@@ -167,7 +167,7 @@ fn text(object: &Map<String, Value>, field: &str) -> Result<String, Fault> {
     let given = object.get(field).and_then(Value::as_str).filter(|text| !text.trim().is_empty());
     given
         .map(str::to_owned)
-        .ok_or_else(|| Fault::new(affairs::settlement::MISSING, "a needed field is missing").at_pointer(format!("/{field}")))
+        .ok_or_else(|| Fault::new(settlement::MISSING, "a needed field is missing").at_pointer(format!("/{field}")))
 }
 
 /// Parses the lines of a daily file. Errors give only the location, because serde_json's messages may quote a value.
@@ -214,8 +214,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use base::config::keys::Keys;
-    use people::identity::{IdentityKeys, keys::WRONG_KEY};
+    use identity::index::{IdentityKeys, keys::WRONG_KEY};
+    use settings::keys::Keys;
 
     /// The options of a command on the folder of a demo, where the example policy applies.
     fn demo_in(folder: &std::path::Path) -> Global {
@@ -253,7 +253,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let desk = Box::pin(open(&demo_in(dir.path()))).await.unwrap();
         let window = InstitutionApi::new(desk, 0);
-        for (day, code) in [(Value::Null, NOT_FOUND), (json!(" "), NOT_FOUND), (json!("soon"), affairs::settlement::BAD_DAY)] {
+        for (day, code) in [(Value::Null, NOT_FOUND), (json!(" "), NOT_FOUND), (json!("soon"), settlement::BAD_DAY)] {
             let request = json!({ "op": "reverse", "settle_no": "JS1", "reason": "wrong", "reversed_on": day });
             assert_eq!(Box::pin(execute_request(&window, &request)).await.unwrap_err().code, code, "{request}");
         }
@@ -292,9 +292,7 @@ mod tests {
         let more = json!({ "op": "reenter", "id_number": "220171197001019015", "settled_on": "2017-07-03", "aid_pay": "50.00" });
         hers.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         Box::pin(execute_request(&window, &hers)).await.unwrap();
-        for (visit, code) in
-            [("OFFLINE-1-1", BAD_REQUEST), ("220171197001019015", BAD_REQUEST), ("V1", affairs::settlement::ADMITTED)]
-        {
+        for (visit, code) in [("OFFLINE-1-1", BAD_REQUEST), ("220171197001019015", BAD_REQUEST), ("V1", settlement::ADMITTED)] {
             let mut bill = bill(visit);
             bill["seq"] = json!(2);
             assert_eq!(Box::pin(execute_request(&window, &bill)).await.unwrap_err().code, code, "{visit}");
@@ -305,7 +303,7 @@ mod tests {
     /// Money was taken back and paid in nobody's name.
     #[tokio::test]
     async fn what_an_officer_decides_stands_in_the_ledger_once() {
-        use affairs::settlement::processing::{clearing::ClearingStep, dispute::Ruling};
+        use settlement::processing::{clearing::ClearingStep, dispute::Ruling};
         let dir = tempfile::tempdir().unwrap();
         let global = demo_in(dir.path());
         let window = InstitutionApi::new(Box::pin(open(&global)).await.unwrap(), 0);

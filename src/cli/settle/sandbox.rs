@@ -9,16 +9,15 @@ use super::{
     site::{NOT_CONNECTED, connect},
 };
 use crate::roles::{Role, RunningHub};
-use affairs::settlement::{policy::Policy, processing::SettlementService, site::InstitutionConnections};
-use base::{
-    clock,
-    config::Config,
-    envelope::{ContentHash, Event, EventId, PartitionKey, event::PROVINCE},
-    error::{Fault, Faults},
-    telemetry,
-};
 use bus::{Confirm, Message};
-use hub::Hub;
+use errors::{Fault, Faults};
+use model::{
+    clock,
+    event::{ContentHash, Event, EventId, PartitionKey, event::PROVINCE},
+};
+use runtime::Hub;
+use settings::Config;
+use settlement::{policy::Policy, processing::SettlementService, site::InstitutionConnections};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -80,8 +79,8 @@ fn prepare(config: &mut Config, args: &Args) -> anyhow::Result<()> {
     for name in ["bigdata-platform.toml", "hospitals.toml", "pharmacies.toml"] {
         let own = config.paths.partners.join(name);
         // Fall back to the example, because `init` activates no partner files.
-        let file = if own.exists() { own } else { shipped::examples()?.join(name) };
-        base::agreements::example::copy(file, partners.join(name)).map_err(|error| failed(&error))?;
+        let file = if own.exists() { own } else { assets::examples()?.join(name) };
+        model::agreements::example::copy(file, partners.join(name)).map_err(|error| failed(&error))?;
     }
     config.hub.systems.clear();
     config.hub.partners.clear();
@@ -158,7 +157,10 @@ mod tests {
         (config.hub.data, config.paths.partners) = (dir.path().join("data"), dir.path().to_owned());
         config.hub.partners = vec!["finance".to_owned()];
         prepare(&mut config, &Args { listen: String::new(), public: None }).unwrap();
-        let keys = base::config::keys::Keys::dry_run();
-        assert_eq!(hub::HubDefinitions::load_with(&config, &keys, hub::SecretsPolicy::Required, hub::AT_START).err(), None);
+        let keys = settings::keys::Keys::dry_run();
+        assert_eq!(
+            runtime::HubDefinitions::load_with(&config, &keys, runtime::SecretsPolicy::Required, runtime::AT_START).err(),
+            None
+        );
     }
 }

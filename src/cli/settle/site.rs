@@ -5,16 +5,13 @@ use std::{io::Write, process::ExitCode};
 use serde_json::{Value, json};
 
 use super::super::{Global, control::user, output};
-use affairs::settlement::site::{InstitutionConnections, fresh_secret};
-use base::{
-    agreements::network::Network,
-    clock,
-    error::{Code, Fault, Faults},
-    signature::algorithm,
-};
-use hub::HubDefinitions;
-use store::control::Actor;
-use web::api::v1::keys;
+use api::v1::keys;
+use crypto::signature::algorithm;
+use errors::{Code, Fault, Faults};
+use ledger::actor::Actor;
+use model::{agreements::network::Network, clock};
+use runtime::HubDefinitions;
+use settlement::site::{InstitutionConnections, fresh_secret};
 
 /// An institution cannot be connected as requested.
 pub(in crate::cli) const NOT_CONNECTED: Code = Code::new(7229);
@@ -108,7 +105,7 @@ pub(super) async fn connect(
     let networks: Vec<String> = networks.iter().map(ToString::to_string).collect();
     let mut answer = json!({ "institution": institution, "partner": partner, "networks": networks });
     if let Some(public) = public {
-        let text = base::text_file::read(public).unwrap_or_else(|_| public.to_owned());
+        let text = files::text_file::read(public).unwrap_or_else(|_| public.to_owned());
         let key = algorithm::public(&text)?;
         let added = add(sites, &format!("{partner}:{institution}"), key.as_ref()).await?;
         answer["keyid"] = added.id().into();
@@ -129,9 +126,9 @@ pub(super) async fn connect(
 
 /// Returns advice for the operator after storing a secret failed. An unreachable database may have committed it, and another
 /// rotation would then immediately invalidate the secret in use.
-fn after_failure(error: &store::Error) -> &'static str {
+fn after_failure(error: &db::Error) -> &'static str {
     match error {
-        store::Error::Unreachable(_) => {
+        db::Error::Unreachable(_) => {
             "keep this secret: it holds if the ledger has a `site-connect` of now, and only otherwise give the command again"
         }
         _ => "do not hand this secret on: give the command again",
@@ -173,8 +170,9 @@ async fn end(sites: &InstitutionConnections, institution: &str) -> anyhow::Resul
 
 #[cfg(test)]
 mod tests {
-    use base::{config::keys::Keys, signature::algorithm::Algorithm};
-    use store::Store;
+    use crypto::signature::algorithm::Algorithm;
+    use db::Store;
+    use settings::keys::Keys;
 
     use super::*;
 

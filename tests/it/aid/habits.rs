@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use base::clock;
+use db::Backend;
+use model::clock;
 use serde_json::json;
-use store::Backend;
 
 use super::{
     side::{FIRST, PHARMACY, SECOND, Side, number, publish, tag},
@@ -105,7 +105,7 @@ async fn the_office_hears_of_whom_no_number_finds(db: Db) {
 #[test]
 fn an_amount_beside_the_others_counts() {
     let bill = json!({ "basic_pay": "500.00", "input": { "total": "1000.00", "in_scope": "1000.00" } });
-    let amounts = affairs::settlement::case::BillAmounts::of_bill(bill.as_object().unwrap(), &[]).unwrap();
+    let amounts = settlement::case::BillAmounts::of_bill(bill.as_object().unwrap(), &[]).unwrap();
     assert_eq!([amounts.basic_pay, amounts.total], [500.into(), 1000.into()]);
     // Nobody can say which of two figures holds; what is 0 or blank beside a figure is none.
     for (field, value, taken) in [
@@ -119,7 +119,7 @@ fn an_amount_beside_the_others_counts() {
     ] {
         let mut bill = json!({ "total": "1000.00", "in_scope": "1000.00", "basic_pay": "500.00" });
         bill[field] = value;
-        let read = affairs::settlement::case::BillAmounts::of_bill(bill.as_object().unwrap(), &["input"]);
+        let read = settlement::case::BillAmounts::of_bill(bill.as_object().unwrap(), &["input"]);
         assert_eq!(read.ok().map(|amounts| amounts.basic_pay), taken.then_some(amounts.basic_pay), "{bill}");
     }
 }

@@ -2,11 +2,12 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use affairs::settlement::processing::publish::publish_batch;
-use base::config::keys::Keys;
 use bus::{Bus, embedded::EmbeddedBus};
+use db::Backend;
+use ledger::books;
 use serde_json::json;
-use store::{Backend, ledger::books};
+use settings::keys::Keys;
+use settlement::processing::publish::publish_batch;
 
 use super::side::{FIRST, Side, number};
 use crate::{

@@ -1,7 +1,7 @@
 //! What officers do at the console, from pages that are old or about two counties.
 
-use base::envelope::{Event, PersonKey};
-use people::stewardship::StewardshipService;
+use identity::stewardship::StewardshipService;
+use model::event::{Event, PersonKey};
 
 use super::{
     reused::{HERE, death},

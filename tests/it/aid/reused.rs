@@ -1,6 +1,6 @@
 //! Sources that give a number again.
 
-use base::envelope::Event;
+use model::event::Event;
 use serde_json::{Value, json};
 
 use super::side::{Side, number};

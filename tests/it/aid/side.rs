@@ -2,24 +2,21 @@
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
-use affairs::settlement::site::{InstitutionConnections, fresh_secret};
+use api::v1::keys;
 use axum::http::{HeaderMap, HeaderValue};
-use base::{
-    clock,
-    config::Config,
-    envelope::Event,
-    signature::{
-        algorithm::{self, Algorithm, Sign},
-        sign::Signer,
-    },
-};
 use civilhub::roles::{Role, RunningHub};
+use crypto::signature::{
+    algorithm::{self, Algorithm, Sign},
+    sign::Signer,
+};
 use hmac::{Hmac, KeyInit, Mac};
-use hub::Hub;
+use model::{clock, event::Event};
+use runtime::Hub;
 use serde_json::{Value, json};
+use settings::Config;
+use settlement::site::{InstitutionConnections, fresh_secret};
 use sha2::Sha256;
 use tempfile::TempDir;
-use web::api::v1::keys;
 
 use crate::{
     store::Db,
@@ -104,7 +101,7 @@ impl Side {
                 &hub.store,
                 &format!("{partner}:{institution}"),
                 public.as_ref(),
-                store::control::Actor::unrecorded("test"),
+                ledger::actor::Actor::unrecorded("test"),
             )
             .await
             .unwrap()

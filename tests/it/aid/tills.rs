@@ -20,7 +20,7 @@ pub(crate) fn sale(seq: i64, person: usize, aid: &str, hours_ago: i64) -> Value 
 /// It was called eligible with nothing left, and the refusal of its bill told that the buyer has aid of another kind.
 #[tokio::test(flavor = "multi_thread")]
 async fn whose_category_gets_nothing_at_a_pharmacy_is_like_anybody() {
-    let without_rule = |config: &mut base::config::Config| {
+    let without_rule = |config: &mut settings::Config| {
         let mut policy: Value = serde_json::from_str(include_str!("../../../config/policies/medical-aid.json")).unwrap();
         for list in ["rules", "division_overrides"] {
             policy[list].as_array_mut().unwrap().retain(|rule| rule["service"] != "pharmacy" || rule["category"] != "DB");
@@ -29,7 +29,7 @@ async fn whose_category_gets_nothing_at_a_pharmacy_is_like_anybody() {
         std::fs::create_dir(&config.paths.policies).unwrap();
         std::fs::write(config.paths.policies.join("medical-aid.json"), policy.to_string()).unwrap();
     };
-    let db = Db::new(store::Backend::Sqlite).await;
+    let db = Db::new(db::Backend::Sqlite).await;
     let side = Side::configured(&db, 1, |text| text, without_rule).await;
     let mut answers = Vec::new();
     for (seq, person) in [(1, 0), (2, 9)] {

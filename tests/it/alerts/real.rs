@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs, os::unix::fs::PermissionsExt, path::Path, time::Duration};
 
-use base::clock;
+use model::clock;
 use tempfile::TempDir;
 
 use super::story::{Story, scrape};
@@ -129,7 +129,7 @@ async fn the_held_load_of_a_paused_system_is_told_after_a_restart() {
     fs::remove_file(dir.path().join("hub/partners/stub.toml")).unwrap();
     assert!(hub.run(&["serve", "--once"]).await.status.success());
     assert!(hub.run(&["adapter", "pause", "senior-allowance"]).await.status.success());
-    let store = store::Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
+    let store = db::Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
     let held = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, \
                 deleted, at, note) VALUES ('senior-allowance', 'GL_FULL', 'one', 'GL_FULL', '', 'held', 0, '', 0, 0, 9, 9, 0, 1, '')";
     store.write(held, &[]).await.unwrap();
@@ -155,7 +155,7 @@ async fn what_fails_beside_the_flow_is_told() {
     fs::write(rules.join("R1.toml"), "severity = 'hihg'").unwrap();
     hub.set("CIVILHUB__PATHS__RULES", rules.to_str().unwrap());
     assert!(hub.run(&["migrate"]).await.status.success());
-    let store = store::Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
+    let store = db::Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
     store.write("INSERT INTO mailbox_head (partner, cursor, acknowledged) VALUES ('stub', 1, 0)", &[]).await.unwrap();
     let lying = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('stub', 1, 'd', 2, '{}', $1)";
     store.write(lying, &[(clock::millis() - 2 * clock::DAY_MS).into()]).await.unwrap();
@@ -225,7 +225,7 @@ async fn what_runs_out_and_a_gap_in_the_books_are_told() {
     hub.set("CIVILHUB__TLS__CERTIFICATE", dir.path().join("server.pem").to_str().unwrap());
     hub.set("CIVILHUB__TLS__KEY", dir.path().join("server.key").to_str().unwrap());
     assert!(hub.run(&["migrate"]).await.status.success());
-    let store = store::Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
+    let store = db::Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
     let lost = "INSERT INTO handed_over (system, bookdate, records, refused) VALUES ('funeral', '2017-07-03', 5, 0)";
     store.write(lost, &[]).await.unwrap();
     store.close().await;
@@ -285,7 +285,7 @@ async fn a_process_that_dies(hub: &HubFolder) {
     drop(process);
 
     // As after a restore of a store without its sources.
-    let store = store::Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
+    let store = db::Store::open(&format!("sqlite://{}", hub.data().join("hub.db").display())).await.unwrap();
     for table in ["arrival", "fence", "dead"] {
         store.write(&format!("DELETE FROM {table}"), &[]).await.unwrap();
     }

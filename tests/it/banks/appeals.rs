@@ -1,12 +1,12 @@
 //! Officers who work on one appeal at the same time, and write Chinese.
 
-use affairs::verification::{
+use model::{agreements::Agreements, clock};
+use verification::{
     appeal::{self, AppealInput},
     authorisation, request,
     storage::VerificationStore,
     worker,
 };
-use base::{agreements::Agreements, clock};
 
 use super::street::{Street, household};
 use crate::store::{Db, on_both};
@@ -55,9 +55,9 @@ async fn a_reason_is_measured_in_characters(db: Db) {
 /// It held the ledger and waited for a second connection, which those had who waited for the ledger.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_decision_needs_one_connection() {
-    let db = Db::new(store::Backend::Postgres).await;
+    let db = Db::new(db::Backend::Postgres).await;
     let (books, numbers) = reported(&db, 1).await;
-    let books = VerificationStore { store: store::Store::open_with(&db.url, 2).await.unwrap(), ..books };
+    let books = VerificationStore { store: db::Store::open_with(&db.url, 2).await.unwrap(), ..books };
     let id = appeal::file_appeal(&books, &numbers[0], "ICBC", AppealInput { by: "clerk", reason: "no answer" }).await.unwrap();
     assert!(appeal::decide(&books, &id, "head", true).await.unwrap() > 0);
 }

@@ -6,13 +6,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use affairs::verification::{authorisation, providers::ProviderRegistry, request, storage::VerificationStore};
-use base::{
-    agreements::{Agreements, keys::AgreementKeys},
-    config::keys::Keys,
-};
+use db::Store;
+use model::agreements::{Agreements, keys::AgreementKeys};
+use settings::keys::Keys;
 use simulate::serve::mock_banks::banks;
-use store::Store;
+use verification::{authorisation, providers::ProviderRegistry, request, storage::VerificationStore};
 
 use super::street::{Banks, household};
 use crate::support::program;

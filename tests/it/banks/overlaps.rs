@@ -1,14 +1,14 @@
 //! An answer of a bank that overlaps the hub's own work on its request, on PostgreSQL.
 
-use affairs::verification::{
+use db::Backend;
+use model::{agreements::Agreements, clock};
+use serde_json::{Value, json};
+use verification::{
     answer::{self, AnswerOutcome},
     authorisation, report, request,
     storage::VerificationStore,
     worker,
 };
-use base::{agreements::Agreements, clock};
-use serde_json::{Value, json};
-use store::Backend;
 
 use super::{appeals::reported, street::household};
 use crate::{store::Db, support::order::overlap};

@@ -7,17 +7,17 @@ use std::{
     time::Duration,
 };
 
-use affairs::verification::{
+use db::Arg;
+use runtime::Hub;
+use serde_json::{Value, json};
+use settings::Config;
+use simulate::serve::mock_banks::{self, BankBehaviour, BankProtocol, banks};
+use tempfile::TempDir;
+use verification::{
     authorisation::Authorisation,
     request::Request,
     worker::{self, Providers},
 };
-use base::config::Config;
-use hub::Hub;
-use serde_json::{Value, json};
-use simulate::serve::mock_banks::{self, BankBehaviour, BankProtocol, banks};
-use store::Arg;
-use tempfile::TempDir;
 
 /// The banks alone.
 pub struct Banks {
@@ -84,7 +84,7 @@ impl Street {
     pub async fn over(sims: Banks, config: Config) -> Self {
         crate::support::tables::for_hub(&config);
         let hub = Hub::open(config, None).await.unwrap();
-        let providers = hub.providers().unwrap();
+        let providers = exchange::providers(&hub).unwrap();
         Self { manners: sims.manners.clone(), sims, hub, providers }
     }
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use affairs::verification::report;
 use rust_decimal::Decimal;
 use serde_json::{Value, json};
 use simulate::serve::mock_banks::{BankProtocol, balance, banks, is_mistaken};
+use verification::report;
 
 use super::street::{Street, household};
 

@@ -8,7 +8,10 @@ use std::{
     time::Duration,
 };
 
-use affairs::verification::{
+use axum::{Router, extract::State, routing::post};
+use model::clock;
+use serde_json::{Value, json};
+use verification::{
     authorisation,
     files::{
         BatchFileName, QUERIES,
@@ -17,9 +20,6 @@ use affairs::verification::{
     },
     report, request,
 };
-use axum::{Router, extract::State, routing::post};
-use base::clock;
-use serde_json::{Value, json};
 
 use super::street::{Banks, Street, household};
 use crate::support::{eventually, sshd::Sshd};

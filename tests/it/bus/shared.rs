@@ -1,7 +1,7 @@
 //! What both backends promise.
 
-use base::envelope::SubscriptionId;
 use bus::{Bus, Confirm, Depth, Message, Queue, Route, Settle, Topology};
+use model::event::SubscriptionId;
 
 use super::{Fixture, PARTITIONS, SHORT, WAIT, deliveries, ids, lake_queue, publish_all, receive, records, settle_as};
 use crate::support::eventually;

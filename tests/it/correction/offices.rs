@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use affairs::correction::list::{Filter, list};
-use people::identity::{IdentityKeys, StoreIndex};
+use disputes::list::{Filter, list};
+use identity::index::{IdentityKeys, StoreIndex};
 use serde_json::json;
 
 use super::{World, backends};

@@ -225,7 +225,7 @@ async fn a_hub_survives_a_failover_of_its_database() {
         scene.flows("a former primary that came back").await;
         // `doctor` judged the first that took writes.
         eventually(LIMIT, "a look from outside is at the hub's server", async || {
-            let mut connection = store::health::connect(&both(primary.url(), standby.url()), LIMIT).await.unwrap();
+            let mut connection = db::health::connect(&both(primary.url(), standby.url()), LIMIT).await.unwrap();
             let port: i32 = sqlx::query_scalar("SELECT inet_server_port()").fetch_one(&mut connection).await.unwrap();
             standby.url().contains(&format!(":{port}/"))
         })

@@ -7,16 +7,14 @@ use std::{
 };
 
 use async_trait::async_trait;
-use base::{
-    envelope::{Delivery, Outcome, Target},
-    error::{Code, Fault},
-};
-use pipeline::deliver::{
+use db::Store;
+use dispatcher::{
     egress,
     lane::{self, Lane, circuit::CircuitBackoff},
     webhook::response,
 };
-use store::Store;
+use errors::{Code, Fault};
+use model::event::{Delivery, Outcome, Target};
 
 use super::{
     code, delivered, deliveries, delivery,

@@ -6,14 +6,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base::{
-    agreements::partner::Webhook as Settings,
-    envelope::{Outcome, Target},
-};
-use pipeline::deliver::{
+use dispatcher::{
     egress,
     lane::{self, Lane},
     webhook::{self, Webhook, response},
+};
+use model::{
+    agreements::partner::Webhook as Settings,
+    event::{Outcome, Target},
 };
 use secrecy::SecretString;
 use serde_json::Value;
@@ -153,7 +153,7 @@ async fn events_may_travel_together_and_a_bad_one_is_taken_out() {
     let receiver = Receiver::start(Mood::Refuse(vec!["P0003".to_owned()]), verifier()).await;
     let target = Webhook::new(&Settings { batch: 5, ..settings(&receiver.url) }).unwrap();
     let folder = tempfile::tempdir().unwrap();
-    let store = store::Store::scratch(folder.path()).await.unwrap();
+    let store = db::Store::scratch(folder.path()).await.unwrap();
     let lane = Lane::new("bank-jlbank".into(), Box::new(target), lane::Settings::default()).with_batches(store, "deliver");
     let outcomes = lane.deliver(&deliveries(12, 4)).await;
     for (number, outcome) in outcomes.iter().enumerate() {

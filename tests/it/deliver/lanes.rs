@@ -5,14 +5,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base::envelope::Outcome;
-use pipeline::deliver::{
+use dispatcher::{
     lane::{
         self, Lane,
         circuit::{CircuitBackoff, State},
     },
     webhook::{self, response},
 };
+use model::event::Outcome;
 
 use super::{code, delivered, deliveries, partner, receiver::Mood, settings};
 

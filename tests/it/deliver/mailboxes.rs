@@ -7,13 +7,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base::{
-    config::keys::Keys,
-    envelope::{Delivery, DeliveryId, IdScheme, Outcome, Target},
-};
-use pipeline::deliver::mailbox::{self, Acknowledged, Mailbox, Mailboxes};
+use db::{Backend, Store};
+use dispatcher::mailbox::{self, Acknowledged, Mailbox, Mailboxes};
+use model::event::{Delivery, DeliveryId, IdScheme, Outcome, Target};
 use serde_json::json;
-use store::{Backend, Store, copies::DeliveryTable};
+use settings::keys::Keys;
+use versions::copies::DeliveryTable;
 
 use super::{delivered, deliveries, unavailable};
 
@@ -143,7 +142,7 @@ async fn what_cannot_be_opened_is_not_handed_out_as_empty() {
     for (store, _dir) in stores().await {
         let ((partner, batch), newer) = (fresh(2), Mailboxes::new(store.clone(), Keys::dry_run().next().unwrap()));
         newer.append(&partner, &batch, 1_000).await.unwrap().unwrap();
-        assert_eq!(boxes(&store).read(&partner, 0, 10).await.unwrap_err().fault().code, store::sealed::UNDECRYPTABLE);
+        assert_eq!(boxes(&store).read(&partner, 0, 10).await.unwrap_err().fault().code, db::sealed::UNDECRYPTABLE);
         assert_eq!(newer.read(&partner, 0, 10).await.unwrap().letters.len(), 2);
     }
 }
@@ -226,7 +225,7 @@ async fn after_a_restore_no_cursor_and_no_number_of_a_file_is_given_out_again() 
         boxes.acknowledge(&partner, 1).await.unwrap();
         // The partners have come as far as 7 meanwhile.
         for _ in 0..2 {
-            assert_eq!(store::restored::record_restore(&store).await.unwrap(), 2);
+            assert_eq!(db::restored::record_restore(&store).await.unwrap(), 2);
         }
         boxes.append(&partner, &batch, 4).await.unwrap().unwrap();
         boxes.append(&new, &other, 1).await.unwrap().unwrap();
@@ -237,7 +236,7 @@ async fn after_a_restore_no_cursor_and_no_number_of_a_file_is_given_out_again() 
         assert_eq!(boxes.waiting(&partner).await.unwrap(), 0);
         let day = store.read("SELECT day FROM restored", &[]).await.unwrap()[0].text(0);
         let mut tx = store.begin().await.unwrap();
-        assert!((1_001..=8_200).contains(&store::restored::number(&mut tx, &day, 2).await.unwrap()));
-        assert_eq!(store::restored::number(&mut tx, "20170703", 2).await.unwrap(), 2);
+        assert!((1_001..=8_200).contains(&db::restored::number(&mut tx, &day, 2).await.unwrap()));
+        assert_eq!(db::restored::number(&mut tx, "20170703", 2).await.unwrap(), 2);
     }
 }

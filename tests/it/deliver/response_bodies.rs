@@ -1,8 +1,8 @@
 //! A webhook that answers with status 200 and reports a failure in the body.
 
 use axum::{Router, routing::post};
-use base::envelope::Target;
-use pipeline::deliver::webhook::{Webhook, response};
+use dispatcher::webhook::{Webhook, response};
+use model::event::Target;
 
 use super::{code, deliveries, scripted::ScriptedHub, settings};
 use crate::{sources::http::serve, support::hub::Backends};

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::program::{expect, json};
+use crate::support::program::{expect, json};
 
 /// A seed with which a case of each of the ten rules is planted. Payments are drawn by the month, and in some months a small
 /// province has none to another's account.

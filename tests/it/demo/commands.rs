@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::program::{expect, json};
+use crate::support::program::{expect, json};
 
 pub fn work(data: &Path) {
     let folder = data.to_str().unwrap();

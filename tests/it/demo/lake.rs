@@ -2,10 +2,8 @@
 
 use std::{collections::BTreeMap, path::Path, process::Command, time::Duration};
 
-use store::{
-    Store,
-    ledger::{Kind, page},
-};
+use db::Store;
+use ledger::{Kind, page};
 
 /// Rows of every table equal the deliveries that the ledger proves, table by table and in all.
 pub async fn agrees(data: &Path) {
@@ -22,8 +20,8 @@ pub async fn agrees(data: &Path) {
     assert_eq!(tables, proven, "rows of the tables against the receipts in the ledger");
     assert_eq!(tables, hub);
     // What departments and platforms are told of matters is made of records that the lake has.
-    let mut books = super::program::books(data);
-    books.remove(affairs::community::SYSTEM);
+    let mut books = crate::support::program::books(data);
+    books.remove(community::SYSTEM);
     let delivered: i64 = books.values().map(|line| line["delivered"]).sum();
     assert_eq!(i64::try_from(tables.values().sum::<u64>()).unwrap(), delivered, "the books");
 }

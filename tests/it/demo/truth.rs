@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use base::config::keys::Keys;
+use db::Store;
 use serde_json::Value;
-use store::Store;
+use settings::keys::Keys;
 
 /// A line of `truth/faults.csv` that must be refused.
 #[derive(Debug, Clone, serde::Deserialize)]

@@ -5,12 +5,13 @@ use std::{
     path::Path,
 };
 
-use base::{clock, config::keys::Keys, domain::text::mask};
-use people::identity::{IdentityKeys, StoreIndex};
+use db::Store;
+use identity::index::{IdentityKeys, StoreIndex};
+use model::{china::text::mask, clock};
 use serde_json::{Value, json};
-use store::Store;
+use settings::keys::Keys;
 
-use super::program::expect;
+use crate::support::program::expect;
 
 /// What the simulator plants in place of a good number. Beside these only a row that is refused makes nobody known.
 const SPOILED: [&str; 4] = ["no_number", "masked_number", "wrong_check_digit", "number_left_out"];

@@ -55,7 +55,7 @@ pub async fn tls(pem: &[u8], key: &[u8]) -> SocketAddr {
 async fn answer(mut socket: impl AsyncRead + AsyncWrite + Unpin, ahead: i64) {
     let mut buffer = [0; 4096];
     let _ = socket.read(&mut buffer).await;
-    let now = OffsetDateTime::from_unix_timestamp(base::clock::millis() / 1000).unwrap() + Duration::seconds(ahead);
+    let now = OffsetDateTime::from_unix_timestamp(model::clock::millis() / 1000).unwrap() + Duration::seconds(ahead);
     let date = now.format(&Rfc2822).unwrap().replace("+0000", "GMT");
     let _ = socket
         .write_all(

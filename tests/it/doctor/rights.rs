@@ -7,11 +7,11 @@ use bus::{
     metered::MeteredBus,
     rabbit::{RabbitBus, RabbitOptions},
 };
-use sqlx::AssertSqlSafe;
-use store::{
+use db::{
     Store, health,
     process::{self, Process},
 };
+use sqlx::AssertSqlSafe;
 
 use super::{check, site::Site};
 use crate::{
@@ -141,7 +141,7 @@ async fn a_pooler_that_is_set_wrongly_is_named() {
     let (_strict, url) = Pooler::with(&server, "pool_mode = session").await;
     site.store(&url);
     is_named(&site, "CH-8006", "ignore_startup_parameters").await;
-    assert_eq!(Store::open(&url).await.err().unwrap().fault().code, store::POOLED);
+    assert_eq!(Store::open(&url).await.err().unwrap().fault().code, db::POOLED);
 }
 
 /// Only the right to declare was tried, and only a message of six bytes.

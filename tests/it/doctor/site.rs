@@ -176,7 +176,7 @@ impl Site {
             self.store.clone(),
             self.extra.clone(),
         ];
-        fs::write(self.path("partners/bank-jlbank.toml"), base::agreements::example::renewed(&self.partner)).unwrap();
+        fs::write(self.path("partners/bank-jlbank.toml"), model::agreements::example::renewed(&self.partner)).unwrap();
         fs::write(self.path("hub.toml"), text.concat()).unwrap();
         self.path("hub.toml")
     }

@@ -90,7 +90,7 @@ fn reads(target: &str, spec: &AdapterSpec, object: &ObjectSpec, path: &Path) -> 
 /// No adapter has an `.xls` among its samples.
 fn old_workbooks() -> [(String, Vec<u8>); 3] {
     ["jexcel.xls", "poi.xls", "uncomputed.xls"].map(|name| {
-        let path = root().join("src/adapter/decode/xlsx/tests").join(name);
+        let path = root().join("src/ingest/formats/xlsx/tests").join(name);
         (path.display().to_string(), [b"old\n".to_vec(), fs::read(&path).unwrap()].concat())
     })
 }
@@ -172,7 +172,7 @@ fn values() -> Vec<(String, Vec<u8>)> {
     ];
     let values: Vec<Value> =
         texts.iter().map(|text| json!(text)).chain([json!(null), json!(48_000), json!(1.5), json!([])]).collect();
-    let names = map::functions::catalogue();
+    let names = mapping::functions::catalogue();
     let each = |(name, _): &(&str, &str)| values.iter().map(move |value| format!("{name}\n{value}")).collect::<Vec<_>>();
     names.iter().flat_map(each).map(|text| (text.clone(), text.into_bytes())).collect()
 }

@@ -2,15 +2,13 @@
 
 use std::io::Cursor;
 
-use adapter::{
-    decode::{
-        dbf::{self, memo},
-        inflate,
-    },
-    source::file::archive,
+use formats::{
+    dbf::{self, memo},
+    inflate,
 };
-use base::domain::division::DIVISION;
+use model::china::division::DIVISION;
 use simulate::write::dbf::{CodePage, Field, Memos, Table};
+use sources::file::archive;
 use time::macros::date;
 use zip::{ZipWriter, write::SimpleFileOptions};
 

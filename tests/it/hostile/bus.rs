@@ -2,19 +2,15 @@
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
-use base::{
-    config::{BusKind, Config},
-    envelope::{Event, NOT_AN_EVENT, PartitionKey},
-};
 use bus::{Confirm, Message, Route};
 use bytes::Bytes;
 use civilhub::roles::{Role, RunningHub};
-use hub::Hub;
+use dead_letters::Filter;
+use ledger::books;
+use model::event::{Event, NOT_AN_EVENT, PartitionKey};
+use runtime::Hub;
 use serde_json::{Value, json};
-use store::{
-    dead::{self, Filter},
-    ledger::books,
-};
+use settings::{BusKind, Config};
 
 use crate::support::{broker::Broker, events::said, eventually, unique};
 
@@ -117,7 +113,7 @@ async fn suffers(kind: BusKind, url: &str) {
         assert!(hub.bus.publish(messages).await.iter().all(|confirm| *confirm == Confirm::Stored));
     }
     let filter = Filter { limit: 1000, ..Filter::default() };
-    let letters = || dead::list(&hub.store, &filter);
+    let letters = || dead_letters::list(&hub.store, &filter);
     let delivered = async || books::books(&hub.store, None, 0).await.unwrap().iter().map(|line| line.delivered).sum::<i64>();
     let good = i64::try_from(bodies.len()).unwrap();
     eventually(Duration::from_secs(60), "the neighbours arrive, the others are set aside", async || {
@@ -131,7 +127,7 @@ async fn suffers(kind: BusKind, url: &str) {
         assert_eq!(letter.code, NOT_AN_EVENT.to_string(), "{shown}");
         assert_eq!((letter.state.as_str(), letter.stage.as_str()), ("rejected", "route"), "{shown}");
         assert!(!shown.contains("王建国") && !shown.contains("220171197001010053"), "{shown}");
-        let body = dead::masked_body(&hub.store, &hub.keys, &letter.id, &[]).await.unwrap().to_string();
+        let body = dead_letters::masked_body(&hub.store, &hub.keys, &letter.id, &[]).await.unwrap().to_string();
         assert!(!body.contains("王建国") && !body.contains("220171197001010053"), "{body}");
     }
     let lines = books::books(&hub.store, None, 0).await.unwrap();

@@ -8,10 +8,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use adapter::decode::{self, csv};
-use base::domain::money::MONEY;
 use encoding_rs::GB18030;
+use formats::csv;
 use md5::{Digest, Md5};
+use model::china::money::MONEY;
 
 use super::hub::{Hub, LIMIT, SETTLE};
 use crate::support::eventually;
@@ -111,14 +111,14 @@ async fn rows(hub: &mut Hub) {
         row(19),
     ];
     let expected = [
-        (decode::ENCODING, Some(3), None),
-        (decode::NUL, Some(4), None),
-        (decode::ROW_TOO_LONG, Some(5), None),
+        (formats::ENCODING, Some(3), None),
+        (formats::NUL, Some(4), None),
+        (formats::ROW_TOO_LONG, Some(5), None),
         (MONEY, Some(6), Some("JTJE")),
         (MONEY, Some(7), Some("JTJE")),
         (csv::FIELD_COUNT, Some(8), None),
         (csv::QUOTE, Some(9), None),
-        (decode::ROW_TOO_LONG, Some(10), None),
+        (formats::ROW_TOO_LONG, Some(10), None),
     ];
     hub.takes(SYSTEM, "GL_full_rows.csv", &file(&lines, lines.len()), &expected, 2 * PER_ROW).await;
 
@@ -140,14 +140,14 @@ async fn files(hub: &mut Hub) {
     };
     let twice = [gb(&format!("{HEADER},XM\r\n")), b"x\r\n".to_vec()].concat();
     let cases: [(&str, Vec<u8>, super::hub::Expected); 8] = [
-        ("GL_full_utf8.csv", utf8, (decode::ENCODING, Some(2), None)),
+        ("GL_full_utf8.csv", utf8, (formats::ENCODING, Some(2), None)),
         ("GL_full_cut.csv", whole[..whole.len() / 2].to_vec(), (csv::TRAILER, None, None)),
         ("GL_full_count.csv", file(&[row(32)], 7), (csv::TRAILER, Some(3), None)),
         ("GL_full_digest.csv", [whole.clone(), row(33)].concat(), (csv::TRAILER, None, None)),
         ("GL_full_twice.csv", twice, (csv::COLUMNS, Some(1), Some("9"))),
-        ("GL_full_nothing.csv", Vec::new(), (decode::EMPTY, None, None)),
-        ("GL_full_zeros.csv", vec![0; 10 << 20], (decode::NUL, Some(1), None)),
-        ("GL_full_nulls.csv", b"\0\0\0\r\n".repeat(1000), (decode::NUL, Some(1), None)),
+        ("GL_full_nothing.csv", Vec::new(), (formats::EMPTY, None, None)),
+        ("GL_full_zeros.csv", vec![0; 10 << 20], (formats::NUL, Some(1), None)),
+        ("GL_full_nulls.csv", b"\0\0\0\r\n".repeat(1000), (formats::NUL, Some(1), None)),
     ];
     for (name, bytes, expected) in cases {
         hub.takes(SYSTEM, name, &bytes, &[expected], 0).await;
@@ -156,7 +156,7 @@ async fn files(hub: &mut Hub) {
     }
     // The log had no word of them.
     let log = fs::read_to_string(hub.path("hub.log")).unwrap();
-    assert!(log.lines().any(|line| line.contains("refused whole") && line.contains(&decode::ENCODING.to_string())));
+    assert!(log.lines().any(|line| line.contains("refused whole") && line.contains(&formats::ENCODING.to_string())));
     // Moved back by hand, a refused file is refused again, and still counts once.
     let name = "GL_full_count.csv";
     fs::rename(hub.inbox(SYSTEM).join(".quarantine").join(name), hub.inbox(SYSTEM).join(name)).unwrap();

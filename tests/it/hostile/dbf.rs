@@ -1,7 +1,7 @@
 //! `funeral`: DBF tables in GBK, whose headers may say anything.
 
-use adapter::decode::{self, dbf};
-use base::domain::{date::DATE, resident_id::RESIDENT_ID};
+use formats::dbf;
+use model::china::{date::DATE, resident_id::RESIDENT_ID};
 use simulate::write::dbf::{CodePage, Field, Table};
 use time::macros::date;
 
@@ -54,8 +54,8 @@ pub async fn all(hub: &mut Hub) {
     patch(&mut bytes, 6, NAME + 38, b"20171332");
     patch(&mut bytes, 7, NAME, b"\x00\x00\x00\x00\x00\x00");
     let expected: [Expected; 5] = [
-        (decode::NUL, Some(2), Some("XM")),
-        (decode::ENCODING, Some(3), Some("XM")),
+        (formats::NUL, Some(2), Some("XM")),
+        (formats::ENCODING, Some(3), Some("XM")),
         (dbf::RECORD, Some(4), None),
         (RESIDENT_ID, Some(5), Some("SFZH")),
         (DATE, Some(6), Some("SWRQ")),
@@ -90,7 +90,7 @@ async fn headers(hub: &mut Hub) {
         ("HH170710.DBF", whole[..BODY + 100].to_vec(), (dbf::COUNT, None, None)),
         ("HH170711.DBF", whole[..20].to_vec(), (dbf::HEADER, None, None)),
         ("HH170712.DBF", long, (dbf::COUNT, None, None)),
-        ("HH170713.DBF", utf8, (decode::ENCODING, Some(1), None)),
+        ("HH170713.DBF", utf8, (formats::ENCODING, Some(1), None)),
     ];
     for (name, bytes, expected) in cases {
         hub.takes(SYSTEM, name, &bytes, &[expected], 0).await;

@@ -1,8 +1,8 @@
 //! `fund-payment`: fixed width in bytes of GBK, with count and sum in the header.
 
-use adapter::decode::{self, fixed};
-use base::domain::money::MONEY;
 use encoding_rs::GBK;
+use formats::fixed;
+use model::china::money::MONEY;
 
 use super::hub::{Expected, Hub};
 
@@ -59,8 +59,8 @@ async fn records(hub: &mut Hub) {
     // Unreadable amounts count as nothing in the sum; the cut record has none.
     let sum = 48_000 * 5 + 999_999_999_999;
     let expected: [Expected; 6] = [
-        (decode::NUL, Some(3), Some("HM")),
-        (decode::ENCODING, Some(4), Some("HM")),
+        (formats::NUL, Some(3), Some("HM")),
+        (formats::ENCODING, Some(4), Some("HM")),
         (fixed::RECORD_LENGTH, Some(5), None),
         (fixed::RECORD_LENGTH, Some(6), None),
         (fixed::RECORD_TYPE, Some(7), None),
@@ -82,8 +82,8 @@ async fn files(hub: &mut Hub) {
         ("PAYlying.txt", file("220171UD20170706", 99_999_999, 48_000, &[good(1)]), (fixed::CONTROL_TOTAL, Some(1), Some("ZBS"))),
         ("PAYheadless.txt", [good(1), b"\r\n".to_vec()].concat(), (fixed::HEADER_MISSING, Some(1), None)),
         ("PAYtwice.txt", [whole.clone(), whole.clone()].concat(), (fixed::RECORD_TYPE, Some(4), None)),
-        ("PAYnothing.txt", Vec::new(), (decode::EMPTY, None, None)),
-        ("PAYutf8.txt", utf8, (decode::ENCODING, Some(2), None)),
+        ("PAYnothing.txt", Vec::new(), (formats::EMPTY, None, None)),
+        ("PAYutf8.txt", utf8, (formats::ENCODING, Some(2), None)),
     ];
     for (name, bytes, expected) in cases {
         hub.takes(SYSTEM, name, &bytes, &[expected], 0).await;

@@ -7,7 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base::{clock, error::Code};
+use errors::Code;
+use model::clock;
 use serde_json::Value;
 use tempfile::TempDir;
 use time::Date;

@@ -1,6 +1,6 @@
 //! A small workbook with one huge cell costs its row and little memory.
 
-use adapter::decode::ROW_TOO_LONG;
+use formats::ROW_TOO_LONG;
 use sha2::{Digest, Sha256};
 
 use super::hub::Hub;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use axum::Router;
-use base::error::Code;
+use errors::Code;
 
 use super::hub::{Expected, Hub};
 

@@ -2,14 +2,14 @@
 
 use std::collections::HashMap;
 
-use adapter::decode::jsonfile;
 use axum::{
     Router,
     extract::{Query, State},
     routing::get,
 };
-use base::json;
 use encoding_rs::GBK;
+use files::json;
+use formats::jsonfile;
 
 use super::{
     hub::{Expected, Hub},

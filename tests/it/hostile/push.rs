@@ -2,12 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use adapter::source::http_push;
-use base::{clock, error::Code, json, schema::fault::WRONG_TYPE};
 use encoding_rs::GBK;
+use errors::Code;
+use files::json;
 use hmac::{Hmac, KeyInit, Mac};
+use model::{clock, schema::fault::WRONG_TYPE};
 use serde_json::Value;
 use sha2::Sha256;
+use sources::http_push;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,

@@ -1,12 +1,10 @@
 //! `child-adoption`: answers of a SOAP service that tries everything XML can do.
 
-use adapter::{
-    decode::{self, jsonfile, xml},
-    source::soap,
-};
 use axum::{Router, extract::State, routing::post};
-use base::domain::{codes, date};
 use encoding_rs::GBK;
+use formats::{jsonfile, xml};
+use model::china::{codes, date};
+use sources::soap;
 
 use super::{
     hub::{Expected, Hub},
@@ -78,10 +76,10 @@ async fn rows(hub: &mut Hub) -> Vec<Expected> {
         (with(3, "<x y='&a;'/>"), (xml::ENTITY, Some(3), Some("x"))),
         (with(4, &format!("<x{attributes}/>")), (xml::ATTRIBUTES, Some(4), Some("x"))),
         (with(5, &format!("{}{}", "<a>".repeat(200), "</a>".repeat(200))), (xml::DEPTH, Some(5), Some("a"))),
-        (with(6, "<x>a\0b</x>"), (decode::NUL, Some(6), Some("x"))),
+        (with(6, "<x>a\0b</x>"), (formats::NUL, Some(6), Some("x"))),
         (with(7, "<x>&#0;</x>"), (xml::SYNTAX, Some(7), Some("x"))),
-        (with(8, &"<a/>".repeat(20_000)), (decode::ROW_TOO_LONG, Some(8), None)),
-        (with(9, &format!("<x>{}</x>", "x".repeat(2_000_000))), (decode::ROW_TOO_LONG, Some(9), None)),
+        (with(8, &"<a/>".repeat(20_000)), (formats::ROW_TOO_LONG, Some(8), None)),
+        (with(9, &format!("<x>{}</x>", "x".repeat(2_000_000))), (formats::ROW_TOO_LONG, Some(9), None)),
         ("<row><updateTime>2017-07-03 09:00:00</updateTime></row>".to_owned(), (jsonfile::SHAPE, Some(10), Some("registerNo"))),
         (good(11).replace("<childKind>1", "<childKind>7"), (codes::CODE_VALUE, None, Some("childKind"))),
         (good(12).replace("201507", "201513"), (date::DATE, None, Some("beginMonth"))),
@@ -105,7 +103,7 @@ async fn pages(hub: &mut Hub) {
         (list(&[good(20)])[..400].to_vec(), (xml::SYNTAX, Some(1), None)),
         (inside(&"<a>".repeat(100_000)), (xml::DEPTH, Some(1), None)),
         (String::from_utf8(list(&[good(20)])).unwrap().replace("UTF-8", "KOI8-R").into_bytes(), (xml::DECLARED, Some(1), None)),
-        (GBK.encode(&String::from_utf8(list(&[good(20)])).unwrap()).0.into_owned(), (decode::ENCODING, None, None)),
+        (GBK.encode(&String::from_utf8(list(&[good(20)])).unwrap()).0.into_owned(), (formats::ENCODING, None, None)),
         (inside("<other/>"), (xml::PATH, Some(1), None)),
         (b"<s:Envelope xmlns:s='x'><s:Body/></s:Envelope>".to_vec(), (soap::SHAPE, None, None)),
         (vec![b'x'; 50_000_000], (ANSWER_TOO_LARGE, None, None)),

@@ -2,8 +2,8 @@
 
 use std::{path::Path, time::Instant};
 
-use adapter::{decode, source::sql::UNREADABLE_WATERMARK};
-use base::domain::money::MONEY;
+use model::china::money::MONEY;
+use sources::sql::UNREADABLE_WATERMARK;
 use sqlx::{ConnectOptions, Connection, SqliteConnection, sqlite::SqliteConnectOptions};
 
 use super::hub::{Expected, Hub};
@@ -58,8 +58,11 @@ pub async fn all(hub: &mut Hub) {
     for row in &rows {
         sqlx::raw_sql(sqlx::AssertSqlSafe(row.clone())).execute(&mut connection).await.unwrap();
     }
-    let mut expected: Vec<Expected> =
-        vec![(decode::NUL, None, Some("ACCOUNT")), (decode::ROW_TOO_LONG, None, None), (decode::ENCODING, None, Some("ACCOUNT"))];
+    let mut expected: Vec<Expected> = vec![
+        (formats::NUL, None, Some("ACCOUNT")),
+        (formats::ROW_TOO_LONG, None, None),
+        (formats::ENCODING, None, Some("ACCOUNT")),
+    ];
     expected.extend(std::iter::repeat_n((MONEY, None, Some("PAY_MONEY")), 5));
     expected.push((UNREADABLE_WATERMARK, None, Some("MOD_TIME")));
     hub.comes(SYSTEM, "DB_PAY", &expected, 3).await;

@@ -1,14 +1,13 @@
 //! `smart-community`: a vendor that posts XML, and others that sign in its name.
 
-use adapter::{
-    decode::{self, xml},
-    source::http_push,
-};
-use base::{clock, error::Code};
 use encoding_rs::GBK;
+use errors::Code;
+use formats::xml;
 use hmac::{Hmac, KeyInit, Mac};
+use model::clock;
 use serde_json::Value;
 use sha2::Sha256;
+use sources::http_push;
 
 use super::hub::{Hub, PUSH_SECRET};
 use crate::support::http;
@@ -63,10 +62,10 @@ async fn answered(hub: &mut Hub) {
         (gbk(&event(2, "<X>"))[..utf8 + 40].to_vec(), 400, xml::SYNTAX),
         (b"{\"ID\":\"CY0003\"}".to_vec(), 400, xml::SYNTAX),
         (format!("<?xml version='1.0' encoding='UTF-8'?><EVENTS>{}</EVENTS>", event(4, "")).into_bytes(), 400, xml::DECLARED),
-        ([gbk("")[..utf8 - 9].to_vec(), b"<EVENT>\xff\xff</EVENT></EVENTS>".to_vec()].concat(), 400, decode::ENCODING),
+        ([gbk("")[..utf8 - 9].to_vec(), b"<EVENT>\xff\xff</EVENT></EVENTS>".to_vec()].concat(), 400, formats::ENCODING),
         (b"<LIST/>".to_vec(), 400, xml::PATH),
         (gbk(&"<EVENT/>".repeat(1001)), 413, http_push::TOO_MANY_ROWS),
-        (http::too_long(gbk(&event(5, ""))), 413, base::json::TOO_LARGE),
+        (http::too_long(gbk(&event(5, ""))), 413, files::json::TOO_LARGE),
     ];
     for (number, (body, expected, code)) in cases.into_iter().enumerate() {
         let started = std::time::Instant::now();

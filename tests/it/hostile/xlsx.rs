@@ -2,8 +2,8 @@
 
 use std::io::{Cursor, Write};
 
-use adapter::decode::{inflate, xlsx};
-use base::domain::resident_id::RESIDENT_ID;
+use formats::{inflate, xlsx};
+use model::china::resident_id::RESIDENT_ID;
 use simulate::write::xlsx::{Cell, Sheet, bytes};
 use zip::{ZipWriter, write::SimpleFileOptions};
 

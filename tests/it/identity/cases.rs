@@ -8,13 +8,13 @@ use std::{
     path::Path,
 };
 
-use people::identity::{
-    PersonIndex, PersonQuery,
-    link::{Model, RawRecord, Rules, batch},
+use db::Store;
+use identity::{
+    index::{PersonIndex, PersonQuery},
+    linkage::{Model, RawRecord, Rules, batch},
 };
 use serde::Deserialize;
 use sqlx::{ConnectOptions, Connection, sqlite::SqliteConnectOptions};
-use store::Store;
 
 use super::Database;
 use crate::support::{

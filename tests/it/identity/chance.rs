@@ -1,10 +1,10 @@
 //! What comes by chance: mentions in which much agrees, in any order, and humans who merge and split.
 
-use base::envelope::PersonKey;
-use people::{
-    identity::{PersonIndex, PersonQuery},
+use identity::{
+    index::{PersonIndex, PersonQuery},
     stewardship::StewardshipService,
 };
+use model::event::PersonKey;
 use proptest::{
     prelude::*,
     test_runner::{Config, TestRunner},

@@ -1,8 +1,9 @@
 //! What commands leave in the ledger: who saw persons in plain, and who decided.
 
-use base::{config::keys::Keys, envelope::object_of};
-use people::identity::{IdentityKeys, StoreIndex, review::ReviewTask};
-use store::Store;
+use db::Store;
+use identity::index::{IdentityKeys, StoreIndex, review::ReviewTask};
+use model::event::object_of;
+use settings::keys::Keys;
 
 use super::{
     linking::{AWAY, HOME, NUMBERS, said},

@@ -1,7 +1,7 @@
 //! A daughter's first record has her father's number. It stayed hers, whatever he, other systems or a correction said.
 
-use people::{
-    identity::{
+use identity::{
+    index::{
         Evidence, PersonIndex, PersonQuery,
         manual::NO_CORRECTION,
         review::{Answer, DECIDED},

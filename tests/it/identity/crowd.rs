@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use people::identity::{PersonIndex, PersonQuery};
+use identity::index::{PersonIndex, PersonQuery};
 
 use super::{
     Database, count,

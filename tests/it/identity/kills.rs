@@ -4,8 +4,8 @@
 
 use std::{process::Stdio, time::Duration};
 
+use db::Store;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use store::Store;
 use tokio::process::{Child, Command};
 
 use super::Database;

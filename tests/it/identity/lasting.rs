@@ -1,6 +1,6 @@
 //! What was decided, and the records that come after it.
 
-use people::identity::{PersonIndex, PersonQuery, review::Answer};
+use identity::index::{PersonIndex, PersonQuery, review::Answer};
 
 use super::{
     Database, count,
@@ -248,7 +248,7 @@ async fn an_answer_is_about_the_persons_who_were_shown() {
     let shown = Box::pin(desk.index.review(&id)).await.unwrap().stamp;
     let merged = Box::pin(desk.merge(&known[1].key, &known[2].key, "by mistake", false)).await.unwrap();
     for answer in [Answer::Accept, Answer::Reject] {
-        assert_eq!(desk.answer_if_unchanged(&id, answer, "one card", &shown).await.unwrap_err().code, store::WRITE_CONFLICT);
+        assert_eq!(desk.answer_if_unchanged(&id, answer, "one card", &shown).await.unwrap_err().code, db::WRITE_CONFLICT);
     }
     Box::pin(desk.undo(&merged.change, "strangers")).await.unwrap();
     desk.answer_if_unchanged(&id, Answer::Accept, "one card", &shown).await.unwrap();
@@ -256,7 +256,7 @@ async fn an_answer_is_about_the_persons_who_were_shown() {
     let changes = desk.index.changes(&known[0].key).await.unwrap();
     let accepted = changes.iter().find(|change| change.is_merge() && change.undone.is_empty()).unwrap();
     Box::pin(desk.undo(&accepted.id, "two cards")).await.unwrap();
-    assert_eq!(desk.answer_if_unchanged(&id, Answer::Accept, "one card", &shown).await.unwrap_err().code, store::WRITE_CONFLICT);
+    assert_eq!(desk.answer_if_unchanged(&id, Answer::Accept, "one card", &shown).await.unwrap_err().code, db::WRITE_CONFLICT);
     let shown = Box::pin(desk.index.review(&id)).await.unwrap().stamp;
     desk.answer_if_unchanged(&id, Answer::Accept, "one card", &shown).await.unwrap();
     assert_eq!(persons(&database).await, ["12", "9"]);

@@ -5,20 +5,16 @@ use std::{
     sync::Arc,
 };
 
-use base::{
-    config::keys::Keys,
-    envelope::{PersonKey, SubscriptionId},
-};
 use bus::{Bus, Queue, Settle, Topology, embedded::EmbeddedBus};
-use people::{
-    identity::{Evidence, Family, PersonIndex, PersonQuery, Resolution, household, review::Answer},
+use db::Store;
+use identity::{
+    index::{Evidence, Family, PersonIndex, PersonQuery, Resolution, household, review::Answer},
     stewardship::{StewardshipService, notify},
 };
+use ledger::{Entry, Kind, chain::Chain};
+use model::event::{PersonKey, SubscriptionId};
 use serde_json::json;
-use store::{
-    Store,
-    ledger::{Entry, Kind, chain::Chain},
-};
+use settings::keys::Keys;
 
 use super::{Database, count, one, rules};
 
@@ -341,7 +337,7 @@ pub(super) async fn receivers_of_an_old_key_are_told(database: &Database) {
     let receivers: Vec<_> = view.deliveries.iter().map(|one| (one.receiver.as_str(), one.unconfirmed)).collect();
     assert_eq!(receivers, [("bank", false), ("post", true)]);
     assert!(view.agreements.iter().any(|agreement| agreement.agreement == "A-1" && agreement.purpose == "payment"));
-    let books = store::ledger::books::books(&desk.store, None, 0).await.unwrap();
+    let books = ledger::books::books(&desk.store, None, 0).await.unwrap();
     let line = books.iter().find(|line| line.system == "person-index").unwrap();
     assert_eq!((line.received, line.in_flight, line.gap), (2, 2, 0));
 }
@@ -402,7 +398,7 @@ async fn owners(store: &Store) -> BTreeMap<String, String> {
     store.read(sql, &[]).await.unwrap().iter().map(|row| (row.text(0), row.text(1))).collect()
 }
 
-fn code(fault: &base::error::Fault) -> String {
+fn code(fault: &errors::Fault) -> String {
     fault.code.to_string()
 }
 

@@ -1,7 +1,7 @@
 //! Members who are filed by their place in a list.
 
-use base::envelope::PersonKey;
-use people::identity::{PersonIndex, PersonQuery, StoreIndex};
+use identity::index::{PersonIndex, PersonQuery, StoreIndex};
+use model::event::PersonKey;
 
 use super::{
     Database, count,

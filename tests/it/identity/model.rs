@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use base::config::{Config, keys::Keys};
-use people::identity::{PersonIndex, link::Model};
+use identity::{index::PersonIndex, linkage::Model};
 use serde_json::json;
+use settings::{Config, keys::Keys};
 
 use super::{
     Database,
@@ -27,7 +27,7 @@ async fn what_a_model_has_learnt_holds_in_the_hub_and_in_its_rehearsal() {
     for (look_alikes, persons) in [(vec![], 2), (vec!["浩洁".to_owned()], 1)] {
         fs::write(&model, Model { look_alikes, ..Model::built_in().unwrap() }.text()).unwrap();
         let database = Database::sqlite();
-        let index = hub::person_index(&config, &database.open().await, &Keys::dry_run()).unwrap();
+        let index = runtime::person_index(&config, &database.open().await, &Keys::dry_run()).unwrap();
         let answers = index.resolve(&NAMES.map(|name| said("a", name, [name, "", "2004-03-05", "1", HOME, ""]))).await.unwrap();
         assert_eq!(answers.iter().filter(|answer| answer.created).count(), persons);
         let done = program::run(&["identity", "match", "--input", &input, "--output", "-", "--one-by-one", "--model", &model]);

@@ -3,8 +3,8 @@
 
 use std::sync::Mutex;
 
-use people::identity::{Evidence, PersonIndex, PersonQuery, Resolution, StoreIndex};
-use store::{Arg, Store};
+use db::{Arg, Store};
+use identity::index::{Evidence, PersonIndex, PersonQuery, Resolution, StoreIndex};
 
 use super::{
     Database, count,

@@ -1,7 +1,7 @@
 //! A file has each identity number in the wrong row, and is sent again as it should be.
 
-use people::{
-    identity::{
+use identity::{
+    index::{
         PersonIndex, PersonQuery,
         review::{Answer, ReviewTask},
         shared,

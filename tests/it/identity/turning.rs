@@ -1,6 +1,6 @@
 //! References that say now this and now that, in one batch and over several: nobody gets another's number by it.
 
-use people::identity::{PersonIndex, PersonQuery};
+use identity::index::{PersonIndex, PersonQuery};
 
 use super::{
     Database,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use people::identity::{PersonIndex, PersonQuery, review::Answer};
+use identity::index::{PersonIndex, PersonQuery, review::Answer};
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
 use super::{

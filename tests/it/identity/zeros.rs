@@ -1,6 +1,6 @@
 //! Valid numbers that end in 000: a citizen's own, or what a spreadsheet has left. They were all taken for the second, and found nobody.
 
-use people::identity::PersonQuery;
+use identity::index::PersonQuery;
 
 use super::{
     Database, count,

@@ -7,13 +7,11 @@ use adapter::{
     golden, sample,
     spec::{AdapterSpec, load_all},
 };
-use base::{
-    config::{Config, keys::Keys},
-    schema::SchemaRegistry,
-};
-use hub::HubDefinitions;
-use kit::{conformance, coverage, docs, lint};
-use store::Store;
+use adapter_tools::{conformance, coverage, docs, lint};
+use db::Store;
+use model::schema::SchemaRegistry;
+use runtime::HubDefinitions;
+use settings::{Config, keys::Keys};
 
 use super::{CHECKS, rows, spelled};
 

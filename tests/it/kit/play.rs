@@ -2,8 +2,8 @@
 
 use std::{fs, path::PathBuf, sync::Arc};
 
-use base::{domain::codes, schema::SchemaRegistry};
-use kit::play;
+use adapter_tools::play;
+use model::{china::codes, schema::SchemaRegistry};
 use reqwest::{Client, RequestBuilder, StatusCode};
 use serde_json::{Value, json};
 

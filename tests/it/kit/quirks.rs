@@ -9,7 +9,7 @@ use super::{spelled::said, *};
 fn record_of(system: &str, object: &'static str) -> impl Fn(&str, Value) -> Value {
     let (spec, registry) = (AdapterSpec::load(&Path::new("adapters").join(system)).unwrap(), spelled::registry());
     let of = spec.object(object).unwrap();
-    let mut rows = kit::fields::samples(&spec, of).into_iter().flat_map(|sample| sample.rows);
+    let mut rows = adapter_tools::fields::samples(&spec, of).into_iter().flat_map(|sample| sample.rows);
     let row = rows.find(|row| said(of, &registry, row).is_some_and(|(outputs, _)| !outputs.is_empty())).unwrap();
     move |field, value| {
         let mut row = row.clone();

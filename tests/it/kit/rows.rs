@@ -4,8 +4,8 @@
 use std::{collections::BTreeMap, fs};
 
 use adapter::spec::AdapterSpec;
-use base::schema::SchemaRegistry;
-use map::{Mapped, Row};
+use mapping::{Mapped, Row};
+use model::schema::SchemaRegistry;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -38,7 +38,7 @@ fn judge(spec: &AdapterSpec, registry: &SchemaRegistry, case: &Case) -> Vec<Stri
         };
         mapped(object, registry, row).map(|outputs| outputs.iter().map(whole).collect::<Value>())
     };
-    let mut rows = kit::fields::samples(spec, object).into_iter().flat_map(|sample| sample.rows);
+    let mut rows = adapter_tools::fields::samples(spec, object).into_iter().flat_map(|sample| sample.rows);
     let mut row =
         rows.find(|row| outputs(row).is_some_and(|all| all[0]["op"].as_str().is_some_and(|op| op != "delete"))).unwrap();
     let before = outputs(&row).unwrap();

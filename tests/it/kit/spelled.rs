@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use adapter::spec::{AdapterSpec, ObjectSpec};
-use base::{config::Config, schema::SchemaRegistry};
-use map::{Mapped, Row};
+use mapping::{Mapped, Row};
+use model::schema::SchemaRegistry;
 use serde_json::{Value, json};
+use settings::Config;
 
 /// Values of a field that are tried in each way.
 const TRIED: usize = 6;
@@ -45,7 +46,7 @@ fn leaves(value: &Value, pointer: &str) -> Vec<String> {
 /// The outputs of a row; nothing if program or schema refuse it.
 pub(super) fn mapped(object: &ObjectSpec, registry: &SchemaRegistry, row: &Row) -> Option<Vec<Mapped>> {
     let outputs = object.mapper.run(&mut adapter::golden::runtime(), row).ok()?;
-    outputs.iter().all(|output| kit::conformance::faults_of(registry, output).is_empty()).then_some(outputs)
+    outputs.iter().all(|output| adapter_tools::conformance::faults_of(registry, output).is_empty()).then_some(outputs)
 }
 
 /// What a row says without its remarks, and how many those are.
@@ -56,14 +57,14 @@ pub(super) fn said(object: &ObjectSpec, registry: &SchemaRegistry, row: &Row) ->
 }
 
 pub(super) fn registry() -> SchemaRegistry {
-    hub::registry(&Config::load(None, None).unwrap()).unwrap()
+    runtime::registry(&Config::load(None, None).unwrap()).unwrap()
 }
 
 /// The ways of writing a value that give another record, or none.
 pub(super) fn misread(specs: &[AdapterSpec], registry: &SchemaRegistry) -> Vec<String> {
     let (mut wrong, mut tried) = (BTreeSet::new(), BTreeMap::<String, BTreeSet<String>>::new());
     for (spec, object) in specs.iter().flat_map(|spec| spec.objects.iter().map(move |object| (spec, object))) {
-        for row in kit::fields::samples(spec, object).into_iter().flat_map(|sample| sample.rows) {
+        for row in adapter_tools::fields::samples(spec, object).into_iter().flat_map(|sample| sample.rows) {
             let Some((good, remarks)) = said(object, registry, &row) else { continue };
             for pointer in leaves(&row.data, "") {
                 let value = row.data.pointer(&pointer).unwrap();

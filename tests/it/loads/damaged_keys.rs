@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use adapter::load::held;
-use store::control::Actor;
+use ledger::actor::Actor;
+use sources::load::held;
 
 use super::{Cards, cards, names};
 use crate::{

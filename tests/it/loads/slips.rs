@@ -2,14 +2,11 @@
 
 use std::{fs, sync::Arc};
 
-use adapter::{
-    load::held,
-    source::{self, Batch, Position, Source},
-    spec::AdapterSpec,
-};
+use adapter::spec::AdapterSpec;
 use async_trait::async_trait;
-use base::clock;
-use store::control::Actor;
+use ledger::actor::Actor;
+use model::clock;
+use sources::{Batch, Position, Source, load::held};
 use tokio_util::sync::CancellationToken;
 
 use super::{ADAPTER, Cards, PROGRAM, cards, names};
@@ -116,7 +113,7 @@ struct Mute(CancellationToken);
 
 #[async_trait]
 impl Source for Mute {
-    async fn read(&mut self, position: &Position, _: usize) -> Result<Batch, source::Error> {
+    async fn read(&mut self, position: &Position, _: usize) -> Result<Batch, sources::Error> {
         self.0.cancelled().await;
         Ok(Batch { next: position.clone(), ..Batch::default() })
     }

@@ -3,7 +3,7 @@
 use std::{fs, sync::Arc};
 
 use adapter::spec::AdapterSpec;
-use store::ledger::books;
+use ledger::books;
 
 use super::{ADAPTER, Cards, cards};
 use crate::store::{Db, on_both};

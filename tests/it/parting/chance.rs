@@ -2,9 +2,9 @@
 
 use std::{ops::Range, panic::AssertUnwindSafe};
 
+use db::Backend;
 use futures_util::FutureExt;
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
-use store::Backend;
 
 use super::{Db, HOMES, PHONES, Town, payment, person};
 

@@ -1,6 +1,6 @@
 //! A source empties the identity number in a record, and a reviewer says whether it was a mistake.
 
-use people::identity::{
+use identity::index::{
     manual::NO_CORRECTION,
     review::{Answer, CHANGED_BACK, ObsoleteReason, ReviewTask},
 };

@@ -1,8 +1,8 @@
 //! Records that are read again, for a back-fill or a question, after their source has corrected the person in them.
 
-use base::envelope::{Event, Occurrence};
 use bus::{Bus, Message, Queue};
-use people::identity::review::Answer;
+use identity::index::review::Answer;
+use model::event::{Event, Occurrence};
 use serde_json::json;
 
 use super::{
@@ -81,7 +81,7 @@ async fn the_remark_on_an_illegal_step_is_kept_with_the_record(db: Db) {
     let case = |status| but(dibao(), &json!({"_of": "c", "status": status}));
     let event = town.say(vec![case("TERMINATED"), case("IN_BENEFIT")]).await.remove(1);
     let object = town.said.lock().await[&event].object_id();
-    let kept = store::latest::of(&town.desk.store, &town.desk.keys, &[object]).await.unwrap().remove(0);
+    let kept = versions::latest::of(&town.desk.store, &town.desk.keys, &[object]).await.unwrap().remove(0);
     assert!(kept.data.quality.iter().any(|remark| remark.rule == "illegal-step"), "{:?}", kept.data.quality);
     assert_eq!(kept.data.record["applicant_key"], json!(null), "keys are those of the day on which it is read");
 }

@@ -5,10 +5,11 @@ use std::{
     time::Duration,
 };
 
-use affairs::community::{self, persons, worker};
-use base::{clock, config::keys::Keys};
+use community::{persons, worker};
+use model::clock;
 use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
 use serde_json::json;
+use settings::keys::Keys;
 use tokio_util::sync::CancellationToken;
 
 use super::{

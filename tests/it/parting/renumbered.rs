@@ -2,19 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use base::{clock, config::keys::Keys};
-use people::identity::{
+use identity::index::{
     IdentityKeys,
     manual::{MARKED_DIFFERENT, NO_CORRECTION},
     review::{Answer, CHANGED_BACK, ObsoleteReason, ReviewTask},
 };
+use ledger::archive::close::close;
+use model::clock;
 use rand::{
     RngExt,
     rngs::StdRng,
     seq::{IndexedRandom, SliceRandom},
 };
 use serde_json::json;
-use store::ledger::archive::close::close;
+use settings::keys::Keys;
 use time::macros::date;
 use tokio_util::sync::CancellationToken;
 

@@ -7,23 +7,19 @@ use std::{
 };
 
 use async_trait::async_trait;
-use base::{
-    envelope::{ContentHash, Delivery, Outcome, Target},
-    error::Fault,
-};
 use bus::{Queue, embedded::EmbeddedBus};
-use people::stewardship::notify;
-use pipeline::{
-    deliver::{
-        NOT_A_DELIVERY,
-        lane::{Lane, Settings},
-        linger::Linger,
-        worker::Worker,
-    },
-    replay,
+use control::ControlView;
+use dead_letters::replay;
+use dispatcher::{
+    NOT_A_DELIVERY,
+    lane::{Lane, Settings},
+    linger::Linger,
+    worker::Worker,
 };
+use errors::Fault;
+use identity::stewardship::notify;
+use model::event::{ContentHash, Delivery, Outcome, Target};
 use serde_json::Value;
-use store::control::ControlView;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{

@@ -3,21 +3,22 @@
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use base::{
-    agreements::{Agreements, keys::AgreementKeys},
-    config::keys::Keys,
-    domain::keyed_hash::KeyedHash,
-    envelope::{ContentHash, Event, EventId, PersonKey},
-    schema::SchemaRegistry,
-};
 use bus::{Bus, Message, Queue, Settle, Topology, embedded::EmbeddedBus};
-use people::{
-    identity::{ClearedNumber, Family, FamilyRef, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex},
+use db::Error;
+use identity::{
+    index::{ClearedNumber, Family, FamilyRef, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex},
     stewardship::{StewardshipService, notify},
 };
-use pipeline::router::Router;
+use ledger::archive::Folder;
+use model::{
+    agreements::{Agreements, keys::AgreementKeys},
+    china::keyed_hash::KeyedHash,
+    event::{ContentHash, Event, EventId, PersonKey},
+    schema::SchemaRegistry,
+};
+use router::Router;
 use serde_json::Value;
-use store::{Error, ledger::archive::Folder};
+use settings::keys::Keys;
 use tokio::sync::{Mutex, Notify};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -84,7 +85,7 @@ impl Town {
     pub(super) async fn new(db: Db) -> Self {
         let (root, dir, keys) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir().unwrap(), Keys::dry_run());
         let file = format!("{RECEIVER}.toml");
-        base::agreements::example::copy(root.join("config/partners").join(&file), dir.path().join(file)).unwrap();
+        model::agreements::example::copy(root.join("config/partners").join(&file), dir.path().join(file)).unwrap();
         let agreements = Arc::new(Agreements::load(dir.path(), &AgreementKeys::new([1; 32])).unwrap());
         let store = db.open().await.with_archive(Arc::new(Folder(dir.path().join("archive"))));
         let bus = EmbeddedBus::open(&dir.path().join("bus")).unwrap();
@@ -103,7 +104,7 @@ impl Town {
             batch: 32,
             linger: Duration::ZERO,
             prefetch: 64,
-            registers: affairs::registers(),
+            registers: runtime::projections::registers(),
         };
         let cancel = CancellationToken::new();
         let router = Arc::new(router);
@@ -214,7 +215,7 @@ impl Town {
             assert_eq!(self.texts(named, &[event]).await, [owner.as_str()], "in the hub: {record}");
             assert!(kept[*event].contains(owner.as_str()), "at the receiver: {record} is {owner}'s: {}", kept[*event]);
         }
-        let books = store::ledger::books::books(&self.desk.store, None, 0).await.unwrap();
+        let books = ledger::books::books(&self.desk.store, None, 0).await.unwrap();
         assert!(books.iter().filter(|line| line.system == "person-index").all(|line| line.gap == 0));
     }
 }

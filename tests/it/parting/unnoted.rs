@@ -1,6 +1,6 @@
 //! Merges of the released version, which noted nothing of what they moved, are taken back and split.
 
-use people::identity::review::{Answer, ReviewTask};
+use identity::index::review::{Answer, ReviewTask};
 use serde_json::json;
 
 use super::{HOMES, NUMBERS, Town, but, dibao, family, merge, payment, person};

@@ -1,9 +1,9 @@
 //! Claims and alerts where a number is somebody else's, or a household no longer what it was.
 
-use affairs::supervise::{engine::RuleEngine, rule};
-use base::config::keys::Keys;
-use people::identity::{household, review::Answer};
+use identity::index::{household, review::Answer};
 use serde_json::json;
+use settings::keys::Keys;
+use supervision::{engine::RuleEngine, rule};
 
 use super::{HOMES, NUMBERS, Town, Word, but, claims, dibao, family, grant, merge, namesakes, payment, person};
 use crate::store::{Db, on_both};

@@ -1,7 +1,7 @@
 //! What holds for the answers to all calls: one for each idempotency key, limits, and that each is described.
 
+use api::v1::openapi::OPERATIONS;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use web::api::v1::openapi::OPERATIONS;
 
 use super::*;
 use crate::support::http;
@@ -19,8 +19,8 @@ async fn one_answer_for_each_idempotency_key() {
     let (status, value, _) = side.signed("POST", "/v1/batches", &manifest.to_string(), &[]).send().await;
     assert_eq!((status, &value["code"]), (400, &json!("CH-6630")));
     // Its body cannot be tried against the store. What an earlier version has put there is known, from here on.
-    let plain = [base::sha::framed(&[], ["/v1/batches"]), manifest.to_string().into_bytes()].concat();
-    let (sql, plain) = ("UPDATE api_answer SET request = $1 WHERE request <> $1", hex::encode(base::sha::sha256(&plain)));
+    let plain = [crypto::sha::framed(&[], ["/v1/batches"]), manifest.to_string().into_bytes()].concat();
+    let (sql, plain) = ("UPDATE api_answer SET request = $1 WHERE request <> $1", hex::encode(crypto::sha::sha256(&plain)));
     assert_eq!(side.running.hub.store.write(sql, &[plain.into()]).await.unwrap(), 1);
     assert_eq!(side.post("/v1/batches", manifest.clone(), "b1").await, first);
     // One that is under way.

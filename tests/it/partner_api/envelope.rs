@@ -11,18 +11,17 @@ use std::{
     time::Duration,
 };
 
+use api::v1::keys;
 use axum::http::{HeaderMap, HeaderValue};
-use base::{
-    clock,
-    signature::{
-        algorithm::{self, Algorithm, Sign},
-        sign::{Signer, nonce},
-    },
+use crypto::signature::{
+    algorithm::{self, Algorithm, Sign},
+    sign::{Signer, nonce},
 };
+use db::Store;
+use ledger::actor::Actor;
+use model::clock;
 use serde_json::{Value, json};
-use store::{Store, control::Actor};
 use tempfile::TempDir;
-use web::api::v1::keys;
 
 use super::Call;
 use crate::support::{
@@ -200,7 +199,7 @@ impl Site {
     }
 
     async fn store(&self) -> Store {
-        Store::open(&base::config::sqlite::url(&self.path("data/hub.db"))).await.unwrap()
+        Store::open(&settings::sqlite::url(&self.path("data/hub.db"))).await.unwrap()
     }
 
     fn submit(&self, name: &str, rows: &[Value]) {

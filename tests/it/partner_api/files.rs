@@ -1,6 +1,6 @@
 //! Deliveries in files, and batches that come in.
 
-use affairs::verification::files::{
+use verification::files::{
     BatchFileName,
     line::{self, LineFormat},
     pack,
@@ -148,12 +148,12 @@ async fn the_days_of_a_file_begin_when_it_is_put() {
     for table in ["partner_file", "partner_file_item"] {
         store.write(&format!("UPDATE {table} SET at = at - $1"), &[(31 * clock::DAY_MS).into()]).await.unwrap();
     }
-    hub::expiry::delete_expired(store, clock::millis(), &cancel).await;
+    retention::expiry::delete_expired(store, clock::millis(), &cancel).await;
     std::fs::remove_file(folder.path().join("out")).unwrap();
     let is_put = async || found("SELECT name FROM partner_file WHERE state = 'PUT'").await == 1;
     eventually(Duration::from_secs(30), "it is put", is_put).await;
     for (days, left) in [(0, 1), (31, 0)] {
-        hub::expiry::delete_expired(store, clock::millis() + days * clock::DAY_MS, &cancel).await;
+        retention::expiry::delete_expired(store, clock::millis() + days * clock::DAY_MS, &cancel).await;
         assert_eq!(found("SELECT name FROM partner_file WHERE body <> ''").await, left);
         assert_eq!(found("SELECT name FROM partner_file_item").await, left);
     }

@@ -5,10 +5,10 @@ use std::{
     process::{Command, Stdio},
 };
 
-use base::agreements::partner::Signing;
-use pipeline::deliver::signing::Signer as Webhooks;
+use api::v1::openapi;
+use dispatcher::signing::Signer as Webhooks;
+use model::agreements::partner::Signing;
 use secrecy::{ExposeSecret, SecretString};
-use web::api::v1::openapi;
 
 use super::*;
 use crate::{
@@ -61,7 +61,7 @@ async fn heard(foreign: &Foreign, words: &[&str], secret: &str, called: (&str, &
     let (hub, running) = start_with(dir.path(), &partners, with_secret).await;
     let (secret, public) = algorithm::generate(Algorithm::Ed25519).unwrap();
     let keyid =
-        keys::add(&hub.store, "finance", public.as_ref(), store::control::Actor::unrecorded("test")).await.unwrap().unwrap().id();
+        keys::add(&hub.store, "finance", public.as_ref(), ledger::actor::Actor::unrecorded("test")).await.unwrap().unwrap().id();
     std::fs::write(dir.path().join("key"), secret.expose_secret()).unwrap();
     let base = format!("http://{}", running.listen.unwrap()).parse().unwrap();
     let side = Side { dir, running, base, key: algorithm::secret(&secret).unwrap(), keyid };

@@ -1,6 +1,6 @@
 //! Keys that OpenSSL made, and keys for OpenSSL.
 
-use base::signature::algorithm::{as_pem, public, secret};
+use crypto::signature::algorithm::{as_pem, public, secret};
 use secrecy::ExposeSecret;
 
 use super::*;

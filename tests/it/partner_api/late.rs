@@ -5,14 +5,12 @@ use std::{
     time::Instant,
 };
 
-use base::{config::BusKind, envelope::DeliveryId};
-use pipeline::backfill::{self, BackfillRequest};
-use store::ledger::{Kind, line};
-use store::{
-    control::{self, PauseTarget},
-    latest,
-    ledger::books,
-};
+use backfill::BackfillRequest;
+use control::PauseTarget;
+use ledger::{Kind, books, line};
+use model::event::DeliveryId;
+use settings::BusKind;
+use versions::latest;
 
 use super::*;
 use crate::support::{broker::Broker, once::without_second_try, order::overlap, postgres::Postgres, unique};
@@ -175,7 +173,7 @@ async fn a_back_fill_waits_until_the_changed_file_is_taken_up() {
     let (hub, running) = start(dir.path(), &[("finance", PARTNER), (LATE, &narrow)]).await;
     say(&hub, std::iter::once(payment(1, 1, Some("1.00")))).await;
     running.wait_until_drained().await;
-    let mut renewal = hub::reload::ReloadWatcher::of(&hub.config);
+    let mut renewal = runtime::reload::ReloadWatcher::of(&hub.config);
     std::fs::write(hub.config.paths.partners.join(format!("{LATE}.toml")), late_partner()).unwrap();
     // The older order is looked at first: when the other is done, it has had its turn.
     for partner in [LATE, "finance"] {
@@ -320,8 +318,8 @@ async fn a_partner_that_takes_nothing_or_has_left_keeps_no_other_waiting() {
 /// Neither saw the order of the other, and the partner got everything twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn of_two_who_ask_at_once_one_gets_an_order() {
-    let db = crate::store::Db::new(store::Backend::Postgres).await;
-    let (store, keys) = (db.open().await, base::config::keys::Keys::dry_run());
+    let db = crate::store::Db::new(db::Backend::Postgres).await;
+    let (store, keys) = (db.open().await, settings::keys::Keys::dry_run());
     let ask = async |partner: &str| {
         backfill::create_job(&store, &keys, &BackfillRequest { partner: partner.to_owned(), ..BackfillRequest::default() }, "li")
             .await

@@ -10,11 +10,11 @@ use std::{
 };
 
 use axum::{body::Bytes, http::HeaderMap};
-use base::config::keys::Keys;
-use pipeline::deliver::signing::Verifier;
+use db::Store;
+use dispatcher::signing::Verifier;
 use serde_json::{Value, json};
+use settings::keys::Keys;
 use simulate::serve::mock_banks::{self, BankBehaviour, BankProtocol};
-use store::Store;
 use tempfile::TempDir;
 
 use crate::support::{
@@ -212,7 +212,7 @@ async fn events_reach_a_program_on_this_machine_and_come_again_when_asked_for() 
     let verifier = Verifier::new(&[secret.into()]).unwrap();
     let first = seen.lock().unwrap().clone();
     for (headers, body) in &first {
-        verifier.verify(headers, body, base::clock::now().unix_timestamp()).unwrap();
+        verifier.verify(headers, body, model::clock::now().unix_timestamp()).unwrap();
         assert_eq!(headers["content-type"], "application/cloudevents+json; charset=utf-8");
     }
     assert_eq!(first[0].1, first[1].1, "what was not taken comes again, and nothing overtakes it");
@@ -295,9 +295,9 @@ async fn a_sandbox_forces_outcomes_moves_its_clock_and_lets_banks_fail() {
         status()["not_answered"] == json!(["ICBC", "JLBANK"])
     })
     .await;
-    let before = base::clock::now();
+    let before = model::clock::now();
     let now = sandbox.ask(&["trigger", "clock", "20d"])["now"].as_str().unwrap().to_owned();
-    assert!(now > base::clock::rfc3339(before + time::Duration::days(19)), "{now}");
+    assert!(now > model::clock::rfc3339(before + time::Duration::days(19)), "{now}");
     eventually(Duration::from_secs(20), "who has not answered runs out", async || !status()["report"].is_null()).await;
     let report = status()["report"].clone();
     assert_eq!((&report["result"], &report["result_of_answers"]), (&"PARTIAL".into(), &"INCONSISTENT".into()), "{report}");

@@ -157,7 +157,7 @@ async fn a_bank_with_an_authority_of_its_own_is_asked_and_may_answer_in_gbk() {
     let mut files = Config::load(None, Some(dir.path())).unwrap().tls;
     (files.listen, files.certificate, files.key) =
         ("127.0.0.1:0".into(), dir.path().join("bank.pem"), dir.path().join("bank.key"));
-    let listener = hub::tls::TlsListener::open(&files, &cancel).await.unwrap();
+    let listener = server::tls::TlsListener::open(&files, &cancel).await.unwrap();
     let url = format!("https://{}", listener.address());
     let bank = axum::Router::new().fallback(async |_: String| encoding_rs::GBK.encode(r#"{"subject":"王建国"}"#).0.into_owned());
     tokio::spawn(axum::serve(listener, bank).into_future());
@@ -166,8 +166,8 @@ async fn a_bank_with_an_authority_of_its_own_is_asked_and_may_answer_in_gbk() {
         let file = file.replace("${BANK_ICBC_QUERY_URL}", &format!("{url}\"\nca_file = \"../{authority}-ca.pem"));
         let (hub, running) = start_with(dir.path(), &[("bank-icbc", &file)], |_| {}).await;
         let query = Event::new("exchange", "1".into(), "asset-query", json!({ "query_no": "Q-1" }));
-        let reply = hub.providers().unwrap()["ICBC"].ask(&query).await;
-        assert_eq!(if let affairs::verification::Reply::Answer(answer) = reply { Some(answer) } else { None }, expected);
+        let reply = exchange::providers(&hub).unwrap()["ICBC"].ask(&query).await;
+        assert_eq!(if let verification::Reply::Answer(answer) = reply { Some(answer) } else { None }, expected);
         running.stop().await;
     }
 }

@@ -1,7 +1,7 @@
 //! What a partner sees of deliveries that did not come through, and of queries that it has not answered.
 
-use base::agreements::partner::Signing;
-use pipeline::deliver::signing::{Signer as Webhooks, Verifier};
+use dispatcher::signing::{Signer as Webhooks, Verifier};
+use model::agreements::partner::Signing;
 use secrecy::SecretString;
 
 use super::*;
@@ -187,7 +187,7 @@ async fn nothing_is_sent_again_under_an_agreement_that_has_ended() {
 /// It stayed in what lay in the mailbox, what waited in the queue and what was sent again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_field_that_is_taken_out_of_an_agreement_leaves_no_more() {
-    use store::control::{PauseTarget, pause, resume};
+    use control::{PauseTarget, pause, resume};
     let side = side(Algorithm::Ed25519, PARTNER).await;
     side.publish("220171UD2017070100000001").await;
     side.running.wait_until_drained().await;
@@ -261,8 +261,8 @@ async fn a_resend_waits_as_long_as_the_partner_says() {
     eventually(Duration::from_secs(20), "it is taken at the second call", async || receiver.calls() == 3).await;
     assert!(asked.elapsed() >= Duration::from_secs(3), "{:?}", asked.elapsed());
     // By this other processes know that they need not send it.
-    let (sends, store) = (store::process::sends_to("finance"), &side.running.hub.store);
-    let told = async || store::process::list(store).await.unwrap().iter().any(|process| process.plans.contains_key(&sends));
+    let (sends, store) = (db::process::sends_to("finance"), &side.running.hub.store);
+    let told = async || db::process::list(store).await.unwrap().iter().any(|process| process.plans.contains_key(&sends));
     eventually(Duration::from_secs(20), "it says to whom it sends", async || told().await).await;
     // Beside the address of its file another was called active, and got nothing.
     assert_eq!(side.post("/v1/endpoints", json!({ "url": receiver.url.as_str() }), "moved").await.0, 409);

@@ -12,10 +12,10 @@ use std::{
 use adapter::{
     again::{order::Asked, run::Again},
     run::Poller,
-    source::{Batch, Error, Position, Source, UNREACHABLE},
 };
-use base::error::Fault;
-use store::control::ControlView;
+use control::ControlView;
+use errors::Fault;
+use sources::{Batch, Error, Position, Source, UNREACHABLE};
 use tokio_util::sync::CancellationToken;
 
 use super::{FILES, Place};
@@ -38,7 +38,7 @@ impl Source for Leaving {
 /// Between two turns, an outage of two minutes made a single run give up its list.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reading_is_not_given_up_while_its_source_is_away() {
-    let place = Place::new(Db::new(store::Backend::Sqlite).await, FILES).await;
+    let place = Place::new(Db::new(db::Backend::Sqlite).await, FILES).await;
     let (spec, cancel) = (place.spec(), CancellationToken::new());
     place.ask(Asked::default()).await.unwrap();
     // No step of the reading can begin.

@@ -12,16 +12,16 @@ use adapter::{
         run::{Again, Step},
     },
     ingest::Ingestor,
-    source::{Batch, SourceContext},
 };
 use axum::{
     Router,
     extract::{Query, State},
     routing::{get, post},
 };
-use map::Row;
+use control::ControlView;
+use mapping::Row;
 use serde_json::{Value, json};
-use store::control::ControlView;
+use sources::{Batch, SourceContext};
 use tokio_util::sync::CancellationToken;
 
 use super::{FAULTY, FILES, MENDED, Place, ROWS, Said, csv};
@@ -52,7 +52,7 @@ async fn files_of_the_archive(db: Db) {
 /// It was tried for ever, and no file behind it was read.
 #[tokio::test]
 async fn a_file_that_always_fails_is_passed_over_and_named() {
-    let place = Place::new(Db::new(store::Backend::Sqlite).await, FILES).await;
+    let place = Place::new(Db::new(db::Backend::Sqlite).await, FILES).await;
     let name = format!("{}.csv", "a".repeat(240));
     fs::create_dir_all(place.inbox()).unwrap();
     // Of one moment. Only the first changes by the new program, and the second must overrule it once more.
@@ -91,7 +91,7 @@ async fn a_file_that_always_fails_is_passed_over_and_named() {
 async fn files_of_a_server() {
     let server = Sshd::start().await;
     let source = FILES.replacen("[[object]]", &format!("{}\n[[object]]", server.source()), 1);
-    let place = Place::new(Db::new(store::Backend::Sqlite).await, &source).await;
+    let place = Place::new(Db::new(db::Backend::Sqlite).await, &source).await;
     fs::write(server.files().join("a.csv"), csv(&ROWS[..3])).unwrap();
     fs::write(server.files().join("b.csv"), csv(&ROWS[3..])).unwrap();
     place.run().await;
@@ -137,7 +137,7 @@ async fn another_path_brings_its_older_rows_once() {
     let base = serve(Router::new().route("/pay", rows(&ROWS[..1])).route("/all", rows(&[older, ROWS[0].clone()]))).await;
     let source =
         format!("kind = 'http_pull'\nbase = '{base}'\n[[object]]\nname = 'PAY'\npath = '/pay'\nupdated = 'T'\npage_size = 4");
-    let mut place = Place::new(Db::new(store::Backend::Sqlite).await, &source).await;
+    let mut place = Place::new(Db::new(db::Backend::Sqlite).await, &source).await;
     place.run().await;
     assert_eq!(place.delivered(), "P000001");
     place.source = source.replace("'/pay'", "'/all'");
@@ -160,7 +160,7 @@ async fn a_reading_of_pages_that_do_not_settle_is_not_done() {
     let base = serve(Router::new().route("/pay", get(changing))).await;
     let source =
         format!("kind = 'http_pull'\nbase = '{base}'\n[[object]]\nname = 'PAY'\npath = '/pay'\nupdated = 'T'\npage_size = 1");
-    let place = Place::new(Db::new(store::Backend::Sqlite).await, &source).await;
+    let place = Place::new(Db::new(db::Backend::Sqlite).await, &source).await;
     place.ask(Asked::default()).await.unwrap();
     place.run().await;
     let orders = order::list(&place.road.store, None, 9).await.unwrap();

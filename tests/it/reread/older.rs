@@ -2,8 +2,9 @@
 
 use std::fs;
 
-use adapter::{again::order::Asked, load::held};
-use store::control::Actor;
+use adapter::again::order::Asked;
+use ledger::actor::Actor;
+use sources::load::held;
 
 use super::{FAULTY, FILES, MENDED, Place, Said, csv};
 use crate::store::{Db, on_both};

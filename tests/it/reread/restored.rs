@@ -3,11 +3,8 @@
 use std::{fs, time::Duration};
 
 use adapter::again::order::{self, Asked};
-use base::clock;
-use store::{
-    control::Actor,
-    ledger::{books::books, writeoff},
-};
+use ledger::{actor::Actor, books::books, writeoff};
+use model::clock;
 
 use super::{FILES, MENDED, Place, ROWS, Said, csv};
 use crate::{
@@ -64,7 +61,7 @@ async fn a_restore_orders_one_reading(db: Db) {
     };
     place.ask(Asked::default()).await.unwrap();
     assert_eq!(readings().await, 1);
-    store::restored::record_restore(store).await.unwrap();
+    db::restored::record_restore(store).await.unwrap();
     assert_eq!(readings().await, 2);
     order::stop(store, "toy", Actor::unrecorded("")).await.unwrap();
     assert_eq!(readings().await, 2, "not at each start");
@@ -88,7 +85,7 @@ async fn files_since_the_copy_come_before_those_that_wait(db: Db) {
     moved.set_modified(std::time::UNIX_EPOCH).unwrap();
     drop(moved);
     put("c.csv", "2017-10-01 09:00:00", "1.00");
-    store::restored::record_restore(store).await.unwrap();
+    db::restored::record_restore(store).await.unwrap();
     order::after_restore(store, &place.road.keys, &[place.spec()]).await.unwrap();
     place.run().await;
     assert!(place.delivered().contains("P000001"));

@@ -2,13 +2,14 @@
 
 use std::{fs, path::Path};
 
-use base::{
+use db::Store;
+use model::{
     agreements::example,
-    config::keys::Keys,
-    envelope::{Event, Op},
+    event::{Event, Op},
 };
 use serde_json::Value;
-use store::{Store, copies::DeliveryTable};
+use settings::keys::Keys;
+use versions::copies::DeliveryTable;
 
 use crate::support::{
     few,

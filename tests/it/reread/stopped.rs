@@ -10,7 +10,8 @@ use adapter::{
     ingest::AdapterContext,
 };
 use bus::embedded::EmbeddedBus;
-use store::control::{Actor, ControlView};
+use control::ControlView;
+use ledger::actor::Actor;
 use tokio_util::sync::CancellationToken;
 
 use super::{FILES, MENDED, Place, ROWS, csv};

@@ -1,9 +1,7 @@
 //! Tables that are read again: what has changed, was passed over or has vanished.
 
-use adapter::{
-    again::{audit, look::look, options_of, order::Asked},
-    source::{self, Position},
-};
+use adapter::again::{audit, look::look, options_of, order::Asked};
+use sources::Position;
 use sqlx::{AnyPool, AssertSqlSafe, any::AnyPoolOptions};
 
 use super::{END, FAULTY, MENDED, Place, ROWS, Said};
@@ -32,7 +30,7 @@ async fn over_a_table(rows: &[Said]) -> (tempfile::TempDir, AnyPool, Place) {
     let url = format!("sqlite://{}", dir.path().join("legacy.db").display());
     let pool = table(rows, &format!("{url}?mode=rwc")).await;
     let lines = format!("kind = 'sql'\nurl = '{url}'\n[[object]]\nname = 'PAY'\ntable = 'pay'\nwatermark = 'T'");
-    let place = Place::new(Db::new(store::Backend::Sqlite).await, &lines).await;
+    let place = Place::new(Db::new(db::Backend::Sqlite).await, &lines).await;
     (dir, pool, place)
 }
 
@@ -54,7 +52,7 @@ async fn a_table_behind_odbc() {
     let url = crate::support::postgres::Postgres::database().await;
     let pool = table(&ROWS, &url).await;
     let lines = crate::sources::databases::odbc("PostgreSQL Unicode", "postgres", &url);
-    read_again(Db::new(store::Backend::Sqlite).await, &pool, &lines).await;
+    read_again(Db::new(db::Backend::Sqlite).await, &pool, &lines).await;
 }
 
 async fn read_again(db: Db, pool: &AnyPool, lines: &str) {
@@ -179,7 +177,7 @@ async fn tables_that_share_their_keys_are_one_list() {
     place.ask(asked).await.unwrap();
     place.run().await;
     assert_eq!(place.delivered(), "");
-    assert_eq!(adapter::load::held::count(&place.road.store, "toy").await.unwrap(), 1, "one list, one decision");
+    assert_eq!(sources::load::held::count(&place.road.store, "toy").await.unwrap(), 1, "one list, one decision");
 }
 
 /// A deletion that a restore had taken back stayed, and the audit called the table complete.
@@ -222,14 +220,14 @@ async fn what_is_committed_late_in_a_mass_update_arrives() {
     let dir = tempfile::tempdir().unwrap();
     let url = format!("sqlite://{}", dir.path().join("legacy.db").display());
     let pool = table(&[], &format!("{url}?mode=rwc")).await;
-    let stamp = base::clock::now().unix_timestamp() - 60;
+    let stamp = model::clock::now().unix_timestamp() - 60;
     let rows = format!(
         "WITH RECURSIVE n (n) AS (SELECT 2 UNION ALL SELECT n + 1 FROM n WHERE n < 10002) INSERT INTO pay SELECT printf('P%06d', n), {stamp}, '1.00', '' FROM n"
     );
     run(&pool, &rows).await;
     let object = "name = 'PAY'\ntable = 'pay'\nwatermark = 'T'\nwatermark_format = 'unix'\noverlap = '1s'";
     let place =
-        Place::new(Db::new(store::Backend::Sqlite).await, &format!("kind = 'sql'\nurl = '{url}'\n[[object]]\n{object}")).await;
+        Place::new(Db::new(db::Backend::Sqlite).await, &format!("kind = 'sql'\nurl = '{url}'\n[[object]]\n{object}")).await;
     // Only two of them say something.
     let program = "record = { \"payment_no\": .NO, \"amount\": .JE, \"payee_name\": \"张伟\" }\n.T = \"2017-07-03 09:00:00\"\n";
     let program = format!("{program}if includes([\"P000001\", \"P000002\"], .NO) {{{END}}} else {{ . = [] }}");
@@ -252,7 +250,7 @@ async fn a_row_that_goes_back_within_one_tick_arrives() {
     let (_dir, pool, place) = over_a_table(&ROWS[..1]).await;
     // Each run is a new process; this source lives through all polls.
     let spec = place.spec();
-    let (_, mut polled) = source::open(&spec.slug, &spec.source, &options_of(&spec), &place.context()).unwrap().remove(0);
+    let (_, mut polled) = sources::open(&spec.slug, &spec.source, &options_of(&spec), &place.context()).unwrap().remove(0);
     let (mut position, mut since) = (Position::default(), None::<String>);
     for amount in ["1.00", "2.00", "1.00"] {
         assert_eq!(since, None);
@@ -300,7 +298,7 @@ async fn what_vanished_from_a_table(db: Db) {
     assert_eq!(list().await, "");
     run(&pool, "DELETE FROM pay WHERE \"NO\" <> 'P000001'").await;
     assert_eq!(list().await, "", "three of four are held");
-    let held = adapter::load::held::list(&place.road.store, Some("held"), 9).await.unwrap();
+    let held = sources::load::held::list(&place.road.store, Some("held"), 9).await.unwrap();
     assert_eq!(held.len(), 1);
     // The release deleted all that polls had brought since the list: a new row, and one that was back.
     for no in ["P000003", "P000007"] {
@@ -308,8 +306,8 @@ async fn what_vanished_from_a_table(db: Db) {
     }
     place.run().await;
     assert_eq!(place.delivered(), "P000003 P000007");
-    let by = store::control::Actor::unrecorded("test");
-    assert!(adapter::load::held::release(&place.road.store, &held[0], "they have left", by).await.unwrap());
+    let by = ledger::actor::Actor::unrecorded("test");
+    assert!(sources::load::held::release(&place.road.store, &held[0], "they have left", by).await.unwrap());
     place.run().await;
     assert_eq!(place.delivered(), "-P000004 -P000005");
     assert!(!place.road.books().await.contains("gap"), "{}", place.road.books().await);
@@ -327,7 +325,7 @@ async fn the_first_list_brings_no_old_row_back() {
     run(&pool, between).await;
     let object = "name = 'PAY'\ntable = 'pay'\nwatermark = 'T'\noverlap = 0\nload = 'full'";
     let place =
-        Place::new(Db::new(store::Backend::Sqlite).await, &format!("kind = 'sql'\nurl = '{url}'\n[[object]]\n{object}")).await;
+        Place::new(Db::new(db::Backend::Sqlite).await, &format!("kind = 'sql'\nurl = '{url}'\n[[object]]\n{object}")).await;
     let program = format!("{MENDED}if .NO == \"P000001\" {{{END}}} else {{ . = [] }}");
     std::fs::write(place.folder().join("pay.vrl"), program).unwrap();
     place.run().await;
@@ -349,7 +347,7 @@ async fn what_comes_back_to_a_table(db: Db) {
     );
     let place = Place::new(db, &source).await;
     let counted = "if .NO == \"P000003\" { output.sequence = to_int!(to_float!(.JE)) }";
-    let soon = base::clock::rfc3339_of(base::clock::millis() + 3_600_000);
+    let soon = model::clock::rfc3339_of(model::clock::millis() + 3_600_000);
     let others = format!(
         r#"
 if .KIND == "gone" {{ output.op = "delete"; output.record = {{ "payment_no": .NO }} }}

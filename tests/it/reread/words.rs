@@ -3,17 +3,15 @@
 use std::{fs, io::Write, time::SystemTime};
 
 use adapter::again::{order::Asked, run::Again};
-use base::{
-    clock,
-    envelope::{DeliveryId, Event},
-};
 use bus::Queue;
-use store::{
-    control::ControlView,
-    ledger::{
-        archive::{close::close, purge::forget},
-        arrival,
-    },
+use control::ControlView;
+use ledger::{
+    archive::{close::close, purge::forget},
+    arrival,
+};
+use model::{
+    clock,
+    event::{DeliveryId, Event},
 };
 use tokio_util::sync::CancellationToken;
 

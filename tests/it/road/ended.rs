@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use base::agreements::{Agreements, keys::AgreementKeys};
 use bus::{Bus as _, Settle};
+use ledger::{Kind, line};
+use model::agreements::{Agreements, keys::AgreementKeys};
 use serde_json::Value;
-use store::ledger::{Kind, line};
 
 use super::{PATIENCE, Road, ends::said, outcome::code};
 use crate::store::{Db, on_both};

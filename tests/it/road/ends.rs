@@ -10,16 +10,14 @@ use std::{
     time::Duration,
 };
 
-use adapter::source::{self, Batch, Position, Source};
 use async_trait::async_trait;
-use base::{
-    envelope::{Delivery, Outcome, Target},
-    error::{Code, Fault},
-};
+use dispatcher::webhook::KEY_HELD;
+use errors::{Code, Fault};
 use futures_util::future::BoxFuture;
-use map::Row;
-use pipeline::deliver::webhook::KEY_HELD;
+use mapping::Row;
+use model::event::{Delivery, Outcome, Target};
 use serde_json::{Value, json};
+use sources::{Batch, Position, Source};
 
 /// One line of the toy system.
 #[derive(Debug, Clone)]
@@ -40,7 +38,7 @@ pub(super) struct Rows(pub(super) Vec<Row>);
 
 #[async_trait]
 impl Source for Rows {
-    async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, source::Error> {
+    async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, sources::Error> {
         let start = usize::try_from(position.0.as_u64().unwrap_or(0)).unwrap();
         let end = (start + max.min(7)).min(self.0.len());
         Ok(Batch {

@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, sync::Arc};
 use tokio_util::sync::CancellationToken;
 
 use bus::{Bus, Confirm, Message};
-use pipeline::replay;
-use store::{control::Actor, dead::Filter};
+use dead_letters::{Filter, replay};
+use ledger::actor::Actor;
 
 use super::{
     PATIENCE, Road,
@@ -123,7 +123,7 @@ async fn a_repeat_of_what_was_replayed_and_given_up_goes_nowhere(db: Db) {
     let mut road = Road::new(db, &[]).await;
     road.run(&[said("P000001", 1, "1.00")]).await;
     let letter = road.store.read("SELECT body FROM dead", &[]).await.unwrap().remove(0);
-    let first = serde_json::from_slice(&store::sealed::open(&road.keys, letter.str(0)).unwrap()).unwrap();
+    let first = serde_json::from_slice(&db::sealed::open(&road.keys, letter.str(0)).unwrap()).unwrap();
     assert_eq!(road.replay(code("CH-5303")).await, 1);
     road.settle().await;
     assert_eq!(road.discard(code("CH-5303")).await, 1);

@@ -2,16 +2,14 @@
 
 use std::time::Duration;
 
-use base::clock;
-use store::{
-    Store,
-    dead::Filter,
-    ledger::{
-        archive::{close::close, purge::forget},
-        receipt::{Receipt, Receipts},
-        trace,
-    },
+use db::Store;
+use dead_letters::Filter;
+use ledger::{
+    archive::{close::close, purge::forget},
+    receipt::{Receipt, Receipts},
+    trace,
 };
+use model::clock;
 use tokio_util::sync::CancellationToken;
 
 use super::{Road, ends::said};

@@ -2,11 +2,8 @@
 
 use std::sync::Arc;
 
-use pipeline::replay;
-use store::{
-    dead::{self, Filter, Summary},
-    ledger::{books, verify},
-};
+use dead_letters::{Filter, Summary, replay};
+use ledger::{books, verify};
 
 use super::Road;
 
@@ -25,7 +22,7 @@ impl Road {
     }
 
     pub(super) async fn letters(&self, state: &str) -> Vec<Summary> {
-        dead::list(&self.store, &Filter { state: Some(state.into()), limit: 100, ..Filter::default() }).await.unwrap()
+        dead_letters::list(&self.store, &Filter { state: Some(state.into()), limit: 100, ..Filter::default() }).await.unwrap()
     }
 
     /// Codes of the letters in this state, those set aside first first.

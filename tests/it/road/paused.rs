@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bus::Bus as _;
-use pipeline::deliver::{linger::Linger, worker::Worker};
-use store::control::{self, ControlView, PauseTarget};
+use control::{ControlView, PauseTarget};
+use dispatcher::{linger::Linger, worker::Worker};
 use tokio_util::sync::CancellationToken;
 
 use super::{PATIENCE, Road, ends::said};

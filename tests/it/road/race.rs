@@ -4,11 +4,13 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use base::{config::keys::Keys, envelope::Event};
 use bus::{Bus, Confirm, Message, embedded::EmbeddedBus};
+use db::{RecordProjection, Store, Tx};
+use dead_letters::{Filter, replay};
 use futures_util::future::BoxFuture;
-use pipeline::replay;
-use store::{RecordProjection, Store, Tx, control::Actor, dead::Filter, ledger::verify::verify};
+use ledger::{actor::Actor, verify::verify};
+use model::event::Event;
+use settings::keys::Keys;
 
 use super::{
     Road,
@@ -45,7 +47,7 @@ impl RecordProjection for Noted {
         true
     }
 
-    async fn note(&self, tx: &mut Tx, _: &Keys, events: &[&Event]) -> Result<(), store::Error> {
+    async fn note(&self, tx: &mut Tx, _: &Keys, events: &[&Event]) -> Result<(), db::Error> {
         for event in events {
             tx.put("INSERT INTO noted (sequence) VALUES ($1)", [event.sequence.into()]).await?;
         }

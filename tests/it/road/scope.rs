@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use base::{
-    agreements::{Agreements, keys::AgreementKeys},
-    envelope::Event,
-};
 use bus::{Bus, Queue};
+use model::{
+    agreements::{Agreements, keys::AgreementKeys},
+    event::Event,
+};
 use serde_json::json;
 
 use super::{
@@ -73,15 +73,15 @@ async fn who_has_a_record_hears_once_that_it_is_gone_and_nobody_else(db: Db) {
     assert_eq!(road.books().await, "17 received, 17 delivered");
     let objects: Vec<String> =
         road.store.read("SELECT object_id FROM fence", &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
-    let gone = store::ledger::holders::gone(&road.store, &objects).await.unwrap();
+    let gone = ledger::holders::gone(&road.store, &objects).await.unwrap();
     let gone: Vec<&str> = gone.iter().filter(|(_, is_gone)| **is_gone).map(|((_, to), _)| to.as_str()).collect();
     assert_eq!(gone, ["county", "county"]);
     // A citizen's view knows the versions that name the person, and must find what took them back.
     let versions = road.store.read("SELECT event_id FROM object_past WHERE sequence IN (1, 4)", &[]).await.unwrap();
     let events: Vec<String> = versions.iter().map(|row| row.text(0)).collect();
-    let lines = store::ledger::line::received(&road.store, events).await.unwrap();
+    let lines = ledger::line::received(&road.store, events).await.unwrap();
     for (lines, count) in [(&lines[..], 4), (&lines[..1], 1)] {
-        let receipts = store::ledger::holders::withdrawals(&road.store, lines).await.unwrap();
+        let receipts = ledger::holders::withdrawals(&road.store, lines).await.unwrap();
         assert_eq!(
             receipts.iter().map(|line| line.body_json()["subscription"].clone()).collect::<Vec<_>>(),
             vec!["county"; count]

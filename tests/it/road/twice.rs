@@ -1,7 +1,7 @@
 //! What is said, read or delivered twice counts once, after a crash too.
 
 use bus::{Bus, Message, Route};
-use store::dead::Filter;
+use dead_letters::Filter;
 
 use super::{
     Road,

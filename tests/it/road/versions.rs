@@ -3,7 +3,7 @@
 use std::{fs, path::Path, sync::Arc};
 
 use adapter::spec::AdapterSpec;
-use base::schema::SchemaRegistry;
+use model::schema::SchemaRegistry;
 use serde_json::{Value, json};
 
 use super::{Road, ends::said};

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use affairs::community::{
+use community::{
     CommunityServices,
     actions::{MatterActor, StepInput, act},
     matter::Matter,
     worker,
 };
-use base::{
+use model::{
     agreements::{Agreements, keys::AgreementKeys},
     clock,
 };
@@ -30,7 +30,7 @@ async fn a_department_that_joins_for_one_city_gets_what_waits_there() {
             yellow_on, due_on, escalated_at, score, auto, body) \
             SELECT value ->> 0, 1, '04001', '04', '220202001001', '', '', 'DISPATCHED', '', '', 1, 0, '', '', 0, 0, 0, value ->> 1 FROM {rows}";
         let older = |number| Matter { id: format!("m{number}"), version: 1, division: "220202001001".to_owned(), ..own.clone() };
-        let rows = store::Arg::rows((0..200).map(older).map(|one| (one.id.clone(), json!(one).to_string())));
+        let rows = db::Arg::rows((0..200).map(older).map(|one| (one.id.clone(), json!(one).to_string())));
         world.hub.store.write(sql, &[rows]).await.unwrap();
         let folder = world.dir.path().join("partners");
         let file = folder.join("dept-housing.toml");

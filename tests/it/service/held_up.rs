@@ -2,10 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use affairs::community::worker;
-use base::clock;
 use bus::{Confirm, Queue};
-use people::identity::{PersonIndex, manual::DecisionContext};
+use community::worker;
+use identity::index::{PersonIndex, manual::DecisionContext};
+use model::clock;
 use serde_json::{Value, json};
 
 use super::{World, backends};
@@ -75,7 +75,7 @@ async fn clocks_cases_and_silence() {
         assert_eq!(worker::apply_deadlines(&desk, clock::millis() + 90 * day).await.unwrap(), 0);
         let alerts = "SELECT owner, state FROM alert WHERE rule = 'service-overdue' ORDER BY state";
         let rows = world.hub.store.read(alerts, &[]).await.unwrap();
-        let shown = |row: &store::Row| format!("{} {}", row.text(0), row.text(1));
+        let shown = |row: &db::Row| format!("{} {}", row.text(0), row.text(1));
         assert_eq!(rows.iter().map(shown).collect::<Vec<_>>(), ["220171001000 open"; 2]);
         world.settle().await;
         let told = world.mail("platform-community", 4).await.pop().unwrap();
@@ -127,7 +127,7 @@ async fn a_platform_hears_of_a_matter_however_long_its_course_is() {
     world.say("community-platform", "SQ1", "02001", (0, "ACCEPTED"), json!({})).await;
     world.settle().await;
     let mut matter = world.matters().await.remove(0);
-    matter.course.resize(affairs::community::matter::MAX_HISTORY_STEPS, matter.course[0].clone());
+    matter.course.resize(community::matter::MAX_HISTORY_STEPS, matter.course[0].clone());
     world.hub.store.write("UPDATE service_matter SET body = $1", &[json!(matter).to_string().into()]).await.unwrap();
     assert_eq!(world.step("dept-hrss", &matter.id, json!({ "step": "take" }), "t1").await.0, 200);
     assert_eq!(world.told("platform-community", 2).await, ["DISPATCHED", "PROCESSING"]);
@@ -191,7 +191,7 @@ async fn what_is_damaged_keeps_no_other_matter_untold_and_stops_no_clock() {
          due_on, escalated_at, score, auto, body) SELECT value ->> 0, 1, '', '', '', '', '', 'PROCESSING', '', '', 0, 0, '', '2000-01-01', 0, 0, 0, \
          'damaged' FROM {rows}",
     ] {
-        store.write(sql, &[store::Arg::rows((0..210).map(|number| format!("old {number}")))]).await.unwrap();
+        store.write(sql, &[db::Arg::rows((0..210).map(|number| format!("old {number}")))]).await.unwrap();
     }
     let later = clock::millis() + 90 * 86_400_000;
     assert_eq!(
@@ -199,7 +199,7 @@ async fn what_is_damaged_keeps_no_other_matter_untold_and_stops_no_clock() {
         200
     );
     assert_eq!(worker::step(world.hub.bus.as_ref(), &desk).await.unwrap(), 2, "its later word does not overtake");
-    assert_eq!(worker::step(world.hub.bus.as_ref(), &desk).await.unwrap_err().fault().code, store::sealed::UNDECRYPTABLE);
+    assert_eq!(worker::step(world.hub.bus.as_ref(), &desk).await.unwrap_err().fault().code, db::sealed::UNDECRYPTABLE);
     // One waits for its department to get a partner file, which it has.
     let unreached = "UPDATE service_matter SET state = 'DISPATCHED', \
                      (dept, division) = (SELECT dept, division FROM service_matter WHERE id = $1) WHERE id = 'old 0'";
@@ -219,7 +219,7 @@ async fn an_officers_link_swallows_no_word_of_the_platform() {
     world.settle().await;
     let first = world.matters().await.into_iter().find(|one| one.number == "SQ1").unwrap().id;
     world.say("community-platform", "SQ2", "04001", (1, "ACCEPTED"), json!({})).await;
-    affairs::community::link::move_request(&world.hub.services(), "SQ2", &first, "220171", "asked twice").await.unwrap();
+    community::link::move_request(&world.hub.services(), "SQ2", &first, "220171", "asked twice").await.unwrap();
     world.settle().await;
     assert_eq!(world.told("dept-housing", 1).await, ["DISPATCHED"]);
     world.end().await;

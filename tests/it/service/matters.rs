@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use affairs::community::worker;
-use base::clock;
+use community::worker;
+use model::clock;
 use serde_json::{Value, json};
 
 use super::{World, backends};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use base::clock;
+use model::clock;
 use serde_json::json;
 
 use super::{World, backends};

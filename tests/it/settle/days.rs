@@ -1,10 +1,8 @@
 //! Day files that come again, put right or with a line on another day than the desk has it.
 
-use affairs::settlement::processing::{
-    NO_DIFFERENCE, NOT_REVERSIBLE, SettlementService, dispute::Ruling, reconciliation::SiteLine,
-};
+use db::{Backend, Store};
 use serde_json::json;
-use store::{Backend, Store};
+use settlement::processing::{NO_DIFFERENCE, NOT_REVERSIBLE, SettlementService, dispute::Ruling, reconciliation::SiteLine};
 
 use super::{code, desk, request};
 use crate::{

@@ -2,8 +2,8 @@
 
 use std::{fs, path::PathBuf, time::Duration};
 
-use base::clock;
 use hmac::{Hmac, KeyInit, Mac};
+use model::clock;
 use serde_json::{Value, json};
 use sha2::Sha256;
 use tempfile::TempDir;

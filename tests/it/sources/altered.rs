@@ -46,5 +46,5 @@ async fn columns_that_a_primary_key_only_includes_are_none_of_it() {
     let db = Db::open(&place, Road::Postgres).await;
     db.run("CREATE TABLE t (id INTEGER, name TEXT, PRIMARY KEY (id) INCLUDE (name)); INSERT INTO t VALUES (1, 'a')").await;
     let source: toml::Table = format!("kind = 'sql'\n{}", db.source).parse().unwrap();
-    assert_eq!(source::sql::live::sample_tables(&source, &["t".to_owned()]).await.unwrap()[0].key, ["id"]);
+    assert_eq!(sources::sql::live::sample_tables(&source, &["t".to_owned()]).await.unwrap()[0].key, ["id"]);
 }

@@ -234,13 +234,13 @@ async fn null_and_the_empty_text_differ(place: &Place, db: &Db) {
 
 async fn seconds_since_1970_are_a_watermark(place: &Place, db: &Db) {
     db.run("CREATE TABLE t (id INTEGER PRIMARY KEY, s BIGINT)").await;
-    let now = base::clock::now().unix_timestamp();
+    let now = model::clock::now().unix_timestamp();
     db.run(&format!("INSERT INTO t VALUES (1, 1499043600), (2, 1499043600), (3, {}), (4, NULL)", now + 400_000)).await;
     let object = "table = 't'\nkey = ['id']\nwatermark = 's'\nwatermark_format = 'unix'\noverlap = '1m'";
     let (mut source, mut position) = (db.source(place, object), Position::default());
     let (rows, faults) = drain(&mut *source, &mut position).await;
     assert_eq!((rows.len(), faults.len()), (2, 1));
-    assert_eq!(faults[0].code, source::sql::UNREADABLE_WATERMARK);
+    assert_eq!(faults[0].code, sources::sql::UNREADABLE_WATERMARK);
     db.run("INSERT INTO t VALUES (5, 1499043541), (6, 1499043539), (7, 1499043600)").await;
     let rows = drain(&mut *source, &mut position).await.0;
     assert_eq!(rows.iter().map(|row| &row["id"]).collect::<Vec<_>>(), ["5", "7"]);
@@ -302,7 +302,7 @@ async fn values_are_bound_and_names_checked(place: &Place, db: &Db) {
     for option in ["table = 'a; DROP TABLE b'", "table = 'T_FAMILY'\ncolumns = ['a\"b']"] {
         let object = format!("{option}\nkey = ['ID']\nwatermark = 'MOD_TIME'");
         let faults = place.open(&format!("kind = 'sql'\n{}", db.source), &object).err().unwrap();
-        assert_eq!(faults[0].code, source::sql::IDENTIFIER);
+        assert_eq!(faults[0].code, sources::sql::IDENTIFIER);
     }
 }
 
@@ -313,7 +313,7 @@ async fn an_account_that_may_only_read_is_enough(place: &Place, db: &Db) {
     let (mut source, mut position) = (reader.source(place, OBJECT), Position::default());
     assert_eq!(ids(&drain(&mut *source, &mut position).await.0), ["A"]);
     let missing = reader.source(place, &OBJECT.replace("T_FAMILY", "T_NONE")).read(&Position::default(), 1).await;
-    std::assert_matches!(&missing, Err(Error::Refused(fault)) if fault.code == source::sql::TABLE);
+    std::assert_matches!(&missing, Err(Error::Refused(fault)) if fault.code == sources::sql::TABLE);
 }
 
 /// What `adapter new` asks a database before there is an adapter.
@@ -321,17 +321,17 @@ async fn a_table_tells_its_columns_key_and_rows(place: &Place, db: &Db) {
     db.tables().await;
     db.put("A", "张伟", "20170703090000").await;
     let source: toml::Table = format!("kind = 'sql'\n{}", db.source).parse().unwrap();
-    let faults = source::sql::live::sample_tables(&source, &[]).await.unwrap_err();
+    let faults = sources::sql::live::sample_tables(&source, &[]).await.unwrap_err();
     assert!(faults[0].to_string().contains("--table"), "{faults:?}");
     let reader: toml::Table = format!("kind = 'sql'\n{}", db.read_only().await.source).parse().unwrap();
-    let seen = source::sql::live::sample_tables(&reader, &["t_family".to_owned()]).await.unwrap();
-    let source::live::SampleRows::Table(columns, rows) = &seen[0].rows else { panic!("{seen:?}") };
+    let seen = sources::sql::live::sample_tables(&reader, &["t_family".to_owned()]).await.unwrap();
+    let sources::live::SampleRows::Table(columns, rows) = &seen[0].rows else { panic!("{seen:?}") };
     assert_eq!(columns, &["ID", "NAME", "INCOME", "MOD_TIME"]);
     assert_eq!(rows, &[json!({ "ID": "A", "NAME": "张伟", "INCOME": null, "MOD_TIME": "20170703090000" })]);
     // Only the driver speaks for a database that nobody has named.
     assert_eq!(seen[0].key, if by_driver(db.road) { vec![] } else { vec!["ID".to_owned()] });
-    let missing = source::sql::live::sample_tables(&reader, &["T_NONE".to_owned()]).await.unwrap_err();
-    assert_eq!(missing[0].code, source::sql::TABLE);
+    let missing = sources::sql::live::sample_tables(&reader, &["T_NONE".to_owned()]).await.unwrap_err();
+    assert_eq!(missing[0].code, sources::sql::TABLE);
     let _ = place;
 }
 
@@ -432,7 +432,7 @@ async fn what_is_wrong_with_an_odbc_source_is_told_without_its_password() {
     };
     for url in ["odbc:no-such-source", "odbc:Driver={No Such Driver};PWD=hush"] {
         let error = read(url, "oracle").await;
-        std::assert_matches!(&error, Error::Refused(fault) if fault.code == source::sql::ODBC_DRIVER, "{url}: {error:?}");
+        std::assert_matches!(&error, Error::Refused(fault) if fault.code == sources::sql::ODBC_DRIVER, "{url}: {error:?}");
         assert!(!error.to_string().contains("hush"));
     }
     let gone = read("odbc:Driver={PostgreSQL Unicode};Server=127.0.0.1;Port=1;Database=x;UID=u;PWD=hush", "postgres").await;
@@ -455,7 +455,7 @@ async fn a_value_longer_than_a_row_may_be_refuses_its_row_alone() {
         let (rows, faults) = drain(&mut *source, &mut position).await;
         assert_eq!(rows[0]["c"], "张".repeat(3000), "{road:?}");
         assert_eq!((rows.len(), faults.len()), (2, 1), "{road:?} {faults:?}");
-        assert_eq!(faults[0].code, adapter::decode::ROW_TOO_LONG);
+        assert_eq!(faults[0].code, formats::ROW_TOO_LONG);
     }
 }
 
@@ -465,6 +465,6 @@ async fn a_program_without_odbc_says_what_it_lacks() {
     let place = Place::new().await;
     let mut reader = place.open("kind = 'sql'\nurl = 'odbc:dibao'\ndialect = 'oracle'", OBJECT).unwrap();
     let error = reader.read(&Position::default(), 1).await.unwrap_err();
-    std::assert_matches!(&error, Error::Refused(fault) if fault.code == source::sql::ODBC_MISSING, "{error}");
+    std::assert_matches!(&error, Error::Refused(fault) if fault.code == sources::sql::ODBC_MISSING, "{error}");
     assert!(error.to_string().contains("--features odbc"), "{error}");
 }

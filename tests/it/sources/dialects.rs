@@ -2,11 +2,11 @@
 
 use std::sync::Mutex;
 
-use adapter::source::http_push::{self, Accepted, Intake, IntakeError};
 use async_trait::async_trait;
-use base::clock;
 use hmac::{Hmac, KeyInit, Mac};
+use model::clock;
 use sha2::Sha256;
+use sources::http_push::{self, Accepted, Intake, IntakeError};
 
 use super::{http::serve, *};
 use crate::support::http;

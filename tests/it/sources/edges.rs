@@ -141,7 +141,7 @@ async fn is_stuck(place: &Place, db: &Db) -> bool {
     for _ in 0..20 {
         match source.read(&position, 3).await {
             Ok(batch) => position = batch.next,
-            Err(error) => return error.fault().code == source::sql::STUCK,
+            Err(error) => return error.fault().code == sources::sql::STUCK,
         }
     }
     false

@@ -1,6 +1,6 @@
 //! The drop folder.
 
-use adapter::source::file::FILE_CHANGED;
+use sources::file::FILE_CHANGED;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
@@ -363,13 +363,13 @@ fn workbook(first: &[&str], second_header: &str) -> Vec<u8> {
     bytes(&sheets).unwrap()
 }
 
-fn two_sheets(place: &Place) -> source::Sources {
+fn two_sheets(place: &Place) -> sources::Sources {
     let object = |name: &str, sheet: u8, column: &str| ObjectOptions {
         name: name.to_owned(),
         key: Vec::new(),
         options: format!("files = '*.xlsx'\nformat = 'xlsx'\nsheet = {sheet}\ncolumns = ['{column}']").parse().unwrap(),
     };
-    source::open(
+    sources::open(
         &System::from("sample"),
         &SOURCE.parse().unwrap(),
         &[object("ONE", 1, "A"), object("TWO", 2, "B")],
@@ -398,7 +398,7 @@ async fn a_workbook_is_put_away_when_all_of_its_sheets_are_read() {
     fs::write(folder.join("c.xlsx"), workbook(&["4"], "C")).unwrap();
     assert_eq!(drain(&mut *sources[0].1, &mut one).await.0.len(), 1);
     let (rows, faults) = drain(&mut *sources[1].1, &mut two).await;
-    assert_eq!((rows.len(), faults[0].code), (0, adapter::decode::xlsx::HEADER));
+    assert_eq!((rows.len(), faults[0].code), (0, formats::xlsx::HEADER));
     assert_eq!(names(&folder.join(".quarantine")), ["c.xlsx", "c.xlsx.fault.json"]);
 }
 
@@ -456,7 +456,7 @@ async fn archives_are_read_member_by_member_and_resumed_inside() {
 
 #[tokio::test]
 async fn a_table_and_its_memos_go_together() {
-    use adapter::decode::dbf::memo;
+    use formats::dbf::memo;
     use simulate::write::dbf::{CodePage, Field, Memos, Table};
     const FIELDS: [Field; 1] = [Field { name: "BZ", kind: b'M', length: 10, decimals: 0 }];
     let place = Place::new().await;

@@ -39,7 +39,7 @@ async fn a_path_that_asks_for_a_long_pause_gets_it_and_others_are_read() {
     for expected in ["5 times", "in 60 min"] {
         // Anew each time, as when a system is read again.
         let mut sources =
-            source::open(&System::from("sample"), &options, &["closed", "open"].map(object), &place.context).unwrap();
+            sources::open(&System::from("sample"), &options, &["closed", "open"].map(object), &place.context).unwrap();
         let said = sources[0].1.read(&start, 9).await.unwrap_err().to_string();
         assert!(said.contains("CH-2001") && said.contains(expected), "{said}");
         sources[1].1.read(&start, 9).await.unwrap();

@@ -2,7 +2,6 @@
 
 use std::sync::Mutex;
 
-use adapter::source::http_push::{self, Accepted, Intake, IntakeError};
 use async_trait::async_trait;
 use axum::{
     Router,
@@ -11,9 +10,10 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use base::clock;
 use hmac::{Hmac, KeyInit, Mac};
+use model::clock;
 use sha2::Sha256;
+use sources::http_push::{self, Accepted, Intake, IntakeError};
 
 use super::*;
 
@@ -143,7 +143,7 @@ async fn a_server_with_the_times_of_dot_net_is_asked_in_the_form_that_its_adapte
 async fn a_failure_in_the_answer_is_no_empty_page() {
     let place = Place::new().await;
     let object = format!("{}\ncode = '/code'\ngood = ['200']", PULL.replace("/data/list", "/data"));
-    for (code, expected) in [(200, vec![]), (500, vec![adapter::source::soap::RETURN_CODE])] {
+    for (code, expected) in [(200, vec![]), (500, vec![sources::soap::RETURN_CODE])] {
         let answer = move || async move { axum::Json(json!({ "code": code, "data": null })) };
         let source = format!("kind = 'http_pull'\nbase = '{}'", serve(Router::new().route("/api/accept", get(answer))).await);
         let (_, faults) = drain(&mut *place.open(&source, &object).unwrap(), &mut Position::default()).await;

@@ -2,7 +2,7 @@
 
 use std::io::Write as _;
 
-use adapter::source::{RereadScope, file::AMBIGUOUS_DUPLICATE};
+use sources::{RereadScope, file::AMBIGUOUS_DUPLICATE};
 
 use super::{
     file::{CSV, SOURCE, names},
@@ -33,7 +33,7 @@ async fn reread_of(place: &Place, options: &str, file: Option<&str>) -> String {
 fn again_of(place: &Place, options: &str, file: Option<&str>) -> Box<dyn Source> {
     let object = ObjectOptions { name: "OBJ".to_owned(), key: Vec::new(), options: options.parse().unwrap() };
     let asked = RereadScope { file: file.map(str::to_owned), ..RereadScope::default() };
-    let sources = source::open_for_reread(&System::from("sample"), &SOURCE.parse().unwrap(), &[object], &place.context, &asked);
+    let sources = sources::open_for_reread(&System::from("sample"), &SOURCE.parse().unwrap(), &[object], &place.context, &asked);
     sources.unwrap().remove(0).1
 }
 
@@ -190,7 +190,7 @@ async fn the_name_of_a_full_file_counts_where_nothing_else_brings_keys() {
 async fn a_list_is_back_for_every_object_that_reads_it() {
     let place = Place::new().await;
     let object = |name: &str| ObjectOptions { name: name.to_owned(), key: Vec::new(), options: CSV.parse().unwrap() };
-    let sources = source::open(&System::from("sample"), &SOURCE.parse().unwrap(), &[object("A"), object("B")], &place.context);
+    let sources = sources::open(&System::from("sample"), &SOURCE.parse().unwrap(), &[object("A"), object("B")], &place.context);
     let mut sources: Vec<_> = sources.unwrap().into_iter().map(|(_, source)| (source, Position::default())).collect();
     let back = [(vec![("l20170703", 1)], "1"), (vec![("l20170704", 2), ("l20170705", 1)], "21")];
     // The name of a repeat was forgotten, and a late list of the day before it had the last word.

@@ -1,6 +1,6 @@
 //! Files that lie on an SFTP server, Debian's: fetched under the same rules as files of the drop folder.
 
-use adapter::source::file::remote;
+use sources::file::remote;
 
 use super::{file::read_while_it_grows, *};
 use crate::support::sshd::Sshd;

@@ -2,10 +2,12 @@
 
 use std::{fs, path::Path};
 
-use base::{agreements::example, config::keys::Keys, envelope::Event};
+use db::Store;
+use model::{agreements::example, event::Event};
 use serde_json::Value;
-use store::{Store, copies::DeliveryTable};
+use settings::keys::Keys;
 use tempfile::TempDir;
+use versions::copies::DeliveryTable;
 
 use crate::support::{
     few, folders,

@@ -89,7 +89,7 @@ async fn rows_that_no_watermark_reaches_are_reported_once_a_day_and_hide_nothing
     let (mut source, mut position) = (db.source(&place, OBJECT), Position::default());
     let (rows, faults) = drain(&mut *source, &mut position).await;
     assert_eq!((ids(&rows), faults.len()), (vec!["A"], 1));
-    assert_eq!(faults[0].code, source::sql::UNREADABLE_WATERMARK);
+    assert_eq!(faults[0].code, sources::sql::UNREADABLE_WATERMARK);
     assert!(faults[0].message.starts_with("3 rows"));
     db.put("E", "e", "20170703090100").await;
     let (rows, faults) = drain(&mut *source, &mut position).await;
@@ -142,14 +142,14 @@ async fn missing_databases_tables_and_columns_are_told_apart() {
     std::assert_matches!(gone, Err(Error::Unreachable(_)));
     let db = Db::sqlite(&place).await;
     let missing = db.source(&place, OBJECT).read(&Position::default(), 1).await;
-    std::assert_matches!(&missing, Err(Error::Refused(fault)) if fault.code == source::sql::TABLE);
+    std::assert_matches!(&missing, Err(Error::Refused(fault)) if fault.code == sources::sql::TABLE);
     db.tables().await;
     let object = format!("{OBJECT}\ncolumns = ['NAMEE']");
     let wrong = db.source(&place, &object).read(&Position::default(), 1).await;
     std::assert_matches!(&wrong, Err(Error::Refused(fault)) if fault.hint.as_deref() == Some("did you mean `NAME`?"));
     let faults =
         place.open("kind = 'sql'\nurl = 'sqlite:x'", "table = 'a; DROP TABLE b'\nkey = ['x']\nwatermark = 'y'").err().unwrap();
-    assert_eq!(faults[0].code, source::sql::IDENTIFIER);
+    assert_eq!(faults[0].code, sources::sql::IDENTIFIER);
 }
 
 /// Times in a column of text are compared as texts: a row in another layout was passed over without a word.

@@ -4,12 +4,12 @@ use std::{fs, path::Path, sync::Arc};
 
 use adapter::{
     ingest::{AdapterContext, BatchLimiter, Ingestor},
-    source::Batch,
     spec::CompileMode,
 };
-use base::config::{Config, keys::Keys};
 use civilhub::roles::{Role, RunningHub};
-use hub::{Hub, HubDefinitions, SecretsPolicy};
+use runtime::{Hub, HubDefinitions, SecretsPolicy};
+use settings::{Config, keys::Keys};
+use sources::Batch;
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
@@ -84,9 +84,9 @@ async fn a_program_that_is_found_broken_at_its_first_row_refuses_none() {
     };
     let mut hand_over = Ingestor::new(Arc::clone(&hub.adapters[0]), "HH", shared).await.unwrap();
     let (object, origin, file, empty) = ("HH".to_owned(), "1".to_owned(), String::new(), serde_json::json!({}));
-    let rows = vec![map::Row { object, origin, file, number: 1, data: empty.clone().into(), meta: empty.into() }];
+    let rows = vec![mapping::Row { object, origin, file, number: 1, data: empty.clone().into(), meta: empty.into() }];
     let failed = hand_over.ingest_batch(&Batch { rows, ..Batch::default() }, None).await.unwrap_err();
-    assert_eq!(failed.fault().code, map::PROGRAM_INVALID);
+    assert_eq!(failed.fault().code, mapping::PROGRAM_INVALID);
     let kept = hub.store.read("SELECT code FROM dead UNION ALL SELECT system FROM handed_over", &[]).await.unwrap();
     assert!(kept.is_empty());
     hub.bus.close().await;

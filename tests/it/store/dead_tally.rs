@@ -1,7 +1,8 @@
 //! The database counts dead letters as they come, change and go. The status page and the books counted them all at every call.
 
+use db::Store;
+use ledger::books;
 use serde_json::json;
-use store::{Store, ledger::books};
 
 use super::{Db, on_both, rows, scans::statement};
 
@@ -38,9 +39,9 @@ async fn rejected(store: &Store) -> Vec<(Vec<String>, i64)> {
 /// Holds what the status page, the gauge and the books say against a count.
 async fn compare(store: &Store) {
     let all = "SELECT code, stage, state, COUNT(*) FROM dead GROUP BY code, stage, state";
-    assert_eq!(read(store, &statement("web/api/status.rs", "dead_tally"), 3).await, read(store, all, 3).await);
+    assert_eq!(read(store, &statement("http/api/status.rs", "dead_tally"), 3).await, read(store, all, 3).await);
     let open = "SELECT stage, state, COUNT(*) FROM dead WHERE state IN ('parked', 'rejected') GROUP BY stage, state";
-    assert_eq!(read(store, &statement("hub/watch/gauges.rs", "dead_tally"), 2).await, read(store, open, 2).await);
+    assert_eq!(read(store, &statement("ops/runtime/monitor/gauges.rs", "dead_tally"), 2).await, read(store, open, 2).await);
     let refused =
         "SELECT bookdate, system, COUNT(*) FROM dead WHERE stage IN ('decode', 'map') AND state <> 'replayed' GROUP BY 1, 2";
     assert_eq!(rejected(store).await, read(store, refused, 2).await);

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use affairs::supervise::engine::RuleEngine;
-use base::{config::keys::Keys, domain::keyed_hash::KeyedHash, envelope::event::placeholder_event};
-use store::{
-    Backend,
-    facts::{self, Fact},
-};
+use db::Backend;
+use model::{china::keyed_hash::KeyedHash, event::event::placeholder_event};
+use settings::keys::Keys;
+use supervision::engine::RuleEngine;
+use versions::facts::{self, Fact};
 
 use super::Db;
 use crate::support::{eventually, order::waiting};

@@ -2,18 +2,13 @@
 
 use std::time::Duration;
 
-use base::{clock, config::keys::Keys, envelope::Event};
-use hub::{
-    expiry::delete_expired,
-    retention::{purge_dead_letters, purge_source_files},
-};
-use pipeline::replay;
-use store::{
-    Arg, Backend,
-    dead::{self, DeadLetter, Filter, State},
-    latest::{self, Packer},
-};
+use db::{Arg, Backend};
+use dead_letters::{DeadLetter, Filter, State, replay};
+use model::{clock, event::Event};
+use retention::{expiry::delete_expired, purge_dead_letters, purge_source_files};
+use settings::keys::Keys;
 use tokio_util::sync::CancellationToken;
+use versions::latest::{self, Packer};
 
 use super::{Db, count, on_both};
 use crate::support::{eventually, order::waiting};
@@ -161,7 +156,7 @@ async fn a_row_that_is_refused_again_has_its_body_again(db: Db) {
     let letters = [DeadLetter::of_event(&event, "map", "", State::Rejected, Vec::new(), b"row")];
     for _ in 0..2 {
         let mut tx = store.begin().await.unwrap();
-        dead::file(&mut tx, &keys, &letters).await.unwrap();
+        dead_letters::file(&mut tx, &keys, &letters).await.unwrap();
         tx.commit().await.unwrap();
         let rows = store.read("SELECT body FROM dead WHERE state = 'rejected'", &[]).await.unwrap();
         assert_eq!(keys.open(rows[0].str(0)), Some(b"row".to_vec()));

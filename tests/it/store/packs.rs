@@ -7,19 +7,17 @@ use rand::{RngExt, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use base::{
-    clock,
-    envelope::{ContentHash, DeliveryId, EventId, IdPrefix, Occurrence},
+use db::Store;
+use ledger::{
+    Entry, Kind,
+    archive::{self, Folder, close::close},
+    chain::{Chain, GENESIS, row_hash},
+    line::{self, LedgerRow},
+    page, trace,
 };
-use store::{
-    Store,
-    ledger::{
-        Entry, Kind,
-        archive::{self, Folder, close::close},
-        chain::{Chain, GENESIS, row_hash},
-        line::{self, LedgerRow},
-        page, trace,
-    },
+use model::{
+    clock,
+    event::{ContentHash, DeliveryId, EventId, IdPrefix, Occurrence},
 };
 
 use super::{Db, on_both};
@@ -145,7 +143,7 @@ async fn whatever_is_done_to_a_pack_is_found(db: Db) {
 /// A part has a hundred thousand lines at most, which is no whole number of packs.
 #[tokio::test]
 async fn a_part_of_the_archive_ends_with_a_pack() {
-    let (db, folder) = (Db::new(store::Backend::Sqlite).await, tempfile::tempdir().unwrap());
+    let (db, folder) = (Db::new(db::Backend::Sqlite).await, tempfile::tempdir().unwrap());
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
     let mut chain = Chain::open(&store, CHAIN, key()).await.unwrap().packing(true);
     append(&store, &mut chain, &vec![Entry { body: json!(0), ..entry(0) }; 100_096]).await.unwrap();
@@ -158,7 +156,7 @@ async fn a_part_of_the_archive_ends_with_a_pack() {
 /// No hash covers these columns of a pack, but whoever asks for one of its events fails at them.
 #[tokio::test]
 async fn a_pack_that_cannot_be_decoded_is_named_and_stays_in_the_store() {
-    let (db, folder) = (Db::new(store::Backend::Sqlite).await, tempfile::tempdir().unwrap());
+    let (db, folder) = (Db::new(db::Backend::Sqlite).await, tempfile::tempdir().unwrap());
     let store = db.open().await.with_archive(Arc::new(Folder(folder.path().into())));
     write(&store, &[384]).await;
     let (keys, before, cancel) = (crate::ledger::keys(), clock::millis() + 40 * clock::DAY_MS, CancellationToken::new());

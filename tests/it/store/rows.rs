@@ -1,6 +1,6 @@
 //! A batch comes out of either database as it went in, in whichever form it travels.
 
-use store::{Arg, Store};
+use db::{Arg, Store};
 
 use super::{Db, on_both};
 

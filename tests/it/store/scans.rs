@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use store::{Arg, Backend, Row, Store, dead::Filter};
+use db::{Arg, Backend, Row, Store};
+use dead_letters::Filter;
 
 use super::Db;
 use crate::tidy::{code, files, is_test};
@@ -18,28 +19,28 @@ const SMALL: &str = "_sqlx_migrations aid_site astray attempt audit backfill con
 /// Files below `src` with the tables that they read whole.
 const WHOLE: &[(&str, &str)] = &[
     // Lists and sums of everything, for who asks for them.
-    ("affairs/correction/list.rs", "dispute"),
-    ("affairs/disaster/report.rs", "disaster_report"),
-    ("affairs/community/list.rs", "service_matter"),
+    ("services/disputes/list.rs", "dispute"),
+    ("services/disaster/report.rs", "disaster_report"),
+    ("services/community/list.rs", "service_matter"),
     ("cli/bundle.rs", "dead"),
-    ("lake/missing.rs", "lake_batch"),
-    ("store/facts/alert.rs", "alert"),
+    ("delivery/lake/missing.rs", "lake_batch"),
+    ("routing/versions/facts/alert.rs", "alert"),
     // In a verification.
-    ("store/ledger/verify.rs", "ledger_checkpoint receipt"),
+    ("routing/ledger/verify.rs", "ledger_checkpoint receipt"),
     // In a store that has no tally yet.
-    ("store/ledger/books/counts.rs", "arrival"),
+    ("routing/ledger/books/counts.rs", "arrival"),
     // The store of a trial.
     ("cli/partner/conformance.rs", "verification_query"),
-    ("people/identity/dry_run.rs", "source_record"),
+    ("identity/index/dry_run.rs", "source_record"),
     // Beginnings of statements, to which a condition is added.
-    ("affairs/settlement/processing/clearing.rs", "aid_statement"),
-    ("affairs/settlement/processing/reverse.rs", "aid_visit"),
-    ("web/api/v1/batches.rs", "partner_batch"),
-    ("web/api/v1/deliveries.rs", "receipt"),
+    ("services/settlement/processing/clearing.rs", "aid_statement"),
+    ("services/settlement/processing/reverse.rs", "aid_visit"),
+    ("http/api/v1/batches.rs", "partner_batch"),
+    ("http/api/v1/deliveries.rs", "receipt"),
 ];
 
 /// Files whose batches meet few rows: the receivers of one dispute.
-const FEW: [&str; 1] = ["affairs/correction/worker.rs"];
+const FEW: [&str; 1] = ["services/disputes/worker.rs"];
 
 /// Columns of which many rows have one value.
 const SHARED: &str = "dataset institution keys kind partner provider published settled_on stage state subscription system till";
@@ -53,7 +54,7 @@ fn statements(source: &str) -> Vec<String> {
         .map(|text| {
             text.replace("\\\n", "")
                 .replace("{{rows}}", "{rows}")
-                .replace("{BARE}", store::latest::WITHOUT_BODY)
+                .replace("{BARE}", versions::latest::WITHOUT_BODY)
                 .replace("{kept}", "''")
                 .replace("SELECT {COLUMNS}", "SELECT *")
                 .replace("SELECT {columns}", "SELECT *")
@@ -157,21 +158,21 @@ async fn what_is_asked_all_day_is_not_looked_for_among_what_is_over() {
     let db = Db::new(Backend::Sqlite).await;
     let store = db.open().await;
     for (file, words, by) in [
-        ("affairs/verification/report/view.rs", "v.state = 'REPORTED'", "(state=? AND at<?)"),
-        ("affairs/verification/files/send.rs", "remind_at <= $2", "remind_at<?)"),
-        ("affairs/verification/files/send.rs", "MAX(seq)", "(day=? AND provider=?)"),
-        ("adapter/source/file/state.rs", "ORDER BY at DESC LIMIT", "file_seen_latest (system=? AND object=?)"),
-        ("adapter/finish.rs", "MAX(sequence)", "(system=? AND keys=? AND id>?)"),
-        ("adapter/finish/ahead.rs", "sequence > $3", "(system=? AND keys=? AND id>?)"),
-        ("adapter/finish/parts.rs", "FROM load_key", "(system=? AND keys=? AND id>?)"),
-        ("adapter/finish/delete.rs", "MAX(id)", "(system=? AND keys=? AND id>?)"),
-        ("hub/doctor/unacknowledged_files.rs", "MIN(name)", "(at>? AND at<?)"),
-        ("affairs/disclosure/store.rs", "to_date >= $3", "(to_date>?)"),
-        ("affairs/settlement/institution_api/offline_pos/sales.rs", "AS numbers", "(after_gap=? AND institution=? AND till=?)"),
-        ("pipeline/deliver/mailbox/consent.rs", "state = 'ACKED'", "(state=? AND provider=?)"),
-        ("store/facts/alert.rs", "WITH RECURSIVE had", "(state=? AND rule>?)"),
-        ("affairs/settlement/eligibility.rs", "substr(division", "fact_aid (<expr>=?)"),
-        ("hub/doctor/retired.rs", "GROUP BY system", "INDEX fact_aid"),
+        ("services/verification/report/view.rs", "v.state = 'REPORTED'", "(state=? AND at<?)"),
+        ("services/verification/files/send.rs", "remind_at <= $2", "remind_at<?)"),
+        ("services/verification/files/send.rs", "MAX(seq)", "(day=? AND provider=?)"),
+        ("ingest/sources/file/state.rs", "ORDER BY at DESC LIMIT", "file_seen_latest (system=? AND object=?)"),
+        ("ingest/adapter/finish.rs", "MAX(sequence)", "(system=? AND keys=? AND id>?)"),
+        ("ingest/adapter/finish/ahead.rs", "sequence > $3", "(system=? AND keys=? AND id>?)"),
+        ("ingest/adapter/finish/parts.rs", "FROM load_key", "(system=? AND keys=? AND id>?)"),
+        ("ingest/adapter/finish/delete.rs", "MAX(id)", "(system=? AND keys=? AND id>?)"),
+        ("ops/doctor/unacknowledged_files.rs", "MIN(name)", "(at>? AND at<?)"),
+        ("services/disclosure/store.rs", "to_date >= $3", "(to_date>?)"),
+        ("services/settlement/institution_api/offline_pos/sales.rs", "AS numbers", "(after_gap=? AND institution=? AND till=?)"),
+        ("delivery/dispatcher/mailbox/consent.rs", "state = 'ACKED'", "(state=? AND provider=?)"),
+        ("routing/versions/facts/alert.rs", "WITH RECURSIVE had", "(state=? AND rule>?)"),
+        ("services/settlement/eligibility.rs", "substr(division", "fact_aid (<expr>=?)"),
+        ("ops/doctor/retired.rs", "GROUP BY system", "INDEX fact_aid"),
     ] {
         let sql = statement(file, words);
         let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await.unwrap();
@@ -191,7 +192,7 @@ async fn a_mailbox_is_read_from_behind_what_was_acknowledged() {
     let rows = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) \
                 VALUES ('bank', 1, 'a', 0, '', 1), ('bank', 2, 'b', 1, 'x', 1), ('bank', 3, 'c', 1, 'x', 1)";
     store.write(rows, &[]).await.unwrap();
-    for (file, more) in [("pipeline/deliver/mailbox/page.rs", vec![9]), ("web/api/v1/undelivered.rs", vec![0, 9, 9])] {
+    for (file, more) in [("delivery/dispatcher/mailbox/page.rs", vec![9]), ("http/api/v1/undelivered.rs", vec![0, 9, 9])] {
         let sql = statement(file, "size > 0").replace("size > 0", &format!("abs(cursor - 2 - {}) > 0", i64::MAX));
         for (after, first) in [(0, 2), (2, 3)] {
             let mut args = vec![Arg::from("bank"), Arg::Int(after)];

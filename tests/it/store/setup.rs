@@ -2,11 +2,11 @@
 
 use std::{path::Path, time::Duration};
 
-use affairs::disclosure;
-use base::{clock, config::keys::Keys, envelope::Event};
+use db::{Store, health, setup::MISCONFIGURED};
+use model::{clock, event::Event};
 use serde_json::json;
+use settings::keys::Keys;
 use sqlx::{AssertSqlSafe, migrate::Migrator};
-use store::{Store, health, setup::MISCONFIGURED};
 
 use super::count;
 use crate::support::{eventually, postgres::Postgres, program, unique};
@@ -214,7 +214,7 @@ async fn texts_are_sealed_anew_whatever_an_administrator_has_set_or_put_there() 
     store.write("CREATE TABLE heartbeat AS SELECT CAST(md5('') AS uuid) AS id, 'x' AS note", &[]).await.unwrap();
     store.write("ALTER TABLE heartbeat ADD PRIMARY KEY (id)", &[]).await.unwrap();
     store.write("INSERT INTO identity_key_check (name, sealed) VALUES ('a', $1)", &[old.seal(b"text").into()]).await.unwrap();
-    assert_eq!(store::reseal::reseal(&store, &old.next().unwrap(), &[], &|_, _| {}).await.unwrap(), 1);
+    assert_eq!(control::reseal::reseal(&store, &old.next().unwrap(), &[], &|_, _| {}).await.unwrap(), 1);
 }
 
 /// Every start began by making a table that was there, and was told to run `civilhub migrate`.
@@ -280,7 +280,7 @@ async fn a_notice_that_is_not_utf8_fails_nothing() {
 async fn lost_keys_and_an_invalid_index_are_told_with_their_cure() {
     let url = made_with("").await;
     let store = migrated(&url).await;
-    let lacking = async || store::indexes::find_missing(&url, Duration::from_secs(30)).await.unwrap();
+    let lacking = async || db::indexes::find_missing(&url, Duration::from_secs(30)).await.unwrap();
     assert_eq!(lacking().await, []);
     let pool = sqlx::PgPool::connect(&url).await.unwrap();
     let harm = "ALTER TABLE mailbox DROP CONSTRAINT mailbox_pkey, DROP CONSTRAINT mailbox_delivery_id_key; DROP INDEX aid_visit_open; \

@@ -1,6 +1,6 @@
 //! PostgreSQL finds rows by their keys before it has counted them: in a new store, and those of a new system among many others.
 
-use store::{Arg, Backend, Row, Store};
+use db::{Arg, Backend, Row, Store};
 
 use super::{Db, scans::statement};
 
@@ -71,7 +71,7 @@ async fn a_file_of_a_new_system_is_found_by_its_content_and_by_its_name() {
     for system in ["first", "second"] {
         store.write(files, &[system.into()]).await.unwrap();
         for (words, value) in [("SELECT file FROM", "d7"), ("SELECT digest FROM", "f7")] {
-            let sql = statement("adapter/source/file/state.rs", words);
+            let sql = statement("ingest/sources/file/state.rs", words);
             assert_eq!(most_rows(&store, &sql, &[system.into(), "CARD".into(), value.into()]).await, 1, "{system}: {sql}");
         }
         store.write("ANALYZE file_seen", &[]).await.unwrap();
@@ -90,7 +90,7 @@ async fn the_lines_of_a_day_file_are_found_by_their_keys() {
                SELECT 's' || n, 'k' || n, '', 'H1', '', '', 2026, '', '', '', '', 0, 0, 0, 0, 'SETTLED', '', '2026-06-01', n, '', '', \
                repeat('x', 1500) FROM generate_series(1, 8000) AS n";
     store.write(day, &[]).await.unwrap();
-    let sql = statement("affairs/settlement/processing/reconciliation.rs", "UPDATE settlement SET recon");
+    let sql = statement("services/settlement/processing/reconciliation.rs", "UPDATE settlement SET recon");
     let lines = r#"[["k7", "MATCH"], ["k8", "AMOUNT_DIFF"]]"#;
     assert_eq!(most_rows(&store, &sql, &[lines.into()]).await, 2, "in a new table");
     store.write("ANALYZE settlement", &[]).await.unwrap();
@@ -107,7 +107,7 @@ async fn the_queries_of_a_file_are_looked_at_once() {
                    SELECT 'q' || n, 'r' || n, 0, 'bank', 'CREATED', '', '', '', 0, 0, 0, 0, 0 FROM generate_series(1, 2000) AS n";
     store.write(waiting, &[]).await.unwrap();
     store.write("ANALYZE verification_query", &[]).await.unwrap();
-    let sql = statement("affairs/verification/files/send.rs", "SET state = 'SENT', file");
+    let sql = statement("services/verification/files/send.rs", "SET state = 'SENT', file");
     let args = [r#"[["q7"], ["q8"], ["q9"]]"#.into(), "june".into(), 1_i64.into()];
     assert!(most_rows(&store, &sql, &args).await <= 2000);
     assert_eq!(store.read("SELECT query_no FROM verification_query WHERE file = 'june'", &[]).await.unwrap().len(), 3);
@@ -116,7 +116,7 @@ async fn the_queries_of_a_file_are_looked_at_once() {
 /// The resends of all replays were joined to their copies and sorted for each batch.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_batch_of_resends_looks_at_the_replays_that_it_reaches() {
-    let sql = statement("hub/resend/resend_queue.rs", "AS soonest");
+    let sql = statement("delivery/redelivery/on_request/resend_queue.rs", "AS soonest");
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
     let replays = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
@@ -143,7 +143,7 @@ async fn two_who_were_told_apart_are_found_by_their_keys() {
     ] {
         store.write(sql, &[]).await.unwrap();
     }
-    let (sql, args) = (statement("people/identity/shared.rs", "FROM cannot_link"), [Arg::rows(["apart", "not"])]);
+    let (sql, args) = (statement("identity/index/shared.rs", "FROM cannot_link"), [Arg::rows(["apart", "not"])]);
     assert!(most_rows(&store, &sql, &args).await < 100);
     assert_eq!(store.read(&sql, &args).await.unwrap().iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["apart"]);
 }
@@ -173,7 +173,7 @@ async fn the_first_households_are_found_by_their_members() {
         tx.execute(&format!("SET LOCAL enable_{way} = off"), &[]).await.unwrap();
     }
     for words in ["own AS", "near AS"] {
-        let sql = format!("EXPLAIN (ANALYZE, TIMING OFF) {}", statement("affairs/settlement/eligibility.rs", words));
+        let sql = format!("EXPLAIN (ANALYZE, TIMING OFF) {}", statement("services/settlement/eligibility.rs", words));
         assert!(most_of(&tx.read(&sql, &[Arg::rows(["h7"])]).await.unwrap()) < 100, "{sql}");
     }
 }

@@ -1,9 +1,7 @@
 //! The books when many days lie behind them.
 
-use store::{
-    Arg, Backend, Store,
-    ledger::books::{self, RecentBooks},
-};
+use db::{Arg, Backend, Store};
+use ledger::books::{self, RecentBooks};
 
 use super::{Db, on_both};
 

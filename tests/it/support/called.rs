@@ -2,21 +2,19 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use api::v1::keys;
 use axum::http::{HeaderMap, HeaderValue};
-use base::{
-    clock,
-    config::Config,
-    signature::{
-        algorithm::{self, Algorithm, Sign},
-        sign::Signer,
-    },
-};
 use civilhub::roles::{Role, RunningHub};
-use hub::Hub;
+use crypto::signature::{
+    algorithm::{self, Algorithm, Sign},
+    sign::Signer,
+};
+use ledger::actor::Actor;
+use model::clock;
+use runtime::Hub;
 use serde_json::Value;
-use store::control::Actor;
+use settings::Config;
 use tokio_util::sync::CancellationToken;
-use web::api::v1::keys;
 
 use super::{described, http, tables};
 

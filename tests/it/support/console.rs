@@ -5,9 +5,9 @@ use std::{
     sync::atomic::{AtomicU32, Ordering},
 };
 
-use base::clock;
+use db::Store;
+use model::clock;
 use sha2::{Digest, Sha256};
-use store::Store;
 
 /// The cookie of a new account of this role and division. Each call has a session of its own, so that none is told to slow down.
 async fn session(store: &Store, (role, division): (&str, &str)) -> String {

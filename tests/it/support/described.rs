@@ -5,9 +5,9 @@ use std::{
     sync::{Arc, LazyLock, Mutex, PoisonError},
 };
 
+use api::v1::openapi;
 use jsonschema::Validator;
 use serde_json::{Value, json};
-use web::api::v1::openapi;
 
 static DOCUMENT: LazyLock<Value> = LazyLock::new(openapi::document);
 

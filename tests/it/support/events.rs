@@ -1,8 +1,8 @@
 //! Events as an adapter would make them, for tests that begin at the bus.
 
-use base::envelope::{ContentHash, Event, EventId, Occurrence, PartitionKey};
 use bus::{Confirm, Message};
-use hub::Hub;
+use model::event::{ContentHash, Event, EventId, Occurrence, PartitionKey};
+use runtime::Hub;
 use serde_json::Value;
 
 /// What a system says of the object `key` at `time`, booked on that day; a test changes the rest.

@@ -16,7 +16,7 @@ pub async fn get(url: impl IntoUrl) -> reqwest::Result<Response> {
 
 /// The body with spaces behind it, one byte more than a delivery may have.
 pub fn too_long(mut body: Vec<u8>) -> Vec<u8> {
-    body.resize(base::json::Limits::default().bytes + 1, b' ');
+    body.resize(files::json::Limits::default().bytes + 1, b' ');
     body
 }
 

@@ -102,7 +102,7 @@ impl HubFolder {
     /// the next start on.
     pub fn set_partners(&self, stub: &str, rate: u32) {
         let shipped = fs::read_to_string(root().join("config/partners/bigdata-platform.toml")).unwrap();
-        let lake = few::agreements(&DATASETS, &base::agreements::example::renewed(&shipped));
+        let lake = few::agreements(&DATASETS, &model::agreements::example::renewed(&shipped));
         let transport = format!(
             "kind = \"webhook\"\nurl = \"{stub}\"\nallow = [\"127.0.0.0/8\"]\nsigning = \"ed25519\"\nsecret = \"${{STUB_SECRET}}\"\nrate_per_second = {rate}\n"
         );

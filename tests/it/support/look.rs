@@ -3,12 +3,10 @@
 
 use std::path::Path;
 
+use db::Store;
+use dead_letters::Filter;
+use ledger::books::{self, BalanceRow};
 use serde_json::Value;
-use store::{
-    Store,
-    dead::{self, Filter},
-    ledger::books::{self, BalanceRow},
-};
 
 pub struct Look(Store);
 
@@ -45,7 +43,7 @@ impl Look {
     /// What `civilhub dead list` would print.
     pub async fn dead(&self) -> Vec<Value> {
         let filter = Filter { limit: 1_000_000, ..Filter::default() };
-        let letters = Box::pin(dead::list(&self.0, &filter)).await.unwrap();
+        let letters = Box::pin(dead_letters::list(&self.0, &filter)).await.unwrap();
         letters.iter().map(|letter| serde_json::to_value(letter).unwrap()).collect()
     }
 

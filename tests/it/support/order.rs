@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use store::Store;
+use db::Store;
 
 use super::eventually;
 

@@ -1,10 +1,10 @@
 //! Processes of a hub that only the store knows of.
 
-use base::config::keys::Keys;
-use store::{
+use db::{
     Store,
     process::{self, Process},
 };
+use settings::keys::Keys;
 
 /// Notes that a process with these keys runs. It lives for ten minutes.
 pub async fn runs_with(store: &Store, keys: &Keys) {

@@ -11,8 +11,8 @@ use std::{
     time::Duration,
 };
 
-use base::clock;
-use pipeline::deliver::signing::Verifier;
+use dispatcher::signing::Verifier;
+use model::clock;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use serde_json::Value;
 use tokio::{

@@ -3,8 +3,8 @@
 
 use std::{fs, path::Path, thread};
 
-use base::config::Config;
-use store::Store;
+use db::Store;
+use settings::Config;
 use tokio::runtime::Runtime;
 
 use super::{once, postgres::Postgres};

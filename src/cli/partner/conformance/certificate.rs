@@ -6,11 +6,9 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use ed25519_dalek::{Signer, SigningKey};
 use serde_json::Value;
 
-use base::{
-    clock,
-    error::{Code, Fault},
-    signature::algorithm,
-};
+use crypto::signature::algorithm;
+use errors::{Code, Fault};
+use model::clock;
 
 /// A conformance certificate is missing, is for another key, has expired, or has an invalid signature.
 pub const NO_CERTIFICATE: Code = Code::new(6820);
@@ -36,7 +34,7 @@ pub(in super::super) fn check(file: &Path, partner: &str, public_key: &str, sign
         let fault = Fault::new(NO_CERTIFICATE, text).in_file(file.display().to_string());
         Err(fault.hint("`civilhub partner conformance` in the sandbox makes one"))
     };
-    let Some(mut body) = base::text_file::read(file).ok().and_then(|text| serde_json::from_str::<Value>(&text).ok()) else {
+    let Some(mut body) = files::text_file::read(file).ok().and_then(|text| serde_json::from_str::<Value>(&text).ok()) else {
         return wrong("the certificate cannot be read");
     };
     let signature = body.as_object_mut().and_then(|body| body.remove("signature"));

@@ -5,13 +5,13 @@ use std::{io::Read, path::Path};
 use serde_json::Value;
 
 use super::super::NOT_EXPLAINED;
-use base::{
+use errors::Fault;
+use model::{
     agreements::partner::Partner,
-    envelope::{ContentHash, Dataset, Event, EventId, PartitionKey, System},
-    error::Fault,
+    event::{ContentHash, Dataset, Event, EventId, PartitionKey, System},
     schema::DatasetSchema,
 };
-use hub::HubDefinitions;
+use runtime::HubDefinitions;
 
 /// Maximum size of the input file, in bytes.
 const MOST_BYTES: u64 = 8 << 20;
@@ -30,7 +30,7 @@ pub(super) fn records(path: &Path) -> Result<Vec<Result<Value, Fault>>, Fault> {
     if bytes.len() as u64 > MOST_BYTES {
         return Err(fault("the file is too long".to_owned()).expected(format!("at most {MOST_BYTES} bytes")));
     }
-    let text = &base::text_file::text(&bytes).map_err(|error| fault(error.to_string()))?;
+    let text = &files::text_file::text(&bytes).map_err(|error| fault(error.to_string()))?;
     let mut records: Vec<Result<Value, Fault>> = Vec::new();
     for value in serde_json::Deserializer::from_str(text).into_iter::<Value>() {
         match value {
@@ -41,7 +41,7 @@ pub(super) fn records(path: &Path) -> Result<Vec<Result<Value, Fault>>, Fault> {
                 let broken = |_| fault("the line is not JSON".to_owned());
                 records = lines.map(|line| serde_json::from_str(line).map_err(broken)).collect();
                 if !records.iter().flatten().any(Value::is_object) {
-                    return Err(base::text_file::at_json(fault("the file is not JSON".to_owned()), text, &error));
+                    return Err(files::text_file::at_json(fault("the file is not JSON".to_owned()), text, &error));
                 }
                 break;
             }
@@ -86,7 +86,7 @@ fn as_event(dataschema: String, dataset: &str, record: Value) -> Event {
     Event {
         subject: "record".to_owned(),
         dataschema,
-        division: hub::batches::division(dataset, &record),
+        division: api::batch_intake::division(dataset, &record),
         partitionkey: PartitionKey::from("explain"),
         ..Event::new("explain", id, dataset, record)
     }

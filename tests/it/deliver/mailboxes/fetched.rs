@@ -3,13 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::Router;
-use base::{
-    agreements::{Agreements, keys::AgreementKeys},
-    config::keys::Keys,
-};
-use pipeline::deliver::mailbox::routes;
+use db::{Backend, Store};
+use dispatcher::mailbox::routes;
+use model::agreements::{Agreements, keys::AgreementKeys};
 use serde_json::{Value, json};
-use store::{Backend, Store};
+use settings::keys::Keys;
 use tokio::net::TcpListener;
 
 use super::{boxes, fresh, stores};
@@ -121,7 +119,7 @@ async fn a_damaged_delivery_stops_only_itself() {
         assert_eq!((&page["withheld"], &page["damaged"], &page["next"]), (&json!([2]), &json!([2]), &json!(3)));
         let shown = [0, 1].map(|place| page["events"][place]["event"]["deliveryid"].as_str().unwrap());
         assert_eq!(shown, [batch[0].id.as_str(), batch[2].id.as_str()]);
-        assert!(base::telemetry::text().unwrap().contains(r#"civilhub_dead_letters_total{code="CH-6052",stage="deliver"}"#));
+        assert!(telemetry::text().unwrap().contains(r#"civilhub_dead_letters_total{code="CH-6052",stage="deliver"}"#));
         crate::support::process::runs_with(&store, &keys.next().unwrap()).await;
         assert!(!is_read().await, "newer keys may open it");
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use pipeline::deliver::signing::Verifier;
+use dispatcher::signing::Verifier;
 
 use super::*;
 use crate::{

@@ -1,11 +1,11 @@
 //! The `data` of every delivered event is valid under the schema that its `dataschema` points to.
 
-use base::{
+use model::{
     agreements::{agreement::Agreement, partner::Transport},
-    config::{Config, keys::Keys},
-    envelope::Event,
+    event::Event,
 };
-use hub::HubDefinitions;
+use runtime::HubDefinitions;
+use settings::{Config, keys::Keys};
 
 use super::*;
 use crate::support::partners;
@@ -95,7 +95,7 @@ async fn the_events_of_all_shipped_partners_are_valid() {
     eventually(LIMIT, "the sandbox is ready", async || sandbox.stdout().contains('\n')).await;
     let ready: Value = serde_json::from_str(sandbox.stdout().lines().next().unwrap()).unwrap();
     let origin = text(&ready, "url");
-    let store = Store::open(&base::config::sqlite::url(&dir.path().join("data/hub.db"))).await.unwrap();
+    let store = Store::open(&settings::sqlite::url(&dir.path().join("data/hub.db"))).await.unwrap();
     let mut config = Config::load(None, None).unwrap();
     config.paths.partners = dir.path().join("partners");
     partners::put_all(&config.paths.partners);

@@ -23,7 +23,7 @@ pub(super) async fn old_texts_come_as_their_bytes_say(place: &Place, db: &Db) {
     assert_eq!(rows.iter().map(|row| &row["g"]).collect::<Vec<_>>(), ["张", "王€"]);
     assert_eq!((faults.len(), faults[0].place.column.as_deref()), (1, Some("g")), "{faults:?}");
     assert_eq!(rows[0]["u"], "å¼\u{a0}ä¸‰", "what no option names stays as it is");
-    assert_eq!(base::domain::mojibake::repair(rows[0]["u"].as_str().unwrap()).unwrap(), "张三");
+    assert_eq!(model::china::mojibake::repair(rows[0]["u"].as_str().unwrap()).unwrap(), "张三");
     let wrong = object.replace("['id']", "['g']");
     assert!(place.open(&format!("kind = 'sql'\n{}", db.source), &wrong).is_err(), "keys are compared in the database");
     if db.road.server() == Server::MariaDb {

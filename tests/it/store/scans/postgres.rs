@@ -1,20 +1,23 @@
 //! The same of PostgreSQL, which makes other plans of the same text. It is left no join but by loops, so a table that it still
 //! reads whole is one into which it has found no way by a key.
 
-use store::Backend;
+use db::Backend;
 
 use super::{Db, SHARED, SMALL, all_statements, is_listed, may_be_read_whole};
 
 /// Files with tables that are read whole only in a plan for any value, which expects a third of all rows behind a bound.
-const BOUNDED: &[(&str, &str)] =
-    &[("affairs/community/persons.rs", "service_matter"), ("hub/retention.rs", "dead"), ("store/latest/compact.rs", "latest")];
+const BOUNDED: &[(&str, &str)] = &[
+    ("services/community/persons.rs", "service_matter"),
+    ("ops/retention/lib.rs", "dead"),
+    ("routing/versions/latest/compact.rs", "latest"),
+];
 
 /// Files with further tables that they read whole.
 const WHOLE: &[(&str, &str)] = &[
     // The beginning of a statement.
-    ("affairs/settlement/processing/reverse.rs", "presettlement"),
+    ("services/settlement/processing/reverse.rs", "presettlement"),
     // Before the ledger is archived, and only beside very many parked records.
-    ("store/ledger/archive/close.rs", "arrival"),
+    ("routing/ledger/archive/close.rs", "arrival"),
 ];
 
 const SETTINGS: [&str; 6] = [

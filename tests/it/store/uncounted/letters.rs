@@ -1,6 +1,7 @@
 //! An adapter gives a whole payroll one key, and it is set aside. Each batch went through all its letters, several times.
 
-use store::{Arg, Backend, Store, dead::hold::BatchDeadLetters};
+use db::{Arg, Backend, Store};
+use dead_letters::hold::BatchDeadLetters;
 
 use super::{Db, most_of, statement};
 
@@ -9,11 +10,11 @@ const BATCH: i64 = 10;
 
 /// A file, words of its statement, and the parameters behind the batch.
 const STATEMENTS: [(&str, &str, &[&str]); 5] = [
-    ("store/dead/hold.rs", "event_id NOT IN", &["route", ""]),
-    ("store/dead/hold.rs", "AND id NOT IN", &["route", ""]),
-    ("store/dead/hold.rs", "CASE WHEN code IN", &["route", "", "CH-5304", "CH-6502", "CH-6010"]),
-    ("store/dead/hold.rs", "place DESC", &[]),
-    ("pipeline/deliver/skip_delivered.rs", "FROM dead", &[""]),
+    ("routing/dead_letters/hold.rs", "event_id NOT IN", &["route", ""]),
+    ("routing/dead_letters/hold.rs", "AND id NOT IN", &["route", ""]),
+    ("routing/dead_letters/hold.rs", "CASE WHEN code IN", &["route", "", "CH-5304", "CH-6502", "CH-6010"]),
+    ("routing/dead_letters/hold.rs", "place DESC", &[]),
+    ("delivery/dispatcher/skip_delivered.rs", "FROM dead", &[""]),
 ];
 
 /// Half of them have gone through, and the others are on their way.
@@ -74,8 +75,7 @@ async fn sqlite_sorts_no_letters_of_a_key() {
     for (file, words, _) in STATEMENTS {
         let plan = store.read(&format!("EXPLAIN QUERY PLAN {}", statement(file, words)), &[]).await.unwrap();
         let by_key = plan.iter().find(|step| step.str(3).contains("dead_key (partition_key=? AND stage=? AND subscription=?"));
-        let is_sorted =
-            |step: &store::Row| step.str(3) == "USE TEMP B-TREE FOR ORDER BY" && step.int(1) == by_key.unwrap().int(1);
+        let is_sorted = |step: &db::Row| step.str(3) == "USE TEMP B-TREE FOR ORDER BY" && step.int(1) == by_key.unwrap().int(1);
         assert!(by_key.is_some() && !plan.iter().any(is_sorted), "{words}");
     }
 }

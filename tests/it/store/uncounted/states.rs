@@ -1,7 +1,7 @@
 //! Rows in a state that none had when their table was counted: the first sales of a pharmacy, a flood of alerts, a receiver that fails.
 
+use db::{Arg, Backend, Tx};
 use serde_json::{Value, json};
-use store::{Arg, Backend, Tx};
 
 use super::{Db, most_of, statement};
 
@@ -21,54 +21,57 @@ type Case = [&'static str; 5];
 
 /// Each row in the state was held against each row of the batch.
 const HELD: &[Case] = &[
-    ["adapter/again/heard.rs", "bookdate, place FROM dead", "dead", "stage=map state=rejected", ""],
-    ["adapter/again/work.rs", "DELETE FROM arrival", "arrival", "state=rejected", ""],
-    ["affairs/verification/answer/write.rs", "SET fault = r.code", "verification_query", "state=SENT", ""],
-    ["affairs/verification/answer/write.rs", "appealed = 1", "verification", "state=OPEN", ""],
-    ["affairs/settlement/institution_api/offline_pos/intake.rs", "UPDATE aid_year", "aid_year", "service=pharmacy", ""],
-    ["affairs/settlement/institution_api/offline_pos/list.rs", "FROM aid_year", "aid_year", "service=pharmacy", "2026"],
-    ["affairs/supervise/engine.rs", "object_id, state FROM alert", "alert", "state=open", ""],
-    ["affairs/supervise/gather.rs", "f.due > 0", "fact fact_link", "due=1", "99"],
-    ["hub/astray/missed.rs", "FROM dead", "dead", "stage=deliver", ""],
-    ["people/identity/shared.rs", "closed_at = 0", "review_item", "closed_at=0", ""],
-    ["store/dead/replayed.rs", "SET state = 'replayed'", "dead", "state=underway", "x 0 through"],
-    ["store/facts/alert.rs", "SET state = 'gone', changed_at", "alert", "state=open", "0"],
-    ["store/facts/alert.rs", "reason = '', changed_at", "alert", "state=closed", "0"],
-    ["store/facts/alert.rs", "DISTINCT a.id", "alert fact", "state=open rule=x deleted=1", "x"],
-    ["web/console/pickup_status.rs", "delivery_id, at FROM mailbox", "mailbox", "size=1", ""],
+    ["ingest/adapter/again/heard.rs", "bookdate, place FROM dead", "dead", "stage=map state=rejected", ""],
+    ["ingest/adapter/again/work.rs", "DELETE FROM arrival", "arrival", "state=rejected", ""],
+    ["services/verification/answer/write.rs", "SET fault = r.code", "verification_query", "state=SENT", ""],
+    ["services/verification/answer/write.rs", "appealed = 1", "verification", "state=OPEN", ""],
+    ["services/settlement/institution_api/offline_pos/intake.rs", "UPDATE aid_year", "aid_year", "service=pharmacy", ""],
+    ["services/settlement/institution_api/offline_pos/list.rs", "FROM aid_year", "aid_year", "service=pharmacy", "2026"],
+    ["services/supervision/engine.rs", "object_id, state FROM alert", "alert", "state=open", ""],
+    ["services/supervision/gather.rs", "f.due > 0", "fact fact_link", "due=1", "99"],
+    ["delivery/redelivery/missed.rs", "FROM dead", "dead", "stage=deliver", ""],
+    ["identity/index/shared.rs", "closed_at = 0", "review_item", "closed_at=0", ""],
+    ["routing/dead_letters/replayed.rs", "SET state = 'replayed'", "dead", "state=underway", "x 0 through"],
+    ["routing/versions/facts/alert.rs", "SET state = 'gone', changed_at", "alert", "state=open", "0"],
+    ["routing/versions/facts/alert.rs", "reason = '', changed_at", "alert", "state=closed", "0"],
+    ["routing/versions/facts/alert.rs", "DISTINCT a.id", "alert fact", "state=open rule=x deleted=1", "x"],
+    ["http/console/pickup_status.rs", "delivery_id, at FROM mailbox", "mailbox", "size=1", ""],
 ];
 
 /// Each batch went through all rows in the state.
 const PASSED: &[Case] = &[
-    ["affairs/community/publish.rs", "UPDATE service_telling SET state = value", "service_telling", "state=due", ""],
-    ["people/stewardship/notify.rs", "SET published = 1", "identity_event", "published=0", ""],
-    ["people/identity/write.rs", "INSERT INTO identity_moved", "review_item", "state=open", ""],
-    ["people/identity/write.rs", "review_item SET person_key", "review_item", "state=open", ""],
-    ["people/identity/write.rs", "review_item SET other_key", "review_item", "state=open", ""],
+    ["services/community/publish.rs", "UPDATE service_telling SET state = value", "service_telling", "state=due", ""],
+    ["identity/stewardship/notify.rs", "SET published = 1", "identity_event", "published=0", ""],
+    ["identity/index/write.rs", "INSERT INTO identity_moved", "review_item", "state=open", ""],
+    ["identity/index/write.rs", "review_item SET person_key", "review_item", "state=open", ""],
+    ["identity/index/write.rs", "review_item SET other_key", "review_item", "state=open", ""],
 ];
 
 /// Each look at one row or file went through all rows in the state. With the index that serves it; there is no batch.
 const BY_KEY: &[(Case, &str)] = &[
-    (["affairs/correction/compare.rs", "'discarded'", "dead", "stage=deliver state=discarded", "k"], "dead_event"),
-    (["affairs/correction/worker.rs", "SET state = 'sent'", "dispute", "state=opened", "k"], "dispute_pkey"),
-    (["affairs/correction/worker.rs", "SET checked_event", "dispute", "state=sent", "k x x"], "dispute_pkey"),
-    (["affairs/correction/worker.rs", "SET state = 'closed'", "dispute", "state=answered", "k 0"], "dispute_pkey"),
+    (["services/disputes/compare.rs", "'discarded'", "dead", "stage=deliver state=discarded", "k"], "dead_event"),
+    (["services/disputes/worker.rs", "SET state = 'sent'", "dispute", "state=opened", "k"], "dispute_pkey"),
+    (["services/disputes/worker.rs", "SET checked_event", "dispute", "state=sent", "k x x"], "dispute_pkey"),
+    (["services/disputes/worker.rs", "SET state = 'closed'", "dispute", "state=answered", "k 0"], "dispute_pkey"),
     (
-        ["affairs/verification/files/receive.rs", "= 'ACKED' WHERE", "verification_query", "state=SENT", "x k"],
+        ["services/verification/files/receive.rs", "= 'ACKED' WHERE", "verification_query", "state=SENT", "x k"],
         "verification_query_file",
     ),
     (
-        ["affairs/verification/files/receive.rs", "= 'SENT' WHERE", "verification_query", "state=ACKED", "x k"],
+        ["services/verification/files/receive.rs", "= 'SENT' WHERE", "verification_query", "state=ACKED", "x k"],
         "verification_query_file",
     ),
-    (["affairs/supervise/actions.rs", "'suppressed', reason", "alert", "state=open", "k x 0"], "alert_pkey"),
-    (["hub/batches.rs", "'handed over'", "partner_batch", "state=accepted", "k"], "partner_batch_pkey"),
-    (["web/console/pages/approvals.rs", "SET state = $2", "console_request", "state=open", "k x x 0"], "console_request_pkey"),
+    (["services/supervision/actions.rs", "'suppressed', reason", "alert", "state=open", "k x 0"], "alert_pkey"),
+    (["http/api/batch_intake.rs", "'handed over'", "partner_batch", "state=accepted", "k"], "partner_batch_pkey"),
+    (["http/console/pages/approvals.rs", "SET state = $2", "console_request", "state=open", "k x x 0"], "console_request_pkey"),
     (
-        ["web/console/pages/approvals.rs", "id = $1 AND COALESCE(state = 'open'", "console_request", "state=open", "k"],
+        ["http/console/pages/approvals.rs", "id = $1 AND COALESCE(state = 'open'", "console_request", "state=open", "k"],
         "console_request_pkey",
     ),
-    (["web/console/pages/approvals.rs", "decided_at > $3", "console_request", "state=approved", "k x 0"], "console_request_pkey"),
+    (
+        ["http/console/pages/approvals.rs", "decided_at > $3", "console_request", "state=approved", "k x 0"],
+        "console_request_pkey",
+    ),
 ];
 
 /// Within a transaction, where nobody else counts.
@@ -134,7 +137,7 @@ async fn a_batch_is_not_looked_for_among_all_rows_of_a_state() {
         assert!(most <= 3 * BATCH, "{most} rows: {case:?}");
     }
     fill(&mut tx, "service_request", "matter= news=1").await;
-    let heard = statement("affairs/community/unit_of_work/save.rs", "news = CASE");
+    let heard = statement("services/community/unit_of_work/save.rs", "news = CASE");
     let batch = Arg::rows((ALL - BATCH + 1..=ALL).map(|n| ((n, n, n), (n, n, "", "", n))));
     assert!(most_rows(&mut tx, &heard, &[batch]).await <= 3 * BATCH, "each new request was held against all that wait");
     for ([file, words, table, later, parameters], index) in BY_KEY.iter().copied() {
@@ -153,17 +156,17 @@ async fn a_join_does_not_go_through_what_nobody_asked_for() {
     set(&mut tx, LARGE).await;
     fill(&mut tx, "verification", "state=OPEN version=0").await;
     fill(&mut tx, "verification_query", "state=SENT").await;
-    let due = statement("affairs/verification/report/mod.rs", "v.appealed = 1");
+    let due = statement("services/verification/report/mod.rs", "v.appealed = 1");
     assert!(most_rows(&mut tx, &due, &[]).await <= ALL, "each open request was held against all queries that wait");
 
     fill(&mut tx, "disaster_report", "").await;
-    let reports = statement("affairs/disaster/report.rs", "ORDER BY division, event_no, seq");
+    let reports = statement("services/disaster/report.rs", "ORDER BY division, event_no, seq");
     assert_eq!(most_rows(&mut tx, &reports, &["7".into(), "".into()]).await, 1, "one disaster was looked for among all");
 
     // For a page, two large tables are read side by side.
     set(&mut tx, "enable_mergejoin = on, enable_nestloop = off").await;
     fill(&mut tx, "fact", "").await;
     fill(&mut tx, "fact_link", "").await;
-    let page = statement("affairs/supervise/pages.rs", "NOT EXISTS");
+    let page = statement("services/supervision/pages.rs", "NOT EXISTS");
     assert!(most_rows(&mut tx, &page, &["90".into(), 5_i64.into()]).await <= BATCH, "each page began with the first link");
 }

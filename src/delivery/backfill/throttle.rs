@@ -1,0 +1,123 @@
+//! The read position of a backfill job in this process, and the adaptive size of its batches.
+
+use std::{
+    collections::VecDeque,
+    time::{Duration, Instant},
+};
+
+use super::{BackfillJob, in_flight::InFlightBatch};
+use db::{Error, Store};
+use model::event::{Event, Occurrence};
+use settings::keys::Keys;
+use versions::latest;
+
+/// Minimum (`MIN_BATCH`) and maximum (`MAX_BATCH`) batch size while live records are flowing.
+const MIN_BATCH: usize = 4;
+const MAX_BATCH: usize = 256;
+/// Batch size when there is no live traffic, large enough to give every partition a full batch.
+pub(super) const IDLE_BATCH: usize = 1_024;
+/// Extra latency that counts as negligible.
+const NEGLIGIBLE_DELAY: Duration = Duration::from_millis(10);
+
+/// A buffer of records that were decrypted from their packs but not yet sent. The router drops any that become stale while
+/// buffered.
+pub(super) struct RecordBuffer {
+    /// The buffered records with their pack and slot.
+    pub(super) records: VecDeque<(i64, i64, Event)>,
+    /// The last pack that was read. `slot` is the slot at which to start in the next pack.
+    last: i64,
+    slot: i64,
+}
+
+impl RecordBuffer {
+    /// Creates an empty buffer at the job's saved position.
+    pub(super) fn at(order: &BackfillJob) -> Self {
+        Self { records: VecDeque::new(), last: order.pack - i64::from(order.slot > 0), slot: order.slot }
+    }
+
+    /// Reads packs until `size` records are buffered or pack `end` is reached. Returns false if it skipped a damaged pack.
+    pub(super) async fn fill(&mut self, store: &Store, keys: &Keys, size: usize, end: i64) -> Result<bool, Error> {
+        let mut is_whole = true;
+        while self.records.len() < size {
+            let Some((pack, events)) = latest::next(store, keys, self.last, end).await? else { break };
+            let begin = std::mem::take(&mut self.slot);
+            if events.is_none() {
+                latest::mark_damaged(store, pack).await?;
+                is_whole = false;
+            }
+            self.records
+                .extend(events.into_iter().flatten().filter(|(slot, _)| *slot >= begin).map(|(slot, event)| (pack, slot, event)));
+            self.last = pack;
+        }
+        Ok(is_whole)
+    }
+
+    pub(super) fn take(&mut self, size: usize) -> Vec<Event> {
+        self.records.drain(..size.min(self.records.len())).map(|(_, _, event)| event).collect()
+    }
+
+    /// Returns the pack and slot at which to resume. Slot 0 means that the returned pack is finished.
+    pub(super) fn resume_position(&self) -> (i64, i64) {
+        match self.records.front() {
+            Some((pack, 0, _)) => (pack - 1, 0),
+            Some((pack, slot, _)) => (*pack, *slot),
+            None => (self.last, 0),
+        }
+    }
+}
+
+/// This process's in-memory progress and batch size for one backfill job.
+pub(super) struct JobProgress {
+    /// The position (pack and slot) to which this process last advanced the job.
+    pub(super) mine: Option<(i64, i64)>,
+    pub(super) open: Option<RecordBuffer>,
+    /// Whether live records would wait behind a large batch. `portion` is the batch size that barely delays them.
+    pub(super) beside_live: bool,
+    pub(super) portion: usize,
+    /// The last published batch, until the routers have processed it.
+    pub(super) unrouted: Option<InFlightBatch>,
+    /// How many times that batch was republished.
+    pub(super) resends: u8,
+    /// The send time and occurrences of the last batch, after routing and until it is delivered.
+    pub(super) under_way: Option<(Instant, Vec<Occurrence>)>,
+    /// The shortest delivery time of any batch, used as the pipeline's baseline latency.
+    quickest: Duration,
+    /// When the job last failed to make progress.
+    pub(super) stood: Option<Instant>,
+    /// The last logged reason why the job has not started.
+    pub(super) told: Option<&'static str>,
+    /// The progress of the search, done before the job starts, for replacements of the records in damaged packs.
+    pub(super) replaced: latest::DamagedPackSweep,
+}
+
+impl Default for JobProgress {
+    fn default() -> Self {
+        Self {
+            mine: None,
+            open: None,
+            beside_live: true,
+            portion: MIN_BATCH,
+            unrouted: None,
+            resends: 0,
+            under_way: None,
+            quickest: Duration::MAX,
+            stood: None,
+            told: None,
+            replaced: latest::DamagedPackSweep::default(),
+        }
+    }
+}
+
+impl JobProgress {
+    /// Adapts the batch size after a batch was delivered. With live traffic, the size is halved if the batch took noticeably
+    /// longer than the baseline, because it then delays live records. Otherwise the size grows.
+    pub(super) fn record_latency(&mut self, took: Duration) {
+        self.under_way = None;
+        if self.beside_live {
+            self.quickest = self.quickest.min(took);
+            let hardly_more = self.quickest + (self.quickest / 4).max(NEGLIGIBLE_DELAY);
+            let next = if took > hardly_more { self.portion / 2 } else { self.portion + self.portion / 4 + 1 };
+            self.portion = next.clamp(MIN_BATCH, MAX_BATCH);
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Commits the outcomes of deliveries to the database before their messages are acknowledged.
+
+use serde::Serialize;
+
+use super::{
+    copies,
+    item::{Item, ItemState},
+    unconfirmed,
+    worker::Worker,
+};
+use db::{Arg, Error, Tx};
+use dead_letters::{
+    DeadLetter, State,
+    hold::KeyedDeadLetter,
+    replay::{self, orphans},
+};
+use ledger::{Entry, Kind, arrival, chain::Chain, outstanding};
+use model::event::{Delivery, DeliveryId, Event, RawRecord, SubscriptionId};
+
+/// The body of the ledger entry for a delivered or parked delivery.
+#[derive(Serialize)]
+struct DeliveryEntryBody<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    code: Option<String>,
+    delivery: &'a DeliveryId,
+    occurrence: &'a str,
+    purpose: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    receipt: Option<&'a str>,
+    subscription: &'a SubscriptionId,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    unconfirmed: bool,
+}
+
+impl Worker {
+    /// Writes the receipts, counters, dead letters and ledger entries of the finished deliveries in one transaction.
+    pub(super) async fn commit(&self, chain: &mut Chain, items: &[Item]) -> Result<(), Error> {
+        let result = self.try_commit(chain, items).await;
+        match result {
+            Ok(()) => chain.committed(),
+            Err(_) => chain.reload(&self.store).await?,
+        }
+        result
+    }
+
+    async fn try_commit(&self, chain: &mut Chain, items: &[Item]) -> Result<(), Error> {
+        let decided =
+            |item: &Item| matches!(item.state, ItemState::Delivered(_) | ItemState::Parked(_)) || item.is_completed_replay();
+        if !items.iter().any(decided) {
+            return Ok(());
+        }
+        // Do the expensive preparation before the transaction blocks other writers.
+        let (parked, letters): (Vec<_>, Vec<_>) = items.iter().filter_map(|item| self.letter(item)).unzip();
+        let mut tx = self.store.draft();
+        orphans::lock_if_followers(&mut tx, &letters).await?;
+        let entries: Vec<_> = items.iter().filter_map(|item| self.entry(item)).collect();
+        chain.append(&mut tx, &entries).await?;
+        let mut changes = self.receipts(&mut tx, items, chain.written()).await?;
+        let settled: Vec<&str> = items.iter().filter(|item| decided(item)).map(|item| item.delivery.id.as_str()).collect();
+        self.lane.release(&mut tx, &settled).await?;
+        // Count only new dead letters. Any that were stored before a crash are already counted.
+        let filed = dead_letters::file(&mut tx, &self.keys, &letters).await?;
+        let fresh = parked.into_iter().zip(&letters).filter(|(_, letter)| filed.ids.contains(&letter.id));
+        changes.extend(fresh.map(|(event, _)| (event, (0, 1))));
+        arrival::add(&mut tx, &changes).await?;
+        outstanding::add(&mut tx, &[(self.subscription.as_str(), changes.iter().map(|_| -1).sum())]).await?;
+        let mut followers = self.close_dead_letters(&mut tx, items).await?;
+        followers.extend(orphans::release_orphans(&mut tx, &letters).await?);
+        chain.append(&mut tx, &followers).await?;
+        tx.commit().await
+    }
+
+    /// Marks delivered dead letters as replayed, and starts the replay of those that were waiting behind them.
+    async fn close_dead_letters(&self, tx: &mut Tx, items: &[Item]) -> Result<Vec<Entry>, Error> {
+        let ended: Vec<(&Item, &KeyedDeadLetter)> = items
+            .iter()
+            .filter(|item| item.is_completed_replay())
+            .filter_map(|item| Some((item, item.letter.as_ref()?)))
+            .collect();
+        if ended.is_empty() {
+            return Ok(Vec::new());
+        }
+        replay::close_replayed(tx, ended.iter().map(|(_, letter)| letter.id.as_str())).await?;
+        let keys = ended.iter().map(|(item, _)| item.delivery.event.partitionkey.as_str());
+        replay::release_followers(tx, "deliver", self.subscription.as_str(), keys).await
+    }
+
+    /// Inserts receipts and copies for the delivered items. `at` is the time of their ledger entries, so that billing from
+    /// either gives the same result.
+    ///
+    /// No receipt can exist yet. A concurrent writer of one would also have advanced the ledger chain, which fails this
+    /// transaction.
+    async fn receipts<'a>(&self, tx: &mut Tx, items: &'a [Item], at: i64) -> Result<Vec<arrival::Change<'a, RawRecord>>, Error> {
+        let delivered: Vec<&Item> = items.iter().filter(|item| item.receipt().is_some()).collect();
+        if delivered.is_empty() {
+            return Ok(Vec::new());
+        }
+        let sql =
+            "INSERT INTO receipt (delivery_id, subscription, at, receipt) SELECT value ->> 0, $2, $3, value ->> 1 FROM {rows}";
+        let rows = Arg::rows(delivered.iter().map(|item| (&item.delivery.id, item.receipt())));
+        tx.put(sql, [rows, self.subscription.as_str().into(), at.into()]).await?;
+        copies::store_copies(self, tx, &delivered).await?;
+        Ok(delivered.iter().map(|item| (&*item.delivery.event, (-1, 0))).collect())
+    }
+
+    fn letter<'a>(&self, item: &'a Item) -> Option<(&'a Event<RawRecord>, DeadLetter)> {
+        let ItemState::Parked(fault) = &item.state else { return None };
+        let (event, faults) =
+            (&*item.delivery.event, [fault.clone()].into_iter().chain(item.is_unconfirmed.then(unconfirmed)).collect());
+        Some((
+            event,
+            DeadLetter::of_event(event, "deliver", self.subscription.as_str(), State::Parked, faults, &item.received.body),
+        ))
+    }
+
+    fn entry<'a>(&'a self, item: &'a Item) -> Option<Entry<DeliveryEntryBody<'a>>> {
+        let (kind, code) = match &item.state {
+            ItemState::Delivered(_) => (Kind::Delivered, None),
+            ItemState::Parked(fault) => (Kind::Parked, Some(fault.code.to_string())),
+            _ => return None,
+        };
+        let Delivery { id: delivery, event } = &item.delivery;
+        let (occurrence, purpose, receipt) = (event.occurrence.as_str(), event.purpose.as_deref(), item.receipt());
+        let subscription = &self.subscription;
+        let proof =
+            DeliveryEntryBody { code, delivery, occurrence, purpose, receipt, subscription, unconfirmed: item.is_unconfirmed };
+        Some(Entry::of(kind, event, proof))
+    }
+}

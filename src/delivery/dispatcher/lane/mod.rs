@@ -1,0 +1,321 @@
+//! [`Lane`]: delivery to one partner with its own rate limit and circuit breaker. Partners share nothing, so a slow partner
+//! delays only its own queue.
+
+use std::{
+    collections::{HashMap, HashSet},
+    num::NonZeroU32,
+    sync::{
+        Mutex,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use governor::Quota;
+
+use super::webhook::{OUT_OF_TIME, key_held, response::BUSY};
+use errors::{Code, Fault};
+use model::event::{Delivery, Outcome, PartitionKey, SubscriptionId, Target};
+
+mod batches;
+pub mod circuit;
+mod outbox;
+mod rate;
+mod suspect_keys;
+
+use circuit::{Admission, Circuit, CircuitBackoff, State};
+use outbox::Outbox;
+use rate::Rate;
+use suspect_keys::KeyFailures;
+
+/// The partner's circuit breaker is open, so nothing is sent for a while.
+pub const CIRCUIT_OPEN: Code = Code::new(6030);
+/// The partner's rate limit is exhausted, and waiting for it would take too long.
+pub const RATE_LIMITED: Code = Code::new(6031);
+/// The target did not return, despite its own timeouts.
+pub const HUNG: Code = Code::new(6032);
+/// The target returned a different number of outcomes than there were deliveries.
+pub const MISCOUNT: Code = Code::new(6033);
+
+/// Maximum batch size in seconds of the rate limit. It is bounded because receipts are written only at the end of a batch.
+const RATED_SECONDS: usize = 10;
+/// Maximum extra room in a batch for deliveries with suspect keys, as a multiple of the usual batch size.
+const DOUBTED_ROOM: usize = 7;
+
+/// The rate limit, backoff and timeouts of a lane.
+#[derive(Debug, Clone, Copy)]
+pub struct Settings {
+    /// Deliveries per second, with a burst of one second; `None` for no limit.
+    pub rate_per_second: Option<NonZeroU32>,
+    /// Maximum time to wait for the rate limiter.
+    pub rate_wait: Duration,
+    /// The backoff settings of the circuit breaker.
+    pub pauses: CircuitBackoff,
+    /// Backstop timeout for one call of the target, far longer than the target's own timeouts.
+    pub hang: Duration,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        let seconds = Duration::from_secs;
+        Self { rate_per_second: None, rate_wait: seconds(30), pauses: CircuitBackoff::default(), hang: seconds(600) }
+    }
+}
+
+/// The delivery channel to one partner: a target wrapped in a rate limiter and a circuit breaker.
+pub struct Lane {
+    subscription: SubscriptionId,
+    target: Box<dyn Target>,
+    rate: Option<Rate>,
+    circuit: Circuit,
+    settings: Settings,
+    /// The suspect keys, whose next delivery failed when it was sent alone.
+    doubts: Mutex<HashMap<PartitionKey, KeyFailures>>,
+    /// The number of deliveries with suspect keys in the last batch.
+    doubted: AtomicUsize,
+    /// Set if the partner takes several events in one request.
+    outbox: Option<Outbox>,
+}
+
+impl Lane {
+    /// Creates a lane with a closed circuit and a full rate limit allowance.
+    pub fn new(subscription: SubscriptionId, target: Box<dyn Target>, settings: Settings) -> Self {
+        let rate = settings.rate_per_second.map(Quota::per_second).map(Rate::new);
+        let circuit = Circuit::new(settings.pauses);
+        Self {
+            subscription,
+            target,
+            rate,
+            circuit,
+            settings,
+            doubts: Mutex::default(),
+            doubted: AtomicUsize::new(0),
+            outbox: None,
+        }
+    }
+
+    /// Creates a second lane to the same partner that does not queue behind this one. It may use half of this lane's rate,
+    /// and both honour the partner's `Retry-After`.
+    #[must_use]
+    pub fn second_lane(&self, target: Box<dyn Target>) -> Self {
+        let (rate, circuit) = (self.rate.as_ref().map(Rate::half), self.circuit.for_second_lane());
+        Self { rate, circuit, ..Self::new(self.subscription.clone(), target, self.settings) }
+    }
+
+    /// Returns the partner's subscription id.
+    pub fn subscription(&self) -> &SubscriptionId {
+        &self.subscription
+    }
+
+    /// Returns the circuit breaker's state, for metrics and the console.
+    pub fn state(&self) -> State {
+        self.circuit.state(Instant::now())
+    }
+
+    /// Returns how many deliveries to fetch for one batch. It adds room for deliveries with suspect keys, which return to the
+    /// front of the queue when requeued. A batch filled with them would otherwise block the lane forever.
+    pub fn batch_size(&self) -> usize {
+        let rated = self.rate.as_ref().map_or(usize::MAX, |rate| rate.burst().saturating_mul(RATED_SECONDS));
+        let usual = self.target.batch_size().min(rated);
+        usual.saturating_add(self.doubted.load(Ordering::Relaxed).min(usual.saturating_mul(DOUBTED_ROOM)))
+    }
+
+    /// Delivers a batch, preserving order per key, and returns one outcome per delivery. Every `Unavailable` includes a retry
+    /// delay.
+    ///
+    /// Suspect keys are sent last, so that a delivery on which the partner always fails does not block the others.
+    pub async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
+        if let Some(outbox) = &self.outbox {
+            return Box::pin(self.in_batches(outbox, batch)).await;
+        }
+        let failures: Vec<u32> = {
+            let doubts = self.lock_suspects();
+            batch.iter().map(|delivery| doubts.get(&delivery.event.partitionkey).map_or(0, |doubt| doubt.failures)).collect()
+        };
+        let doubted = failures.iter().filter(|failures| **failures > 0).count();
+        self.doubted.store(doubted, Ordering::Relaxed);
+        if doubted == 0 {
+            return self.in_order(batch).await;
+        }
+        let mut order: Vec<usize> = (0..batch.len()).collect();
+        order.sort_by_key(|index| failures[*index]);
+        let turned: Vec<Delivery> = order.iter().map(|index| batch[*index].clone()).collect();
+        let mut outcomes: Vec<(usize, Outcome)> = order.into_iter().zip(self.in_order(&turned).await).collect();
+        outcomes.sort_by_key(|(index, _)| *index);
+        outcomes.into_iter().map(|(_, outcome)| outcome).collect()
+    }
+
+    async fn in_order(&self, batch: &[Delivery]) -> Vec<Outcome> {
+        let mut outcomes: Vec<Outcome> = Vec::with_capacity(batch.len());
+        let mut held: HashSet<&PartitionKey> = HashSet::new();
+        while let Some(first) = batch.get(outcomes.len()) {
+            if held.contains(&first.event.partitionkey) {
+                outcomes.push(Outcome::Refused(key_held()));
+                continue;
+            }
+            let rest = &batch[outcomes.len()..];
+            let free = rest.iter().take_while(|delivery| !held.contains(&delivery.event.partitionkey)).count();
+            let chunk = &rest[..free.min(self.chunk_size(rest))];
+            let answers = self.step(chunk).await;
+            let refused = chunk.iter().zip(&answers).filter(|(_, answer)| matches!(answer, Outcome::Refused(_)));
+            held.extend(refused.map(|(delivery, _)| &delivery.event.partitionkey));
+            let stopped = answers.iter().rev().find(|answer| matches!(answer, Outcome::Unavailable { .. })).cloned();
+            outcomes.extend(answers);
+            if let Some(outcome) = stopped {
+                fill_remaining(&mut outcomes, batch, &held, &outcome);
+            }
+        }
+        outcomes
+    }
+
+    /// Returns how many deliveries to send next: one if the circuit is not closed or the next key is suspect, otherwise as
+    /// many as the target and rate limit allow.
+    fn chunk_size(&self, rest: &[Delivery]) -> usize {
+        if self.state() != State::Closed {
+            return 1;
+        }
+        let doubts = self.lock_suspects();
+        let sure = rest.iter().take_while(|delivery| !doubts.contains_key(&delivery.event.partitionkey)).count();
+        let rate = self.rate.as_ref().map_or(usize::MAX, Rate::burst);
+        self.target.batch_size().min(rate).min(sure).max(1)
+    }
+
+    async fn step(&self, chunk: &[Delivery]) -> Vec<Outcome> {
+        if let State::Open { remaining } = self.state()
+            && !remaining.is_zero()
+        {
+            return vec![circuit_open_outcome(remaining); chunk.len()];
+        }
+        if !self.wait_for_rate(chunk.len()).await {
+            let fault = Fault::new(RATE_LIMITED, "the partner's rate is used up")
+                .hint("raise `rate_per_second` if the partner allows it");
+            return vec![Outcome::Unavailable { fault, retry_after: Some(Duration::from_secs(1)) }; chunk.len()];
+        }
+        match self.circuit.admit(Instant::now()) {
+            Admission::Wait(pause) => vec![circuit_open_outcome(pause); chunk.len()],
+            Admission::Pass => self.attempt(chunk, true).await,
+            Admission::Probe => self.attempt(chunk, false).await,
+        }
+    }
+
+    /// Takes tokens for `count` deliveries, but at most a burst: a stored batch may date from before the rate was lowered.
+    async fn wait_for_rate(&self, count: usize) -> bool {
+        let Some(rate) = &self.rate else { return true };
+        let Some(count) = u32::try_from(count.min(rate.burst())).ok().and_then(NonZeroU32::new) else { return true };
+        tokio::time::timeout(self.settings.rate_wait, rate.take(count)).await.unwrap_or(false)
+    }
+
+    /// Calls the target and updates the circuit breaker and suspect keys. `well` says whether the partner accepted the
+    /// previous request.
+    async fn attempt(&self, chunk: &[Delivery], well: bool) -> Vec<Outcome> {
+        let mut answers = match tokio::time::timeout(self.settings.hang, self.target.deliver(chunk)).await {
+            Ok(answers) => answers,
+            Err(_) => vec![internal_error_outcome(HUNG, "the target did not come back"); chunk.len()],
+        };
+        if answers.len() != chunk.len() {
+            // A missing outcome is unknown, so the delivery is retried with the same id.
+            answers.resize(chunk.len(), internal_error_outcome(MISCOUNT, "the target gave another number of answers"));
+        }
+        if let Some(fault) = self.track_failures(chunk, &answers, well) {
+            answers = vec![Outcome::Refused(fault); chunk.len()];
+        }
+        let failures = answers.iter().filter_map(|answer| match answer {
+            Outcome::Unavailable { fault, retry_after } if fault.code != OUT_OF_TIME => Some((fault, *retry_after)),
+            _ => None,
+        });
+        // Among concurrent failures, use the one with the longest `Retry-After`, or else the first.
+        let Some((fault, asked)) = failures.rev().max_by_key(|(_, asked)| *asked) else {
+            self.circuit.succeeded();
+            return answers;
+        };
+        if let Some(asked) = asked.filter(|_| fault.code == BUSY) {
+            self.circuit.set_retry_after(Instant::now() + asked);
+        }
+        let pause = self.circuit.failed(Instant::now(), asked, rand::random());
+        tracing::warn!(subscription = %self.subscription, code = %fault.code, pause_ms = pause.as_millis() as u64, "partner unavailable");
+        for answer in &mut answers {
+            if let Outcome::Unavailable { retry_after, .. } = answer {
+                *retry_after = Some(pause);
+            }
+        }
+        answers
+    }
+}
+
+/// Sets the outcomes for the rest of a batch after its first `Unavailable`. Deliveries whose key is blocked are rejected
+/// instead.
+fn fill_remaining(outcomes: &mut Vec<Outcome>, batch: &[Delivery], held: &HashSet<&PartitionKey>, outcome: &Outcome) {
+    for delivery in &batch[outcomes.len()..] {
+        let behind = held.contains(&delivery.event.partitionkey);
+        outcomes.push(if behind { Outcome::Refused(key_held()) } else { outcome.clone() });
+    }
+}
+
+fn circuit_open_outcome(pause: Duration) -> Outcome {
+    let fault =
+        Fault::new(CIRCUIT_OPEN, "the circuit of the partner is open").hint("it closes by itself when the partner answers again");
+    Outcome::Unavailable { fault, retry_after: Some(pause) }
+}
+
+fn internal_error_outcome(code: Code, message: &str) -> Outcome {
+    Outcome::Unavailable { fault: Fault::new(code, message).hint("a fault of the hub: report it"), retry_after: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use async_trait::async_trait;
+
+    use super::*;
+    use model::event::{DeliveryId, event::placeholder_event};
+
+    const HOUR: Duration = Duration::from_secs(3600);
+
+    /// Answers each call in the same way.
+    struct Says(Vec<Outcome>);
+
+    #[async_trait]
+    impl Target for Says {
+        async fn deliver(&self, _: &[Delivery]) -> Vec<Outcome> {
+            self.0.clone()
+        }
+    }
+
+    fn delivery(name: &str) -> Delivery {
+        Delivery::new(DeliveryId::new(name), placeholder_event(name.as_bytes()))
+    }
+
+    /// Only the first failure of a batch was heard.
+    #[tokio::test]
+    async fn the_longest_pause_that_is_asked_for_holds() {
+        let busy = |retry_after| Outcome::Unavailable { fault: Fault::new(CIRCUIT_OPEN, "busy"), retry_after };
+        let lane = Lane::new("bank".into(), Box::new(Says(vec![busy(None), busy(Some(HOUR)), busy(None)])), Settings::default());
+        assert_eq!(lane.deliver(&["a", "b", "c"].map(delivery)).await, vec![busy(Some(HOUR)); 3]);
+    }
+
+    /// A delivery that was asked for again called a partner that had said "not for ten minutes".
+    #[tokio::test]
+    async fn a_second_lane_keeps_the_pause_that_the_first_was_asked_for() {
+        let busy = Outcome::Unavailable { fault: Fault::new(BUSY, "busy"), retry_after: Some(HOUR) };
+        let lane = Lane::new("bank".into(), Box::new(Says(vec![busy])), Settings::default());
+        let second = lane.second_lane(Box::new(Says(vec![Outcome::Delivered { receipt: "HTTP 204".to_owned() }])));
+        std::assert_matches!(second.deliver(&[delivery("a")]).await[0], Outcome::Delivered { .. });
+        lane.deliver(&[delivery("b")]).await;
+        let again = second.deliver(&[delivery("a")]).await;
+        std::assert_matches!(again[0], Outcome::Unavailable { retry_after: Some(pause), .. } if pause > HOUR / 2, "{again:?}");
+    }
+
+    /// During a replay a partner was called at twice its rate; with one rate for both, the replay took nearly all of it.
+    #[tokio::test]
+    async fn a_second_lane_has_half_of_the_rate_of_the_first() {
+        let taken = vec![Outcome::Delivered { receipt: "HTTP 204".to_owned() }; 2];
+        let mut lane = Lane::new("bank".into(), Box::new(Says(taken.clone())), Settings::default());
+        lane.rate = Some(Rate::new(Quota::per_hour(NonZeroU32::new(4).unwrap())));
+        lane.settings.rate_wait = Duration::from_millis(10);
+        let second = lane.second_lane(Box::new(Says(taken.clone())));
+        let waits = |outcome: &Outcome| matches!(outcome, Outcome::Unavailable { fault, .. } if fault.code == RATE_LIMITED);
+        let again = second.deliver(&["a", "b", "c", "d"].map(delivery)).await;
+        assert_eq!(again.iter().map(waits).collect::<Vec<_>>(), [false, false, true, true]);
+        assert_eq!(lane.deliver(&["e", "f"].map(delivery)).await, taken);
+        assert!(waits(&lane.deliver(&[delivery("g")]).await[0]));
+    }
+}

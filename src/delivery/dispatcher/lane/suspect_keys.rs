@@ -1,0 +1,164 @@
+//! Tracks suspect partition keys, to isolate a delivery on which a partner always fails so that it does not block the others.
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::{MutexGuard, PoisonError},
+};
+
+use super::Lane;
+use crate::{egress, webhook::response};
+use errors::{Code, Fault};
+use model::event::{Delivery, Outcome, PartitionKey};
+
+/// Failures that a single delivery may cause: the partner's service crashes or hangs on its content, reports "not found", or
+/// redirects to an error page.
+const POSSIBLY_CONTENT_RELATED: [Code; 9] = [
+    response::SERVER_ERROR,
+    response::FAILURE_IN_BODY,
+    response::ENDPOINT,
+    response::REDIRECTED,
+    response::GONE,
+    response::UNEXPECTED,
+    egress::TIMED_OUT,
+    egress::BROKEN_ANSWER,
+    egress::NO_CONNECTION,
+];
+/// Number of failures, each directly after the partner accepted another delivery, at which a delivery is dead-lettered.
+const MAX_ISOLATED_FAILURES: u32 = 15;
+/// Maximum number of suspect keys to track. A limit is needed, because some keys never get another delivery.
+const MAX_SUSPECT_KEYS: usize = 10_000;
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct KeyFailures {
+    pub(super) failures: u32,
+    /// The number of failures that occurred while the partner was accepting other deliveries.
+    beside_others: u32,
+}
+
+impl Lane {
+    /// Returns whether the partner failed on this key's next delivery, possibly because of its content.
+    pub fn is_suspect(&self, key: &PartitionKey) -> bool {
+        self.lock_suspects().contains_key(key)
+    }
+
+    pub(super) fn lock_suspects(&self) -> MutexGuard<'_, HashMap<PartitionKey, KeyFailures>> {
+        self.doubts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Updates the failure counts of the keys in a request. Returns an error once the delivery or batch is identified as the
+    /// cause and should be dead-lettered. `well` says whether the previous request succeeded.
+    pub(super) fn track_failures(&self, chunk: &[Delivery], answers: &[Outcome], well: bool) -> Option<Fault> {
+        let mut doubts = self.lock_suspects();
+        for (delivery, _) in chunk.iter().zip(answers).filter(|(_, answer)| !matches!(answer, Outcome::Unavailable { .. })) {
+            doubts.remove(&delivery.event.partitionkey);
+        }
+        let is_one_request = chunk.len() == 1 || self.outbox.is_some();
+        let Some(Outcome::Unavailable { fault, retry_after }) = answers.first().filter(|_| is_one_request) else { return None };
+        // "Busy" can come from a gateway whose backend crashed, or from a rate limiter. Such a delivery is moved to the back
+        // but never dead-lettered.
+        let is_busy = fault.code == response::BUSY && retry_after.is_none();
+        if !is_busy && !POSSIBLY_CONTENT_RELATED.contains(&fault.code) {
+            return None;
+        }
+        if doubts.len() >= MAX_SUSPECT_KEYS {
+            doubts.clear();
+        }
+        let keys: HashSet<&PartitionKey> = chunk.iter().map(|delivery| &delivery.event.partitionkey).collect();
+        let mut gives_up = true;
+        for key in &keys {
+            let doubt = doubts.entry((*key).clone()).or_default();
+            doubt.failures += 1;
+            doubt.beside_others += u32::from(well && !is_busy);
+            gives_up &= doubt.beside_others >= MAX_ISOLATED_FAILURES;
+        }
+        if !gives_up {
+            return None;
+        }
+        doubts.retain(|key, _| !keys.contains(key));
+        Some(fault.clone().hint("the partner takes other deliveries and fails at this one: ask it why, naming the delivery id"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use async_trait::async_trait;
+
+    use super::*;
+    use crate::{
+        lane::{Settings, circuit::CircuitBackoff},
+        webhook::key_held,
+    };
+    use model::event::{DeliveryId, Target, event::placeholder_event};
+
+    /// Its service breaks at everything of one key, and takes nothing more of that call.
+    struct Picky(Code);
+
+    #[async_trait]
+    impl Target for Picky {
+        async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
+            let good = batch.iter().take_while(|delivery| delivery.event.partitionkey.as_str() != "bad").count();
+            let taken = Outcome::Delivered { receipt: "HTTP 204".to_owned() };
+            let failed = Outcome::Unavailable { fault: Fault::new(self.0, "failed"), retry_after: None };
+            (0..batch.len()).map(|index| if index < good { taken.clone() } else { failed.clone() }).collect()
+        }
+    }
+
+    fn delivery(key: &str) -> Delivery {
+        let mut event = placeholder_event(key.as_bytes());
+        event.partitionkey = key.into();
+        Delivery::new(DeliveryId::new(key), event)
+    }
+
+    /// The round in which the bad one is set aside; the others arrive from the third on.
+    async fn set_aside(code: Code) -> Option<u32> {
+        let pauses = CircuitBackoff { first: Duration::from_millis(2), most: Duration::from_millis(4) };
+        let lane = Lane::new("bank".into(), Box::new(Picky(code)), Settings { pauses, ..Settings::default() });
+        for round in 0..2 * MAX_ISOLATED_FAILURES {
+            let outcomes = lane.deliver(&[delivery("bad"), delivery("bad"), delivery(&format!("good{round}"))]).await;
+            assert!(round < 2 || matches!(outcomes[2], Outcome::Delivered { .. }), "{code} {round}: {outcomes:?}");
+            if let Outcome::Refused(fault) = &outcomes[0] {
+                assert_eq!((fault.code, &outcomes[1]), (code, &Outcome::Refused(key_held())));
+                return Some(round);
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        None
+    }
+
+    /// One that was always answered with a redirect, 410 or 503 was every probe, and nothing else came any more.
+    #[tokio::test]
+    async fn a_delivery_that_breaks_the_partner_stops_only_itself() {
+        for code in [response::SERVER_ERROR, response::REDIRECTED, response::GONE, response::UNEXPECTED] {
+            assert!(set_aside(code).await >= Some(MAX_ISOLATED_FAILURES), "{code}");
+        }
+        assert_eq!(set_aside(response::BUSY).await, None);
+    }
+
+    #[tokio::test]
+    async fn others_come_beside_what_is_in_doubt() {
+        let pauses = CircuitBackoff { first: Duration::from_millis(2), most: Duration::from_millis(4) };
+        let lane = Lane::new("bank".into(), Box::new(Picky(response::SERVER_ERROR)), Settings { pauses, ..Settings::default() });
+        let usual = lane.batch_size();
+        // Both fail together, then one alone: from then on their key is in doubt.
+        for more in [0, 0, 2] {
+            lane.deliver(&[delivery("bad"), delivery("bad")]).await;
+            assert_eq!(lane.batch_size(), usual + more);
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        lane.deliver(&[delivery("good")]).await;
+        assert_eq!(lane.batch_size(), usual);
+    }
+
+    #[tokio::test]
+    async fn a_partner_that_is_away_refuses_nothing() {
+        let pauses = CircuitBackoff { first: Duration::from_millis(2), most: Duration::from_millis(4) };
+        let lane = Lane::new("bank".into(), Box::new(Picky(response::SERVER_ERROR)), Settings { pauses, ..Settings::default() });
+        for _ in 0..20 {
+            let outcomes = lane.deliver(&[delivery("bad")]).await;
+            std::assert_matches!(outcomes[0], Outcome::Unavailable { .. }, "{outcomes:?}");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! The mailbox (pull) target: deliveries wait in the database until the partner fetches and acknowledges them.
+//!
+//! Many banks accept no inbound calls, so they poll with a cursor instead. A partner's cursors increase without gaps in
+//! delivery order. A writer locks the partner's head row, assigns the next numbers and updates the head in one transaction,
+//! so a reader never sees 5 before 4.
+//!
+//! Appending is idempotent: a delivery id that already exists keeps its cursor, whether acknowledged or not.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use rustc_hash::FxHashMap;
+
+use db::{Arg, Error, Store, Tx};
+use errors::{Code, Fault};
+use model::{
+    clock,
+    event::{Delivery, Outcome, Target},
+};
+use settings::keys::Keys;
+use versions::copies;
+
+mod consent;
+mod page;
+mod problem;
+pub mod routes;
+mod tokens;
+
+pub use page::Page;
+
+/// The mailbox is full. Nothing is added until the partner fetches and acknowledges deliveries.
+pub const FULL: Code = Code::new(6040);
+/// The partner acknowledged, or read after, a cursor that was never issued.
+pub const CURSOR_NOT_ISSUED: Code = Code::new(6043);
+/// The body of a delivery is damaged, and there is no other copy.
+pub const DAMAGED: Code = Code::new(6052);
+
+/// Maximum number of rows that one acknowledgement or pruning transaction changes.
+const STEP: i64 = 20_000;
+
+/// The mailboxes of all partners.
+#[derive(Clone)]
+pub struct Mailboxes {
+    store: Store,
+    keys: Keys,
+}
+
+/// A mailbox entry: one delivery that waits to be fetched.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MailboxEntry {
+    /// The entry's position in the mailbox, starting at 1.
+    pub cursor: i64,
+    /// The CloudEvent as structured-mode JSON; empty if it is [`DAMAGED`].
+    pub body: String,
+    /// Whether this is a query that must be withheld, because its authorisation is no longer valid or its request is closed.
+    pub unauthorised: bool,
+    /// For a query, the full code of the requesting division, used by [`MailboxEntry::is_left_out`]. It is never shown to the
+    /// partner.
+    pub division: Option<String>,
+}
+
+/// The result of an acknowledgement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Acknowledged {
+    /// Everything up to this cursor is acknowledged now.
+    UpTo(i64),
+    /// The cursor was rejected, because it is beyond this last issued cursor.
+    Beyond(i64),
+}
+
+/// The last issued and last acknowledged cursor of a partner's mailbox.
+struct Head {
+    cursor: i64,
+    acknowledged: i64,
+}
+
+impl Mailboxes {
+    /// Creates access to the mailbox tables (migration 0004). Bodies are stored encrypted, because they identify citizens at
+    /// least partly.
+    pub fn new(store: Store, keys: Keys) -> Self {
+        Self { store, keys }
+    }
+
+    /// Appends a batch and returns each delivery's cursor. Appends nothing and returns `None` if the unacknowledged
+    /// deliveries would exceed `capacity`.
+    pub async fn append(&self, partner: &str, batch: &[Delivery], capacity: u32) -> Result<Option<Vec<i64>>, Error> {
+        // Serialise and encrypt before the transaction blocks other writers.
+        let bodies: Vec<Vec<u8>> = batch.iter().map(|delivery| delivery.event.to_bytes()).collect();
+        let mut new: Vec<_> = batch.iter().zip(&bodies).map(|(delivery, body)| (delivery.id.as_str(), body.as_slice())).collect();
+        let mut sealed = copies::encrypt_bodies(&self.keys, &new)?;
+        let mut tx = self.store.begin().await?;
+        let head = lock(&mut tx, partner).await?;
+        let (mut cursors, mut next) = (existing_cursors(&mut tx, batch).await?, head.cursor);
+        new.retain(|(id, _)| {
+            let is_new = *cursors.entry((*id).to_owned()).or_insert(next + 1) > next;
+            next += i64::from(is_new);
+            is_new
+        });
+        if !new.is_empty() {
+            if next - head.acknowledged > i64::from(capacity) {
+                return Ok(None);
+            }
+            if new.len() < batch.len() {
+                sealed = copies::encrypt_bodies(&self.keys, &new)?;
+            }
+            let rows = Arg::rows((head.cursor + 1..).zip(new.iter().map(|(id, body)| (id, body.len()))).zip(sealed));
+            insert(&mut tx, partner, rows).await?;
+            let moved = "UPDATE mailbox_head SET cursor = $2 WHERE partner = $1";
+            tx.execute(moved, &[partner.into(), next.into()]).await?;
+        }
+        tx.commit().await?;
+        Ok(Some(batch.iter().map(|delivery| cursors.get(delivery.id.as_str()).copied().unwrap_or_default()).collect()))
+    }
+
+    /// Acknowledges everything up to the cursor and deletes the bodies. A pack of bodies is deleted with its last delivery.
+    /// This is idempotent, and an older cursor changes nothing.
+    ///
+    /// It commits in steps, so that acknowledging a million deliveries does not hit the statement timeout. An interrupted
+    /// call keeps its progress.
+    pub async fn acknowledge(&self, partner: &str, cursor: i64) -> Result<Acknowledged, Error> {
+        loop {
+            let mut tx = self.store.begin().await?;
+            let head = lock(&mut tx, partner).await?;
+            if cursor > head.cursor {
+                return Ok(Acknowledged::Beyond(head.cursor));
+            }
+            if cursor <= head.acknowledged {
+                return Ok(Acknowledged::UpTo(head.acknowledged));
+            }
+            let step = cursor.min(head.acknowledged + STEP);
+            let empty = "UPDATE mailbox SET body = '', size = 0 WHERE partner = $1 AND cursor > $2 AND cursor <= $3";
+            tx.execute(empty, &[partner.into(), head.acknowledged.into(), step.into()]).await?;
+            let moved = "UPDATE mailbox_head SET acknowledged = $2 WHERE partner = $1";
+            tx.execute(moved, &[partner.into(), step.into()]).await?;
+            tx.commit().await?;
+        }
+    }
+
+    /// Returns the number of a partner's unacknowledged deliveries.
+    pub async fn waiting(&self, partner: &str) -> Result<i64, Error> {
+        let rows =
+            self.store.read("SELECT cursor - acknowledged FROM mailbox_head WHERE partner = $1", &[partner.into()]).await?;
+        Ok(rows.first().map_or(0, |row| row.int(0)))
+    }
+}
+
+/// Returns the original delivery id of a mailbox entry. A resent delivery gets a second entry, whose id has a `~` suffix.
+pub fn original_delivery_id(id: &str) -> &str {
+    id.split('~').next().unwrap_or(id)
+}
+
+/// Formats the receipt that the ledger stores for a mailbox entry.
+pub(super) fn receipt(cursor: i64) -> String {
+    format!("cursor {cursor}")
+}
+
+/// Locks the partner's head row for this transaction, creating it if necessary.
+async fn lock(tx: &mut Tx, partner: &str) -> Result<Head, Error> {
+    // Start after the last restore's offset, because a restored database may lack a mailbox from which the partner has
+    // already fetched.
+    let sql = "INSERT INTO mailbox_head (partner, cursor, acknowledged, skipped) SELECT $1, at, at, at \
+               FROM (SELECT COALESCE(MAX(at), 0) AS at FROM restored) AS newest WHERE true \
+               ON CONFLICT (partner) DO UPDATE SET cursor = mailbox_head.cursor RETURNING cursor, acknowledged";
+    let rows = tx.read(sql, &[partner.into()]).await?;
+    let row = rows.first().ok_or_else(|| Error::Failed("the head of a mailbox is missing".to_owned()))?;
+    Ok(Head { cursor: row.int(0), acknowledged: row.int(1) })
+}
+
+/// Returns the cursors of the deliveries that are already in a mailbox.
+async fn existing_cursors(tx: &mut Tx, batch: &[Delivery]) -> Result<FxHashMap<String, i64>, Error> {
+    let sql = "SELECT delivery_id, cursor FROM mailbox WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
+    let rows = tx.read(sql, &[Arg::rows(batch.iter().map(|delivery| &delivery.id))]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// Deletes acknowledged entries older than `before` (Unix milliseconds), when no duplicate can arrive any more. Returns the
+/// number deleted. Call it again until that is zero.
+///
+/// # Errors
+/// The database failed.
+pub async fn prune(store: &Store, before: i64) -> Result<u64, Error> {
+    let sql = "DELETE FROM mailbox WHERE delivery_id IN (SELECT delivery_id FROM mailbox WHERE size = 0 AND at < $1 LIMIT $2)";
+    store.write(sql, &[before.into(), STEP.into()]).await
+}
+
+/// Inserts mailbox entries from rows of cursor, delivery id, size and encrypted body.
+async fn insert(tx: &mut Tx, partner: &str, rows: Arg) -> Result<(), Error> {
+    let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) \
+               SELECT $2, CAST(value ->> 0 AS BIGINT), value ->> 1, CAST(value ->> 2 AS BIGINT), value ->> 3, CAST($3 AS BIGINT) FROM {rows}";
+    tx.execute(sql, &[rows, partner.into(), clock::millis().into()]).await?;
+    Ok(())
+}
+
+/// The delivery target for one partner that pulls from a mailbox.
+pub struct Mailbox {
+    boxes: Mailboxes,
+    partner: String,
+    capacity: u32,
+}
+
+impl Mailbox {
+    /// Creates the target. At `capacity` unacknowledged deliveries, it pauses and further ones wait on the bus.
+    pub fn new(boxes: Mailboxes, partner: impl Into<String>, capacity: u32) -> Self {
+        Self { boxes, partner: partner.into(), capacity }
+    }
+}
+
+#[async_trait]
+impl Target for Mailbox {
+    async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
+        let unavailable = |fault, pause| vec![Outcome::Unavailable { fault, retry_after: pause }; batch.len()];
+        match self.boxes.append(&self.partner, batch, self.capacity).await {
+            Ok(Some(cursors)) => cursors.iter().map(|cursor| Outcome::Delivered { receipt: receipt(*cursor) }).collect(),
+            Ok(None) => {
+                let fault = Fault::new(FULL, "the partner's mailbox is full").hint("ask the partner to fetch and acknowledge");
+                unavailable(fault, Some(Duration::from_secs(60)))
+            }
+            Err(error) => unavailable(error.fault(), None),
+        }
+    }
+
+    /// Match the router's batch size, so that the lane keeps up. A batch that does not fit is refused as a whole, so it is
+    /// limited to a small part of a large mailbox, and never exceeds the capacity.
+    fn batch_size(&self) -> usize {
+        let capacity = (self.capacity as usize).max(1);
+        (capacity / 32).clamp(256, 2_048).min(capacity)
+    }
+}

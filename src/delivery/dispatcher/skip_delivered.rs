@@ -1,0 +1,79 @@
+//! Skips deliveries that already have a receipt or a dead letter, and parks those that must wait behind a dead letter with
+//! the same key.
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::{
+    blocked_error,
+    item::{Item, ItemState},
+    worker::Worker,
+};
+use db::{Arg, Error};
+use dead_letters::{hold::BatchDeadLetters, letter_id};
+use model::event::DeliveryId;
+
+/// The stored receipts and dead letters that are relevant to a batch.
+#[derive(Default)]
+struct PriorOutcomes {
+    receipts: FxHashSet<DeliveryId>,
+    letters: BatchDeadLetters,
+    /// The partition keys with a parked delivery in this batch, each with the earliest dead letter ordinal among them.
+    parked: FxHashMap<String, i64>,
+}
+
+impl Worker {
+    /// Marks the items that must not be sent. It runs one query for receipts and blocked keys, and a second for dead letters
+    /// only if a key has any.
+    pub(super) async fn skip_known(&self, items: &mut [Item]) -> Result<(), Error> {
+        let keys = Arg::rows(items.iter().map(|item| (&item.delivery.id, &item.delivery.event.partitionkey)));
+        let sql = "SELECT 'r', delivery_id FROM {rows} CROSS JOIN receipt WHERE delivery_id = value ->> 0 \
+                   UNION ALL SELECT 'p', k.name FROM (SELECT DISTINCT value ->> 1 AS name FROM {rows}) AS k \
+                   WHERE (SELECT place FROM dead WHERE partition_key = k.name AND stage = 'deliver' AND subscription = $2 \
+                   ORDER BY state, place LIMIT 1) IS NOT NULL";
+        let rows = self.store.read(sql, &[keys, self.subscription.as_str().into()]).await?;
+        let mut known = PriorOutcomes {
+            receipts: rows.iter().filter(|row| row.str(0) == "r").map(|row| row.str(1).into()).collect(),
+            ..PriorOutcomes::default()
+        };
+        let with_letters: FxHashSet<&str> = rows.iter().filter(|row| row.str(0) == "p").map(|row| row.str(1)).collect();
+        if !with_letters.is_empty() {
+            let batch = items.iter().map(|item| (item.delivery.event.partitionkey.as_str(), item.delivery.event.id.as_str()));
+            let batch: Vec<(&str, &str)> = batch.filter(|(key, _)| with_letters.contains(key)).collect();
+            known.letters = BatchDeadLetters::look_up(&self.store, "deliver", self.subscription.as_str(), &batch).await?;
+        }
+        for item in items {
+            self.classify_item(item, &mut known);
+        }
+        Ok(())
+    }
+
+    /// Classifies one item as already delivered, already dead-lettered, blocked behind a dead letter, or due. Must be called
+    /// in batch order.
+    fn classify_item(&self, item: &mut Item, known: &mut PriorOutcomes) {
+        let event = &item.delivery.event;
+        let key = event.partitionkey.as_str();
+        let mut letters = known.letters.of_event(key, event.id.as_str()).iter();
+        item.letter = letters.find(|held| held.id == letter_id(event, "deliver", self.subscription.as_str())).cloned();
+        // Inserting the id also deduplicates a delivery that occurs twice in the batch.
+        let received = !known.receipts.insert(item.delivery.id.clone());
+        // Either the message was dead-lettered but its acknowledgement was lost, or its replay was stopped after publishing.
+        let aside = item.letter.as_ref().is_some_and(|letter| matches!(letter.state.as_str(), "parked" | "discarded"));
+        // A dead letter must not wait for a newer one that precedes it in the queue. The newer one waits for it, so they
+        // would deadlock.
+        let turn = item.letter.as_ref().map_or(i64::MAX, |letter| letter.place);
+        if received || aside {
+            item.state = ItemState::Known;
+        } else if matches!(item.state, ItemState::Due)
+            && (known.parked.get(key).is_some_and(|first| *first <= turn) || known.letters.is_held(key, item.letter.as_ref()))
+        {
+            item.state = ItemState::Parked(blocked_error());
+        }
+        if let Some(letter) = item.letter.as_ref().filter(|_| !aside) {
+            known.letters.mark_replayed(key, letter);
+        }
+        if matches!(item.state, ItemState::Parked(_)) {
+            let first = known.parked.entry(key.to_owned()).or_insert(turn);
+            *first = turn.min(*first);
+        }
+    }
+}

@@ -1,0 +1,271 @@
+//! The delivery loop for one receiver: consume, skip duplicates, deliver in order, commit receipts, acknowledge.
+
+use std::{
+    ops::Range,
+    panic::AssertUnwindSafe,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use async_trait::async_trait;
+use futures_util::FutureExt;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    egress,
+    item::{Item, ItemState, open},
+    lane::Lane,
+    linger::Linger,
+    metrics,
+};
+use bus::{Bus, Consumer, Queue, Received, Settle, Tag};
+use control::{ControlView, PauseTarget};
+use db::{Error, Store};
+use ledger::chain::Chain;
+use model::{
+    agreements::Agreements,
+    clock,
+    event::{Delivery, Disposition, Outcome, SubscriptionId},
+};
+use poison::{
+    BatchTriage, PoisonTracker,
+    probe::ProbeCommand,
+    work::{Handler, RETRY_DELAY, work},
+};
+use settings::keys::Keys;
+use telemetry::{
+    export::{self, SpanTiming},
+    record,
+    stage::{self, Stage},
+};
+
+/// The maximum delay between retries, even if `Retry-After` asks for more.
+const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+
+/// How long a batch waits for an unavailable receiver before it is requeued. Brokers take back messages that stay
+/// unacknowledged too long (RabbitMQ after 30 minutes), which would look like a crash.
+const MAX_HOLD: Duration = Duration::from_secs(1500);
+/// The shorter wait before requeueing when only deliveries with suspect keys remain, so that other deliveries can proceed.
+const MAX_HOLD_SUSPECT: Duration = Duration::from_secs(10);
+/// If requeued messages have not returned after this time, another process has taken them over.
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for the next member of a stored webhook batch before it is considered lost.
+const MEMBER_WAIT: Duration = Duration::from_secs(10);
+
+/// The consumer that delivers one receiver's queue through its lane and writes its ledger chain.
+pub struct Worker {
+    pub subscription: SubscriptionId,
+    pub lane: Lane,
+    pub bus: Arc<dyn Bus>,
+    pub store: Store,
+    pub keys: Keys,
+    /// The agreements, checked before each attempt because one may expire while a delivery waits.
+    pub agreements: Arc<Agreements>,
+    pub child: Option<ProbeCommand>,
+    pub prefetch: u16,
+    /// How long a batch waits for more deliveries.
+    pub linger: Linger,
+    /// The operator's pause requests, which say whether this receiver is paused.
+    pub orders: ControlView,
+}
+
+/// A worker's state for one consumer connection, with the ledger chain for its receipts.
+struct Session<'a> {
+    worker: &'a Worker,
+    chain: Chain,
+    cancel: &'a CancellationToken,
+}
+
+#[async_trait]
+impl Handler for Session<'_> {
+    async fn handle(
+        &mut self,
+        batch: &[Received],
+        part: Range<usize>,
+        trial: &BatchTriage<'_>,
+    ) -> Result<Vec<(Tag, Settle)>, Error> {
+        self.worker.deliver(&mut self.chain, batch, part, trial, self.cancel).await
+    }
+
+    fn repeats(&self, _: usize, error: &Error) {
+        tracing::warn!(subscription = %self.worker.subscription, %error, "the batch is tried again");
+        record::batch_repeated(Stage::Deliver);
+    }
+}
+
+impl Worker {
+    /// Runs until cancelled, and recreates the consumer after a failure or panic.
+    pub async fn run(self, cancel: CancellationToken) {
+        metrics::circuit(&self.lane);
+        while !cancel.is_cancelled() {
+            if self.is_paused() {
+                metrics::reset_circuit_gauge(&self.lane);
+                clock::pause(RETRY_DELAY, &cancel).await;
+                continue;
+            }
+            let ended = AssertUnwindSafe(self.session(&cancel)).catch_unwind().await;
+            if let Err(reason) = ended.unwrap_or_else(|_| Err("a delivery made it panic".to_owned())) {
+                tracing::warn!(subscription = %self.subscription, reason, "the lane starts again");
+                record::batch_repeated(Stage::Deliver);
+                metrics::reset_circuit_gauge(&self.lane);
+                clock::pause(RETRY_DELAY, &cancel).await;
+            }
+        }
+    }
+
+    fn is_paused(&self) -> bool {
+        self.orders.is_paused(PauseTarget::Partner, self.subscription.as_str())
+    }
+
+    async fn session(&self, cancel: &CancellationToken) -> Result<(), String> {
+        let chain = Chain::open(&self.store, &format!("deliver.{}", self.subscription), Arc::clone(&self.keys.ledger))
+            .await
+            .map_err(|error| error.to_string())?
+            .packing(self.keys.packs());
+        let mut session = Session { worker: self, chain, cancel };
+        let mut watch =
+            PoisonTracker::open(&self.store, "deliver", self.child.as_ref()).await.map_err(|error| error.to_string())?;
+        let mut consumer = self
+            .bus
+            .consume(&Queue::Deliver(self.subscription.clone()), self.prefetch)
+            .await
+            .map_err(|error| error.to_string())?;
+        let mut idle_since = Some(Instant::now());
+        while !cancel.is_cancelled() && !self.is_paused() {
+            let mut batch =
+                self.linger.batch(self.lane.batch_size(), consumer.as_mut(), cancel).await.map_err(|error| error.to_string())?;
+            self.fetch_missing_members(&mut batch, consumer.as_mut()).await?;
+            idle_since = idle_since.filter(|_| batch.is_empty());
+            if idle_since.is_some_and(|since| since.elapsed() > TAKEOVER_TIMEOUT) {
+                metrics::reset_circuit_gauge(&self.lane);
+            }
+            let given_back =
+                work(&mut session, &mut watch, consumer.as_mut(), &batch, cancel).await.map_err(|error| error.to_string())?;
+            if given_back && !cancel.is_cancelled() {
+                // End the session, because only closing the consumer returns its messages on every broker.
+                tracing::debug!(subscription = %self.subscription, "what the receiver does not take is handed back for a moment");
+                return Ok(());
+            }
+        }
+        Ok(())
+    }
+
+    /// Consumes further messages until each stored webhook batch among `batch` is complete. After a restart the bus may hand out
+    /// the members of a batch in other portions than before.
+    async fn fetch_missing_members(&self, batch: &mut Vec<Received>, consumer: &mut dyn Consumer) -> Result<(), String> {
+        while batch.len() < usize::from(self.prefetch) {
+            let ids: Vec<&str> = batch.iter().map(|received| received.id.as_str()).collect();
+            let missing = self.lane.missing_members(&ids).await.map_err(|error| error.to_string())?;
+            if missing == 0 {
+                break;
+            }
+            let more =
+                consumer.next(missing.max(self.lane.batch_size()), MEMBER_WAIT).await.map_err(|error| error.to_string())?;
+            if more.is_empty() {
+                break;
+            }
+            batch.extend(more);
+        }
+        Ok(())
+    }
+
+    /// Delivers part of a batch and returns the verdicts. If the receiver is unavailable, it waits and retries in place to
+    /// preserve order.
+    async fn deliver(
+        &self,
+        chain: &mut Chain,
+        batch: &[Received],
+        part: Range<usize>,
+        trial: &BatchTriage<'_>,
+        cancel: &CancellationToken,
+    ) -> Result<Vec<(Tag, Settle)>, Error> {
+        let mut items: Vec<Item> = part.clone().map(|index| open(batch[index].clone(), trial.culprit(index).cloned())).collect();
+        self.skip_known(&mut items).await?;
+        self.refresh_keys(&mut items).await?;
+        let (held_since, mut waited) = (Instant::now(), false);
+        loop {
+            self.park_expired(&mut items).await?;
+            // The receiver may have been paused while this batch was collected or waited. Due deliveries are then requeued.
+            let wait = if self.is_paused() { None } else { self.attempt(&mut items).await };
+            let lap = SpanTiming::begin();
+            self.commit(chain, &items).await?;
+            self.trace_receipts(&items, lap.end());
+            match wait {
+                Some(wait) if !cancel.is_cancelled() && !self.is_paused() && held_since.elapsed() < self.hold(&items) => {
+                    // Mark committed items, so that the next round does not commit them again.
+                    mark_committed(&mut items);
+                    if !std::mem::replace(&mut waited, true) {
+                        // Clear the attempt counts, since these messages caused no crash. Restarts during the receiver's
+                        // outage must not count against them.
+                        trial.clear_attempts(batch, &part).await?;
+                    }
+                    clock::pause(wait, cancel).await;
+                }
+                _ => break,
+            }
+        }
+        trial.clear_attempts(batch, &part).await?;
+        Ok(items.iter().map(|item| (item.received.tag, verdict(item))).collect())
+    }
+
+    fn hold(&self, items: &[Item]) -> Duration {
+        let mut due = items.iter().filter(|item| matches!(item.state, ItemState::Due));
+        let doubted = due.all(|item| self.lane.is_suspect(&item.delivery.event.partitionkey));
+        if doubted { MAX_HOLD_SUSPECT } else { MAX_HOLD - self.linger.longest() }
+    }
+
+    /// Attempts all due deliveries. Returns the delay before retrying, if any remain.
+    async fn attempt(&self, items: &mut [Item]) -> Option<Duration> {
+        let due: Vec<usize> = (0..items.len()).filter(|index| matches!(items[*index].state, ItemState::Due)).collect();
+        if due.is_empty() {
+            return None;
+        }
+        let deliveries: Vec<Delivery> = due.iter().map(|index| items[*index].delivery.clone()).collect();
+        let step = stage::StageSpan::new(Stage::Deliver)
+            .subscription(&self.subscription)
+            .records(due.len())
+            .first(deliveries.first().map(|first| &*first.event));
+        let lap = SpanTiming::begin();
+        let outcomes = step.run(self.lane.deliver(&deliveries)).await;
+        metrics::export_spans(&self.lane, &deliveries, &outcomes, lap.end());
+        metrics::record_outcomes(&self.lane, &outcomes);
+        let mut wait = None;
+        for (index, outcome) in due.into_iter().zip(outcomes) {
+            match outcome {
+                Outcome::Delivered { receipt } => items[index].state = ItemState::Delivered(receipt),
+                Outcome::Refused(fault) => {
+                    // With these codes the partner did not reject the delivery. The lane gave up waiting for a response.
+                    items[index].is_unconfirmed = egress::OUTCOME_UNKNOWN.contains(&fault.code);
+                    items[index].state = ItemState::Parked(fault);
+                }
+                Outcome::Unavailable { fault, retry_after } => {
+                    items[index].was_tried = true;
+                    tracing::debug!(subscription = %self.subscription, code = %fault.code, "the receiver is not available");
+                    wait = wait.max(Some(retry_after.unwrap_or(RETRY_DELAY).min(LONGEST_PAUSE)));
+                }
+            }
+        }
+        wait
+    }
+
+    fn trace_receipts(&self, items: &[Item], lap: SpanTiming) {
+        let proven = items.iter().filter(|item| matches!(item.state, ItemState::Delivered(_)));
+        export::receipts(&self.subscription, proven.map(|item| (&*item.delivery.event, &item.delivery.id)), lap);
+    }
+}
+
+/// Converts an item's disposition into an ack or requeue. This is the only place that does so. Parked deliveries are already
+/// stored by now.
+fn verdict(item: &Item) -> Settle {
+    match item.disposition() {
+        Disposition::Accept | Disposition::Park(_) | Disposition::Reject(_) => Settle::Ack,
+        Disposition::Retry => Settle::Requeue,
+    }
+}
+
+fn mark_committed(items: &mut [Item]) {
+    for item in items.iter_mut().filter(|item| !matches!(item.state, ItemState::Due)) {
+        item.state = ItemState::Known;
+        item.letter = None;
+    }
+}

@@ -1,0 +1,52 @@
+//! Fsyncs local lake files. The local object store does not call `fsync`, and a record may be acked only once it survives a
+//! power cut. Real object stores need nothing.
+
+use std::{
+    collections::HashSet,
+    fs::File,
+    io,
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use deltalake_core::logstore::object_store::path::Path;
+use url::Url;
+
+use files::durable::flush_folder;
+
+/// Fsyncs the files of a local table. Does nothing for an object store.
+#[derive(Debug, Clone)]
+pub(super) struct FileSyncer {
+    root: Option<PathBuf>,
+    /// Directories whose entries in their parents have already been flushed.
+    entered: Arc<Mutex<HashSet<PathBuf>>>,
+}
+
+impl FileSyncer {
+    pub(super) fn of(table: &Url) -> Self {
+        let root = if table.scheme() == "file" { table.to_file_path().ok() } else { None };
+        Self { root, entered: Arc::default() }
+    }
+
+    /// Fsyncs a new file and its directory. For a new directory, also its ancestors up to the lake's root.
+    pub(super) async fn flush(&self, path: &Path) -> io::Result<()> {
+        let Some(root) = self.root.clone() else { return Ok(()) };
+        let (path, entered) = (path.clone(), Arc::clone(&self.entered));
+        let work = move || {
+            let file = root.join(path.as_ref());
+            File::open(&file)?.sync_all()?;
+            let Some(folder) = file.parent() else { return Ok(()) };
+            flush_folder(folder)?;
+            if entered.lock().unwrap_or_else(PoisonError::into_inner).contains(folder) {
+                return Ok(());
+            }
+            let above = root.parent().unwrap_or(&root);
+            for folder in folder.ancestors().skip(1).take_while(|folder| folder.starts_with(above)) {
+                flush_folder(folder)?;
+            }
+            entered.lock().unwrap_or_else(PoisonError::into_inner).insert(folder.to_owned());
+            Ok(())
+        };
+        tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
+    }
+}

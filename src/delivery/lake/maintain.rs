@@ -1,0 +1,134 @@
+//! Table maintenance: checkpoints, compaction and sweeps (vacuum). A failure in one table or partition does not stop the
+//! others.
+
+use tokio::sync::Mutex;
+
+use super::{
+    LakeOptions, checkpoint,
+    compact::{self, Compacted},
+    compaction_plan,
+    error::Error,
+    sweep,
+    table::Table,
+    write::Writer,
+};
+use model::clock;
+
+/// The delay before a failed sweep is retried: one hour.
+const SWEEP_RETRY_MS: i64 = 3_600_000;
+
+/// The result of one maintenance round.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MaintenanceReport {
+    /// At most one merge for each table.
+    pub compacted: Vec<Compacted>,
+    /// Datasets whose log got a checkpoint.
+    pub checkpoints: Vec<String>,
+    /// Files removed because no version within the retention refers to them.
+    pub removed: usize,
+    /// The number of old batches pruned from the intent log.
+    pub forgotten: u64,
+}
+
+/// One maintenance round over all tables.
+pub(super) struct MaintenanceRound<'a> {
+    options: &'a LakeOptions,
+    sweeps: bool,
+    done: MaintenanceReport,
+    failures: Vec<Error>,
+}
+
+impl<'a> MaintenanceRound<'a> {
+    pub(super) fn new(options: &'a LakeOptions, sweeps: bool) -> Self {
+        Self { options, sweeps, done: MaintenanceReport::default(), failures: Vec::new() }
+    }
+
+    /// Maintains one table. Returns false if any step failed.
+    pub(super) async fn table(&mut self, writer: &Mutex<Writer>) -> bool {
+        let before = self.failures.len();
+        self.maintain_table(writer).await;
+        self.failures.len() == before
+    }
+
+    /// Checkpoints, compacts and, if due, sweeps a table. Skips a table that was never written to.
+    async fn maintain_table(&mut self, writer: &Mutex<Writer>) {
+        let Some(table) = self.collect_error(fresh(writer).await).filter(|table| table.version() > Some(0)) else { return };
+        if self.collect_error(checkpoint::write(&table, self.options.checkpoint_every).await) == Some(true) {
+            self.done.checkpoints.push(table.dataset.clone());
+        }
+        let files = self.collect_error(table.files().await).unwrap_or_default();
+        for day in compaction_plan::due(files, self.options) {
+            if let Some(merged) = self.collect_error(compact::compact(writer, &day, self.options.target_bytes).await).flatten() {
+                self.done.compacted.push(merged);
+                break;
+            }
+        }
+        if self.sweeps {
+            let swept = swept(writer, self.options).await;
+            let Some(swept) = self.collect_error(swept) else { return };
+            self.done.removed += swept.removed;
+            writer.lock().await.history = swept.history;
+        }
+    }
+
+    /// Finishes the round with the result of pruning the intent log.
+    pub(super) fn end(mut self, forgotten: Result<u64, Error>) -> (MaintenanceReport, Vec<Error>) {
+        self.done.forgotten = self.collect_error(forgotten).unwrap_or_default();
+        (self.done, self.failures)
+    }
+
+    fn collect_error<T>(&mut self, result: Result<T, Error>) -> Option<T> {
+        result.map_err(|error| self.failures.push(error)).ok()
+    }
+}
+
+/// Returns a refreshed snapshot of the table. Holding it does not block deliveries.
+async fn fresh(writer: &Mutex<Writer>) -> Result<Table, Error> {
+    let mut writer = writer.lock().await;
+    writer.reopen_if_replaced().await?;
+    writer.table.refresh().await?;
+    writer.table.reject_unsupported_features()?;
+    Ok(writer.table.clone())
+}
+
+/// Sweeps a table based on its freshly read log. Spares the days with missing rows, because unreferenced files may be their
+/// only copy.
+async fn swept(writer: &Mutex<Writer>, options: &LakeOptions) -> Result<sweep::SweepResult, Error> {
+    // Move the writer to this round's checkpoint, because the sweep may delete the log entries that its state is based on.
+    let mut table = fresh(writer).await?;
+    let (book, app_id) = {
+        let writer = writer.lock().await;
+        (writer.book.clone(), writer.app_id.clone())
+    };
+    // Read the intent log first, so that a concurrent commit is not mistaken for a missing batch.
+    let (done, _) = book.last_done(&app_id).await?;
+    // Cached state may be based on another log, such as one under the mount point before the share was mounted.
+    table.reload_from_log().await?;
+    let found = table.transaction(&app_id).await?;
+    let lost = book.lost_range(&app_id, found, done).await?;
+    // Merges of the previous week may be lost too, and a batch recorded before midnight may be written after it.
+    let spared =
+        lost.map(|(from, to)| clock::day_of((from - compaction_plan::WEEK_MS).max(0))..=clock::day_of(to + clock::DAY_MS));
+    sweep::sweep(&table, options, spared).await
+}
+
+/// When the next sweep is due, in Unix milliseconds. The first round always sweeps, because a process may not live for a
+/// whole interval.
+#[derive(Default)]
+pub(super) struct SweepSchedule(i64);
+
+impl SweepSchedule {
+    pub(super) fn is_due(&mut self, options: &LakeOptions) -> bool {
+        let now = clock::millis();
+        let due = now >= self.0;
+        if due {
+            self.0 = now.saturating_add(i64::try_from(options.sweep_every.as_millis()).unwrap_or(i64::MAX));
+        }
+        due
+    }
+
+    /// Schedules an earlier sweep after a failure, so that the alert lasts only as long as the problem.
+    pub(super) fn retry_soon(&mut self) {
+        self.0 = self.0.min(clock::millis() + SWEEP_RETRY_MS);
+    }
+}

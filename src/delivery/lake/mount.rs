@@ -1,0 +1,55 @@
+//! Detects a lake whose share is not mounted.
+//!
+//! A bare mount point looks like a new, empty lake. Rows written there would get a receipt and then be hidden by the share. So the
+//! database remembers that the lake has tables, and the hub does not start a second lake unless an operator asks for it.
+
+use std::path::Path;
+
+use url::Url;
+
+use super::{
+    error::{Error, NOT_MOUNTED},
+    location::parse,
+};
+use db::{Arg, Store};
+use errors::{Fault, Faults};
+
+/// An empty file of this name in the lake's folder allows the hub to start a new lake there.
+const MARKER: &str = ".civilhub";
+
+/// Checks that a local lake is there, if this hub has ever opened one. It creates nothing.
+///
+/// # Errors
+/// [`NOT_MOUNTED`], an invalid `root`, or a database failure.
+pub async fn check_mounted(root: &str, store: &Store) -> Result<(), Error> {
+    let Some(folder) = local_folder(&parse(root)?) else { return Ok(()) };
+    let datasets = store.read_if_there("lake_table", "SELECT dataset FROM lake_table", &[]).await?;
+    if datasets.is_empty() || exists(&folder.join(MARKER)).await {
+        return Ok(());
+    }
+    for dataset in &datasets {
+        if exists(&folder.join(dataset.str(0)).join("_delta_log")).await {
+            return Ok(());
+        }
+    }
+    let hint = format!(
+        "mount its share or correct `lake.url`; to start a new lake in this folder, create an empty file `{MARKER}` in it"
+    );
+    let fault = Fault::new(NOT_MOUNTED, "the lake's folder has none of the tables that this hub has created");
+    Err(Faults(vec![fault.in_file(folder.display().to_string()).hint(hint)]).into())
+}
+
+/// Records that the tables of these datasets exist.
+pub(super) async fn record_tables(store: &Store, datasets: impl Iterator<Item = &str>) -> Result<(), Error> {
+    let sql = "INSERT INTO lake_table (dataset) SELECT value ->> 0 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
+    store.write(sql, &[Arg::rows(datasets)]).await?;
+    Ok(())
+}
+
+fn local_folder(root: &Url) -> Option<std::path::PathBuf> {
+    root.to_file_path().ok().filter(|_| root.scheme() == "file")
+}
+
+async fn exists(path: &Path) -> bool {
+    tokio::fs::try_exists(path).await.unwrap_or(false)
+}

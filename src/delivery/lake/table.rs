@@ -1,0 +1,273 @@
+//! One Delta table, with its state cached and updated incrementally.
+//!
+//! The log is not replayed for each batch. When the outcome of an operation is unknown, the state is dropped and reloaded at
+//! the next use.
+
+mod log;
+mod open;
+mod retention;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use deltalake_core::{
+    DeltaTable, DeltaTableError,
+    kernel::LogicalFileView,
+    kernel::{
+        Action, Transaction,
+        transaction::{CommitBuilder, CommitProperties, PROTOCOL, TransactionError},
+    },
+    logstore::{
+        commit_uri_from_version,
+        object_store::{Error as StorageError, ObjectStoreExt as _, path::Path},
+    },
+    protocol::{DeltaOperation, SaveMode},
+    table::state::DeltaTableState,
+};
+
+use super::{
+    columns::INGEST_DATE,
+    durable::FileSyncer,
+    error::{Error, FOREIGN_FEATURE},
+};
+use errors::{Fault, Faults};
+
+/// The timeout multiplier for operations that read a whole table.
+const LONG_TIMEOUT_FACTOR: u32 = 20;
+
+/// One table and its loaded state.
+#[derive(Clone)]
+pub(super) struct Table {
+    pub dataset: String,
+    pub delta: DeltaTable,
+    durable: FileSyncer,
+    /// The version and content of the last commit read from a local directory, which identify its log. The library would
+    /// apply its state to any other log.
+    ///
+    /// Device and inode cannot be used: they change on some shares, and a new directory can reuse them.
+    end: Option<(u64, Bytes)>,
+    limit: Duration,
+}
+
+/// Awaits a storage operation with a timeout.
+pub(super) async fn limited<T>(dataset: &str, limit: Duration, work: impl Future<Output = T>) -> Result<T, Error> {
+    let timed_out = |_| Error::TimedOut { dataset: dataset.to_owned(), seconds: limit.as_secs() };
+    tokio::time::timeout(limit, work).await.map_err(timed_out)
+}
+
+/// Updates the state to the end of the log and caches its file list, which maintenance would otherwise reread every minute.
+async fn update(delta: &mut DeltaTable) -> Result<(), DeltaTableError> {
+    delta.update_state().await?;
+    delta.state = Some(DeltaTableState::new(delta.eager_snapshot().await?));
+    Ok(())
+}
+
+impl Table {
+    /// Loads the commits that any writer has made since the last refresh.
+    pub(super) async fn refresh(&mut self) -> Result<(), Error> {
+        let mut delta = self.delta.clone();
+        if !self.is_log_complete().await? {
+            delta.state = None;
+        }
+        let read = self.limited(update(&mut delta)).await?;
+        read.map_err(|error| self.error(error))?;
+        self.remember_last_commit(delta.version()).await?;
+        self.delta = delta;
+        Ok(())
+    }
+
+    /// Reloads the state from the log from scratch, as a reader would.
+    pub(super) async fn reload_from_log(&mut self) -> Result<(), Error> {
+        let mut delta = self.delta.clone();
+        delta.state = None;
+        let read = self.with_long_timeout(update(&mut delta)).await?;
+        read.map_err(|error| self.error(error))?;
+        self.delta = delta;
+        Ok(())
+    }
+
+    /// Returns whether the log at the table's path is still the one that was read. Mounting or unmounting a share replaces
+    /// it.
+    pub(super) async fn is_in_place(&self) -> Result<bool, Error> {
+        let Some((version, text)) = &self.end else { return Ok(true) };
+        Ok(self.entry(*version).await?.as_ref() == Some(text))
+    }
+
+    /// Checks before a commit that the new file and the log are both still in place. A copy of the table may have only the
+    /// log.
+    pub(super) async fn confirm(&self, file: &Path) -> Result<(), Error> {
+        if self.end.is_none() {
+            return Ok(());
+        }
+        let store = self.delta.object_store();
+        self.limited(store.head(file)).await?.map_err(|error| Error::reason(&self.dataset, error))?;
+        self.refuse_other_log().await
+    }
+
+    async fn remember_last_commit(&mut self, version: Option<u64>) -> Result<(), Error> {
+        let Some(version) = version.filter(|_| self.delta.table_url().scheme() == "file") else { return Ok(()) };
+        let text = self.entry(version).await?;
+        // Check afterwards, so that the old and the new commit are known to be from the same log.
+        self.refuse_other_log().await?;
+        self.end = text.map(|text| (version, text));
+        Ok(())
+    }
+
+    async fn refuse_other_log(&self) -> Result<(), Error> {
+        if self.is_in_place().await? { Ok(()) } else { Err(Error::reason(&self.dataset, "another log has taken its place")) }
+    }
+
+    /// Returns the content of a commit file, or `None` if it is missing.
+    async fn entry(&self, version: u64) -> Result<Option<Bytes>, Error> {
+        let (store, path) = (self.delta.object_store(), commit_uri_from_version(Some(version)));
+        let read = async { store.get(&path).await?.bytes().await };
+        match self.limited(read).await? {
+            Ok(text) => Ok(Some(text)),
+            Err(StorageError::NotFound { .. }) => Ok(None),
+            Err(error) => Err(Error::reason(&self.dataset, error)),
+        }
+    }
+
+    /// Reloads the state if an earlier operation dropped it.
+    async fn loaded(&mut self) -> Result<(), Error> {
+        if self.delta.state.is_none() { self.refresh().await } else { Ok(()) }
+    }
+
+    /// Fails if another engine enabled a writer feature that the hub does not support.
+    ///
+    /// This includes two that the library accepts: deletion vectors, whose deleted rows a merge would restore, and
+    /// catalog-managed commits, because the hub has no catalog.
+    pub(super) fn reject_unsupported_features(&self) -> Result<(), Error> {
+        let Some(state) = &self.delta.state else { return Ok(()) };
+        let has = |feature| state.protocol().writer_features().into_iter().flatten().any(|one| one.to_string() == feature);
+        let features = match PROTOCOL.can_write_to(state) {
+            Err(error) => error.to_string(),
+            Ok(()) if has("deletionVectors") => "deletion vectors".to_owned(),
+            Ok(()) if has("catalogManaged") => "commits through a catalog".to_owned(),
+            Ok(()) => return Ok(()),
+        };
+        let message = format!("the table of `{}` has features of Delta that the hub cannot write ({features})", self.dataset);
+        let hint = "stop the hub and put its `_delta_log` back as it was before them, or move the table out of the lake";
+        Err(Faults(vec![Fault::new(FOREIGN_FEATURE, message).hint(hint)]).into())
+    }
+
+    pub(super) fn version(&self) -> Option<u64> {
+        self.delta.version()
+    }
+
+    /// The last transaction number of an application id; 0 for none.
+    pub(super) async fn transaction(&self, app_id: &str) -> Result<i64, Error> {
+        let state = self.delta.state().map_err(|error| self.error(error))?;
+        let log = self.delta.log_store();
+        let found = self.limited(state.transaction_version(log.as_ref(), app_id)).await?;
+        Ok(found.map_err(|error| self.error(error))?.unwrap_or(0))
+    }
+
+    /// Appends with an application transaction and returns the new version. Concurrent appends by others are allowed.
+    ///
+    /// Returns [`Error::Conflict`] after a concurrent commit with the same application id, or after a column change, past
+    /// which the library does not check for a fence.
+    pub(super) async fn append(&mut self, actions: Vec<Action>, transaction: Transaction) -> Result<u64, Error> {
+        let write =
+            DeltaOperation::Write { mode: SaveMode::Append, partition_by: Some(vec![INGEST_DATE.to_owned()]), predicate: None };
+        match self.commit(actions, write, properties().with_application_transaction(transaction)).await? {
+            Ok(version) => Ok(version),
+            Err(TransactionError::CommitConflict(_) | TransactionError::MaxCommitAttempts(_)) => {
+                self.delta.state = None;
+                Err(Error::Conflict { dataset: self.dataset.clone() })
+            }
+            Err(error) => Err(Error::table(&self.dataset, error)),
+        }
+    }
+
+    /// Commits a compaction on exactly the loaded version, and returns `None` on a conflict. The library's own check misses
+    /// two rewrites that remove the same file.
+    pub(super) async fn rewrite(
+        &mut self,
+        actions: Vec<Action>,
+        target_bytes: u64,
+        transaction: Transaction,
+    ) -> Result<Option<u64>, Error> {
+        let optimize = DeltaOperation::Optimize { predicate: None, target_size: i64::try_from(target_bytes).unwrap_or(i64::MAX) };
+        let properties = properties().with_max_retries(0).with_application_transaction(transaction);
+        match self.commit(actions, optimize, properties).await? {
+            Ok(version) => Ok(Some(version)),
+            Err(TransactionError::CommitConflict(_) | TransactionError::MaxCommitAttempts(_)) => Ok(None),
+            Err(error) => Err(Error::table(&self.dataset, error)),
+        }
+    }
+
+    /// Makes one commit. The inner error is a rejected transaction. The outer error means that the outcome is unknown or the
+    /// storage failed.
+    async fn commit(
+        &mut self,
+        actions: Vec<Action>,
+        operation: DeltaOperation,
+        properties: CommitProperties,
+    ) -> Result<Result<u64, TransactionError>, Error> {
+        self.loaded().await?;
+        let log = self.delta.log_store();
+        let committed = {
+            let state = self.delta.state().map_err(|error| self.error(error))?;
+            let commit = CommitBuilder::from(properties).with_actions(actions).build(Some(state), log, operation);
+            let write = async { commit.into_prepared_commit_future().await?.await };
+            self.limited(write).await
+        };
+        let committed = match committed {
+            Ok(Ok(committed)) => committed,
+            Ok(Err(DeltaTableError::Transaction { source })) => return Ok(Err(source)),
+            failed => {
+                self.delta.state = None;
+                failed?.map_err(|error| self.error(error))?;
+                return Err(Error::Conflict { dataset: self.dataset.clone() });
+            }
+        };
+        let version = committed.version;
+        // The rows are now in the table. A failure from here on leaves the batch pending, and recovery finds it.
+        self.flush_commit(version).await?;
+        // Reload the commit, so that no receipt is issued for an unreadable one.
+        self.delta.state = None;
+        let done = self.limited(committed.into_future()).await?.map_err(|error| self.error(error))?;
+        self.delta.state = Some(done.snapshot);
+        self.remember_last_commit(Some(version)).await?;
+        Ok(Ok(version))
+    }
+
+    /// Fsyncs a commit file.
+    pub(super) async fn flush_commit(&self, version: u64) -> Result<(), Error> {
+        self.flush(&commit_uri_from_version(Some(version))).await
+    }
+
+    /// Fsyncs a file of the table.
+    pub(super) async fn flush(&self, file: &Path) -> Result<(), Error> {
+        self.limited(self.durable.flush(file)).await?.map_err(|error| Error::reason(&self.dataset, error))
+    }
+
+    /// Returns the total size of the table's current data files in bytes, or 0 if they cannot be listed.
+    pub(super) async fn bytes(&self) -> i64 {
+        self.files().await.map_or(0, |files| files.iter().map(LogicalFileView::size).sum())
+    }
+
+    /// Returns the table's current data files.
+    pub(super) async fn files(&self) -> Result<Vec<LogicalFileView>, Error> {
+        let state = self.with_long_timeout(self.delta.eager_snapshot()).await?.map_err(|error| self.error(error))?;
+        Ok(state.log_data().iter().collect())
+    }
+
+    pub(super) async fn with_long_timeout<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {
+        limited(&self.dataset, self.limit * LONG_TIMEOUT_FACTOR, work).await
+    }
+
+    pub(super) async fn limited<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {
+        limited(&self.dataset, self.limit, work).await
+    }
+
+    pub(super) fn error(&self, error: DeltaTableError) -> Error {
+        Error::table(&self.dataset, error)
+    }
+}
+
+/// Returns commit properties without checkpoints or log cleanup, which [`super::maintain`] does.
+fn properties() -> CommitProperties {
+    CommitProperties::default().with_create_checkpoint(false).with_cleanup_expired_logs(Some(false))
+}

@@ -1,0 +1,276 @@
+//! Writes a batch to a table exactly once, using an intent log.
+//!
+//! The steps are: look up, encode, claim, upload, commit, mark. The batch is recorded in the database before the commit, with
+//! a transaction number of the writer's application id.
+//!
+//! Any writer that finds a pending batch looks for that number in the table. If it is there, the batch is done. Otherwise the
+//! writer commits a fence and deletes the batch. The fence is an empty commit that repeats the table's last number. It takes
+//! the log entry of a late commit, so a writer that is still alive fails.
+
+use std::{collections::HashMap, sync::Arc};
+
+use deltalake_core::{
+    arrow::array::RecordBatch,
+    kernel::{Action, Transaction},
+    logstore::object_store::{ObjectStoreExt as _, path::Path},
+};
+use futures_util::FutureExt as _;
+use tokio::sync::OwnedMutexGuard;
+
+use super::{
+    LakeOptions,
+    columns::Columns,
+    error::{Error, MISSING},
+    file::{self, Stats},
+    intent_log::{Batch, IntentLog},
+    rows::Rows,
+    step::WriteStep,
+    table::Table,
+};
+use model::{
+    clock,
+    event::{Delivery, Outcome},
+};
+
+/// The number of attempts when other writers have claimed part of a batch.
+const ATTEMPTS: usize = 4;
+/// The number of rows converted before yielding to other tasks.
+const ROWS_AT_ONCE: usize = 512;
+
+/// The writer of one table. It handles one batch at a time.
+pub(super) struct Writer {
+    pub table: Table,
+    pub columns: Columns,
+    pub book: IntentLog,
+    pub options: Arc<LakeOptions>,
+    /// `civilhub-<writer>/<dataset>`.
+    pub app_id: String,
+    /// The last transaction number used.
+    pub transaction: i64,
+    /// The table version at which `transaction` was known to be the last number. Maintenance may advance the table without
+    /// checking.
+    pub known_at: Option<u64>,
+    /// An upper bound on the `row_taken_at` of written rows, in Unix milliseconds. It may come from another machine's clock.
+    pub taken_by: i64,
+    /// Bytes of the log and of replaced files, when they were last counted.
+    pub history: i64,
+}
+
+/// A batch converted to Arrow columns.
+struct EncodedBatch {
+    rows: RecordBatch,
+    deliveries: Vec<String>,
+    taken_by: i64,
+}
+
+impl Writer {
+    /// Resolves a pending batch from an earlier run, and loads the last transaction number.
+    pub(super) async fn recover(&mut self) -> Result<(), Error> {
+        // No fence can be written to a table with unsupported features. Leave its batch pending, so that the hub can start.
+        if let Some(open) = self.book.pending(&self.app_id).await?.filter(|_| self.table.reject_unsupported_features().is_ok()) {
+            self.resolve(&open).await?;
+        }
+        let (last, taken_by) = self.book.last_transaction(&self.app_id).await?;
+        self.transaction = self.sync_with_table(&self.app_id.clone()).await?.max(last);
+        self.known_at = self.table.version();
+        self.taken_by = self.taken_by.max(taken_by);
+        Ok(())
+    }
+
+    /// Reopens the table if its log was replaced, and marks the batches that the new log lacks.
+    pub(super) async fn reopen_if_replaced(&mut self) -> Result<(), Error> {
+        if self.table.is_in_place().await? {
+            return Ok(());
+        }
+        // Boxed, because this large and rare future would otherwise enlarge every batch's future.
+        let table = self.table.reopen(&self.columns, &self.options).boxed().await?;
+        self.table = table;
+        self.known_at = None;
+        tracing::warn!(dataset = %self.table.dataset, "the log of a table is not the one that was read, and is read anew");
+        self.sync_with_table(&self.app_id.clone()).await.map(drop)
+    }
+
+    /// Refreshes the table and returns its last transaction number. Marks later committed batches as missing, which is
+    /// possible only before the next commit raises the number.
+    async fn sync_with_table(&mut self, app_id: &str) -> Result<i64, Error> {
+        // Read the intent log first, so that a concurrent commit is not mistaken for a missing batch.
+        let (done, was_missing) = self.book.last_done(app_id).await?;
+        self.table.refresh().await?;
+        let found = self.table.transaction(app_id).await?;
+        if (found < done || was_missing) && self.book.mark_missing(app_id, found, done).await? > 0 {
+            tracing::error!(dataset = %self.table.dataset, code = %MISSING, "the table lacks rows that have a receipt");
+        }
+        Ok(found)
+    }
+
+    /// Resolves a pending batch: marks it done if the table has it, or else commits a fence and deletes it.
+    pub(super) async fn resolve(&mut self, open: &Batch) -> Result<(), Error> {
+        for _ in 0..ATTEMPTS {
+            let found = self.sync_with_table(&open.app_id).await?;
+            if found >= open.txn_version {
+                // The process may have died between the commit and its flush.
+                self.table.flush_commit(self.table.version().unwrap_or_default()).await?;
+                tracing::info!(dataset = %open.dataset, transaction = open.txn_version, "open batch found in the table");
+                return self.book.finish(open, -1).await;
+            }
+            let fence = Transaction::new(&open.app_id, found);
+            match self.table.append(Vec::new(), fence).await {
+                Ok(_) => {
+                    tracing::info!(dataset = %open.dataset, transaction = open.txn_version, "open batch forgotten: not in the table");
+                    return self.book.forget(open).await;
+                }
+                Err(Error::Conflict { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Err(Error::Conflict { dataset: open.dataset.clone() })
+    }
+
+    fn reached(&self, step: WriteStep) -> Result<(), Error> {
+        if self.options.watch.goes_on(step) { Ok(()) } else { Err(Error::Stopped) }
+    }
+
+    /// Returns the batches that already contain some of the deliveries, after resolving pending ones.
+    async fn existing_batches(&mut self, batch: &[&Delivery]) -> Result<HashMap<String, Batch>, Error> {
+        for _ in 0..ATTEMPTS {
+            let known = self.book.batches_of(batch.iter().map(|delivery| delivery.id.as_str())).await?;
+            let mut open: Vec<&Batch> = known.values().filter(|batch| !batch.done).collect();
+            open.sort_by_key(|batch| batch.id);
+            open.dedup();
+            if open.is_empty() {
+                return Ok(known);
+            }
+            for batch in open {
+                self.resolve(batch).await?;
+            }
+        }
+        Err(Error::Conflict { dataset: self.table.dataset.clone() })
+    }
+
+    /// Converts the new deliveries to columns. Invalid ones get a rejection in `outcomes`.
+    async fn encode(&self, batch: &[&Delivery], outcomes: &mut HashMap<String, Outcome>) -> Result<EncodedBatch, Error> {
+        let mut rows = Rows::new(&self.columns, batch.len()).not_before(self.taken_by);
+        let mut deliveries = Vec::with_capacity(batch.len());
+        for part in batch.chunks(ROWS_AT_ONCE) {
+            for delivery in part {
+                let id = delivery.id.as_str();
+                if outcomes.contains_key(id) {
+                    continue;
+                }
+                match rows.push(delivery) {
+                    Ok(()) => {
+                        deliveries.push(id.to_owned());
+                        // A delivery that appears twice in a batch gives one row. The receipt is filled in later.
+                        outcomes.insert(id.to_owned(), Outcome::Delivered { receipt: String::new() });
+                    }
+                    Err(fault) => {
+                        outcomes.insert(id.to_owned(), Outcome::Refused(*fault));
+                    }
+                }
+            }
+            tokio::task::yield_now().await;
+        }
+        debug_assert_eq!(rows.len(), deliveries.len());
+        let taken_by = rows.taken_by();
+        let rows = rows.finish().map_err(|error| Error::reason(&self.table.dataset, error))?;
+        Ok(EncodedBatch { rows, deliveries, taken_by })
+    }
+
+    /// Claims, uploads and commits a batch. Returns `None` if another writer interfered and the caller must retry.
+    async fn commit(&mut self, encoded: &EncodedBatch) -> Result<Option<Batch>, Error> {
+        if !self.table.is_log_complete().await? {
+            // Reload the table from its log, as a reader would.
+            self.table.delta.state = None;
+        }
+        // Clear it first, so that an interrupted check is repeated.
+        self.known_at = self.known_at.filter(|&version| self.table.version() == Some(version));
+        // Never refresh after the claim, because a fence only stops commits based on an earlier state.
+        if self.known_at.is_none() && self.sync_with_table(&self.app_id.clone()).await? > self.transaction {
+            // The intent log would not reject the number once it has pruned all batches.
+            return self.recover().await.map(|()| None);
+        }
+        let number = self.transaction + 1;
+        let Some(batch) =
+            self.book.claim(&self.table.dataset, &self.app_id, number, &encoded.deliveries, encoded.taken_by).await?
+        else {
+            self.recover().await?;
+            return Ok(None);
+        };
+        self.taken_by = encoded.taken_by;
+        self.reached(WriteStep::Claimed)?;
+        let ingest_date = clock::iso_date(clock::today());
+        let path = file::new_path(&ingest_date, "part");
+        let bytes = match self.put(&path, &encoded.rows).await {
+            Ok(bytes) => bytes,
+            Err(error) => {
+                // No commit was attempted, so none can arrive late.
+                self.book.forget(&batch).await?;
+                return Err(error);
+            }
+        };
+        self.reached(WriteStep::FileWritten)?;
+        if let Err(error) = self.table.confirm(&path).await {
+            // If left pending, the batch would be looked up in the other table, which may already be past its number.
+            self.book.forget(&batch).await?;
+            return Err(error);
+        }
+        let mut stats = Stats::default();
+        stats.add(&encoded.rows);
+        let add = Action::Add(stats.action(&path, bytes, &ingest_date, true));
+        let version = match self.table.append(vec![add], Transaction::new(&self.app_id, number)).await {
+            // Only a new claim may be based on a newer state.
+            Err(Error::Conflict { .. }) => return self.recover().await.map(|()| None),
+            committed => committed?,
+        };
+        self.transaction = number;
+        self.known_at = Some(version);
+        self.reached(WriteStep::Committed)?;
+        self.book.finish(&batch, i64::try_from(version).unwrap_or(-1)).await?;
+        self.reached(WriteStep::Marked)?;
+        Ok(Some(batch))
+    }
+
+    async fn put(&self, path: &Path, rows: &RecordBatch) -> Result<u64, Error> {
+        let failed = |reason: String| Error::reason(&self.table.dataset, reason);
+        // Encode on this thread, because each blocking-pool thread would keep the memory that it once used for this.
+        let bytes = file::encode(rows).map_err(|error| failed(error.to_string()))?;
+        let size = bytes.len() as u64;
+        let store = self.table.delta.object_store();
+        self.table.limited(store.put(path, bytes.into())).await?.map_err(|error| failed(error.to_string()))?;
+        self.table.flush(path).await?;
+        Ok(size)
+    }
+}
+
+/// Writes one batch and returns an outcome per delivery id. The commit runs in its own task, so a cancelled caller cannot
+/// interrupt it.
+pub(super) async fn write(mut writer: OwnedMutexGuard<Writer>, batch: &[&Delivery]) -> Result<HashMap<String, Outcome>, Error> {
+    writer.reopen_if_replaced().await?;
+    // Check before claiming a batch, because the fence commit that would undo the claim would fail too.
+    writer.table.reject_unsupported_features()?;
+    for _ in 0..ATTEMPTS {
+        let known = writer.existing_batches(batch).await?;
+        writer.reached(WriteStep::LookedUp)?;
+        let mut outcomes: HashMap<String, Outcome> =
+            known.into_iter().map(|(id, batch)| (id, Outcome::Delivered { receipt: batch.receipt() })).collect();
+        let encoded = writer.encode(batch, &mut outcomes).await?;
+        writer.reached(WriteStep::Encoded)?;
+        if encoded.deliveries.is_empty() {
+            return Ok(outcomes);
+        }
+        let dataset = writer.table.dataset.clone();
+        let task = tokio::spawn(async move {
+            let committed = writer.commit(&encoded).await;
+            (writer, encoded, committed)
+        });
+        let (back, encoded, committed) = task.await.map_err(|error| Error::reason(&dataset, error))?;
+        if let Some(batch) = committed? {
+            for id in encoded.deliveries {
+                outcomes.insert(id, Outcome::Delivered { receipt: batch.receipt() });
+            }
+            return Ok(outcomes);
+        }
+        writer = back;
+    }
+    Err(Error::Conflict { dataset: writer.table.dataset.clone() })
+}

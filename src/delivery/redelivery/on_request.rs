@@ -1,0 +1,189 @@
+//! Resends deliveries at a partner's request. It sends the stored encrypted copy, with the same delivery ID and in the
+//! original order.
+
+mod resend_queue;
+
+use std::{sync::Arc, time::Duration};
+
+use serde_json::json;
+use tokio_util::sync::CancellationToken;
+
+use self::resend_queue::{ResendQueue, ResendRequest};
+use control::PauseTarget;
+use db::{
+    Arg, Error,
+    process::{self, Process},
+};
+use dispatcher::{lane::Lane, webhook::KEY_HELD};
+use errors::Code;
+use ledger::{Entry, Kind, chain::Chain};
+use model::event::{Delivery, DeliveryId, Event, Outcome, RawRecord, SubscriptionId};
+use runtime::Hub;
+use settings::BusKind;
+use versions::copies::DeliveryTable;
+
+/// Error code: the stored copy of a delivery to resend is missing or damaged.
+const LOST: Code = Code::new(6908);
+
+const EVERY: Duration = Duration::from_secs(1);
+/// Maximum `Retry-After` delay that is honoured.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
+
+/// Processes one partner's resends until cancelled. `boxed` is true if its deliveries go to a mailbox or into files, which
+/// already know the original delivery IDs.
+pub async fn run(hub: Arc<Hub>, lane: Arc<Lane>, boxed: bool, cancel: CancellationToken) {
+    let mut line = ResendQueue::default();
+    while !cancel.is_cancelled() {
+        let pause = step(&hub, &lane, boxed, &mut line).await.unwrap_or_else(|error| {
+            tracing::warn!(subscription = %lane.subscription(), code = %error.fault().code, "resends are tried again");
+            EVERY
+        });
+        model::clock::pause(pause, &cancel).await;
+    }
+}
+
+/// Sends one batch of resends and returns the delay before the next.
+async fn step(hub: &Hub, lane: &Lane, boxed: bool, line: &mut ResendQueue) -> Result<Duration, Error> {
+    let partner = lane.subscription();
+    let first = line.first(&hub.store, partner.as_str(), lane.batch_size()).await?;
+    if first.is_empty() || must_wait(hub, partner.as_str()).await? {
+        return Ok(EVERY);
+    }
+    let (asked, batch) = prepare_batch(hub, partner, first, boxed).await?;
+    if batch.is_empty() {
+        return Ok(EVERY);
+    }
+    let outcomes = lane.deliver(&batch).await;
+    let (mut pause, mut ended, mut entries, mut settled) = (Duration::ZERO, Vec::new(), Vec::new(), Vec::new());
+    for ((asked, again), outcome) in asked.iter().zip(&batch).zip(outcomes) {
+        let state = match outcome {
+            Outcome::Delivered { .. } => "sent",
+            // It was not attempted, and will be first for its key in the next step.
+            Outcome::Refused(fault) if fault.code == KEY_HELD => continue,
+            Outcome::Refused(_) => "refused",
+            Outcome::Unavailable { retry_after, .. } => {
+                pause = pause.max(retry_after.unwrap_or(EVERY).min(MAX_RETRY_AFTER));
+                continue;
+            }
+        };
+        let body = json!({ "subscription": partner, "delivery": asked.delivery, "purpose": again.event.purpose, "resend": asked.id, "state": state });
+        entries.push(Entry::of(Kind::Replayed, &again.event, body));
+        ended.push((&asked.id, state));
+        settled.push(again.id.as_str());
+    }
+    if !ended.is_empty() {
+        let mut chain = Chain::open(&hub.store, &format!("resend.{partner}"), Arc::clone(&hub.keys.ledger)).await?;
+        let mut tx = hub.store.begin().await?;
+        chain.append(&mut tx, &entries).await?;
+        tx.execute(SETTLE, &[Arg::rows(ended)]).await?;
+        lane.release(&mut tx, &settled).await?;
+        tx.commit().await?;
+    }
+    Ok(pause)
+}
+
+/// Returns whether the partner is paused, or another process is responsible for sending.
+async fn must_wait(hub: &Hub, partner: &str) -> Result<bool, Error> {
+    if control::is_paused(&hub.store, PauseTarget::Partner, partner).await? {
+        return Ok(true);
+    }
+    // The embedded bus allows only one process.
+    let may_be_several = hub.config.bus.kind != BusKind::Embedded;
+    Ok(may_be_several && defers_to_older_process(&process::list(&hub.store).await?, &hub.process.id, partner))
+}
+
+/// Returns whether an older live process should send to the partner instead of this one. Only processes that announce that
+/// they can send count, since one with the same files may still lack the keys. Processes with different partner files are
+/// ignored, since they may have an outdated URL.
+fn defers_to_older_process(all: &[Process], id: &str, partner: &str) -> bool {
+    let Some(this) = all.iter().find(|process| process.id == id) else { return false };
+    let sends = process::sends_to(partner);
+    let mut able = all.iter().filter(|other| other.plans.contains_key(&sends) && other.is_alive());
+    able.any(|other| {
+        other.plans.get("partners") == this.plans.get("partners") && (other.started_at, &other.id) < (this.started_at, &this.id)
+    })
+}
+
+/// SQL that sets the final state of resends. It never overwrites `sent`, so if two processes send during a rollout, the
+/// successful one wins.
+const SETTLE: &str = "UPDATE partner_resend SET state = value ->> 1 FROM {rows} \
+     WHERE partner_resend.id = value ->> 0 AND COALESCE(partner_resend.state <> 'sent', FALSE)";
+
+/// Returns the resends that may be sent, with their deliveries. The others are marked as lost or refused.
+async fn prepare_batch<'a>(
+    hub: &Hub,
+    partner: &SubscriptionId,
+    first: &'a [ResendRequest],
+    boxed: bool,
+) -> Result<(Vec<&'a ResendRequest>, Vec<Delivery>), Error> {
+    let deliveries: Vec<&str> = first.iter().map(|one| one.delivery.as_str()).collect();
+    let copies = DeliveryTable::Sent.read(&hub.store, &hub.keys, &deliveries).await?;
+    let (mut asked, mut batch, mut ended) = (Vec::new(), Vec::new(), Vec::new());
+    for one in first {
+        let ResendRequest { id, delivery } = one;
+        let Some(event) = copies.get(delivery).and_then(|bytes| serde_json::from_slice::<Event<RawRecord>>(bytes).ok()) else {
+            ended.push((id, "lost"));
+            continue;
+        };
+        let Ok(less) = hub.agreements.permit(partner, &event, model::clock::today()) else {
+            ended.push((id, "refused"));
+            continue;
+        };
+        // A mailbox or file target stores each delivery ID only once, so the copy needs a new ID. The event is unchanged.
+        let name = if boxed { format!("{delivery}~{id}") } else { delivery.clone() };
+        batch.push(Delivery { id: DeliveryId::new(name.as_str()), event: Arc::new(less.map_or(event, Event::into_raw)) });
+        asked.push(one);
+    }
+    let lost = ended.iter().filter(|(_, state)| *state == "lost").count();
+    if !ended.is_empty() {
+        hub.store.write(SETTLE, &[Arg::rows(ended)]).await?;
+    }
+    if lost > 0 {
+        tracing::error!(subscription = %partner, code = %LOST, deliveries = lost, "what was asked for again has no copy any more");
+    }
+    Ok((asked, batch))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    /// The old process of a rollout, whose address was outdated, made a resend that had arrived a refused one.
+    #[tokio::test]
+    async fn what_is_sent_stays_so() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = db::Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) VALUES ('r', 'bank', 'd', 'open', 0)";
+        store.write(sql, &[]).await.unwrap();
+        for (said, expected) in [("refused", "refused"), ("sent", "sent"), ("refused", "sent")] {
+            store.write(SETTLE, &[Arg::rows([("r", said)])]).await.unwrap();
+            assert_eq!(store.read("SELECT state FROM partner_resend", &[]).await.unwrap()[0].str(0), expected);
+        }
+    }
+
+    /// Each of them sent every resend; then none did, if the oldest could not use the partner's keys.
+    #[test]
+    fn of_two_processes_that_deliver_one_sends() {
+        let plans = |files: &str, partner: &str| {
+            BTreeMap::from([("partners".to_owned(), files.to_owned()), (process::sends_to(partner), String::new())])
+        };
+        let of =
+            |id: &str, started_at| Process { id: id.to_owned(), plans: plans("same", "bank"), started_at, ..Process::default() };
+        let standing = |first: Process| {
+            let all = [of("a", 2), first];
+            ["b", "a"].map(|id| defers_to_older_process(&all, id, "bank"))
+        };
+        assert_eq!(standing(of("b", 1)), [false, true]);
+        assert_eq!(standing(of("b", 2)), [true, false]);
+        for unable in [
+            Process { ended: true, ..of("b", 1) },
+            Process { silent_ms: process::SILENT_MS, ..of("b", 1) },
+            Process { plans: plans("same", "finance"), ..of("b", 1) },
+            Process { plans: plans("other", "bank"), ..of("b", 1) },
+        ] {
+            assert_eq!(standing(unable), [false, false]);
+        }
+    }
+}

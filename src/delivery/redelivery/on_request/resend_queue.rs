@@ -1,0 +1,76 @@
+//! [`ResendQueue`]: the ordered queue of one partner's open resends.
+
+use std::collections::BTreeSet;
+
+use db::{Arg, Error, Store};
+
+/// Number of resends sorted at once. No index has this order, and sorting all open resends for every batch would be too slow.
+const AHEAD: usize = 10_000;
+
+/// A resend request: its ID and the ID of the original delivery.
+pub(super) struct ResendRequest {
+    pub(super) id: String,
+    pub(super) delivery: String,
+}
+
+/// A cache of the sending order. Whether a resend is still open is always checked in the database, because another process
+/// may have sent it.
+#[derive(Default)]
+pub(super) struct ResendQueue(Vec<ResendRequest>);
+
+impl ResendQueue {
+    /// Returns the first `most` resends that are still open.
+    pub(super) async fn first(&mut self, store: &Store, partner: &str, most: usize) -> Result<&[ResendRequest], Error> {
+        let sql = "SELECT id FROM partner_resend WHERE id IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'open'";
+        while self.0.len() >= most {
+            let ids = Arg::rows(self.0[..most].iter().map(|asked| asked.id.as_str()));
+            let rows = store.read(sql, &[ids]).await?;
+            if rows.len() == most {
+                return Ok(&self.0[..most]);
+            }
+            let open: BTreeSet<&str> = rows.iter().map(|row| row.str(0)).collect();
+            let rest = self.0.split_off(most);
+            self.0.retain(|asked| open.contains(asked.id.as_str()));
+            self.0.extend(rest);
+        }
+        self.0 = soonest(store, partner, most.max(AHEAD)).await?;
+        Ok(&self.0[..most.min(self.0.len())])
+    }
+}
+
+/// Loads up to `most` open resends, ordered by request and then by original delivery order.
+async fn soonest(store: &Store, partner: &str, most: usize) -> Result<Vec<ResendRequest>, Error> {
+    // Join and sort only the requests within the limit, however many replays wait behind them.
+    let sql = "SELECT r.id, r.delivery_id FROM partner_resend r LEFT JOIN partner_sent s ON s.delivery_id = r.delivery_id \
+               WHERE r.state = 'open' AND r.partner = $1 AND r.at <= (SELECT MAX(at) FROM \
+               (SELECT at FROM partner_resend WHERE state = 'open' AND partner = $1 ORDER BY at LIMIT $2) AS soonest) \
+               ORDER BY r.at, s.at, s.turn, r.id LIMIT $2";
+    let most = i64::try_from(most).unwrap_or(i64::MAX);
+    let rows = store.read(sql, &[partner.into(), most.into()]).await?;
+    Ok(rows.iter().map(|row| ResendRequest { id: row.text(0), delivery: row.text(1) }).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn first_two(line: &mut ResendQueue, store: &Store) -> String {
+        line.first(store, "bank", 2).await.unwrap().iter().map(|asked| asked.id.as_str()).collect()
+    }
+
+    /// All open resends were looked at, and a whole replay was sorted, for each batch.
+    #[tokio::test]
+    async fn the_order_is_read_once_and_what_is_open_each_time() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, mut line) = (Store::scratch(dir.path()).await.unwrap(), ResendQueue::default());
+        let ask = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) SELECT value ->> 0, 'bank', '', 'open', $2 FROM {rows}";
+        store.write(ask, &[Arg::rows(["b", "c", "d", "e", "f"]), Arg::Int(2)]).await.unwrap();
+        assert_eq!(first_two(&mut line, &store).await, "bc");
+        // It would be the first, if the order were read again.
+        store.write(ask, &[Arg::rows(["a"]), Arg::Int(1)]).await.unwrap();
+        for (sent, next) in [("'c', 'd'", "be"), ("'b', 'e'", "af"), ("'a'", "f"), ("'f'", "")] {
+            store.write(&format!("UPDATE partner_resend SET state = 'sent' WHERE id IN ({sent})"), &[]).await.unwrap();
+            assert_eq!(first_two(&mut line, &store).await, next);
+        }
+    }
+}

@@ -1,0 +1,223 @@
+//! Records without a source: settlements, requests of platforms, batches of partners. The store keeps each message until a router
+//! has counted it ([`ledger::source_counts::count_and_save`]). One that is still there when the routers have worked past it was lost,
+//! and goes again as it was. If it was only late, the router knows its occurrence.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tokio_util::sync::CancellationToken;
+
+use super::{TURN_MS, turn};
+use adapter::publish::{publish_records, to_ordered_messages};
+use bus::Bus;
+use db::{Arg, Error, Store, sealed::UNDECRYPTABLE};
+use model::{
+    clock,
+    event::{Event, event::placeholder_event},
+};
+use router::check::parse;
+use settings::keys::Keys;
+
+/// The turn of the process that sends.
+const TURN: &str = "-";
+/// Rows that one statement forgets.
+const SWEPT: i64 = 2_048;
+/// Messages of one turn, and of one publish: each may have a MiB.
+const MOST: i64 = 100_000;
+const PAGE: usize = 128;
+
+/// Forgets what a router has counted. It goes through all that waits: 100,000 rows take a fifth of a second.
+pub(super) async fn sweep(store: &Store) -> Result<(), Error> {
+    let sql = "SELECT u.occurrence FROM unrouted u WHERE u.occurrence > $1 \
+               AND (SELECT a.state FROM arrival a WHERE a.occurrence = u.occurrence) <> 'early' ORDER BY u.occurrence LIMIT $2";
+    let mut after = String::new();
+    loop {
+        let rows = store.read(sql, &[after.as_str().into(), SWEPT.into()]).await?;
+        let Some(last) = rows.last() else { return Ok(()) };
+        after = last.text(0);
+        forget(store, rows.iter().map(|row| row.text(0)).collect()).await?;
+    }
+}
+
+/// Whether a record that the bus had before a moment is neither counted by a router nor was tried again since.
+///
+/// # Errors
+/// The store failed.
+pub async fn has_unrouted(store: &Store, before: i64) -> Result<bool, Error> {
+    Box::pin(sweep(store)).await?;
+    Ok(!store.read("SELECT at FROM unrouted WHERE at < $1 LIMIT 1", &[before.into()]).await?.is_empty())
+}
+
+async fn forget(store: &Store, occurrences: Vec<String>) -> Result<(), Error> {
+    if !occurrences.is_empty() {
+        store
+            .write("DELETE FROM unrouted WHERE occurrence IN (SELECT value ->> 0 FROM {rows})", &[Arg::rows(occurrences)])
+            .await?;
+    }
+    Ok(())
+}
+
+/// After a sweep: publishes again, in its order, what the bus had before `front`, up to which the routers have worked through their queues.
+pub(super) async fn again(
+    bus: &dyn Bus,
+    store: &Store,
+    keys: &Keys,
+    front: i64,
+    cancel: &CancellationToken,
+) -> Result<(), Error> {
+    let sql = "SELECT occurrence FROM unrouted WHERE at < $1 ORDER BY place LIMIT $2";
+    let due = store.read(sql, &[front.into(), MOST.into()]).await?;
+    if due.is_empty() || !turn(store, TURN, TURN_MS).await? {
+        return Ok(());
+    }
+    let mut systems: BTreeMap<String, usize> = BTreeMap::new();
+    for page in due.chunks(PAGE) {
+        let page = Arg::rows(page.iter().map(|row| row.str(0)));
+        let (events, bodies) = lost(store, keys, page.clone()).await?;
+        let mut messages = to_ordered_messages(bus, &events);
+        for (one, body) in messages.iter_mut().zip(bodies) {
+            one.message.body = body.into();
+        }
+        if cancel.is_cancelled() || !Box::pin(publish_records(bus, store, keys, messages, cancel)).await? {
+            break;
+        }
+        // The routers have to work past it once more.
+        let sql = "UPDATE unrouted SET at = $2 WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
+        store.write(sql, &[page, clock::millis().into()]).await?;
+        for event in &events {
+            *systems.entry(event.system_name().to_owned()).or_default() += 1;
+        }
+    }
+    for (system, records) in systems {
+        tracing::warn!(system = system.as_str(), records, "records that no router got were in no queue, and are sent again");
+    }
+    Ok(())
+}
+
+/// Those of a page that are to go, as the router would read them and as they were published. One that has a dead letter is forgotten
+/// instead: no arrival tells of it if the broker gave it up, if it was replayed, or if the router took it for no event.
+async fn lost(store: &Store, keys: &Keys, page: Arg) -> Result<(Vec<Event>, Vec<Vec<u8>>), Error> {
+    let sql = "SELECT occurrence, sealed FROM unrouted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) ORDER BY place";
+    let rows = store.read(sql, &[page]).await?;
+    let mut opened = Vec::new();
+    for row in &rows {
+        let Some(body) = keys.open(row.str(1)) else { continue };
+        let event = parse(&body).unwrap_or_else(|_| placeholder_event(&body));
+        opened.push((row.text(0), dead_letters::letter_id(&event, "route", ""), event, body));
+    }
+    if opened.len() < rows.len() {
+        tracing::warn!(code = %UNDECRYPTABLE, records = rows.len() - opened.len(), "records that no router got cannot be opened, and wait");
+    }
+    let ids = Arg::rows(opened.iter().map(|one| &one.1));
+    let filed = store.read("SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})", &[ids]).await?;
+    let filed: BTreeSet<String> = filed.iter().map(|row| row.text(0)).collect();
+    let over: Vec<String> = opened.extract_if(.., |one| filed.contains(&one.1)).map(|one| one.0).collect();
+    forget(store, over).await?;
+    Ok(opened.into_iter().map(|(_, _, event, body)| (event, body)).unzip())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use serde_json::json;
+    use tempfile::TempDir;
+
+    use super::*;
+    use bus::{Queue, Topology, embedded::EmbeddedBus};
+    use community::intake::submit_request;
+    use dead_letters::{DeadLetter, State};
+    use ledger::source_counts;
+    use model::event::{ContentHash, EventId};
+
+    struct Site {
+        store: Store,
+        keys: Keys,
+        bus: Arc<EmbeddedBus>,
+        _dir: TempDir,
+    }
+
+    fn event(number: i64) -> Event {
+        let record = json!({ "name": "王建国", "number": number });
+        let id = EventId::derive(&"hall".into(), "service-request", "SQ1", &ContentHash::of(&record), number);
+        Event { subject: "SQ1".to_owned(), sequence: number, ..Event::new("hall", id, "service-request", record) }
+    }
+
+    impl Site {
+        /// These were handed over, and the bus does not have them.
+        async fn without(events: &[Event]) -> Self {
+            let dir = tempfile::tempdir().unwrap();
+            let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+            let bus = EmbeddedBus::open(&dir.path().join("bus")).unwrap();
+            bus.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
+            let mut tx = store.begin().await.unwrap();
+            source_counts::count_and_save(&mut tx, &keys, events).await.unwrap();
+            tx.commit().await.unwrap();
+            store.write("UPDATE unrouted SET at = 1000", &[]).await.unwrap();
+            Self { store, keys, bus, _dir: dir }
+        }
+
+        /// All that the queue has afterwards.
+        async fn after(&self, front: i64) -> Vec<Vec<u8>> {
+            sweep(&self.store).await.unwrap();
+            Box::pin(again(self.bus.as_ref(), &self.store, &self.keys, front, &CancellationToken::new())).await.unwrap();
+            self.bus.peek(&Queue::Records(0), 1_000).await.unwrap().iter().map(|one| one.body.to_vec()).collect()
+        }
+
+        async fn number(&self, sql: &str) -> i64 {
+            self.store.read(sql, &[]).await.unwrap()[0].int(0)
+        }
+
+        async fn arrives(&self, event: &Event, state: &str) {
+            let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'hall', '', $2, 0, 0)";
+            self.store.write(sql, &[event.occurrence.as_str().into(), state.into()]).await.unwrap();
+        }
+    }
+
+    /// Nothing could send them again.
+    #[tokio::test]
+    async fn what_the_routers_have_passed_goes_again_once_unchanged_and_in_order() {
+        let events: Vec<Event> = (0..150).map(event).collect();
+        let bodies: Vec<Vec<u8>> = events.iter().map(Event::to_bytes).collect();
+        let site = Site::without(&events).await;
+        assert!(site.after(1_000).await.is_empty(), "they may still wait in a queue");
+        assert_eq!(site.after(1_001).await, bodies);
+        assert_eq!(site.after(i64::MAX).await.len(), 150, "another process has not the turn");
+        site.store.write("DELETE FROM astray", &[]).await.unwrap();
+        assert_eq!(site.after(1_001).await.len(), 150, "the routers have not passed the repeat");
+        assert_eq!(site.number("SELECT records FROM handed_over").await, 150);
+    }
+
+    #[tokio::test]
+    async fn what_has_arrived_or_has_a_dead_letter_is_forgotten_and_a_damaged_one_stops_only_itself() {
+        let mut events: Vec<Event> = (0..7).map(event).collect();
+        events[3].division = "none".to_owned();
+        let site = Site::without(&events).await;
+        for (place, state) in [(0, "dispatched"), (1, "rejected"), (5, "early")] {
+            site.arrives(&events[place], state).await;
+        }
+        let letters = [events[2].clone(), placeholder_event(&events[3].to_bytes())];
+        let letters = letters.map(|event| DeadLetter::of_event(&event, "route", "", State::Parked, Vec::new(), b"{}"));
+        let mut tx = site.store.begin().await.unwrap();
+        dead_letters::file(&mut tx, &site.keys, &letters).await.unwrap();
+        tx.commit().await.unwrap();
+        let damage = "UPDATE unrouted SET sealed = 'damaged' WHERE occurrence = $1";
+        site.store.write(damage, &[events[4].occurrence.as_str().into()]).await.unwrap();
+        assert!(has_unrouted(&site.store, 1_001).await.unwrap());
+        assert_eq!(site.after(1_001).await, [events[5].to_bytes(), events[6].to_bytes()]);
+        assert!(!has_unrouted(&site.store, 1_001).await.unwrap(), "a single run would wait for ever");
+        assert_eq!(site.number("SELECT COUNT(*) FROM unrouted").await, 3);
+    }
+
+    #[tokio::test]
+    async fn a_request_is_kept_sealed_until_it_is_counted_and_not_for_its_repeat() {
+        let (site, request) = (Site::without(&[]).await, event(1));
+        submit_request(site.bus.as_ref(), &site.store, &site.keys, &request).await.unwrap();
+        let kept = site.store.read("SELECT sealed FROM unrouted", &[]).await.unwrap();
+        assert_eq!(site.after(0).await, [site.keys.open(kept[0].str(0)).unwrap()]);
+        site.arrives(&request, "dispatched").await;
+        sweep(&site.store).await.unwrap();
+        submit_request(site.bus.as_ref(), &site.store, &site.keys, &request).await.unwrap();
+        assert_eq!(site.number("SELECT COUNT(*) FROM unrouted").await, 0);
+        assert_eq!(site.number("SELECT records FROM handed_over").await, 1);
+    }
+}

@@ -1,0 +1,164 @@
+//! Processes a partner's `.ACK` and `.ERR` responses to delivery files.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use tokio_util::sync::CancellationToken;
+
+use super::{FileTarget, REFUSED};
+use db::Error;
+use errors::Fault;
+use model::clock;
+use verification::files::{BatchFileName, DELIVERIES, DropBox, line::LineFormat, pack};
+
+/// Maximum number of uploads of a file that the partner reports as damaged.
+const TRIES: i64 = 5;
+const EVERY: Duration = Duration::from_secs(1);
+
+/// A partner's response to a file: acknowledged, received damaged, or rejected.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FileResponse {
+    Safe,
+    Damaged,
+    Refused,
+}
+
+/// The state of response files that remain in `in`. The maps hold each file's digest by name.
+#[derive(Default)]
+struct LeftoverResponses {
+    /// Invalid responses, remembered so that each is logged only once.
+    unusable: BTreeMap<String, String>,
+    /// Processed responses that could not be removed, remembered so that each is applied only once.
+    taken: BTreeMap<String, String>,
+    /// Files to upload again whose responses are already removed. They are kept here because nothing else would record them
+    /// if the database fails.
+    owed: BTreeSet<String>,
+}
+
+impl FileTarget {
+    /// Polls the partner's `in` directory for responses until cancelled.
+    pub async fn listen(self: Arc<Self>, cancel: CancellationToken) {
+        let (mut left, mut judged) = (LeftoverResponses::default(), None);
+        while !cancel.is_cancelled() {
+            // Agreements expire at midnight. Deliveries that are dead-lettered then never reach `hand_over`, so their file
+            // would be kept forever.
+            let day = Some(clock::today());
+            if judged != day && self.drop_outdated().await.is_ok() {
+                judged = day;
+            }
+            if let Err(fault) = self.poll_responses(&mut left, &cancel).await {
+                tracing::warn!(subscription = %self.partner, code = %fault.code, "the folder of a partner is looked at again later");
+            }
+            clock::pause(EVERY, &cancel).await;
+        }
+    }
+
+    /// Processes all responses and uploads again the files that they request. One failure does not stop the others.
+    async fn poll_responses(&self, left: &mut LeftoverResponses, cancel: &CancellationToken) -> Result<(), Fault> {
+        let mut failed = None;
+        for file in self.files.list().await? {
+            if cancel.is_cancelled() {
+                return Ok(());
+            }
+            // Skip an `.ACK` that was already processed. If removal keeps failing, each would cost two logins per poll.
+            if failed.is_some() && left.taken.contains_key(&file) && file.to_ascii_uppercase().ends_with("ACK") {
+                continue;
+            }
+            failed = self.take(&file, left).await.err().or(failed);
+        }
+        while let Some(stem) = left.owed.first() {
+            self.schedule_reupload(stem).await.map_err(|error| error.fault())?;
+            left.owed.pop_first();
+        }
+        // Upload requested resends now, without waiting for the next delivery. A first upload is left to the lane, which
+        // checks the agreement.
+        let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries > 0 \
+                   AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = $1 AND paused = 1) ORDER BY day, seq LIMIT 16";
+        self.put(sql, self.partner.as_str().into()).await?;
+        failed.map_or(Ok(()), Err)
+    }
+
+    /// Processes one file in `in`, if it is a response to one of the hub's delivery files.
+    async fn take(&self, file: &str, left: &mut LeftoverResponses) -> Result<(), Fault> {
+        let Some((name, ending)) = BatchFileName::of(DELIVERIES, &self.partner, file).filter(|(_, ending)| ending != "RSP")
+        else {
+            return Ok(());
+        };
+        let (stem, failed) = (name.stem_in(DELIVERIES), |error: Error| error.fault());
+        let sql = "SELECT name FROM partner_file WHERE name = $1 AND partner = $2";
+        if self.hub.store.read(sql, &[stem.as_str().into(), self.partner.as_str().into()]).await.map_err(failed)?.is_empty() {
+            return Ok(());
+        }
+        // Remove an empty `.ACK`: it acknowledges nothing, and many of them would hide the real responses. Keep an empty
+        // `.ERR`, or the partner would wait for a resend.
+        if ending == "ACK" && self.files.remove_if_left_empty(file).await? {
+            left.unusable.remove(file);
+            return Ok(());
+        }
+        let Some(bytes) = self.files.read(file).await? else { return Ok(()) };
+        let digest = crypto::signature::digest::sha256_hex(&bytes);
+        if left.unusable.get(file) == Some(&digest) {
+            self.files.pass_over(file);
+            return Ok(());
+        }
+        let said = match self.parse_response(&name, &ending, &bytes) {
+            Ok(said) => said,
+            Err(_) if !self.files.is_at_rest(file) => return Ok(()),
+            Err(fault) => {
+                tracing::error!(subscription = %self.partner, code = %fault.code, file = stem.as_str(), reason = %fault, "a file of a partner cannot be used");
+                left.unusable.insert(file.to_owned(), digest);
+                return Ok(());
+            }
+        };
+        let is_known = left.taken.get(file) == Some(&digest);
+        if !is_known {
+            self.settle(&stem, said).await.map_err(failed)?;
+            self.prove_if_void(&stem).await.map_err(failed)?;
+            left.taken.insert(file.to_owned(), digest);
+        }
+        self.files.remove(file, &bytes).await?;
+        left.taken.remove(file);
+        // A complaint about the next copy has identical bytes, and this may have been one. Prefer sending one copy too many.
+        if is_known && said == FileResponse::Damaged {
+            left.owed.insert(stem);
+        }
+        Ok(())
+    }
+
+    /// Verifies and parses an `.ACK` or `.ERR` file.
+    fn parse_response(&self, name: &BatchFileName, ending: &str, bytes: &[u8]) -> Result<FileResponse, Fault> {
+        // Only the error code is read, never a name, so the charset does not matter.
+        let bytes = pack::decode_bom(bytes);
+        let details = pack::unpack(LineFormat::Csv, name, &bytes, |content, text| self.files.is_signed(content, text))?;
+        if ending == "ACK" {
+            return Ok(FileResponse::Safe);
+        }
+        Ok(if pack::was_damaged(LineFormat::Csv, &details)? { FileResponse::Damaged } else { FileResponse::Refused })
+    }
+
+    async fn settle(&self, stem: &str, said: FileResponse) -> Result<(), Error> {
+        let store = &self.hub.store;
+        if said == FileResponse::Safe {
+            let sql = "UPDATE partner_file SET state = 'ACKED', body = '' WHERE name = $1 AND state <> 'VOID'";
+            return store.write(sql, &[stem.into()]).await.map(|_| ());
+        }
+        if said == FileResponse::Damaged && self.schedule_reupload(stem).await? {
+            return Ok(());
+        }
+        tracing::error!(subscription = %self.partner, code = %REFUSED, file = stem, "a partner refuses a file of deliveries");
+        let sql = "UPDATE partner_file SET state = 'REFUSED' WHERE name = $1 AND state = 'PUT'";
+        store.write(sql, &[stem.into()]).await.map(|_| ())
+    }
+
+    /// Schedules a file for another upload. Returns false if it was uploaded too often or its bytes have expired. A refused
+    /// file can be resent too, because the partner has no other way to ask for it. A file that is already scheduled returns
+    /// true, since the same response may be read twice.
+    async fn schedule_reupload(&self, stem: &str) -> Result<bool, Error> {
+        let sql = "UPDATE partner_file SET state = 'MADE' WHERE name = $1 AND state IN ('PUT', 'MADE', 'REFUSED') \
+                   AND tries > 0 AND tries < $2 AND body <> ''";
+        Ok(self.hub.store.write(sql, &[stem.into(), TRIES.into()]).await? == 1)
+    }
+}

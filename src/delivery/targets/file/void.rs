@@ -1,0 +1,107 @@
+//! Voids delivery files whose upload was never confirmed.
+//!
+//! Such a file may have arrived anyway: an upload can continue after its timeout, and the hub can crash before recording it.
+//! The ledger entries that it would need are therefore stored in place of its bytes, and are written if the partner ever
+//! responds to the file.
+
+use serde_json::{Value, json};
+
+use super::FileTarget;
+use db::{Arg, Error};
+use errors::Code;
+use ledger::{Entry, Kind, chain};
+use model::{
+    clock,
+    event::{Event, stored_id},
+};
+
+/// Error code: a delivery file was voided, but may have arrived.
+const GIVEN_UP: Code = Code::new(6915);
+
+/// A pending ledger entry: event ID, system, book date, dataset and body. It has no personal data, so it is not encrypted.
+type PendingLedgerEntry = (String, String, String, String, Value);
+
+impl FileTarget {
+    /// Voids the files without a confirmed upload that contain a record which may no longer be sent.
+    pub(super) async fn drop_outdated(&self) -> Result<(), Error> {
+        let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries = 0 \
+                   AND (at < $2 OR day <> $3)";
+        for file in
+            self.hub.store.read(sql, &[self.partner.as_str().into(), self.opened.into(), clock::today_in_digits().into()]).await?
+        {
+            let Some(bytes) = self.bytes(&file).await? else { continue };
+            if self.is_outdated(&bytes) {
+                let proofs: Vec<PendingLedgerEntry> =
+                    events(&bytes).flatten().map(|event| self.proof(file.str(0), &event)).collect();
+                self.void(file.str(0), &proofs).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a file contains a record that the current agreements no longer permit as it is.
+    pub(super) fn is_outdated(&self, bytes: &[u8]) -> bool {
+        let permit = |event: &Event| self.hub.agreements.permit(&self.partner.as_str().into(), event, clock::today());
+        events(bytes).any(|event| !matches!(event.as_ref().map(permit), Some(Ok(None))))
+    }
+
+    fn proof(&self, name: &str, event: &Event) -> PendingLedgerEntry {
+        let body = json!({ "delivery": event.deliveryid, "occurrence": event.occurrence.as_str(), "purpose": event.purpose,
+            "receipt": name, "subscription": self.partner });
+        let entry = Entry::of(Kind::Delivered, event, body);
+        (entry.event_id, entry.system, entry.bookdate, entry.dataset, entry.body)
+    }
+
+    /// Voids a file without a confirmed upload. Its deliveries are still on the bus and go into a new file.
+    pub(super) async fn void(&self, name: &str, proofs: &[PendingLedgerEntry]) -> Result<(), Error> {
+        let args: [Arg; 2] = [name.into(), json!(proofs).to_string().into()];
+        let mut tx = self.hub.store.begin().await?;
+        let sql =
+            "UPDATE partner_file SET state = 'VOID', body = $2, deliveries = 0 WHERE name = $1 AND state = 'MADE' AND tries = 0";
+        if tx.execute(sql, &args).await? == 0 {
+            return Ok(());
+        }
+        let sql = "DELETE FROM partner_file_item WHERE name = $1 AND at >= (SELECT at FROM partner_file WHERE name = $1)";
+        tx.execute(sql, &args[..1]).await?;
+        tx.commit().await?;
+        tracing::warn!(subscription = %self.partner, code = %GIVEN_UP, file = name, "a file is given up that may have arrived");
+        Ok(())
+    }
+
+    /// Writes a voided file's deliveries to the ledger, exactly once. Called when the partner responds to the file, which
+    /// proves that it arrived.
+    pub(super) async fn prove_if_void(&self, name: &str) -> Result<(), Error> {
+        let sql = "SELECT body FROM partner_file WHERE name = $1 AND state = 'VOID' AND body <> ''";
+        let Some(file) = self.hub.store.read(sql, &[name.into()]).await?.pop() else { return Ok(()) };
+        let proofs: Vec<PendingLedgerEntry> = serde_json::from_str(file.str(0)).unwrap_or_default();
+        let entry = |(event_id, system, bookdate, dataset, body): PendingLedgerEntry| Entry {
+            kind: Kind::Delivered,
+            event_id,
+            system,
+            bookdate,
+            dataset,
+            body,
+        };
+        let entries: Vec<Entry> = proofs.into_iter().map(entry).collect();
+        let mut tx = self.hub.store.begin().await?;
+        if tx.execute("UPDATE partner_file SET body = '' WHERE name = $1 AND body <> ''", &[name.into()]).await? == 0 {
+            return Ok(());
+        }
+        chain::append_shared(&self.hub.keys.ledger, &mut tx, "files", &entries).await?;
+        tx.commit().await?;
+        tracing::error!(subscription = %self.partner, code = %GIVEN_UP, file = name, "a file that was given up has arrived");
+        Ok(())
+    }
+}
+
+/// Parses the JSON lines of a file as events. Yields `None` for a JSON object that is not a valid event.
+fn events(bytes: &[u8]) -> impl Iterator<Item = Option<Event>> {
+    bytes.split(|byte| *byte == b'\n').filter_map(|line| {
+        let Ok(Value::Object(mut event)) = serde_json::from_slice(line) else { return None };
+        // The file has `id` and `sequence` in their delivered forms, and the ledger needs the stored ID.
+        let id = stored_id(event.get("id").and_then(Value::as_str).unwrap_or_default()).to_owned();
+        event.insert("id".to_owned(), id.into());
+        event.insert("sequence".to_owned(), 0.into());
+        Some(serde_json::from_str::<Event>(&Value::Object(event).to_string()).ok())
+    })
+}

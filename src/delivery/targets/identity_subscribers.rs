@@ -1,0 +1,179 @@
+//! Determines which partners are notified of person merges and splits. A notification contains plain person keys and reveals
+//! which records belong to one citizen. It therefore goes only to partners that receive such keys, or person records.
+//!
+//! A partner keeps what it was given, so an agreement still counts after it has expired, was narrowed or was removed.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+use time::Date;
+
+use db::{
+    Error, Store,
+    process::{self, Process},
+};
+use model::{
+    agreements::{Agreements, agreement::DisclosureMode, masking::Form},
+    clock,
+    event::SubscriptionId,
+    schema::{PersonSlot, SchemaRegistry},
+};
+use runtime::{Hub, agreement_audit};
+use settings::keys::Keys;
+
+/// Returns the partners that are entitled to merge and split notifications.
+///
+/// # Errors
+/// The database failed, or another router with newer partner files must send the notifications.
+pub async fn partners(hub: Arc<Hub>) -> Result<Vec<SubscriptionId>, Error> {
+    if is_outdated(&hub.process, &process::routers(process::list(&hub.store).await?, hub.config.bus.kind)) {
+        return Err(Error::Taken("another router has newer partner files".to_owned()));
+    }
+    entitled_partners(&hub).await
+}
+
+/// Returns whether another live router has newer partner files. During a rollout, new routers give keys to partners that old
+/// ones do not know, and each change is published only once.
+fn is_outdated(this: &Process, routers: &[Process]) -> bool {
+    let since = |one: &Process| one.plans.get(process::RENEWED).and_then(|at| at.parse().ok()).unwrap_or(one.started_at);
+    let is_newer = |other: &Process| since(other) > since(this) && other.plans.get("partners") != this.plans.get("partners");
+    routers.iter().any(|other| other.is_alive() && is_newer(other))
+}
+
+/// Like [`partners`], but takes a borrowed hub and skips the check for newer routers.
+pub async fn entitled_partners(hub: &Hub) -> Result<Vec<SubscriptionId>, Error> {
+    among(&hub.agreements, &hub.registry, &hub.store, &hub.keys, clock::today()).await
+}
+
+async fn among(
+    agreements: &Agreements,
+    registry: &SchemaRegistry,
+    store: &Store,
+    keys: &Keys,
+    today: Date,
+) -> Result<Vec<SubscriptionId>, Error> {
+    let mut ever = agreement_audit::all_terms_ever(store, keys, agreements).await?;
+    let today = clock::iso_date(today);
+    ever.retain(|(_, terms)| terms["valid_from"].as_str() <= Some(today.as_str()) && entitles(terms, registry));
+    let mut partners = agreements.subscriptions();
+    partners.retain(|partner| ever.iter().any(|(slug, _)| slug == partner.as_str()));
+    Ok(partners)
+}
+
+fn entitles(terms: &Value, registry: &SchemaRegistry) -> bool {
+    let shows_key = |slot: &PersonSlot| {
+        let path = slot.object.split('/').filter(|name| !matches!(*name, "" | "*"));
+        let field = path.chain([slot.fields.key.as_str()]).collect::<Vec<_>>().join(".");
+        terms["fields"][field.as_str()].as_str().and_then(Form::parse).is_some_and(Form::is_readable)
+    };
+    let versions = registry.iter().filter(|schema| terms["dataset"] == schema.dataset.as_str());
+    // An on-request agreement delivers nothing automatically.
+    let gets_persons = terms["dataset"] == "person" && terms["when"] == DisclosureMode::Recorded.as_str();
+    gets_persons || versions.flat_map(|schema| &schema.persons).any(shows_key)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::{Path, PathBuf};
+
+    use time::macros::date;
+
+    use super::*;
+    use model::agreements::keys::AgreementKeys;
+
+    fn shipped(folder: &str) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..").join(folder)
+    }
+
+    fn registry() -> SchemaRegistry {
+        SchemaRegistry::load(&shipped("schemas"), Arc::new(|_: &str, _: &str| Some(true))).unwrap()
+    }
+
+    fn load(folder: &Path) -> Agreements {
+        Agreements::load(folder, &AgreementKeys::new([1; 32])).unwrap()
+    }
+
+    /// A partner whose one agreement holds in a year.
+    fn put(folder: &Path, slug: &str, (dataset, when, year): (&str, &str, u32), field: &str, form: &str) {
+        let text = format!(
+            "slug = \"{slug}\"\nname = \"Partner\"\n[transport]\nkind = \"mailbox\"\n[[agreement]]\nid = \"{dataset}\"\n\
+             dataset = \"{dataset}\"\nwhen = \"{when}\"\npurpose = \"p\"\nlegal_basis = \"law\"\nvalid_from = \"{year}-01-01\"\n\
+             valid_to = \"{year}-12-31\"\ndivisions = [\"22\"]\n[agreement.fields]\n\"{field}\" = \"{form}\"\n"
+        );
+        std::fs::write(folder.join(format!("{slug}.toml")), text).unwrap();
+    }
+
+    /// It marked a split as told, and the partner that had just been added kept two citizens as one.
+    #[test]
+    fn an_old_router_leaves_the_telling_to_one_with_other_partners() {
+        let of = |started_at, files: &str| Process {
+            started_at,
+            plans: [("partners".to_owned(), files.to_owned())].into(),
+            ..Process::default()
+        };
+        let ended = Process { ended: true, ..of(3, "new") };
+        let others = [of(3, "new"), of(3, "old"), of(1, "older"), ended];
+        assert_eq!(others.map(|other| is_outdated(&of(2, "old"), &[other])), [true, false, false, false]);
+        let mut renewed = of(1, "new");
+        renewed.plans.insert(process::RENEWED.to_owned(), "3".to_owned());
+        assert!(!is_outdated(&renewed, &[of(2, "old")]) && is_outdated(&of(2, "old"), &[renewed]));
+    }
+
+    /// The bank of the payroll, the department of finance and the ministry were told too.
+    #[tokio::test]
+    async fn of_the_shipped_partners_only_the_lake_hears_of_changed_keys() {
+        let data = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(data.path()).await.unwrap(), Keys::dry_run());
+        let (agreements, registry) = (load(&shipped("config/partners")), registry());
+        let found = among(&agreements, &registry, &store, &keys, date!(2020 - 07 - 01)).await.unwrap();
+        assert_eq!(found, [SubscriptionId::new("bigdata-platform")]);
+    }
+
+    #[tokio::test]
+    async fn who_was_ever_given_person_keys_hears_of_changes_and_nobody_else() {
+        let (data, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (store, keys, registry) = (Store::scratch(data.path()).await.unwrap(), Keys::dry_run(), registry());
+        let (payments, households) = (("assistance-payment", "recorded", 2020), ("household", "recorded", 2020));
+        for slug in ["narrowed", "removed", "gone"] {
+            put(folder.path(), slug, payments, "payee_key", "plain");
+        }
+        Box::pin(agreement_audit::write(&store, &keys, &load(folder.path()), "hub-1")).await.unwrap();
+        std::fs::remove_file(folder.path().join("gone.toml")).unwrap();
+        put(folder.path(), "narrowed", payments, "payee_key", "hashed");
+        put(folder.path(), "removed", households, "household_key", "plain");
+        Box::pin(agreement_audit::write(&store, &keys, &load(folder.path()), "hub-1")).await.unwrap();
+        // The ledger does not have these yet.
+        for (slug, agreement, field, form) in [
+            ("encrypted", households, "members.person_key", "encrypted"),
+            ("ended", ("assistance-payment", "recorded", 2019), "payee_key", "plain"),
+            ("persons", ("person", "recorded", 2020), "name", "plain"),
+            ("no-hashed", payments, "payee_key", "hashed"),
+            ("no-other-key", households, "household_key", "plain"),
+            ("no-not-yet", ("assistance-payment", "recorded", 2021), "payee_key", "plain"),
+            ("no-asks", ("person", "requested", 2020), "name", "plain"),
+        ] {
+            put(folder.path(), slug, agreement, field, form);
+        }
+        let found = among(&load(folder.path()), &registry, &store, &keys, date!(2020 - 07 - 01)).await.unwrap();
+        let found: Vec<&str> = found.iter().map(SubscriptionId::as_str).collect();
+        assert_eq!(found, ["encrypted", "ended", "narrowed", "persons", "removed"]);
+    }
+
+    /// From the day that the draft had named they got merges with plain keys, and no edit of their files could end it.
+    #[tokio::test]
+    async fn terms_that_were_replaced_before_their_first_day_do_not_count() {
+        let (data, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (store, keys, registry) = (Store::scratch(data.path()).await.unwrap(), Keys::dry_run(), registry());
+        let (payments, households) = (("assistance-payment", "recorded", 2098), ("household", "recorded", 2098));
+        for slug in ["kept", "narrowed", "put-off", "removed"] {
+            put(folder.path(), slug, payments, "payee_key", "plain");
+        }
+        Box::pin(agreement_audit::write(&store, &keys, &load(folder.path()), "hub-1")).await.unwrap();
+        put(folder.path(), "narrowed", payments, "payee_key", "hashed");
+        put(folder.path(), "put-off", ("assistance-payment", "recorded", 2099), "payee_key", "plain");
+        put(folder.path(), "removed", households, "household_key", "plain");
+        Box::pin(agreement_audit::write(&store, &keys, &load(folder.path()), "hub-1")).await.unwrap();
+        let found = among(&load(folder.path()), &registry, &store, &keys, date!(2098 - 07 - 01)).await.unwrap();
+        assert_eq!(found, [SubscriptionId::new("kept")]);
+    }
+}

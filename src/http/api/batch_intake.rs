@@ -1,0 +1,259 @@
+//! Publishes accepted partner batches into the pipeline, for the datasets listed under `[sends]` in the partner file.
+//!
+//! Publishing is at-least-once. Event IDs are derived from the batch and the row. After a crash between publishing and the
+//! database commit, the batch is published again and the router deduplicates it. The batch is counted once, in the
+//! transaction that updates its state.
+
+use std::{sync::Arc, time::Duration};
+
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+use adapter::{
+    event::EventMaker,
+    publish::{publish_records, to_ordered_messages},
+};
+use db::{Error, Row as Found};
+use errors::Fault;
+use files::json::{Limits, TOO_LARGE};
+use ledger::source_counts;
+use mapping::{Mapped, Row};
+use model::{
+    agreements::agreement::{Agreement, DisclosureMode},
+    china::division::normalise,
+    clock,
+    event::{
+        Dataset, Event, Op, System,
+        event::{MAX_ATTRIBUTE_BYTES, PROVINCE},
+    },
+    schema::{
+        DatasetSchema, SchemaRegistry,
+        fault::{MISSING, WRONG_LENGTH},
+    },
+};
+use runtime::Hub;
+
+const EVERY: Duration = Duration::from_secs(1);
+
+/// The schema version under which batch rows are published, since a manifest names none.
+const VERSION: u32 = 1;
+/// Maximum number of errors reported per file.
+pub const MAX_ERRORS_PER_FILE: usize = 100;
+/// Bytes of the event size limit that are reserved for the event's attributes.
+const ATTRIBUTES: usize = 2 << 10;
+
+/// For datasets without a standard division field: the field that contains the division, and the number of digits. Only
+/// fields whose schema guarantees this are listed. A funeral home's code may look like a county code by chance, and that
+/// county's receivers would get records that are not theirs.
+const DIVISION_FIELDS: [(&str, &str, usize); 7] = [
+    ("person", "/hukou_division", 12),
+    ("person", "/residence_division", 12),
+    ("assistance-payment", "/batch_no", 6),
+    ("complaint", "/target/division_code", 12),
+    ("oversight-filing", "/filing_no", 6),
+    ("grassroots-unit", "/unit_code", 12),
+    ("division", "/code", 12),
+];
+
+/// Derives the division of a record that did not come through an adapter, defaulting to the province. A home division in
+/// another province is skipped, because no receiver would get the record.
+pub fn division(dataset: &str, record: &Value) -> String {
+    let named = ["division_code", "division", "office_division"].iter().find_map(|field| record[*field].as_str());
+    let of_dataset = || {
+        let mut places = DIVISION_FIELDS.iter().filter(|(of, ..)| *of == dataset);
+        places.find_map(|(_, pointer, digits)| normalise(record.pointer(pointer)?.as_str()?.get(..*digits)?).ok())
+    };
+    named.map(str::to_owned).or_else(of_dataset).unwrap_or_else(|| PROVINCE.to_owned())
+}
+
+/// Returns the schema for validating batch rows: version [`VERSION`] if they are published, or the latest if they are only
+/// stored.
+pub fn schema<'a>(registry: &'a SchemaRegistry, dataset: &Dataset, is_passed_on: bool) -> Option<&'a DatasetSchema> {
+    if is_passed_on { registry.version(dataset, VERSION) } else { registry.latest(dataset) }
+}
+
+/// Returns the reason why the router would reject a schema-valid record: its key is missing or too long, or it is too large.
+/// This is checked early, because the partner is not notified of errors after the batch is published.
+pub fn check_routable(record: &Value, key: &str) -> Option<Fault> {
+    let (name, most) = (&record[key], Limits::default().bytes - ATTRIBUTES);
+    if name.is_null() || *name == "" {
+        return Some(Fault::new(MISSING, "the field that names the object is missing").at_pointer(format!("/{key}")));
+    }
+    if name.as_str().map_or_else(|| name.to_string().len(), str::len) > MAX_ATTRIBUTE_BYTES {
+        let message = format!("the field that names the object has more than {MAX_ATTRIBUTE_BYTES} bytes");
+        return Some(Fault::new(WRONG_LENGTH, message).at_pointer(format!("/{key}")));
+    }
+    // Measure the compact form that is published, without the line's whitespace and escapes.
+    (record.to_string().len() > most).then(|| Fault::new(TOO_LARGE, format!("the record has more than {most} bytes")))
+}
+
+/// Formats an error of the row with zero-based index `place` as the JSON shown to the partner.
+pub fn row_error_json(place: usize, fault: &Fault) -> Value {
+    json!({ "row": place + 1, "code": fault.code, "pointer": fault.place.pointer, "message": fault.message })
+}
+
+/// Publishes accepted batches in a loop until cancelled.
+pub async fn run(hub: Arc<Hub>, cancel: CancellationToken) {
+    let allowed: Vec<Value> = hub
+        .agreements
+        .partners()
+        .iter()
+        .flat_map(|partner| partner.sends.keys().map(move |dataset| json!([partner.slug, dataset])))
+        .collect();
+    if allowed.is_empty() {
+        return;
+    }
+    let allowed = Value::Array(allowed).to_string();
+    while !cancel.is_cancelled() {
+        match step(&hub, &allowed, &cancel).await {
+            Ok(true) => continue,
+            Ok(false) => {}
+            Err(error) => tracing::warn!(code = %error.fault().code, "a batch of a partner is handed over later"),
+        }
+        clock::pause(EVERY, &cancel).await;
+    }
+}
+
+/// Publishes the oldest accepted batch that can be decrypted, and returns whether there was one. If a skipped batch is
+/// published later, its rows count as stale versions.
+async fn step(hub: &Hub, allowed: &str, cancel: &CancellationToken) -> Result<bool, Error> {
+    let sql = "SELECT b.id, b.partner, b.dataset, b.body, b.at FROM partner_batch b JOIN {rows} ON b.partner = value ->> 0 AND b.dataset = value ->> 1 \
+               WHERE b.state = 'accepted' AND (b.at, b.id) > ($2, $3) ORDER BY b.at, b.id LIMIT 1";
+    let (mut after, mut passed) = ((0_i64, String::new()), Ok(false));
+    while let Some(row) = hub.store.read(sql, &[allowed.into(), after.0.into(), after.1.into()]).await?.first() {
+        match db::sealed::open(&hub.keys, row.str(3)) {
+            Ok(bytes) => return publish_batch(hub, row, &bytes, cancel).await,
+            Err(error) => (after, passed) = ((row.int(4), row.text(0)), Err(error)),
+        }
+    }
+    passed
+}
+
+async fn publish_batch(hub: &Hub, row: &Found, bytes: &[u8], cancel: &CancellationToken) -> Result<bool, Error> {
+    let day = clock::day_of(row.int(4));
+    let key = hub.agreements.partner(row.str(1)).and_then(|found| found.sends.get(row.str(2))).map_or("", String::as_str);
+    let records: Vec<Value> = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect();
+    // The batch may have been accepted before `[sends]` named this key field. Rows without it would all become one object and
+    // overwrite each other.
+    let unfit =
+        records.iter().enumerate().filter_map(|(place, record)| Some(row_error_json(place, &check_routable(record, key)?)));
+    let faults: Vec<Value> = unfit.take(MAX_ERRORS_PER_FILE).collect();
+    if !faults.is_empty() {
+        return refuse(hub, row, faults).await.map(|()| true);
+    }
+    let events = events(hub, row, (records, key), &day);
+    let messages = to_ordered_messages(hub.bus.as_ref(), &events);
+    if !publish_records(hub.bus.as_ref(), &hub.store, &hub.keys, messages, cancel).await? {
+        return Ok(false);
+    }
+    Box::pin(source_counts::save_in_pages(&hub.store, &hub.keys, &events, row.int(4))).await?;
+    let mut tx = hub.store.begin().await?;
+    let sql = "UPDATE partner_batch SET state = 'handed over', body = '' WHERE id = $1 AND COALESCE(state = 'accepted', FALSE)";
+    // If two processes publish the batch, only the one that updates the state counts it.
+    if tx.execute(sql, &[row.text(0).into()]).await? == 1 {
+        source_counts::add(&mut tx, &row.text(1), &day, (i64::try_from(events.len()).unwrap_or_default(), 0)).await?;
+        tx.commit().await?;
+        warn_missing_division(hub, &row.text(1), &row.text(2), &events);
+    }
+    Ok(true)
+}
+
+async fn refuse(hub: &Hub, batch: &Found, faults: Vec<Value>) -> Result<(), Error> {
+    let sql = "UPDATE partner_batch SET state = 'refused', faults = $2, body = '' WHERE id = $1 AND COALESCE(state = 'accepted', FALSE)";
+    hub.store.write(sql, &[batch.str(0).into(), (&Value::Array(faults)).into()]).await?;
+    let (partner, dataset) = (batch.str(1), batch.str(2));
+    tracing::warn!(
+        partner,
+        dataset,
+        "a batch that was accepted earlier does not fit `[sends]`, and is refused: ask for it again"
+    );
+    Ok(())
+}
+
+/// Logs a warning if rows without a division will bypass city or county receivers. Nothing else would reveal this.
+fn warn_missing_division(hub: &Hub, partner: &str, dataset: &str, events: &[Event]) {
+    let rows = events.iter().filter(|event| event.division == PROVINCE).count();
+    let is_of_a_part = |one: &Agreement| {
+        let is_fed = one.dataset == dataset && one.when == DisclosureMode::Recorded && one.is_valid(clock::today());
+        is_fed && !one.divisions.iter().any(|digits| PROVINCE.starts_with(digits.as_str()))
+    };
+    if rows > 0 && hub.agreements.partners().iter().flat_map(|one| &one.agreements).any(is_of_a_part) {
+        tracing::warn!(partner, dataset, rows, "rows of a batch name no division: receivers of a city or county do not get them");
+    }
+}
+
+/// Converts a batch's records into events, with the partner's slug as the source system.
+fn events(hub: &Hub, batch: &Found, (records, key): (Vec<Value>, &str), day: &str) -> Vec<Event> {
+    let (id, partner, dataset, at) = (batch.text(0), batch.text(1), batch.text(2), batch.int(4));
+    let maker = EventMaker::from_keys(System::from(partner.as_str()), &hub.keys);
+    let moment = clock::rfc3339_of(at);
+    let event = |(number, record): (usize, Value)| {
+        let place = Row {
+            object: dataset.clone(),
+            origin: format!("{id}#{number}"),
+            file: id.clone(),
+            number: number as u64 + 1,
+            data: Value::Null.into(),
+            meta: Value::Null.into(),
+        };
+        let name = record[key].as_str().map_or_else(|| record[key].to_string(), str::to_owned);
+        let mapped = Mapped {
+            dataset: dataset.as_str().into(),
+            version: VERSION,
+            op: Op::Upsert,
+            key: name,
+            division: division(&dataset, &record),
+            occurred_at: moment.clone(),
+            sequence: at,
+            partition: None,
+            purpose: None,
+            authorization: None,
+            record,
+            quality: Vec::new(),
+            index: 0,
+        };
+        maker.make(mapped, &place, day)
+    };
+    records.into_iter().enumerate().map(event).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_batch_that_is_only_kept_is_judged_by_the_highest_version() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("a")).unwrap();
+        let text =
+            r#"{"type": "object", "additionalProperties": false, "properties": {"a": {"type": "string", "x-sensitivity": 1}}}"#;
+        for file in ["a/v1.json", "a/v2.json"] {
+            fs::write(dir.path().join(file), text).unwrap();
+        }
+        let registry = SchemaRegistry::load(dir.path(), Arc::new(|_: &str, _: &str| Some(true))).unwrap();
+        let major = |is_passed_on: bool| schema(&registry, &Dataset::from("a"), is_passed_on).unwrap().major;
+        assert_eq!((major(false), major(true)), (2, 1));
+    }
+
+    /// They travelled as the province's, and the receiver of a city got none.
+    #[test]
+    fn a_row_is_placed_where_its_schema_says_so() {
+        let (here, there, abroad) = ("220102000000", "220202000000", "230102000000");
+        for (dataset, record, expected) in [
+            ("household", json!({ "division_code": here }), here),
+            ("person", json!({ "hukou_division": here, "residence_division": there }), here),
+            ("person", json!({ "hukou_division": abroad, "residence_division": there }), there),
+            ("person", json!({ "hukou_division": abroad }), PROVINCE),
+            ("assistance-payment", json!({ "batch_no": "220102UD20170701" }), here),
+            ("complaint", json!({ "target": { "division_code": there } }), there),
+            ("oversight-filing", json!({ "filing_no": "220102-NR-000001", "official": { "division": there } }), here),
+            ("division", json!({ "code": here }), here),
+            ("funeral-record", json!({ "home_code": "220102" }), PROVINCE),
+            ("of-the-operator", json!({ "batch_no": "220102001" }), PROVINCE),
+        ] {
+            assert_eq!(division(dataset, &record), expected, "{dataset} {record}");
+        }
+    }
+}

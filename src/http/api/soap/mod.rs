@@ -1,0 +1,164 @@
+//! `/soap/medaid`: the medical assistance settlement service for hospital systems that use SOAP 1.1 or 1.2, in GBK or UTF-8.
+//!
+//! A request carries the hospital code, a timestamp, a MAC and one string. That string is a separate XML document, in CDATA
+//! or escaped, as systems from 2011 send it. The response is a similar document with a return code, where `00000` means
+//! success. The MAC covers the string and not the whole message, because the SOAP toolkits of these systems do not expose the
+//! raw message.
+
+mod envelope;
+mod payload;
+mod sign;
+mod wsdl;
+
+use std::net::SocketAddr;
+
+use axum::{
+    Router,
+    extract::{ConnectInfo, Request, State},
+    http::{StatusCode, header, uri::Authority},
+    response::{IntoResponse, Response},
+    routing::get,
+};
+use serde_json::{Map, Value, json};
+
+use super::v1::{
+    Api,
+    problem::{KINDS, NOT_ALLOWED},
+};
+use envelope::{SoapDialect, SoapFaultCode};
+use errors::{Code, Fault};
+use server::tls::Peer;
+use settlement::{
+    institution_api::{Caller, InstitutionCall},
+    processing::Error,
+};
+use sources::http_push::body::{BodyError, read_limited};
+
+/// Error code: the SOAP message is not a valid request to this service.
+pub const MESSAGE: Code = Code::new(7226);
+/// Error code: authentication failed because of the hospital code, the source network or the MAC.
+pub const NOT_ADMITTED: Code = Code::new(7225);
+
+/// Maximum size of a SOAP message, in bytes.
+const MAX_MESSAGE_BYTES: usize = 1 << 20;
+/// The namespace of the operations.
+const NAMESPACE: &str = "urn:civilhub:medaid";
+/// Return codes for success and for an unknown outcome.
+const SUCCESS_CODE: &str = "00000";
+const UNKNOWN: &str = "90001";
+
+/// Returns the route `/soap/medaid`: GET serves the WSDL, and POST runs an operation.
+pub fn routes() -> Router<Api> {
+    Router::new().route("/soap/medaid", get(serve_wsdl).post(handle_request))
+}
+
+async fn serve_wsdl(request: Request) -> Response {
+    let (headers, authority) = (request.headers(), request.uri().authority().map(Authority::as_str));
+    let host = authority.or_else(|| headers.get(header::HOST)?.to_str().ok()).unwrap_or("127.0.0.1");
+    let secured = request.extensions().get::<ConnectInfo<Peer>>().is_some();
+    let forwarded = headers.get("x-forwarded-proto").is_some_and(|scheme| scheme == "https");
+    let address = format!("{}://{host}/soap/medaid", if secured || forwarded { "https" } else { "http" });
+    ([(header::CONTENT_TYPE, "text/xml; charset=utf-8")], wsdl::document(&address)).into_response()
+}
+
+async fn handle_request(State(api): State<Api>, request: Request) -> Response {
+    let (parts, body) = request.into_parts();
+    // The TLS listener stores the peer address under a different extension type.
+    let secured = || parts.extensions.get::<ConnectInfo<Peer>>().map(|peer| peer.0.address);
+    let peer = parts.extensions.get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0).or_else(secured);
+    let peer = peer.map(|address| address.ip().to_canonical());
+    let bytes = match read_limited(body, MAX_MESSAGE_BYTES).await {
+        Ok(bytes) => bytes,
+        Err(why) => return SoapDialect::detect(&parts.headers, b"").fault(SoapFaultCode::Sender, &body_read_error(why)),
+    };
+    let speech = SoapDialect::detect(&parts.headers, &bytes);
+    let asked = match speech.read(&bytes) {
+        Ok(asked) => asked,
+        Err((blame, fault)) => return speech.fault(blame, &fault),
+    };
+    let certificate = parts.extensions.get::<ConnectInfo<Peer>>().and_then(|peer| peer.0.certificate.as_deref());
+    let caller = match sign::authenticate(&api, &asked, peer, certificate).await {
+        Ok(caller) => caller,
+        Err(Error::Refused(fault)) => return speech.fault(SoapFaultCode::Sender, &fault),
+        Err(Error::Unknown(_)) => return speech.answer(&asked.operation, &payload::document(&unknown_outcome())),
+    };
+    if api.seats.check_key(&format!("{}:{}", caller.partner, caller.institution)).is_err() {
+        return speech.fault(SoapFaultCode::Receiver, &Fault::new(super::v1::problem::RATE.code, "too many requests"));
+    }
+    let answer = call(&api, &caller, &asked.operation, &asked.payload).await;
+    speech.answer(&asked.operation, &payload::document(&with_return_code(answer)))
+}
+
+async fn call(api: &Api, caller: &Caller, operation: &str, payload: &str) -> Result<Value, Error> {
+    let closed = || Error::Unknown("the window is closed".to_owned());
+    let call = InstitutionCall::named(operation).ok_or_else(closed)?;
+    let given = payload::given(call, payload)?;
+    // One system may serve several hospitals. Without this check, one hospital's bill could be paid to another.
+    if given.get("institution").is_some_and(|named| *named != caller.institution) {
+        let fault = Fault::new(NOT_ALLOWED.code, "the document names another institution than the one that has signed");
+        return Err(fault.at_pointer("/institution").hint("sign with the code and the secret of that institution").into());
+    }
+    api.window.call(caller, call, &given).await
+}
+
+fn body_read_error(why: BodyError) -> Fault {
+    match why {
+        BodyError::TooLarge => {
+            Fault::new(MESSAGE, "the message is too long").expected(format!("at most {MAX_MESSAGE_BYTES} bytes"))
+        }
+        BodyError::BrokenOff => Fault::new(MESSAGE, "the message did not arrive whole").hint("send it again"),
+    }
+}
+
+/// Converts a result into response fields with a return code. An error's return code is `0` followed by the four digits of
+/// its CH-code.
+fn with_return_code(answer: Result<Value, Error>) -> Map<String, Value> {
+    let fault = match answer {
+        Ok(Value::Object(mut answer)) => {
+            answer.insert("return_code".to_owned(), SUCCESS_CODE.into());
+            answer.insert("return_msg".to_owned(), "成功".into());
+            return answer;
+        }
+        Ok(_) | Err(Error::Unknown(_)) => return unknown_outcome(),
+        Err(Error::Refused(fault)) => fault,
+    };
+    let kind = KINDS.iter().find(|kind| kind.code == fault.code);
+    let digits = fault.code.to_string().replace("CH-", "0");
+    let mut coded = Map::from_iter([
+        ("return_code".to_owned(), digits.into()),
+        ("return_msg".to_owned(), kind.map_or("请求有误", |kind| kind.zh).into()),
+        ("return_detail".to_owned(), detail(&fault).into()),
+    ]);
+    if let Some(place) = fault.place.pointer.or(fault.place.column) {
+        coded.insert("return_field".to_owned(), place.into());
+    }
+    coded
+}
+
+fn detail(fault: &Fault) -> String {
+    let more = [fault.expected.as_ref().map(|text| format!("expected {text}")), fault.hint.clone()].into_iter().flatten();
+    more.fold(fault.message.clone(), |detail, more| format!("{detail}; {more}"))
+}
+
+fn unknown_outcome() -> Map<String, Value> {
+    let answer = json!({ "return_code": UNKNOWN, "return_msg": "结果未知，请按幂等键查询", "return_detail": "the outcome is not known: ask by the key" });
+    answer.as_object().cloned().unwrap_or_default()
+}
+
+/// Returns the HTTP status of a SOAP fault. SOAP 1.1 uses 500 for all faults. SOAP 1.2 uses 400 for `Sender` only (part 2,
+/// table 20).
+fn status(blame: SoapFaultCode, newer: bool) -> StatusCode {
+    if newer && blame == SoapFaultCode::Sender { StatusCode::BAD_REQUEST } else { StatusCode::INTERNAL_SERVER_ERROR }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn faults_have_the_statuses_of_their_version() {
+        let all = [SoapFaultCode::Sender, SoapFaultCode::Receiver, SoapFaultCode::Version, SoapFaultCode::Header];
+        assert_eq!(all.map(|blame| status(blame, true).as_u16()), [400, 500, 500, 500]);
+        assert_eq!(all.map(|blame| status(blame, false).as_u16()), [500; 4]);
+    }
+}

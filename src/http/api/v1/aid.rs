@@ -1,0 +1,237 @@
+//! `/v1/aid`: one-stop settlement of medical assistance, for hospitals and pharmacies. The business logic is in
+//! [`settlement::institution_api`]. This module resolves the calling institution and chooses the HTTP status.
+
+use std::collections::BTreeMap;
+
+use axum::{
+    Extension, Json, Router,
+    body::Bytes,
+    extract::{Path, RawQuery, State},
+    http::StatusCode,
+    response::{IntoResponse, Response},
+    routing::{MethodRouter, get, post},
+};
+use serde_json::{Map, Value};
+
+use super::{
+    Api, Caller,
+    lookups::until_tomorrow,
+    page,
+    problem::{AID_ASKED_OFTEN, BODY, CONFLICT, INVALID, KINDS, NOT_ALLOWED, Problem, UNAVAILABLE},
+    strict,
+};
+use settlement::{
+    institution_api::{self, InstitutionCall},
+    processing::Error,
+};
+/// Returns the settlement routes. They must be mounted behind the authentication middleware.
+pub fn routes() -> Router<Api> {
+    Router::new()
+        .route("/v1/aid/eligibility", post_for(InstitutionCall::CheckEligibility))
+        .route("/v1/aid/visits", post_for(InstitutionCall::Register))
+        .route("/v1/aid/visits/{id}/cancel", post_for(InstitutionCall::Cancel))
+        .route("/v1/aid/presettlements", post_for(InstitutionCall::PreSettle))
+        .route("/v1/aid/settlements", post_for(InstitutionCall::Settle))
+        .route("/v1/aid/settlements/{id}", get_for(InstitutionCall::Query))
+        .route("/v1/aid/settlements/{id}/reverse", post_for(InstitutionCall::Reverse))
+        .route("/v1/aid/settlements/{id}/lines", post_for(InstitutionCall::UploadLines))
+        .route("/v1/aid/days/{date}", get_for(InstitutionCall::DayFile).merge(post_for(InstitutionCall::CheckDay)))
+        .route("/v1/aid/disputes", post_for(InstitutionCall::Dispute))
+        .route("/v1/aid/statements", get_for(InstitutionCall::Statements))
+        .route("/v1/aid/statements/{id}/confirm", post_for(InstitutionCall::Confirm))
+        .route("/v1/aid/till", get_for(InstitutionCall::TillList).merge(post_for(InstitutionCall::TillSales)))
+}
+
+type PathParams = Option<Path<BTreeMap<String, String>>>;
+
+fn post_for(call: InstitutionCall) -> MethodRouter<Api> {
+    post(move |State(api): State<Api>, Extension(caller): Extension<Caller>, names: PathParams, bytes: Bytes| async move {
+        answer(&api, &caller, call, names, parse_body(&bytes)).await
+    })
+}
+
+fn get_for(call: InstitutionCall) -> MethodRouter<Api> {
+    get(
+        move |State(api): State<Api>, Extension(caller): Extension<Caller>, names: PathParams, RawQuery(query): RawQuery| async move {
+            answer(&api, &caller, call, names, parameters(call, query.as_deref())).await
+        },
+    )
+}
+
+async fn answer(
+    api: &Api,
+    caller: &Caller,
+    call: InstitutionCall,
+    names: PathParams,
+    given: Result<Map<String, Value>, Problem>,
+) -> Result<Response, Problem> {
+    may_settle(api, caller.slug())?;
+    let mut given = given?;
+    for (name, value) in names.map(|Path(names)| names).unwrap_or_default() {
+        given.insert(field(call, &name).to_owned(), Value::String(value));
+    }
+    let site = resolve_institution(api, caller, &mut given)?;
+    let answer = api.window.call(&site, call, &given).await.map_err(|error| match error {
+        // The cursor is the only input that this listing can reject.
+        Error::Refused(_) if call == InstitutionCall::Statements => page::invalid_parameter("after"),
+        error => to_problem(error),
+    })?;
+    // Return 201 only if this request created something, not for a repeat or a read.
+    let made = matches!(call, InstitutionCall::Register | InstitutionCall::Settle | InstitutionCall::Reverse)
+        && answer["repeated"] == false;
+    Ok((if made { StatusCode::CREATED } else { StatusCode::OK }, Json(answer)).into_response())
+}
+
+/// Checks that the caller may still settle for the institution named in a request, before its stored idempotent response is
+/// replayed.
+pub(super) fn may_repeat(api: &Api, caller: &Caller, bytes: &[u8]) -> Result<(), Problem> {
+    may_settle(api, caller.slug())?;
+    match resolve_institution(api, caller, &mut parse_body(bytes)?) {
+        Err(problem) if problem.kind.code == NOT_ALLOWED.code => Err(problem),
+        // This includes requests that would now have to name the institution: a booked settlement must not appear rejected as
+        // malformed.
+        _ => Ok(()),
+    }
+}
+
+/// Checks that the settlement in the stored response `kept` has not been reversed. A client that derives its
+/// `Idempotency-Key` from the visit sends the same key after a reversal. Replaying the old response would make it book money
+/// that it will not receive.
+pub(super) async fn check_not_reversed(api: &Api, kept: &[u8]) -> Result<(), Problem> {
+    let kept: Value = serde_json::from_slice(kept).unwrap_or_default();
+    let Some(key) = kept["idem_key"].as_str() else { return Ok(()) };
+    Box::pin(api.window.desk.ensure_not_reversed(key)).await.map_err(to_problem)
+}
+
+/// Checks that a visit is still in the state that the stored response `kept` reports. A visit can be cancelled and registered
+/// again with the same request body.
+pub(super) async fn check_visit_unchanged(api: &Api, caller: &Caller, bytes: &[u8], kept: &[u8]) -> Result<(), Problem> {
+    let kept: Value = serde_json::from_slice(kept).unwrap_or_default();
+    let mut given = parse_body(bytes)?;
+    let Ok(site) = resolve_institution(api, caller, &mut given) else { return Ok(()) };
+    if Box::pin(api.window.is_response_current(&site, &given, &kept)).await.map_err(to_problem)? {
+        return Ok(());
+    }
+    Err(Problem::from(CONFLICT).detail("the visit was cancelled or registered since: ask under a new Idempotency-Key"))
+}
+
+/// Maps a path parameter name to the field name that `call` expects.
+fn field(call: InstitutionCall, name: &str) -> &str {
+    match (name, call) {
+        ("id", InstitutionCall::Cancel) => "visit_no",
+        ("id", InstitutionCall::Confirm) => "clearing_no",
+        ("id", _) => "settle_no",
+        _ => name,
+    }
+}
+
+/// Checks that the partner has the `settlement` permission.
+pub(crate) fn may_settle(api: &Api, slug: &str) -> Result<(), Problem> {
+    let may = api.hub.agreements.partner(slug).is_some_and(|partner| partner.may("settlement"));
+    if may { Ok(()) } else { Err(Problem::from(NOT_ALLOWED).detail("your partner file does not let you settle")) }
+}
+
+/// Resolves the institution that a request acts for, and removes the `institution` field from `given`. An institution's key
+/// acts only for that institution. A partner's key acts for any of the partner's `codes`.
+fn resolve_institution(api: &Api, caller: &Caller, given: &mut Map<String, Value>) -> Result<institution_api::Caller, Problem> {
+    let codes = api.hub.agreements.partner(caller.slug()).map_or(&[][..], |partner| &partner.codes);
+    let own: Vec<&str> = match caller.institution_code() {
+        Some(seat) => vec![seat],
+        // Dataset codes have a `system:` prefix, which is removed here.
+        None => codes.iter().map(|code| code.rsplit(':').next().unwrap_or(code)).collect(),
+    };
+    let asked = given.remove("institution");
+    let found = match (asked.as_ref().map(|asked| asked.as_str().unwrap_or_default()), own.as_slice()) {
+        (Some(asked), own) => own.iter().find(|code| **code == asked).copied(),
+        (None, [one]) => Some(*one),
+        (None, []) => None,
+        (None, _) => return Err(Problem::from(INVALID).at("/institution").detail("say for which of your institutions")),
+    };
+    let institution =
+        found.ok_or_else(|| Problem::from(NOT_ALLOWED).at("/institution").detail("the institution is not yours"))?;
+    Ok(settlement_caller(api, institution.to_owned(), caller.slug().to_owned()))
+}
+
+/// Builds the settlement caller for an institution, with the daily person limit from its partner file.
+pub(crate) fn settlement_caller(api: &Api, institution: String, partner: String) -> institution_api::Caller {
+    let persons_per_day = api.hub.agreements.partner(&partner).map(model::agreements::partner::Partner::daily_person_limit);
+    institution_api::Caller { institution, partner, persons_per_day }
+}
+
+/// Parses a request body as a strict JSON object, which rejects ambiguous numbers and keys. An empty or `null` body gives an
+/// empty object.
+fn parse_body(bytes: &[u8]) -> Result<Map<String, Value>, Problem> {
+    if bytes.is_empty() {
+        return Ok(Map::new());
+    }
+    match strict(bytes)? {
+        Value::Object(mut given) => {
+            // Clients serialize every field they know, so treat null here as absent.
+            given.retain(|name, value| !matches!(name.as_str(), "institution" | "till") || !value.is_null());
+            Ok(given)
+        }
+        // Generated Java clients send `null` for an omitted body.
+        Value::Null => Ok(Map::new()),
+        _ => Err(Problem::from(BODY).detail("the body is no object")),
+    }
+}
+
+/// Parses the query string. Every call accepts `institution`, and the statement listing also accepts `after` and `limit`.
+fn parameters(call: InstitutionCall, query: Option<&str>) -> Result<Map<String, Value>, Problem> {
+    let mut given = Map::new();
+    for (name, value) in url::form_urlencoded::parse(query.unwrap_or_default().as_bytes()) {
+        let value = match (&*name, call) {
+            ("institution", _) | ("after", InstitutionCall::Statements) => Value::String(value.into_owned()),
+            ("limit", InstitutionCall::Statements) => Value::from(page::limit(&value)?),
+            (_, InstitutionCall::Statements) => return Err(page::unknown_parameter("institution, after and limit")),
+            _ => return Err(page::unknown_parameter("institution")),
+        };
+        given.insert(name.into_owned(), value);
+    }
+    Ok(given)
+}
+
+/// Converts a settlement error into a problem response. An unknown outcome is reported as unavailable, and the client should
+/// query it or retry with the same key.
+fn to_problem(error: Error) -> Problem {
+    let fault = match error {
+        Error::Refused(fault) => fault,
+        Error::Unknown(error) => {
+            tracing::warn!(%error, "the outcome of a settlement call is not known");
+            return Problem::from(UNAVAILABLE).retry_after(3);
+        }
+    };
+    if fault.code == AID_ASKED_OFTEN.code {
+        return Problem::from(AID_ASKED_OFTEN).retry_after(until_tomorrow());
+    }
+    let Some(kind) = KINDS.iter().find(|kind| kind.code == fault.code) else {
+        return Problem::from(INVALID).detail(format!("{}: {}", fault.code, fault.message));
+    };
+    let more = [fault.expected.map(|text| format!("expected {text}")), fault.hint].into_iter().flatten();
+    let detail = more.fold(fault.message, |detail, more| format!("{detail}; {more}"));
+    fault.place.pointer.into_iter().fold(Problem::from(*kind).detail(detail), Problem::at)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It was told that the institution is not its own.
+    #[test]
+    fn an_institution_that_is_null_is_not_named() {
+        let names = |sent: &str| parse_body(sent.as_bytes()).ok().map(|given| given.contains_key("institution"));
+        assert_eq!([names(r#"{"institution":null}"#), names(r#"{"institution":5}"#)], [Some(false), Some(true)]);
+    }
+
+    /// All of its sales were refused.
+    #[test]
+    fn a_till_that_is_null_is_not_named() {
+        assert_eq!(parse_body(br#"{"till":null}"#).ok(), Some(Map::new()));
+    }
+
+    /// A generated client could neither cancel a visit nor confirm a statement without naming its institution.
+    #[test]
+    fn a_body_that_is_null_is_none() {
+        assert_eq!([parse_body(b"null").ok(), parse_body(b"[]").ok()], [Some(Map::new()), None]);
+    }
+}

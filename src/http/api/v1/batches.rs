@@ -1,0 +1,233 @@
+//! `/v1/batches`: upload of a record file with a manifest. The file is accepted only if its row count and digests match the
+//! manifest. Every row is validated against the schema, and errors are returned with their row numbers.
+
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, RawQuery, State},
+    http::StatusCode,
+    response::{IntoResponse, Response},
+};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{
+    Api, Caller, body, format_time,
+    idempotency::IdempotentRequest,
+    page,
+    problem::{INVALID, NOT_ALLOWED, NOT_FOUND, Problem},
+};
+use crate::batch_intake::{MAX_ERRORS_PER_FILE, check_routable, row_error_json};
+use crypto::signature::digest;
+use db::{Arg, Row};
+use errors::Fault;
+use files::json::{Limits, strict};
+use formats::bom;
+use model::{clock, event::Dataset, schema::DatasetSchema};
+
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct Manifest {
+    dataset: String,
+    rows: u64,
+    sha256: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    sm3: Option<String>,
+}
+
+/// Handles `POST /v1/batches`: registers the manifest of a batch before its file is uploaded.
+pub async fn create(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Extension(request): Extension<IdempotentRequest>,
+    bytes: Bytes,
+) -> Result<Response, Problem> {
+    let manifest: Manifest = body(&bytes)?;
+    let is_hash = |text: &str| text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    for (pointer, digest) in [("/sha256", Some(manifest.sha256.as_str())), ("/sm3", manifest.sm3.as_deref())] {
+        if digest.is_some_and(|digest| !is_hash(digest)) {
+            return Err(Problem::from(INVALID).at(pointer).detail("a digest is 64 hexadecimal digits"));
+        }
+    }
+    if schema_of(&api, &caller, &manifest.dataset).is_none() {
+        return Err(Problem::from(INVALID).at("/dataset").detail("there is no such dataset"));
+    }
+    let today = clock::today();
+    let partner = api.hub.agreements.partner(&caller.partner);
+    let agreed = |name: &str| {
+        partner.is_some_and(|partner| {
+            partner.sends.contains_key(name) || partner.agreements.iter().any(|one| one.dataset == name && one.is_valid(today))
+        })
+    };
+    if !agreed(&manifest.dataset) {
+        return Err(Problem::from(NOT_ALLOWED).at("/dataset"));
+    }
+    let id = request.id("ba");
+    let sql = "INSERT INTO partner_batch (id, partner, dataset, manifest, state, faults, body, at) VALUES ($1, $2, $3, $4, 'announced', '[]', '', $5) \
+               ON CONFLICT DO NOTHING";
+    let args: [Arg; 5] = [
+        id.as_str().into(),
+        caller.partner.as_str().into(),
+        manifest.dataset.as_str().into(),
+        json!(manifest).to_string().into(),
+        clock::millis().into(),
+    ];
+    api.hub.store.write(sql, &args).await?;
+    Ok((StatusCode::CREATED, Json(batch_json(&find(&api, &caller, &id).await?))).into_response())
+}
+
+const COLUMNS: &str = "SELECT id, dataset, manifest, state, faults, at FROM partner_batch";
+
+fn batch_json(row: &Row) -> Value {
+    let id = row.text(0);
+    json!({
+        "dataset": row.text(1),
+        "manifest": serde_json::from_str::<Value>(&row.text(2)).unwrap_or_default(),
+        "state": row.text(3),
+        "faults": serde_json::from_str::<Value>(&row.text(4)).unwrap_or_default(),
+        "announced_at": format_time(row.int(5)),
+        "upload": format!("/v1/batches/{id}/file"),
+        "id": id,
+    })
+}
+
+async fn find(api: &Api, caller: &Caller, id: &str) -> Result<Row, Problem> {
+    let sql = format!("{COLUMNS} WHERE partner = $1 AND id = $2");
+    let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into(), id.into()]).await?;
+    rows.into_iter().next().ok_or_else(|| NOT_FOUND.into())
+}
+
+/// Handles `GET /v1/batches`: lists the caller's batches, newest first.
+pub async fn list(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Problem> {
+    let page = page::page(query.as_deref())?;
+    let sql =
+        format!("{COLUMNS} WHERE partner = $1 AND at <= $2 AND (at < $2 OR id > $3) AND at >= $4 ORDER BY at DESC, id LIMIT $5");
+    let rows = api.hub.store.read(&sql, &page.newest_first(caller.partner.as_str())).await?;
+    let (rows, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.int(5), &last.text(0)));
+    Ok(Json(json!({ "batches": rows.iter().map(batch_json).collect::<Vec<_>>(), "next": next })).into_response())
+}
+
+/// Handles `GET /v1/batches/{id}`: returns the state and validation errors of a batch.
+pub async fn show(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+) -> Result<Response, Problem> {
+    Ok(Json(batch_json(&find(&api, &caller, &id).await?)).into_response())
+}
+
+/// Handles `PUT /v1/batches/{id}/file`: validates and stores a JSON Lines file. Uploading the same file again changes
+/// nothing.
+pub async fn upload(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    bytes: Bytes,
+) -> Result<Response, Problem> {
+    let row = find(&api, &caller, &id).await?;
+    let manifest: Manifest = serde_json::from_str(&row.text(2)).map_err(|_| Problem::from(NOT_FOUND))?;
+    let same = |given: &str, found: &str| given.eq_ignore_ascii_case(found);
+    if !same(&manifest.sha256, &digest::sha256_hex(&bytes)) {
+        return Err(Problem::from(INVALID).at("/sha256").detail("the file is not the one of the manifest: SHA-256 differs"));
+    }
+    if manifest.sm3.as_deref().is_some_and(|sm3| !same(sm3, &digest::sm3_hex(&bytes))) {
+        return Err(Problem::from(INVALID).at("/sm3").detail("the file is not the one of the manifest: SM3 differs"));
+    }
+    if row.text(3) != "announced" {
+        return Ok(Json(batch_json(&row)).into_response());
+    }
+    let bytes = bytes.strip_prefix(bom::UTF8).unwrap_or(&bytes);
+    let faults = check(&api, &caller, &manifest, bytes)?;
+    let state = if faults.is_empty() { "accepted" } else { "refused" };
+    let sealed = if faults.is_empty() { api.hub.keys.seal(bytes) } else { String::new() };
+    let sql =
+        "UPDATE partner_batch SET state = $3, faults = $4, body = $5 WHERE partner = $1 AND id = $2 AND state = 'announced'";
+    let args: [Arg; 5] = [
+        caller.partner.as_str().into(),
+        id.as_str().into(),
+        state.into(),
+        Value::Array(faults).to_string().into(),
+        sealed.into(),
+    ];
+    // If a concurrent request won, the digest check guarantees that it had the same file.
+    api.hub.store.write(sql, &args).await?;
+    Ok(Json(batch_json(&find(&api, &caller, &id).await?)).into_response())
+}
+
+/// Returns the schema that the caller's rows of `dataset` are validated against.
+fn schema_of<'a>(api: &'a Api, caller: &Caller, dataset: &str) -> Option<&'a DatasetSchema> {
+    let is_passed_on = api.hub.agreements.partner(&caller.partner).is_some_and(|partner| partner.sends.contains_key(dataset));
+    crate::batch_intake::schema(&api.hub.registry, &Dataset::from(dataset), is_passed_on)
+}
+
+/// Validates the row count and every row. Returns at most `MAX_ERRORS_PER_FILE` row errors.
+fn check(api: &Api, caller: &Caller, manifest: &Manifest, bytes: &[u8]) -> Result<Vec<Value>, Problem> {
+    let Some(schema) = schema_of(api, caller, &manifest.dataset) else { return Err(NOT_FOUND.into()) };
+    let lines: Vec<&[u8]> = bytes.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty()).collect();
+    // The line count is unreliable if the file is not UTF-8. The row errors report the encoding problem instead.
+    if lines.len() as u64 != manifest.rows && std::str::from_utf8(bytes).is_ok() {
+        let detail = format!("the manifest speaks of {} rows, the file has {}", manifest.rows, lines.len());
+        return Err(Problem::from(INVALID).at("/rows").detail(detail));
+    }
+    let key = api.hub.agreements.partner(&caller.partner).and_then(|partner| partner.sends.get(&manifest.dataset));
+    let mut faults = Vec::new();
+    for (number, line) in lines.iter().enumerate() {
+        faults.extend(validate_row(line, schema, key).iter().map(|fault| row_error_json(number, fault)));
+        if faults.len() >= MAX_ERRORS_PER_FILE {
+            faults.truncate(MAX_ERRORS_PER_FILE);
+            break;
+        }
+    }
+    Ok(faults)
+}
+
+/// Returns the validation errors of one row. `key` names the record's key field, and is set only if the rows are forwarded as
+/// events.
+fn validate_row(line: &[u8], schema: &DatasetSchema, key: Option<&String>) -> Vec<Fault> {
+    let record = match strict(line, &Limits { bytes: line.len(), ..Limits::default() }) {
+        Ok(record) => record,
+        Err(faults) => return faults,
+    };
+    let mut faults = schema.validate(&record);
+    if let Some(key) = key.filter(|_| faults.is_empty()) {
+        faults.extend(check_routable(&record, key));
+    }
+    faults
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, sync::Arc};
+
+    use super::*;
+    use files::json::TOO_LARGE;
+    use model::{
+        event::event::MAX_ATTRIBUTE_BYTES,
+        schema::{SchemaRegistry, fault::WRONG_LENGTH},
+    };
+
+    /// The batch was accepted and handed over, and the router rejected the row as no event.
+    #[test]
+    fn a_row_that_is_passed_on_must_fit_an_event() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("a")).unwrap();
+        let text = json!({ "type": "string", "x-sensitivity": 1 });
+        let file = json!({ "type": "object", "additionalProperties": false, "properties": { "no": text, "words": text } });
+        fs::write(dir.path().join("a/v1.json"), file.to_string()).unwrap();
+        let registry = SchemaRegistry::load(dir.path(), Arc::new(|_: &str, _: &str| Some(true))).unwrap();
+        let (schema, key) = (registry.get("a/v1").unwrap(), "no".to_owned());
+        let code = |no: usize, words: &str, key: Option<&String>| {
+            let line = format!(r#"{{"no": "{}", "words": "{words}"}}"#, "n".repeat(no));
+            validate_row(line.as_bytes(), schema, key).first().map(|fault| fault.code)
+        };
+        let long = "w".repeat(1 << 20);
+        assert_eq!(code(1, &long, Some(&key)), Some(TOO_LARGE));
+        assert_eq!(code(MAX_ATTRIBUTE_BYTES + 1, "", Some(&key)), Some(WRONG_LENGTH));
+        assert_eq!(code(MAX_ATTRIBUTE_BYTES, &r"\u0077".repeat(200_000), Some(&key)), None);
+        assert_eq!(code(MAX_ATTRIBUTE_BYTES + 1, &long, None), None, "what is only kept becomes no event");
+    }
+}

@@ -1,0 +1,297 @@
+//! `/v1/endpoints`: manages the caller's delivery endpoints. A partner may register its own webhook URL within the networks
+//! that its partner file allows. The webhook egress check applies to it as to any other URL.
+
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, RawQuery, State},
+    http::StatusCode,
+    response::{IntoResponse, Response},
+};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use rand::{TryRng, rngs::SysRng};
+use secrecy::SecretString;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{
+    Api, Caller, body,
+    idempotency::{self, IdempotentRequest},
+    keys::signed_by,
+    page,
+    problem::{CONFLICT, INVALID, NOT_ALLOWED, NOT_FOUND, Problem, UNAVAILABLE},
+};
+use db::{Arg, Row, Store};
+use dispatcher::{egress::address::check_url, signing::Signer};
+use ledger::{actor::Actor, receipt};
+use model::{
+    agreements::partner::{Endpoint, Partner, Signing, Transport},
+    clock,
+};
+use retention::expiry::COPY_RETENTION_MS;
+
+/// ID of the endpoint that every partner has: its mailbox, or the transport in its partner file.
+const DEFAULT_ENDPOINT: &str = "default";
+
+/// Maximum number of deliveries in one replay. The replay is extended to the end of the last delivery's second, because a
+/// partner can resume only from a timestamp.
+const MAX_REPLAYED: i64 = 10_000;
+
+fn partner<'a>(api: &'a Api, caller: &Caller) -> Result<&'a Partner, Problem> {
+    api.hub.agreements.partner(&caller.partner).ok_or_else(|| NOT_FOUND.into())
+}
+
+fn default_endpoint_json(partner: &Partner) -> Value {
+    let (url, keys) = match &partner.transport {
+        Transport::Webhook(webhook) => {
+            let signer = Signer::new(webhook.signing, &webhook.secrets);
+            (Some(webhook.url.clone()), signer.map(|signer| signer.public_keys()).unwrap_or_default())
+        }
+        _ => (None, Vec::new()),
+    };
+    let kind = match partner.endpoint() {
+        Endpoint::None => "mailbox",
+        endpoint => endpoint.as_str(),
+    };
+    json!({ "id": DEFAULT_ENDPOINT, "kind": kind, "url": url, "state": "active", "public_keys": keys })
+}
+
+/// Returns the state of a registered endpoint, or `suspended` if the partner file no longer allows its URL.
+fn state<'r>(partner: &Partner, row: &'r Row) -> &'r str {
+    let Partner { endpoint_networks: networks, transport, .. } = partner;
+    let is_called = matches!(transport, Transport::Mailbox(_)) && !networks.is_empty() && check_url(row.str(1), networks).is_ok();
+    if is_called { row.str(2) } else { "suspended" }
+}
+
+fn endpoint_json(api: &Api, caller: &Caller, row: &Row) -> Result<Value, Problem> {
+    let secrets = [row.text(3), row.text(4)].into_iter().filter(|sealed| !sealed.is_empty());
+    let secrets: Vec<_> = secrets.map(|sealed| db::sealed::open(&api.hub.keys, &sealed)).collect::<Result<_, _>>()?;
+    let keys: Vec<_> = secrets.into_iter().filter_map(public_key).collect();
+    Ok(
+        json!({ "id": row.text(0), "kind": "webhook", "url": row.text(1), "state": state(partner(api, caller)?, row), "public_keys": keys }),
+    )
+}
+
+/// Derives from a signing secret the public key with which the partner verifies webhook signatures.
+fn public_key(secret: Vec<u8>) -> Option<String> {
+    let secret = String::from_utf8(secret).ok()?;
+    Signer::new(Signing::Ed25519, &[SecretString::from(secret)]).ok()?.public_keys().pop()
+}
+
+const COLUMNS: &str = "SELECT id, url, state, secret, next_secret FROM partner_endpoint";
+
+/// Handles `GET /v1/endpoints`: lists the default endpoint and any registered webhook.
+pub async fn list(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Problem> {
+    page::no_parameters(query.as_deref())?;
+    let sql = format!("{COLUMNS} WHERE partner = $1 AND state <> 'removed' ORDER BY at, id");
+    let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into()]).await?;
+    let mut endpoints = vec![default_endpoint_json(partner(&api, &caller)?)];
+    for row in &rows {
+        endpoints.push(endpoint_json(&api, &caller, row)?);
+    }
+    Ok(Json(json!({ "endpoints": endpoints })).into_response())
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NewEndpoint {
+    url: String,
+}
+
+/// Handles `POST /v1/endpoints`: registers a webhook URL, replacing the previous one.
+pub async fn create(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Extension(request): Extension<IdempotentRequest>,
+    bytes: Bytes,
+) -> Result<Response, Problem> {
+    let new: NewEndpoint = body(&bytes)?;
+    let Partner { endpoint_networks: networks, transport, .. } = partner(&api, &caller)?;
+    if networks.is_empty() {
+        return Err(Problem::from(NOT_ALLOWED).detail("no networks are agreed in which an endpoint of yours may lie"));
+    }
+    // A registered URL only replaces a mailbox. With any other transport it would never be called.
+    if !matches!(transport, Transport::Mailbox(_)) {
+        return Err(Problem::from(CONFLICT).detail("your address is in the partner file: ask the department"));
+    }
+    if let Err(fault) = check_url(&new.url, networks) {
+        return Err(Problem::from(INVALID).at("/url").detail(fault.message));
+    }
+    let id = request.id("ep");
+    let sealed = api.hub.keys.seal(fresh_secret()?.as_bytes());
+    // A partner has one registered URL at a time. The new one replaces the previous one.
+    let mut tx = api.hub.store.begin().await?;
+    tx.lock_named(&format!("endpoints of {}", caller.partner)).await?;
+    let replaced = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id <> $2";
+    tx.execute(replaced, &[caller.partner.as_str().into(), id.as_str().into()]).await?;
+    let sql = "INSERT INTO partner_endpoint (id, partner, url, state, secret, next_secret, at) VALUES ($1, $2, $3, 'active', $4, '', $5) \
+               ON CONFLICT (id) DO UPDATE SET state = 'active', secret = excluded.secret, next_secret = '', at = excluded.at \
+               WHERE partner_endpoint.state = 'removed'";
+    let args =
+        [id.as_str().into(), caller.partner.as_str().into(), new.url.as_str().into(), sealed.into(), clock::millis().into()];
+    if tx.execute(sql, &args).await? > 0 {
+        // Log only the origin, because the path and query may contain a partner's secret.
+        let origin = url::Url::parse(&new.url).map(|url| url.origin().ascii_serialization()).unwrap_or_default();
+        let said = json!({ "decision": "endpoint-add", "partner": caller.partner, "endpoint": id, "origin": origin });
+        Actor::new(&signed_by(&caller), &api.hub.keys).record_decision(&mut tx, "", said).await?;
+    }
+    tx.commit().await?;
+    Ok((StatusCode::CREATED, Json(endpoint_json(&api, &caller, &find(&api, &caller, &id).await?)?)).into_response())
+}
+
+async fn find(api: &Api, caller: &Caller, id: &str) -> Result<Row, Problem> {
+    let sql = format!("{COLUMNS} WHERE partner = $1 AND id = $2 AND state <> 'removed'");
+    let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into(), id.into()]).await?;
+    rows.into_iter().next().ok_or_else(|| NOT_FOUND.into())
+}
+
+fn fresh_secret() -> Result<String, Problem> {
+    let mut seed = [0_u8; 32];
+    SysRng.try_fill_bytes(&mut seed).map_err(|_| Problem::from(UNAVAILABLE))?;
+    Ok(format!("whsk_{}", STANDARD.encode(seed)))
+}
+
+/// Handles `POST /v1/endpoints/{id}/rotate`. The first call creates a new signing key, and both keys then sign. The second
+/// call retires the old key.
+pub async fn rotate(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    Extension(request): Extension<IdempotentRequest>,
+) -> Result<Response, Problem> {
+    if id == DEFAULT_ENDPOINT {
+        return Err(Problem::from(CONFLICT).detail("the keys of this endpoint are in the partner file: ask the department"));
+    }
+    let row = find(&api, &caller, &id).await?;
+    let (secret, next) = (row.text(3), row.text(4));
+    let (secret, next) =
+        if next.is_empty() { (secret, api.hub.keys.seal(fresh_secret()?.as_bytes())) } else { (next, String::new()) };
+    let sql = "UPDATE partner_endpoint SET secret = $3, next_secret = $4 WHERE partner = $1 AND id = $2 \
+               RETURNING id, url, state, secret, next_secret";
+    let mut tx = api.hub.store.begin().await?;
+    let rows = tx.read(sql, &[caller.partner.as_str().into(), id.as_str().into(), secret.into(), next.into()]).await?;
+    let answer = endpoint_json(&api, &caller, rows.first().ok_or_else(|| Problem::from(NOT_FOUND))?)?;
+    // Commit together with the response. A re-executed retry would act as the second call and retire a key that the partner
+    // still uses.
+    idempotency::commit(&api, &request, tx, &answer.to_string()).await?;
+    Ok(Json(answer).into_response())
+}
+
+/// Handles `DELETE /v1/endpoints/{id}`: removes a registered webhook.
+pub async fn remove(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+) -> Result<Response, Problem> {
+    if id == DEFAULT_ENDPOINT {
+        return Err(Problem::from(CONFLICT).detail("the default endpoint stays"));
+    }
+    find(&api, &caller, &id).await?;
+    let sql = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id = $2 AND state <> 'removed'";
+    let mut tx = api.hub.store.begin().await?;
+    if tx.execute(sql, &[caller.partner.as_str().into(), id.as_str().into()]).await? > 0 {
+        let said = json!({ "decision": "endpoint-remove", "partner": caller.partner, "endpoint": id });
+        Actor::new(&signed_by(&caller), &api.hub.keys).record_decision(&mut tx, "", said).await?;
+    }
+    tx.commit().await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Range {
+    from: String,
+    to: String,
+}
+
+/// Returns the time from which the next replay must continue if the range has more than [`MAX_REPLAYED`] deliveries.
+async fn next_replay_start(store: &Store, partner: &str, from: i64, to: i64) -> Result<Option<i64>, db::Error> {
+    let sql = "SELECT at FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3 ORDER BY at LIMIT 1 OFFSET $4";
+    let args = |from: i64, skipped: i64| -> [Arg; 4] { [partner.into(), from.into(), to.into(), skipped.into()] };
+    let Some(last) = store.read(sql, &args(from, MAX_REPLAYED - 1)).await?.pop() else { return Ok(None) };
+    let rest = (last.int(0).div_euclid(1000) + 1) * 1000;
+    Ok((!store.read(sql, &args(rest, 0)).await?.is_empty()).then_some(rest))
+}
+
+/// Returns whether the range contains deliveries whose stored copies have expired.
+async fn has_expired(store: &Store, partner: &str, from: i64, to: i64) -> Result<bool, db::Error> {
+    receipt::any(store, partner, from, to.min(clock::millis() - COPY_RETENTION_MS)).await
+}
+
+/// Handles `POST /v1/endpoints/{id}/replay`: resends all deliveries in a time range, oldest first.
+pub async fn replay(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    Extension(request): Extension<IdempotentRequest>,
+    bytes: Bytes,
+) -> Result<Response, Problem> {
+    if id != DEFAULT_ENDPOINT {
+        find(&api, &caller, &id).await?;
+    }
+    let range: Range = body(&bytes)?;
+    let from = page::moment(&range.from).ok_or_else(|| Problem::from(INVALID).at("/from"))?;
+    let to = page::moment(&range.to).ok_or_else(|| Problem::from(INVALID).at("/to"))?;
+    if to < from {
+        return Err(Problem::from(INVALID).at("/to").detail("`to` lies before `from`"));
+    }
+    let rest = next_replay_start(&api.hub.store, &caller.partner, from, to).await?;
+    let earlier = "SELECT r.id FROM partner_sent s CROSS JOIN partner_resend r \
+                   WHERE s.partner = $3 AND s.at >= $4 AND s.at < $5 AND r.id = $1 || '-' || s.delivery_id";
+    let range = [caller.partner.as_str().into(), from.into(), rest.unwrap_or(to).into()];
+    let replay = request.resend_id(&api.hub.store, "rp", earlier, &range).await?;
+    // The IDs are derived from the replay and the delivery, so repeating the request adds no rows.
+    let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
+               SELECT $4 || '-' || delivery_id, partner, delivery_id, 'open', CAST($5 AS BIGINT) FROM partner_sent \
+               WHERE partner = $1 AND at >= $2 AND at < $3 ON CONFLICT DO NOTHING";
+    let expired = has_expired(&api.hub.store, &caller.partner, from, to).await?;
+    let args = [&range[..], &[replay.as_str().into(), clock::millis().into()]].concat();
+    // SQLite accepts `ON CONFLICT` after a SELECT only if the SELECT has a WHERE clause, as this one does.
+    api.hub.store.write(sql, &args).await?;
+    // Count the range and not the inserted rows: an earlier attempt whose response was lost may have inserted them.
+    let sql = "SELECT COUNT(*) FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3";
+    let count = api.hub.store.read(sql, &range).await?.first().map_or(0, |row| row.int(0));
+    let answer = json!({ "id": replay, "deliveries": count, "expired": expired, "more": rest.is_some(),
+        "next_from": rest.map(clock::rfc3339_of) });
+    Ok((StatusCode::ACCEPTED, Json(answer)).into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A replay ended in the middle of a second and did not say where: who guessed a later `from` missed deliveries.
+    #[tokio::test]
+    async fn a_long_replay_says_where_the_next_begins() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body) SELECT value ->> 0, 'bank', '', $2, '' FROM {rows}";
+        for (at, count) in [(5_200, MAX_REPLAYED), (5_900, 1), (6_000, 1)] {
+            store.write(sql, &[Arg::rows((0..count).map(|one| format!("{at}-{one}"))), Arg::Int(at)]).await.unwrap();
+        }
+        for (from, to, rest) in [(0, 9_000, Some(6_000)), (6_000, 9_000, None), (0, 6_000, None), (0, 5_500, None)] {
+            assert_eq!(next_replay_start(&store, "bank", from, to).await.unwrap(), rest, "{from} to {to}");
+        }
+    }
+
+    /// It was accepted with no delivery and no more, as if the partner had missed nothing.
+    #[tokio::test]
+    async fn a_replay_knows_of_deliveries_that_are_too_old() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, now) = (Store::scratch(dir.path()).await.unwrap(), clock::millis());
+        let receipts =
+            "INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ('a', 'bank', 50, ''), ('b', 'bank', $1, '')";
+        store.write(receipts, &[now.into()]).await.unwrap();
+        let part = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes) \
+                    VALUES ('deliver.bank', 1, 9, '', '', 10, 20, '', 0)";
+        store.write(part, &[]).await.unwrap();
+        for (from, to, expired) in [(0, 15, true), (21, 50, false), (21, i64::MAX, true), (51, i64::MAX, false)] {
+            assert_eq!(has_expired(&store, "bank", from, to).await.unwrap(), expired, "{from} to {to}");
+        }
+        assert!(!has_expired(&store, "hall", 0, i64::MAX).await.unwrap());
+    }
+}

@@ -1,0 +1,87 @@
+//! Authenticates a signed request by checking the signed host, the key, the signature and the single-use nonce.
+
+use std::collections::BTreeSet;
+
+use axum::http::{header, request::Parts};
+use serde_json::{Value, json};
+
+use super::super::{
+    Api, Caller, keys,
+    problem::{CLOCK, KEY, NOT_COVERED, Problem, REPLAY},
+    slug,
+};
+use crypto::signature::{
+    self,
+    base::Message,
+    verify::{Candidate, MAX_CLOCK_SKEW, MAX_SIGNATURES, candidates},
+};
+use model::clock;
+
+/// How long a nonce is stored, in milliseconds. It is twice the full signature window, so a signature always expires before
+/// its nonce does.
+const NONCE_KEPT: i64 = 4 * MAX_CLOCK_SKEW * 1000;
+
+pub(super) async fn authenticate(api: &Api, parts: &Parts, body: &[u8]) -> Result<Caller, Problem> {
+    let host = parts.headers.get(header::HOST).and_then(|value| value.to_str().ok());
+    let authority = parts.uri.authority().map(|authority| authority.as_str()).or(host).unwrap_or_default();
+    super::host::check(&api.hub.config.http, authority, &parts.extensions)?;
+    let message = Message {
+        method: parts.method.as_str(),
+        scheme: likely_scheme(authority),
+        authority,
+        path: parts.uri.path(),
+        query: parts.uri.query(),
+        headers: &parts.headers,
+        status: None,
+    };
+    let now = clock::system_now().unix_timestamp();
+    let mut problem: Option<Problem> = None;
+    let found = candidates(&parts.headers)?;
+    for candidate in found.iter().take(MAX_SIGNATURES) {
+        match check(api, candidate, &message, body, now).await {
+            Ok(caller) => {
+                consume_nonces(api, &caller.partner, &found, now).await?;
+                return Ok(caller);
+            }
+            // If several signatures fail, prefer the error of one made with a known key.
+            Err(fault) if problem.as_ref().is_none_or(|before| before.kind.code == KEY.code) => problem = Some(fault),
+            Err(_) => {}
+        }
+    }
+    Err(problem.unwrap_or_else(|| NOT_COVERED.into()))
+}
+
+/// Guesses the scheme that the client signed: `http` for loopback hosts, otherwise `https`. A right guess saves a second
+/// verification.
+fn likely_scheme(authority: &str) -> &'static str {
+    let near = ["127.", "localhost", "[::1]"].iter().any(|host| authority.starts_with(host));
+    if near { "http" } else { "https" }
+}
+
+async fn check(api: &Api, candidate: &Candidate, message: &Message<'_>, body: &[u8], now: i64) -> Result<Caller, Problem> {
+    let Some((key, public)) = keys::find(&api.hub.store, &candidate.keyid).await? else { return Err(KEY.into()) };
+    if let Err(error) = candidate.check(message, body, public.as_ref(), now) {
+        let base = (error == signature::Error::Mismatch).then(|| candidate.base(message)).flatten();
+        return Err(Problem::from(error).with_signature_base(base));
+    }
+    if api.hub.agreements.partner(slug(&key.partner)).is_none() {
+        return Err(KEY.into());
+    }
+    Ok(Caller { partner: key.partner, serial: key.serial })
+}
+
+/// Records the nonces of all signatures on the request, and rejects a replay. If only the accepted one were recorded, a
+/// request with two signatures could be replayed with the first removed. Nonces are written to the database before the
+/// handler runs, so they survive a restart.
+async fn consume_nonces(api: &Api, partner: &str, found: &[Candidate], now: i64) -> Result<(), Problem> {
+    // A future-dated signature could still be valid after its nonce has expired.
+    if found.iter().any(|candidate| candidate.created > now + MAX_CLOCK_SKEW) {
+        return Err(CLOCK.into());
+    }
+    let nonces: BTreeSet<&str> = found.iter().map(|candidate| candidate.nonce.as_str()).collect();
+    let rows = Value::Array(nonces.iter().map(|nonce| json!([nonce])).collect()).to_string();
+    let sql = "INSERT INTO api_nonce (partner, nonce, expires_at) SELECT $2, value ->> 0, CAST($3 AS BIGINT) FROM {rows} WHERE true \
+               ON CONFLICT DO NOTHING";
+    let fresh = api.hub.store.write(sql, &[rows.into(), partner.into(), (now * 1000 + NONCE_KEPT).into()]).await?;
+    if fresh == nonces.len() as u64 { Ok(()) } else { Err(REPLAY.into()) }
+}

@@ -1,0 +1,226 @@
+//! `Idempotency-Key` handling. A repeated request gets the stored response. A different request with the same key is
+//! rejected, and a repeat of a request in flight is told to wait. A response with personal data is replayed only while the
+//! caller is still permitted to see it.
+
+use axum::{
+    body::{Body, Bytes, to_bytes},
+    http::{HeaderValue, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use sha2::{Digest, Sha256};
+
+use super::{
+    Api, Caller, aid, lookups,
+    problem::{BROKEN, IN_FLIGHT, OTHER_REQUEST, Problem, ProblemMarker},
+};
+use db::{Arg, Store, Tx};
+use model::{china::keyed_hash::KeyedHash, clock, event::id};
+use telemetry::log::redact_numbers;
+
+/// Milliseconds after which an unfinished request is assumed to belong to a dead process and may run again. This is safe
+/// because every handler write either has an ID derived from the request or is committed with its response ([`commit`]).
+const ABANDONED_AFTER_MS: i64 = 60_000;
+/// The shorter timeout, in milliseconds, for settlements, where a patient is waiting. A settlement has its own idempotency
+/// key, so it can safely run twice concurrently.
+const SETTLEMENT_ABANDONED_AFTER_MS: i64 = 3_000;
+
+/// Maximum size of a stored response, in bytes.
+const MAX_STORED_BYTES: usize = 16 << 20;
+
+/// SQL that stores a response. The first stored response wins.
+const STORE_RESPONSE_SQL: &str = "UPDATE api_answer SET state = 'done', status = $3, body = $4 \
+                    WHERE partner = $1 AND idempotency_key = $2 AND state = 'open'";
+
+/// The identity of an idempotent request: partner, `Idempotency-Key`, and a hash of the target and body.
+#[derive(Clone)]
+pub struct IdempotentRequest {
+    partner: String,
+    key: String,
+    request: String,
+    /// Milliseconds after which an unfinished attempt counts as abandoned.
+    patience: i64,
+}
+
+impl IdempotentRequest {
+    pub fn new(partner: &str, key: &str, target: &str, body: &[u8]) -> Self {
+        let mut hash = Sha256::new();
+        hash.update((target.len() as u64).to_be_bytes());
+        hash.update(target);
+        hash.update(body);
+        let patience = if target.starts_with("/v1/aid/settlements") { SETTLEMENT_ABANDONED_AFTER_MS } else { ABANDONED_AFTER_MS };
+        Self { partner: partner.to_owned(), key: key.to_owned(), request: hex::encode(hash.finalize()), patience }
+    }
+
+    /// Derives a resource ID from the request, so that a retry creates the same resource. The content is included because the
+    /// key expires long before the resource does.
+    pub fn id(&self, prefix: &str) -> String {
+        self.id_by(prefix, &self.request)
+    }
+
+    /// Derives the ID of a resend order. An order outlives its stored response, and after that response has expired the same
+    /// request gets a new ID.
+    ///
+    /// `earlier` is a query for the rows `r` of `partner_resend` that were created under the ID `$1`. `more` supplies its
+    /// parameters from `$3` on.
+    pub async fn resend_id(&self, store: &Store, prefix: &str, earlier: &str, more: &[Arg]) -> Result<String, db::Error> {
+        let (sql, before) = (format!("{earlier} AND r.at < $2 LIMIT 1"), clock::millis() - clock::DAY_MS);
+        let mut id = self.id(prefix);
+        while !store.read(&sql, &[&[id.as_str().into(), before.into()], more].concat()).await?.is_empty() {
+            id = self.id_by(prefix, &id);
+        }
+        Ok(id)
+    }
+
+    /// Like [`Self::id`], but uses a keyed hash. It is for requests that name a person, so that the person cannot be found by
+    /// brute force from the ID.
+    pub fn keyed_id(&self, api: &Api, prefix: &str) -> String {
+        self.id_by(prefix, &self.stored_request(api))
+    }
+
+    fn id_by(&self, prefix: &str, request: &str) -> String {
+        format!("{prefix}_{}", id::unlike_numbers(&id::digest([prefix, &self.partner, &self.key, request])[..12]))
+    }
+
+    /// Returns the request hash as stored in the database. It is keyed because a body may be little more than an ID number.
+    fn stored_request(&self, api: &Api) -> String {
+        KeyedHash::new(&api.hub.keys.derive("api-request")).hex(&self.request)
+    }
+
+    /// Returns the idempotency key as stored in the database. A key that contains an ID number is hashed.
+    fn stored_key(&self, api: &Api) -> String {
+        if redact_numbers(&self.key) == self.key { self.key.clone() } else { KeyedHash::new(&api.hub.keys.hmac).hex(&self.key) }
+    }
+
+    /// Builds the SQL arguments of [`STORE_RESPONSE_SQL`], with the body encrypted.
+    fn response_args(&self, api: &Api, status: StatusCode, body: &[u8]) -> [Arg; 4] {
+        let (status, body) = (i64::from(status.as_u16()), api.hub.keys.seal(body));
+        [self.partner.as_str().into(), self.stored_key(api).into(), status.into(), body.into()]
+    }
+}
+
+/// The stored response of an earlier request with the same `Idempotency-Key`.
+pub struct StoredResponse {
+    status: StatusCode,
+    body: Vec<u8>,
+}
+
+impl StoredResponse {
+    /// Checks that the stored response may still be replayed. The repeat is rejected if an authorisation was revoked, an
+    /// agreement ended or narrowed, a record withdrawn, a settlement reversed or a visit cancelled in the meantime. The
+    /// handler is never run again, because it would count and audit the request twice.
+    pub async fn check(&self, api: &Api, caller: &Caller, path: &str, bytes: &[u8]) -> Result<(), Problem> {
+        if !self.status.is_success() {
+            return Ok(());
+        }
+        if path.starts_with("/v1/queries/") {
+            return lookups::may_repeat(api, caller, bytes, &self.body).await;
+        }
+        if path.starts_with("/v1/aid/") {
+            aid::may_repeat(api, caller, bytes)?;
+        }
+        if path.starts_with("/v1/aid/visits") {
+            return aid::check_visit_unchanged(api, caller, bytes, &self.body).await;
+        }
+        if path == "/v1/aid/settlements" { aid::check_not_reversed(api, &self.body).await } else { Ok(()) }
+    }
+}
+
+impl IntoResponse for StoredResponse {
+    fn into_response(self) -> Response {
+        let kind = if self.status.is_client_error() { "application/problem+json" } else { "application/json" };
+        let mut stored =
+            (self.status, [(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "no-store")], self.body).into_response();
+        stored.headers_mut().insert("idempotent-replay", HeaderValue::from_static("true"));
+        stored
+    }
+}
+
+/// Claims the idempotency key. Returns the stored response if the request was already answered, or `None` if the caller
+/// should process it now.
+pub async fn begin(api: &Api, asked: &IdempotentRequest) -> Result<Option<StoredResponse>, Problem> {
+    let now = clock::millis();
+    let mut tx = api.hub.store.begin().await?;
+    let key = asked.stored_key(api);
+    if key != asked.key {
+        // Migrate a key that an earlier version stored unhashed, so that its response stays valid.
+        let sql = "UPDATE api_answer SET idempotency_key = $2 WHERE partner = $1 AND idempotency_key = $3 \
+                   AND NOT EXISTS (SELECT 1 FROM api_answer WHERE partner = $1 AND idempotency_key = $2)";
+        tx.execute(sql, &[asked.partner.as_str().into(), key.as_str().into(), asked.key.as_str().into()]).await?;
+    }
+    // An earlier version stored the request hash unkeyed, so accept that form too.
+    let (request, former) = (asked.stored_request(api), asked.request.as_str());
+    let args = [
+        asked.partner.as_str().into(),
+        key.as_str().into(),
+        request.as_str().into(),
+        now.into(),
+        (now - asked.patience).into(),
+        former.into(),
+    ];
+    // Claim the key if it is free, or if an earlier attempt of the same request was abandoned.
+    let sql = "INSERT INTO api_answer (partner, idempotency_key, request, state, status, body, at) VALUES ($1, $2, $3, 'open', 0, '', $4) \
+               ON CONFLICT (partner, idempotency_key) DO UPDATE SET at = excluded.at \
+               WHERE api_answer.state = 'open' AND api_answer.at < $5 AND api_answer.request IN (excluded.request, $6)";
+    let taken = tx.execute(sql, &args).await? == 1;
+    let sql = "SELECT request, state, status, body FROM api_answer WHERE partner = $1 AND idempotency_key = $2";
+    let rows = tx.read(sql, &args[..2]).await?;
+    tx.commit().await?;
+    if taken {
+        return Ok(None);
+    }
+    let Some(row) = rows.first() else { return Err(IN_FLIGHT.into()) };
+    if row.text(0) != request && row.text(0) != former {
+        return Err(OTHER_REQUEST.into());
+    }
+    if row.text(1) == "open" {
+        return Err(IN_FLIGHT.into());
+    }
+    let body = db::sealed::open(&api.hub.keys, row.str(3))?;
+    let status = u16::try_from(row.int(2)).ok().and_then(|status| StatusCode::from_u16(status).ok()).unwrap_or(StatusCode::OK);
+    Ok(Some(StoredResponse { status, body }))
+}
+
+/// Commits non-idempotent work in one transaction with its 200 response. A retry then either finds the response, or nothing
+/// was done.
+pub(super) async fn commit(api: &Api, asked: &IdempotentRequest, mut tx: Tx, body: &str) -> Result<(), Problem> {
+    if tx.execute(STORE_RESPONSE_SQL, &asked.response_args(api, StatusCode::OK, body.as_bytes())).await? == 0 {
+        return Err(IN_FLIGHT.into());
+    }
+    Ok(tx.commit().await?)
+}
+
+/// Stores the response for later retries. After a transient failure the key is released instead, so that a retry runs again.
+pub async fn end(api: &Api, asked: &IdempotentRequest, response: Response, trace: &str) -> Response {
+    let (parts, body) = response.into_parts();
+    let Ok(bytes) = to_bytes(body, MAX_STORED_BYTES).await else { return Problem::from(BROKEN).into_response() };
+    // An error is stored with the trace ID of this request.
+    let bytes = parts.extensions.get::<ProblemMarker>().map_or(bytes, |told| Bytes::from(told.0.body(trace).to_string()));
+    // This includes daily quotas: a client that retries after `Retry-After` must not get yesterday's rejection.
+    let passes = parts.headers.contains_key(header::RETRY_AFTER);
+    let kept = if parts.status.is_server_error() || passes {
+        let sql = "DELETE FROM api_answer WHERE partner = $1 AND idempotency_key = $2 AND state = 'open'";
+        api.hub.store.write(sql, &[asked.partner.as_str().into(), asked.stored_key(api).into()]).await
+    } else {
+        api.hub.store.write(STORE_RESPONSE_SQL, &asked.response_args(api, parts.status, &bytes)).await
+    };
+    match kept {
+        Ok(_) => Response::from_parts(parts, Body::from(bytes)),
+        // The work is done. Without a stored response, a retry repeats it with the same IDs.
+        Err(error) => {
+            tracing::warn!(code = %error.fault().code, "an answer could not be kept for its Idempotency-Key");
+            Response::from_parts(parts, Body::from(bytes))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The first answer to a question about a person said so, and its repeat did not.
+    #[test]
+    fn nobody_is_to_store_an_answer_that_is_given_again() {
+        let again = StoredResponse { status: StatusCode::OK, body: Vec::new() }.into_response();
+        assert_eq!(again.headers()[header::CACHE_CONTROL], "no-store");
+    }
+}

@@ -1,0 +1,136 @@
+//! `/v1/matters`: the community service requests assigned to a department, and the processing steps that it reports.
+
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, RawQuery, State},
+    response::{IntoResponse, Response},
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{
+    Api, Caller, body, page,
+    problem::{INVALID, KINDS, NOT_FOUND, Problem, UNAVAILABLE},
+};
+use community::{
+    NO_MATTER, NO_REQUEST,
+    actions::{self, MatterActor, StepInput, act},
+    list,
+    matter::Matter,
+    partner_view,
+};
+use errors::Fault;
+use model::clock;
+
+/// Maximum time, in milliseconds, by which the clock of a department or platform may be ahead.
+pub(super) const MAX_CLOCK_AHEAD_MS: i64 = 300_000;
+
+/// Converts a community services error into a problem response. The `expected` text is safe to include: it names allowed
+/// steps and locations, never data values.
+pub(super) fn to_problem(fault: Fault) -> Problem {
+    if [NO_MATTER, NO_REQUEST].contains(&fault.code) {
+        return NOT_FOUND.into();
+    }
+    let Some(kind) = KINDS.iter().find(|kind| kind.code == fault.code) else {
+        tracing::warn!(code = %fault.code, "a matter cannot be worked on");
+        return Problem::from(UNAVAILABLE).retry_after(5);
+    };
+    let detail = match &fault.expected {
+        Some(expected) => format!("{}; expected: {expected}", fault.message),
+        None => fault.message.to_string(),
+    };
+    let problem = Problem::from(*kind).detail(detail);
+    fault.place.pointer.into_iter().fold(problem, Problem::at)
+}
+
+/// Builds the JSON of a service request for its department, with the result and the steps allowed next.
+fn shown(api: &Api, caller: &Caller, matter: &Matter) -> Result<Value, Problem> {
+    let desk = api.hub.services();
+    let mut shown = partner_view::shown_to(&desk, &caller.partner, matter).ok_or(NOT_FOUND)?;
+    shown["result"] = partner_view::result_for(&desk, &caller.partner, matter)?.unwrap_or_default();
+    shown["legal_steps"] = json!(actions::allowed_steps(matter, &MatterActor::Department(caller.partner.clone())));
+    Ok(shown)
+}
+
+/// Handles `GET /v1/matters`: lists the service requests assigned to the caller.
+pub async fn list(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Problem> {
+    let page = page::page(query.as_deref())?;
+    let (at, id) = page.after.unwrap_or((i64::MIN, String::new()));
+    let range = (page.from.unwrap_or(i64::MIN), page.to.unwrap_or(i64::MAX));
+    let found = list::of_partner(&api.hub.store, &caller.partner, (at, &id), range, i64::from(page.limit) + 1).await?;
+    let (matters, next) = page::split_page(&found, page.limit, |last| page::cursor(last.opened_at, &last.id));
+    let desk = api.hub.services();
+    let lines: Vec<Value> = matters.iter().filter_map(|one| partner_view::shown_to(&desk, &caller.partner, one)).collect();
+    Ok(Json(json!({ "matters": lines, "next": next })).into_response())
+}
+
+/// Handles `GET /v1/matters/{id}`: returns a service request assigned to the caller.
+pub async fn show(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+) -> Result<Response, Problem> {
+    let matter = list::find_matter(&api.hub.store, &id).await.map_err(to_problem)?;
+    if matter.partner != caller.partner {
+        return Err(NOT_FOUND.into());
+    }
+    Ok(Json(shown(&api, &caller, &matter)?).into_response())
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct StepRequest {
+    step: String,
+    #[serde(default)]
+    at: Option<String>,
+    #[serde(default)]
+    reason: String,
+    #[serde(default)]
+    dept: String,
+    #[serde(default)]
+    result: StepResult,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(deny_unknown_fields)]
+struct StepResult {
+    decision: String,
+    #[serde(default)]
+    document_no: String,
+}
+
+/// Handles `POST /v1/matters/{id}/steps`: records a processing step.
+pub async fn step(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    bytes: Bytes,
+) -> Result<Response, Problem> {
+    let asked: StepRequest = body(&bytes)?;
+    // A future-dated step would make every later step look stale.
+    let latest = clock::millis() + MAX_CLOCK_AHEAD_MS;
+    let wrong = || Problem::from(INVALID).at("/at").detail("a time that has been, with its zone: 2017-07-03T09:00:00+08:00");
+    let at =
+        asked.at.map(|text| page::moment(&text).filter(|at| *at <= latest).ok_or_else(wrong)).transpose()?.unwrap_or_default();
+    let StepResult { decision, document_no } = asked.result;
+    let said = StepInput { step: asked.step, at, reason: asked.reason, dept: asked.dept, decision, document_no, score: 0 };
+    let who = MatterActor::Department(caller.partner.clone());
+    let matter = list::find_matter(&api.hub.store, &id).await.map_err(to_problem)?;
+    if matter.partner == caller.partner && !partner_view::is_covered_by_agreement(&api.hub.services(), &caller.partner, &matter) {
+        return Err(NOT_FOUND.into());
+    }
+    let done = act(&api.hub.services(), &id, &who, &said).await.map_err(to_problem)?;
+    // A department may no longer see a service request that it has returned.
+    let mut answer = if done.matter.partner == caller.partner {
+        shown(&api, &caller, &done.matter)?
+    } else {
+        json!({ "id": done.matter.id, "status": "RETURNED" })
+    };
+    answer["repeated"] = json!(done.repeated);
+    Ok(Json(answer).into_response())
+}

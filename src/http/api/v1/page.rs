@@ -1,0 +1,233 @@
+//! Parses the query parameters of list endpoints: pagination cursors, limits and time ranges. Unknown parameters are rejected
+//! so that typos are noticed.
+
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use time::{OffsetDateTime, format_description::well_known::Rfc3339};
+
+use super::problem::{PARAMETER, Problem};
+use db::Arg;
+
+/// Default and maximum number of entries per page.
+const DEFAULT_LIMIT: u32 = 100;
+pub const MAX_LIMIT: u32 = 500;
+
+/// The pagination and time range parameters of a list request.
+#[derive(Debug, Default)]
+pub struct Page {
+    pub limit: u32,
+    /// The time and ID of the last entry of the previous page.
+    pub after: Option<(i64, String)>,
+    pub from: Option<i64>,
+    pub to: Option<i64>,
+}
+
+impl Page {
+    /// Returns the SQL arguments for a list sorted newest first, with ties broken by ID: `partner = $1 AND at <= $2 AND (at <
+    /// $2 OR id > $3) AND at >= $4 ORDER BY at DESC, id LIMIT $5`.
+    pub fn newest_first(&self, partner: &str) -> [Arg; 5] {
+        let to = self.to.unwrap_or(i64::MAX);
+        let (at, id) = self.after.as_ref().filter(|(at, _)| *at < to).map_or((to - 1, ""), |(at, id)| (*at, id.as_str()));
+        [partner.into(), at.into(), id.into(), self.from.unwrap_or(0).into(), (i64::from(self.limit) + 1).into()]
+    }
+}
+
+/// Parses the parameters `limit`, `after`, `from` and `to`.
+pub fn page(query: Option<&str>) -> Result<Page, Problem> {
+    page_of(parameters(query), "after, limit, from and to")
+}
+
+/// Like [`page`], but also accepts the parameter `name` and returns its value.
+pub fn page_and(query: Option<&str>, name: &str) -> Result<(Page, Option<String>), Problem> {
+    let (mut own, rest): (Vec<_>, Vec<_>) = parameters(query).into_iter().partition(|(key, _)| key == name);
+    Ok((page_of(rest, &format!("after, limit, from, to and {name}"))?, own.pop().map(|(_, value)| value)))
+}
+
+/// Parses pagination parameters. `known` lists the valid names for the error message.
+fn page_of(given: Vec<(String, String)>, known: &str) -> Result<Page, Problem> {
+    let mut page = Page { limit: DEFAULT_LIMIT, ..Page::default() };
+    for (name, value) in given {
+        match name.as_str() {
+            "limit" => page.limit = limit(&value)?,
+            "after" => page.after = Some(decode_cursor(&value)?),
+            "from" => page.from = Some(parse_query_time(&value).ok_or_else(|| invalid_parameter("from"))?),
+            "to" => page.to = Some(parse_query_time(&value).ok_or_else(|| invalid_parameter("to"))?),
+            _ => return Err(unknown_parameter(known)),
+        }
+    }
+    Ok(page)
+}
+
+/// Parses `limit` and `after` for a list nested in a response. Unknown parameters are ignored, for backward compatibility of
+/// that route.
+pub fn nested_page(query: Option<&str>) -> Result<Page, Problem> {
+    let known = parameters(query).into_iter().filter(|(name, _)| name == "limit" || name == "after");
+    page(Some(&url::form_urlencoded::Serializer::new(String::new()).extend_pairs(known).finish()))
+}
+
+/// Parses `open`, the only query parameter of a bill.
+pub fn open(query: Option<&str>) -> Result<bool, Problem> {
+    let mut open = false;
+    for (name, value) in parameters(query) {
+        match (name.as_str(), value.as_str()) {
+            ("open", "true") => open = true,
+            ("open", "false") => open = false,
+            ("open", _) => return Err(invalid_parameter("open")),
+            _ => return Err(unknown_parameter("open")),
+        }
+    }
+    Ok(open)
+}
+
+/// Splits rows fetched with `limit + 1` into the page and the cursor of the next page, if there is one.
+pub fn split_page<T>(found: &[T], limit: u32, cursor: impl FnOnce(&T) -> String) -> (&[T], Option<String>) {
+    let shown = &found[..found.len().min(limit as usize)];
+    let last = shown.last().filter(|_| found.len() > shown.len());
+    (shown, last.map(cursor))
+}
+
+/// Parses the mailbox parameters `after` (a numeric cursor) and `limit`.
+pub fn mailbox_page(query: Option<&str>) -> Result<(i64, u32), Problem> {
+    let (mut after, mut most) = (0, DEFAULT_LIMIT);
+    for (name, value) in parameters(query) {
+        match name.as_str() {
+            "limit" => most = limit(&value)?,
+            "after" => after = value.parse().ok().filter(|after| *after >= 0).ok_or_else(|| invalid_parameter("after"))?,
+            _ => return Err(unknown_parameter("after and limit")),
+        }
+    }
+    Ok((after, most))
+}
+
+/// The query parameters of the public notice feed.
+#[derive(Debug)]
+pub struct NoticeQuery {
+    /// The division code filter, or empty for none.
+    pub division: String,
+    pub limit: u32,
+    /// The division and ID of the last notice of the previous page.
+    pub after: (String, String),
+}
+
+/// Parses the notice feed's parameters `division`, `limit` and `after`.
+pub fn notices(query: Option<&str>) -> Result<NoticeQuery, Problem> {
+    let mut asked = NoticeQuery { division: String::new(), limit: DEFAULT_LIMIT, after: Default::default() };
+    for (name, value) in parameters(query) {
+        match name.as_str() {
+            "division" if value.bytes().all(|byte| byte.is_ascii_digit()) => asked.division = value,
+            "division" => return Err(invalid_parameter("division")),
+            "limit" => asked.limit = limit(&value)?,
+            "after" => asked.after = cursor_parts(&value)?,
+            _ => return Err(unknown_parameter("division, limit and after")),
+        }
+    }
+    Ok(asked)
+}
+
+/// Parses the disaster view's parameters `division` and `as_of`.
+pub fn view(query: Option<&str>) -> Result<(Option<String>, Option<i64>), Problem> {
+    let (mut division, mut as_of) = (None, None);
+    for (name, value) in parameters(query) {
+        match name.as_str() {
+            "division" if value.len() <= 12 && value.bytes().all(|byte| byte.is_ascii_digit()) => division = Some(value),
+            "division" => return Err(invalid_parameter("division")),
+            "as_of" => as_of = Some(parse_query_time(&value).ok_or_else(|| invalid_parameter("as_of"))?),
+            _ => return Err(unknown_parameter("division and as_of")),
+        }
+    }
+    Ok((division, as_of))
+}
+
+/// Parses the optional `version` parameter of a verification report.
+pub fn version(query: Option<&str>) -> Result<Option<i64>, Problem> {
+    let mut version = None;
+    for (name, value) in parameters(query) {
+        match name.as_str() {
+            "version" => {
+                version = Some(value.parse().ok().filter(|version| *version > 0).ok_or_else(|| invalid_parameter("version"))?)
+            }
+            _ => return Err(unknown_parameter("version")),
+        }
+    }
+    Ok(version)
+}
+
+/// Encodes the cursor that continues after a notice.
+pub fn notice_cursor(division: &str, id: &str) -> String {
+    URL_SAFE_NO_PAD.encode(format!("{division}\n{id}"))
+}
+
+/// Decodes a base64 cursor into its two parts.
+fn cursor_parts(text: &str) -> Result<(String, String), Problem> {
+    let bytes = URL_SAFE_NO_PAD.decode(text).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+    let parts = bytes.as_deref().and_then(|text| text.split_once('\n'));
+    parts.map(|(first, id)| (first.to_owned(), id.to_owned())).ok_or_else(|| invalid_parameter("after"))
+}
+
+/// Rejects any query parameter, for endpoints that take none.
+pub fn no_parameters(query: Option<&str>) -> Result<(), Problem> {
+    if parameters(query).is_empty() { Ok(()) } else { Err(unknown_parameter("none")) }
+}
+
+fn parameters(query: Option<&str>) -> Vec<(String, String)> {
+    let query = query.unwrap_or_default();
+    url::form_urlencoded::parse(query.as_bytes()).map(|(name, value)| (name.into_owned(), value.into_owned())).collect()
+}
+
+/// Returns the error for an invalid value of the parameter `name`.
+pub(super) fn invalid_parameter(name: &str) -> Problem {
+    Problem::from(PARAMETER).at(format!("/query/{name}")).detail(format!("`{name}` cannot be used"))
+}
+
+/// Returns the error for an unknown parameter. `known` lists the valid names.
+pub(super) fn unknown_parameter(known: &str) -> Problem {
+    Problem::from(PARAMETER).at("/query").detail(format!("unknown parameter; known: {known}"))
+}
+
+/// Parses the value of `limit`, which must be between 1 and [`MAX_LIMIT`].
+pub(super) fn limit(text: &str) -> Result<u32, Problem> {
+    text.parse().ok().filter(|limit| (1..=MAX_LIMIT).contains(limit)).ok_or_else(|| invalid_parameter("limit"))
+}
+
+/// The last second of the year 9999 in China time, in Unix milliseconds. Later times cannot be formatted in that zone.
+const MAX_TIME_MS: i64 = 253_402_271_999_000;
+
+/// Parses an RFC 3339 timestamp into Unix milliseconds.
+pub fn moment(text: &str) -> Option<i64> {
+    let moment = OffsetDateTime::parse(text, &Rfc3339).ok()?;
+    Some(model::clock::millis_of(moment).min(MAX_TIME_MS))
+}
+
+/// Like [`moment`], but tolerates an unescaped `+` in `+08:00`, which query decoding turns into a space.
+pub(super) fn parse_query_time(text: &str) -> Option<i64> {
+    moment(text).or_else(|| text.rsplit_once(' ').and_then(|(time, zone)| moment(&format!("{time}+{zone}"))))
+}
+
+/// Encodes the cursor that continues after the entry with this time and ID.
+pub fn cursor(at: i64, id: &str) -> String {
+    URL_SAFE_NO_PAD.encode(format!("{at}\n{id}"))
+}
+
+/// Decodes a cursor into its time and ID.
+pub fn decode_cursor(text: &str) -> Result<(i64, String), Problem> {
+    let (at, id) = cursor_parts(text)?;
+    Ok((at.parse().map_err(|_| invalid_parameter("after"))?, id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_plus_of_a_zone_need_not_be_escaped() {
+        let from = |time: &str| page(Some(&format!("from={time}"))).ok().and_then(|page| page.from);
+        assert_eq!([from("2017-07-03T09:00:00+08:00"), from("2017-07-03T09:00:00%2b08:00")], [Some(1_499_043_600_000); 2]);
+        assert_eq!(from("2017-07-03+09:00"), None);
+    }
+
+    #[test]
+    fn the_end_of_time_can_be_shown() {
+        let last = moment("9999-12-31T23:59:59Z").unwrap();
+        let shown = model::clock::rfc3339_of(last);
+        assert_eq!((shown.as_str(), moment(&shown)), ("9999-12-31T23:59:59+08:00", Some(last)));
+    }
+}

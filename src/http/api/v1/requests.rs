@@ -1,0 +1,218 @@
+//! `/v1/requests`: household asset verifications requested by permitted partners. `/v1/answers`: a provider's answer to a
+//! query that it fetched.
+
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, RawQuery, State},
+    http::StatusCode,
+    response::{IntoResponse, Response},
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{
+    Api, Caller, body, format_time, page,
+    problem::{CONFLICT, INVALID, NOT_ALLOWED, NOT_FOUND, Problem, UNAVAILABLE},
+    queries::NO_PROVIDER,
+    strict,
+};
+use errors::Fault;
+use model::clock;
+use verification::{
+    OTHER_REQUEST, UNREADABLE,
+    answer::{self, AnswerOutcome},
+    appeal::{self, AppealInput, NO_APPEAL},
+    report,
+    request::{self, Request, RequestOutcome},
+};
+
+/// Checks that the caller's partner file grants the `verification` permission.
+pub(super) fn may_verify(api: &Api, caller: &Caller) -> Result<(), Problem> {
+    let may = api.hub.agreements.partner(&caller.partner).is_some_and(|partner| partner.may("verification"));
+    if may { Ok(()) } else { Err(Problem::from(NOT_ALLOWED).detail("your partner file does not let you ask for verifications")) }
+}
+
+/// Handles `POST /v1/requests`: starts the verification of a household.
+pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
+    may_verify(&api, &caller)?;
+    let request: Request = body(&bytes)?;
+    match request::begin(&api.hub.books(), &request, &caller.partner).await {
+        Ok(RequestOutcome::Open { request_no, queries }) => {
+            Ok((StatusCode::ACCEPTED, Json(json!({ "request_no": request_no, "state": "OPEN", "queries": queries })))
+                .into_response())
+        }
+        Ok(RequestOutcome::Known { request_no }) => {
+            Ok((StatusCode::ACCEPTED, Json(json!({ "request_no": request_no, "state": "KNOWN" }))).into_response())
+        }
+        Ok(RequestOutcome::Refused { fault, .. }) if fault.code == OTHER_REQUEST => {
+            Err(Problem::from(CONFLICT).at("/request_no").detail(fault.message))
+        }
+        Ok(RequestOutcome::Refused { fault, .. }) => {
+            Err(Problem::from(NOT_ALLOWED).detail(format!("{}: {}", fault.code, fault.message)))
+        }
+        Err(fault) => Err(to_problem(fault)),
+    }
+}
+
+fn to_problem(fault: Fault) -> Problem {
+    if fault.code == UNREADABLE {
+        let pointer = fault.place.pointer.unwrap_or_default();
+        Problem::from(INVALID).at(pointer).detail(fault.expected.unwrap_or(fault.message))
+    } else {
+        Problem::from(UNAVAILABLE)
+    }
+}
+
+/// The time span, in milliseconds, within which there are fewer reports than unclosed requests.
+const RECENT_REPORTS_MS: i64 = 14 * clock::DAY_MS;
+
+/// Chooses the SQL that lists requests with a report at or after `since`. One variant starts from recent reports and the
+/// other from unclosed requests. Both return the same rows, and neither scans all closed requests.
+fn reported_since_sql(since: i64, now: i64) -> &'static str {
+    if since >= now - RECENT_REPORTS_MS {
+        // With only a lower bound, PostgreSQL estimates that a third of all reports match.
+        "SELECT v.request_no, v.state, v.version, v.at FROM verification_report r CROSS JOIN verification v \
+         WHERE r.at BETWEEN $6 AND 9223372036854775807 AND v.request_no = r.request_no AND v.version = r.version \
+         AND (v.state || '') IN ('OPEN', 'REPORTED') \
+         AND (v.asked_by || '') = $1 AND v.at <= $2 AND (v.at < $2 OR v.request_no > $3) AND v.at >= $4 \
+         ORDER BY v.at DESC, v.request_no LIMIT $5"
+    } else {
+        "SELECT v.request_no, v.state, v.version, v.at FROM verification v WHERE v.state IN ('OPEN', 'REPORTED') \
+         AND (v.asked_by || '') = $1 AND v.at <= $2 AND (v.at < $2 OR v.request_no > $3) AND v.at >= $4 \
+         AND (SELECT r.at FROM verification_report r WHERE r.request_no = v.request_no AND r.version = v.version) >= $6 \
+         ORDER BY v.at DESC, v.request_no LIMIT $5"
+    }
+}
+
+/// Handles `GET /v1/requests`: lists the caller's requests. Reports are not pushed, so the caller polls with `reported_from`
+/// to find new reports, however old the request is.
+pub async fn list(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Problem> {
+    let (page, reported_from) = page::page_and(query.as_deref(), "reported_from")?;
+    let mut args = page.newest_first(caller.partner.as_str()).to_vec();
+    let sql = if let Some(text) = reported_from {
+        let since = page::parse_query_time(&text).ok_or_else(|| page::invalid_parameter("reported_from"))?;
+        args.push(since.into());
+        reported_since_sql(since, clock::millis())
+    } else {
+        "SELECT request_no, state, version, at FROM verification WHERE asked_by = $1 \
+         AND at <= $2 AND (at < $2 OR request_no > $3) AND at >= $4 ORDER BY at DESC, request_no LIMIT $5"
+    };
+    let rows = api.hub.store.read(sql, &args).await?;
+    let (rows, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.int(3), &last.text(0)));
+    let requests: Vec<Value> = rows
+        .iter()
+        .map(|row| {
+            json!({ "request_no": row.text(0), "state": row.text(1), "report_version": row.int(2), "asked_at": format_time(row.int(3)) })
+        })
+        .collect();
+    Ok(Json(json!({ "requests": requests, "next": next })).into_response())
+}
+
+/// Handles `GET /v1/requests/{id}`: returns the status and the report of a request.
+pub async fn show(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Problem> {
+    let version = page::version(query.as_deref())?;
+    let books = api.hub.books();
+    let mut status = report::status(&books, &id).await?.ok_or_else(|| Problem::from(NOT_FOUND))?;
+    if status["asked_by"] != caller.partner.as_str() {
+        return Err(NOT_FOUND.into());
+    }
+    // Reading a report needs the same permission as requesting it, except in a sandbox, where any partner can trigger
+    // verifications.
+    if api.hub.sandbox.get().is_none() {
+        may_verify(&api, &caller)?;
+    }
+    let report = report::report_for_status(&books, &status, version).await?;
+    status["report"] = report.unwrap_or_default();
+    Ok(Json(status).into_response())
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Appeal {
+    provider: String,
+    reason: String,
+    operator: String,
+}
+
+/// Handles `POST /v1/requests/{id}/appeals`: asks for a second query to one provider. The department decides on the appeal.
+pub async fn appeal(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(id): Path<String>,
+    bytes: Bytes,
+) -> Result<Response, Problem> {
+    may_verify(&api, &caller)?;
+    let asked: Appeal = body(&bytes)?;
+    let books = api.hub.books();
+    let known = report::status(&books, &id).await?.is_some_and(|status| status["asked_by"] == caller.partner.as_str());
+    if !known {
+        return Err(NOT_FOUND.into());
+    }
+    match appeal::file_appeal(&books, &id, &asked.provider, AppealInput { by: &asked.operator, reason: &asked.reason }).await {
+        Ok(appeal) => Ok((StatusCode::ACCEPTED, Json(json!({ "appeal": appeal, "state": "OPEN" }))).into_response()),
+        Err(fault) if fault.code == NO_APPEAL => {
+            Err(Problem::from(CONFLICT).detail(format!("{}: {}", fault.code, fault.message)))
+        }
+        Err(_) => Err(UNAVAILABLE.into()),
+    }
+}
+
+/// Handles `POST /v1/answers`: accepts a provider's answer to a query.
+pub async fn answer(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
+    let books = api.hub.books();
+    let source = books.roll.of_partner(&caller.partner).ok_or_else(|| Problem::from(NOT_ALLOWED).detail(NO_PROVIDER))?;
+    let value = strict(&bytes)?;
+    let state = match answer::accept_answer(&books, source.code(), &value).await? {
+        AnswerOutcome::New { .. } => "ANSWERED",
+        AnswerOutcome::Corrected { .. } => "CORRECTED",
+        AnswerOutcome::Known => "KNOWN",
+        AnswerOutcome::Refused(fault) => {
+            let expected = fault.expected.map(|expected| format!("; expected {expected}")).unwrap_or_default();
+            let detail = format!("{}: {}{expected}", fault.code, fault.message);
+            return Err(Problem::from(INVALID).at(fault.place.pointer.unwrap_or_default()).detail(detail));
+        }
+    };
+    Ok(Json(json!({ "query_no": value["query_no"], "state": state })).into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use db::{Arg, Store};
+
+    use super::*;
+
+    /// Each call for what is new read the requests of ninety days, and the report of each.
+    #[tokio::test]
+    async fn new_reports_are_found_by_their_time() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let requests = "INSERT INTO verification (request_no, asked_by, state, version, at, authorisation, purpose, division, operator, \
+             as_of, kinds, members, declared) SELECT *, '', '', '', '', '', '', '', '' FROM (VALUES ('again', 'p', 'REPORTED', 2, 1), \
+             ('appealed', 'p', 'OPEN', 1, 2), ('early', 'p', 'REPORTED', 1, 3), ('closed', 'p', 'CLOSED', 1, 4), \
+             ('other', 'q', 'REPORTED', 1, 5), ('waits', 'p', 'OPEN', 0, 6))";
+        let reports = "INSERT INTO verification_report (request_no, version, at, report_no, result, answered, body) \
+             SELECT *, '', '', 0, '' FROM (VALUES ('again', 1, 10), ('again', 2, 11), ('appealed', 1, 10), ('early', 1, 9), \
+             ('closed', 1, 10), ('other', 1, 10))";
+        for sql in [requests, reports] {
+            store.write(sql, &[]).await.unwrap();
+        }
+        let args: [Arg; 6] = ["p".into(), Arg::Int(i64::MAX), "".into(), Arg::Int(0), Arg::Int(9), Arg::Int(10)];
+        for (now, by_time) in [(10 + RECENT_REPORTS_MS, true), (11 + RECENT_REPORTS_MS, false)] {
+            let sql = reported_since_sql(10, now);
+            let found: Vec<String> = store.read(sql, &args).await.unwrap().iter().map(|row| row.text(0)).collect();
+            assert_eq!(found, ["appealed", "again"]);
+            let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await.unwrap();
+            assert_eq!(plan.iter().any(|step| step.str(3).contains("verification_report_at")), by_time);
+        }
+    }
+}

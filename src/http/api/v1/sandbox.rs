@@ -1,0 +1,78 @@
+//! `/v1/sandbox/trigger`: simulates events in a sandbox. A hub that is not a sandbox rejects it.
+
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::State,
+    http::StatusCode,
+    response::{IntoResponse, Response},
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{
+    Api, Caller, body,
+    idempotency::IdempotentRequest,
+    problem::{INVALID, NOT_ALLOWED, Problem},
+};
+use errors::Fault;
+use model::clock;
+use runtime::sandbox;
+
+/// Maximum time by which one request may advance the clock.
+const MAX_CLOCK_STEP: std::time::Duration = std::time::Duration::from_secs(400 * 86_400);
+
+/// The trigger request. Exactly one of `event`, `outcome`, `forward` and `bank` must be set, and `bank` needs `manner`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Trigger {
+    event: Option<String>,
+    outcome: Option<String>,
+    forward: Option<String>,
+    bank: Option<String>,
+    manner: Option<String>,
+}
+
+fn wrong(pointer: &'static str) -> impl Fn(Fault) -> Problem {
+    move |fault| {
+        let expected = fault.expected.map(|expected| format!(": {expected}")).unwrap_or_default();
+        Problem::from(INVALID).at(pointer).detail(format!("{}: {}{expected}", fault.code, fault.message))
+    }
+}
+
+/// Handles `POST /v1/sandbox/trigger`: creates an event or a verification, advances the clock, or changes a simulated bank's
+/// behaviour.
+pub async fn trigger(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Extension(request): Extension<IdempotentRequest>,
+    bytes: Bytes,
+) -> Result<Response, Problem> {
+    let Some(sandbox) = api.hub.sandbox.get() else {
+        return Err(Problem::from(NOT_ALLOWED).detail("this hub is no sandbox"));
+    };
+    let trigger: Trigger = body(&bytes)?;
+    // The ID is derived from the request, so a retry creates no duplicate.
+    let name = request.id("tr");
+    let done: Value = match trigger {
+        Trigger { event: Some(dataset), outcome: None, forward: None, bank: None, manner: None } => {
+            sandbox::trigger_event(&api.hub, &caller.partner, &dataset, &name).await.map_err(wrong("/event"))?
+        }
+        Trigger { event: None, outcome: Some(outcome), forward: None, bank: None, manner: None } => {
+            let queries = sandbox::verify(&api.hub, &outcome, &name, &caller.partner).await.map_err(wrong("/outcome"))?;
+            json!({ "request_no": name, "queries": queries })
+        }
+        Trigger { event: None, outcome: None, forward: Some(by), bank: None, manner: None } => {
+            let by = clock::duration(&by).filter(|by| *by <= MAX_CLOCK_STEP);
+            let expected = "a time like 3d or 2h, at most 400 days";
+            clock::advance(by.ok_or_else(|| Problem::from(INVALID).at("/forward").detail(expected))?);
+            json!({ "now": clock::rfc3339(clock::now()) })
+        }
+        Trigger { event: None, outcome: None, forward: None, bank: Some(bank), manner: Some(manner) } => {
+            sandbox.behave(&bank, &manner).map_err(wrong("/bank"))?;
+            json!({ "bank": bank, "manner": manner })
+        }
+        _ => return Err(Problem::from(INVALID).detail("give one of `event`, `outcome`, `forward`, or `bank` with `manner`")),
+    };
+    Ok((StatusCode::ACCEPTED, Json(done)).into_response())
+}

@@ -1,0 +1,38 @@
+//! `/v1/schemas/…`: the schemas that `dataschema` points to. The requests are not signed, so that any validator can fetch them.
+
+use axum::{
+    extract::{Path, RawQuery, State},
+    http::header,
+    response::{IntoResponse, Response},
+};
+use serde_json::Value;
+
+use super::{
+    Api, page,
+    problem::{NOT_FOUND, Problem},
+};
+
+/// Handles `GET /v1/schemas/{dataset}/{version}`: returns the dataset schema shared by all partners.
+pub async fn show(
+    State(api): State<Api>,
+    Path((dataset, version)): Path<(String, String)>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Problem> {
+    page::no_parameters(query.as_deref())?;
+    respond(crate::delivered_schema::shared_schema(&api.hub, &format!("{dataset}/{version}")).await?)
+}
+
+/// Handles `GET /v1/schemas/{token}/{dataset}/{version}`: returns the schema of the data that one partner receives.
+pub async fn show_for_partner(
+    State(api): State<Api>,
+    Path((token, dataset, version)): Path<(String, String, String)>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, Problem> {
+    page::no_parameters(query.as_deref())?;
+    respond(crate::delivered_schema::partner_schema(&api.hub, &token, &format!("{dataset}/{version}")).await?)
+}
+
+fn respond(schema: Option<Value>) -> Result<Response, Problem> {
+    let schema = schema.ok_or_else(|| Problem::from(NOT_FOUND))?;
+    Ok(([(header::CONTENT_TYPE, "application/schema+json")], schema.to_string()).into_response())
+}

@@ -1,0 +1,218 @@
+//! `/v1/service-requests`: lets an online platform submit citizens' service requests, read their progress and forward their
+//! ratings.
+
+use axum::{
+    Extension, Json,
+    body::Bytes,
+    extract::{Path, State},
+    http::StatusCode,
+    response::{IntoResponse, Response},
+};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::{
+    Api, Caller, body,
+    matters::{MAX_CLOCK_AHEAD_MS, to_problem},
+    page,
+    problem::{INVALID, NOT_ALLOWED, NOT_FOUND, Problem},
+};
+use adapter::event::EventMaker;
+use community::{
+    actions::{MatterActor, StepInput, act},
+    intake, items, partner_view, partners,
+};
+use mapping::{Row, output::Mapped};
+use model::{
+    china::resident_id::ResidentId,
+    clock,
+    event::{Event, Op},
+};
+
+/// The states that a platform may submit. Processing states are reported by departments.
+const STATES: [&str; 5] = ["SUBMITTED", "SUPPLEMENT", "ACCEPTED", "NOT_ACCEPTED", "WITHDRAWN"];
+
+/// Handles `POST /v1/service-requests`: validates a request and publishes it as an event.
+pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
+    let mut asked: Map<String, Value> = body(&bytes)?;
+    normalize_request(&mut asked);
+    let event = event(&api, &caller, asked)?;
+    intake::submit_request(api.hub.bus.as_ref(), &api.hub.store, &api.hub.keys, &event).await?;
+    let answer = json!({ "request_no": event.data.record["request_no"], "state": "TAKEN", "event": event.id });
+    Ok((StatusCode::ACCEPTED, Json(answer)).into_response())
+}
+
+/// Normalizes a request for the dataset: removes nulls, and converts the materials' times to China time. Client libraries
+/// write null for unset fields and use UTC. The content of `form` belongs to the platform and is not changed.
+fn normalize_request(asked: &mut Map<String, Value>) {
+    let drop_nulls = |fields: &mut Map<String, Value>| fields.retain(|_, value| !value.is_null());
+    drop_nulls(asked);
+    if let Some(Value::Object(agent)) = asked.get_mut("agent") {
+        drop_nulls(agent);
+    }
+    let Some(Value::Array(materials)) = asked.get_mut("materials") else { return };
+    for material in materials.iter_mut().filter_map(Value::as_object_mut) {
+        drop_nulls(material);
+        // A time that is already in China time is kept as written, because the event ID is derived from it.
+        let elsewhere = material.get("received_at").and_then(Value::as_str).filter(|time| !time.ends_with("+08:00"));
+        if let Some(at) = elsewhere.and_then(page::moment) {
+            material.insert("received_at".to_owned(), json!(clock::rfc3339_of(at)));
+        }
+    }
+}
+
+/// Converts a request into an event from the caller's source system. The same request always gives the same event.
+fn event(api: &Api, caller: &Caller, mut record: Map<String, Value>) -> Result<Event, Problem> {
+    let invalid = |pointer: &str, expected: &str| Problem::from(INVALID).at(pointer).detail(expected.to_owned());
+    let text = |record: &Map<String, Value>, name: &str| record.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
+    let stated = record.remove("at").and_then(|at| page::moment(at.as_str()?));
+    // A future timestamp would make all later versions of the request look stale.
+    let stated = stated.filter(|at| *at <= clock::millis() + MAX_CLOCK_AHEAD_MS);
+    let at = stated.ok_or_else(|| invalid("/at", "a time that has been, with its zone: 2017-07-03T09:00:00+08:00"))?;
+    let number = text(&record, "request_no");
+    let system = system(api, caller, &number)?;
+    let item = items::item(&text(&record, "item_code")).ok_or_else(|| invalid("/item_code", "one of the 145 items"))?;
+    let status = record.entry("status").or_insert_with(|| json!("SUBMITTED")).clone();
+    if !STATES.iter().any(|state| status == *state) {
+        return Err(invalid("/status", &STATES.join(", ")));
+    }
+    let moment = clock::rfc3339_of(at);
+    record.entry("channel").or_insert_with(|| json!("web"));
+    record.insert("dept".to_owned(), json!(item.dept));
+    record.insert("steps".to_owned(), json!([{ "step": status, "at": moment, "dept": item.dept }]));
+    record.insert("applicant_ref".to_owned(), json!(format!("request:{number}")));
+    if status == "ACCEPTED" {
+        record.insert("accepted_at".to_owned(), json!(moment));
+    }
+    let division = text(&record, "division_code");
+    let record = Value::Object(record);
+    check(api, &record)?;
+    let mapped = Mapped {
+        dataset: "service-request".into(),
+        version: 1,
+        op: Op::Upsert,
+        key: key(number),
+        division,
+        occurred_at: moment,
+        sequence: at,
+        partition: None,
+        purpose: None,
+        authorization: None,
+        record,
+        quality: Vec::new(),
+        index: 0,
+    };
+    let (object, origin) = ("service-requests".to_owned(), "api".to_owned());
+    let row = Row { object, origin, file: String::new(), number: 0, data: Value::Null.into(), meta: Value::Null.into() };
+    let maker = EventMaker::from_keys(system.as_str().into(), &api.hub.keys);
+    Ok(maker.make(mapped, &row, &clock::iso_date(clock::today())))
+}
+
+/// Returns the record key for a request number, with a prefix if it looks like an ID number. The caller chooses the number
+/// and sees the resulting subject. Without the prefix it could obtain the keyed hash of a citizen's ID number, which
+/// identifies records of other systems whose agreements withhold that number.
+fn key(number: String) -> String {
+    if number.get(..18).is_some_and(|start| ResidentId::parse(start).is_ok()) { format!("request:{number}") } else { number }
+}
+
+/// Resolves the source system of the caller's platform from its partner file. If platforms share a system, the prefix of the
+/// request number must match too.
+fn system(api: &Api, caller: &Caller, number: &str) -> Result<String, Problem> {
+    let partner = api.hub.agreements.partner(&caller.partner);
+    let own = |code: &&String| {
+        let system = code.split('/').next().unwrap_or(code);
+        partners::platform(&api.hub.agreements, system, number).is_some_and(|found| found.slug == caller.partner)
+    };
+    let code = partner.and_then(|partner| partner.codes.iter().find(own));
+    let refused = || Problem::from(NOT_ALLOWED).at("/request_no").detail("your partner file names no platform with such numbers");
+    code.map(|code| code.split('/').next().unwrap_or(code).to_owned()).ok_or_else(refused)
+}
+
+/// Validates a record against the `service-request` schema. The problem lists all errors and points to the first.
+fn check(api: &Api, record: &Value) -> Result<(), Problem> {
+    let Some(schema) = api.hub.registry.version(&"service-request".into(), 1) else { return Err(NOT_FOUND.into()) };
+    let faults = schema.validate(record);
+    let Some(first) = faults.first() else { return Ok(()) };
+    let all: Vec<String> =
+        faults.iter().map(|one| format!("{} {}", one.code, one.place.pointer.as_deref().unwrap_or("/"))).collect();
+    let problem = Problem::from(INVALID).detail(format!("{} faults: {}", faults.len(), all.join(", ")));
+    Err(problem.at(first.place.pointer.clone().unwrap_or_default()))
+}
+
+/// Handles `GET /v1/service-requests/{id}`: returns the progress and the result of a request.
+pub async fn show(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(number): Path<String>,
+) -> Result<Response, Problem> {
+    let desk = api.hub.services();
+    let (status, matter) = partner_view::find_platform_request(&desk, &caller.partner, &number).await.map_err(to_problem)?;
+    // Until processing starts, the status is the one that the platform submitted.
+    let mut answer = match &matter {
+        Some(matter) => partner_view::shown_to(&desk, &caller.partner, matter).ok_or(NOT_FOUND)?,
+        None => json!({ "status": status }),
+    };
+    answer["request_no"] = json!(number);
+    answer["result"] = Value::Null;
+    if let Some((result, delivery)) =
+        matter.map(|matter| partner_view::agreed_result(&desk, &caller.partner, &matter)).transpose()?.flatten()
+    {
+        answer["result"] = result;
+        answer["deliveryid"] = json!(delivery.as_str());
+    }
+    Ok(Json(answer).into_response())
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RatingRequest {
+    score: i64,
+    #[serde(default)]
+    comment: String,
+}
+
+/// Handles `POST /v1/service-requests/{id}/evaluation`: records the citizen's rating.
+pub async fn evaluate(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Path(number): Path<String>,
+    bytes: Bytes,
+) -> Result<Response, Problem> {
+    let RatingRequest { score, comment } = body(&bytes)?;
+    let desk = api.hub.services();
+    let (_, matter) = partner_view::find_platform_request(&desk, &caller.partner, &number).await.map_err(to_problem)?;
+    let id = matter.ok_or_else(|| Problem::from(NOT_FOUND))?.id;
+    let said = StepInput { step: "evaluate".to_owned(), score, reason: comment, ..StepInput::default() };
+    let done = act(&desk, &id, &MatterActor::Citizen(caller.partner), &said).await.map_err(to_problem)?;
+    Ok(Json(json!({ "request_no": number, "status": done.matter.state, "score": done.matter.score, "repeated": done.repeated }))
+        .into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What generated clients sent was refused.
+    #[test]
+    fn nulls_and_other_zones_become_what_the_dataset_has() {
+        let kept = json!({ "name": "b", "received_at": "2017-07-03T09:00:00.5+08:00" });
+        let mut sent = json!({ "status": null, "agent": { "name": "李明", "mobile": null }, "form": { "note": null },
+            "materials": [{ "name": "a", "sha256": null, "received_at": "2017-07-03T01:00:00.123456789Z" }, kept] });
+        normalize_request(sent.as_object_mut().unwrap());
+        let wanted = json!({ "agent": { "name": "李明" }, "form": { "note": null },
+            "materials": [{ "name": "a", "received_at": "2017-07-03T09:00:00+08:00" }, kept] });
+        assert_eq!(sent, wanted);
+    }
+
+    #[test]
+    fn a_request_is_not_named_as_the_records_of_a_citizen_are() {
+        for number in ["220171197001010053", "220171197001010053/3"] {
+            let key = key(number.to_owned());
+            assert!(key != number && model::china::resident_id::has_identity_number(&key), "{key}");
+        }
+        // All others stay the objects that they were.
+        for number in ["220171197001010054", "SQ220171-2017070300000001", "1"] {
+            assert_eq!(key(number.to_owned()), number);
+        }
+    }
+}

@@ -1,0 +1,270 @@
+//! OpenID Connect login for the console, alongside local accounts. It uses the authorization code flow with PKCE.
+//!
+//! The state between the two halves of a login is kept encrypted in a browser cookie, so any hub process can complete the
+//! login. The ID token's claims supply the name, role and division at every login.
+
+mod claims;
+mod provider_client;
+mod settings;
+mod token;
+
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use rand::Rng;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+use subtle::ConstantTimeEq;
+
+use ::settings::{Config, keys::Keys};
+use claims::ClaimMapping;
+pub use claims::{OidcUser, origin};
+use errors::{Code, Fault};
+use model::clock;
+use provider_client::{ProviderClient, TokenResponse};
+pub use settings::{login_blocking_errors, provider};
+use token::{ClaimExpectations, TokenError};
+
+/// Error code: the `[oidc]` settings are invalid.
+pub const BAD_SETTINGS: Code = Code::new(8312);
+/// Error code: the provider is unreachable, or its response does not follow OpenID Connect.
+pub const NO_PROVIDER: Code = Code::new(8313);
+/// Error code: the provider's token was rejected.
+pub const TOKEN: Code = Code::new(8314);
+/// Error code: the user's claims do not map to an account.
+pub const NO_ACCOUNT: Code = Code::new(8315);
+/// Error code: the login was not started in this browser, timed out or was cancelled.
+pub const NOT_BEGUN: Code = Code::new(8316);
+
+/// Path of the redirect URI.
+const REDIRECT_PATH: &str = "/console/login/oidc/back";
+/// Time allowed for logging in at the provider, in seconds.
+pub const LOGIN_TIMEOUT_SECONDS: i64 = 600;
+
+/// RFC 6749 errors that indicate a client misconfiguration, which the user cannot fix by retrying.
+const CLIENT_CONFIG_ERRORS: [&str; 4] = ["invalid_scope", "invalid_request", "unauthorized_client", "unsupported_response_type"];
+
+/// The configured OIDC provider, with its client and claim mapping.
+pub struct Provider {
+    wire: ProviderClient,
+    mapping: ClaimMapping,
+    /// The configured scopes. If empty, they are chosen from the provider's metadata.
+    scopes: Vec<String>,
+    /// The console's base URL, without a trailing slash.
+    console: String,
+}
+
+/// The state of a login in progress, stored encrypted in a browser cookie.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct LoginState {
+    state: String,
+    nonce: String,
+    verifier: String,
+    /// The page to open after the login.
+    page: String,
+    at: i64,
+}
+
+/// Returns all errors in the `[oidc]` settings.
+pub fn faults(config: &Config) -> Vec<Fault> {
+    provider(&config.oidc).err().unwrap_or_default()
+}
+
+/// Checks that the OIDC provider, if one is configured, serves its metadata and keys.
+///
+/// # Errors
+/// The settings or the provider's responses are invalid.
+pub async fn answers(config: &Config) -> Result<(), Vec<Fault>> {
+    match provider(&config.oidc)? {
+        Some(provider) => provider.answers().await.map_err(|fault| vec![fault]),
+        None => Ok(()),
+    }
+}
+
+/// Returns a random 256-bit token as 64 hex digits.
+pub fn random_token() -> String {
+    let mut bytes = [0; 32];
+    rand::rng().fill_bytes(&mut bytes);
+    hex::encode(bytes)
+}
+
+/// The result of a completed login at the provider.
+pub struct CompletedLogin {
+    /// The user's account attributes, or the reason why the claims give no account.
+    pub guest: Result<OidcUser, Fault>,
+    /// The user's identity hash, as in [`OidcUser::origin`]. It is set even if there is no account.
+    pub origin: String,
+    pub page: String,
+    /// The ID token, kept for logging out at the provider.
+    pub token: String,
+    pub sid: String,
+}
+
+impl Provider {
+    /// Checks that the provider serves its metadata and keys.
+    pub async fn answers(&self) -> Result<(), Fault> {
+        self.wire.keys(false).await.map(|_| ())
+    }
+
+    /// Returns whether the redirect URI uses HTTPS.
+    pub fn redirect_uses_tls(&self) -> bool {
+        url::Url::parse(&self.console).is_ok_and(|url| url.scheme() == "https")
+    }
+
+    /// Starts a login. Returns the provider's authorization URL and the encrypted state for the cookie.
+    pub async fn begin(&self, keys: &Keys, page: &str) -> Result<(String, String), Fault> {
+        let metadata = self.wire.metadata().await?;
+        let begun = LoginState {
+            state: random_token(),
+            nonce: random_token(),
+            verifier: random_token(),
+            page: page.to_owned(),
+            at: clock::millis() / 1000,
+        };
+        let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(begun.verifier.as_bytes()));
+        let scopes = match self.scopes.is_empty() {
+            true => metadata.scopes(&[&self.mapping.role, &self.mapping.division]),
+            false => {
+                self.scopes.iter().filter(|scope| *scope != "openid").fold("openid".to_owned(), |all, scope| all + " " + scope)
+            }
+        };
+        let back = self.back();
+        let pairs: [(&str, &str); 8] = [
+            ("response_type", "code"),
+            ("scope", &scopes),
+            ("client_id", &self.wire.client),
+            ("redirect_uri", &back),
+            ("state", &begun.state),
+            ("nonce", &begun.nonce),
+            ("code_challenge", &challenge),
+            ("code_challenge_method", "S256"),
+        ];
+        let kept = keys.seal(&serde_json::to_vec(&begun).unwrap_or_default());
+        Ok((with_pairs(&metadata.authorization_endpoint, &pairs), kept))
+    }
+
+    /// Completes a login by validating the state, exchanging the code and verifying the ID token. `kept` is the state cookie.
+    /// `state`, `code` and `error` are the callback's parameters.
+    pub async fn finish(&self, keys: &Keys, kept: &str, [state, code, error]: [&str; 3]) -> Result<CompletedLogin, Fault> {
+        let now = clock::millis() / 1000;
+        let begun = keys.open(kept).and_then(|bytes| serde_json::from_slice::<LoginState>(&bytes).ok());
+        let own = |begun: &LoginState| bool::from(begun.state.as_bytes().ct_eq(state.as_bytes()));
+        if let Some(error) = CLIENT_CONFIG_ERRORS.into_iter().find(|known| *known == error && begun.as_ref().is_some_and(own)) {
+            let fault = Fault::new(NO_PROVIDER, format!("the provider refuses the login as the hub asks for it: `{error}`"));
+            return Err(fault.hint("compare `[oidc]`, and `oidc.scopes` above all, with what the provider allows this client"));
+        }
+        let begun = begun.filter(|begun| own(begun) && now - begun.at <= LOGIN_TIMEOUT_SECONDS && !code.is_empty());
+        let begun = begun.ok_or_else(|| {
+            Fault::new(NOT_BEGUN, "this login was not begun in this browser, took too long, or was given up").hint("begin again")
+        })?;
+        let TokenResponse { id_token: token, access_token } = self.wire.exchange(code, &begun.verifier, &self.back()).await?;
+        let mut claims = self.open(&token).await?;
+        self.expected(now).login(&claims, &begun.nonce).map_err(refused)?;
+        self.complete(&mut claims, &access_token).await?;
+        let sid = claims["sid"].as_str().unwrap_or_default().to_owned();
+        let origin = claims::origin(&self.wire.issuer, claims["sub"].as_str().unwrap_or_default());
+        Ok(CompletedLogin { guest: self.mapping.guest(&claims), origin, page: begun.page, token, sid })
+    }
+
+    /// Fills in claims that the ID token lacks, from the userinfo endpoint and then from the access token if the provider
+    /// signed it. A claim that is not found grants nothing. If the account depends on userinfo and that request fails, the
+    /// result is a provider error. Treating it as a denial would end the user's sessions.
+    async fn complete(&self, claims: &mut Value, access: &str) -> Result<(), Fault> {
+        if access.is_empty() || self.mapping.has_required_claims(claims) {
+            return Ok(());
+        }
+        let heard = self.wire.userinfo(access).await.map(|told| self.mapping.complete(claims, &told.unwrap_or_default()));
+        if !self.mapping.has_required_claims(claims)
+            && let Ok(told) = self.open(access).await
+            && told["iss"] == claims["iss"]
+        {
+            self.mapping.complete(claims, &told);
+        }
+        if !self.mapping.has_required_claims(claims) && self.mapping.guest(claims).is_err() {
+            return heard;
+        }
+        if let Err(fault) = heard {
+            tracing::warn!(reason = %fault, "the provider of logins says nothing about a person");
+        }
+        Ok(())
+    }
+
+    /// Verifies a back-channel logout token, and returns the session ID and identity hash that it names. Either may be empty.
+    pub async fn verify_logout_token(&self, token: &str) -> Result<(String, String), Fault> {
+        let claims = self.open(token).await?;
+        self.expected(clock::millis() / 1000).logout(&claims).map_err(refused)?;
+        let text = |name: &str| claims[name].as_str().unwrap_or_default().to_owned();
+        let (sid, subject) = (text("sid"), text("sub"));
+        let origin = if subject.is_empty() { String::new() } else { claims::origin(&self.wire.issuer, &subject) };
+        Ok((sid, origin))
+    }
+
+    /// Returns the provider's logout URL for an ID token, if the provider has an end-session endpoint.
+    pub async fn logout_url(&self, token: &str) -> Option<String> {
+        let end = self.wire.metadata().await.ok()?.end_session_endpoint.clone()?;
+        let after = format!("{}/console/login", self.console);
+        let pairs: [(&str, &str); 3] =
+            [("id_token_hint", token), ("client_id", &self.wire.client), ("post_logout_redirect_uri", &after)];
+        Some(with_pairs(&end, &pairs))
+    }
+
+    /// Verifies a token's signature and returns its claims. On an unknown key or a bad signature, the keys are fetched again,
+    /// because a rotated key may have no ID or reuse the old one.
+    async fn open(&self, token: &str) -> Result<Value, Fault> {
+        match token::verify_token(token, &self.wire.keys(false).await?) {
+            Err(TokenError::UnknownKey | TokenError::Signature) => {
+                token::verify_token(token, &self.wire.keys(true).await?).map_err(refused)
+            }
+            opened => opened.map_err(refused),
+        }
+    }
+
+    fn expected(&self, now: i64) -> ClaimExpectations<'_> {
+        ClaimExpectations { issuer: &self.wire.issuer, client: &self.wire.client, now }
+    }
+
+    fn back(&self) -> String {
+        format!("{}{REDIRECT_PATH}", self.console)
+    }
+}
+
+fn refused(why: TokenError) -> Fault {
+    Fault::new(TOKEN, format!("the login is not taken: {why}"))
+        .hint("begin again; if it stays so, compare `[oidc]` with the provider, and the clocks")
+}
+
+fn with_pairs(url: &str, pairs: &[(&str, &str)]) -> String {
+    let query = url::form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
+    format!("{url}{}{query}", if url.contains('?') { '&' } else { '?' })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::role::Role;
+
+    /// One bad minute of `userinfo` put an officer out of every session.
+    #[tokio::test]
+    async fn a_page_that_fails_is_no_word_against_a_person() {
+        // Without an address every question to it fails.
+        let wire = ProviderClient {
+            issuer: String::new(),
+            client: String::new(),
+            secret: secrecy::SecretString::from(String::new()),
+            allow: Vec::new(),
+            ca: None,
+            metadata: tokio::sync::Mutex::default(),
+            keys: tokio::sync::Mutex::default(),
+            failed: tokio::sync::Mutex::default(),
+        };
+        let mapping = ClaimMapping { name: "name".to_owned(), role: "groups".to_owned(), ..ClaimMapping::default() };
+        let mut provider = Provider { wire, mapping, scopes: Vec::new(), console: String::new() };
+        for (with_role, groups, fails) in [("desk", Value::Null, true), ("desk", json!([]), false), ("*", Value::Null, false)] {
+            provider.mapping.roles = vec![(with_role.to_owned(), Role::Viewer)];
+            let mut claims = json!({ "sub": "s", "name": "li.wei", "groups": groups });
+            assert_eq!(provider.complete(&mut claims, "a").await.is_err(), fails, "{with_role} {claims}");
+        }
+    }
+}

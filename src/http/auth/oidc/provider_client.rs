@@ -1,0 +1,324 @@
+//! The HTTP client for the OIDC provider: discovery, keys, token exchange and userinfo. All requests go through the egress
+//! allow-list.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use secrecy::{ExposeSecret, SecretString};
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::Value;
+use tokio::sync::Mutex;
+
+use super::{NO_PROVIDER, token::Key};
+use dispatcher::egress::{self, Client, Limits, PartnerResponse};
+use errors::Fault;
+use model::agreements::network::Network;
+
+/// Total timeout of a request, which is short because a user is waiting.
+const LIMIT: Duration = Duration::from_secs(10);
+/// How long the provider's metadata and keys are cached.
+const CACHE_TTL: Duration = Duration::from_secs(3600);
+/// Minimum interval between key refreshes. Anyone can trigger one by sending a token with an unknown key.
+const KEYS_EVERY: Duration = Duration::from_secs(5);
+
+/// The provider's metadata (OpenID Connect Discovery).
+#[derive(Debug, Clone, Deserialize)]
+pub(super) struct Metadata {
+    issuer: String,
+    pub authorization_endpoint: String,
+    token_endpoint: String,
+    jwks_uri: String,
+    pub end_session_endpoint: Option<String>,
+    userinfo_endpoint: Option<String>,
+    #[serde(default)]
+    scopes_supported: Vec<String>,
+    #[serde(default)]
+    token_endpoint_auth_methods_supported: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct KeySet {
+    keys: Vec<Value>,
+}
+
+/// The token endpoint's response to an authorization code.
+#[derive(Deserialize)]
+pub(super) struct TokenResponse {
+    pub id_token: String,
+    #[serde(default)]
+    pub access_token: String,
+}
+
+/// The optional scopes that carry the claims the hub needs, in addition to `openid` and `profile`.
+const CLAIM_SCOPES: [&str; 3] = ["email", "groups", "roles"];
+
+impl Metadata {
+    /// Returns the scopes to request, limited to those that the provider supports, since an unknown one would be rejected.
+    /// `groups` is requested only if one of the `claims` needs it, because Keycloak lists the scopes of all its clients and
+    /// not every client has that one.
+    pub fn scopes(&self, claims: &[&str]) -> String {
+        let needed = CLAIM_SCOPES.into_iter().filter(|scope| *scope != "groups" || claims.contains(scope));
+        let known = needed.filter(|scope| self.scopes_supported.iter().any(|known| known == scope));
+        ["openid", "profile"].into_iter().chain(known).collect::<Vec<_>>().join(" ")
+    }
+}
+
+type CachedValue<T> = Mutex<Option<(Instant, Arc<T>)>>;
+
+/// The client for one OIDC provider, with its credentials and caches.
+pub(super) struct ProviderClient {
+    pub issuer: String,
+    pub client: String,
+    pub secret: SecretString,
+    pub allow: Vec<Network>,
+    /// The provider's own CA certificates, in PEM.
+    pub ca: Option<Vec<u8>>,
+    pub metadata: CachedValue<Metadata>,
+    pub keys: CachedValue<Vec<Key>>,
+    /// The time and error of the last failed request for metadata or keys.
+    pub failed: CachedValue<Fault>,
+}
+
+impl ProviderClient {
+    /// Returns the provider's metadata, cached for up to an hour.
+    pub async fn metadata(&self) -> Result<Arc<Metadata>, Fault> {
+        let mut kept = self.metadata.lock().await;
+        if let Some((_, metadata)) = kept.as_ref().filter(|(at, _)| at.elapsed() < CACHE_TTL) {
+            return Ok(Arc::clone(metadata));
+        }
+        let url = format!("{}/.well-known/openid-configuration", self.issuer.trim_end_matches('/'));
+        let found: Metadata = self.public("its description", &url).await?;
+        if found.issuer != self.issuer {
+            return Err(unusable("it calls itself by another name").expected("`issuer` as in `oidc.issuer`, to the last slash"));
+        }
+        // The browser is sent there with the login parameters, so the URL must be as secure as the issuer's.
+        let scheme = if self.issuer.starts_with("http:") { "http" } else { "https://" };
+        if !found.authorization_endpoint.starts_with(scheme) {
+            return Err(unusable("its page for logins has no safe address").expected("https"));
+        }
+        let found = Arc::new(found);
+        *kept = Some((Instant::now(), Arc::clone(&found)));
+        Ok(found)
+    }
+
+    /// Returns the provider's cached keys. With `fresh`, used when no known key verifies a token, they are fetched again
+    /// unless that just happened.
+    pub async fn keys(&self, fresh: bool) -> Result<Arc<Vec<Key>>, Fault> {
+        let metadata = self.metadata().await?;
+        let mut kept = self.keys.lock().await;
+        let good = if fresh { KEYS_EVERY } else { CACHE_TTL };
+        if let Some((_, keys)) = kept.as_ref().filter(|(at, _)| at.elapsed() < good) {
+            return Ok(Arc::clone(keys));
+        }
+        let published = self.public::<KeySet>("`jwks_uri`", &metadata.jwks_uri).await?.keys;
+        let found: Arc<Vec<Key>> = Arc::new(published.into_iter().filter_map(Key::read).collect());
+        *kept = Some((Instant::now(), Arc::clone(&found)));
+        Ok(found)
+    }
+
+    /// Fetches the userinfo claims for an access token. Returns `None` if the provider has no such endpoint.
+    pub async fn userinfo(&self, access: &str) -> Result<Option<Value>, Fault> {
+        let metadata = self.metadata().await?;
+        let Some(url) = &metadata.userinfo_endpoint else { return Ok(None) };
+        let bearer =
+            HeaderValue::from_str(&format!("Bearer {access}")).map_err(|_| unusable("its access token cannot be sent"))?;
+        let headers = HeaderMap::from_iter([(header::AUTHORIZATION, bearer)]);
+        // Use GET, because Casdoor does not accept POST here.
+        self.get("`userinfo_endpoint`", url, headers).await.map(Some)
+    }
+
+    /// Exchanges an authorization code for tokens.
+    pub async fn exchange(&self, code: &str, verifier: &str, back: &str) -> Result<TokenResponse, Fault> {
+        let metadata = self.metadata().await?;
+        let pairs = [("grant_type", "authorization_code"), ("code", code), ("redirect_uri", back), ("code_verifier", verifier)];
+        let (client, methods) = (self.client(&metadata.token_endpoint)?, &metadata.token_endpoint_auth_methods_supported);
+        let takes = |way: &str| methods.iter().any(|method| method == way);
+        // If the metadata lists no methods, the standard's default is `client_secret_basic`.
+        let is_basic = !self.secret.expose_secret().is_empty() && (methods.is_empty() || takes("client_secret_basic"));
+        let (headers, form) = self.form(is_basic, &pairs)?;
+        let mut answer = client.post(headers, Bytes::from(form)).await;
+        // The metadata lists the methods of all clients, and this client may be registered for the other one.
+        if is_basic && takes("client_secret_post") && answer.as_ref().is_ok_and(is_invalid_client) {
+            let (headers, form) = self.form(false, &pairs)?;
+            answer = client.post(headers, Bytes::from(form)).await;
+        }
+        if answer.as_ref().is_ok_and(is_invalid_client) {
+            let expected = "`oidc.client_id` and `oidc.client_secret` as the provider has them";
+            return Err(unusable("it refuses the name or the secret of the hub").expected(expected));
+        }
+        read("`token_endpoint`", answer)
+    }
+
+    /// Builds the headers and form of a token request, with the client credentials in a Basic header or in the form.
+    fn form(&self, is_basic: bool, pairs: &[(&str, &str)]) -> Result<(HeaderMap, String), Fault> {
+        let mut form = url::form_urlencoded::Serializer::new(String::new());
+        form.extend_pairs(pairs);
+        let mut headers = HeaderMap::from_iter([
+            (header::CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded")),
+            (header::ACCEPT, HeaderValue::from_static("application/json")),
+        ]);
+        let secret = self.secret.expose_secret();
+        if is_basic {
+            headers.insert(header::AUTHORIZATION, basic(&self.client, secret)?);
+        } else {
+            form.append_pair("client_id", &self.client);
+            if !secret.is_empty() {
+                form.append_pair("client_secret", secret);
+            }
+        }
+        Ok((headers, form.finish()))
+    }
+
+    /// Fetches a document that unauthenticated users can make the hub request. Failures are cached briefly. Otherwise each
+    /// request would queue for another attempt, and logins would wait behind them all.
+    async fn public<T: DeserializeOwned>(&self, what: &str, url: &str) -> Result<T, Fault> {
+        let mut failed = self.failed.lock().await;
+        if let Some((_, fault)) = failed.as_ref().filter(|(at, _)| at.elapsed() < KEYS_EVERY) {
+            return Err(Fault::clone(fault));
+        }
+        let found = self.get(what, url, HeaderMap::new()).await;
+        *failed = found.as_ref().err().map(|fault: &Fault| (Instant::now(), Arc::new(fault.clone())));
+        found
+    }
+
+    async fn get<T: DeserializeOwned>(&self, what: &str, url: &str, headers: HeaderMap) -> Result<T, Fault> {
+        read(what, self.client(url)?.get(headers).await)
+    }
+
+    fn client(&self, url: &str) -> Result<Client, Fault> {
+        Client::new(url, &self.allow, Limits::within(LIMIT), self.ca.as_deref())
+    }
+}
+
+/// Builds the Basic authentication header, with the client ID and secret form-encoded (RFC 6749, section 2.3.1).
+fn basic(client: &str, secret: &str) -> Result<HeaderValue, Fault> {
+    let encoded = |text: &str| url::form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
+    let text = STANDARD.encode(format!("{}:{}", encoded(client), encoded(secret)));
+    HeaderValue::from_str(&format!("Basic {text}")).map_err(|_| unusable("the secret cannot be sent"))
+}
+
+/// Returns whether the provider rejected the client credentials (RFC 6749, section 5.2).
+fn is_invalid_client(answer: &PartnerResponse) -> bool {
+    answer.status == StatusCode::UNAUTHORIZED
+        || serde_json::from_slice::<Value>(&answer.body).is_ok_and(|body| body["error"] == "invalid_client")
+}
+
+/// Parses a provider response as JSON. `what` names the endpoint in error messages.
+fn read<T: DeserializeOwned>(what: &str, answer: Result<PartnerResponse, egress::Error>) -> Result<T, Fault> {
+    let answer = answer.map_err(|error| match error {
+        egress::Error::Untrusted => unusable(&format!("{what}: its certificate is not trusted"))
+            .hint("name its authorities in `oidc.ca_file`; it must be in date and have the host in `subjectAltName`"),
+        _ => unusable(&format!("{what}: {} in docs/errors.md says why", error.fault().code)),
+    })?;
+    if !answer.status.is_success() {
+        return Err(unusable(&format!("{what} answered with status {}", answer.status.as_u16())));
+    }
+    serde_json::from_slice(&answer.body).map_err(|_| unusable(&format!("{what} is not answered as OpenID Connect has it")))
+}
+
+fn unusable(why: &str) -> Fault {
+    let fault = Fault::new(NO_PROVIDER, format!("the provider of logins cannot be used: {why}"));
+    fault.hint("log in with an account of the hub, and compare `[oidc]` with the provider")
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::{
+        Json, Router,
+        routing::{get, post},
+    };
+    use serde_json::json;
+
+    use super::*;
+
+    /// A provider that names both ways and takes the secret in the form alone, and that tells of a person by GET alone.
+    async fn wire(secret: &str, keys: &str) -> ProviderClient {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let issuer = format!("http://{}", listener.local_addr().unwrap());
+        let said = json!({ "issuer": issuer, "authorization_endpoint": issuer, "jwks_uri": format!("{issuer}{keys}"),
+            "token_endpoint": format!("{issuer}/token"), "userinfo_endpoint": format!("{issuer}/me"),
+            "token_endpoint_auth_methods_supported": ["client_secret_basic", "client_secret_post"] });
+        let token = |form: String| async move {
+            let is_known = form.ends_with("client_secret=a%2Bb");
+            Json(if is_known { json!({ "id_token": "t" }) } else { json!({ "error": "invalid_client" }) })
+        };
+        let app: Router = Router::new()
+            .route("/token", post(token))
+            .route(
+                "/keys",
+                get(|| async { Json(json!({ "keys": [{ "kty": "RSA", "x": null }, { "kty": "new", "x": [1] }, 7] })) }),
+            )
+            .route("/me", get(|headers: HeaderMap| async move { Json(headers.contains_key(header::AUTHORIZATION)) }));
+        tokio::spawn(async move { axum::serve(listener, app).await });
+        let described: Metadata = serde_json::from_value(said).unwrap();
+        ProviderClient {
+            issuer,
+            client: "hub".to_owned(),
+            secret: SecretString::from(secret.to_owned()),
+            allow: vec!["127.0.0.0/8".parse().unwrap()],
+            ca: None,
+            metadata: Mutex::new(Some((Instant::now(), Arc::new(described)))),
+            keys: Mutex::default(),
+            failed: Mutex::default(),
+        }
+    }
+
+    /// While the keys failed, every token of a stranger made the hub ask for them.
+    #[tokio::test]
+    async fn a_provider_that_fails_is_not_asked_again_at_once() {
+        let wire = wire("", "").await;
+        let failed_at = async || {
+            assert!(wire.keys(true).await.is_err(), "it has no such page");
+            wire.failed.lock().await.as_ref().unwrap().0
+        };
+        let (first, second) = (failed_at().await, failed_at().await);
+        assert!(second == first || second >= first + KEYS_EVERY);
+    }
+
+    #[tokio::test]
+    async fn the_provider_is_asked_in_the_way_that_it_takes() {
+        let (right, wrong) = (wire("a+b", "").await, wire("another", "").await);
+        assert_eq!(right.exchange("c", "v", "b").await.unwrap().id_token, "t");
+        assert_eq!(right.userinfo("a").await.unwrap(), Some(json!(true)));
+        let fault = wrong.exchange("c", "v", "b").await.map(|_| ()).unwrap_err();
+        assert!(fault.to_string().contains("`oidc.client_secret`"), "{fault}");
+    }
+
+    #[test]
+    fn a_login_asks_for_what_the_provider_knows() {
+        let of = |known: &str, claim: &str| {
+            let text =
+                format!(r#"{{ "issuer": "i", "authorization_endpoint": "a", "token_endpoint": "t", "jwks_uri": "j" {known} }}"#);
+            serde_json::from_str::<Metadata>(&text).unwrap().scopes(&[claim])
+        };
+        let scopes = |known: &str| of(known, "groups");
+        assert_eq!(of(r#", "scopes_supported": ["groups", "roles"]"#, "realm_access.roles"), "openid profile roles");
+        assert_eq!(scopes(""), "openid profile");
+        assert_eq!(
+            scopes(r#", "scopes_supported": ["openid", "roles", "profile", "email", "phone"]"#),
+            "openid profile email roles"
+        );
+        assert_eq!(
+            scopes(r#", "scopes_supported": ["openid", "email", "groups", "offline_access"]"#),
+            "openid profile email groups"
+        );
+    }
+
+    /// Nobody could log in.
+    #[tokio::test]
+    async fn a_key_that_cannot_be_read_is_passed_over() {
+        assert_eq!(wire("", "/keys").await.keys(true).await.unwrap().len(), 1);
+    }
+
+    /// It had the code of any connection that fails, and no word of its own.
+    #[test]
+    fn a_certificate_that_is_not_trusted_is_named() {
+        let said = read::<Value>("its description", Err(egress::Error::Untrusted)).unwrap_err().to_string();
+        assert!(said.contains("not trusted") && said.contains("`oidc.ca_file`"), "{said}");
+    }
+}

@@ -1,0 +1,184 @@
+//! JWT verification: the signature, issuer, audience, nonce and validity period of the provider's tokens.
+//!
+//! Only RS256 and ES256 are accepted, each with a key of the matching type, so a token cannot downgrade the algorithm.
+
+use aws_lc_rs::signature::{RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents};
+use base64::{
+    Engine,
+    engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
+};
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::Value;
+use subtle::ConstantTimeEq;
+
+use crypto::signature::algorithm;
+
+/// Tolerated clock skew, in seconds.
+const SKEW: i64 = 60;
+/// The event name that marks a back-channel logout token.
+const LOGOUT: &str = "http://schemas.openid.net/event/backchannel-logout";
+
+/// The reason why a token was rejected. The messages never contain token data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(super) enum TokenError {
+    #[error("the token cannot be read")]
+    Malformed,
+    #[error("the token is signed in another way than RS256 or ES256: choose one of them at the provider")]
+    Algorithm,
+    #[error("the provider has no key of the token's name")]
+    UnknownKey,
+    #[error("the token's signature is not right")]
+    Signature,
+    #[error("the token is from another provider")]
+    Issuer,
+    #[error("the token is for another application")]
+    Audience,
+    #[error("the token belongs to another login")]
+    Nonce,
+    #[error("the token has run out, or is not valid yet")]
+    Time,
+    #[error("the token is none that ends sessions")]
+    NoLogout,
+}
+
+/// A provider's public key as a JSON Web Key (RFC 7517).
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Key {
+    kty: String,
+    kid: Option<String>,
+    alg: Option<String>,
+    #[serde(rename = "use")]
+    purpose: Option<String>,
+    n: String,
+    e: String,
+    crv: String,
+    x: String,
+    y: String,
+}
+
+#[derive(Debug, Deserialize)]
+struct Header {
+    alg: String,
+    kid: Option<String>,
+    /// The critical extensions. None is supported, so a token with this header is rejected.
+    crit: Option<Value>,
+}
+
+/// The expected issuer and client, and the current time, for validating claims.
+pub(super) struct ClaimExpectations<'a> {
+    pub issuer: &'a str,
+    pub client: &'a str,
+    /// The current time in Unix seconds.
+    pub now: i64,
+}
+
+impl Key {
+    /// Parses a JWK, ignoring null members. Returns `None` for a key that is not understood, so that the rest of the set
+    /// stays usable (RFC 7517, section 5).
+    pub fn read(mut published: Value) -> Option<Self> {
+        published.as_object_mut()?.retain(|_, value| !value.is_null());
+        serde_json::from_value(published).ok()
+    }
+
+    fn fits(&self, header: &Header) -> bool {
+        let kind = match header.alg.as_str() {
+            "RS256" => self.kty == "RSA",
+            _ => self.kty == "EC" && self.crv == "P-256",
+        };
+        kind && self.purpose.as_deref().is_none_or(|purpose| purpose == "sig")
+            && self.alg.as_deref().is_none_or(|alg| alg == header.alg)
+            && header.kid.as_deref().is_none_or(|kid| self.kid.as_deref() == Some(kid))
+    }
+
+    fn verify(&self, message: &[u8], signature: &[u8]) -> bool {
+        let number = |text: &str| URL_SAFE_NO_PAD.decode(text).unwrap_or_default();
+        if self.kty == "RSA" {
+            let [n, e] =
+                [number(&self.n), number(&self.e)].map(|bytes| bytes.into_iter().skip_while(|byte| *byte == 0).collect());
+            let key: RsaPublicKeyComponents<Vec<u8>> = RsaPublicKeyComponents { n, e };
+            return key.verify(&RSA_PKCS1_2048_8192_SHA256, message, signature).is_ok();
+        }
+        let point = [vec![4], number(&self.x), number(&self.y)].concat();
+        let key = algorithm::public(&format!("ecdsa-p256-sha256:{}", STANDARD.encode(point)));
+        key.is_ok_and(|key| key.verify(message, signature))
+    }
+}
+
+/// Verifies a token's signature against `keys` and returns its claims.
+pub(super) fn verify_token(token: &str, keys: &[Key]) -> Result<Value, TokenError> {
+    let (message, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
+    let (head, body) = message.split_once('.').ok_or(TokenError::Malformed)?;
+    let header: Header = part(head)?;
+    if header.crit.is_some() {
+        return Err(TokenError::Malformed);
+    }
+    if !matches!(header.alg.as_str(), "RS256" | "ES256") {
+        return Err(TokenError::Algorithm);
+    }
+    let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| TokenError::Malformed)?;
+    let mut fitting = keys.iter().filter(|key| key.fits(&header)).peekable();
+    if fitting.peek().is_none() {
+        return Err(TokenError::UnknownKey);
+    }
+    if !fitting.any(|key| key.verify(message.as_bytes(), &signature)) {
+        return Err(TokenError::Signature);
+    }
+    part(body)
+}
+
+fn part<T: DeserializeOwned>(text: &str) -> Result<T, TokenError> {
+    let bytes = URL_SAFE_NO_PAD.decode(text).map_err(|_| TokenError::Malformed)?;
+    serde_json::from_slice(&bytes).map_err(|_| TokenError::Malformed)
+}
+
+/// Parses a time claim, which may have a fractional part (RFC 7519, section 2).
+#[expect(clippy::disallowed_methods, reason = "a time, no money")]
+fn seconds(claim: &Value) -> Option<i64> {
+    claim.as_f64().map(|seconds| seconds as i64)
+}
+
+impl ClaimExpectations<'_> {
+    /// Validates the claims as an ID token for the login with this `nonce`.
+    pub fn login(&self, claims: &Value, nonce: &str) -> Result<(), TokenError> {
+        self.common(claims)?;
+        if claims["sub"].as_str().is_none_or(str::is_empty) {
+            return Err(TokenError::Malformed);
+        }
+        let given = claims["nonce"].as_str().unwrap_or_default();
+        if nonce.is_empty() || !bool::from(given.as_bytes().ct_eq(nonce.as_bytes())) {
+            return Err(TokenError::Nonce);
+        }
+        if seconds(&claims["exp"]).is_some_and(|until| until > self.now - SKEW) { Ok(()) } else { Err(TokenError::Time) }
+    }
+
+    /// Validates the claims as a logout token (OpenID Connect Back-Channel Logout). An ID token is never accepted.
+    pub fn logout(&self, claims: &Value) -> Result<(), TokenError> {
+        self.common(claims)?;
+        if !claims["events"][LOGOUT].is_object() || !claims["nonce"].is_null() {
+            return Err(TokenError::NoLogout);
+        }
+        let made = seconds(&claims["iat"]).unwrap_or_default();
+        if (self.now - 2 * SKEW..=self.now + 2 * SKEW).contains(&made) { Ok(()) } else { Err(TokenError::Time) }
+    }
+
+    fn common(&self, claims: &Value) -> Result<(), TokenError> {
+        if claims["iss"].as_str() != Some(self.issuer) {
+            return Err(TokenError::Issuer);
+        }
+        let audience: Vec<&str> = match &claims["aud"] {
+            Value::Array(all) => all.iter().filter_map(Value::as_str).collect(),
+            one => one.as_str().into_iter().collect(),
+        };
+        // With several audiences, `azp` must name this client.
+        let party = claims["azp"].as_str().or(if audience.len() > 1 { None } else { Some(self.client) });
+        if !audience.contains(&self.client) || party != Some(self.client) {
+            return Err(TokenError::Audience);
+        }
+        let later = |claim: &str| seconds(&claims[claim]).is_some_and(|from| from > self.now + SKEW);
+        if later("nbf") || later("iat") { Err(TokenError::Time) } else { Ok(()) }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,118 @@
+//! Console roles, their permissions, and the rules for account names.
+
+use serde::Serialize;
+
+use errors::{Code, Fault};
+
+/// Error code: the account's name, division or password is invalid.
+pub const BAD_ACCOUNT: Code = Code::new(8310);
+
+/// The role of a console account.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// View pages, with personal data masked.
+    Viewer,
+    /// Replay dead letters and run the doctor.
+    Operator,
+    /// Decide review tasks, alerts and corrections, and unmask personal data.
+    Reviewer,
+    /// Read the audit log and citizens' files.
+    Auditor,
+    /// Create and disable accounts, and nothing else.
+    Security,
+    /// Do everything, unless duties are separated.
+    Administrator,
+}
+
+/// A permission that a console page or action requires.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Permission {
+    Replay,
+    Decide,
+    Unmask,
+    Audit,
+    Inspect,
+    /// Manage accounts.
+    Manage,
+}
+
+impl Role {
+    pub const ALL: [Self; 6] = [Self::Viewer, Self::Operator, Self::Reviewer, Self::Auditor, Self::Security, Self::Administrator];
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Viewer => "viewer",
+            Self::Operator => "operator",
+            Self::Reviewer => "reviewer",
+            Self::Auditor => "auditor",
+            Self::Security => "security",
+            Self::Administrator => "administrator",
+        }
+    }
+
+    /// Returns the role with this name, if there is one.
+    pub fn named(text: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|role| role.as_str() == text)
+    }
+
+    /// Parses a stored role name. An unknown name, written by a newer version, gets the least privileged role.
+    pub fn parse(text: &str) -> Self {
+        Self::named(text).unwrap_or(Self::Viewer)
+    }
+
+    pub fn may(self, right: Permission) -> bool {
+        match self {
+            Self::Administrator => true,
+            Self::Viewer => false,
+            Self::Operator => matches!(right, Permission::Replay | Permission::Inspect),
+            Self::Reviewer => matches!(right, Permission::Decide | Permission::Unmask),
+            Self::Auditor => matches!(right, Permission::Audit | Permission::Unmask),
+            Self::Security => right == Permission::Manage,
+        }
+    }
+
+    /// Returns whether the role has a permission under separation of duties, as China's graded protection scheme (等保)
+    /// requires. The administrator only operates the hub, and other people manage accounts and the audit log.
+    pub fn may_with_separate_duties(self, right: Permission) -> bool {
+        self.may(right) && (self != Self::Administrator || matches!(right, Permission::Replay | Permission::Inspect))
+    }
+}
+
+/// Validates an account name: 2 to 32 lower-case letters, digits, `-`, `.` or `_`, starting with a letter.
+pub fn check_name(name: &str) -> Result<(), Fault> {
+    let plain = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'-' | b'.' | b'_'));
+    if plain && (2..=32).contains(&name.len()) && name.as_bytes()[0].is_ascii_lowercase() {
+        return Ok(());
+    }
+    Err(Fault::new(BAD_ACCOUNT, "the name cannot be used")
+        .expected("2 to 32 small letters, digits, `-`, `.` or `_`, a letter first; it stands in the ledger"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn roles_have_their_rights_and_no_other() {
+        let all = [
+            Permission::Replay,
+            Permission::Decide,
+            Permission::Unmask,
+            Permission::Audit,
+            Permission::Inspect,
+            Permission::Manage,
+        ];
+        let rights = |role: Role| all.map(|right| u8::from(role.may(right)));
+        assert_eq!(rights(Role::Viewer), [0, 0, 0, 0, 0, 0]);
+        assert_eq!(rights(Role::Operator), [1, 0, 0, 0, 1, 0]);
+        assert_eq!(rights(Role::Reviewer), [0, 1, 1, 0, 0, 0]);
+        assert_eq!(rights(Role::Auditor), [0, 0, 1, 1, 0, 0]);
+        assert_eq!(rights(Role::Security), [0, 0, 0, 0, 0, 1]);
+        assert_eq!(rights(Role::Administrator), [1, 1, 1, 1, 1, 1]);
+        let apart = |role: Role| all.map(|right| u8::from(role.may_with_separate_duties(right)));
+        assert_eq!(apart(Role::Administrator), [1, 0, 0, 0, 1, 0]);
+        assert_eq!((apart(Role::Security), apart(Role::Auditor)), (rights(Role::Security), rights(Role::Auditor)));
+        assert_eq!(Role::parse("emperor"), Role::Viewer);
+    }
+}

@@ -1,0 +1,173 @@
+//! Data access helpers for console pages: which values may be shown or searched for, and the audit log entries that record
+//! who viewed personal data.
+
+use std::{collections::BTreeMap, sync::Weak, time::Duration};
+
+use serde_json::{Value, json};
+
+use super::{
+    Console, NOT_THERE, PERSONAL_WORD,
+    form::{X_LOOKALIKES, normalize_input},
+    session::Viewer,
+};
+use db::Store;
+use errors::Fault;
+use ledger::{
+    Entry, Kind, chain,
+    line::{self, LedgerRow},
+};
+use model::{
+    china::{resident_id::ResidentId, text},
+    clock,
+    event::in_groups,
+};
+use supervision::actions;
+use telemetry::log::redact_numbers;
+
+/// Name of the console's hash chain in the ledger.
+pub(super) const CHAIN: &str = "console";
+/// Pause between name indexing runs when idle. `BRIEFLY` is the pause while more work is pending.
+const NAMES_EVERY: Duration = Duration::from_secs(10);
+const BRIEFLY: Duration = Duration::from_millis(20);
+/// Time, in milliseconds, within which repeated views of a person's masked file count as one access.
+const ACCESS_DEDUP_MILLIS: i64 = 10 * 60 * 1000;
+
+/// An access to personal data, to be written to the audit log before the data is shown.
+#[derive(Clone, Copy)]
+pub(super) struct DataAccess<'a> {
+    /// The kind of data: `record`, `claim`, `review` or `citizen`. It is `masked` for a person's file viewed without a
+    /// reason.
+    pub what: &'a str,
+    /// The event ID or the person key.
+    pub about: &'a str,
+    pub system: &'a str,
+    pub dataset: &'a str,
+}
+
+/// Returns the not-found error. It does not reveal whether the item exists outside the viewer's divisions.
+pub(super) fn not_found() -> Fault {
+    Fault::new(NOT_THERE, "there is nothing of that name in your divisions")
+}
+
+/// Formats a source key for display, hiding any ID number in it. Events already hide such keys, so this is a second
+/// safeguard.
+pub(super) fn shown_key(key: &str) -> String {
+    in_groups(model::china::key::for_display(key))
+}
+
+/// Returns whether a search term is personal data: an ID number or a mobile number.
+pub(super) fn is_personal(word: &str) -> bool {
+    let word = text::compact_upper(&normalize_input(word), word.len()).replace(X_LOOKALIKES, "X");
+    let bytes = word.as_bytes();
+    let valid =
+        |length: usize| bytes.windows(length).any(|run| std::str::from_utf8(run).is_ok_and(|run| ResidentId::parse(run).is_ok()));
+    let mobile = matches!(bytes, [b'1', b'3'..=b'9', ..]) && word.len() == 11 && bytes.iter().all(u8::is_ascii_digit);
+    mobile || valid(18) || word.len() == 15 && valid(15)
+}
+
+/// Rejects a search by personal data, because the result would reveal who is in the hub.
+pub(super) fn refuse_personal(word: &str) -> Result<(), Fault> {
+    if is_personal(word) {
+        return Err(personal_search_error());
+    }
+    Ok(())
+}
+
+pub(super) fn personal_search_error() -> Fault {
+    Fault::new(PERSONAL_WORD, "nothing is searched by personal values").hint("use the number of the case")
+}
+
+impl Console {
+    /// Writes to the audit log who is about to view which data and why. Each item gets its own entry, because a person may
+    /// ask who saw their data. Callers must show nothing unless this succeeds.
+    pub(super) async fn audit_access(&self, viewer: &Viewer, sights: &[DataAccess<'_>], reason: &str) -> Result<(), Fault> {
+        let reason = redact_numbers(reason);
+        let entry = |sight: &DataAccess<'_>| Entry {
+            kind: Kind::Seen,
+            event_id: sight.about.to_owned(),
+            system: sight.system.to_owned(),
+            bookdate: clock::iso_date(clock::today()),
+            dataset: sight.dataset.to_owned(),
+            body: json!({ "what": sight.what, "by": viewer.name, "role": viewer.role.as_str(), "reason": reason }),
+        };
+        let entries: Vec<Entry> = sights.iter().map(entry).collect();
+        let _turn = self.writing.lock().await;
+        self.append(&entries).await.map_err(|error| error.fault())
+    }
+
+    async fn append(&self, entries: &[Entry]) -> Result<(), db::Error> {
+        let mut tx = self.hub.store.begin().await?;
+        chain::append_shared(&self.hub.keys.ledger, &mut tx, CHAIN, entries).await?;
+        tx.commit().await
+    }
+}
+
+/// Background loop that keeps the name index of persons up to date and fills in the due dates of alerts from earlier
+/// versions. It ends when the console is dropped.
+pub(super) async fn run_name_indexing(console: Weak<Console>) {
+    loop {
+        let Some(console) = console.upgrade() else { return };
+        let more = match console.stewardship() {
+            Ok(desk) => desk.index.index_names().await.unwrap_or_else(|error| {
+                tracing::debug!(%error, "persons could not be filed by name");
+                false
+            }),
+            Err(_) => return,
+        };
+        let undated = actions::backfill_due_dates(&console.hub.store).await.unwrap_or_else(|error| {
+            tracing::debug!(%error, "alerts could not be dated");
+            false
+        });
+        drop(console);
+        tokio::time::sleep(if more || undated { BRIEFLY } else { NAMES_EVERY }).await;
+    }
+}
+
+/// Returns whether the audit log has a recent access by this user to this person. This avoids duplicate entries, since every
+/// sort and export reloads the page.
+pub(super) async fn has_recent_access(store: &Store, name: &str, key: &str) -> Result<bool, db::Error> {
+    let sql = "SELECT body FROM ledger WHERE event_id = $1 AND kind = 'seen' AND at > $2";
+    let rows = store.read(sql, &[key.into(), (clock::millis() - ACCESS_DEDUP_MILLIS).into()]).await?;
+    Ok(rows.iter().any(|row| serde_json::from_str::<Value>(row.str(0)).is_ok_and(|body| body["by"] == name)))
+}
+
+/// Returns the division of each event ID, as the router recorded it in the ledger.
+pub(super) async fn divisions(store: &Store, events: &[&str]) -> Result<BTreeMap<String, String>, db::Error> {
+    let division = |line: LedgerRow| Some((line.body_json()["division"].as_str()?.to_owned(), line.event_id));
+    let divisions = line::received(store, events).await?.into_iter().filter_map(division);
+    Ok(divisions.map(|(division, event)| (event, division)).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn personal_values_are_no_search_words() {
+        for word in ["220171197001010053", "x220171197001010053x", "２２０１７１１９７００１０１００５３", "13800001111"]
+        {
+            assert!(is_personal(word), "{word}");
+        }
+        assert!(is_personal("220171 19700101\u{200b}0053"), "as it was pasted");
+        assert!(is_personal("\u{202d}13904310007\u{202c}"), "as a telephone gives it");
+        assert!(is_personal("22017119350412058×"), "the sign of multiplication for the X");
+        for word in ["HD2017062000000001", "5500027", "SQ22017100000001", "11000012345", "123456789012345678", "张伟", ""] {
+            assert!(!is_personal(word), "{word}");
+        }
+    }
+
+    /// Shifted columns made a name the key, and every viewer read it.
+    #[test]
+    fn a_key_that_is_personal_is_shown_by_no_page() {
+        assert_eq!(["王芳", "13800001111", "R1"].map(shown_key), ["***", "***", "R1"]);
+        let body = dead_letters::masked(json!({ "subject": "王芳", "data": { "record": {} } }).to_string().as_bytes(), true, &[]);
+        assert_eq!(body["subject"], "***");
+    }
+
+    /// Guesses of name and identity number could be tried against it.
+    #[test]
+    fn a_masked_event_has_no_hash_of_its_record() {
+        let event = json!({ "contenthash": "ab".repeat(32), "data": { "record": { "name": "王芳" } } });
+        assert_eq!(dead_letters::masked(event.to_string().as_bytes(), true, &[])["contenthash"], "***");
+    }
+}

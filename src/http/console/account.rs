@@ -1,0 +1,286 @@
+//! Console user accounts. Each has a name, a role, an optional division, a password and a second factor (TOTP).
+
+mod login;
+
+use serde::Serialize;
+use serde_json::json;
+
+use auth::{
+    oidc,
+    role::{BAD_ACCOUNT, Role, check_name},
+};
+
+pub(super) use login::{change_password, login, start_session};
+
+use super::{WRONG_ACCOUNT, access::CHAIN, login_log, password, totp};
+use db::{Arg, Row, Store, Tx};
+use errors::Fault;
+use ledger::{Entry, Kind, chain};
+use model::{china::division, clock};
+use settings::keys::Keys;
+use telemetry::log::redact_numbers;
+
+/// A console account, without its secrets.
+#[derive(Debug, Clone, Serialize)]
+pub struct Account {
+    pub name: String,
+    pub role: Role,
+    /// Prefix of the division codes that the account may see. Empty means the whole province.
+    pub division: String,
+    pub state: String,
+    pub created_at: i64,
+    pub locked_until: i64,
+    /// The login method: `hub` (local password) or `provider` (OIDC).
+    pub login: &'static str,
+}
+
+/// The parameters of a new account.
+pub struct NewAccount<'a> {
+    pub name: &'a str,
+    pub role: Role,
+    pub division: &'a str,
+    pub password: &'a str,
+}
+
+const COLUMNS: &str = "name, role, division, state, created_at, locked_until, origin";
+
+fn account(row: &Row) -> Account {
+    Account {
+        name: row.text(0),
+        role: Role::parse(&row.text(1)),
+        division: row.text(2),
+        state: row.text(3),
+        created_at: row.int(4),
+        locked_until: row.int(5),
+        login: if row.text(6).is_empty() { "hub" } else { "provider" },
+    }
+}
+
+/// Creates an account and returns its TOTP secret in base32. The secret cannot be retrieved later.
+///
+/// # Errors
+/// The name, division or password is invalid, the name is taken, or the database failed.
+pub async fn add(store: &Store, keys: &Keys, new: &NewAccount<'_>, by: &str) -> Result<String, Fault> {
+    check_name(new.name)?;
+    let division = division_prefix(new.division)?;
+    let (stored, secret) = (hash_password(new.password)? + password::INITIAL_PASSWORD_SUFFIX, totp::secret());
+    let sql = "INSERT INTO console_user (name, role, division, password, totp, totp_step, state, failures, locked_until, created_at) \
+               VALUES ($1, $2, $3, $4, $5, 0, 'active', 0, 0, $6) ON CONFLICT (name) DO NOTHING";
+    let args = [
+        new.name.into(),
+        new.role.as_str().into(),
+        division.into(),
+        stored.into(),
+        keys.seal(&secret).into(),
+        clock::millis().into(),
+    ];
+    match change_with_audit(store, keys, ("add", by), sql, &args).await.map_err(|error| error.fault())? {
+        0 => Err(Fault::new(WRONG_ACCOUNT, "there is an account of this name")
+            .hint("`civilhub console user reset` gives it another password, `assign` another role or division")),
+        _ => Ok(totp::base32(&secret)),
+    }
+}
+
+/// Sets a new password and TOTP secret, activates and unlocks the account, and ends its sessions. Returns the secret in
+/// base32.
+///
+/// # Errors
+/// The account does not exist, the password is invalid, or the database failed.
+pub async fn reset(store: &Store, keys: &Keys, name: &str, password: &str, by: &str) -> Result<String, Fault> {
+    let (stored, secret) = (hash_password(password)? + password::INITIAL_PASSWORD_SUFFIX, totp::secret());
+    let sql = "UPDATE console_user SET password = $2, totp = $3, totp_step = 0, state = 'active', failures = 0, locked_until = 0 \
+               WHERE name = $1 AND origin = ''";
+    changed(change_with_audit(store, keys, ("reset", by), sql, &[name.into(), stored.into(), keys.seal(&secret).into()]).await)?;
+    Ok(totp::base32(&secret))
+}
+
+/// Returns the `otpauth://` URL with which an authenticator app imports a TOTP secret.
+pub fn authenticator(name: &str, secret: &str) -> String {
+    format!("otpauth://totp/civilhub:{name}?secret={secret}&issuer=civilhub")
+}
+
+/// Disables an account and ends its sessions.
+///
+/// # Errors
+/// The account does not exist, or the database failed.
+pub async fn disable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<(), Fault> {
+    let sql = "UPDATE console_user SET state = 'disabled' WHERE name = $1";
+    changed(change_with_audit(store, keys, ("disable", by), sql, &[name.into()]).await)
+}
+
+/// Enables and unlocks an account. Its credentials stay the same.
+///
+/// # Errors
+/// The account does not exist, or the database failed.
+pub async fn enable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<(), Fault> {
+    let sql = "UPDATE console_user SET state = 'active', failures = 0, locked_until = 0 WHERE name = $1";
+    changed(change_with_audit(store, keys, ("enable", by), sql, &[name.into()]).await)
+}
+
+/// Changes the role and division of a local account, for example after a transfer, and ends its sessions. The name stays, so
+/// the user still cannot approve their own earlier requests.
+///
+/// # Errors
+/// The local account or the division does not exist, or the database failed.
+pub async fn assign(store: &Store, keys: &Keys, name: &str, (role, division): (Role, &str), by: &str) -> Result<(), Fault> {
+    let sql = "UPDATE console_user SET role = $2, division = $3 WHERE name = $1 AND origin = ''";
+    let division = division_prefix(division)?;
+    let args = [name.into(), role.as_str().into(), division.into()];
+    changed(change_with_audit(store, keys, ("assign", by), sql, &args).await)
+}
+
+/// Binds an OIDC account to the identity `(issuer, subject)` and ends its sessions. A disabled account stays disabled. This
+/// is a manual step because under a new issuer neither the name nor the subject proves that it is the same person.
+///
+/// # Errors
+/// The issuer or subject is empty, the account is not an OIDC account, the identity already has another account, or the
+/// database failed.
+pub async fn bind(store: &Store, keys: &Keys, name: &str, (issuer, subject): (&str, &str), by: &str) -> Result<(), Fault> {
+    if issuer.is_empty() || subject.is_empty() {
+        return Err(Fault::new(BAD_ACCOUNT, "`oidc.issuer` or the subject is empty")
+            .hint("run the command with the settings of the hub, and give the `sub` of the person's tokens"));
+    }
+    let sql = "UPDATE console_user SET origin = $2 WHERE name = $1 AND origin <> '' \
+               AND NOT EXISTS (SELECT 1 FROM console_user o WHERE o.origin = $2 AND o.name <> $1)";
+    let args = [name.into(), oidc::origin(issuer, subject).into()];
+    match change_with_audit(store, keys, ("bind", by), sql, &args).await.map_err(|error| error.fault())? {
+        0 => Err(Fault::new(WRONG_ACCOUNT, "there is no such account of the provider, or the subject has another account")
+            .hint("`civilhub console user list` shows them; an account lets go of its subject when it is bound to another")),
+        _ => Ok(()),
+    }
+}
+
+/// Runs an account change in one transaction with its audit log entry, and ends the account's sessions if the action `deed`
+/// requires it. Returns the number of changed accounts (0 or 1).
+async fn change_with_audit(
+    store: &Store,
+    keys: &Keys,
+    (deed, by): (&str, &str),
+    sql: &str,
+    args: &[Arg],
+) -> Result<u64, db::Error> {
+    let mut tx = store.begin().await?;
+    let rows = tx.read(&format!("{sql} RETURNING name, role, division"), args).await?;
+    let Some(row) = rows.first() else { return Ok(0) };
+    if matches!(deed, "reset" | "disable" | "assign" | "bind") {
+        tx.execute("DELETE FROM console_session WHERE name = $1", &[row.str(0).into()]).await?;
+    }
+    audit_change(keys, &mut tx, (deed, by), row).await?;
+    tx.commit().await.map(|()| 1)
+}
+
+/// Writes an account change to the audit log. The first columns of `row` are name, role and division.
+pub(super) async fn audit_change(keys: &Keys, tx: &mut Tx, (deed, by): (&str, &str), row: &Row) -> Result<(), db::Error> {
+    let name = redact_numbers(row.str(0));
+    let entry = Entry {
+        kind: Kind::Decided,
+        event_id: format!("account {name}"),
+        system: login_log::SYSTEM.to_owned(),
+        bookdate: clock::iso_date(clock::today()),
+        dataset: "account".to_owned(),
+        body: json!({ "decision": format!("account-{deed}"), "account": name, "role": row.str(1), "division": row.str(2), "by": by }),
+    };
+    chain::append_shared(&keys.ledger, tx, CHAIN, &[entry]).await
+}
+
+/// Lists all accounts by name.
+///
+/// # Errors
+/// The database failed.
+pub async fn list(store: &Store) -> Result<Vec<Account>, Fault> {
+    let sql = format!("SELECT {COLUMNS} FROM console_user ORDER BY name");
+    Ok(store.read(&sql, &[]).await.map_err(|error| error.fault())?.iter().map(account).collect())
+}
+
+/// Returns whether any active account exists.
+pub(super) async fn any_active(store: &Store) -> Result<bool, db::Error> {
+    Ok(!store.read("SELECT name FROM console_user WHERE state = 'active' LIMIT 1", &[]).await?.is_empty())
+}
+
+fn changed(rows: Result<u64, db::Error>) -> Result<(), Fault> {
+    match rows.map_err(|error| error.fault())? {
+        0 => Err(Fault::new(WRONG_ACCOUNT, "there is no such account, or its password is elsewhere")
+            .hint("`civilhub console user list` shows them")),
+        _ => Ok(()),
+    }
+}
+
+/// Validates a division code and returns the code prefix that an account may see. The prefix is empty for the whole province,
+/// which must be requested explicitly by its code.
+fn division_prefix(code: &str) -> Result<&str, Fault> {
+    let digits = division::stem(code);
+    if digits == "22" {
+        return Ok("");
+    }
+    if matches!(digits.len(), 4 | 6 | 9 | 12) && division::normalise(&format!("{digits:0<12}")).is_ok() {
+        return Ok(digits);
+    }
+    let message = if code.is_empty() { "the account has no division" } else { "there is no such division" };
+    Err(Fault::new(BAD_ACCOUNT, message)
+        .expected("4, 6, 9 or 12 digits for a prefecture, county, township or community, or 220000 for the whole province"))
+}
+
+fn hash_password(secret: &str) -> Result<String, Fault> {
+    let bad = |text: &str| {
+        Fault::new(BAD_ACCOUNT, text).expected(format!("{} to {} characters", password::SHORTEST, password::LONGEST))
+    };
+    if !(password::SHORTEST..=password::LONGEST).contains(&secret.chars().count()) {
+        return Err(bad("the password is too short or too long"));
+    }
+    password::hash_for_storage(secret).ok_or_else(|| bad("the password cannot be stored"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_divisions_are_checked() {
+        for (name, good) in
+            [("li.wei", true), ("a1", true), ("A1", false), ("1a", false), ("a", false), ("张伟", false), ("a b", false)]
+        {
+            assert_eq!(check_name(name).is_ok(), good, "{name}");
+        }
+        for (digits, good) in [("", false), ("2201", true), ("220104", true), ("999999", false), ("220", false), ("abc", false)] {
+            assert_eq!(division_prefix(digits).is_ok(), good, "{digits}");
+        }
+        assert_eq!(
+            ["220100", "220104000000", "220000"].map(|code| division_prefix(code).ok()),
+            [Some("2201"), Some("220104"), Some("")]
+        );
+    }
+
+    #[tokio::test]
+    async fn an_officer_who_moves_keeps_her_name_and_loses_her_sessions() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let new = NewAccount { name: "wang.fang", role: Role::Reviewer, division: "220104", password: "a password of twelve" };
+        add(&store, &keys, &new, "root").await.unwrap();
+        super::super::session::begin(&store, "wang.fang", ("", String::new())).await.unwrap();
+        for (name, division, is_done) in
+            [("wang.fang", "220105", true), ("wang.fang", "999999", false), ("nobody", "220105", false)]
+        {
+            assert_eq!(
+                assign(&store, &keys, name, (Role::Auditor, division), "root").await.is_ok(),
+                is_done,
+                "{name} {division}"
+            );
+        }
+        let account = list(&store).await.unwrap().remove(0);
+        assert_eq!((account.role.as_str(), account.division.as_str()), ("auditor", "220105"));
+        assert!(store.read("SELECT name FROM console_session", &[]).await.unwrap().is_empty());
+        assign(&store, &keys, "wang.fang", (Role::Auditor, "220000"), "root").await.unwrap();
+        assert_eq!(list(&store).await.unwrap()[0].division, "", "as an account that was made for the province");
+    }
+
+    #[test]
+    fn a_chinese_page_says_what_is_wrong_with_an_account() {
+        use super::super::{i18n::Lang, view::chinese_message};
+        let faults =
+            [hash_password("short").unwrap_err(), division_prefix("2201x").unwrap_err(), check_name("王芳").unwrap_err()];
+        for (fault, word) in faults.iter().chain([&changed(Ok(0)).unwrap_err()]).zip(["密码", "行政区划", "用户名", "选择账号"])
+        {
+            assert!(chinese_message(Lang::Zh, fault).is_some_and(|text| text.contains(word)), "{word}");
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Login and password change with password and TOTP code. Repeated failures lock the account.
+
+use super::{
+    super::{BAD_ACCOUNT, LOGIN, login_log, password, session, totp},
+    COLUMNS, account, audit_change, hash_password,
+};
+use db::Store;
+use errors::Fault;
+use model::clock;
+use settings::keys::Keys;
+
+/// Number of failed logins that locks an account, and the lock duration in milliseconds.
+const MAX_FAILURES: i64 = 5;
+const LOCKED_MILLIS: i64 = 15 * 60 * 1000;
+
+/// Returns the login error. It is deliberately the same for a wrong name, password or code and for a locked account.
+fn login_error() -> Fault {
+    Fault::new(LOGIN, "name, password or code are not right, or the account is locked")
+}
+
+/// Writes the real reason for a failed login to the audit log, and returns the generic error.
+async fn reject_login(store: &Store, keys: &Keys, name: &str, why: &str) -> Result<String, Fault> {
+    login_log::record_rejection(store, keys, name, why).await?;
+    Err(login_error())
+}
+
+/// Starts a session after a successful login and returns the cookie token. `proven` is the password hash that the login
+/// verified.
+pub(in super::super) async fn start_session(store: &Store, keys: &Keys, name: &str, proven: &str) -> Result<String, Fault> {
+    let word = session::begin(store, name, ("", String::new())).await.map_err(|error| error.fault())?;
+    // Check after creating the session: a concurrent reset has either changed the password already or will end this session.
+    // The check is a write, so that it waits for a reset that has deleted the sessions but not yet committed.
+    let sql = "UPDATE console_user SET state = 'active' WHERE name = $1 AND password = $2 AND state = 'active'";
+    let rows = store.write(sql, &[name.into(), proven.into()]).await.map_err(|error| error.fault())?;
+    if rows == 0 {
+        return reject_login(store, keys, name, login_log::BARRED).await;
+    }
+    login_log::record_session(store, keys, name, login_log::ENTERED).await.map(|()| word)
+}
+
+/// Verifies a password and TOTP code. Returns the stored password hash that matched.
+pub(in super::super) async fn login(store: &Store, keys: &Keys, name: &str, secret: &str, code: &str) -> Result<String, Fault> {
+    let failed = |error: db::Error| error.fault();
+    let sql = format!("SELECT {COLUMNS}, password, totp, totp_step, failures FROM console_user WHERE name = $1");
+    let rows = store.read(&sql, &[name.into()]).await.map_err(failed)?;
+    let (stored, given) = (rows.first().map(|row| row.text(7)), secret.to_owned());
+    let fits = tokio::task::spawn_blocking(move || password::verify_password(&given, stored.as_deref())).await.unwrap_or(false);
+    let Some(row) = rows.first() else { return reject_login(store, keys, "", login_log::UNKNOWN).await };
+    let (found, now) = (account(row), clock::millis());
+    if found.state != "active" || found.locked_until > now {
+        return reject_login(store, keys, name, login_log::BARRED).await;
+    }
+    // The secret may be encrypted under newer keys. That is not the user's failure and must not count toward the lockout.
+    let key = keys.open(row.str(8)).ok_or_else(login_error)?;
+    let step = totp::verify_code(&key, code, totp::step(now), row.int(9)).filter(|_| fits && !key.is_empty());
+    let Some(step) = step else {
+        let sql = "UPDATE console_user SET locked_until = CASE WHEN failures + 1 >= $2 THEN $3 ELSE locked_until END, \
+                   failures = CASE WHEN failures + 1 >= $2 THEN 0 ELSE failures + 1 END WHERE name = $1";
+        store.write(sql, &[name.into(), MAX_FAILURES.into(), (now + LOCKED_MILLIS).into()]).await.map_err(failed)?;
+        let why = if row.int(10) + 1 >= MAX_FAILURES { login_log::LOCKED } else { login_log::WRONG };
+        return reject_login(store, keys, name, why).await;
+    };
+    consume_totp_step(store, name, row.str(7), step).await.map(|()| row.text(7))
+}
+
+/// Marks a TOTP step as used and clears the failure count. Fails if a concurrent login used the same code, or if the account
+/// was locked or reset while the password was being hashed.
+async fn consume_totp_step(store: &Store, name: &str, proven: &str, step: i64) -> Result<(), Fault> {
+    let sql = "UPDATE console_user SET totp_step = $2, failures = 0 \
+               WHERE name = $1 AND totp_step < $2 AND password = $3 AND locked_until <= $4";
+    let args = [name.into(), step.into(), proven.into(), clock::millis().into()];
+    match store.write(sql, &args).await.map_err(|error| error.fault())? {
+        0 => Err(login_error()),
+        _ => Ok(()),
+    }
+}
+
+/// Changes the user's own password and ends their other sessions. The TOTP secret stays. `who` is the account name and the
+/// current session ID.
+///
+/// # Errors
+/// The old password or the code is wrong, the new password is invalid, or the database failed.
+pub(in super::super) async fn change_password(
+    store: &Store,
+    keys: &Keys,
+    who: (&str, &str),
+    [old, code, new]: [&str; 3],
+) -> Result<(), Fault> {
+    let (name, own) = who;
+    if new == old {
+        return Err(Fault::new(BAD_ACCOUNT, "the new password is the old one"));
+    }
+    let stored = hash_password(new)?;
+    let proven = login(store, keys, name, old, code).await?;
+    let failed = |error: db::Error| error.fault();
+    let mut tx = store.begin().await.map_err(failed)?;
+    // Do not overwrite a password set by a concurrent reset.
+    let sql = "UPDATE console_user SET password = $2 WHERE name = $1 AND password = $3 RETURNING name, role, division";
+    let rows = tx.read(sql, &[name.into(), stored.into(), proven.into()]).await.map_err(failed)?;
+    let Some(row) = rows.first() else { return Err(login_error()) };
+    let sql = "DELETE FROM console_session WHERE name = $1 AND id <> $2";
+    tx.execute(sql, &[name.into(), own.into()]).await.map_err(failed)?;
+    audit_change(keys, &mut tx, ("password", name), row).await.map_err(failed)?;
+    tx.commit().await.map_err(failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::{NewAccount, add, disable, reset},
+        *,
+    };
+    use auth::role::Role;
+
+    #[tokio::test]
+    async fn a_second_factor_under_newer_keys_locks_nobody_out() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let (keys, newer, password) = (Keys::dry_run(), Keys::dry_run().next().unwrap(), "a password of some length");
+        add(&store, &newer, &NewAccount { name: "li.wei", role: Role::Viewer, division: "220000", password }, "li")
+            .await
+            .unwrap();
+        let sealed = store.read("SELECT totp FROM console_user", &[]).await.unwrap()[0].text(0);
+        let code = totp::code(&newer.open(&sealed).unwrap(), totp::step(clock::millis()));
+        for _ in 0..MAX_FAILURES {
+            assert_eq!(login(&store, &keys, "li.wei", password, &code).await.err().map(|fault| fault.code), Some(LOGIN));
+        }
+        login(&store, &newer, "li.wei", password, &code).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_login_under_way_is_overtaken_by_a_lock_or_a_reset() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let (keys, password) = (Keys::dry_run(), "a password of some length");
+        add(&store, &keys, &NewAccount { name: "li.wei", role: Role::Viewer, division: "220000", password }, "li").await.unwrap();
+        let proven = store.read("SELECT password FROM console_user", &[]).await.unwrap()[0].text(0);
+        consume_totp_step(&store, "li.wei", &proven, 1).await.unwrap();
+        start_session(&store, &keys, "li.wei", &proven).await.unwrap();
+        store.write("UPDATE console_user SET locked_until = $1", &[i64::MAX.into()]).await.unwrap();
+        assert_eq!(consume_totp_step(&store, "li.wei", &proven, 2).await.unwrap_err().code, LOGIN);
+        reset(&store, &keys, "li.wei", "another password of length", "li").await.unwrap();
+        assert_eq!(consume_totp_step(&store, "li.wei", &proven, 2).await.unwrap_err().code, LOGIN);
+        assert_eq!(start_session(&store, &keys, "li.wei", &proven).await.unwrap_err().code, LOGIN);
+    }
+
+    /// A process that died between the two left a new password and the old sessions.
+    #[tokio::test]
+    async fn an_account_changes_only_together_with_the_end_of_its_sessions() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let (keys, password, other) = (Keys::dry_run(), "a password of some length", "another password of length");
+        add(&store, &keys, &NewAccount { name: "li.wei", role: Role::Viewer, division: "220000", password }, "li").await.unwrap();
+        let sql = "SELECT password, totp FROM console_user WHERE state = 'active'";
+        let before = store.read(sql, &[]).await.unwrap();
+        store.write("DROP TABLE console_session", &[]).await.unwrap();
+        let code = totp::code(&keys.open(before[0].str(1)).unwrap(), totp::step(clock::millis()));
+        assert!(change_password(&store, &keys, ("li.wei", "own"), [password, &code, other]).await.is_err());
+        assert!(reset(&store, &keys, "li.wei", other, "li").await.is_err());
+        assert!(disable(&store, &keys, "li.wei", "li").await.is_err());
+        assert_eq!(store.read(sql, &[]).await.unwrap()[0].str(0), before[0].str(0));
+    }
+
+    #[tokio::test]
+    async fn logins_and_a_new_password_are_in_the_audit_log() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let (keys, password, other) = (Keys::dry_run(), "a password of some length", "another password of length");
+        add(&store, &keys, &NewAccount { name: "li.wei", role: Role::Viewer, division: "220000", password }, "li").await.unwrap();
+        let stored = store.read("SELECT password, totp FROM console_user", &[]).await.unwrap();
+        start_session(&store, &keys, "li.wei", stored[0].str(0)).await.unwrap();
+        let code = totp::code(&keys.open(stored[0].str(1)).unwrap(), totp::step(clock::millis()));
+        change_password(&store, &keys, ("li.wei", "own"), [password, &code, other]).await.unwrap();
+        store.write("UPDATE console_user SET failures = 3", &[]).await.unwrap();
+        for name in ["li.wei", "li.wei", "li.wei", other] {
+            assert_eq!(login(&store, &keys, name, password, "").await.unwrap_err().code, LOGIN);
+        }
+        let sql = "SELECT COALESCE(body ->> 'decision', body ->> 'outcome') FROM ledger ORDER BY chain, seq";
+        let rows: Vec<String> = store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
+        assert_eq!(rows, ["account-add", "account-password", "entered", "wrong", "locked", "barred", "unknown"]);
+        let all = store.read("SELECT event_id || body FROM ledger", &[]).await.unwrap();
+        assert!(all.iter().all(|row| !row.str(0).contains(other)), "a password was typed for the name");
+    }
+}

@@ -1,0 +1,281 @@
+//! Dashboard counters, refreshed by a background task so that no page waits for a count over records.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, PoisonError, Weak},
+    time::Duration,
+};
+
+use super::{
+    Console,
+    pickup_status::{self, PickupStatus},
+    session::{PendingCounts, Viewer},
+};
+use db::Store;
+use model::clock;
+use runtime::monitor::throughput::{self, CounterSample, QueueStats, ThroughputReport};
+use supervision::list::{AlertFilter, AlertTotals};
+use versions::facts::alert;
+
+/// Refresh interval while the console is in use. `IDLE_EVERY` is the additional wait while it is not.
+const REFRESH_EVERY: Duration = Duration::from_secs(2);
+const IDLE_EVERY: Duration = Duration::from_secs(15);
+
+/// The result of a source's latest poll.
+#[derive(Debug, Clone, Default)]
+pub(super) struct PollStatus {
+    pub at: i64,
+    pub since: i64,
+    /// The error message, or empty if the poll succeeded.
+    pub reason: String,
+    /// Whether `hub.systems` lists the source explicitly. An empty list enables all adapters, including those that are not
+    /// connected yet.
+    pub is_named: bool,
+}
+
+/// A snapshot of the hub's counters for the dashboard.
+#[derive(Debug, Clone)]
+pub(super) struct DashboardSnapshot {
+    pub at: i64,
+    pub screen: ThroughputReport,
+    pub turns: BTreeMap<String, PollStatus>,
+    /// The time each system's read position last advanced.
+    pub read: BTreeMap<String, i64>,
+    pub open: OpenWorkCounts,
+    /// The pickup status of each mailbox and folder receiver.
+    pub fetch: BTreeMap<String, PickupStatus>,
+    /// Number of requests that are waiting for approval by a second person.
+    pub requests: i64,
+}
+
+impl DashboardSnapshot {
+    /// Returns the delivery queue of the receiver `slug`.
+    pub fn queue(&self, slug: &str) -> Option<&QueueStats> {
+        self.screen.queues.iter().find(|line| line.queue.strip_prefix("deliver.") == Some(slug))
+    }
+
+    /// Returns the number of dead-lettered deliveries of the receiver `slug`.
+    pub fn dead_letter_count(&self, slug: &str) -> i64 {
+        self.screen.letters.receivers.get(slug).copied().unwrap_or_default()
+    }
+}
+
+/// Cached counts of the open work items that need someone's decision.
+#[derive(Debug, Clone, Default)]
+pub(super) struct OpenWorkCounts {
+    at: i64,
+    /// Milliseconds that counting took.
+    took: i64,
+    /// Province-wide alert totals by state, rule and severity.
+    sums: Vec<AlertTotals>,
+    /// Open alerts by division. The next fields count identity review tasks, running verifications and disputes in the same
+    /// way.
+    pub alerts: BTreeMap<String, i64>,
+    pub reviews: BTreeMap<String, i64>,
+    pub checks: BTreeMap<String, i64>,
+    pub disputes: BTreeMap<String, i64>,
+    /// Delegated alerts as (the alert's division, the assigned township, count).
+    handed: Vec<(String, String, i64)>,
+    /// Province-wide dead letters, grouped by kind.
+    failures: Vec<dead_letters::Group>,
+}
+
+impl OpenWorkCounts {
+    /// Returns the counts of open work items within the viewer's division.
+    pub fn waits(&self, viewer: &Viewer) -> PendingCounts {
+        let seen = |all: &BTreeMap<String, i64>| sum_in_division(all, &viewer.division);
+        PendingCounts {
+            alerts: self.alerts_of(&viewer.division),
+            reviews: seen(&self.reviews),
+            checks: seen(&self.checks),
+            disputes: seen(&self.disputes),
+        }
+    }
+
+    /// Counts the open alerts of a division and its subdivisions, as the alert list does. A township's count includes alerts
+    /// delegated to it.
+    pub fn alerts_of(&self, digits: &str) -> i64 {
+        let is_township = digits.len() > "220101".len();
+        let handed = self.handed.iter().filter(|(own, to, _)| is_township && to.starts_with(digits) && !own.starts_with(digits));
+        sum_in_division(&self.alerts, digits) + handed.map(|(.., count)| count).sum::<i64>()
+    }
+
+    async fn failures(&self, store: &Store, division: &str) -> Result<Vec<dead_letters::Group>, db::Error> {
+        if division.is_empty() && self.failures.iter().map(|group| group.letters).sum::<i64>() >= CACHED_COUNT_THRESHOLD {
+            return Ok(self.failures.clone());
+        }
+        dead_letters::groups(store, division, KINDS).await
+    }
+}
+
+/// Sums the counts of all divisions whose code starts with `digits`.
+pub(super) fn sum_in_division(counts: &BTreeMap<String, i64>, digits: &str) -> i64 {
+    counts.range(digits.to_owned()..).take_while(|(division, _)| division.starts_with(digits)).map(|(_, count)| count).sum()
+}
+
+/// The latest throughput sample and the dashboard snapshot built from it.
+#[derive(Default)]
+pub(super) struct DashboardCache {
+    last: Option<CounterSample>,
+    glance: Option<Arc<DashboardSnapshot>>,
+}
+
+impl Console {
+    /// Returns the latest dashboard snapshot, and computes one if there is none yet. Also wakes the background refresh.
+    pub(super) async fn dashboard_snapshot(&self) -> Result<Arc<DashboardSnapshot>, db::Error> {
+        self.watched.notify_one();
+        let glance = self.looks.lock().unwrap_or_else(PoisonError::into_inner).glance.clone();
+        match glance {
+            Some(glance) => Ok(glance),
+            None => self.refresh_dashboard().await,
+        }
+    }
+
+    async fn refresh_dashboard(&self) -> Result<Arc<DashboardSnapshot>, db::Error> {
+        let store = &self.hub.store;
+        let (before, open) = {
+            let mut looks = self.looks.lock().unwrap_or_else(PoisonError::into_inner);
+            (looks.last.take(), looks.glance.as_ref().map(|glance| glance.open.clone()).unwrap_or_default())
+        };
+        let now = throughput::look(store, before.as_ref()).await?;
+        let screen = throughput::compare(before.as_ref().unwrap_or(&now), &now);
+        let glance = Arc::new(DashboardSnapshot {
+            at: clock::millis(),
+            screen,
+            turns: load_poll_statuses(store, &self.hub.config.hub.systems).await?,
+            read: by_name(store, "SELECT system, CAST(MAX(updated_at) AS BIGINT) FROM position GROUP BY system").await?,
+            open: if throughput::is_fresh(clock::millis(), open.at, open.took) { open } else { count_open_work(store).await? },
+            fetch: pickup_status::all(store).await?,
+            requests: count(store, "SELECT COUNT(*) FROM console_request WHERE state = 'open'").await?,
+        });
+        let mut looks = self.looks.lock().unwrap_or_else(PoisonError::into_inner);
+        (looks.last, looks.glance) = (Some(now), Some(Arc::clone(&glance)));
+        Ok(glance)
+    }
+}
+
+/// Number of alerts or dead letters from which pages use the cached counts instead of querying.
+const CACHED_COUNT_THRESHOLD: i64 = 10_000;
+/// Maximum number of dead letter groups that are loaded for a work list.
+const KINDS: i64 = 500;
+
+impl Console {
+    /// Returns the alert totals by rule and severity for a list filter. Large province-wide totals come from the cache.
+    pub(super) async fn sums(&self, choice: &AlertFilter) -> Result<Vec<AlertTotals>, db::Error> {
+        let glance = self.dashboard_snapshot().await?;
+        let known = &glance.open.sums;
+        if !choice.division.is_empty() || known.iter().map(|sum| sum.alerts).sum::<i64>() < CACHED_COUNT_THRESHOLD {
+            return choice.sums(&self.hub.store).await;
+        }
+        let is = |wanted: &str, value: &str| wanted.is_empty() || wanted == value;
+        Ok(known.iter().filter(|sum| is(&choice.state, &sum.state) && is(&choice.rule, &sum.rule)).cloned().collect())
+    }
+
+    /// Returns the cached number of open alerts per division. Returns `None` if the list is filtered, or small enough to
+    /// count directly.
+    pub(super) async fn places(&self, choice: &AlertFilter) -> Result<Option<Vec<(String, i64)>>, db::Error> {
+        let glance = self.dashboard_snapshot().await?;
+        let fits = (choice.state.as_str(), choice.rule.as_str(), choice.division.as_str()) == ("open", "", "");
+        let known = &glance.open.alerts;
+        let many = fits && known.values().sum::<i64>() >= CACHED_COUNT_THRESHOLD;
+        Ok(many.then(|| known.iter().map(|(place, count)| (place.clone(), *count)).collect()))
+    }
+
+    /// Returns the dead letters of a division, grouped by kind, for its work list.
+    pub(super) async fn failures(&self, division: &str) -> Result<Vec<dead_letters::Group>, db::Error> {
+        self.dashboard_snapshot().await?.open.failures(&self.hub.store, division).await
+    }
+}
+
+async fn count_open_work(store: &Store) -> Result<OpenWorkCounts, db::Error> {
+    let at = clock::millis();
+    let (sums, alerts) = (AlertFilter::default().sums(store).await?, alert::by_division(store).await?);
+    let reviews = by_name(store, "SELECT division, COUNT(*) FROM review_item WHERE state = 'open' GROUP BY division").await?;
+    let disputes =
+        by_name(store, "SELECT division, COUNT(*) FROM dispute WHERE state IN ('opened', 'sent') GROUP BY division").await?;
+    let checks = by_name(store, "SELECT division, COUNT(*) FROM verification WHERE state = 'OPEN' GROUP BY division").await?;
+    let sql = "SELECT division, handed, COUNT(*) FROM alert WHERE state = 'open' AND handed <> '' GROUP BY division, handed";
+    let handed = store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.text(1), row.int(2))).collect();
+    let failures = dead_letters::groups(store, "", KINDS).await?;
+    Ok(OpenWorkCounts { at, took: clock::millis() - at, sums, alerts, reviews, checks, disputes, handed, failures })
+}
+
+async fn load_poll_statuses(store: &Store, named: &[String]) -> Result<BTreeMap<String, PollStatus>, db::Error> {
+    let rows = store.read("SELECT system, at, since, reason FROM source_turn", &[]).await?;
+    let turn = |row: &db::Row| {
+        let system = row.text(0);
+        let is_named = named.contains(&system);
+        (system, PollStatus { at: row.int(1), since: row.int(2), reason: row.text(3), is_named })
+    };
+    Ok(rows.iter().map(turn).collect())
+}
+
+async fn by_name(store: &Store, sql: &str) -> Result<BTreeMap<String, i64>, db::Error> {
+    Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+async fn count(store: &Store, sql: &str) -> Result<i64, db::Error> {
+    Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
+}
+
+/// Refreshes the dashboard snapshot in a loop until the console is dropped.
+pub(super) async fn watch(console: Weak<Console>) {
+    let Some(watched) = console.upgrade().map(|console| Arc::clone(&console.watched)) else { return };
+    loop {
+        let Some(console) = console.upgrade() else { return };
+        if let Err(error) = console.refresh_dashboard().await {
+            tracing::debug!(%error, "the counters could not be read");
+        }
+        drop(console);
+        tokio::time::sleep(REFRESH_EVERY).await;
+        let _ = tokio::time::timeout(IDLE_EVERY, watched.notified()).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A township was told of no alerts while its list had one that the county had handed to it.
+    #[tokio::test]
+    async fn alerts_are_counted_as_they_are_listed() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO alert (id, rule, severity, owner, state, person_key, dataset, system, subject, division, object_id, \
+                   event_id, evidence, amount, at, changed_at, reason, handed) \
+                   VALUES ($1, 'R1', 'high', '', 'open', '', '', 's', '', $1, '', '', '[]', 0, 0, 0, '', $2)";
+        for (division, to) in [("220104000000", "220104001"), ("220104001002", "220104001"), ("220104003003", "")] {
+            store.write(sql, &[division.into(), to.into()]).await.unwrap();
+        }
+        let open = count_open_work(&store).await.unwrap();
+        for (digits, count) in [("", 3), ("220104", 3), ("220104001", 2), ("220104003", 1), ("220105", 0)] {
+            let listed: i64 = AlertFilter::open(digits).sums(&store).await.unwrap().iter().map(|sum| sum.alerts).sum();
+            assert_eq!((open.alerts_of(digits), listed), (count, count), "{digits}");
+        }
+    }
+
+    /// The desk counted them anew for each visit, and a mapping that is wrong for a whole load sets millions aside.
+    #[tokio::test]
+    async fn many_failures_are_counted_behind_the_desk_and_few_in_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "WITH RECURSIVE n(i) AS (SELECT $1 UNION ALL SELECT i + 1 FROM n WHERE i < $2) \
+                   INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
+                   code, faults, body, at, note, place, division) \
+                   SELECT i, 'rejected', 'route', '', i, i, i, 's', '', 'd', 'CH-4103', '[]', '', i, '', i, '220104' FROM n";
+        let letters = async |open: &OpenWorkCounts, division: &str| {
+            open.failures(&store, division).await.unwrap().first().map(|one| one.letters)
+        };
+        let set_aside = async |from: i64, to: i64| store.write(sql, &[from.into(), to.into()]).await.unwrap();
+
+        set_aside(1, 5).await;
+        let few = count_open_work(&store).await.unwrap();
+        set_aside(6, CACHED_COUNT_THRESHOLD).await;
+        assert_eq!(letters(&few, "").await, Some(CACHED_COUNT_THRESHOLD));
+
+        let many = count_open_work(&store).await.unwrap();
+        set_aside(CACHED_COUNT_THRESHOLD + 1, CACHED_COUNT_THRESHOLD + 1).await;
+        assert_eq!(letters(&many, "").await, Some(CACHED_COUNT_THRESHOLD));
+        assert_eq!((letters(&many, "220104").await, letters(&many, "220105").await), (Some(CACHED_COUNT_THRESHOLD + 1), None));
+    }
+}

@@ -1,0 +1,128 @@
+//! Form parsing and CSRF protection. A form that changes data must come from a page of the same session.
+
+use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
+
+use axum::{
+    body::Bytes,
+    extract::{FromRequest, FromRequestParts, Request},
+    http::HeaderMap,
+    response::Response,
+};
+use subtle::ConstantTimeEq;
+
+use super::{Console, FOREIGN_FORM, NO_REASON, session::Viewer, view};
+use errors::Fault;
+use model::china::text::{half_width, visible_text};
+
+/// Normalizes a typed number or name. Converts full-width characters from Chinese keyboards, and removes whitespace and
+/// invisible characters from pasted text.
+pub(super) fn normalize_input(text: &str) -> String {
+    visible_text(text).chars().filter(|c| !c.is_whitespace()).map(half_width).collect()
+}
+
+/// Look-alikes that users type for the final `X` of an ID number: the multiplication sign, Roman ten, and Cyrillic and Greek
+/// letters.
+pub(super) const X_LOOKALIKES: [char; 7] = ['×', 'Ⅹ', 'ⅹ', 'Х', 'х', 'Χ', 'χ'];
+
+/// The parsed fields of a form or a query string.
+#[derive(Debug, Default)]
+pub(super) struct Fields(BTreeMap<String, String>);
+
+impl Fields {
+    pub fn parse(bytes: &[u8]) -> Self {
+        let field = |(name, value): (Cow<'_, str>, Cow<'_, str>)| {
+            // Passwords are not trimmed.
+            let value =
+                if ["password", "old", "new", "again"].contains(&&*name) { value.into_owned() } else { value.trim().to_owned() };
+            (name.into_owned(), value)
+        };
+        Self(url::form_urlencoded::parse(bytes).map(field).collect())
+    }
+
+    /// Returns a field's value, or an empty string if it is missing.
+    pub fn get(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+
+    /// Returns a field's value if it is not empty.
+    pub fn non_empty(&self, name: &str) -> Option<String> {
+        Some(self.get(name)).filter(|text| !text.is_empty()).map(str::to_owned)
+    }
+
+    /// Returns the `reason` field, which must have at least four characters.
+    pub fn reason(&self) -> Result<&str, Fault> {
+        let reason = self.get("reason");
+        if normalize_input(reason).chars().count() < 4 {
+            return Err(Fault::new(NO_REASON, "this needs a reason").expected("at least four characters, for the ledger"));
+        }
+        Ok(reason)
+    }
+}
+
+/// Extractor for a submitted form that passed the CSRF checks: the logged-in user and the fields.
+pub(super) struct SubmittedForm {
+    pub viewer: Viewer,
+    pub fields: Fields,
+}
+
+impl FromRequest<Arc<Console>> for SubmittedForm {
+    type Rejection = Response;
+
+    async fn from_request(request: Request, console: &Arc<Console>) -> Result<Self, Response> {
+        let (mut parts, body) = request.into_parts();
+        let viewer = Viewer::from_request_parts(&mut parts, console).await?;
+        if !is_same_origin(&parts.headers) {
+            return Err(view::fault(&viewer, &foreign_form_error()));
+        }
+        let bytes = Bytes::from_request(Request::from_parts(parts, body), console).await;
+        let fields = Fields::parse(&bytes.unwrap_or_default());
+        if !bool::from(fields.get("csrf").as_bytes().ct_eq(viewer.csrf.as_bytes())) {
+            return Err(view::fault(&viewer, &foreign_form_error()));
+        }
+        Ok(Self { viewer, fields })
+    }
+}
+
+/// Returns false if the `Sec-Fetch-Site` header says that the request came from another origin.
+pub(super) fn is_same_origin(headers: &HeaderMap) -> bool {
+    let site = headers.get("sec-fetch-site").and_then(|value| value.to_str().ok());
+    site.is_none_or(|site| matches!(site, "same-origin" | "none"))
+}
+
+pub(super) fn foreign_form_error() -> Fault {
+    Fault::new(FOREIGN_FORM, "the form is not from a page of this session").hint("open the page again and repeat it there")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fields_are_decoded_and_trimmed() {
+        let fields = Fields::parse("reason=%E6%A0%B8%E5%AF%B9+%E8%BA%AB%E4%BB%BD&empty=&x=+1+".as_bytes());
+        assert_eq!((fields.get("reason"), fields.get("x"), fields.get("none")), ("核对 身份", "1", ""));
+        assert_eq!((fields.non_empty("empty"), fields.non_empty("x")), (None, Some("1".to_owned())));
+        assert!(fields.reason().is_ok());
+        assert_eq!(Fields::parse(b"password=+a+b+").get("password"), " a b ");
+        assert_eq!(Fields::parse(b"new=+a+b+").get("new"), " a b ", "as the next login will send it");
+        for form in ["reason=abc", "reason=a++b", "reason=\u{200b}\u{200b}\u{200b}\u{200b}"] {
+            assert_eq!(Fields::parse(form.as_bytes()).reason().map(|_| ()).unwrap_err().code, NO_REASON);
+        }
+    }
+
+    #[test]
+    fn a_form_from_elsewhere_is_known_by_its_header() {
+        let with = |value: &'static str| HeaderMap::from_iter([("sec-fetch-site".parse().unwrap(), value.parse().unwrap())]);
+        assert!(is_same_origin(&HeaderMap::new()) && is_same_origin(&with("same-origin")) && is_same_origin(&with("none")));
+        assert!(!is_same_origin(&with("cross-site")) && !is_same_origin(&with("same-site")));
+    }
+
+    #[test]
+    fn what_is_typed_or_pasted_takes_one_form() {
+        for text in ["UD20260901", "ＵＤ２０２６\u{3000}０９０１", "UD2026\u{a0}0901\u{200b}", "\u{202d}UD2026\u{ad}0901\u{202c}"]
+        {
+            assert_eq!(normalize_input(text), "UD20260901");
+        }
+        assert_eq!(normalize_input("ｌｉ．ｗｅｉ"), "li.wei");
+    }
+}

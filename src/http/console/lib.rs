@@ -1,0 +1,131 @@
+//! The web console for officers and operators.
+//!
+//! Pages are rendered on the server and need no JavaScript. They call the same functions as the CLI, so no logic is
+//! duplicated. Personal data is masked. Unmasking needs a role and a reason, and is written to the audit log before the
+//! response is sent. An account with a division sees only that division's records.
+
+mod access;
+pub mod account;
+mod assign_division;
+mod charts;
+mod dashboard;
+mod error_text;
+mod export;
+mod form;
+mod guard;
+mod health;
+mod help;
+mod i18n;
+mod login_log;
+mod masked;
+mod names;
+mod pages;
+mod parts;
+mod password;
+mod pickup_status;
+mod provisioning;
+mod search;
+mod session;
+mod tables;
+mod totp;
+mod verdict;
+mod view;
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, OnceLock, Weak},
+    time::Duration,
+};
+
+use governor::DefaultDirectRateLimiter;
+
+pub use auth::role::{BAD_ACCOUNT, Role};
+pub use pages::routes;
+
+use auth::oidc;
+use errors::{Code, Fault};
+use identity::stewardship::StewardshipService;
+use runtime::{Hub, restart};
+
+/// Error code: the name, password or TOTP code is wrong, or the account is locked. All cases deliberately look the same.
+pub const LOGIN: Code = Code::new(8300);
+/// The role does not allow this.
+pub const FORBIDDEN: Code = Code::new(8302);
+/// A form did not come from a page of this session.
+pub const FOREIGN_FORM: Code = Code::new(8303);
+/// Too many requests.
+pub const TOO_MANY: Code = Code::new(8304);
+/// Error code: the item does not exist in the divisions that the account may see.
+pub const NOT_THERE: Code = Code::new(8305);
+/// Error code: the action needs a reason, and none was given.
+pub const NO_REASON: Code = Code::new(8306);
+/// Error code: the number of dead letters has changed since the page was shown.
+pub const COUNT_CHANGED: Code = Code::new(8307);
+/// Error code: the requester cannot approve their own request.
+pub const FOUR_EYES: Code = Code::new(8308);
+/// Error code: a search term looks like personal data.
+pub const PERSONAL_WORD: Code = Code::new(8309);
+/// Error code: the account does not exist, or its name is already taken.
+pub const WRONG_ACCOUNT: Code = Code::new(8311);
+
+/// The state shared by all console pages.
+pub struct Console {
+    pub(crate) hub: Arc<Hub>,
+    desk: OnceLock<StewardshipService>,
+    looks: Mutex<dashboard::DashboardCache>,
+    /// Notified on each dashboard access, to wake the background refresh.
+    watched: Arc<tokio::sync::Notify>,
+    provider: Option<oidc::Provider>,
+    limits: moka::sync::Cache<String, Arc<DefaultDirectRateLimiter>>,
+    logins: DefaultDirectRateLimiter,
+    /// Limits password verification to one at a time, because each hash takes 19 MiB.
+    trying: tokio::sync::Semaphore,
+    /// Lock that serializes writes to the console's ledger chain.
+    writing: tokio::sync::Mutex<()>,
+    findings: Mutex<Option<pages::DoctorRun>>,
+    /// Lock held while the doctor checks run.
+    examining: tokio::sync::Mutex<()>,
+    texts: OnceLock<pages::AdapterDocs>,
+    /// The result of the latest ledger verification.
+    verified: Mutex<Option<pages::LedgerCheckState>>,
+    /// Chinese and English names of the supervision rules, by rule ID.
+    rules: OnceLock<BTreeMap<String, (String, String)>>,
+}
+
+impl Console {
+    /// Creates the console and starts its background tasks, which run until it is dropped.
+    pub fn new(hub: Arc<Hub>) -> Arc<Self> {
+        let console = Arc::new(Self {
+            // This cannot fail here, because a hub with invalid settings does not start.
+            provider: oidc::provider(&hub.config.oidc).unwrap_or_default(),
+            hub,
+            desk: OnceLock::new(),
+            looks: Mutex::default(),
+            watched: Arc::default(),
+            limits: moka::sync::Cache::builder().max_capacity(10_000).time_to_idle(Duration::from_secs(600)).build(),
+            logins: guard::limiter(guard::LOGINS_PER_SECOND, guard::LOGINS_AT_ONCE),
+            trying: tokio::sync::Semaphore::new(1),
+            writing: tokio::sync::Mutex::default(),
+            examining: tokio::sync::Mutex::default(),
+            findings: Mutex::default(),
+            texts: OnceLock::new(),
+            rules: OnceLock::new(),
+            verified: Mutex::default(),
+        });
+        let [watched, filed, placed] = [(); 3].map(|()| Arc::downgrade(&console));
+        restart::spawn(move || dashboard::watch(Weak::clone(&watched)));
+        restart::spawn(move || access::run_name_indexing(Weak::clone(&filed)));
+        restart::spawn(move || assign_division::run(Weak::clone(&placed)));
+        console
+    }
+
+    /// Returns the identity stewardship service, creating it on first use.
+    fn stewardship(&self) -> Result<&StewardshipService, Fault> {
+        if let Some(desk) = self.desk.get() {
+            return Ok(desk);
+        }
+        let (store, keys) = (self.hub.store.clone(), &self.hub.keys);
+        let desk = StewardshipService { index: self.hub.policies.index(&store, keys)?, store, keys: keys.clone() };
+        Ok(self.desk.get_or_init(|| desk))
+    }
+}

@@ -1,0 +1,154 @@
+//! The account management page: users, their roles and their divisions.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::State,
+    response::{IntoResponse, Redirect, Response},
+};
+
+use super::super::{
+    Console, FORBIDDEN,
+    account::{self, Account, NewAccount},
+    form::{SubmittedForm, foreign_form_error, normalize_input},
+    i18n::{Lang, localized_term},
+    session::Viewer,
+    view::{self, Cell, Form, Input, Page, Part, division_name, format_timestamp, show},
+};
+use qrcode::{Color, QrCode};
+
+use auth::role::{Permission, Role};
+use errors::Fault;
+use model::clock;
+
+/// Width of the QR code's quiet zone, in modules. Cameras need this margin to detect the code.
+const QUIET: usize = 4;
+
+/// Handles `GET /console/accounts`: lists the accounts with the forms to manage them.
+pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
+    let page = async {
+        viewer.need(Permission::Manage)?;
+        Ok(accounts_page(viewer.lang, &account::list(&console.hub.store).await?))
+    };
+    show(&viewer, page.await)
+}
+
+fn accounts_page(lang: Lang, accounts: &[Account]) -> Page {
+    let row = |one: &Account| {
+        let locked = one.locked_until > clock::millis();
+        let state = if locked { lang.t("已锁定", "locked").to_owned() } else { localized_term(lang, &one.state) };
+        vec![
+            one.name.as_str().into(),
+            localized_term(lang, one.role.as_str()).into(),
+            if one.division.is_empty() { lang.t("全省", "the province").into() } else { division_name(&one.division).into() },
+            lang.t(if one.login == "hub" { "本系统" } else { "统一身份认证" }, one.login).into(),
+            Cell::from(state).with_style(if locked { "bad" } else { "" }),
+            format_timestamp(one.created_at).into(),
+        ]
+    };
+    let heads = lang.t("用户名|角色|行政区划|登录方式|状态|建立时间", "name|role|division|login|state|made");
+    let roles =
+        Role::ALL.into_iter().map(|role| (role.as_str().to_owned(), localized_term(lang, role.as_str()), role == Role::Viewer));
+    let secret = |label: &str| Input::secret("password", label, "new-password");
+    let names = |what: &str| {
+        let own = accounts.iter().filter(|one| one.login == "hub" || what != "reset");
+        // Preselect nothing, or a stray click would disable the first account in the list.
+        let none = (String::new(), lang.t("请选择", "choose").to_owned(), true);
+        let options = std::iter::once(none).chain(own.map(|one| (one.name.clone(), one.name.clone(), false))).collect();
+        Input::Choice { name: "name", label: lang.t("用户名", "Name").to_owned(), options }
+    };
+    let deed = |deed: &'static str| Input::hidden("deed", deed);
+    let form = |caption: &str, inputs: Vec<Input>| Form::post(caption, "/console/accounts".to_owned(), inputs, caption);
+    Page::new(lang.t("账号管理", "Accounts"))
+        .table(lang.t("账号", "Accounts"), &heads.split('|').collect::<Vec<_>>(), accounts.iter().map(row).collect())
+        .with(form(
+            lang.t("新建账号", "Make an account"),
+            vec![
+                deed("add"),
+                Input::line("name", lang.t("用户名（小写字母、数字）", "Name: small letters and digits"), ""),
+                Input::Choice { name: "role", label: lang.t("角色", "Role").to_owned(), options: roles.collect() },
+                Input::line(
+                    "division",
+                    lang.t("行政区划代码（全省填 220000）", "Division code; 220000 for the whole province"),
+                    "",
+                ),
+                secret(lang.t("初始密码（至少 12 位）", "First password, twelve characters or more")),
+            ],
+        ))
+        .width("half")
+        .with(form(
+            lang.t("重置密码和验证器", "New password and second factor"),
+            vec![
+                deed("reset"),
+                names("reset"),
+                secret(lang.t("新密码（至少 12 位）", "New password, twelve characters or more")),
+            ],
+        ))
+        .width("half")
+        .with(form(lang.t("停用账号", "Close an account"), vec![deed("disable"), names("disable")]))
+        .width("half")
+        .with(form(lang.t("启用账号", "Open an account"), vec![deed("enable"), names("enable")]))
+        .width("half")
+}
+
+/// Handles `POST /console/accounts`: creates, resets, disables or enables an account.
+pub(in super::super) async fn change(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
+    match apply_change(&console, &act).await {
+        Ok(Some(secret)) => {
+            show(&act.viewer, Ok(totp_secret_page(act.viewer.lang, &normalize_input(act.fields.get("name")), &secret)))
+        }
+        Ok(None) => Redirect::to("/console/accounts").into_response(),
+        Err(fault) => view::fault(&act.viewer, &fault),
+    }
+}
+
+/// Applies the submitted account action. Returns the new TOTP secret if one was created.
+async fn apply_change(console: &Console, act: &SubmittedForm) -> Result<Option<String>, Fault> {
+    act.viewer.need(Permission::Manage)?;
+    let (store, keys, fields) = (&console.hub.store, &console.hub.keys, &act.fields);
+    let (name, division) = (normalize_input(fields.get("name")), normalize_input(fields.get("division")));
+    let (name, deed) = (name.as_str(), fields.get("deed"));
+    if name == act.viewer.name && deed == "disable" {
+        return Err(Fault::new(FORBIDDEN, "nobody closes the own account"));
+    }
+    let (password, by) = (fields.get("password"), act.viewer.name.as_str());
+    match deed {
+        "add" => {
+            let role = Role::named(fields.get("role")).ok_or_else(foreign_form_error)?;
+            account::add(store, keys, &NewAccount { name, role, division: &division, password }, by).await.map(Some)
+        }
+        "reset" => account::reset(store, keys, name, password, by).await.map(Some),
+        "disable" => account::disable(store, keys, name, by).await.map(|()| None),
+        "enable" => account::enable(store, keys, name, by).await.map(|()| None),
+        _ => Err(foreign_form_error()),
+    }
+}
+
+/// Builds the page that shows a new TOTP secret, which is displayed only this once.
+fn totp_secret_page(lang: Lang, name: &str, secret: &str) -> Page {
+    let groups: Vec<String> = secret.as_bytes().chunks(4).map(|part| String::from_utf8_lossy(part).into_owned()).collect();
+    Page::new(lang.t("账号管理", "Accounts"))
+        .note(
+            "good",
+            lang.t(
+                "请现在记下验证器密钥，本页关闭后不再显示。",
+                "Note the secret of the second factor now: it is shown this once.",
+            ),
+        )
+        .pairs(
+            lang.t("动态口令验证器", "Second factor"),
+            [(lang.t("用户名", "Name"), name.into()), (lang.t("验证器密钥", "Secret"), Cell::code(groups.join(" ")))],
+        )
+        .with_some(qr_code(lang, name, secret))
+        .with(Part::Link { text: lang.t("返回账号管理", "Back").to_owned(), href: "/console/accounts".to_owned() })
+}
+
+/// Builds the QR code with which an authenticator app imports the secret.
+fn qr_code(lang: Lang, name: &str, secret: &str) -> Option<Part> {
+    let code = QrCode::new(account::authenticator(name, secret)).ok()?;
+    let width = code.width();
+    let dark = code.to_colors().into_iter().enumerate().filter(|(_, colour)| *colour == Color::Dark);
+    let path = dark.map(|(at, _)| format!("M{} {}h1v1h-1z", at % width + QUIET, at / width + QUIET)).collect();
+    let caption = lang.t("用验证器扫描", "For the camera of an authenticator").to_owned();
+    Some(Part::Picture { caption, size: width + 2 * QUIET, path })
+}

@@ -1,0 +1,145 @@
+//! Actions on an alert: take, delegate, close, suppress and reopen.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{Path, State},
+    response::{IntoResponse, Redirect, Response},
+};
+
+use crate::{
+    Console, FORBIDDEN, NOT_THERE,
+    access::not_found,
+    form::{SubmittedForm, foreign_form_error},
+    session::Viewer,
+    view::{self, Button, Form, Input, Part},
+};
+use auth::role::Permission;
+use errors::Fault;
+use model::china::division;
+use supervision::actions::{self, ActionRequest, AlertAction, AlertTask};
+
+/// Loads an alert if it belongs to, or was delegated to, a division that the viewer may see.
+pub(super) async fn load_visible(console: &Console, viewer: &Viewer, id: &str) -> Result<AlertTask, Fault> {
+    let task = actions::task(&console.hub.store, id).await.map_err(|_| not_found())?;
+    let handed = !task.handed.is_empty() && viewer.sees(&task.handed);
+    if viewer.sees(&task.division) || handed { Ok(task) } else { Err(not_found()) }
+}
+
+/// Returns whether the viewer may act on an alert. An alert that a rule assigns to the prefecture or province may be about
+/// the county itself, as with R10. The county can then only view it, until it is delegated there.
+pub(super) fn is_in_charge(viewer: &Viewer, owner: &str, handed: &str) -> bool {
+    let is_above_counties = matches!(division::stem(owner).len(), 2 | 4);
+    !is_above_counties || viewer.sees(owner) || viewer.sees(handed)
+}
+
+/// Returns the codes and names of the townships to which an account in division `own` may delegate an alert. These are the
+/// townships of the alert's county. An account below county level gets none.
+fn townships(own: &str, of_alert: &str) -> Vec<(String, &'static str)> {
+    if own.len() > "220101".len() {
+        return Vec::new();
+    }
+    let county = of_alert.get(..6).unwrap_or(of_alert);
+    let towns = division::all().into_iter().filter(|one| one.level == 4 && one.until.is_none());
+    towns.map(|one| ((one.code / 1_000).to_string(), one.name)).filter(|(digits, _)| digits.starts_with(county)).collect()
+}
+
+/// Builds the form with the actions that the alert's state allows.
+pub(super) fn deeds(viewer: &Viewer, task: &AlertTask) -> Part {
+    let lang = viewer.lang;
+    let button = |deed: AlertAction, label: &str| Button { name: "deed", value: deed.as_str(), label: label.to_owned() };
+    let mut inputs = vec![Input::hidden("hands", format!("{}/{}", task.handed, task.officer)), Input::reason(lang)];
+    inputs.push(Input::hidden("acts", task.acts.to_string()));
+    inputs.extend(task.causes.clone().map(|causes| Input::hidden("causes", causes)));
+    let buttons = match task.state.as_str() {
+        "open" => {
+            let mut buttons = vec![button(AlertAction::Take, lang.t("由我办理", "I take it"))];
+            let towns = townships(&viewer.division, &task.division);
+            if !towns.is_empty() {
+                let mut options = vec![(String::new(), lang.t("不转办", "nobody").to_owned(), true)];
+                options.extend(towns.into_iter().map(|(digits, name)| (digits, name.to_owned(), false)));
+                inputs.push(Input::Choice {
+                    name: "to", label: lang.t("转办乡镇（街道）", "Township").to_owned(), options
+                });
+                buttons.push(button(AlertAction::Hand, lang.t("转办", "Hand it on")));
+            }
+            buttons.push(button(AlertAction::Close, lang.t("办结", "Close it")));
+            buttons.push(button(AlertAction::SetAside, lang.t("忽略", "Set it aside")));
+            buttons
+        }
+        _ => vec![button(AlertAction::OpenAgain, lang.t("重新打开", "Open it again"))],
+    };
+    let caption = lang.t("处理", "Work on it").to_owned();
+    Part::Form(Form { caption, action: format!("/console/alerts/{}", task.id), method: "post", inputs, buttons })
+}
+
+/// Handles `POST /console/alerts/{id}`: applies an action to an alert.
+pub(in super::super) async fn act(State(console): State<Arc<Console>>, Path(id): Path<String>, act: SubmittedForm) -> Response {
+    match apply_action(&console, &act, &id).await {
+        Ok(()) => Redirect::to(&format!("/console/alerts/{id}")).into_response(),
+        Err(fault) => view::fault(&act.viewer, &fault),
+    }
+}
+
+async fn apply_action(console: &Console, act: &SubmittedForm, id: &str) -> Result<(), Fault> {
+    act.viewer.need(Permission::Decide)?;
+    let deed = AlertAction::parse(act.fields.get("deed")).ok_or_else(foreign_form_error)?;
+    let (note, to) = (act.fields.reason()?, act.fields.get("to"));
+    let mut task = load_visible(console, &act.viewer, id).await?;
+    if !is_in_charge(&act.viewer, &task.owner, &task.handed) {
+        return Err(Fault::new(FORBIDDEN, "the alert is the work of an office above yours"));
+    }
+    // Compare the action count: an alert that was closed and reopened has the same state and assignee as on a stale page.
+    if act.fields.get("acts").parse::<i64>().is_ok_and(|shown| shown != task.acts) {
+        return Err(actions::conflict_error());
+    }
+    // Use the assignee and causes that the page showed, so that a concurrent change is detected.
+    if let Some((handed, officer)) = act.fields.get("hands").split_once('/') {
+        handed.clone_into(&mut task.handed);
+        officer.clone_into(&mut task.officer);
+    }
+    if !act.fields.get("causes").is_empty() {
+        task.causes = Some(act.fields.get("causes").to_owned());
+    }
+    if deed == AlertAction::Hand && townships(&act.viewer.division, &task.division).iter().all(|(digits, _)| digits != to) {
+        return Err(
+            Fault::new(NOT_THERE, "no township was chosen").expected("a township of the county, chosen by an office above it")
+        );
+    }
+    let _turn = console.writing.lock().await;
+    let doing = ActionRequest { deed, officer: &act.viewer.name, to: if deed == AlertAction::Hand { to } else { "" }, note };
+    actions::apply_action(&console.hub.store, &console.hub.keys, &task, &doing).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The county that a complaint was about set aside the alert that said so.
+    #[test]
+    fn an_alert_of_the_prefecture_is_not_ended_by_its_county() {
+        let (parts, ()) = axum::http::Request::new(()).into_parts();
+        for (own, owner, handed, expected) in [
+            ("220104", "220100000000", "", false),
+            ("220104001", "220100000000", "220104002", false),
+            ("2201", "220000000000", "", false),
+            ("220104001", "220100000000", "220104001", true),
+            ("2201", "220100000000", "", true),
+            ("", "220100000000", "", true),
+            ("220104001", "220104000000", "", true),
+        ] {
+            let viewer = Viewer { division: own.to_owned(), ..Viewer::anonymous(&parts) };
+            assert_eq!(is_in_charge(&viewer, owner, handed), expected, "{own} {owner} {handed}");
+        }
+    }
+
+    /// A township gave work, and with it the sight of a person, to its neighbour.
+    #[test]
+    fn only_an_office_above_them_hands_an_alert_to_townships() {
+        for own in ["", "2201", "220104"] {
+            let towns = townships(own, "220104000000");
+            assert!(!towns.is_empty() && towns.iter().all(|(digits, _)| digits.len() == 9 && digits.starts_with("220104")));
+        }
+        assert!(townships("220104001", "220104000000").is_empty());
+    }
+}

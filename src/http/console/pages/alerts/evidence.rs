@@ -1,0 +1,177 @@
+//! The evidence of an alert: the records that triggered it.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use crate::{
+    Console,
+    access::{divisions, not_found},
+    i18n::Lang,
+    masked,
+    pages::{bulk_unmask::leaves, record_trace::name},
+    session::Viewer,
+    view::{Health, Part, Step, format_timestamp},
+};
+use db::Row;
+use errors::Fault;
+use versions::facts::alert::REPLACED;
+
+const REPLACED_ZH: &str =
+    "这条记录已被同一编号的新记录覆盖，不再生效。若新记录不是对它的更正，请来源系统用另一个编号重新报送这条记录。";
+const REPLACED_EN: &str = "This record counts no longer: another of its number has taken its place. Unless that was a correction, have \
+    the source send it again under a number of its own.";
+
+/// Builds the timeline of an alert's evidence records with their masked values.
+pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Result<Part, Fault> {
+    let (lang, store) = (viewer.lang, &console.hub.store);
+    let sql = "SELECT object_id, evidence, dataset, system, event_id, at FROM alert WHERE id = $1";
+    let found = store.read(sql, &[id.into()]).await.map_err(|error| error.fault())?;
+    let Some(row) = found.first() else { return Err(not_found()) };
+    let mut objects = vec![json!([row.text(0)])];
+    let shown: Value = serde_json::from_str(row.str(1)).unwrap_or_default();
+    let replaced = shown[REPLACED].as_str();
+    for one in shown.as_array().into_iter().flatten() {
+        let text = |name: &str| one[name].as_str().unwrap_or_default();
+        let names = console.hub.objects(text("system"), text("dataset"), text("subject"));
+        objects.extend(names.iter().map(|object| json!([object])));
+    }
+    let sql = "SELECT object_id, dataset, system, event_id, body, at, deleted, deleted_on FROM fact \
+               WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
+    let facts = store.read(sql, &[Value::Array(objects).to_string().into()]).await.map_err(|error| error.fault())?;
+    let events: Vec<&str> = facts.iter().map(|fact| fact.str(3)).chain([row.str(4)]).chain(replaced).collect();
+    let places = divisions(store, &events).await.map_err(|error| error.fault())?;
+    let sees = |event: &str| viewer.sees(places.get(event).map_or("", String::as_str));
+    let mut steps: BTreeMap<(String, String), Step> = BTreeMap::new();
+    for fact in &facts {
+        let (dataset, event) = (fact.text(1), fact.text(3));
+        let body: Value =
+            console.hub.keys.open(&fact.text(4)).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+        let at = day(&body).unwrap_or_else(|| format_timestamp(fact.int(5)).get(..10).unwrap_or_default().to_owned());
+        let hit = fact.text(0) == row.text(0);
+        let step = Step {
+            at: at.clone(),
+            what: format!("{} · {}", console.system(lang, &fact.text(2)), console.dataset(lang, &dataset)),
+            health: if hit { Health::Bad } else { Health::Well },
+            lines: with_deletion_notice(
+                lang,
+                fact_lines(console, lang, &dataset, &body),
+                (fact.int(6) != 0).then_some(fact.str(7)),
+            ),
+            proof: String::new(),
+            bodies: Vec::new(),
+            href: format!("/console/records/{event}?object={}", fact.text(0)),
+        };
+        steps.insert((at, fact.text(0)), restrict_to_division(lang, step, sees(&event)));
+    }
+    // The rules store no facts for some records. In that case, only link to the record.
+    if !steps.keys().any(|(_, object)| *object == row.text(0)) && replaced != Some(row.str(4)) {
+        let step = version(console, lang, row, row.str(4));
+        steps.insert((step.at.clone(), row.text(0)), restrict_to_division(lang, step, sees(row.str(4))));
+    }
+    if let Some(event) = replaced {
+        let lines = vec![lang.t(REPLACED_ZH, REPLACED_EN).to_owned()];
+        let step = Step { at: lang.t("此前", "before").to_owned(), lines, ..version(console, lang, row, event) };
+        steps.insert(Default::default(), restrict_to_division(lang, step, sees(event)));
+    }
+    Ok(Part::Steps {
+        caption: lang.t("为什么预警", "Why there is an alert").to_owned(), steps: steps.into_values().collect()
+    })
+}
+
+/// Builds a timeline step that links to one version of the alert's record and shows none of its values.
+fn version(console: &Console, lang: Lang, alert: &Row, event: &str) -> Step {
+    Step {
+        at: format_timestamp(alert.int(5)).get(..10).unwrap_or_default().to_owned(),
+        what: format!("{} · {}", console.system(lang, alert.str(3)), console.dataset(lang, alert.str(2))),
+        health: Health::Bad,
+        lines: Vec::new(),
+        proof: String::new(),
+        bodies: Vec::new(),
+        href: format!("/console/records/{event}?object={}", alert.str(0)),
+    }
+}
+
+/// Prepends a deletion notice if the source deleted the record. The rules keep a deleted record's last version, and a
+/// finished alert still refers to it, so it must not look current. The deletion date is shown if known, because an alert may
+/// depend on it.
+fn with_deletion_notice(lang: Lang, mut lines: Vec<String>, deleted_on: Option<&str>) -> Vec<String> {
+    if let Some(day) = deleted_on {
+        if !day.is_empty() {
+            lines.insert(0, format!("{}{day}", lang.t("删除日期：", "Day of deletion: ")));
+        }
+        lines.insert(0, lang.t("来源系统已删除该记录。", "The source has deleted this record.").to_owned());
+    }
+    lines
+}
+
+/// Removes the record link from a step if the viewer may not see the record's division. A delegated alert may rest on another
+/// county's record, and its evidence is still summarized.
+fn restrict_to_division(lang: Lang, mut step: Step, is_seen: bool) -> Step {
+    if !is_seen {
+        step.href.clear();
+        let text = lang
+            .t("该记录不属于本行政区划，详情请向上级民政部门了解。", "The record is not of your division: ask the office above.");
+        step.lines.push(text.to_owned());
+    }
+    step
+}
+
+/// Returns the date or month that a fact refers to, in a format that sorts chronologically.
+fn day(body: &Value) -> Option<String> {
+    let fields = [
+        "died_on",
+        "cremated_at",
+        "registered_at",
+        "admit_date",
+        "period",
+        "from_month",
+        "from_date",
+        "filed_on",
+        "decision_date",
+        "apply_date",
+        "as_of",
+    ];
+    let text = fields.iter().find_map(|field| body[*field].as_str())?;
+    Some(match text.split_at_checked(4) {
+        Some((year, month)) if month.len() == 2 => format!("{year}-{month}"),
+        _ => text.get(..10).unwrap_or(text).to_owned(),
+    })
+}
+
+/// Formats the stored fields of a fact as masked `name：value` lines.
+fn fact_lines(console: &Console, lang: Lang, dataset: &str, body: &Value) -> Vec<String> {
+    let schema = console.hub.registry.latest(&dataset.into());
+    let mut lines = Vec::new();
+    leaves(body, "", &mut |pointer, value| {
+        let known = schema.is_some_and(|schema| schema.fields.iter().any(|field| field.pointer == pointer && field.leaf));
+        if known && !pointer.contains('*') {
+            lines.push(format!("{}：{}", name(lang, schema, pointer), masked::value(lang, schema, pointer, value)));
+        }
+    });
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A cremation that was taken back stood there as the proof of a death.
+    #[test]
+    fn a_deleted_record_says_so_first() {
+        let lines = |deleted_on: Option<&str>| with_deletion_notice(Lang::En, vec!["died".to_owned()], deleted_on);
+        assert_eq!(lines(Some("")), ["The source has deleted this record.", "died"]);
+        assert_eq!(lines(Some("2018-03-01")), ["The source has deleted this record.", "Day of deletion: 2018-03-01", "died"]);
+        assert_eq!(lines(None), ["died"]);
+    }
+
+    /// As `201703` a month stood behind every day of its year.
+    #[test]
+    fn months_stand_among_days() {
+        let facts =
+            [json!({"period": "201703"}), json!({"cremated_at": "2017-06-20T09:00:00+08:00"}), json!({"from_month": "201707"})];
+        let mut days: Vec<String> = facts.iter().filter_map(day).collect();
+        days.sort();
+        assert_eq!(days, ["2017-03", "2017-06-20", "2017-07"]);
+    }
+}

@@ -1,0 +1,133 @@
+//! Selects the alerts for the list page: sorting, pagination and text search.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    Console,
+    form::normalize_input,
+    i18n::{Lang, localized_term},
+    session::Viewer,
+    view::division_name,
+};
+use disaster::stem;
+use model::china::{division, money, text::visible_text};
+use supervision::{
+    actions::AlertTask,
+    list::{self, AlertFilter, AlertOrder, SearchMatches, SortColumn},
+};
+
+/// Severity levels in sort order, most severe first.
+const SEVERITIES: [&str; 3] = ["high", "medium", "low"];
+
+/// Returns the alerts of the requested page and the total count. If search results still need sorting, returns all of them
+/// without a count.
+pub(super) async fn select_alerts(
+    console: &Console,
+    viewer: &Viewer,
+    choice: &AlertFilter,
+) -> Result<(Vec<AlertTask>, Option<usize>), db::Error> {
+    let (lang, store, asked) = (viewer.lang, &console.hub.store, viewer.wish.of(0));
+    if !asked.find.is_empty() {
+        let ids = choice.search_ids(store, &search_filters(console, lang, asked.find).await?).await?;
+        if asked.column.is_some() {
+            return Ok((list::tasks(store, &ids).await?, None));
+        }
+        let page = ids.get(asked.row_range(ids.len())).unwrap_or_default();
+        return Ok((list::tasks(store, page).await?, Some(ids.len())));
+    }
+    let sums = console.sums(choice).await?;
+    let all = sums.iter().map(|sum| sum.alerts).sum::<i64>();
+    let places = asked.row_range(usize::try_from(all).unwrap_or_default());
+    let order = match asked.column {
+        Some(0) => SortColumn::Severity,
+        Some(1) => SortColumn::Rule,
+        Some(3) => SortColumn::Division,
+        Some(6) => SortColumn::Officer,
+        column => {
+            let order = if column == Some(4) { AlertOrder::Amount } else { AlertOrder::LastDay };
+            return Ok((choice.page(store, order, asked.down, places).await?, usize::try_from(all).ok()));
+        }
+    };
+    let mut names: BTreeMap<String, i64> = BTreeMap::new();
+    match order {
+        SortColumn::Severity => sums.iter().for_each(|sum| *names.entry(sum.severity.clone()).or_default() += sum.alerts),
+        SortColumn::Rule => sums.iter().for_each(|sum| *names.entry(sum.rule.clone()).or_default() += sum.alerts),
+        SortColumn::Division | SortColumn::Officer => {
+            let known = if order == SortColumn::Division { console.places(choice).await? } else { None };
+            names.extend(match known {
+                Some(known) => known,
+                None => choice.value_counts(store, order).await?,
+            });
+            // The remaining alerts are unassigned.
+            let others = all - names.values().sum::<i64>();
+            *names.entry(String::new()).or_default() += others.max(0);
+        }
+    }
+    let mut names: Vec<(String, i64)> = names.into_iter().collect();
+    names.sort_by_cached_key(|(name, _)| match order {
+        SortColumn::Severity => (SEVERITIES.iter().position(|severity| severity == name), String::new()),
+        SortColumn::Rule => (None, console.rule(lang, name)),
+        SortColumn::Division => (None, division_name(name)),
+        SortColumn::Officer => (None, name.clone()),
+    });
+    Ok((choice.page(store, AlertOrder::Names(order, &names), asked.down, places).await?, usize::try_from(all).ok()))
+}
+
+/// Translates a search term into filters on the list's columns. Person names are not searched.
+async fn search_filters(console: &Console, lang: Lang, word: &str) -> Result<SearchMatches, db::Error> {
+    let lower = normalize_input(word).to_lowercase();
+    let has = |text: &str| normalize_input(text).to_lowercase().contains(&lower);
+    let accounts = console.hub.store.read("SELECT name FROM console_user", &[]).await?;
+    let is_day = lower.len() >= "2017".len() && lower.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
+    let severities = SEVERITIES.iter().filter(|severity| has(&self::localized_term(lang, severity)));
+    Ok(SearchMatches {
+        rules: console.rules_matching(lang, &has),
+        severities: severities.map(|severity| (*severity).to_owned()).collect(),
+        divisions: divisions_matching(word),
+        officers: accounts.iter().map(|row| row.text(0)).filter(|name| has(name)).collect(),
+        due: if is_day { lower.clone() } else { String::new() },
+        amount: amount(&lower),
+    })
+}
+
+/// Returns the code prefixes of the divisions whose display name contains `word`.
+fn divisions_matching(word: &str) -> Vec<String> {
+    // Do not use `typed`, because division names contain full-width brackets.
+    let word: String = visible_text(word).chars().filter(|c| !c.is_whitespace()).collect();
+    let word = word.as_str();
+    // A display name includes the parent divisions. If a parent matches, its prefix covers the children.
+    let is_in = |code: u64| division_name(&format!("{code:012}")).contains(word);
+    // Otherwise the term must overlap the division's own name. Checking that first avoids building ten thousand village
+    // names.
+    let touches = |name: &str| name.contains(word) || name.starts_with(|first| word.contains(first));
+    let places = division::all().into_iter().filter(|one| one.level >= 2 && touches(one.name));
+    let highest = places.filter(|one| is_in(one.code) && (one.level == 2 || !is_in(one.parent)));
+    highest.map(|one| stem(&format!("{:012}", one.code)).to_owned()).collect()
+}
+
+/// Parses a search term as a half-open range of amounts in fen. A whole number of yuan matches any cents.
+fn amount(word: &str) -> Option<(i64, i64)> {
+    let fen: i64 = money::yuan(word).ok()?.replace('.', "").parse().ok()?;
+    Some((fen, fen + if word.contains('.') { 1 } else { 100 }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The alerts of a village were not found by the name that the list showed for them.
+    #[test]
+    fn a_place_is_found_by_any_part_of_its_name() {
+        for one in division::all().into_iter().filter(|one| one.level >= 2).step_by(211) {
+            let code = format!("{:012}", one.code);
+            let name: Vec<char> = division_name(&code).chars().collect();
+            for word in [&name[..], &name[1..], &name[..name.len() - 1], &name[name.len() - 2..]].map(String::from_iter) {
+                assert!(divisions_matching(&word).iter().any(|digits| code.starts_with(digits)), "{word}");
+            }
+        }
+        assert_eq!(divisions_matching("长春市南关区"), ["220102"]);
+        assert_eq!(divisions_matching("鸿城街道办事处伊水").iter().map(String::len).collect::<Vec<_>>(), [12]);
+        assert_eq!(divisions_matching("长春市 南关区\u{200b}"), ["220102"]);
+        assert!(divisions_matching("R1").is_empty());
+    }
+}

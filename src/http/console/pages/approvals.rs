@@ -1,0 +1,360 @@
+//! Four-eyes approval: bulk replays and bulk unmasking wait until a second person approves them.
+
+use std::sync::Arc;
+
+use axum::{extract::State, response::Response};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+
+use super::{
+    super::{
+        Console, FOUR_EYES, NOT_THERE,
+        access::{CHAIN, not_found},
+        error_text,
+        form::SubmittedForm,
+        i18n::Lang,
+        login_log,
+        session::Viewer,
+        view::{Button, Form, Input, Page, Part, division_name, format_timestamp, thousands},
+    },
+    failures::{answer, count_changed_error, replayable_as_shown},
+};
+use auth::role::Permission;
+use db::{Arg, Pages, Store};
+use dead_letters::{Filter, replay};
+use errors::Fault;
+use ledger::{Entry, chain};
+use model::clock;
+use settings::keys::Keys;
+use telemetry::log::redact_numbers;
+
+/// How long an approval to unmask stays valid, in milliseconds.
+const UNMASK_APPROVAL_MILLIS: i64 = 60 * 60 * 1000;
+
+/// The action that needs approval.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ApprovalKind {
+    /// Replay of dead letters.
+    Replay,
+    /// Unmasking the data of many persons.
+    Sight,
+}
+
+impl ApprovalKind {
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Replay => "replay",
+            Self::Sight => "sight",
+        }
+    }
+
+    fn parse(text: &str) -> Self {
+        if text == "sight" { Self::Sight } else { Self::Replay }
+    }
+
+    /// Returns the permission needed to request or approve this action.
+    fn right(self) -> Permission {
+        match self {
+            Self::Replay => Permission::Replay,
+            Self::Sight => Permission::Unmask,
+        }
+    }
+}
+
+/// A request for approval by a second person.
+pub(super) struct ApprovalRequest {
+    pub id: String,
+    pub kind: ApprovalKind,
+    pub filter: Filter,
+    pub letters: i64,
+    pub reason: String,
+    pub asked_by: String,
+    pub asked_at: i64,
+    pub decided_by: String,
+    decided_at: i64,
+}
+
+const COLUMNS: &str = "id, kind, filter, letters, reason, asked_by, asked_at, decided_by, decided_at";
+
+/// Converts a database row into a request. Returns `None` if it is outside the viewer's division.
+fn read(viewer: &Viewer, row: &db::Row) -> Option<ApprovalRequest> {
+    let filter: Filter = serde_json::from_str(&row.text(2)).ok()?;
+    let seen = viewer.sees(filter.division.as_deref().unwrap_or_default());
+    seen.then(|| ApprovalRequest {
+        id: row.text(0),
+        kind: ApprovalKind::parse(&row.text(1)),
+        filter,
+        letters: row.int(3),
+        reason: row.text(4),
+        asked_by: row.text(5),
+        asked_at: row.int(6),
+        decided_by: row.text(7),
+        decided_at: row.int(8),
+    })
+}
+
+/// Creates an approval request for `letters` dead letters that match the filter.
+pub(super) async fn create_request(
+    console: &Console,
+    viewer: &Viewer,
+    (kind, filter, letters): (ApprovalKind, &Filter, i64),
+    reason: &str,
+) -> Result<(), Fault> {
+    let _turn = console.writing.lock().await;
+    insert_request(&console.hub.store, &viewer.name, (kind, filter, letters), reason).await.map_err(|error| error.fault())
+}
+
+/// Inserts a request unless an identical one is open, so that a double submission creates only one.
+async fn insert_request(
+    store: &Store,
+    by: &str,
+    (kind, filter, letters): (ApprovalKind, &Filter, i64),
+    reason: &str,
+) -> Result<(), db::Error> {
+    let text = serde_json::to_string(filter).unwrap_or_default();
+    let now = clock::millis();
+    let id = hex::encode(&Sha256::digest(format!("{by}/{now}/{}/{text}", kind.as_str()).as_bytes())[..8]);
+    let sql = "INSERT INTO console_request (id, kind, filter, letters, reason, asked_by, asked_at, state, decided_by, decided_at) \
+               SELECT $1, $2, $3, CAST($4 AS BIGINT), $5, $6, CAST($7 AS BIGINT), 'open', '', 0 WHERE NOT EXISTS \
+               (SELECT 1 FROM console_request WHERE state = 'open' AND kind = $2 AND filter = $3 AND letters = $4 \
+               AND reason = $5 AND asked_by = $6)";
+    let args = [id.into(), kind.as_str().into(), text.into(), letters.into(), reason.into(), by.into(), now.into()];
+    store.write(sql, &args).await.map(drop)
+}
+
+/// Maximum number of pending requests listed.
+const MOST_WAITING: usize = 200;
+
+/// Loads the oldest pending requests that the viewer made or may decide, paging past all others.
+async fn oldest(store: &Store, viewer: &Viewer) -> Result<Vec<ApprovalRequest>, db::Error> {
+    let sql = format!(
+        "SELECT {COLUMNS} FROM console_request WHERE state = 'open' AND (asked_at, id) > ($1, $2) ORDER BY asked_at, id LIMIT $3"
+    );
+    let mut pages = Pages::new(store, &sql, &[], vec![(6, Arg::Int(i64::MIN)), (0, Arg::from(""))], MOST_WAITING as i64);
+    let mut open = Vec::new();
+    while open.len() < MOST_WAITING {
+        let Some(rows) = pages.read().await? else { break };
+        let seen = rows.iter().filter_map(|row| read(viewer, row));
+        open.extend(seen.filter(|asked| viewer.may(asked.kind.right()) || asked.asked_by == viewer.name));
+    }
+    open.truncate(MOST_WAITING);
+    Ok(open)
+}
+
+/// Adds the pending requests with their buttons, and the viewer's own approved unmask requests and recent rejections.
+pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) -> Result<Page, Fault> {
+    let (lang, store) = (viewer.lang, &console.hub.store);
+    let open = oldest(store, viewer).await.map_err(|error| error.fault())?;
+    if open.len() == MOST_WAITING {
+        let text = lang.t(
+            "待审批的申请较多：较早的办结后，才会列出较新的。",
+            "Many requests wait: newer ones are listed when older ones are decided.",
+        );
+        page = page.note("", text);
+    }
+    for asked in open {
+        page = page.note("", format!("{} · {} · {}", asked.asked_by, format_timestamp(asked.asked_at), asked.reason));
+        if viewer.may(asked.kind.right()) {
+            let button = |value, label: &str| Button { name: "answer", value, label: label.to_owned() };
+            let buttons = vec![button("approve", lang.t("批准", "Approve")), button("refuse", lang.t("驳回", "Refuse"))];
+            let (action, inputs) = ("/console/requests".to_owned(), vec![Input::hidden("id", asked.id.as_str())]);
+            page =
+                page.with(Part::Form(Form { caption: caption(console, lang, &asked), action, method: "post", inputs, buttons }));
+        }
+    }
+    let sql = format!(
+        "SELECT {COLUMNS} FROM console_request WHERE state = 'approved' AND kind = 'sight' AND asked_by = $1 AND decided_at > $2 ORDER BY decided_at"
+    );
+    let args = [viewer.name.as_str().into(), (clock::millis() - UNMASK_APPROVAL_MILLIS).into()];
+    for row in store.read(&sql, &args).await.map_err(|error| error.fault())? {
+        let Some(asked) = read(viewer, &row) else { continue };
+        let until = format_timestamp(asked.decided_at + UNMASK_APPROVAL_MILLIS);
+        let text = match lang {
+            Lang::Zh => format!("{} 已批准：查看 {} 条完整信息，{until} 前有效", asked.decided_by, thousands(asked.letters)),
+            Lang::En => {
+                format!("{} has approved: see {} records in plain, until {until}", asked.decided_by, thousands(asked.letters))
+            }
+        };
+        let action = format!("/console/sights/{}", asked.id);
+        page = page.with(Form::post(&text, action, Vec::new(), lang.t("查看完整信息", "See them in plain")));
+    }
+    let notes = rejection_notices(store, viewer).await.map_err(|error| error.fault())?;
+    Ok(notes.into_iter().fold(page, |page, note| page.note("bad", note)))
+}
+
+/// Returns notices for the viewer's requests that were rejected in the last week. Without them, a request would just
+/// disappear from the page.
+async fn rejection_notices(store: &Store, viewer: &Viewer) -> Result<Vec<String>, db::Error> {
+    let sql = format!(
+        "SELECT {COLUMNS} FROM console_request WHERE state = 'refused' AND asked_by = $1 AND decided_at > $2 ORDER BY decided_at"
+    );
+    let rows = store.read(&sql, &[viewer.name.as_str().into(), (clock::millis() - 7 * clock::DAY_MS).into()]).await?;
+    let note = |asked: ApprovalRequest| match viewer.lang {
+        Lang::Zh => format!("{} 已驳回您于 {} 提出的申请：{}", asked.decided_by, format_timestamp(asked.asked_at), asked.reason),
+        Lang::En => {
+            format!(
+                "{} has refused what you asked for at {}: {}",
+                asked.decided_by,
+                format_timestamp(asked.asked_at),
+                asked.reason
+            )
+        }
+    };
+    Ok(rows.iter().filter_map(|row| read(viewer, row)).map(note).collect())
+}
+
+fn caption(console: &Console, lang: Lang, asked: &ApprovalRequest) -> String {
+    let filter = asked.filter.clone();
+    let what = [
+        filter.code.map(|code| error_text::title(lang, &code)),
+        filter.dataset.map(|name| console.content(lang, filter.system.as_deref().unwrap_or_default(), &name)),
+        filter.system.map(|slug| console.system(lang, &slug)),
+        filter.subscription.map(|slug| console.receiver(lang, &slug)),
+        filter.division.map(|digits| division_name(&digits)),
+    ];
+    let what = what.into_iter().flatten().collect::<Vec<_>>().join(" · ");
+    let letters = thousands(asked.letters);
+    match (lang, asked.kind) {
+        (Lang::Zh, ApprovalKind::Replay) => format!("待批准：重新推送 {letters} 条（{what}）"),
+        (Lang::En, ApprovalKind::Replay) => format!("Waits for approval: replay {letters} dead letters ({what})"),
+        (Lang::Zh, ApprovalKind::Sight) => format!("待批准：查看 {letters} 条完整信息（{what}）"),
+        (Lang::En, ApprovalKind::Sight) => format!("Waits for approval: see {letters} records in plain ({what})"),
+    }
+}
+
+/// Loads the viewer's approved unmask request `id`, if the approval has not expired.
+pub(super) async fn approved(console: &Console, viewer: &Viewer, id: &str) -> Result<ApprovalRequest, Fault> {
+    let sql = format!(
+        "SELECT {COLUMNS} FROM console_request WHERE id = $1 AND COALESCE(state = 'approved', FALSE) AND kind = 'sight' AND asked_by = $2 AND decided_at > $3"
+    );
+    let args = [id.into(), viewer.name.as_str().into(), (clock::millis() - UNMASK_APPROVAL_MILLIS).into()];
+    let rows = console.hub.store.read(&sql, &args).await.map_err(|error| error.fault())?;
+    rows.first().and_then(|row| read(viewer, row)).ok_or_else(not_found)
+}
+
+/// Handles `POST /console/requests`: approves or rejects a request.
+pub(in super::super) async fn decide(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
+    answer(&act.viewer, apply_decision(&console, &act).await)
+}
+
+async fn apply_decision(console: &Console, act: &SubmittedForm) -> Result<(), Fault> {
+    let failed = |error: db::Error| error.fault();
+    let (store, id, me) = (&console.hub.store, act.fields.get("id"), act.viewer.name.as_str());
+    let sql = format!("SELECT {COLUMNS} FROM console_request WHERE id = $1 AND COALESCE(state = 'open', FALSE)");
+    let rows = store.read(&sql, &[id.into()]).await.map_err(failed)?;
+    let asked = rows.first().and_then(|row| read(&act.viewer, row)).ok_or_else(not_waiting)?;
+    act.viewer.need(asked.kind.right())?;
+    let approve = act.fields.get("answer") == "approve";
+    if approve && asked.asked_by == me {
+        return Err(Fault::new(FOUR_EYES, "the one who asked cannot approve").hint("ask somebody else who has this right"));
+    }
+    let is_replay = approve && asked.kind == ApprovalKind::Replay;
+    let letters = if is_replay { replayable_as_shown(console, &asked.filter, asked.letters).await? } else { Vec::new() };
+    let state = if approve { "approved" } else { "refused" };
+    let second = if approve { format!("; approved by {me}") } else { String::new() };
+    let reason = format!("{}: {}{second}", asked.asked_by, asked.reason);
+    close(store, &console.hub.keys, [id, state, me], &letters, &reason).await
+}
+
+/// Returns the error for a request that is already decided or belongs to another division, without revealing which.
+fn not_waiting() -> Fault {
+    Fault::new(NOT_THERE, "no such request waits; it may have been decided")
+}
+
+/// Records a decision, writes it to the audit log and starts the replay of `letters`, all in one transaction. The request
+/// stays open if the replay cannot start.
+async fn close(store: &Store, keys: &Keys, [id, state, by]: [&str; 3], letters: &[String], reason: &str) -> Result<(), Fault> {
+    let failed = |error: db::Error| error.fault();
+    let mut tx = store.begin().await.map_err(failed)?;
+    // Of two concurrent decisions, only the first succeeds.
+    let sql = "UPDATE console_request SET state = $2, decided_by = $3, decided_at = $4 WHERE id = $1 AND COALESCE(state = 'open', FALSE)";
+    if tx.execute(sql, &[id.into(), state.into(), by.into(), clock::millis().into()]).await.map_err(failed)? == 0 {
+        return Err(not_waiting());
+    }
+    let body = json!({ "decision": format!("request-{state}"), "of": id, "by": by, "reason": redact_numbers(reason) });
+    let (event_id, bookdate) = (format!("request {id}"), clock::iso_date(clock::today()));
+    let (system, dataset) = (login_log::SYSTEM.to_owned(), "request".to_owned());
+    let entry = Entry { kind: ledger::Kind::Decided, event_id, system, bookdate, dataset, body };
+    chain::append_shared(&keys.ledger, &mut tx, CHAIN, &[entry]).await.map_err(failed)?;
+    if letters.is_empty() {
+        return tx.commit().await.map_err(failed);
+    }
+    let (marked, rest) = replay::request_first(&mut tx, &keys.ledger, letters, reason).await.map_err(failed)?;
+    // Someone else has replayed or discarded them since they were counted.
+    if marked == 0 {
+        return Err(count_changed_error(0));
+    }
+    tx.commit().await.map_err(failed)?;
+    replay::request(store, Arc::clone(&keys.ledger), rest, reason).await.map(drop).map_err(failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A process that died between the two left a request approved and nothing on its way.
+    #[tokio::test]
+    async fn a_request_is_approved_only_together_with_the_beginning_of_its_replay() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let (keys, letters) = (Keys::dry_run(), ["a".to_owned()]);
+        let sql = "INSERT INTO console_request (id, kind, filter, letters, reason, asked_by, asked_at, state, decided_by, decided_at) \
+                   VALUES ('1', 'replay', '', 1, '', 'li', 0, 'open', '', 0)";
+        store.write(sql, &[]).await.unwrap();
+        let approve = || close(&store, &keys, ["1", "approved", "wang"], &letters, "agreement signed");
+        assert_eq!(approve().await.unwrap_err().code, count_changed_error(0).code);
+        let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
+                   code, faults, body, at, note, place) \
+                   VALUES ('a', 'parked', 'route', '', 'k', 'e', 'o', 'funeral', '2017-07-03', 'cremation', 'CH-5303', '[]', '', 0, '', 1)";
+        store.write(sql, &[]).await.unwrap();
+        approve().await.unwrap();
+        assert_eq!(store.read("SELECT state FROM dead", &[]).await.unwrap()[0].str(0), "replaying");
+        assert_eq!(store.read("SELECT seq FROM ledger WHERE event_id = 'request 1'", &[]).await.unwrap().len(), 1);
+        let late = approve().await.unwrap_err();
+        assert!(crate::view::chinese_message(Lang::Zh, &late).is_some_and(|text| text.contains("已经批准或驳回")));
+    }
+
+    /// It left no row in the ledger, and was gone from the page of who had asked.
+    #[tokio::test]
+    async fn a_refusal_is_proven_and_told_to_who_asked() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        insert_request(&store, "li", (ApprovalKind::Replay, &Filter::default(), 150), "agreement signed").await.unwrap();
+        let id = store.read("SELECT id FROM console_request", &[]).await.unwrap()[0].text(0);
+        close(&store, &Keys::dry_run(), [&id, "refused", "wang"], &[], "li: agreement signed").await.unwrap();
+        assert!(store.read("SELECT body FROM ledger", &[]).await.unwrap()[0].str(0).contains("request-refused"));
+        let (parts, ()) = axum::http::Request::new(()).into_parts();
+        for (name, told) in [("li", 1), ("wang", 0)] {
+            let viewer = Viewer { name: name.to_owned(), division: String::new(), ..Viewer::anonymous(&parts) };
+            assert_eq!(rejection_notices(&store, &viewer).await.unwrap().len(), told, "{name}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_form_that_is_sent_twice_asks_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        for by in ["li", "li", "wang"] {
+            insert_request(&store, by, (ApprovalKind::Replay, &Filter::default(), 150), "agreement signed").await.unwrap();
+        }
+        assert_eq!(store.read("SELECT id FROM console_request", &[]).await.unwrap().len(), 2);
+    }
+
+    /// The oldest of the province were read, and a county saw none of its own.
+    #[tokio::test]
+    async fn a_request_is_listed_behind_those_of_other_counties() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO console_request (id, filter, letters, reason, asked_by, asked_at, state, decided_by, decided_at) \
+                   SELECT value ->> 0, $2, 1, '', 'li', 0, 'open', '', 0 FROM {rows}";
+        for (division, count) in [("220102", MOST_WAITING), ("220104", 1)] {
+            let filter = serde_json::to_string(&Filter { division: Some(division.to_owned()), ..Filter::default() }).unwrap();
+            store.write(sql, &[Arg::rows((0..count).map(|one| format!("{division}-{one}"))), filter.into()]).await.unwrap();
+        }
+        let (parts, ()) = axum::http::Request::new(()).into_parts();
+        for (division, listed) in [("220104", 1), ("", MOST_WAITING)] {
+            let viewer = Viewer { name: "li".to_owned(), division: division.to_owned(), ..Viewer::anonymous(&parts) };
+            assert_eq!(oldest(&store, &viewer).await.unwrap().len(), listed, "{division}");
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! The audit log page: accesses to personal data, manual decisions, logins, agreement changes, and verification of the
+//! ledger's integrity.
+
+mod agreement_changes;
+mod query;
+
+use std::sync::{Arc, PoisonError};
+
+use axum::{
+    extract::{RawQuery, State},
+    response::{IntoResponse, Redirect, Response},
+};
+use serde_json::Value;
+
+use super::{
+    super::{
+        Console, error_text,
+        form::{Fields, SubmittedForm},
+        i18n::{Lang, localized_term},
+        session::Viewer,
+        view::{self, Cell, Form, Input, Page, format_timestamp, show, thousands},
+    },
+    decisions, login_audit,
+};
+use auth::role::Permission;
+use errors::Fault;
+use ledger::verify;
+use model::clock;
+use query::{AuditFilter, AuditRow, rows};
+
+/// The state of the latest ledger verification.
+#[derive(Debug, Clone)]
+pub(in super::super) enum LedgerCheckState {
+    Running,
+    /// Finished: the time, the number of rows checked and the number of errors found.
+    Done(i64, i64, usize),
+    /// Aborted: the time and the error.
+    Failed(i64, Box<Fault>),
+}
+
+pub(super) fn yuan(fen: i64) -> String {
+    let whole = thousands((fen / 100).abs());
+    format!("{}{whole}.{:02}", if fen < 0 { "-" } else { "" }, (fen % 100).abs())
+}
+
+/// Handles `GET /console/ledger`: shows the audit log, filtered by date and officer.
+pub(in super::super) async fn ledger(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
+    let fields = Fields::parse(query.unwrap_or_default().as_bytes());
+    show(&viewer, log(&console, &viewer, &fields).await)
+}
+
+async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page, Fault> {
+    viewer.need(Permission::Audit)?;
+    let (lang, store) = (viewer.lang, &console.hub.store);
+    let failed = |error: db::Error| error.fault();
+    let chosen = AuditFilter::read(store, fields).await.map_err(failed)?;
+    let (seen, sights_of) = rows(store, viewer, &chosen, 0).await.map_err(failed)?;
+    let (decided, decided_of) = rows(store, viewer, &chosen, 1).await.map_err(failed)?;
+    let page = verified(console, lang, Page::new(lang.t("审计日志", "Audit log")));
+    let day = |name: &'static str, label: &str| Input::day(name, label, fields.get(name));
+    let inputs = vec![
+        day("from", lang.t("开始日期", "From")),
+        day("to", lang.t("结束日期", "To")),
+        Input::line("officer", lang.t("操作人（用户名）", "Officer, by the name of the account"), fields.get("officer")),
+    ];
+    let caption = lang.t("按日期和操作人查询", "By date and officer");
+    let limit = lang.t(
+        "控制台、命令行、登录和共享协议的记录各取最近 2,000 条（导出时 50,000 条），更早的请按日期查询。",
+        "Of the console, of commands, of logins and of agreements the newest 2,000 rows each are read, 50,000 for a file; older ones are found by their date.",
+    );
+    let page = page.with(Form::get(caption, "/console/ledger", inputs, lang.t("查询", "Show"))).note("", limit);
+    let sights = seen.iter().map(|row| {
+        let mut cells = access_row(lang, row.at, &row.body, &console.proof(lang, &row.proof));
+        cells.insert(1, about(lang, row, viewer.wish.of(0).file));
+        cells
+    });
+    let mut heads = access_headings(lang);
+    heads.insert(1, lang.t("查看对象", "whom"));
+    let caption = lang.t("查阅记录（最近的在前）", "Who looked at what, the newest first");
+    let page = mark_paginated(lang, page.table(caption, &heads, sights.collect()), sights_of);
+    let rows = decided.iter().map(|row| {
+        let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
+        let about = decisions::target_suffix(console, lang, &row.system, &body);
+        let about = about.or_else(|| decisions::id_suffix(lang, &row.event_id, &body)).unwrap_or_default();
+        let what = decisions::what(lang, &row.kind, &body) + &about;
+        let reason = decisions::reason(lang, body["reason"].as_str().unwrap_or_default());
+        let proof = Cell::code(console.proof(lang, &row.proof));
+        vec![format_timestamp(row.at).into(), decisions::decided_by(&body).into(), what.into(), reason.into(), proof]
+    });
+    let heads = lang.t("时间|操作人|决定|理由|凭证", "at|by|what|reason|proof");
+    let caption = lang.t("人工决定（最近的在前）", "Decisions of people, the newest first");
+    let page = mark_paginated(lang, page.table(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect()), decided_of);
+    let page = logins_table(console, viewer, &chosen, page).await.map_err(failed)?;
+    let (changes, changes_of) = query::rows(store, viewer, &chosen, 3).await.map_err(failed)?;
+    Ok(mark_paginated(lang, agreement_changes::table(console, lang, page, &changes), changes_of))
+}
+
+/// Adds the table of logins, which is the page's third table.
+async fn logins_table(console: &Console, viewer: &Viewer, chosen: &AuditFilter, page: Page) -> Result<Page, db::Error> {
+    let (lang, (found, of)) = (viewer.lang, rows(&console.hub.store, viewer, chosen, 2).await?);
+    let row = |one: &AuditRow| {
+        let [name, outcome] = login_audit::cells(lang, &one.body);
+        vec![format_timestamp(one.at).into(), name, outcome, Cell::code(console.proof(lang, &one.proof))]
+    };
+    let heads: Vec<&str> = lang.t("时间|用户名|结果|凭证", "at|account|outcome|proof").split('|').collect();
+    let caption = lang.t("登录记录（最近的在前）", "Logins, the newest first");
+    Ok(mark_paginated(lang, page.table(caption, &heads, found.iter().map(row).collect()), of))
+}
+
+/// Marks the last table as one page of `of` rows in total, if the database paginated it.
+fn mark_paginated(lang: Lang, page: Page, of: Option<usize>) -> Page {
+    let finds = lang.t("筛选和排序限最近 2,000 条，更早的请按日期查询", "searched and sorted are the newest 2,000");
+    of.into_iter().fold(page, |page, rows| page.queried_in_database(Some(rows), &[], finds))
+}
+
+/// Adds the result of the latest ledger verification, and the button that starts one in the background.
+fn verified(console: &Console, lang: Lang, page: Page) -> Page {
+    let last = console.verified.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let (look, text) = outcome(lang, last);
+    let page = page.note(look, text);
+    let button = lang.t("现在校验", "Verify now");
+    page.with(Form::post(lang.t("防篡改校验", "Verification"), "/console/ledger".to_owned(), Vec::new(), button))
+}
+
+/// Returns the style and the text that describe the latest verification.
+fn outcome(lang: Lang, last: Option<LedgerCheckState>) -> (&'static str, String) {
+    match (last, lang) {
+        (None, _) => ("", lang.t("防篡改校验：尚未进行", "Not verified since the hub started").to_owned()),
+        (Some(LedgerCheckState::Running), _) => {
+            ("", lang.t("防篡改校验：正在进行，请稍后刷新", "The ledger is being verified").to_owned())
+        }
+        (Some(LedgerCheckState::Failed(at, fault)), _) => {
+            let what = lang.t("防篡改校验：未能完成，请重试。", "The verification broke off, try it again: ");
+            ("bad", format!("{what}{} ({})", error_text::describe_error(lang, None, &fault), format_timestamp(at)))
+        }
+        (Some(LedgerCheckState::Done(at, rows, 0)), Lang::Zh) => {
+            ("good", format!("防篡改校验：通过。{} 条记录完整，未被修改（{}）", thousands(rows), format_timestamp(at)))
+        }
+        (Some(LedgerCheckState::Done(at, rows, 0)), Lang::En) => {
+            ("good", format!("{} rows are whole and unchanged ({})", thousands(rows), format_timestamp(at)))
+        }
+        (Some(LedgerCheckState::Done(at, _, faults)), Lang::Zh) => {
+            ("bad", format!("防篡改校验：未通过，{faults} 处记录被修改或缺失（{}）。请立即报告系统管理员", format_timestamp(at)))
+        }
+        (Some(LedgerCheckState::Done(at, _, faults)), Lang::En) => {
+            ("bad", format!("{faults} faults: rows were changed or removed ({})", format_timestamp(at)))
+        }
+    }
+}
+
+/// Handles `POST /console/ledger`: starts verifying the whole ledger in the background.
+pub(in super::super) async fn check(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
+    if let Err(fault) = act.viewer.need(Permission::Audit) {
+        return view::fault(&act.viewer, &fault);
+    }
+    {
+        let mut last = console.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        if matches!(*last, Some(LedgerCheckState::Running)) {
+            return Redirect::to("/console/ledger").into_response();
+        }
+        *last = Some(LedgerCheckState::Running);
+    }
+    tokio::spawn(async move {
+        let keys = console.hub.keys.signers();
+        let done = match verify::verify_by(&console.hub.store, &keys).await {
+            Ok(report) => LedgerCheckState::Done(clock::millis(), report.rows, report.faults.len()),
+            Err(error) => LedgerCheckState::Failed(clock::millis(), Box::new(error.fault())),
+        };
+        *console.verified.lock().unwrap_or_else(PoisonError::into_inner) = Some(done);
+    });
+    Redirect::to("/console/ledger").into_response()
+}
+
+/// Builds the cell that links to the accessed record or person. Exports have no links, so they show the ID instead.
+fn about(lang: Lang, row: &AuditRow, is_file: bool) -> Cell {
+    let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
+    let id = &row.event_id;
+    let link = |text: &str, href: String| if is_file { Cell::from(format!("{text} {id}")) } else { Cell::link(text, href) };
+    match body["what"].as_str() {
+        _ if row.event_id.is_empty() => lang.t("未查到", "nobody was found").into(),
+        Some("record" | "claim") => link(lang.t("数据记录", "a record"), format!("/console/records/{id}")),
+        Some("citizen" | "review" | "masked") => link(lang.t("服务对象", "a person"), format!("/console/citizens?key={id}")),
+        Some("lists" | "appeal") => Cell::code(id.as_str()),
+        _ => lang.t("其他", "else").into(),
+    }
+}
+
+pub(super) fn access_headings(lang: Lang) -> Vec<&'static str> {
+    lang.t("时间|操作人|角色|内容|理由|凭证", "at|by|role|what|reason|proof").split('|').collect()
+}
+
+/// Builds the table row for an access to personal data.
+pub(super) fn access_row(lang: Lang, at: i64, body: &str, proof: &str) -> Vec<Cell> {
+    let body: Value = serde_json::from_str(body).unwrap_or_default();
+    let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
+    vec![
+        format_timestamp(at).into(),
+        text("by").into(),
+        localized_term(lang, &text("role")).into(),
+        localized_term(lang, &text("what")).into(),
+        decisions::reason(lang, &text("reason")).into(),
+        Cell::code(proof),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Every row of the file said "a person", and none said which.
+    #[test]
+    fn the_file_of_the_log_says_who_was_seen() {
+        let [event_id, kind, system, body, proof] = ["k1", "seen", "", r#"{"what":"citizen"}"#, ""].map(str::to_owned);
+        let row = AuditRow { at: 0, event_id, kind, system, body, proof };
+        assert_eq!([false, true].map(|is_file| about(Lang::Zh, &row, is_file).text), ["服务对象", "服务对象 k1"]);
+    }
+
+    /// It looked as if nobody had pressed the button.
+    #[test]
+    fn a_verification_that_broke_off_says_why() {
+        let fault = Fault::new(crate::NOT_THERE, "no answer");
+        for lang in [Lang::Zh, Lang::En] {
+            let (look, text) = outcome(lang, Some(LedgerCheckState::Failed(1, Box::new(fault.clone()))));
+            assert!(look == "bad" && text.contains(&fault.code.to_string()), "{text}");
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Queries the audit log by date range and officer, one page at a time.
+
+use super::super::super::{
+    access::CHAIN,
+    form::{Fields, normalize_input},
+    login_log,
+    session::Viewer,
+    tables::MAX_EXPORT_ROWS,
+};
+use db::Store;
+use ledger::Kind;
+use model::{china::date, clock};
+use runtime::agreement_audit;
+
+/// Maximum number of rows read per chain. Older rows are reached with the date filter.
+const MOST: usize = 2_000;
+
+/// The audit log filter: a date range and optionally one officer.
+pub(super) struct AuditFilter {
+    /// The range of sequence numbers in each chain. The start is exclusive and the end inclusive.
+    console: (i64, i64),
+    operator: (i64, i64),
+    disputes: (i64, i64),
+    logins: (i64, i64),
+    agreements: (i64, i64),
+    /// `LIKE` patterns that match the officer's entries, or empty strings for all officers.
+    by: [String; 3],
+}
+
+impl AuditFilter {
+    pub(super) async fn read(store: &Store, fields: &Fields) -> Result<Self, db::Error> {
+        let day = |name: &str| date::cn_date(fields.get(name)).ok();
+        let (from, to) = (day("from"), day("to").and_then(time::Date::next_day));
+        let range = async |chain: &str| {
+            let before = async |day: Option<time::Date>, open: i64| match day {
+                Some(day) => last_seq_before(store, chain, clock::midnight(day)).await,
+                None => Ok(open),
+            };
+            Ok::<_, db::Error>((before(from, i64::MIN).await?, before(to, i64::MAX).await?))
+        };
+        // The parameter is not called `by`, because in URLs that names the sort column.
+        let by = patterns(fields.get("officer"));
+        Ok(Self {
+            console: range(CHAIN).await?,
+            operator: range("operator").await?,
+            disputes: range(disputes::CHAIN).await?,
+            logins: range(login_log::CHAIN).await?,
+            agreements: range(agreement_audit::CHAIN).await?,
+            by,
+        })
+    }
+}
+
+/// SQL condition that matches one of the [`patterns`]. It uses `lower` because `LIKE` is case-sensitive on PostgreSQL but not
+/// on SQLite.
+const OFFICER_CONDITION: &str = "($1 = '' OR lower(body) LIKE lower($1) ESCAPE '!' OR lower(body) LIKE lower($2) ESCAPE '!' \
+     OR lower(body) LIKE lower($3) ESCAPE '!')";
+
+/// Builds the `LIKE` patterns that match an officer's entries. They are empty if `name` is empty.
+fn patterns(name: &str) -> [String; 3] {
+    // No account name contains these characters. Replace them, because removing them could leave an empty name that matches
+    // everyone.
+    let name = normalize_input(name).replace(['%', '\\', '"'], "?");
+    // Names may contain `_`, so escape it: `li_a` must not match `lina`.
+    let name = name.replace('!', "!!").replace('_', "!_");
+    if name.is_empty() {
+        return Default::default();
+    }
+    [format!("%\"by\":\"{name}\"%"), format!("%\"reason\":\"{name}: %"), format!("%\"who\":\"{name}\"%")]
+}
+
+/// Returns the sequence number of a chain's last row before the time `at`.
+async fn last_seq_before(store: &Store, chain: &str, at: i64) -> Result<i64, db::Error> {
+    Ok(ledger::page::first_since(store, chain, at).await? - 1)
+}
+
+/// A ledger row as the audit log page shows it.
+pub(super) struct AuditRow {
+    pub(super) at: i64,
+    pub(super) event_id: String,
+    pub(super) kind: String,
+    pub(super) system: String,
+    pub(super) body: String,
+    /// The row's reference, as `chain#seq`.
+    pub(super) proof: String,
+}
+
+/// Loads the newest filtered rows for one table: 0 for accesses, 1 for decisions, 2 for logins, 3 for agreements. Returns the
+/// requested page and the total count, or all rows without a count if the table is sorted, searched or exported.
+pub(super) async fn rows(
+    store: &Store,
+    viewer: &Viewer,
+    chosen: &AuditFilter,
+    table: usize,
+) -> Result<(Vec<AuditRow>, Option<usize>), db::Error> {
+    let asked = viewer.wish.of(table);
+    let most = if asked.file { MAX_EXPORT_ROWS } else { MOST };
+    // `Continued` entries describe the chain itself, and are checked by the verification.
+    let all = format!("kind <> '{}'", Kind::Continued.as_str());
+    let seen = format!("kind = '{}'", Kind::Seen.as_str());
+    let newest = |chain: &str, kinds: &str, (from, to): (i64, i64)| {
+        format!(
+            "SELECT * FROM (SELECT at, kind, event_id, body, chain, seq, system FROM ledger WHERE chain = '{chain}' \
+             AND seq > {from} AND seq <= {to} AND {kinds} AND {OFFICER_CONDITION} ORDER BY seq DESC LIMIT {most}) AS of_{chain}"
+        )
+    };
+    let is_sight = format!("chain IN ('{CHAIN}', '{}') AND {seen}", disputes::CHAIN);
+    let wanted = if table == 0 { is_sight } else { format!("NOT ({is_sight})") };
+    let parts = match table {
+        // `dispute show --plain` logs its access in the dispute chain.
+        0 => [newest(CHAIN, &all, chosen.console), newest(disputes::CHAIN, &seen, chosen.disputes)].join(" UNION ALL "),
+        1 => [newest(CHAIN, &all, chosen.console), newest("operator", &all, chosen.operator)].join(" UNION ALL "),
+        2 => newest(login_log::CHAIN, &all, chosen.logins),
+        _ => newest(agreement_audit::CHAIN, &all, chosen.agreements),
+    };
+    let (log, by) = (format!("FROM ({parts}) AS log WHERE {wanted}"), chosen.by.each_ref().map(|text| text.as_str().into()));
+    let count = store.read(&format!("SELECT COUNT(*) {log}"), &by).await?.first().map_or(0, |row| row.int(0));
+    let count = usize::try_from(count).unwrap_or_default();
+    let whole = asked.column.is_some() || !asked.find.is_empty() || asked.file;
+    let (places, of) = if whole { (0..count, None) } else { (asked.row_range(count), Some(count)) };
+    let sql = format!(
+        "SELECT at, kind, event_id, body, chain, seq, system {log} ORDER BY at DESC, seq DESC LIMIT {} OFFSET {}",
+        places.len(),
+        places.start
+    );
+    let written = |row: &db::Row| {
+        let [kind, event_id, body, chain, system] = [1, 2, 3, 4, 6].map(|column| row.text(column));
+        AuditRow { at: row.int(0), kind, system, event_id, body, proof: format!("{chain}#{}", row.int(5)) }
+    };
+    Ok((store.read(&sql, &by).await?.iter().map(written).collect(), of))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ledger::{actor::operator_entry, chain::append_shared};
+    use settings::keys::Keys;
+
+    /// The look of `dispute show --plain` was in no table.
+    #[tokio::test]
+    async fn a_look_at_a_dispute_is_among_the_looks_and_a_change_of_keys_is_no_decision() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let (old, new) = (Keys::dry_run(), Keys::dry_run().next().unwrap());
+        let mut tx = store.begin().await.unwrap();
+        for (keys, chain, kind) in [
+            (&old, disputes::CHAIN, Kind::Disputed),
+            (&old, disputes::CHAIN, Kind::Seen),
+            (&old, "operator", Kind::Decided),
+            (&new, "operator", Kind::Decided),
+        ] {
+            append_shared(&keys.ledger, &mut tx, chain, &[operator_entry(kind, "", serde_json::json!({}))]).await.unwrap();
+        }
+        tx.commit().await.unwrap();
+        let viewer = Viewer::anonymous(&axum::http::Request::new(()).into_parts().0);
+        let chosen = AuditFilter::read(&store, &Fields::parse(b"")).await.unwrap();
+        for (table, expected) in [(0, "correction#2"), (1, "operator#3 operator#1")] {
+            let (found, _) = rows(&store, &viewer, &chosen, table).await.unwrap();
+            assert_eq!(found.iter().map(|row| row.proof.as_str()).collect::<Vec<_>>().join(" "), expected);
+        }
+    }
+
+    #[test]
+    fn a_word_that_is_nobodys_name_does_not_find_everybody() {
+        assert!(patterns("").iter().all(String::is_empty));
+        assert_eq!(patterns("ｌｉ"), patterns("li"));
+        assert_eq!(patterns("王芳")[2], r#"%"who":"王芳"%"#);
+        assert_eq!(patterns("%")[0], r#"%"by":"?"%"#);
+    }
+
+    #[tokio::test]
+    async fn an_officer_is_found_in_any_case_and_under_no_other_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&settings::sqlite::url(&dir.path().join("hub.db"))).await.unwrap();
+        let mut tx = store.begin().await.unwrap();
+        // As on PostgreSQL.
+        tx.execute("PRAGMA case_sensitive_like = ON", &[]).await.unwrap();
+        for (name, by, found) in [("Li", "li", 1), ("root", "Root", 1), ("li_a", "li_a", 1), ("li_a", "lina", 0)] {
+            let sql = format!(r#"SELECT body FROM (SELECT '{{"by":"{by}"}}' AS body) WHERE {OFFICER_CONDITION}"#);
+            let args = patterns(name).map(db::Arg::from);
+            assert_eq!(tx.read(&sql, &args).await.unwrap().len(), found, "{name}, {by}");
+        }
+    }
+}

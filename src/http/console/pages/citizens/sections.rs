@@ -1,0 +1,212 @@
+//! The sections of the citizen file: source records, benefits, disclosures, access history and corrections.
+
+use serde_json::Value;
+
+use super::super::{
+    super::{
+        Console,
+        access::shown_key,
+        i18n::{Lang, localized_term},
+        masked, names, pickup_status,
+        session::Viewer,
+        view::{Cell, Page, division_name, format_duration, format_timestamp},
+    },
+    bulk_unmask::leaves,
+    record_trace::name,
+    reviews::{display_value, field},
+};
+use db::{Row, Store};
+use identity::stewardship::citizen::CitizenReport;
+use model::clock;
+
+/// Maximum number of rows per section.
+const MOST: i64 = 200;
+/// Maximum number of rows in the list of deliveries.
+const MOST_DELIVERIES: usize = 500;
+
+pub(super) fn records(console: &Console, lang: Lang, page: Page, citizen: &CitizenReport) -> Page {
+    let golden = citizen.golden.iter().map(|(name, said)| {
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let value = display_value(lang, name, &text(&said["value"])).to_owned();
+        vec![field(lang, name).into(), value.into(), console.system(lang, &text(&said["system"])).into()]
+    });
+    let heads = [lang.t("字段", "field"), lang.t("内容", "value"), lang.t("来源系统", "by")];
+    let page = page.table(lang.t("基本信息", "What we hold"), &heads, golden.collect());
+    let rows = citizen.records.iter().map(|record| {
+        let says = record
+            .says
+            .iter()
+            .map(|(name, value)| format!("{} {}", field(lang, name), display_value(lang, name, value)))
+            .collect::<Vec<_>>()
+            .join("；");
+        vec![
+            console.system(lang, &record.system).into(),
+            names::reference(lang, &shown_key(&record.reference)).into(),
+            says.into(),
+            format_timestamp(record.since).into(),
+        ]
+    });
+    let heads = [lang.t("来源系统", "system"), lang.t("业务编号", "reference"), lang.t("内容", "says"), lang.t("自", "since")];
+    page.table(lang.t("各系统登记的信息", "From whom"), &heads, rows.collect())
+}
+
+/// Loads a person's latest facts, newest first. The limit is shared evenly between datasets, so that years of payments do not
+/// crowd out the case they belong to.
+async fn facts(store: &Store, keys: &str) -> Result<Vec<Row>, db::Error> {
+    let sql = "SELECT object_id, dataset, system, event_id, body, at, division FROM (SELECT own.*, \
+               ROW_NUMBER() OVER (PARTITION BY dataset ORDER BY at DESC, object_id) AS nth FROM \
+               (SELECT DISTINCT f.object_id, f.dataset, f.system, f.event_id, f.body, f.at, f.division FROM fact_link l \
+               JOIN fact f ON f.object_id = l.object_id WHERE l.kind = 'person' AND l.gone = 0 AND f.deleted = 0 \
+               AND l.value IN (SELECT value ->> 0 FROM {rows})) AS own) AS ranked ORDER BY nth, at DESC, object_id LIMIT $2";
+    let mut facts = store.read(sql, &[keys.into(), MOST.into()]).await?;
+    facts.sort_by_key(|fact| std::cmp::Reverse(fact.int(5)));
+    Ok(facts)
+}
+
+/// Adds the table of the person's cases, payments and other entitlements, from the facts stored for supervision rules.
+pub(super) async fn benefits(console: &Console, viewer: &Viewer, page: Page, keys: &str, plain: bool) -> Result<Page, db::Error> {
+    let lang = viewer.lang;
+    let facts = facts(&console.hub.store, keys).await?;
+    let rows = facts.iter().map(|fact| {
+        let (dataset, event) = (fact.text(1), fact.text(3));
+        let (plain, record) =
+            record_access(viewer, fact.str(6), plain, format!("/console/records/{event}?object={}", fact.text(0)));
+        let schema = console.hub.registry.latest(&dataset.as_str().into());
+        let body: Value =
+            console.hub.keys.open(&fact.text(4)).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+        let mut said = Vec::new();
+        leaves(&body, "", &mut |pointer, value| {
+            let known = schema.and_then(|schema| schema.fields.iter().find(|field| field.pointer == pointer && field.leaf));
+            let Some(known) = known.filter(|_| !pointer.contains('*')) else { return };
+            let shown = if plain { masked::open(lang, &known.kind, value) } else { masked::value(lang, schema, pointer, value) };
+            said.push(format!("{} {shown}", name(lang, schema, pointer)));
+        });
+        vec![console.dataset(lang, &dataset).into(), said.join("；").into(), console.system(lang, &fact.text(2)).into(), record]
+    });
+    let heads = [lang.t("业务", "what"), lang.t("内容", "says"), lang.t("来源系统", "system"), lang.t("数据记录", "record")];
+    let none = lang.t("没有救助、福利或发放记录。", "Nothing is known.");
+    Ok(page.table_or(lang.t("待遇和业务", "Benefits and cases"), &heads, rows.collect(), none).note_limit_at(lang, MOST))
+}
+
+/// Returns whether a record may be shown unmasked, and the cell that links to it. A record of another division stays masked
+/// and only names that division, as in alerts. The officer still learns of the benefit and whom to ask.
+fn record_access(viewer: &Viewer, division: &str, plain: bool, href: String) -> (bool, Cell) {
+    let lang = viewer.lang;
+    if viewer.sees(division) {
+        return (plain, Cell::link(lang.t("查看", "Look"), href));
+    }
+    let owner = if division.is_empty() { lang.t("全省", "the province").to_owned() } else { division_name(division) };
+    (false, Cell::from(format!("{}{owner}", lang.t("已脱敏，记录属于：", "masked; a record of "))))
+}
+
+/// Adds the table of partners that received the person's data. An unfetched delivery shows how long it has been waiting.
+pub(super) async fn disclosures(console: &Console, lang: Lang, page: Page, citizen: &CitizenReport) -> Result<Page, db::Error> {
+    let newest = || citizen.deliveries.iter().rev().take(MOST_DELIVERIES);
+    let lying = pickup_status::unfetched(&console.hub.store, newest().map(|delivery| delivery.delivery_id.as_str())).await?;
+    let state = |id: &str| match (lang, lying.get(id)) {
+        (_, None) => lang.t("已接收", "received").to_owned(),
+        (Lang::Zh, Some(at)) => format!("待领取 {}", format_duration(lang, (clock::millis() - at) / 1000)),
+        (Lang::En, Some(at)) => format!("not fetched for {}", format_duration(lang, (clock::millis() - at) / 1000)),
+    };
+    let rows = newest().map(|delivery| {
+        let kind = if delivery.withdrawal { lang.t("（撤回通知）", " (withdrawal)") } else { "" };
+        let state =
+            if delivery.unconfirmed { lang.t("可能已接收", "may have it").to_owned() } else { state(&delivery.delivery_id) };
+        vec![
+            format_timestamp(delivery.at).into(),
+            console.receiver(lang, &delivery.receiver).into(),
+            names::purpose(lang, &delivery.purpose).into(),
+            format!("{}{kind}", console.dataset(lang, &delivery.dataset)).into(),
+            state.into(),
+            Cell::link(lang.t("查看", "Look"), format!("/console/records/{}", delivery.event_id)),
+        ]
+    });
+    let heads = lang.t("时间|对接单位|用途|数据|状态|数据记录", "at|receiver|purpose|dataset|state|record");
+    let none = lang.t("没有向任何单位提供过该人员的数据记录。", "Nobody received a record.");
+    let caption = lang.t("数据共享记录（最近的在前，不含核对查询）", "Who received it, the newest first, without verifications");
+    let page = page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect(), none);
+    Ok(page.note_limit_if(lang, citizen.deliveries.len() > MOST_DELIVERIES))
+}
+
+/// Adds the table of users who opened the person's file or unmasked the person's records.
+pub(super) async fn access_history(console: &Console, lang: Lang, page: Page, keys: &str) -> Result<Page, db::Error> {
+    let sql = "SELECT at, body, chain, seq FROM ledger WHERE kind = 'seen' AND event_id IN \
+               (SELECT value ->> 0 FROM {rows} UNION SELECT event_id FROM person_event \
+               WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY at DESC LIMIT $2";
+    let rows = console.hub.store.read(sql, &[keys.into(), MOST.into()]).await?;
+    let rows = rows.iter().map(|row| {
+        let proof = console.proof(lang, &format!("{}#{}", row.str(2), row.int(3)));
+        super::super::audit_log::access_row(lang, row.int(0), row.str(1), &proof)
+    });
+    let heads = super::super::audit_log::access_headings(lang);
+    let none = lang.t("没有人查阅过该人员的信息。", "Nobody looked at it.");
+    Ok(page.table_or(lang.t("查阅记录", "Who looked"), &heads, rows.collect(), none).note_limit_at(lang, MOST))
+}
+
+pub(super) async fn corrections(console: &Console, lang: Lang, page: Page, keys: &str) -> Result<Page, db::Error> {
+    let sql = "SELECT id, system, dataset, pointer, state, due_on FROM dispute WHERE event_id IN \
+               (SELECT event_id FROM person_event WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY opened_at DESC LIMIT $2";
+    let rows = console.hub.store.read(sql, &[keys.into(), MOST.into()]).await?;
+    let rows = rows.iter().map(|row| {
+        let schema = console.hub.registry.latest(&row.text(2).as_str().into());
+        vec![
+            Cell::link(name(lang, schema, &row.text(3)), format!("/console/disputes/{}", row.text(0))),
+            console.system(lang, &row.text(1)).into(),
+            localized_term(lang, &row.text(4)).into(),
+            row.text(5).into(),
+        ]
+    });
+    let heads = [lang.t("字段", "field"), lang.t("来源系统", "system"), lang.t("状态", "state"), lang.t("期限", "until")];
+    let none = lang.t("没有更正申请。", "Nothing is disputed.");
+    Ok(page.table_or(lang.t("数据更正", "Corrections"), &heads, rows.collect(), none).note_limit_at(lang, MOST))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use db::Arg;
+
+    /// One record in a county opened those of all others in plain.
+    #[test]
+    fn a_record_of_another_division_stays_masked() {
+        let (parts, ()) = axum::http::Request::new(()).into_parts();
+        let viewer = Viewer { division: "220104".to_owned(), ..Viewer::anonymous(&parts) };
+        for (division, is_own) in [("220104001000", true), ("220102000000", false), ("", false)] {
+            let (plain, record) = record_access(&viewer, division, true, "/console/records/1".to_owned());
+            assert_eq!((plain, !record.href.is_empty()), (is_own, is_own), "{division}");
+        }
+    }
+
+    /// Her file had payments and nothing else.
+    #[tokio::test]
+    async fn a_case_is_shown_behind_years_of_payments() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let kept = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+                    SELECT value ->> 0, $2, '', '', '', '', 1, '', CAST(value ->> 0 AS BIGINT), 0, 0 FROM {rows}";
+        for (dataset, times) in [("assistance-case", 0..1), ("assistance-payment", 1..541)] {
+            store.write(kept, &[Arg::rows(times.map(|at: i64| format!("{at:03}"))), dataset.into()]).await.unwrap();
+        }
+        store
+            .write("INSERT INTO fact_link (object_id, kind, value) SELECT object_id, 'person', 'her' FROM fact", &[])
+            .await
+            .unwrap();
+        let shown: Vec<i64> = facts(&store, r#"[["her"]]"#).await.unwrap().iter().map(|fact| fact.int(5)).collect();
+        assert_eq!(shown, (542 - MOST..541).rev().chain([0]).collect::<Vec<_>>());
+    }
+
+    /// The facts of one batch have one time, and each database gave them in an order of its own.
+    #[tokio::test]
+    async fn facts_of_one_moment_have_one_order() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let kept = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+                    SELECT value ->> 0, value ->> 1, '', '', '', '', 1, '', 1, 0, 0 FROM {rows}";
+        let rows = Arg::rows([("a", "household"), ("b", "assistance-case"), ("c", "assistance-payment")]);
+        store.write(kept, &[rows]).await.unwrap();
+        let named = "INSERT INTO fact_link (object_id, kind, value) SELECT object_id, 'person', 'her' FROM fact";
+        store.write(named, &[]).await.unwrap();
+        let shown: String = facts(&store, r#"[["her"]]"#).await.unwrap().iter().map(|fact| fact.text(0)).collect();
+        assert_eq!(shown, "abc");
+    }
+}

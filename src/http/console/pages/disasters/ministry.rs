@@ -1,0 +1,246 @@
+//! The page for reporting a disaster to the ministry. It compares the figures to send with those already sent, and lists
+//! omitted townships and earlier submissions.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use axum::{
+    extract::{Path, RawQuery, State},
+    response::Response,
+};
+use sha2::{Digest, Sha256};
+
+use super::{
+    super::super::{
+        Console, export,
+        form::Fields,
+        i18n::Lang,
+        pickup_status,
+        session::Viewer,
+        view::{Cell, Form, Input, Page, Part, format_duration, format_timestamp, show, thousands},
+    },
+    DisasterScope, MAIN_INDICATORS, actions, entry, gaps, indicator, names, office, scene, stated, unit,
+};
+use auth::role::Permission;
+use disaster::{
+    Report, level,
+    ministry_report::{self, MinistryOverview, MinistrySubmission},
+    stem,
+};
+use errors::Fault;
+use ledger::{
+    Kind,
+    line::{self, LedgerRow},
+};
+
+/// The purpose named in the ministry's sharing agreement.
+const PURPOSE: &str = "national-report";
+
+/// Returns the link to the ministry page with the number of reports ready, if the viewer's office may report to the ministry.
+pub(super) fn link(viewer: &Viewer, scene: &DisasterScope) -> Option<Part> {
+    let office = office(viewer);
+    let upward = ministry_report::ministry_overview(&scene.event, &scene.reports, &office, scene.at);
+    if !upward.may || office != scene.of {
+        return None;
+    }
+    let ready = upward.ready.len();
+    let text = match viewer.lang {
+        Lang::Zh if ready == 0 => "报送民政部（没有待报送的报告）".to_owned(),
+        Lang::Zh => format!("报送民政部（待报送 {ready} 份）"),
+        Lang::En => format!("Report to the ministry ({ready} reports wait)"),
+    };
+    Some(Part::Link { text, href: format!("/console/disasters/{}/ministry", scene.event) })
+}
+
+/// Handles `GET /console/disasters/{event}/ministry`: shows the page, or exports it as a workbook with `book=1`.
+pub(in super::super::super) async fn page(
+    State(console): State<Arc<Console>>,
+    viewer: Viewer,
+    Path(event): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let fields = Fields::parse(query.unwrap_or_default().as_bytes());
+    match compose(&console, &viewer, &event).await {
+        Ok(page) if fields.get("book") == "1" => export::page(&page),
+        page => show(&viewer, page),
+    }
+}
+
+async fn compose(console: &Console, viewer: &Viewer, event: &str) -> Result<Page, Fault> {
+    let (lang, office) = (viewer.lang, office(viewer));
+    let scene = scene(console, viewer, event, None).await?;
+    let event = scene.event.as_str();
+    let upward = ministry_report::ministry_overview(event, &scene.reports, &office, scene.at);
+    let store = &console.hub.store;
+    let sent = ministry_report::sent(store, event, stem(&office)).await.map_err(|error| error.fault())?;
+    let fetched = pickup_summary(console, lang, event, stem(&office)).await.map_err(|error| error.fault())?;
+    let mut page = Page::new(&title(lang, &office));
+    page = match (upward.may, upward.ready.is_empty()) {
+        (false, _) if level(&office) == 3 => page.note(
+            "",
+            lang.t(
+                "死亡和失踪不足 10 人：审核通过的报告由市级、省级逐级上报，不直报民政部。",
+                "Fewer than ten dead and missing: prefecture and province pass the reports on.",
+            ),
+        ),
+        (false, _) => page.note("", lang.t("由省级报送民政部。", "The province reports to the ministry.")),
+        (true, true) => page.note("", lang.t("没有待报送的报告。", "No report waits to be sent.")),
+        (true, false) => page,
+    };
+    page = add_summary(lang, page, &scene, &upward, (sent.first(), fetched));
+    if !upward.ready.is_empty() && viewer.may(Permission::Decide) {
+        let button = match lang {
+            Lang::Zh => format!("报送民政部（{} 份报告）", upward.ready.len()),
+            Lang::En => format!("Report to the ministry ({} reports)", upward.ready.len()),
+        };
+        let note = Input::line("reason", lang.t("说明（可不填）", "Remark, if there is one"), "");
+        let inputs = vec![Input::hidden("seen", fingerprint(&upward.ready)), note];
+        page = page.with(Form::post(lang.t("报送", "Send"), address(event), inputs, &button));
+    }
+    page = gaps::higher(lang, figures(lang, page, &upward), &upward.verified);
+    page = page.with(Part::Link {
+        text: lang.t("导出报送数据（工作簿）", "The same as a workbook").to_owned(),
+        href: format!("{}?book=1", address(event)),
+    });
+    page = submission_history(lang, page, &sent);
+    Ok(left_out(lang, page, &scene, &upward))
+}
+
+pub(super) fn address(event: &str) -> String {
+    format!("/console/disasters/{event}/ministry")
+}
+
+pub(super) fn title(lang: Lang, office: &str) -> String {
+    match lang {
+        Lang::Zh => format!("{}灾情报送民政部", names::place_of(office)),
+        Lang::En => format!("{}: report to the ministry", names::place_of(office)),
+    }
+}
+
+/// Hashes the keys and revisions of the reports shown, so that a change before submission is detected.
+pub(super) fn fingerprint(ready: &[&Report]) -> String {
+    hex::encode(Sha256::digest(actions::tokens(ready)))
+}
+
+fn add_summary(
+    lang: Lang,
+    page: Page,
+    scene: &DisasterScope,
+    upward: &MinistryOverview<'_>,
+    (last, fetched): (Option<&MinistrySubmission>, String),
+) -> Page {
+    let newest = upward.ready.iter().map(|report| report.as_of).max();
+    let places: BTreeSet<&str> = upward.ready.iter().map(|report| report.division.as_str()).collect();
+    let ready = match lang {
+        _ if places.is_empty() => lang.t("没有", "none").to_owned(),
+        Lang::Zh => format!("{} 份，涉及 {} 个乡镇（街道）", upward.ready.len(), places.len()),
+        Lang::En => format!("{} of {} townships", upward.ready.len(), places.len()),
+    };
+    let last = last.map_or_else(|| lang.t("尚未报送", "never").to_owned(), |sent| names::format_cutoff(sent.at));
+    page.pairs(
+        lang.t("概要", "In short"),
+        [
+            (lang.t("报送单位", "Bureau"), names::bureau(&scene.of).into()),
+            (lang.t("灾种", "Hazard"), entry(lang, "hazard_codes", &upward.verified.hazard).into()),
+            (lang.t("待报送报告", "Reports to send"), ready.into()),
+            (lang.t("最新数据时点", "Newest figures"), newest.map_or_else(String::new, names::format_cutoff).into()),
+            (lang.t("上次报送", "Sent last"), last.into()),
+            (lang.t("民政部领取情况", "Fetched by the ministry"), fetched.into()),
+        ],
+    )
+}
+
+/// Adds the table that compares each verified figure with the one last reported to the ministry.
+fn figures(lang: Lang, page: Page, upward: &MinistryOverview<'_>) -> Page {
+    let (now, before) = (&upward.verified.totals, &upward.reported.totals);
+    let codes: BTreeSet<&str> = now.keys().chain(before.keys()).map(String::as_str).chain(MAIN_INDICATORS).collect();
+    let row = |code: &&str| {
+        let cell = stated(now, code);
+        let cell = if now.get(*code) == before.get(*code) { cell } else { cell.with_style("number new") };
+        vec![indicator(lang, code).into(), unit(lang, code).into(), cell, stated(before, code)]
+    };
+    let heads = lang.t("指标|单位|本次报送（已审核）|上次已报送", "indicator|unit|verified|reported before");
+    let caption = lang.t("报送数据", "Figures");
+    page.table(caption, &heads.split('|').collect::<Vec<_>>(), codes.iter().map(row).collect())
+}
+
+/// Adds the table of townships whose latest figures are not included, with the office that must act next.
+fn left_out(lang: Lang, page: Page, scene: &DisasterScope, upward: &MinistryOverview<'_>) -> Page {
+    let row = |(place, report): &(String, Option<&Report>)| {
+        let is_uncounted = report.is_some_and(|report| upward.uncounted.contains(report.key.as_str()));
+        let (what, who) = match report.map(|report| report.status.as_str()) {
+            None => (lang.t("从未上报", "has never reported"), lang.t("乡镇（街道）", "township")),
+            Some("RETURNED") => (lang.t("已退回，待重报", "returned"), lang.t("乡镇（街道）", "township")),
+            Some(_) if is_uncounted => {
+                (lang.t("序号不连续或数据时点有误", "a number is missing, or its time is wrong"), lang.t("填报单位", "its place"))
+            }
+            Some("ENTERED") => (lang.t("待县级审核", "not checked"), lang.t("县级", "county")),
+            Some("COUNTY_CHECKED") => (lang.t("待市级审核", "checked by the county"), lang.t("市级", "prefecture")),
+            Some(_) => (lang.t("待省级审核", "checked by the prefecture"), lang.t("省级", "province")),
+        };
+        let of = report.map_or_else(String::new, |report| names::format_cutoff(report.as_of));
+        let name = names::place_in(&scene.of, place);
+        let name = match report {
+            Some(report) => Cell::link(name, format!("/console/disasters/{}/{}", scene.event, report.key)),
+            None => name.into(),
+        };
+        vec![name, what.into(), who.into(), of.into()]
+    };
+    let heads = lang.t("乡镇（街道）|情况|待办单位|数据时点", "township|what|lies with|figures of");
+    let none = lang.t("各乡镇（街道）的最新数据均已审核。", "The newest figures of every township are verified.");
+    let caption = lang.t("最新数据未计入的乡镇（街道）", "Townships whose newest figures are left out");
+    page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), upward.left_out.iter().map(row).collect(), none)
+}
+
+/// Adds the table of earlier submissions: who sent them, and how many of their reports were corrected since.
+fn submission_history(lang: Lang, page: Page, sent: &[MinistrySubmission]) -> Page {
+    let row = |one: &MinistrySubmission| {
+        let late = if one.late == 0 { lang.t("按时", "in time").to_owned() } else { format_duration(lang, one.late) };
+        let officer = if one.officer.is_empty() { lang.t("命令行", "command line") } else { &one.officer };
+        vec![
+            format_timestamp(one.at).into(),
+            names::bureau(&one.office).into(),
+            officer.into(),
+            Cell::count(one.reports),
+            Cell::error_count(one.corrected),
+            Cell::from(late).rank(one.late),
+            one.reason.as_str().into(),
+        ]
+    };
+    let heads = lang.t(
+        "时间|单位|经办人|报告（份）|其后重新填报（份）|逾期|说明",
+        "at|office|officer|reports|entered again since|late by|remark",
+    );
+    let none = lang.t("尚未报送。", "Nothing has been sent.");
+    let caption = lang.t("报送记录", "What was sent");
+    let page = page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), sent.iter().map(row).collect(), none);
+    page.note(
+        "",
+        lang.t(
+            "已报送的数据有误时，由填报单位重新填报，逐级审核后在本页再次报送。民政部的系统在填报时即收到每份报告，但收不到审核、退回和报送：请以本页的工作簿为正式报送。",
+            "Figures that were wrong are entered again by their place, checked, and sent once more from here. The ministry's system \
+             gets each report when it is entered, and hears of no check, return or sending: hand in the workbook of this page.",
+        ),
+    )
+}
+
+/// Describes how many of the submitted reports the ministry has fetched, and how many are waiting.
+async fn pickup_summary(console: &Console, lang: Lang, event: &str, stem: &str) -> Result<String, db::Error> {
+    let sql = "SELECT r.event_id FROM disaster_report r \
+               WHERE r.status = 'REPORTED' AND substr(r.division, 1, length($2)) = $2 AND r.event_no IN \
+               (SELECT CAST($1 AS TEXT) UNION SELECT event_no FROM disaster_merge WHERE into_event = $1)";
+    let rows = console.hub.store.read(sql, &[event.into(), stem.into()]).await?;
+    let delivery = |line: &LedgerRow| {
+        let body = line.body_json();
+        (body["purpose"] == PURPOSE).then(|| body["delivery"].as_str().unwrap_or_default().to_owned())
+    };
+    let lines = line::of(&console.hub.store, rows.iter().map(|row| row.text(0))).await?;
+    let deliveries: BTreeSet<String> = lines.iter().filter(|line| line.is(Kind::Delivered)).filter_map(delivery).collect();
+    let lying = pickup_status::unfetched(&console.hub.store, deliveries.iter().map(String::as_str)).await?.len();
+    let count = |number: usize| thousands(i64::try_from(number).unwrap_or(i64::MAX));
+    let (has, waits) = (count(deliveries.len() - lying), count(lying));
+    Ok(match lang {
+        _ if deliveries.is_empty() => "–".to_owned(),
+        Lang::Zh => format!("已领取 {has} 份，待领取 {waits} 份"),
+        Lang::En => format!("{has} fetched, {waits} wait"),
+    })
+}

@@ -1,0 +1,288 @@
+//! The disaster pages for a division: totals rolled up from township reports, missing reports, reports pending at this
+//! office, and figures published by other agencies.
+
+mod actions;
+mod curve;
+mod gaps;
+mod ministry;
+mod names;
+mod report;
+mod sending;
+mod sheet;
+pub(super) mod unchecked;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use axum::{
+    extract::{Path, RawQuery, State},
+    response::Response,
+};
+use serde_json::Value;
+
+pub(super) use actions::act;
+pub(super) use ministry::page as ministry;
+pub(super) use report::one as report;
+pub(super) use sending::send;
+pub(super) use sheet::sheet;
+
+use super::super::{
+    Console,
+    access::not_found,
+    form::Fields,
+    i18n::Lang,
+    session::Viewer,
+    view::{Cell, Form, Input, Page, Part, division_name, show},
+};
+use db::Store;
+use disaster::{
+    Report,
+    agency_figures::{self, AgencyFigures},
+    level, pad_division_code, stem,
+    view::{self, SubdivisionTotals, View},
+};
+use errors::Fault;
+use model::{china::division, clock};
+use names::{MAIN_INDICATORS, entry, head, indicator, stated, time_of, unit};
+
+/// Handles `GET /console/disasters`: lists the disasters reported in the viewer's division.
+pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
+    let lang = viewer.lang;
+    let events = disaster::events_below(&console.hub.store, &[&viewer.division]).await.map_err(|error| error.fault());
+    let page = events.map(|events| {
+        let rows = events.into_iter().map(|event| {
+            vec![
+                Cell::link(event.event_no.as_str(), format!("/console/disasters/{}", event.event_no)).with_style("code"),
+                entry(lang, "hazard_codes", &event.hazard).into(),
+                Cell::count(event.reports),
+                Cell::count(event.places),
+                time_of(&event.newest_as_of).into(),
+                event.merged_into.into(),
+            ]
+        });
+        let heads = lang
+            .t("灾害编号|灾种|报告份数|上报地点数|最新数据时点|并入", "event|hazard|reports|places|newest figures|merged into");
+        let none = lang.t("没有上报的灾情。", "No disaster has been reported.");
+        let heads: Vec<&str> = heads.split('|').collect();
+        Page::new(lang.t("灾情", "Disasters")).table_or(
+            lang.t("已上报的灾情", "Reported disasters"),
+            &heads,
+            rows.collect(),
+            none,
+        )
+    });
+    show(&viewer, page)
+}
+
+/// The reports of one disaster within one division, loaded at the time `at`.
+struct DisasterScope {
+    event: String,
+    /// The 12-digit division code.
+    of: String,
+    reports: Vec<Report>,
+    at: i64,
+}
+
+impl DisasterScope {
+    /// Loads a disaster's reports for a division. A merged event number resolves to the disaster it was merged into, because
+    /// a county's list may show only the old number.
+    async fn of(store: &Store, event: &str, of: String) -> Result<Self, db::Error> {
+        let event = disaster::merge_target(store, event).await?;
+        let reports = disaster::load(store, &event, stem(&of)).await?;
+        Ok(Self { event, of, reports, at: clock::millis() })
+    }
+}
+
+/// Loads a disaster for the division `asked`, or for the viewer's own. Fails with not-found if the viewer may not see the
+/// division or it has no reports.
+async fn scene(console: &Console, viewer: &Viewer, event: &str, asked: Option<String>) -> Result<DisasterScope, Fault> {
+    let of = pad_division_code(&asked.unwrap_or_else(|| office(viewer)));
+    if !viewer.sees(&of) || division::normalise(&of).is_err() {
+        return Err(not_found());
+    }
+    let scene = DisasterScope::of(&console.hub.store, event, of).await.map_err(|error| error.fault())?;
+    if scene.reports.is_empty() { Err(not_found()) } else { Ok(scene) }
+}
+
+/// Returns the 12-digit code of the division that the viewer acts for.
+pub(super) fn office(viewer: &Viewer) -> String {
+    pad_division_code(if viewer.division.is_empty() { "22" } else { &viewer.division })
+}
+
+/// Handles `GET /console/disasters/{event}?division=…`: shows the summary of a disaster.
+pub(in super::super) async fn one(
+    State(console): State<Arc<Console>>,
+    viewer: Viewer,
+    Path(event): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let fields = Fields::parse(query.unwrap_or_default().as_bytes());
+    show(&viewer, summary_page(&console, &viewer, &event, fields.non_empty("division")).await)
+}
+
+async fn summary_page(console: &Console, viewer: &Viewer, event: &str, asked: Option<String>) -> Result<Page, Fault> {
+    let (lang, scene) = (viewer.lang, scene(console, viewer, event, asked).await?);
+    let (event, of, at) = (scene.event.as_str(), scene.of.as_str(), scene.at);
+    let seen = view::roll_up(event, &scene.reports, of, at);
+    let published = agency_figures::load_figures(&console.hub.store, event, at).await.map_err(|error| error.fault())?;
+    let mut page = alarms(lang, Page::new(lang.t("灾情汇总", "One disaster")), &seen);
+    page = add_summary(lang, page, &scene, &seen);
+    page = page.with(Part::Link {
+        text: lang.t("灾情统计表（打印、导出）", "The report for paper").to_owned(),
+        href: format!("/console/disasters/{event}/sheet?division={of}"),
+    });
+    page = page.with_some(ministry::link(viewer, &scene));
+    let waiting = actions::waiting(viewer, &scene);
+    page = page.with(tabs(lang)).with_some(waiting.bulk_approve_form(viewer, &scene));
+    page = gaps::missing(lang, page.anchor("missing"), &seen, at);
+    page = curve::curves(lang, page.anchor("days"), &scene.reports, of, at);
+    page = below(lang, page.anchor("below"), event, &seen);
+    page = waiting.table(lang, page.anchor("reports"), &scene);
+    page = waiting.rest(lang, page, &scene);
+    page = gaps::irregular_reports(lang, page, &seen);
+    page = totals(lang, page.anchor("all"), &seen, &published);
+    Ok(add_parent_link(lang, page, viewer, event, of))
+}
+
+fn tabs(lang: Lang) -> Part {
+    let tabs = [
+        ("未报乡镇", "Missing", "#missing"),
+        ("逐日变化", "Day by day", "#days"),
+        ("按行政区划", "By division", "#below"),
+        ("报告审核", "Reports", "#reports"),
+        ("全部指标", "All indicators", "#all"),
+    ];
+    Part::Tabs(tabs.map(|(zh, en, href)| (lang.t(zh, en).to_owned(), href.to_owned())).to_vec())
+}
+
+fn add_summary(lang: Lang, page: Page, scene: &DisasterScope, seen: &View) -> Page {
+    let (_, newest) = sheet::period(&scene.reports, seen, scene.at);
+    page.pairs(
+        lang.t("概要", "In short"),
+        [
+            (lang.t("行政区划", "Division"), division_name(stem(&scene.of)).into()),
+            (lang.t("灾种", "Hazard"), entry(lang, "hazard_codes", &seen.hazard).into()),
+            (
+                lang.t("达到的应急响应级别", "Emergency level of the figures"),
+                seen.emergency_level.map_or_else(|| lang.t("未达到", "none").into(), Cell::from),
+            ),
+            (
+                lang.t("已报 / 全部乡镇（街道）", "Townships counted"),
+                format!("{} / {}", seen.places.counted, seen.places.townships).into(),
+            ),
+            (lang.t("最新数据时点", "Newest figures"), names::format_cutoff(newest).into()),
+            (lang.t("灾害编号", "Event"), Cell::code(scene.event.as_str())),
+        ],
+    )
+}
+
+/// Adds a warning for each county whose dead and missing must be reported directly to the province and the ministry.
+fn alarms(lang: Lang, mut page: Page, seen: &View) -> Page {
+    for county in &seen.direct {
+        let (name, lost) = (division_name(stem(&county.county)), county.dead_and_missing);
+        let text = match lang {
+            Lang::Zh => format!("{name}：死亡和失踪 {lost} 人，须同时直报省和部"),
+            Lang::En => format!("{name}: {lost} dead and missing, to be reported to province and ministry at once"),
+        };
+        page = page.note("bad", text);
+    }
+    page
+}
+
+fn below(lang: Lang, page: Page, event: &str, seen: &View) -> Page {
+    let row = |name: Cell, counted: usize, totals: &BTreeMap<String, Value>| {
+        let numbers = MAIN_INDICATORS.iter().map(|code| stated(totals, code));
+        [name, Cell::number(counted)].into_iter().chain(numbers).collect::<Vec<_>>()
+    };
+    let line = |line: &SubdivisionTotals| {
+        let href = format!("/console/disasters/{event}?division={}", line.division);
+        let name = if level(&line.division) < 4 { Cell::link(line.name.as_str(), href) } else { line.name.as_str().into() };
+        row(name, line.counted, &line.totals)
+    };
+    let mut rows: Vec<Vec<Cell>> = seen.below.iter().map(line).collect();
+    rows.push(row(lang.t("合计", "Together").into(), seen.places.counted, &seen.totals));
+    let names: Vec<String> = MAIN_INDICATORS.iter().map(|code| head(lang, code)).collect();
+    let first = [lang.t("行政区划", "division"), lang.t("已报乡镇（个）", "places")];
+    let heads: Vec<&str> = first.into_iter().chain(names.iter().map(String::as_str)).collect();
+    page.table(lang.t("按行政区划", "By division"), &heads, rows)
+}
+
+fn totals(lang: Lang, page: Page, seen: &View, published: &[AgencyFigures]) -> Page {
+    let conflicts = agency_figures::conflicts(&seen.totals, published);
+    // Include indicators that only other agencies have, since they may learn of missing persons first. Lower-case keys are
+    // not indicators.
+    let of_others = published.iter().flat_map(|one| one.figures.keys()).filter(|code| code.starts_with(char::is_uppercase));
+    let codes: BTreeSet<&String> = seen.totals.keys().chain(of_others).collect();
+    let row = |code: &String| {
+        let own = stated(&seen.totals, code);
+        let own = if conflicts.contains(code) { own.with_style("number bad") } else { own };
+        let others = published.iter().map(|one| stated(&one.figures, code));
+        let missing = seen.not_stated.get(code).copied().unwrap_or_default();
+        [indicator(lang, code).into(), unit(lang, code).into(), own, Cell::number(missing)].into_iter().chain(others).collect()
+    };
+    let names: Vec<String> = published.iter().map(|one| format!("{} {}", one.source, time_of(&one.as_of))).collect();
+    let heads = lang.t("指标|单位|合计|未填乡镇（个）", "indicator|unit|together|places without it");
+    let heads: Vec<&str> = heads.split('|').chain(names.iter().map(String::as_str)).collect();
+    page.table(lang.t("全部指标", "All indicators"), &heads, codes.into_iter().map(row).collect())
+}
+
+/// Adds the button that opens the parent division, if the viewer may see it.
+fn add_parent_link(lang: Lang, page: Page, viewer: &Viewer, event: &str, of: &str) -> Page {
+    let above = division::parent(of).filter(|above| viewer.sees(above));
+    let Some(above) = above else { return page };
+    page.with(Form::get(
+        lang.t("上级行政区划", "The division above"),
+        &format!("/console/disasters/{event}"),
+        vec![Input::hidden("division", above)],
+        lang.t("返回上级", "Up"),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What tests vary of a row of `disaster_report`. Each has six dead, and a reason in case it is returned.
+    pub(super) struct Stored<'a> {
+        pub key: &'a str,
+        pub event: &'a str,
+        pub place: &'a str,
+        pub status: &'a str,
+        pub seq: i64,
+        pub as_of: i64,
+    }
+
+    impl<'a> Stored<'a> {
+        /// The first report of a township of 220221, just entered. Its key is the number of the event.
+        pub fn first(event: &'a str) -> Self {
+            Self { key: event, event, place: "220221100000", status: "ENTERED", seq: 1, as_of: 0 }
+        }
+
+        pub async fn put(self, store: &Store) {
+            let sql = "INSERT INTO disaster_report (report_key, event_no, division, status, seq, as_of, report_type, hazard, occurred_at, \
+                       submitted_at, revision, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
+                       VALUES ($1, $2, $3, $4, $5, $6, $7, '010200', 0, 0, 1, '{\"A03\": 6}', '', 0, 0, 0, 0, 0, '单位有误')";
+            let Self { key, event, place, status, seq, as_of } = self;
+            let kind = if seq == 1 { "INITIAL" } else { "CONTINUING" };
+            let args = [key.into(), event.into(), place.into(), status.into(), seq.into(), as_of.into(), kind.into()];
+            store.write(sql, &args).await.unwrap();
+        }
+    }
+
+    /// A county with six dead under each of two numbers saw six twice, and could not report to the ministry.
+    #[tokio::test]
+    async fn a_number_that_was_merged_away_shows_the_whole_disaster() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        for (event, place) in [("a", "220221100000"), ("b", "220221101000")] {
+            Stored { place, ..Stored::first(event) }.put(&store).await;
+            disaster::report_actions::merge(&store, event, "c", "one flood", ledger::actor::Actor::unrecorded("")).await.unwrap();
+        }
+        for event in ["a", "b", "c"] {
+            let scene = DisasterScope::of(&store, event, pad_division_code("220221")).await.unwrap();
+            assert_eq!((scene.event.as_str(), scene.reports.len()), ("c", 2), "{event}");
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Display formatting of the names, units and figures in disaster reports.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use time::{OffsetDateTime, format_description::well_known::Rfc3339};
+
+use super::super::super::{
+    i18n::Lang,
+    view::{Cell, format_timestamp, thousands},
+};
+use disaster::{level, pad_division_code, stem};
+use model::china::{codes::CodeLists, division};
+
+/// The main indicators, which come first in every report to the ministry.
+pub(super) const MAIN_INDICATORS: [&str; 8] = ["A02", "A03", "A04", "A06", "A09", "B02", "C01", "D01"];
+
+/// Formats a figure with thousands separators. Decimal figures are stored as strings.
+pub(super) fn figure(value: &Value) -> Cell {
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let (whole, decimals) = text.split_once('.').unwrap_or((&text, ""));
+    let Ok(number) = whole.parse() else { return Cell::from(text) };
+    let point = if decimals.is_empty() { "" } else { "." };
+    Cell::number(format!("{}{point}{decimals}", thousands(number)))
+}
+
+/// Returns the cell for an indicator's figure. An unreported figure is shown as a dash, not as zero.
+pub(super) fn stated(figures: &BTreeMap<String, Value>, code: &str) -> Cell {
+    figures.get(code).map_or_else(|| Cell::from("–").with_style("number none"), figure)
+}
+
+/// Returns the localized name of `code` in the code list `list`.
+pub(super) fn entry(lang: Lang, list: &str, code: &str) -> String {
+    let found = CodeLists::embedded().get(list).and_then(|list| list.find(code));
+    found.map_or_else(
+        || code.to_owned(),
+        |entry| lang.t(&entry.zh, if entry.en.is_empty() { &entry.zh } else { &entry.en }).to_owned(),
+    )
+}
+
+pub(super) fn indicator(lang: Lang, code: &str) -> String {
+    entry(lang, "disaster_indicators", code)
+}
+
+/// Returns the localized unit of an indicator.
+pub(super) fn unit(lang: Lang, code: &str) -> String {
+    let found = CodeLists::embedded().get("disaster_indicators").and_then(|list| list.find(code));
+    let zh = found.and_then(|entry| entry.more.get("unit")).map_or("", String::as_str);
+    let en = match zh {
+        "个" => "townships",
+        "人" => "persons",
+        "户" => "households",
+        "间" => "rooms",
+        "公顷" => "hectares",
+        "万元" => "10,000 yuan",
+        "头只" | "只" => "head",
+        _ => "pieces",
+    };
+    lang.t(zh, en).to_owned()
+}
+
+/// Returns the column heading of an indicator: its name and unit.
+pub(super) fn head(lang: Lang, code: &str) -> String {
+    match lang {
+        Lang::Zh => format!("{}（{}）", indicator(lang, code), unit(lang, code)),
+        Lang::En => format!("{}, {}", indicator(lang, code), unit(lang, code)),
+    }
+}
+
+/// Returns the division name for a report key or a division code.
+pub(super) fn place_of(code: &str) -> String {
+    let digits = code.split('-').find(|part| part.len() == 12).unwrap_or(code);
+    division::find(digits).map_or_else(|| digits.to_owned(), |one| one.name.to_owned())
+}
+
+/// Returns a division's name, prefixed by its county if the page's division `of` is above county level.
+pub(super) fn place_in(of: &str, code: &str) -> String {
+    let digits = code.split('-').find(|part| part.len() == 12).unwrap_or(code);
+    let county = division::find(digits.get(..6).unwrap_or_default()).filter(|_| level(of) < 3 && level(digits) > 3);
+    county.map_or_else(String::new, |county| county.name.to_owned()) + &place_of(code)
+}
+
+/// Returns the name of the authority that reports for a division and puts its official seal on the report.
+pub(super) fn bureau(of: &str) -> String {
+    let name = place_of(&pad_division_code(stem(of)));
+    let office = match level(of) {
+        1 => "民政厅",
+        2 | 3 => "民政局",
+        _ if name.ends_with(['镇', '乡']) => "人民政府",
+        _ => "",
+    };
+    name + office
+}
+
+/// Formats the cut-off time of figures. By the convention of disaster reporting, midnight is 24:00 of the previous day.
+pub(super) fn format_cutoff(at: i64) -> String {
+    let text = format_timestamp(at);
+    match text.get(11..16) {
+        Some("00:00") if at % 60_000 == 0 => format!("{} 24:00", day(at)),
+        _ => text.get(..16).unwrap_or_default().to_owned(),
+    }
+}
+
+/// Like [`format_cutoff`], but for an RFC 3339 string.
+pub(super) fn time_of(text: &str) -> String {
+    OffsetDateTime::parse(text, &Rfc3339).map_or_else(|_| text.to_owned(), |at| format_cutoff(at.unix_timestamp() * 1000))
+}
+
+/// Returns the date of the day that ends at the midnight `end`.
+pub(super) fn day(end: i64) -> String {
+    format_timestamp(end - 1).get(..10).unwrap_or_default().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn figures_have_commas_and_keep_their_decimals() {
+        for (value, text) in [(json!(12_345), "12,345"), (json!("1234.50"), "1,234.50"), (json!("0.0"), "0.0")] {
+            assert_eq!(figure(&value).text, text);
+        }
+    }
+
+    #[test]
+    fn every_indicator_has_a_unit_in_both_languages() {
+        let list = CodeLists::embedded().get("disaster_indicators").unwrap();
+        for entry in &list.entries {
+            assert!(!unit(Lang::Zh, &entry.code).is_empty() && unit(Lang::En, &entry.code).is_ascii(), "{}", entry.code);
+        }
+        assert_eq!(head(Lang::Zh, "C01"), "农作物受灾面积（公顷）");
+    }
+
+    #[test]
+    fn midnight_is_the_end_of_the_day_before() {
+        // 2017-07-15 00:00 in China.
+        assert_eq!(format_cutoff(1_500_048_000_000), "2017-07-14 24:00");
+        assert_eq!(format_cutoff(1_500_048_060_000), "2017-07-15 00:01");
+        assert_eq!(format_cutoff(1_500_048_030_000), "2017-07-15 00:00", "half a minute later is not a day later");
+        assert_eq!(format_cutoff(0), "");
+        assert_eq!(time_of("2017-07-15T00:00:00+08:00"), "2017-07-14 24:00");
+    }
+
+    #[test]
+    fn a_report_bears_the_seal_of_its_bureau() {
+        assert_eq!(bureau("220221000000"), "永吉县民政局");
+        assert_eq!(bureau("220000000000"), "吉林省民政厅");
+        assert_eq!(bureau("222404001000"), "靖和街道办事处");
+    }
+}

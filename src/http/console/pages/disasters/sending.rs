@@ -1,0 +1,105 @@
+//! Submits disaster reports to the ministry, after the officer has seen and confirmed them.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{Path, State},
+    http::StatusCode,
+    response::{IntoResponse, Redirect, Response},
+};
+
+use super::{
+    super::super::{
+        Console,
+        form::{self, Fields, foreign_form_error},
+        i18n::Lang,
+        view::{self, Form, Input, Page, Part, render},
+    },
+    DisasterScope, MAIN_INDICATORS, actions, indicator,
+    ministry::{address, fingerprint, title},
+    names, office, scene, stated, unit,
+};
+use auth::role::Permission;
+use disaster::{
+    ILLEGAL_ACT,
+    ministry_report::{self, MinistryOverview},
+    report_actions::{self, Officer, ReportAction, Step},
+};
+use errors::Fault;
+use model::clock;
+
+/// Handles `POST /console/disasters/{event}/ministry`: confirms and submits the ready reports.
+pub(in super::super::super) async fn send(
+    State(console): State<Arc<Console>>,
+    Path(event): Path<String>,
+    act: form::SubmittedForm,
+) -> Response {
+    match confirm_or_submit(&console, &act, &event).await {
+        Ok(Some(page)) => render(&act.viewer, &page, StatusCode::OK),
+        Ok(None) => Redirect::to(&address(&event)).into_response(),
+        Err(fault) => view::fault(&act.viewer, &fault),
+    }
+}
+
+/// Returns the confirmation page, or submits the reports once confirmed. Fails if they differ from the ones that were shown.
+async fn confirm_or_submit(console: &Console, form: &form::SubmittedForm, event: &str) -> Result<Option<Page>, Fault> {
+    let (viewer, fields) = (&form.viewer, &form.fields);
+    viewer.need(Permission::Decide)?;
+    if fields.get("deed") == "none" {
+        return Ok(None);
+    }
+    let (scene, office) = (scene(console, viewer, event, None).await?, office(viewer));
+    let _turn = console.writing.lock().await;
+    let upward = ministry_report::ministry_overview(&scene.event, &scene.reports, &office, scene.at);
+    if fields.get("seen").is_empty() {
+        return Err(foreign_form_error());
+    }
+    if upward.ready.is_empty() || fingerprint(&upward.ready) != fields.get("seen") {
+        return Err(Fault::new(ILLEGAL_ACT, "the reports have changed meanwhile").hint("look at them again"));
+    }
+    if fields.get("confirmed") != "yes" {
+        return Ok(Some(confirm(viewer.lang, &scene, &upward, fields)));
+    }
+    let (reason, at, mut failed) = (fields.get("reason"), clock::millis(), Vec::new());
+    for report in &upward.ready {
+        let officer = Officer { name: &viewer.name, keys: &console.hub.keys, revision: Some(report.revision) };
+        let step = Step { act: ReportAction::Report, office: &office, reason, at, officer: Some(officer) };
+        if let Err(fault) = report_actions::apply_step(&console.hub.store, &report.key, &step).await {
+            failed.push((*report, fault));
+        }
+    }
+    Ok((!failed.is_empty()).then(|| actions::failures_page(viewer.lang, &scene, upward.ready.len(), &failed)))
+}
+
+fn confirm(lang: Lang, scene: &DisasterScope, upward: &MinistryOverview<'_>, fields: &Fields) -> Page {
+    let row = |code: &&str| vec![indicator(lang, code).into(), unit(lang, code).into(), stated(&upward.verified.totals, code)];
+    let told = match lang {
+        Lang::Zh => format!("以下数据将由{}报送民政部，共 {} 份报告", names::bureau(&scene.of), upward.ready.len()),
+        Lang::En => format!("These figures, {} reports, go to the ministry", upward.ready.len()),
+    };
+    let heads = [lang.t("指标", "indicator"), lang.t("单位", "unit"), lang.t("数量", "figure")];
+    let mut page = Page::new(&title(lang, &scene.of)).table(&told, &heads, MAIN_INDICATORS.iter().map(row).collect());
+    if !upward.left_out.is_empty() {
+        let count = upward.left_out.len();
+        page = page.note(
+            "",
+            match lang {
+                Lang::Zh => format!("有 {count} 个乡镇（街道）的最新数据未计入"),
+                Lang::En => format!("the newest figures of {count} townships are left out"),
+            },
+        );
+    }
+    if !fields.get("reason").is_empty() {
+        page = page.note("", format!("{}{}", lang.t("说明：", "Remark: "), fields.get("reason")));
+    }
+    let inputs = vec![
+        Input::hidden("seen", fields.get("seen")),
+        Input::hidden("reason", fields.get("reason")),
+        Input::hidden("confirmed", "yes"),
+    ];
+    let button = |value, label: &str| view::Button { name: "deed", value, label: label.to_owned() };
+    let buttons =
+        vec![button("send", lang.t("确认报送", "Send them")), button("none", lang.t("不报送，返回", "Back, without sending"))];
+    let caption = lang.t("确认", "Confirm").to_owned();
+    page.with(Part::Form(Form { caption, action: address(&scene.event), method: "post", inputs, buttons }))
+}

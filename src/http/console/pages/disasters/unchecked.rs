@@ -1,0 +1,72 @@
+//! Finds the disasters with reports awaiting an office's review, for its work list.
+
+use super::names::entry;
+use crate::i18n::Lang;
+use db::{Error, Row, Store};
+use disaster::{level, stem};
+use model::clock;
+
+/// Maximum age of a report in the work list, in days. Older unreviewed reports, such as those of an initial load, are not
+/// current work.
+const DAYS: i64 = 180;
+
+/// A disaster with the number of its reports awaiting the office's review.
+pub(crate) struct Unchecked {
+    pub event: String,
+    pub hazard: String,
+    pub reports: i64,
+}
+
+/// Lists the disasters with reports awaiting review by `office`, a 12-digit division code.
+pub(crate) async fn unchecked(store: &Store, lang: Lang, office: &str) -> Result<Vec<Unchecked>, Error> {
+    let status = match level(office) {
+        1 => "PREF_CHECKED",
+        2 => "COUNTY_CHECKED",
+        3 => "ENTERED",
+        _ => return Ok(Vec::new()),
+    };
+    let sql = "SELECT event_no, MIN(hazard), COUNT(*) FROM disaster_report \
+               WHERE COALESCE(status IN ('ENTERED', 'COUNTY_CHECKED', 'PREF_CHECKED'), FALSE) AND status = $1 AND as_of >= $2 \
+               AND substr(division, 1, length($3)) = $3 GROUP BY event_no ORDER BY event_no";
+    let since = clock::millis() - DAYS * clock::DAY_MS;
+    let rows = store.read(sql, &[status.into(), since.into(), stem(office).into()]).await?;
+    let one = |row: &Row| Unchecked { event: row.text(0), hazard: entry(lang, "hazard_codes", row.str(1)), reports: row.int(2) };
+    Ok(rows.iter().map(one).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::tests::Stored, *};
+    use disaster::pad_division_code;
+
+    /// The desk said that nothing waits while reports lay with this very office.
+    #[tokio::test]
+    async fn each_office_finds_the_recent_reports_that_lie_with_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let (flood, hail, old) = ("0102002017071322022101", "0104002017071322022101", "0102002016071322022101");
+        for (key, event, status) in [
+            ("1", old, "ENTERED"),
+            ("2", flood, "ENTERED"),
+            ("3", flood, "ENTERED"),
+            ("4", flood, "RETURNED"),
+            ("5", flood, "COUNTY_CHECKED"),
+            ("6", hail, "ENTERED"),
+            ("7", hail, "PREF_CHECKED"),
+        ] {
+            let as_of = clock::millis() - if event == old { DAYS + 1 } else { DAYS - 1 } * clock::DAY_MS;
+            Stored { key, status, as_of, ..Stored::first(event) }.put(&store).await;
+        }
+        for (office, waits) in [
+            ("220221", vec![(flood, 2_i64), (hail, 1)]),
+            ("2202", vec![(flood, 1)]),
+            ("22", vec![(hail, 1)]),
+            ("220104", vec![]),
+            ("220221100", vec![]),
+        ] {
+            let found = unchecked(&store, Lang::Zh, &pad_division_code(office)).await.unwrap();
+            let found: Vec<(&str, i64)> = found.iter().map(|one| (one.event.as_str(), one.reports)).collect();
+            assert_eq!(found, waits, "{office}");
+        }
+    }
+}

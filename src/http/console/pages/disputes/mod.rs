@@ -1,0 +1,206 @@
+//! The data correction pages. A value is disputed, the owning system answers, and every receiver of the wrong value gets the
+//! corrected one.
+
+mod actions;
+mod claim;
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{Path, RawQuery, State},
+    response::Response,
+};
+
+pub(super) use actions::{begin, form, reply};
+
+use super::{
+    super::{
+        Console,
+        access::{divisions, not_found},
+        form::{Fields, SubmittedForm},
+        i18n::{Lang, localized_term},
+        names,
+        session::Viewer,
+        view::{Cell, Form, Input, Page, Part, format_timestamp, show},
+    },
+    record_trace::name,
+};
+use auth::role::Permission;
+use disputes::{
+    Disputant, DisputeStore,
+    list::{self, Dispute, Filter, Receiver},
+};
+use errors::Fault;
+
+pub(super) const MOST: i64 = 1_000;
+
+fn books(console: &Console) -> DisputeStore {
+    console.hub.disputes()
+}
+
+/// Lists the disputes about records in the viewer's division, earliest deadline first. The state `open` selects all that are
+/// not closed.
+pub(super) async fn list_visible(console: &Console, viewer: &Viewer, state: &str) -> Result<Vec<Dispute>, db::Error> {
+    let state = Some(state.to_owned()).filter(|state| !state.is_empty());
+    list::list(&console.hub.store, &Filter { state, division: viewer.division.clone(), limit: MOST, ..Filter::default() }).await
+}
+
+/// Handles `GET /console/disputes`: lists the open disputes, or all of them.
+pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
+    let fields = Fields::parse(query.unwrap_or_default().as_bytes());
+    let lang = viewer.lang;
+    let state = if fields.get("state").is_empty() { "open" } else { "" };
+    let page = list_visible(&console, &viewer, state).await.map(|disputes| {
+        let row = |(one, left): (&Dispute, i64)| {
+            let left = if matches!(one.state.as_str(), "opened" | "sent") { left.to_string() } else { "–".to_owned() };
+            vec![
+                Cell::link(field(&console, lang, one), format!("/console/disputes/{}", one.id)),
+                console.system(lang, &one.system).into(),
+                asked_by(&console, lang, &one.opened_by).into(),
+                localized_term(lang, &one.state).into(),
+                one.due_on.as_str().into(),
+                Cell::number(left).with_style(if one.is_overdue() { "number bad" } else { "number" }),
+            ]
+        };
+        let heads = lang.t("更正事项|来源系统|申请单位|状态|期限|剩余工作日", "what|system|asked by|state|until|workdays left");
+        let none =
+            lang.t("没有待办理的更正。在数据记录页面可申请更正。", "None is open. A record's page has the form to ask for one.");
+        Page::new(lang.t("数据更正", "Corrections"))
+            .table_or(
+                lang.t("更正申请（按期限）", "By their last day"),
+                &heads.split('|').collect::<Vec<_>>(),
+                disputes.iter().zip(list::workdays_left(&disputes)).map(row).collect(),
+                none,
+            )
+            .note_limit_at(lang, MOST)
+            .with(Part::Link {
+                text: lang.t("查看全部（含已办结）", "All of them").to_owned(),
+                href: "/console/disputes?state=all".to_owned(),
+            })
+    });
+    show(&viewer, page.map_err(|error| error.fault()))
+}
+
+fn field(console: &Console, lang: Lang, one: &Dispute) -> String {
+    let schema = console.hub.registry.latest(&one.dataset.as_str().into());
+    format!("{} · {}", console.dataset(lang, &one.dataset), name(lang, schema, &one.pointer))
+}
+
+pub(super) fn asked_by(console: &Console, lang: Lang, who: &str) -> String {
+    if who == Disputant::Office.as_str() {
+        lang.t("民政部门", "the department").to_owned()
+    } else {
+        console.receiver(lang, who)
+    }
+}
+
+async fn find(console: &Console, viewer: &Viewer, id: &str) -> Result<Dispute, Fault> {
+    let found = list::find(&console.hub.store, id).await.map_err(|_| not_found())?;
+    let event = found.event_id.as_str();
+    let divisions = divisions(&console.hub.store, &[event]).await.map_err(|error| error.fault())?;
+    if viewer.sees(divisions.get(event).map_or("", String::as_str)) { Ok(found) } else { Err(not_found()) }
+}
+
+/// Handles `GET /console/disputes/{id}`: shows a dispute with its claim masked.
+pub(in super::super) async fn one(
+    State(console): State<Arc<Console>>,
+    viewer: Viewer,
+    Path(id): Path<String>,
+    RawQuery(query): RawQuery,
+) -> Response {
+    let known = Fields::parse(query.unwrap_or_default().as_bytes()).non_empty("known").is_some();
+    show(&viewer, detail_page(&console, &viewer, &id, known, None).await)
+}
+
+/// Handles `POST /console/disputes/{id}/unmask`: shows a dispute unmasked, given a reason.
+pub(in super::super) async fn unmask(
+    State(console): State<Arc<Console>>,
+    Path(id): Path<String>,
+    act: SubmittedForm,
+) -> Response {
+    let page = match act.viewer.need(Permission::Unmask).and_then(|()| act.fields.reason()) {
+        Ok(reason) => detail_page(&console, &act.viewer, &id, false, Some(reason)).await,
+        Err(fault) => Err(fault),
+    };
+    show(&act.viewer, page)
+}
+
+/// Builds a dispute's page, unmasked if there is a `reason`. `known` adds a notice that the viewer just submitted a duplicate
+/// of this dispute.
+async fn detail_page(console: &Console, viewer: &Viewer, id: &str, known: bool, reason: Option<&str>) -> Result<Page, Fault> {
+    let (lang, one) = (viewer.lang, find(console, viewer, id).await?);
+    let receivers = list::receivers(&console.hub.store, id).await.map_err(|error| error.fault())?;
+    let record = format!("/console/records/{}", one.event_id);
+    let again = lang.t(
+        "这条记录的该字段已申请过更正，本次提交未另行登记。以下是原申请。",
+        "This field of this record was disputed before: nothing new was taken. This is that dispute.",
+    );
+    let again = known.then(|| Part::Note { look: "bad", text: again.to_owned() });
+    let page = Page::new(&field(console, lang, &one)).with_some(again).pairs(
+        lang.t("概要", "In short"),
+        [
+            (lang.t("状态", "State"), localized_term(lang, &one.state).into()),
+            (lang.t("结果", "Outcome"), outcome(lang, &one).into()),
+            (lang.t("来源系统", "System"), console.system(lang, &one.system).into()),
+            (lang.t("申请单位", "Asked by"), asked_by(console, lang, &one.opened_by).into()),
+            (lang.t("期限", "Until"), one.due_on.as_str().into()),
+            (lang.t("数据记录", "Record"), Cell::link(lang.t("查看", "Look"), record)),
+        ],
+    );
+    let page = claim::add_claim(console, viewer, &one, reason, page).await?;
+    let row = |receiver: &Receiver| {
+        let state = match receiver.state.as_str() {
+            "received" => lang.t("已收到正确数据", "has the right one"),
+            "waived" => lang.t("不再等待", "given up"),
+            "sent" => lang.t("已推送", "sent"),
+            _ => lang.t("等待更正数据", "waits"),
+        };
+        vec![
+            console.receiver(lang, &receiver.subscription).into(),
+            names::purpose(lang, &receiver.purpose).into(),
+            state.into(),
+            format_timestamp(receiver.at).into(),
+        ]
+    };
+    let heads = [lang.t("对接单位", "receiver"), lang.t("用途", "purpose"), lang.t("状态", "state"), lang.t("时间", "at")];
+    let none = lang.t("来源单位答复后，这里列出收到过错误数据的单位。", "Known from the answer on.");
+    let page = page.table_or(
+        lang.t("收到过错误数据的单位", "Who had the wrong value"),
+        &heads,
+        receivers.iter().map(row).collect(),
+        none,
+    );
+    let waits = viewer.may(Permission::Decide) && matches!(one.state.as_str(), "opened" | "sent");
+    Ok(page.with_some(waits.then(|| answer_form(lang, &one))))
+}
+
+fn outcome(lang: Lang, one: &Dispute) -> &'static str {
+    match one.outcome.as_str() {
+        "corrected" => lang.t("已更正", "corrected"),
+        "rejected" => lang.t("原值无误", "the value is right"),
+        _ if one.promised_at > 0 => lang.t("确有错误，等待来源系统更正", "it is wrong, the corrected record is awaited"),
+        _ => "–",
+    }
+}
+
+/// Builds the answer form with a drop-down and a single button. With two buttons, Enter would press the first, and a reason
+/// meant to be encrypted would end up in the ledger.
+fn answer_form(lang: Lang, one: &Dispute) -> Part {
+    // No stored copy shows whether the newer record has a different value. By upholding, the officer confirms that it does.
+    let has_newer = one.newer_record == "unknown";
+    let upholds = match has_newer {
+        true => lang
+            .t("确有错误，来源系统此后发来的记录已经更正", "It was wrong: the record that its system has sent since corrects it"),
+        false => lang.t("确有错误，由来源系统更正", "It is wrong: its system corrects it"),
+    };
+    let options = [("", lang.t("请选择", "choose")), ("uphold", upholds), ("reject", lang.t("原值无误", "It is right"))];
+    let options = options.map(|(value, text)| (value.to_owned(), text.to_owned(), value.is_empty())).to_vec();
+    let choice = Input::Choice { name: "answer", label: lang.t("答复结论", "Outcome").to_owned(), options };
+    let label = lang.t(
+        "答复理由（原值无误：告知申请单位；确有错误：记入审计日志）",
+        "Why (if it is right, who asked is told; if it is wrong, this goes into the ledger)",
+    );
+    let shown = |name, is_so: bool| Input::hidden(name, if is_so { "yes" } else { "" });
+    let inputs = vec![shown("upheld", one.promised_at > 0), shown("newer", has_newer), choice, Input::reason_with_label(label)];
+    Form::post(lang.t("答复", "Answer"), format!("/console/disputes/{}", one.id), inputs, lang.t("提交答复", "Send the answer"))
+}

@@ -1,0 +1,268 @@
+//! The dead letter pages: failures grouped by kind, and their replay.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{RawQuery, State},
+    response::{IntoResponse, Redirect, Response},
+};
+
+use super::{
+    super::{
+        COUNT_CHANGED, Console, FORBIDDEN,
+        access::not_found,
+        error_text,
+        form::{Fields, SubmittedForm},
+        i18n::{Lang, localized_term},
+        session::Viewer,
+        view::{self, Cell, Form, Input, Page, format_timestamp, show, thousands},
+    },
+    approvals::{self, ApprovalKind},
+    bulk_unmask,
+};
+use auth::role::Permission;
+use dead_letters::{Filter, Group, replay};
+use errors::Fault;
+use ledger::actor::Actor;
+use telemetry::log::redact_numbers;
+
+/// Maximum number of dead letters that one person may replay without a second approver.
+const FOUR_EYES_ABOVE: i64 = 100;
+const MOST_GROUPS: i64 = 200;
+const MOST_LETTERS: i64 = 1_000;
+
+/// The query and form fields that identify a group of dead letters.
+const FIELDS: [&str; 7] = ["state", "system", "stage", "subscription", "dataset", "code", "division"];
+
+/// Builds a dead letter filter from query or form fields, restricted to the viewer's division.
+pub(super) fn filter(viewer: &Viewer, fields: &Fields) -> Result<Filter, Fault> {
+    let division = fields.non_empty("division").unwrap_or_else(|| viewer.division.clone());
+    if !viewer.sees(&division) {
+        return Err(not_found());
+    }
+    Ok(Filter {
+        id: None,
+        state: fields.non_empty("state"),
+        system: fields.non_empty("system"),
+        subscription: fields.non_empty("subscription"),
+        code: fields.non_empty("code"),
+        stage: fields.non_empty("stage"),
+        dataset: fields.non_empty("dataset"),
+        division: Some(division).filter(|digits| !digits.is_empty()),
+        limit: MOST_LETTERS,
+    })
+}
+
+pub(super) fn address(group: &Group, division: Option<&str>) -> String {
+    let values = [&group.state, &group.system, &group.stage, &group.subscription, &group.dataset, &group.code];
+    let mut query = url::form_urlencoded::Serializer::new(String::new());
+    query.extend_pairs(FIELDS.into_iter().zip(values.into_iter().map(String::as_str).chain(division)));
+    format!("/console/failures/group?{}", query.finish())
+}
+
+/// Handles `GET /console/failures`: lists the dead letter groups.
+pub(in super::super) async fn groups(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
+    let fields = Fields::parse(query.unwrap_or_default().as_bytes());
+    show(&viewer, groups_page(&console, &viewer, &fields).await)
+}
+
+async fn groups_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page, Fault> {
+    let (lang, filter) = (viewer.lang, filter(viewer, fields)?);
+    let division = filter.division.as_deref();
+    let groups = dead_letters::groups(&console.hub.store, division.unwrap_or_default(), MOST_GROUPS)
+        .await
+        .map_err(|error| error.fault())?;
+    let is_cut = i64::try_from(groups.len()) == Ok(MOST_GROUPS);
+    let row = |group: &Group| {
+        let whose = match group.subscription.is_empty() {
+            true => console.system(lang, &group.system),
+            false => console.receiver(lang, &group.subscription),
+        };
+        vec![
+            Cell::link(error_text::title(lang, &group.code), address(group, division)),
+            whose.into(),
+            console.content(lang, &group.system, &group.dataset).into(),
+            localized_term(lang, &group.stage).into(),
+            localized_term(lang, &group.state).into(),
+            Cell::count(group.letters),
+            format_timestamp(group.first).into(),
+            error_text::advice(lang, &group.code).into(),
+            Cell::link(group.code.as_str(), address(group, division)).with_style("code"),
+        ]
+    };
+    let heads = lang.t(
+        "问题|来源或对接单位|数据|环节|状态|数量|最早|由谁处理、怎样处理|代码",
+        "what|whose|dataset|stage|state|dead letters|first|who must act|code",
+    );
+    let heads: Vec<&str> = heads.split('|').collect();
+    let mut page = Page::new(lang.t("交换异常", "Failures"));
+    if let Some(digits) = division {
+        page = page.note("", view::division_name(digits));
+    }
+    if let Some(stage) = &filter.stage {
+        page = page.note("", format!("{}{}", lang.t("仅显示环节：", "Only of the stage "), localized_term(lang, stage)));
+    }
+    page = approvals::waiting(console, viewer, page).await?;
+    // Count separately from the groups: a small group may be cut off the list, and stopping affects all divisions.
+    let left = dead_letters::count(&console.hub.store, &Filter::default(), "state = 'replaying'")
+        .await
+        .map_err(|error| error.fault())?;
+    if left > 0 && viewer.may(Permission::Replay) && viewer.division.is_empty() {
+        let caption = match lang {
+            Lang::Zh => format!("正在重新推送，还有 {} 条", thousands(left)),
+            Lang::En => format!("A replay is on its way, {} dead letters are left", thousands(left)),
+        };
+        page =
+            page.with(Form::post(&caption, "/console/failures/stop".to_owned(), Vec::new(), lang.t("停止重新推送", "Stop it")));
+    }
+    let none = lang.t("没有异常数据。", "Nothing has failed.");
+    let rows = groups.iter().filter(|group| is_listed(group, &filter)).map(row).collect();
+    Ok(page.table_or(lang.t("按种类", "By kind"), &heads, rows, none).note_limit_if(lang, is_cut))
+}
+
+/// Returns whether a group matches the stage filter, which links from the topology page use.
+fn is_listed(group: &Group, filter: &Filter) -> bool {
+    filter.stage.as_ref().is_none_or(|stage| *stage == group.stage)
+}
+
+/// Handles `GET /console/failures/group?…`: lists the dead letters of one group, with the replay form.
+pub(in super::super) async fn group(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
+    let fields = Fields::parse(query.unwrap_or_default().as_bytes());
+    show(&viewer, letters(&console, &viewer, &fields).await)
+}
+
+async fn letters(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page, Fault> {
+    let (lang, filter, store) = (viewer.lang, filter(viewer, fields)?, &console.hub.store);
+    let letters = dead_letters::list(store, &filter).await.map_err(|error| error.fault())?;
+    let fits = dead_letters::count(store, &filter, replay::REPLAYABLE).await.map_err(|error| error.fault())?;
+    let row = |letter: &dead_letters::Summary| {
+        let found: Vec<Fault> = serde_json::from_value(letter.faults.clone()).unwrap_or_default();
+        let schema = console.hub.registry.latest(&letter.dataset.as_str().into());
+        let faults = found.iter().map(|fault| error_text::describe_error(lang, schema, fault)).collect::<Vec<_>>().join("；");
+        vec![
+            Cell::link(lang.t("查看", &letter.id), format!("/console/records/{}", letter.event_id)),
+            localized_term(lang, &letter.state).into(),
+            letter.date.as_str().into(),
+            faults.into(),
+        ]
+    };
+    let heads = [lang.t("记录", "letter"), lang.t("状态", "state"), lang.t("日期", "day"), lang.t("原因", "faults")];
+    let caption = lang.t("异常数据（最早的在前）", "Dead letters, the oldest first");
+    let page = explained(lang, Page::new(lang.t("同类异常数据", "Failures of one kind")), fields.get("code"))
+        .table(caption, &heads, letters.iter().map(row).collect())
+        .note_limit_at(lang, MOST_LETTERS);
+    let hidden = || FIELDS.into_iter().map(|name| Input::hidden(name, fields.get(name))).collect::<Vec<Input>>();
+    let page = if viewer.may(Permission::Unmask) && !letters.is_empty() {
+        page.with(bulk_unmask::form(console, lang, &filter, hidden()).await?)
+    } else {
+        page
+    };
+    if fits == 0 || !viewer.may(Permission::Replay) {
+        return Ok(page);
+    }
+    let mut inputs = hidden();
+    inputs.push(Input::hidden("count", fits.to_string()));
+    inputs.push(Input::reason(lang));
+    let caption = match lang {
+        Lang::Zh => format!("重新推送这 {fits} 条"),
+        Lang::En => format!("Replay these {fits}"),
+    };
+    let page = if fits > FOUR_EYES_ABOVE {
+        page.note("", lang.t("超过 100 条：提交后须由另一人批准。", "More than 100: a second person must approve."))
+    } else {
+        page
+    };
+    Ok(page.with(Form::post(&caption, "/console/failures/replay".to_owned(), inputs, &caption)))
+}
+
+/// Adds the meaning of an error code and the advice from its documentation.
+fn explained(lang: Lang, page: Page, code: &str) -> Page {
+    if code.is_empty() {
+        return page;
+    }
+    page.pairs(
+        lang.t("说明", "What it is"),
+        [
+            (lang.t("含义", "Meaning"), error_text::title(lang, code).into()),
+            (lang.t("由谁处理、怎样处理", "What to do"), error_text::advice(lang, code).into()),
+            (lang.t("代码", "Code"), code.into()),
+        ],
+    )
+}
+
+/// Handles `POST /console/failures/replay`: replays a group, or files an approval request if it is large.
+pub(in super::super) async fn replay(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
+    answer(&act.viewer, request_replay(&console, &act).await)
+}
+
+pub(super) fn answer(viewer: &Viewer, done: Result<(), Fault>) -> Response {
+    match done {
+        Ok(()) => Redirect::to("/console/failures").into_response(),
+        Err(fault) => view::fault(viewer, &fault),
+    }
+}
+
+async fn request_replay(console: &Console, act: &SubmittedForm) -> Result<(), Fault> {
+    act.viewer.need(Permission::Replay)?;
+    let reason = redact_numbers(act.fields.reason()?);
+    let filter = filter(&act.viewer, &act.fields)?;
+    let fits: i64 = act.fields.get("count").parse().unwrap_or_default();
+    let letters = replayable_as_shown(console, &filter, fits).await?;
+    if fits > FOUR_EYES_ABOVE {
+        return approvals::create_request(console, &act.viewer, (ApprovalKind::Replay, &filter, fits), &reason).await;
+    }
+    send(console, &letters, &format!("{}: {reason}", act.viewer.name)).await
+}
+
+/// Returns the IDs of the replayable dead letters that match the filter. Fails if their number is zero or differs from
+/// `shown`.
+pub(super) async fn replayable_as_shown(console: &Console, filter: &Filter, shown: i64) -> Result<Vec<String>, Fault> {
+    let letters = replay::replayable(&console.hub.store, filter).await.map_err(|error| error.fault())?;
+    let fits = i64::try_from(letters.len()).unwrap_or(i64::MAX);
+    if fits == shown && fits > 0 {
+        return Ok(letters);
+    }
+    Err(count_changed_error(fits))
+}
+
+pub(super) fn count_changed_error(fits: i64) -> Fault {
+    Fault::new(COUNT_CHANGED, format!("{fits} dead letters fit now, nothing was done")).hint("look at them again")
+}
+
+async fn send(console: &Console, letters: &[String], reason: &str) -> Result<(), Fault> {
+    let key = Arc::clone(&console.hub.keys.ledger);
+    // Someone else may have replayed or discarded the dead letters since they were counted.
+    if replay::request(&console.hub.store, key, letters, reason).await.map_err(|error| error.fault())? == 0 {
+        return Err(count_changed_error(0));
+    }
+    Ok(())
+}
+
+/// Handles `POST /console/failures/stop`: stops all running replays.
+pub(in super::super) async fn stop(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
+    let done = async {
+        act.viewer.need(Permission::Replay)?;
+        // This stops the replays of all divisions, so it needs a province-wide account.
+        if !act.viewer.division.is_empty() {
+            return Err(Fault::new(FORBIDDEN, "replays are stopped by an operator of the province"));
+        }
+        let by = Actor::new(&act.viewer.name, &console.hub.keys);
+        replay::stop(&console.hub.store, by).await.map(|_| ()).map_err(|error| error.fault())
+    };
+    answer(&act.viewer, done.await)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The link of a partition led to the failures of sources and receivers too.
+    #[test]
+    fn the_address_chooses_a_stage() {
+        let viewer = Viewer::anonymous(&axum::http::Request::new(()).into_parts().0);
+        let [state, system, stage, subscription, dataset, code] = ["parked", "", "deliver", "", "", ""].map(str::to_owned);
+        let group = Group { state, system, stage, subscription, dataset, code, letters: 1, first: 0, last: 0 };
+        let listed = |query: &str| is_listed(&group, &filter(&viewer, &Fields::parse(query.as_bytes())).unwrap());
+        assert_eq!(["", "stage=deliver", "stage=route"].map(listed), [true, true, false]);
+    }
+}

@@ -1,0 +1,253 @@
+//! The home page: the work pending for the user's role and division, ordered by deadline, and the overall health.
+
+mod todo;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use axum::{extract::State, http::StatusCode, response::Response};
+
+use super::super::{
+    Console,
+    dashboard::DashboardSnapshot,
+    form::SubmittedForm,
+    i18n::Lang,
+    session::Viewer,
+    verdict::HealthSummary,
+    view::{self, Bar, Cell, Health, Page, Part, WorkCard, format_timestamp, show, thousands},
+};
+use auth::role::Permission;
+use community::deadlines;
+use db::{Error, Store};
+use disputes::list::{self, Dispute};
+use model::clock;
+use supervision::{
+    actions::AlertTask,
+    list::{AlertFilter, AlertOrder, AlertTotals},
+};
+use todo::{MOST, SHOWN, disasters, dispute, failures, reviews, reviews_due, soonest, todo_caption, todo_table};
+
+/// Maximum number of health problems listed by name.
+const NAMED: usize = 6;
+const DAYS: i64 = 30;
+
+/// Handles `GET /console`: shows the user's work list.
+pub(in super::super) async fn home_page(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
+    let page = compose(&console, &viewer).await;
+    show(&viewer, page.map_err(|error| error.fault()))
+}
+
+/// Fallback for unknown paths under `/console/`.
+pub(in super::super) async fn no_page(viewer: Viewer) -> Response {
+    let lang = viewer.lang;
+    let text = lang.t("请检查网址，或从菜单进入。", "Check the address, or choose from the menu.");
+    let page = Page::new(lang.t("没有这个页面", "There is no such page")).note("bad", text);
+    view::render(&viewer, &page, StatusCode::NOT_FOUND)
+}
+
+async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
+    let (lang, store) = (viewer.lang, &console.hub.store);
+    let glance = console.dashboard_snapshot().await?;
+    let alerts = Alerts::read(console, &viewer.division).await?;
+    let mut disputed = super::disputes::list_visible(console, viewer, "open").await?;
+    let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+    let is_cut = number(disputed.len()) == super::disputes::MOST;
+    // An answered dispute waits for its receivers, not for an officer.
+    disputed.retain(|one| matches!(one.state.as_str(), "opened" | "sent"));
+    let today = clock::iso_date(clock::today());
+    let (mut todo, mut unread, mut unread_due) = (Vec::new(), 0, 0);
+    if viewer.may(Permission::Decide) {
+        todo.extend(reviews(console, viewer).await?);
+        if number(todo.len()) == MOST {
+            unread = (viewer.waits.reviews - MOST).max(0);
+            // The loaded tasks are the oldest, so they are the first to be due.
+            unread_due = (reviews_due(store, &viewer.division, &today).await? - MOST).max(0);
+        }
+        if is_cut {
+            unread += (viewer.waits.disputes - number(disputed.len())).max(0);
+            let read = number(disputed.iter().filter(|one| one.due_on <= today).count());
+            unread_due += (list::count_due(store, &viewer.division, &today).await? - read).max(0);
+        }
+        todo.extend(disputed.iter().map(|one| dispute(console, lang, one)));
+        todo.extend(disasters(store, viewer, &today).await?);
+    }
+    if viewer.may(Permission::Replay) {
+        todo.extend(failures(console, viewer).await?);
+    }
+    let mut due = unread_due + number(todo.iter().filter(|one| one.due_on <= today).count());
+    let mut all = number(todo.len()) + unread;
+    // Users who cannot act on alerts see them only on the summary card.
+    if viewer.may(Permission::Decide) {
+        due += alerts.due;
+        all += alerts.sums.iter().map(|sum| sum.alerts).sum::<i64>();
+        todo.extend(soonest(console, lang, &alerts.soonest).await?);
+    }
+    todo.sort_by(|one, other| one.due_on.cmp(&other.due_on));
+    let caption = todo_caption(lang, all);
+    let (due, all) = (thousands(due), thousands(all));
+    let mut page = Page::new(lang.t("工作台", "My desk"));
+    page.counted = format_timestamp(glance.at);
+    page = page.note(
+        "",
+        match lang {
+            Lang::Zh => format!("{}，您好。今日到期或已逾期 {due} 件，待办共 {all} 件。", viewer.name),
+            Lang::En => format!("{}: {due} things are due today or late, {all} wait in all", viewer.name),
+        },
+    );
+    page = page.with(Part::Works(summary_cards(console, viewer, &alerts, &disputed).await?));
+    page = todo_table(lang, page, &caption, todo, &today).width("wide");
+    page = health(console, lang, &glance, page).width("narrow");
+    page = page.with(new_alerts(store, viewer).await?).width("half");
+    Ok(page.with(money(console, lang, &alerts.sums)).width("half"))
+}
+
+/// The open alerts that a division has to work on: those with the earliest deadlines, and the totals.
+struct Alerts {
+    soonest: Vec<AlertTask>,
+    sums: Vec<AlertTotals>,
+    /// Number of alerts that are due today or overdue.
+    due: i64,
+}
+
+impl Alerts {
+    async fn read(console: &Console, division: &str) -> Result<Self, Error> {
+        let (choice, store) = (AlertFilter { is_own_work: true, ..AlertFilter::open(division) }, &console.hub.store);
+        Ok(Self {
+            soonest: choice.page(store, AlertOrder::LastDay, false, 0..SHOWN).await?,
+            sums: console.sums(&choice).await?,
+            due: choice.count_due(store, &clock::iso_date(clock::today())).await?,
+        })
+    }
+}
+
+/// Builds the summary cards for alerts, identity reviews, verifications and corrections.
+async fn summary_cards(
+    console: &Console,
+    viewer: &Viewer,
+    alerts: &Alerts,
+    disputed: &[Dispute],
+) -> Result<Vec<WorkCard>, Error> {
+    let (lang, waits) = (viewer.lang, viewer.waits);
+    let grave = alerts.sums.iter().filter(|sum| sum.severity == "high").map(|sum| sum.alerts).sum::<i64>();
+    let say = |number: i64, zh: &str, en: &str| match lang {
+        Lang::Zh => format!("{zh} {}", thousands(number)),
+        Lang::En => format!("{} {en}", thousands(number)),
+    };
+    let banks = super::verifications::count_pending_providers(&console.hub.store, &viewer.division).await?;
+    // Compute this only for the earliest deadline, because workdays are counted one day at a time.
+    let left = disputed.iter().min_by_key(|one| one.due_on.as_str()).map(Dispute::workdays_left);
+    let work = |name: &str, number: i64, page: &str, lines: Vec<(&'static str, String)>| WorkCard {
+        name: name.to_owned(),
+        number: thousands(number),
+        href: format!("/console/{page}"),
+        lines,
+    };
+    let red = |number: i64| if number > 0 { "bad" } else { "" };
+    let mut all = vec![
+        work(
+            lang.t("监管预警", "Alerts"),
+            alerts.sums.iter().map(|sum| sum.alerts).sum(),
+            "alerts",
+            vec![(red(grave), say(grave, "高风险", "are grave")), (red(alerts.due), say(alerts.due, "到期", "are due"))],
+        ),
+        work(
+            lang.t("人员核实", "Persons"),
+            waits.reviews,
+            "reviews",
+            vec![("", lang.t("疑似重复人员", "may be one person").to_owned())],
+        ),
+        work(
+            lang.t("家庭经济状况核对", "Verification"),
+            waits.checks,
+            "checks",
+            vec![(red(banks), say(banks, "未答复单位", "have not answered"))],
+        ),
+        work(
+            lang.t("数据更正", "Corrections"),
+            waits.disputes,
+            "disputes",
+            left.map(|left| say(left, "最近一件剩余工作日", "workdays are left for the next"))
+                .map(|text| ("", text))
+                .into_iter()
+                .collect(),
+        ),
+    ];
+    all.retain(|work| work.href != "/console/reviews" || viewer.may(Permission::Decide));
+    Ok(all)
+}
+
+/// Adds the health table: the first problems by name, followed by a summary line.
+fn health(console: &Console, lang: Lang, glance: &DashboardSnapshot, page: Page) -> Page {
+    let verdict = HealthSummary::of(console, lang, glance);
+    let row = |one: &super::super::verdict::HealthProblem| {
+        vec![Cell::health(lang, one.health), Cell::link(one.name.as_str(), one.href.as_str())]
+    };
+    let mut rows: Vec<Vec<Cell>> = verdict.exceptions.iter().take(NAMED).map(row).collect();
+    if let Some(next) = verdict.exceptions.get(NAMED) {
+        let more = format!("{} {}", lang.t("其余需要关注的：", "More to look at:"), verdict.exceptions.len() - NAMED);
+        rows.push(vec![Cell::health(lang, next.health), Cell::link(more, "/console/monitor")]);
+    }
+    rows.push(vec![Cell::health(lang, Health::Well), Cell::link(verdict.sentence(lang), "/console/monitor")]);
+    page.table(lang.t("数据接收与共享", "What flows"), &[lang.t("状态", "state"), lang.t("名称", "name")], rows)
+}
+
+/// Builds the bar chart of new alerts per day for the last 30 days.
+async fn new_alerts(store: &Store, viewer: &Viewer) -> Result<Part, Error> {
+    let lang = viewer.lang;
+    // Days since 1970, in China time.
+    let day = |at: i64| (at + 8 * 3_600_000) / clock::DAY_MS;
+    let today = day(clock::millis());
+    let since = (today - DAYS + 1) * clock::DAY_MS - 8 * 3_600_000;
+    let sql = "SELECT (at + 28800000) / 86400000 AS day, COUNT(*) FROM alert WHERE at >= $1 \
+               AND ($2 = '' OR substr(division, 1, length($2)) = $2) GROUP BY (at + 28800000) / 86400000";
+    let rows = store.read(sql, &[since.into(), viewer.division.as_str().into()]).await?;
+    let counts: BTreeMap<i64, i64> = rows.iter().map(|row| (row.int(0), row.int(1))).collect();
+    let most = counts.values().copied().max().unwrap_or_default().max(1);
+    let name = |number: i64| clock::iso_date(deadlines::day(number * clock::DAY_MS));
+    let bars = (today - DAYS + 1..=today).map(|day| {
+        let count = counts.get(&day).copied().unwrap_or_default();
+        Bar { name: name(day), value: thousands(count), share: count * 100 / most }
+    });
+    let caption = lang.t("近 30 天新增预警", "New alerts of thirty days").to_owned();
+    Ok(Part::Days { caption, bars: bars.collect(), from: name(today - DAYS + 1), to: name(today) })
+}
+
+/// Builds the bar chart of the amounts involved in open alerts, by rule.
+fn money(console: &Console, lang: Lang, alerts: &[AlertTotals]) -> Part {
+    let mut sums: BTreeMap<&str, i64> = BTreeMap::new();
+    for sum in alerts.iter().filter(|sum| sum.amount > 0) {
+        *sums.entry(sum.rule.as_str()).or_default() += sum.amount;
+    }
+    let mut sums: Vec<(&str, i64)> = sums.into_iter().collect();
+    sums.sort_by_key(|(_, fen)| std::cmp::Reverse(*fen));
+    let most = sums.first().map_or(1, |(_, fen)| *fen).max(1);
+    let bar = |(rule, fen): (&str, i64)| Bar {
+        name: console.rule(lang, rule),
+        value: super::audit_log::yuan(fen),
+        share: (fen * 100 / most).max(1),
+    };
+    let caption = lang.t("待处理预警涉及资金（元）", "Money of open alerts, yuan").to_owned();
+    Part::Shares { caption, bars: sums.into_iter().map(bar).collect() }
+}
+
+/// Handles `POST /console/find`, the search box in every page header.
+pub(in super::super) async fn find(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
+    let word = act.fields.get("q");
+    // An ID or phone number, or a name with the end of an ID number, goes to the audited person search.
+    if super::super::access::is_personal(word) || super::citizens::parse_name_and_suffix(word).is_some() {
+        return show(&act.viewer, super::citizens::search_page(&act.viewer, word));
+    }
+    super::records::search_page(&console, &act.viewer, word).await
+}
+
+/// Handles `POST /console/filter`: redirects to the table's page with the search term encrypted in the URL.
+pub(in super::super) async fn filter(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
+    let (page, word) = (super::login::safe_return_path(act.fields.get("page")), act.fields.get("find"));
+    if let Err(fault) = super::super::access::refuse_personal(word) {
+        return view::fault(&act.viewer, &fault);
+    }
+    let find = super::super::tables::encrypt_search_term(&console.hub.keys, word);
+    let wishes = [("t", act.fields.get("t").to_owned()), ("find", find)];
+    axum::response::IntoResponse::into_response(axum::response::Redirect::to(&super::super::tables::with_table_params(
+        &page, &wishes,
+    )))
+}

@@ -1,0 +1,200 @@
+//! The work list on the home page: alerts, identity reviews, corrections, disaster reports and dead letters, each with its
+//! deadline.
+
+use std::collections::BTreeMap;
+
+use super::super::super::{
+    Console,
+    i18n::Lang,
+    pages::disasters::{office, unchecked::unchecked},
+    session::Viewer,
+    view::{Cell, Page, division_name, thousands},
+};
+use community::deadlines;
+use db::{Error, Store};
+use disputes::list::Dispute;
+use model::{china::workday, clock};
+use supervision::actions::AlertTask;
+
+/// Number of rows shown in the work list. `MOST` is the number of items loaded for it, except for alerts, which the database
+/// counts.
+pub(super) const SHOWN: usize = 12;
+pub(super) const MOST: i64 = 500;
+
+/// Deadline of an identity review task, in workdays.
+const REVIEW_DAYS: u32 = 10;
+
+/// An item of the work list.
+pub(super) struct ToDo {
+    pub(super) due_on: String,
+    grave: Cell,
+    what: String,
+    about: String,
+    amount: i64,
+    href: String,
+    verb: &'static str,
+}
+
+/// Returns the work list's caption, which mentions the total if not all items are shown.
+pub(super) fn todo_caption(lang: Lang, all: i64) -> String {
+    match (lang, usize::try_from(all).is_ok_and(|all| all > SHOWN)) {
+        (_, false) => lang.t("待办事项（按期限）", "What waits, by its last day").to_owned(),
+        (Lang::Zh, true) => format!("待办事项（{} 件中期限最近的 {SHOWN} 件，其余见各业务页面）", thousands(all)),
+        (Lang::En, true) => format!("What waits: the first {SHOWN} of {}, the others are on their pages", thousands(all)),
+    }
+}
+
+pub(super) fn todo_table(lang: Lang, page: Page, caption: &str, todo: Vec<ToDo>, today: &str) -> Page {
+    let rows = todo.into_iter().take(SHOWN).map(|one| {
+        let late = one.due_on.as_str() <= today;
+        let due = if one.due_on == today { lang.t("今日", "today").to_owned() } else { one.due_on.clone() };
+        let amount = if one.amount == 0 { Cell::number("–") } else { Cell::number(super::super::audit_log::yuan(one.amount)) };
+        vec![
+            one.grave,
+            Cell::link(one.what, one.href.as_str()),
+            one.about.into(),
+            amount,
+            Cell::from(due).with_style(if late { "day bad" } else { "day" }),
+            Cell::link(one.verb, one.href.as_str()),
+        ]
+    });
+    let heads = lang.t("级别|事项|对象|涉及金额（元）|期限|操作", "grave|what|about|yuan|until|do");
+    let none = lang.t("没有待办事项。", "Nothing waits for you.");
+    page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect(), none)
+}
+
+pub(super) async fn soonest(console: &Console, lang: Lang, tasks: &[AlertTask]) -> Result<Vec<ToDo>, Error> {
+    let names = match console.stewardship() {
+        Ok(desk) => desk.index.masked_names(tasks.iter().map(|task| task.person_key.as_str())).await?,
+        Err(_) => BTreeMap::new(),
+    };
+    let todo = |task: &AlertTask| {
+        let name = names.get(&task.person_key).map(|name| format!("{name} · ")).unwrap_or_default();
+        ToDo {
+            due_on: task.due_on.clone(),
+            grave: super::super::alerts::severity_cell(lang, &task.severity),
+            what: console.rule(lang, &task.rule),
+            about: format!("{name}{}", division_name(&task.division)),
+            amount: task.amount,
+            href: format!("/console/alerts/{}", task.id),
+            verb: lang.t("去处理", "Work on it"),
+        }
+    };
+    Ok(tasks.iter().map(todo).collect())
+}
+
+/// Returns the due date of an identity review task opened at `opened_at`.
+fn review_due_date(opened_at: i64) -> String {
+    clock::iso_date(workday::add_workdays(deadlines::day(opened_at), REVIEW_DAYS))
+}
+
+/// Counts the open identity review tasks due on or before the date `by`. They are grouped by their opening day in China time.
+pub(super) async fn reviews_due(store: &Store, division: &str, by: &str) -> Result<i64, Error> {
+    let sql = "SELECT MIN(opened_at), COUNT(*) FROM review_item WHERE state = 'open' AND substr(division, 1, length($1)) = $1 \
+               GROUP BY (opened_at + 28800000) / 86400000";
+    let days = store.read(sql, &[division.into()]).await?;
+    Ok(days.iter().filter(|day| review_due_date(day.int(0)).as_str() <= by).map(|day| day.int(1)).sum())
+}
+
+pub(super) async fn reviews(console: &Console, viewer: &Viewer) -> Result<Vec<ToDo>, Error> {
+    let lang = viewer.lang;
+    let Ok(desk) = console.stewardship() else { return Ok(Vec::new()) };
+    let items = desk.index.oldest_reviews_in(&viewer.division, MOST).await?;
+    let names = desk.index.masked_names(items.iter().map(|item| item.person_key.as_str())).await?;
+    Ok(items
+        .iter()
+        .map(|item| ToDo {
+            due_on: review_due_date(item.opened_at),
+            grave: super::super::alerts::severity_cell(lang, "low"),
+            what: super::super::reviews::reason_label(lang, &item.reason),
+            about: names.get(item.person_key.as_str()).cloned().unwrap_or_default(),
+            amount: 0,
+            href: format!("/console/reviews/{}", item.id),
+            verb: lang.t("去核实", "Look at it"),
+        })
+        .collect())
+}
+
+pub(super) fn dispute(console: &Console, lang: Lang, one: &Dispute) -> ToDo {
+    ToDo {
+        due_on: one.due_on.clone(),
+        grave: super::super::alerts::severity_cell(lang, "medium"),
+        what: lang.t("数据更正", "A correction").to_owned(),
+        about: console.system(lang, &one.system),
+        amount: 0,
+        href: format!("/console/disputes/{}", one.id),
+        verb: lang.t("去处理", "Work on it"),
+    }
+}
+
+/// Returns one work item per disaster with reports awaiting this office's review. Their deadlines are in hours, so they are
+/// always due today.
+pub(super) async fn disasters(store: &Store, viewer: &Viewer, today: &str) -> Result<Vec<ToDo>, Error> {
+    let lang = viewer.lang;
+    let waits = unchecked(store, lang, &office(viewer)).await?;
+    Ok(waits
+        .into_iter()
+        .map(|one| ToDo {
+            due_on: today.to_owned(),
+            grave: super::super::alerts::severity_cell(lang, "high"),
+            what: match lang {
+                Lang::Zh => format!("灾情报告待审核 {} 份", thousands(one.reports)),
+                Lang::En => format!("Disaster reports to check: {}", thousands(one.reports)),
+            },
+            about: one.hazard,
+            amount: 0,
+            href: format!("/console/disasters/{}#reports", one.event),
+            verb: lang.t("去审核", "Check them"),
+        })
+        .collect())
+}
+
+/// Returns one work item per group of dead letters, due one workday after its first failure.
+pub(super) async fn failures(console: &Console, viewer: &Viewer) -> Result<Vec<ToDo>, Error> {
+    let lang = viewer.lang;
+    let groups = console.failures(&viewer.division).await?;
+    let waits = groups.into_iter().filter(|group| matches!(group.state.as_str(), "parked" | "rejected"));
+    Ok(waits
+        .map(|group| ToDo {
+            due_on: clock::iso_date(workday::add_workdays(deadlines::day(group.first), 1)),
+            grave: super::super::alerts::severity_cell(lang, "medium"),
+            what: super::super::super::error_text::title(lang, &group.code),
+            about: match group.subscription.is_empty() {
+                true => console.system(lang, &group.system),
+                false => console.receiver(lang, &group.subscription),
+            },
+            amount: 0,
+            href: super::super::failures::address(&group, Some(viewer.division.as_str()).filter(|digits| !digits.is_empty())),
+            verb: lang.t("去处理", "Work on it"),
+        })
+        .collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use db::Arg;
+
+    /// Twelve rows passed for all that waits.
+    #[test]
+    fn the_list_of_work_says_when_there_is_more() {
+        assert_eq!(todo_caption(Lang::Zh, 12), "待办事项（按期限）");
+        assert!(todo_caption(Lang::Zh, 13).contains("13 件中期限最近的 12 件"));
+    }
+
+    /// However many were late, the desk counted 500 at most.
+    #[tokio::test]
+    async fn all_questions_that_are_due_are_counted() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \
+                   closed_at, division) SELECT value ->> 0, '', 'open', '', '', '', '', '', '', $2, 0, '220105' FROM {rows}";
+        let tuesday = clock::beginning_of("2017-07-04").unwrap();
+        for (at, count) in [(tuesday - 1, MOST + 1), (tuesday, 1)] {
+            store.write(sql, &[Arg::rows((0..count).map(|one| format!("{at}-{one}"))), Arg::Int(at)]).await.unwrap();
+        }
+        for (division, by, late) in [("2201", "2017-07-17", MOST + 1), ("", "2017-07-18", MOST + 2), ("2202", "2017-07-18", 0)] {
+            assert_eq!(reviews_due(&store, division, by).await.unwrap(), late, "{division} {by}");
+        }
+    }
+}

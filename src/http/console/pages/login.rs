@@ -1,0 +1,223 @@
+//! Login, logout, language selection and static assets.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{RawQuery, Request, State},
+    http::{HeaderMap, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+
+use super::super::{
+    Console, account,
+    form::{Fields, SubmittedForm, foreign_form_error, is_same_origin, normalize_input},
+    guard::{cookie, drops_cookies, secure},
+    i18n::Lang,
+    login_log, password,
+    session::{self, COOKIE, LANGUAGE, LIFE_SECONDS, Viewer},
+    view::{Button, Form, Input, Page, Part, fault, render},
+};
+use errors::Fault;
+use model::china::text::compact_upper;
+use sources::http_push::body::read_limited;
+
+/// Handles `GET /console/login?page=/console/…`: shows the login form.
+pub(in super::super) async fn page(State(console): State<Arc<Console>>, request: Request) -> Response {
+    let (parts, _) = request.into_parts();
+    let viewer = Viewer::anonymous(&parts);
+    let fields = Fields::parse(parts.uri.query().unwrap_or_default().as_bytes());
+    let provider = console.provider.is_some();
+    let none = !provider && !account::any_active(&console.hub.store).await.unwrap_or(true);
+    let mut page = login_page(viewer.lang, &safe_return_path(fields.get("page")), provider, none, false);
+    if fields.non_empty("lost").is_some() {
+        let text = viewer.lang.t(
+            "登录已失效，刚才提交的内容没有保存。请重新登录后再次提交。",
+            "The session has ended, and what you sent was not taken. Log in and send it again.",
+        );
+        page.parts.insert(0, Part::Note { look: "bad", text: text.to_owned() });
+    }
+    if drops_cookies(&parts.headers) {
+        let text = viewer.lang.t(
+            "当前地址未加密（http://），浏览器无法保持登录。请改用以 https:// 开头的地址；如没有，请系统管理员配置带 TLS 的反向代理。",
+            "This address is not encrypted (http://), so the browser keeps no session. Use the one with https://, or ask the administrator for a reverse proxy with TLS.",
+        );
+        page.parts.insert(0, Part::Note { look: "bad", text: text.to_owned() });
+    }
+    render(&viewer, &page, StatusCode::OK)
+}
+
+/// Builds the login page. `then` is the page to open afterwards. The flags add the OIDC link, the notice that no account
+/// exists, and the failed login notice.
+fn login_page(lang: Lang, then: &str, provider: bool, none: bool, refused: bool) -> Page {
+    let mut page = Page::new(lang.t("登录", "Log in"));
+    if provider {
+        let href =
+            format!("/console/login/oidc?page={}", url::form_urlencoded::byte_serialize(then.as_bytes()).collect::<String>());
+        page = page
+            .with(Part::Link {
+                text: lang.t("统一身份认证登录", "Log in with the department's account").to_owned(), href
+            });
+    }
+    if none {
+        let text = lang.t(
+            "还没有账号。请系统管理员在服务器上建立第一个账号",
+            "There are no accounts yet. On the machine of the hub: civilhub console user add <name> --role administrator --division 220000",
+        );
+        page = page.note("", text);
+    }
+    if refused {
+        let text =
+            lang.t("用户名、密码或验证码不正确，或账号已锁定", "Name, password or code are not right, or the account is locked");
+        page = page.note("bad", text);
+    }
+    let line = |name, label: &str, kind, fill| Input::Line {
+        name,
+        label: label.to_owned(),
+        value: String::new(),
+        kind,
+        fill,
+        needed: true,
+    };
+    let inputs = vec![
+        Input::hidden("page", then),
+        line("name", lang.t("用户名", "Name"), "text", "username"),
+        line("password", lang.t("密码", "Password"), "password", "current-password"),
+        line("code", lang.t("验证码（六位）", "Code (six digits)"), "text", "one-time-code"),
+    ];
+    let buttons = vec![Button { name: "", value: "", label: lang.t("登录", "Log in").to_owned() }];
+    let caption = lang.t("本系统账号", "Account of the hub").to_owned();
+    page.with(Part::Form(Form { caption, action: "/console/login".to_owned(), method: "post", inputs, buttons }))
+}
+
+/// Handles `POST /console/login`: logs in with password and TOTP code.
+pub(in super::super) async fn enter(State(console): State<Arc<Console>>, request: Request) -> Response {
+    let (parts, body) = request.into_parts();
+    let viewer = Viewer::anonymous(&parts);
+    if !is_same_origin(&parts.headers) {
+        return fault(&viewer, &foreign_form_error());
+    }
+    let Ok(bytes) = read_limited(body, super::MAX_FORM_BYTES).await else { return fault(&viewer, &foreign_form_error()) };
+    let fields = Fields::parse(&bytes);
+    let then = safe_return_path(fields.get("page"));
+    match attempt(&console, &fields).await {
+        Ok(word) => session_redirect(secure(&parts.headers, false), &word, &then),
+        Err(found) if found.code == super::super::LOGIN => {
+            render(&viewer, &login_page(viewer.lang, &then, console.provider.is_some(), false, true), StatusCode::UNAUTHORIZED)
+        }
+        Err(found) => fault(&viewer, &found),
+    }
+}
+
+/// Verifies the submitted credentials and returns the token of the new session.
+async fn attempt(console: &Console, fields: &Fields) -> Result<String, Fault> {
+    console.admit_login()?;
+    let secret = fields.get("password");
+    let turn = console.trying.acquire().await;
+    let secret = if secret.chars().count() > password::LONGEST { "" } else { secret };
+    // Authenticator apps show the code in two groups, and a Chinese keyboard may type full-width digits.
+    let code = compact_upper(fields.get("code"), 6);
+    let name = normalize_input(fields.get("name"));
+    let proven = account::login(&console.hub.store, &console.hub.keys, &name, secret, &code).await?;
+    drop(turn);
+    account::start_session(&console.hub.store, &console.hub.keys, &name, &proven).await
+}
+
+/// Builds the response that sets the session cookie and redirects to `then`.
+pub(super) fn session_redirect(secure: &str, word: &str, then: &str) -> Response {
+    let cookie = format!("{COOKIE}={word}; Path=/console; HttpOnly; SameSite=Lax; Max-Age={LIFE_SECONDS}{secure}");
+    (StatusCode::SEE_OTHER, [(header::SET_COOKIE, cookie), (header::LOCATION, then.to_owned())]).into_response()
+}
+
+/// Handles `POST /console/logout`: ends the session, and the OIDC provider's session if there is one.
+pub(in super::super) async fn leave(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
+    let token = match session::end(&console.hub.store, &act.viewer.session).await {
+        Ok(token) => token,
+        Err(error) => return fault(&act.viewer, &error.fault()),
+    };
+    // Continue despite an audit failure: the session is gone, the form cannot be resubmitted, and the provider's session must
+    // still end.
+    if let Err(found) = login_log::record_session(&console.hub.store, &console.hub.keys, &act.viewer.name, login_log::LEFT).await
+    {
+        tracing::error!(code = %found.code, "a logout has no row in the audit log");
+    }
+    let gone = format!("{COOKIE}=; Path=/console; HttpOnly; SameSite=Lax; Max-Age=0");
+    let onward = match (&console.provider, token) {
+        (Some(provider), Some(token)) => super::oidc::provider_logout_url(&console, provider, &token).await,
+        _ => None,
+    };
+    let Some(onward) = onward else {
+        return (StatusCode::SEE_OTHER, [(header::SET_COOKIE, gone), (header::LOCATION, "/console/login".to_owned())])
+            .into_response();
+    };
+    // The CSP forbids a form to redirect to another host, so return a page that forwards there.
+    let (viewer, lang) = (Viewer { name: String::new(), ..act.viewer }, act.viewer.lang);
+    let text = lang.t("继续退出统一身份认证", "Log out there too");
+    let mut page = Page::new(lang.t("已退出", "Logged out")).with(Part::Link { text: text.to_owned(), href: onward.clone() });
+    page.onward = Some(onward);
+    ([(header::SET_COOKIE, gone)], render(&viewer, &page, StatusCode::OK)).into_response()
+}
+
+/// Handles `GET /console/language?to=en&back=/console/…`: sets the language cookie.
+pub(in super::super) async fn language(headers: HeaderMap, RawQuery(query): RawQuery) -> Response {
+    let fields = Fields::parse(query.unwrap_or_default().as_bytes());
+    let now = cookie(&headers, LANGUAGE).and_then(Lang::parse).unwrap_or_default();
+    let lang = Lang::parse(fields.get("to")).unwrap_or(now);
+    let set = format!("{LANGUAGE}={}; Path=/console; SameSite=Lax; Max-Age=31536000{}", lang.code(), secure(&headers, false));
+    (StatusCode::SEE_OTHER, [(header::SET_COOKIE, set), (header::LOCATION, safe_return_path(fields.get("back")))]).into_response()
+}
+
+/// Returns `path` if it is a console page, and otherwise `/console`. This prevents open redirects.
+pub(super) fn safe_return_path(path: &str) -> String {
+    let own = path == "/console" || ["/console/", "/console?"].iter().any(|start| path.starts_with(start));
+    let plain = path.bytes().all(|byte| byte.is_ascii_graphic()) && !path.contains('\\') && !path.contains("//");
+    if own && plain { path.to_owned() } else { "/console".to_owned() }
+}
+
+/// Handles `GET /console/style.css`: serves the embedded stylesheet.
+pub(in super::super) async fn style() -> Response {
+    cached_asset("text/css; charset=utf-8", include_str!("../style.css"))
+}
+
+/// Handles `GET /console/icon.svg`: serves the embedded icon.
+pub(in super::super) async fn icon() -> Response {
+    cached_asset("image/svg+xml", include_str!("../icon.svg"))
+}
+
+fn cached_asset(kind: &'static str, text: &'static str) -> Response {
+    ([(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "public, max-age=3600")], text).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The browser of the suite is a new one, and took what those of county offices drop. This knows the usual suspects, not all of CSS.
+    #[test]
+    fn the_style_sheet_has_nothing_known_to_be_newer_than_chromium_86_or_firefox_78() {
+        let sheet = include_str!("../style.css");
+        let rules = [":is(", ":where(", ":has(", "&", "@layer", "@container", "width <", "width >"];
+        let alignments = ["items: start", "items: end", "content: start", "content: end", "self: start", "self: end"];
+        let values = ["inset:", "-inline:", "-block:", "aspect-ratio", "subgrid", "dvh", "color-mix(", "oklch("];
+        for newer in rules.into_iter().chain(alignments).chain(values) {
+            assert!(!sheet.contains(newer), "{newer}");
+        }
+    }
+
+    #[test]
+    fn the_switch_of_language_leads_nowhere_else() {
+        for path in ["/console", "/console/records?q=a%20b", "/console?again=10"] {
+            assert_eq!(safe_return_path(path), path);
+        }
+        for path in [
+            "",
+            "//evil.example",
+            "https://evil.example",
+            "/consoles",
+            "/console/\r\nX: y",
+            "/console//evil.example",
+            "/console/\\evil",
+        ] {
+            assert_eq!(safe_return_path(path), "/console", "{path}");
+        }
+    }
+}

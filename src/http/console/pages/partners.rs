@@ -1,0 +1,106 @@
+//! The list of receivers, with their transports and status.
+
+pub(super) mod detail;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use axum::{extract::State, response::Response};
+
+use super::super::{
+    Console, health,
+    i18n::Lang,
+    names,
+    pickup_status::PickupStatus,
+    session::Viewer,
+    view::{Cell, Page, format_timestamp, show},
+};
+use errors::Fault;
+use model::{
+    agreements::partner::{Endpoint, Partner},
+    clock,
+};
+
+/// Number of days before an agreement or key expires from which it is highlighted.
+const SOON_DAYS: i64 = 30;
+
+/// Handles `GET /console/partners`: lists all partners.
+pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
+    show(&viewer, all(&console, viewer.lang).await)
+}
+
+async fn all(console: &Console, lang: Lang) -> Result<Page, Fault> {
+    let (now, today) = (clock::millis(), clock::today());
+    let glance = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
+    let sql = "SELECT partner, COUNT(*) FROM partner_key WHERE valid_to = 0 OR valid_to > $1 GROUP BY partner";
+    let keys = console.hub.store.read(sql, &[now.into()]).await.map_err(|error| error.fault())?;
+    let keys: BTreeMap<String, i64> = keys.iter().map(|row| (row.text(0), row.int(1))).collect();
+    let row = |partner: &Partner| {
+        let ends = partner.agreements.iter().map(|one| one.days_left(today)).min();
+        vec![
+            Cell::health(lang, health::receiver(lang, partner, &glance).health),
+            Cell::link(lang.t(&partner.name, &partner.slug), format!("/console/partners/{}", partner.slug)),
+            endpoint(lang, partner.endpoint()).into(),
+            pickup_text(lang, partner, glance.fetch.get(&partner.slug)).into(),
+            Cell::number(limit(lang, partner.rate_per_second.map(u32::from))),
+            Cell::number(partner.requests_per_second),
+            Cell::number(keys.get(&partner.slug).copied().unwrap_or_default()),
+            Cell::number(partner.agreements.len()),
+            ends.map_or_else(|| Cell::number("–"), days),
+        ]
+    };
+    let heads = lang.t(
+        "状态|名称|方式|领取情况|每秒推送上限|每秒请求上限|有效密钥|共享协议|最早到期（天）",
+        "state|name|transport|fetched|deliveries/s|requests/s|valid keys|agreements|first end, days",
+    );
+    let rows = console.hub.agreements.partners().iter().map(row).collect();
+    let mut page = Page::new(lang.t("对接单位", "Partners"));
+    page.counted = format_timestamp(glance.at);
+    Ok(page.table(lang.t("对接单位", "Partners"), &heads.split('|').collect::<Vec<_>>(), rows))
+}
+
+/// Describes a partner's pickup status. Lake and webhook deliveries count as received on delivery.
+fn pickup_text(lang: Lang, partner: &Partner, fetch: Option<&PickupStatus>) -> String {
+    match (partner.endpoint(), fetch) {
+        (_, Some(fetch)) => fetch.text(lang),
+        (Endpoint::Lake | Endpoint::Webhook, None) => lang.t("推送即接收", "received when it is delivered").to_owned(),
+        (_, None) => lang.t("尚无数据", "nothing yet").to_owned(),
+    }
+}
+
+fn endpoint(lang: Lang, endpoint: Endpoint) -> &'static str {
+    let zh = match endpoint {
+        Endpoint::Lake => "大数据平台",
+        Endpoint::Webhook => "推送",
+        Endpoint::Mailbox => "对方领取",
+        Endpoint::Files => "文件",
+        Endpoint::None => "未配置地址",
+    };
+    lang.t(zh, endpoint.as_str())
+}
+
+fn limit(lang: Lang, rate: Option<u32>) -> String {
+    rate.map_or_else(|| lang.t("不限", "no limit").to_owned(), |rate| rate.to_string())
+}
+
+fn days(left: i64) -> Cell {
+    Cell::count(left).with_style(if left < SOON_DAYS { "number bad" } else { "number" })
+}
+
+/// Formats an agreement's fields for display, from pairs of dotted path and masking form.
+pub(super) fn fields<'a>(
+    console: &Console,
+    lang: Lang,
+    dataset: &str,
+    listed: impl Iterator<Item = (&'a str, &'a str)>,
+) -> String {
+    let schema = console.hub.registry.latest(&dataset.into());
+    let field = |path: &str| match lang {
+        Lang::Zh => {
+            let dotted = |pointer: &str| pointer.trim_start_matches('/').replace("/*/", ".").replace('/', ".");
+            let known = schema.and_then(|schema| schema.fields.iter().find(|field| dotted(&field.pointer) == path));
+            known.map_or_else(|| "其他字段".to_owned(), |field| super::record_trace::name(lang, schema, &field.pointer))
+        }
+        Lang::En => path.to_owned(),
+    };
+    listed.map(|(path, form)| format!("{}（{}）", field(path), names::form(lang, form))).collect::<Vec<_>>().join("、")
+}

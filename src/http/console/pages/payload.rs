@@ -1,0 +1,193 @@
+//! Loads the payloads that the hub still holds for one version of a record:
+//! - the version itself, if it is the latest
+//! - its dead letters, and the copies that each receiver would get of them
+//! - the fields stored for supervision rules
+//! - the delivered copies
+
+use serde_json::Value;
+
+use super::super::{Console, i18n::Lang};
+use db::{Error, Row, sealed};
+use ledger::trace::TraceStep;
+use model::{
+    clock,
+    event::{Event, object_of, without_groups},
+};
+use versions::{copies::DeliveryTable, facts::past, latest};
+
+/// Maximum number of dead letters per record whose bodies are shown.
+const MOST: i64 = 20;
+
+/// Whether a payload is the source's data or a receiver's copy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum PayloadSide {
+    /// The data as the source sent it.
+    Before,
+    /// The copy for the receiver with this slug.
+    After(String),
+}
+
+/// One stored body of a record.
+pub(super) struct Payload {
+    pub side: PayloadSide,
+    /// The evidence reference (`proof`) of the trace step that this payload belongs to.
+    pub step: String,
+    /// Whether the copy was actually delivered.
+    delivered: bool,
+    bytes: Vec<u8>,
+    is_event: bool,
+    /// False if this is only the subset stored for supervision rules. The source may then have sent more fields.
+    pub whole: bool,
+}
+
+impl Payload {
+    pub fn title(&self, console: &Console, lang: Lang) -> String {
+        match (&self.side, self.delivered) {
+            (PayloadSide::Before, _) if self.whole => lang.t("来源系统报送的内容", "Before: what the source said").to_owned(),
+            (PayloadSide::Before, _) => lang.t("为监管规则保留的字段", "Before: fields kept for the rules").to_owned(),
+            (PayloadSide::After(receiver), true) => {
+                format!("{} {}", lang.t("已推送给", "After: delivered to"), console.receiver(lang, receiver))
+            }
+            (PayloadSide::After(receiver), false) => {
+                format!("{} {}", lang.t("将推送给", "After: would go to"), console.receiver(lang, receiver))
+            }
+        }
+    }
+
+    /// Formats the payload as JSON, with all values masked unless `plain` is set. `stated` lists the field names that the
+    /// adapter declares.
+    pub fn text(&self, plain: bool, stated: &[String]) -> String {
+        let value = if plain {
+            serde_json::from_slice(&self.bytes).ok()
+        } else {
+            Some(dead_letters::masked(&self.bytes, self.is_event, stated))
+        };
+        match value {
+            Some(value) => serde_json::to_string_pretty::<Value>(&value).unwrap_or_default(),
+            None => String::from_utf8_lossy(&self.bytes).into_owned(),
+        }
+    }
+
+    /// Returns the ID of the event under which the source's data is stored. For a duplicate, this is the original event.
+    pub fn stored_event_id(&self) -> Option<String> {
+        let body: Value =
+            serde_json::from_slice(&self.bytes).ok().filter(|_| self.is_event && self.side == PayloadSide::Before)?;
+        body["id"].as_str().map(str::to_owned)
+    }
+
+    /// Returns the record without its event envelope.
+    pub fn record(&self) -> Value {
+        let mut body: Value = serde_json::from_slice(&self.bytes).unwrap_or_default();
+        let record = body.pointer_mut("/data/record").filter(|_| self.is_event).map(Value::take);
+        record.unwrap_or(body)
+    }
+}
+
+/// Loads all payloads held for an event, with the source's data first.
+pub(super) async fn held(console: &Console, event: &str, object: &str, steps: &[TraceStep]) -> Result<Vec<Payload>, Error> {
+    let (store, keys) = (&console.hub.store, &console.hub.keys);
+    let mut held = Vec::new();
+    let sql = "SELECT id, stage, subscription, code, body FROM dead WHERE event_id = $1 ORDER BY place LIMIT $2";
+    for row in store.read(sql, &[event.into(), MOST.into()]).await? {
+        let Some(bytes) = keys.open(&row.text(4)) else { continue };
+        held.extend(dead_letter_payloads(console, &row, bytes));
+    }
+    let received = steps.iter().find(|step| step.what == "received").map(|step| step.proof.clone()).unwrap_or_default();
+    let object = &if object.is_empty() { derive_object_id(console, event, steps).await? } else { object.to_owned() };
+    // A duplicate's record is stored under the event that came first.
+    let sql = "SELECT event_id FROM fence WHERE object_id = $1 AND event_id = $2";
+    let is_last = !store.read(sql, &[object.as_str().into(), event.into()]).await?.is_empty();
+    let latest = latest::of(store, keys, std::slice::from_ref(object)).await?;
+    let latest = latest.into_iter().filter(|latest| is_last || latest.id.as_str() == event);
+    held.extend(latest.map(|latest| Payload {
+        side: PayloadSide::Before,
+        step: received.clone(),
+        delivered: false,
+        bytes: latest.to_bytes(),
+        is_event: true,
+        whole: true,
+    }));
+    let sql = "SELECT body FROM fact WHERE object_id = $1 AND event_id = $2";
+    for row in store.read(sql, &[object.as_str().into(), event.into()]).await? {
+        let bytes = sealed::json(keys, row.str(0)).ok().map(|body| past::without_history(body).to_string().into_bytes());
+        held.extend(bytes.map(|bytes| Payload {
+            side: PayloadSide::Before,
+            step: received.clone(),
+            delivered: false,
+            bytes,
+            is_event: false,
+            whole: false,
+        }));
+    }
+    held.extend(delivered(console, steps).await?);
+    // The full source event comes before the subset stored for rules.
+    held.sort_by_key(|payload| (payload.side != PayloadSide::Before, !payload.is_event));
+    Ok(held)
+}
+
+/// Returns the notice to show if a record has more dead letters than [`held`] loads.
+pub(super) fn left_out(lang: Lang, steps: &[TraceStep]) -> Option<String> {
+    let all = i64::try_from(steps.iter().filter(|step| step.proof.starts_with("dead ")).count()).unwrap_or(i64::MAX);
+    (all > MOST).then(|| match lang {
+        Lang::Zh => format!("这条记录有 {all} 条异常数据，本页只显示最早 {MOST} 条的内容，其余见“交换异常”。"),
+        Lang::En => {
+            format!("Of its {all} dead letters the first {MOST} are shown with their bodies; the page of failures has all.")
+        }
+    })
+}
+
+/// Derives a record's object ID from its `received` ledger entry.
+async fn derive_object_id(console: &Console, event: &str, steps: &[TraceStep]) -> Result<String, Error> {
+    let Some(step) = steps.iter().find(|step| step.what == "received") else { return Ok(String::new()) };
+    let subject = without_groups(step.detail["subject"].as_str().unwrap_or_default());
+    let said = [[event, step.system.as_str(), step.dataset.as_str(), subject.as_str()]];
+    let schema = console.hub.object_schemas(&said).await?.pop().unwrap_or_default();
+    Ok(object_of(event, &format!("/systems/{}", step.system), &schema, &subject))
+}
+
+/// Builds the payloads of a dead letter: its body and, if it failed in routing, the copy that each receiver would get.
+fn dead_letter_payloads(console: &Console, row: &Row, bytes: Vec<u8>) -> Vec<Payload> {
+    let [id, stage, subscription, code] = [0, 1, 2, 3].map(|column| row.text(column));
+    let is_event = dead_letters::is_event(&code, &stage);
+    let step = format!("dead {id}");
+    let parsed = serde_json::from_slice::<Event>(&bytes).ok().filter(|_| stage == "route");
+    let copies = parsed.iter().flat_map(|event| console.hub.agreements.outgoing(event, clock::today()));
+    let after = copies.map(|copy| Payload {
+        side: PayloadSide::After(copy.subscription.to_string()),
+        step: step.clone(),
+        delivered: false,
+        bytes: copy.event.to_bytes(),
+        is_event: true,
+        whole: true,
+    });
+    let after: Vec<Payload> = after.collect();
+    let side = if stage == "deliver" { PayloadSide::After(subscription) } else { PayloadSide::Before };
+    std::iter::once(Payload { side, step: step.clone(), delivered: false, bytes, is_event, whole: true }).chain(after).collect()
+}
+
+/// Loads the delivered copies that are still stored.
+async fn delivered(console: &Console, steps: &[TraceStep]) -> Result<Vec<Payload>, Error> {
+    let (store, keys) = (&console.hub.store, &console.hub.keys);
+    let ids: Vec<&str> = steps.iter().filter_map(|step| step.detail["delivery"].as_str()).collect();
+    let mut copies = DeliveryTable::Mailbox.read(store, keys, &ids).await?;
+    copies.extend(DeliveryTable::Sent.read(store, keys, &ids).await?);
+    let payload = |step: &TraceStep| {
+        let side = PayloadSide::After(step.detail["subscription"].as_str()?.to_owned());
+        let bytes = copies.remove(step.detail["delivery"].as_str()?)?;
+        Some(Payload { side, step: step.proof.clone(), delivered: true, bytes, is_event: true, whole: true })
+    };
+    Ok(steps.iter().filter_map(payload).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bodies_that_are_left_out_are_told_of() {
+        let [what, proof, system, dataset] = ["dead letter, parked", "dead 1", "", ""].map(str::to_owned);
+        let steps = vec![TraceStep { at: 0, what, proof, system, dataset, detail: Value::Null }; 21];
+        assert!(left_out(Lang::En, &steps[1..]).is_none());
+        assert!(left_out(Lang::En, &steps).is_some_and(|text| text.contains("21")));
+    }
+}

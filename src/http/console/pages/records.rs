@@ -1,0 +1,222 @@
+//! Search for a record by its source key, and for other items by their number.
+
+mod by_number;
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{RawQuery, State},
+    response::{IntoResponse, Redirect, Response},
+};
+
+use super::{
+    super::{
+        Console,
+        access::{is_personal, personal_search_error},
+        form::{Fields, SubmittedForm, normalize_input},
+        i18n::{Lang, localized_term},
+        search::Hit,
+        session::Viewer,
+        view::{self, Cell, Form, Input, Page, division_name, format_timestamp, show},
+    },
+    citizens::{in_scope, keys_of},
+    record_trace::load_visible_trace,
+};
+use auth::role::Permission;
+use by_number::NumberMatch;
+use db::{Error, Store};
+use ledger::{receipt, trace};
+use model::event::stored_id;
+
+/// Handles `GET /console/records`: shows the search form. `?q=…` is still supported for bookmarks.
+pub(in super::super) async fn find(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
+    let fields = Fields::parse(query.unwrap_or_default().as_bytes());
+    if is_personal(fields.get("q")) {
+        // Redirect to remove the personal value from the address bar.
+        return Redirect::to("/console/records?refused=1").into_response();
+    }
+    if fields.non_empty("refused").is_some() {
+        return view::fault(&viewer, &personal_search_error());
+    }
+    search_page(&console, &viewer, fields.get("q")).await
+}
+
+/// Handles `POST /console/records`: runs a search. POST keeps the search term out of URLs.
+pub(in super::super) async fn search(State(console): State<Arc<Console>>, act: SubmittedForm) -> Response {
+    search_page(&console, &act.viewer, act.fields.get("q")).await
+}
+
+pub(super) async fn search_page(console: &Console, viewer: &Viewer, key: &str) -> Response {
+    let lang = viewer.lang;
+    let label = lang.t("案件编号、业务编号或其他编号", "Number of a case, key of a system, or another number");
+    let inputs = vec![Input::line("q", label, if is_personal(key) { "" } else { key })];
+    let form = Form::post(lang.t("查找", "Find"), "/console/records".to_owned(), inputs, lang.t("查找", "Find"));
+    let mut page = Page::new(lang.t("数据记录", "Records")).with(form);
+    if key.is_empty() {
+        let newest = console.newest(viewer).await.map(|hits| {
+            let rows = hits.iter().map(|hit| row(console, lang, hit)).collect();
+            let none = match viewer.division.is_empty() {
+                true => lang.t("还没有记录。", "There are no records yet."),
+                false => lang.t(
+                    "全省最近的记录中没有本区划的，请按编号查找。",
+                    "None of the province's newest is of this division: look for a number.",
+                ),
+            };
+            let caption = lang.t("最近的记录（其余的请按编号查找）", "The newest; others are found by their number");
+            page.table_or(caption, &heads(lang), rows, none)
+        });
+        return show(viewer, newest.map_err(|error| error.fault()));
+    }
+    let (hits, is_cut) = match console.find(viewer, key).await {
+        Ok(found) => found,
+        Err(fault) => return view::fault(viewer, &fault),
+    };
+    let number = normalize_input(key);
+    let others = match others(console, viewer, &number).await {
+        Ok(found) => found,
+        Err(error) => return view::fault(viewer, &error.fault()),
+    };
+    if hits.is_empty()
+        && others.is_empty()
+        && let Ok(Some(event)) = by_id(&console.hub.store, viewer, stored_id(&number)).await
+    {
+        return Redirect::to(&format!("/console/records/{event}")).into_response();
+    }
+    let none = lang.t(
+        "没有找到。编号须完整，不按部分匹配；也可能属于其他行政区划。",
+        "Nothing was found. Numbers are matched whole, never in part; or it lies in another division.",
+    );
+    if !others.is_empty() {
+        let rows = others.iter().map(|one| one.row(lang)).collect();
+        page = page.table(lang.t("此编号的事项", "What has this number"), &NumberMatch::heads(lang), rows);
+    }
+    if !hits.is_empty() || others.is_empty() {
+        let rows = hits.iter().map(|hit| row(console, lang, hit)).collect();
+        page = page.table_or(lang.t("结果", "Found"), &heads(lang), rows, none);
+    }
+    show(viewer, Ok(page.note_limit_if(lang, is_cut)))
+}
+
+/// Finds items other than records that have this number. No personal data is shown here, and the citizen file writes its own
+/// audit entry.
+async fn others(console: &Console, viewer: &Viewer, number: &str) -> Result<Vec<NumberMatch>, Error> {
+    let store = &console.hub.store;
+    let mut found = by_number::find(store, viewer, number).await?;
+    let sql = "SELECT person_key FROM person WHERE person_key = $1";
+    if !viewer.may(Permission::Unmask) || store.read(sql, &[number.into()]).await?.is_empty() {
+        return Ok(found);
+    }
+    let keys = keys_of(store, number).await?;
+    if in_scope(console, viewer, &keys).await? {
+        let kind = viewer.lang.t("服务对象档案", "file of a person");
+        found.push(NumberMatch { kind, division: String::new(), href: format!("/console/citizens?key={number}") });
+    }
+    Ok(found)
+}
+
+/// Resolves an event, dead letter or delivery ID to its event ID. Returns `None` if the viewer may not open that record.
+async fn by_id(store: &Store, viewer: &Viewer, id: &str) -> Result<Option<String>, Error> {
+    let event = match trace::by_index(store, id).await? {
+        None => receipt::event_of(store, &[id.to_owned()]).await?,
+        found => found,
+    };
+    let Some(event) = event else { return Ok(None) };
+    let opens = Box::pin(load_visible_trace(store, viewer, &event)).await?.is_some();
+    Ok(opens.then_some(event))
+}
+
+fn heads(lang: Lang) -> Vec<&'static str> {
+    lang.t(
+        "业务编号|数据集|来源系统|行政区划|最新状态|时间|记录",
+        "key of the source|dataset|system|division|last step|at|record",
+    )
+    .split('|')
+    .collect()
+}
+
+fn row(console: &Console, lang: Lang, hit: &Hit) -> Vec<Cell> {
+    let link = format!("/console/records/{}?object={}", hit.event_id, hit.object_id);
+    let here = if hit.division.is_empty() { String::new() } else { division_name(&hit.division) };
+    vec![
+        hit.subject.as_str().into(),
+        console.dataset(lang, &hit.dataset).into(),
+        console.system(lang, &hit.system).into(),
+        here.into(),
+        localized_term(lang, &hit.last).into(),
+        format_timestamp(hit.at).into(),
+        Cell::link(lang.t("查看", &hit.event_id), link),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use ledger::{Entry, Kind, chain};
+    use settings::keys::Keys;
+
+    /// The id that a partner quotes found nothing, and that of another county led to a page that is not there.
+    #[tokio::test]
+    async fn a_delivery_leads_to_its_record_within_the_division() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
+        let mut tx = store.begin().await.unwrap();
+        for (name, kind, body) in [
+            ("router.0", Kind::Received, json!({ "division": "220102000000" })),
+            ("deliver.bank", Kind::Delivered, json!({ "delivery": "d1" })),
+        ] {
+            let [event_id, system, bookdate, dataset] = ["e1", "funeral", "2017-07-03", "funeral-record"].map(str::to_owned);
+            chain::append_shared(&keys.ledger, &mut tx, name, &[Entry { kind, event_id, system, bookdate, dataset, body }])
+                .await
+                .unwrap();
+        }
+        tx.commit().await.unwrap();
+        store
+            .write("INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ('d1', 'bank', 1, '')", &[])
+            .await
+            .unwrap();
+        let nobody = Viewer::anonymous(&axum::http::Request::new(()).into_parts().0);
+        for (division, id, event) in [
+            ("", "d1", Some("e1")),
+            ("220102", "d1", Some("e1")),
+            ("220104", "d1", None),
+            ("220104", "e1", None),
+            ("", "d", None),
+        ] {
+            let viewer = Viewer { division: division.to_owned(), ..nobody.clone() };
+            assert_eq!(by_id(&store, &viewer, id).await.unwrap().as_deref(), event, "{division} {id}");
+        }
+    }
+
+    /// With the key of a person every viewer of the province read who had opened that file, and why.
+    #[tokio::test]
+    async fn what_else_the_ledger_knows_is_no_record() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
+        let rows = [
+            ("person", Kind::Seen, false),
+            ("alert", Kind::Decided, false),
+            ("request", Kind::Asked, false),
+            ("query", Kind::Replayed, false),
+            ("paper", Kind::Authorised, false),
+            ("record", Kind::Seen, true),
+            ("record", Kind::Received, true),
+            ("row", Kind::Rejected, true),
+            ("told", Kind::Delivered, true),
+            ("given-up", Kind::Discarded, true),
+        ];
+        let entries = rows.map(|(id, kind, _)| {
+            let [event_id, system, bookdate, dataset] = [id, "funeral", "2017-07-03", "person"].map(str::to_owned);
+            Entry { kind, event_id, system, bookdate, dataset, body: json!({}) }
+        });
+        let mut tx = store.begin().await.unwrap();
+        chain::append_shared(&keys.ledger, &mut tx, "console", &entries).await.unwrap();
+        tx.commit().await.unwrap();
+        let viewer = Viewer { division: String::new(), ..Viewer::anonymous(&axum::http::Request::new(()).into_parts().0) };
+        for (id, _, is_record) in rows {
+            assert_eq!(load_visible_trace(&store, &viewer, id).await.unwrap().is_some(), is_record, "{id}");
+            assert_eq!(by_id(&store, &viewer, id).await.unwrap().is_some(), is_record, "{id}");
+        }
+    }
+}

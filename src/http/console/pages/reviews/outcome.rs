@@ -1,0 +1,49 @@
+//! Reads the outcome of a review task from the ledger. After a merge the task has the same key on both sides, and only the
+//! ledger shows that it concerned two persons.
+
+use serde_json::Value;
+
+use super::super::{
+    super::{i18n::Lang, view::Cell},
+    changes::change_url,
+    decisions::review_entry_label,
+};
+use db::{Error, Store};
+
+/// Returns a cell with the manual decision on the review task `id`, linked to the resulting merge. Returns `None` if the
+/// ledger has no such decision.
+pub(super) async fn outcome_cell(store: &Store, lang: Lang, [id, event, decision]: [&str; 3]) -> Result<Option<Cell>, Error> {
+    let sql = "SELECT body FROM ledger WHERE event_id = $1 AND kind = 'decided' ORDER BY at DESC, seq DESC";
+    let rows = store.read(sql, &[event.into()]).await?;
+    let mut bodies = rows.iter().filter_map(|row| serde_json::from_str::<Value>(row.str(0)).ok());
+    let Some(body) = bodies.find(|body| body["review"] == id && body["decision"] == decision) else { return Ok(None) };
+    let said = review_entry_label(lang, decision, &body);
+    Ok(Some(match body["change"].as_str() {
+        Some(change) if !change.is_empty() => Cell::link(said, change_url(change)),
+        _ => Cell::from(said),
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Who opened it after a merge read that a record was found right, and had no way to the merge.
+    #[tokio::test]
+    async fn a_question_that_merged_two_says_so() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
+                   VALUES ('operator', 1, 1, 'decided', 'e', '', '', '', $1, '')";
+        let body = r#"{"decision":"accepted","review":"1","persons":["a","b"],"change":"m"}"#;
+        store.write(sql, &[body.into()]).await.unwrap();
+        let cell = outcome_cell(&store, Lang::Zh, ["1", "e", "accepted"]).await.unwrap().unwrap();
+        assert_eq!((cell.text.as_str(), cell.href.as_str()), ("认定为同一人", "/console/changes/m"));
+        for other in [["2", "e", "accepted"], ["1", "e", ""]] {
+            assert!(
+                outcome_cell(&store, Lang::Zh, other).await.unwrap().is_none(),
+                "another question, or one that is open again"
+            );
+        }
+    }
+}

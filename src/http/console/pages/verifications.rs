@@ -1,0 +1,259 @@
+//! The list of household asset verifications, with the number of answered and overdue queries for each.
+
+pub(super) mod detail;
+
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
+
+use axum::{extract::State, response::Response};
+
+use super::super::{
+    Console,
+    i18n::Lang,
+    session::Viewer,
+    view::{Cell, Health, Page, division_name, format_timestamp, show},
+};
+use db::{Error, Store};
+use model::{
+    china::{division::range, text::mask},
+    clock,
+};
+use verification::{NOT_SENT, Subject};
+
+/// Maximum number of rows that are searched and sorted.
+const MOST: usize = 2_000;
+const PENDING_STATES: &str = "('CREATED', 'SENT', 'ACKED')";
+/// SQL condition that selects each provider's latest round of queries. After an appeal only that round counts, as in the
+/// request status.
+const NEWEST: &str =
+    "q.turn = (SELECT MAX(n.turn) FROM verification_query n WHERE n.request_no = q.request_no AND n.provider = q.provider)";
+
+/// Counts the providers that still owe an answer, overdue or not, to any open request of a division.
+pub(super) async fn count_pending_providers(store: &Store, division: &str) -> Result<i64, Error> {
+    let sql = format!(
+        "SELECT COUNT(*) FROM (SELECT DISTINCT q.provider FROM verification v JOIN verification_query q ON q.request_no = v.request_no \
+         WHERE v.state = 'OPEN' AND q.state IN {PENDING_STATES} AND ($1 = '' OR substr(v.division, 1, length($1)) = $1)) AS silent"
+    );
+    Ok(store.read(&sql, &[division.into()]).await?.first().map_or(0, |row| row.int(0)))
+}
+
+/// The combined status of one provider's queries for a request.
+#[derive(Debug, Clone, Default)]
+struct ProviderStatus {
+    all: i64,
+    answered: i64,
+    waiting: i64,
+    /// Number of waiting queries that the hub has tried to send.
+    tried: i64,
+    /// Number of unanswered queries that are still in the provider's mailbox.
+    lying: i64,
+    /// Whether the queries are in a mailbox that the provider has no credentials for.
+    is_cut_off: bool,
+    due_at: i64,
+    fault: String,
+}
+
+impl ProviderStatus {
+    fn cell(&self, lang: Lang) -> Cell {
+        let (health, text) = match self {
+            Self { all: 0, .. } => (Health::Idle, lang.t("未查询", "not asked")),
+            Self { is_cut_off: true, .. } => (Health::Away, lang.t("尚未接入", "not connected yet")),
+            Self { tried: 1.., due_at, .. } if *due_at < clock::millis() => (Health::Bad, lang.t("已逾期", "late")),
+            Self { waiting: 1.., due_at, .. } if *due_at < clock::millis() => (Health::Bad, lang.t("未发出", "not sent")),
+            Self { waiting: 1.., tried: 0, .. } => (Health::Warn, lang.t("未发出", "not sent")),
+            Self { waiting: 1.., .. } => (Health::Warn, lang.t("等待答复", "waits")),
+            Self { all, answered, fault, .. } if answered == all && !fault.is_empty() => {
+                (Health::Warn, lang.t("更正被拒绝", "correction refused"))
+            }
+            Self { all, answered, .. } if answered == all => (Health::Well, lang.t("已答复", "answered")),
+            _ => (Health::Away, lang.t("未能答复", "no answer")),
+        };
+        Cell { text: text.to_owned(), ..Cell::health(lang, health) }
+    }
+}
+
+async fn provider_statuses(store: &Store, request: &str) -> Result<BTreeMap<String, ProviderStatus>, Error> {
+    let sql = format!(
+        "SELECT provider, state, due_at, fault, attempts, CAST(CASE WHEN q.state NOT IN ('ANSWERED', 'CANCELLED') \
+         AND EXISTS (SELECT 1 FROM mailbox m WHERE m.delivery_id = q.delivery_id AND m.size > 0) THEN 1 ELSE 0 END AS BIGINT) \
+         FROM verification_query q WHERE request_no = $1 AND {NEWEST}"
+    );
+    let mut all: BTreeMap<String, ProviderStatus> = BTreeMap::new();
+    for row in store.read(&sql, &[request.into()]).await? {
+        let one = all.entry(row.text(0)).or_default();
+        one.all += 1;
+        one.lying += row.int(5);
+        match row.text(1).as_str() {
+            "ANSWERED" if row.str(3).is_empty() => one.answered += 1,
+            "ANSWERED" => {
+                one.answered += 1;
+                one.fault = row.text(3);
+            }
+            "CREATED" | "SENT" | "ACKED" => {
+                one.waiting += 1;
+                one.tried += i64::from(row.int(4) > 0);
+                one.due_at = if one.due_at == 0 { row.int(2) } else { one.due_at.min(row.int(2)) };
+            }
+            _ => one.fault = row.text(3),
+        }
+    }
+    Ok(all)
+}
+
+/// Returns a household's label: the masked name of its first member and the member count. `sealed` is the encrypted member
+/// list.
+fn household(console: &Console, sealed: &str) -> String {
+    let members: Vec<Subject> =
+        console.hub.keys.open(sealed).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+    match members.as_slice() {
+        [] => "–".to_owned(),
+        [one] => mask(&one.name),
+        [one, ..] => format!("{}（{}）", mask(&one.name), members.len()),
+    }
+}
+
+/// Handles `GET /console/checks`: lists the verifications of the viewer's division.
+pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
+    show(&viewer, list_page(&console, &viewer).await.map_err(|error| error.fault()))
+}
+
+/// Loads the row range `places` of a division's requests, each with its total, answered and overdue query counts. A query
+/// that the hub never sent is not overdue.
+async fn households(store: &Store, division: &str, places: Range<usize>) -> Result<Vec<db::Row>, Error> {
+    let sql = list_sql(division, &places);
+    store.read(&sql, &[division.into(), clock::millis().into(), NOT_SENT.to_string().into()]).await
+}
+
+/// Builds the SQL for [`households`]. Its expressions must match the indexes `verification_list` and `verification_county`.
+fn list_sql(division: &str, places: &Range<usize>) -> String {
+    // Open requests first, oldest first. Then the others, newest first.
+    let order = "ORDER BY v.state <> 'OPEN', CASE WHEN v.state = 'OPEN' THEN v.at ELSE -v.at END, v.request_no";
+    let county = if division.len() < "220101".len() { "" } else { "substr(division, 1, 6) = substr($1, 1, 6) AND" };
+    format!(
+        "SELECT v.request_no, v.members, v.division, v.state, v.at, COUNT(q.query_no), \
+         CAST(SUM(CASE WHEN q.state = 'ANSWERED' THEN 1 ELSE 0 END) AS BIGINT), \
+         CAST(SUM(CASE WHEN q.state = 'EXPIRED' AND q.fault <> $3 \
+         OR q.state IN {PENDING_STATES} AND q.attempts > 0 AND q.due_at < $2 THEN 1 ELSE 0 END) AS BIGINT) \
+         FROM (SELECT request_no, members, division, state, at FROM verification v \
+         WHERE {county} COALESCE(substr(division, 1, length($1)) = $1, FALSE) {order} LIMIT {} OFFSET {}) v \
+         LEFT JOIN verification_query q ON q.request_no = v.request_no AND {NEWEST} \
+         GROUP BY v.request_no, v.members, v.division, v.state, v.at {order}",
+        places.len(),
+        places.start
+    )
+}
+
+/// Counts a division's requests, up to `most`.
+async fn count_requests(store: &Store, division: &str, most: usize) -> Result<usize, Error> {
+    let sql = "SELECT COUNT(*) FROM (SELECT 1 FROM verification WHERE substr(division, 1, 6) BETWEEN substr($1, 1, 6) AND substr($2, 1, 6) \
+               AND COALESCE(division BETWEEN $1 AND $2, FALSE) LIMIT $3) AS counted";
+    let [first, last] = range(division);
+    let rows = store.read(sql, &[first.into(), last.into(), i64::try_from(most).unwrap_or(i64::MAX).into()]).await?;
+    Ok(rows.first().map_or(0, |row| usize::try_from(row.int(0)).unwrap_or_default()))
+}
+
+fn state(lang: Lang, state: &str) -> &'static str {
+    match state {
+        "OPEN" => lang.t("核对中", "under way"),
+        "REPORTED" => lang.t("已出具报告", "reported"),
+        "CLOSED" => lang.t("已出具报告，明细已销毁", "reported, details destroyed"),
+        _ => lang.t("未受理", "refused"),
+    }
+}
+
+async fn list_page(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
+    let (lang, store) = (viewer.lang, &console.hub.store);
+    let asked = viewer.wish.of(0);
+    let count = count_requests(store, &viewer.division, asked.horizon()).await?;
+    let is_arranged = asked.column.is_some() || !asked.find.is_empty();
+    let places = if is_arranged { 0..count.min(MOST) } else { asked.row_range(count) };
+    let rows = households(store, &viewer.division, places).await?;
+    let row = |row: &db::Row| {
+        vec![
+            Cell::link(household(console, &row.text(1)), format!("/console/checks/{}", row.text(0))),
+            Cell::code(row.text(0)),
+            division_name(&row.text(2)).into(),
+            state(lang, row.str(3)).into(),
+            Cell::number(format!("{} / {}", row.int(6), row.int(5))),
+            Cell::error_count(row.int(7)),
+            format_timestamp(row.int(4)).into(),
+        ]
+    };
+    let heads = lang.t(
+        "家庭|申请编号|行政区划|状态|已答复 / 已查询|逾期未答复|申请时间",
+        "household|request|division|state|answered / asked|late|asked at",
+    );
+    let none = if count == 0 {
+        lang.t("还没有核对申请。", "Nothing was asked yet.")
+    } else {
+        lang.t("没有符合的申请。", "None fits.")
+    };
+    let mut page = Page::new(lang.t("家庭经济状况核对", "Verification of households"));
+    let finds = lang.t("筛选和排序限前 2,000 条", "searched and sorted are the first 2,000");
+    if is_arranged && count > MOST {
+        page = page.note("", finds);
+    }
+    let heads: Vec<&str> = heads.split('|').collect();
+    let page = page.table_or(lang.t("每户一行", "A row each"), &heads, rows.iter().map(row).collect(), none);
+    Ok(if is_arranged || asked.file {
+        page
+    } else {
+        page.queried_in_database(Some(count), &[], finds).or_more(count == asked.horizon())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It was called refused, the bank that let its time run out was not late, and the one that answered an appeal had no answer.
+    #[tokio::test]
+    async fn a_verification_that_is_over_is_shown_as_it_went() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO verification (request_no, authorisation, purpose, division, operator, asked_by, as_of, kinds, members, \
+                   declared, state, version, at) VALUES ('HD1', '', '', '220102000000', '', '', '', '', '', '', 'CLOSED', 2, 0)";
+        store.write(sql, &[]).await.unwrap();
+        let sql = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
+                   next_at, attempts, sent_at, answered_at, turn) VALUES ($1, 'HD1', 0, $2, $3, '', '', '', 0, 0, 1, 0, 0, $4)";
+        let queries = [("1", "ABC", "EXPIRED", 0_i64), ("2", "ICBC", "EXPIRED", 0), ("3", "ICBC", "ANSWERED", 1)];
+        for (number, bank, ended, turn) in queries {
+            store.write(sql, &[number.into(), bank.into(), ended.into(), turn.into()]).await.unwrap();
+        }
+        for (division, most, count) in
+            [("", 9, 1), ("2201", 9, 1), ("220102", 9, 1), ("220102001", 9, 0), ("2202", 9, 0), ("", 0, 0)]
+        {
+            assert_eq!(count_requests(&store, division, most).await.unwrap(), count, "{division}");
+        }
+        let rows = households(&store, "220102", 0..10).await.unwrap();
+        assert_eq!(state(Lang::En, rows[0].str(3)), "reported, details destroyed");
+        assert_eq!([5, 6, 7].map(|column| rows[0].int(column)), [2, 1, 1], "asked, answered, late");
+        let banks = provider_statuses(&store, "HD1").await.unwrap();
+        assert_eq!(["ABC", "ICBC"].map(|bank| banks[bank].cell(Lang::En).text), ["no answer", "answered"]);
+        // What the hub had never sent was counted against the bank, before and after it expired.
+        let sql = "UPDATE verification_query SET state = $1, fault = $2, attempts = $3 WHERE provider = 'ABC'";
+        for (now, fault, attempts, late, shown) in [
+            ("EXPIRED", "CH-6718", 0_i64, 0, "no answer"),
+            ("CREATED", "", 0, 0, "not sent"),
+            ("SENT", "", 1, 1, "late"),
+            ("ANSWERED", "CH-6711", 1, 0, "correction refused"),
+        ] {
+            store.write(sql, &[now.into(), fault.into(), attempts.into()]).await.unwrap();
+            assert_eq!(households(&store, "220102", 0..10).await.unwrap()[0].int(7), late, "{now}");
+            assert_eq!(provider_statuses(&store, "HD1").await.unwrap()["ABC"].cell(Lang::En).text, shown);
+        }
+        // Until its deadline it was said to wait for an answer.
+        let open = |tried| ProviderStatus { all: 1, waiting: 1, tried, due_at: i64::MAX, ..ProviderStatus::default() };
+        assert_eq!([0, 1].map(|tried| open(tried).cell(Lang::En).text), ["not sent", "waits"]);
+    }
+
+    /// Each view sorted the requests of all years.
+    #[tokio::test]
+    async fn a_page_is_read_in_the_order_of_an_index() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        for (division, by) in [("", "verification_list"), ("220102", "verification_county (<expr>=?)")] {
+            let plan = store.read(&format!("EXPLAIN QUERY PLAN {}", list_sql(division, &(0..50))), &[]).await.unwrap();
+            assert!(plan.iter().any(|step| step.str(3).ends_with(by)), "{by}");
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! The detail page of a household verification: each provider's status, and reminders to providers that have not answered.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use axum::{
+    extract::{Path, State},
+    response::{IntoResponse, Redirect, Response},
+};
+
+use super::{ProviderStatus, household, provider_statuses, state};
+use crate::{
+    Console,
+    access::{CHAIN, not_found},
+    error_text,
+    form::SubmittedForm,
+    i18n::Lang,
+    session::Viewer,
+    view::{self, Cell, Form, Input, Page, division_name, format_timestamp, show},
+};
+use api::v1::keys;
+use auth::role::Permission;
+use db::{Error, Store};
+use errors::Fault;
+use ledger::{Entry, Kind, chain, line};
+use model::{
+    agreements::partner::{Partner, Transport, Unreachable},
+    clock,
+};
+use verification::{outstanding, providers::ProviderConfig, report};
+
+/// Loads a verification request if the viewer may see its division.
+async fn load_visible(console: &Console, viewer: &Viewer, request: &str) -> Result<db::Row, Fault> {
+    let sql = "SELECT division, members, at, as_of, state FROM verification WHERE request_no = $1";
+    let mut rows = console.hub.store.read(sql, &[request.into()]).await.map_err(|error| error.fault())?;
+    let row = rows.pop().ok_or_else(not_found)?;
+    if viewer.sees(&row.text(0)) { Ok(row) } else { Err(not_found()) }
+}
+
+/// Handles `GET /console/checks/{request}`: shows one verification.
+pub(crate) async fn one(State(console): State<Arc<Console>>, viewer: Viewer, Path(request): Path<String>) -> Response {
+    show(&viewer, detail_page(&console, &viewer, &request).await)
+}
+
+/// Adds a note if the report is partial because of foreign currency assets, even though all providers may have answered. An
+/// unreadable report does not fail the page.
+async fn with_foreign_money(page: Page, console: &Console, lang: Lang, request: &str) -> Page {
+    let books = console.hub.books();
+    match report::newest(&books, request).await {
+        Ok(Some(newest)) if newest["result_of_answers"] == "PARTIAL" => page.note(
+            "",
+            lang.t(
+                "该户有外币资产，报告未计入合计，也未作出结论：请按报告中的金额折算后判断。",
+                "The household has money in other currencies. The report gives the amounts and no verdict: convert them and judge.",
+            ),
+        ),
+        _ => page,
+    }
+}
+
+/// Returns the reason for the request's latest rejection, which only the ledger records. An unreadable ledger does not fail
+/// the page.
+async fn refusal(store: &Store, lang: Lang, request: &str) -> Option<String> {
+    let lines = line::of(store, [request.to_owned()]).await.ok()?;
+    let said = lines.iter().rfind(|one| one.is(Kind::Refused))?.body_json();
+    let code = said["code"].as_str()?;
+    let title = error_text::title(lang, code);
+    Some(match lang {
+        Lang::Zh => format!("未受理原因：{title}（{code}）"),
+        Lang::En => format!("Refused: {title} ({code})"),
+    })
+}
+
+/// Like [`provider_statuses`], but also marks providers that cannot read their mailbox because they have no URL, no token and never had a
+/// key.
+async fn statuses_with_access(
+    store: &Store,
+    partners: &[Partner],
+    request: &str,
+) -> Result<BTreeMap<String, ProviderStatus>, Error> {
+    let mut all = provider_statuses(store, request).await?;
+    for partner in partners {
+        let Some(one) = partner.answers.as_ref().and_then(|answers| all.get_mut(&answers.code)) else { continue };
+        one.is_cut_off = one.lying > 0
+            && partner.query.is_none()
+            && has_no_token(partner)
+            && keys::load_all(store, &partner.slug).await?.is_empty();
+    }
+    Ok(all)
+}
+
+/// Returns whether the partner file defines no mailbox token. An unset variable does not count, because the process that
+/// serves mailboxes may have it.
+fn has_no_token(partner: &Partner) -> bool {
+    match &partner.unreachable {
+        Some(why) => *why == Unreachable::NoToken,
+        None => !matches!(partner.transport, Transport::Mailbox(_)),
+    }
+}
+
+/// Returns the reason why a provider has not answered, or an empty string.
+fn obstacle(lang: Lang, one: &ProviderStatus) -> String {
+    if one.is_cut_off {
+        lang.t("未约定地址、访问凭证或密钥，对方收不到查询", "it has no address, token or key, and cannot get the query")
+            .to_owned()
+    } else if one.fault.is_empty() {
+        String::new()
+    } else {
+        error_text::title(lang, &one.fault)
+    }
+}
+
+async fn detail_page(console: &Console, viewer: &Viewer, request: &str) -> Result<Page, Fault> {
+    let (lang, row) = (viewer.lang, load_visible(console, viewer, request).await?);
+    let asked = statuses_with_access(&console.hub.store, console.hub.agreements.partners(), request)
+        .await
+        .map_err(|error| error.fault())?;
+    let mut page = Page::new(lang.t("家庭经济状况核对", "Verification of a household")).pairs(
+        lang.t("概要", "In short"),
+        [
+            (lang.t("家庭", "Household"), household(console, &row.text(1)).into()),
+            (lang.t("申请编号", "Request"), Cell::code(request)),
+            (lang.t("状态", "State"), state(lang, row.str(4)).into()),
+            (lang.t("行政区划", "Division"), division_name(&row.text(0)).into()),
+            (lang.t("核对基准日", "As of"), row.text(3).into()),
+            (lang.t("申请时间", "Asked at"), format_timestamp(row.int(2)).into()),
+        ],
+    );
+    let is_refused = row.str(4) == "REFUSED";
+    if is_refused && let Some(why) = refusal(&console.hub.store, lang, request).await {
+        page = page.note("bad", why);
+    }
+    let page = with_foreign_money(page, console, lang, request).await;
+    let none = ProviderStatus::default();
+    let row = |source: &ProviderConfig| {
+        let one = asked.get(source.code()).unwrap_or(&none);
+        let why = obstacle(lang, one);
+        let name = lang.t(&source.name, source.code()).to_owned();
+        vec![
+            name.into(),
+            one.cell(lang),
+            if one.due_at == 0 { "".into() } else { format_timestamp(one.due_at).into() },
+            why.into(),
+        ]
+    };
+    let rows = console.hub.books().roll.iter().map(row).collect();
+    let heads = [lang.t("单位", "who"), lang.t("状态", "state"), lang.t("答复期限", "until"), lang.t("原因", "why")];
+    let page = page.table(lang.t("银行和其他单位", "Banks and others"), &heads, rows);
+    if !viewer.may(Permission::Decide) || asked.values().all(|one| one.waiting == 0) {
+        return Ok(page);
+    }
+    let caption =
+        lang.t("催办：通过接口或文件再次发送未答复的查询", "Remind: what was not answered is sent again, by call or file");
+    Ok(page.with(Form::post(caption, format!("/console/checks/{request}"), vec![Input::reason(lang)], lang.t("催办", "Remind"))))
+}
+
+/// Handles `POST /console/checks/{request}`: resends all unanswered queries now, with the same query numbers.
+pub(crate) async fn remind(State(console): State<Arc<Console>>, Path(request): Path<String>, act: SubmittedForm) -> Response {
+    match send_reminders(&console, &act, &request).await {
+        Ok(()) => Redirect::to(&format!("/console/checks/{request}")).into_response(),
+        Err(fault) => view::fault(&act.viewer, &fault),
+    }
+}
+
+async fn send_reminders(console: &Console, act: &SubmittedForm, request: &str) -> Result<(), Fault> {
+    let failed = |error: Error| error.fault();
+    act.viewer.need(Permission::Decide)?;
+    load_visible(console, &act.viewer, request).await?;
+    let body = serde_json::json!({"decision": "reminded", "by": act.viewer.name,
+        "reason": telemetry::log::redact_numbers(act.fields.reason()?)});
+    let entry = Entry {
+        kind: Kind::Decided,
+        event_id: request.to_owned(),
+        system: "exchange".to_owned(),
+        bookdate: clock::iso_date(clock::today()),
+        dataset: "asset-query".to_owned(),
+        body,
+    };
+    let _turn = console.writing.lock().await;
+    let mut tx = console.hub.store.begin().await.map_err(failed)?;
+    if outstanding::remind(&mut tx, request, clock::millis()).await.map_err(failed)? == 0 {
+        let why = "no answer is awaited any more, or the authorisation has ended";
+        return Err(Fault::new(db::WRITE_CONFLICT, why).hint("open the page again"));
+    }
+    chain::append_shared(&console.hub.keys.ledger, &mut tx, CHAIN, &[entry]).await.map_err(failed)?;
+    tx.commit().await.map_err(failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::agreements::{Agreements, keys::AgreementKeys};
+    use settings::keys::Keys;
+    use verification::storage::entry;
+
+    /// A bank that had no way to get its query was said to be working on it, and then to be silent.
+    #[tokio::test]
+    async fn a_provider_that_cannot_get_its_query_is_not_waited_for() {
+        let (folder, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let load = |text: &str| {
+            std::fs::write(files.path().join("tax.toml"), text).unwrap();
+            Agreements::load(files.path(), &AgreementKeys::new([7; 32])).unwrap()
+        };
+        let file = include_str!("../../../../../config/partners/tax.toml");
+        let without = load(file);
+        let with_token = load(&file.replace("[transport]", "[transport]\ntoken = '${TOKEN_OF_ANOTHER_PROCESS}'"));
+        let query = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
+                     next_at, attempts, sent_at, answered_at, turn, delivery_id) \
+                     VALUES ('Q1', 'HD1', 0, 'tax', 'ACKED', '', '', '', 9000000000000, 0, 1, 0, 0, 0, 'd1')";
+        let lies = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('tax', 1, 'd1', 1, 'x', 0)";
+        let key =
+            "INSERT INTO partner_key (partner, serial, public_key, added_at, valid_to, added_by) VALUES ('tax', 1, '', 0, 0, '')";
+        for (sql, shown) in [
+            (query, ["waits", "waits"]),
+            (lies, ["not connected yet", "waits"]),
+            ("UPDATE verification_query SET state = 'EXPIRED'", ["not connected yet", "no answer"]),
+            (key, ["no answer", "no answer"]),
+        ] {
+            store.write(sql, &[]).await.unwrap();
+            for (agreements, shown) in [&without, &with_token].into_iter().zip(shown) {
+                let all = statuses_with_access(&store, agreements.partners(), "HD1").await.unwrap();
+                assert_eq!(all["tax"].cell(Lang::En).text, shown, "{sql}");
+            }
+        }
+    }
+
+    /// The page said that a request was refused, and not why.
+    #[tokio::test]
+    async fn a_refused_request_is_told_with_its_last_reason() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
+        let entries = ["CH-6702", "CH-6703"].map(|code| entry(Kind::Refused, "HD1", serde_json::json!({ "code": code })));
+        let mut tx = store.begin().await.unwrap();
+        chain::append_shared(&keys.ledger, &mut tx, "exchange", &entries).await.unwrap();
+        tx.commit().await.unwrap();
+        assert_eq!(refusal(&store, Lang::En, "HD1").await.unwrap(), "Refused: authorisation revoked (CH-6703)");
+        assert_eq!(refusal(&store, Lang::Zh, "HD2").await, None);
+    }
+}

@@ -1,0 +1,107 @@
+//! A displayed value with its text, style and link.
+
+use super::health::Health;
+use crate::i18n::Lang;
+
+/// A cell of a table.
+#[derive(Debug, Clone, Default)]
+pub(in super::super) struct Cell {
+    pub text: String,
+    /// The link target, or empty for none.
+    pub href: String,
+    /// The CSS class: `bad`, `good`, `number`, `code` or empty. In tables, `folded` collapses English text on a Chinese page.
+    pub look: &'static str,
+    /// The sort key, for cells whose text does not sort correctly.
+    pub rank: Option<i64>,
+}
+
+impl Cell {
+    pub fn link(text: impl Into<String>, href: impl Into<String>) -> Self {
+        Self { text: text.into(), href: href.into(), ..Self::default() }
+    }
+
+    pub fn number(number: impl ToString) -> Self {
+        Self { text: number.to_string(), look: "number", ..Self::default() }
+    }
+
+    /// Creates a numeric cell with thousands separators.
+    pub fn count(number: i64) -> Self {
+        Self::number(thousands(number))
+    }
+
+    /// Creates a count cell that is highlighted as an error unless it is 0.
+    pub fn error_count(number: i64) -> Self {
+        Self { look: if number == 0 { "number" } else { "number bad" }, ..Self::count(number) }
+    }
+
+    pub fn rank(self, rank: i64) -> Self {
+        Self { rank: Some(rank), ..self }
+    }
+
+    pub fn with_style(self, look: &'static str) -> Self {
+        Self { look, ..self }
+    }
+
+    pub fn to(self, href: impl Into<String>) -> Self {
+        Self { href: href.into(), ..self }
+    }
+
+    pub fn code(text: impl Into<String>) -> Self {
+        let text: String = text.into();
+        Self::from(text).with_style("code")
+    }
+
+    pub fn health(lang: Lang, health: Health) -> Self {
+        let look = match health {
+            Health::Bad => "state fail",
+            Health::Warn => "state warn",
+            Health::Away => "state away",
+            Health::Idle => "state idle",
+            Health::Well => "state ok",
+        };
+        Self::from(health.word(lang)).with_style(look).rank(health as i64)
+    }
+}
+
+impl From<String> for Cell {
+    fn from(text: String) -> Self {
+        Self { look: if is_time(&text) { "day" } else { "" }, text, ..Self::default() }
+    }
+}
+
+/// Returns whether the text is a date or a timestamp, which must not wrap.
+fn is_time(text: &str) -> bool {
+    let bytes = text.as_bytes();
+    matches!(bytes.len(), 10 | 16 | 19) && bytes[4] == b'-' && bytes[7] == b'-' && bytes[..4].iter().all(u8::is_ascii_digit)
+}
+
+impl From<&str> for Cell {
+    fn from(text: &str) -> Self {
+        text.to_owned().into()
+    }
+}
+
+/// Formats a number with thousands separators, such as 1,234,567.
+pub(in super::super) fn thousands(number: i64) -> String {
+    let digits = number.unsigned_abs().to_string();
+    let mut out = String::from(if number < 0 { "-" } else { "" });
+    for (at, digit) in digits.chars().enumerate() {
+        if at > 0 && (digits.len() - at).is_multiple_of(3) {
+            out.push(',');
+        }
+        out.push(digit);
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_have_commas() {
+        for (number, text) in [(0, "0"), (999, "999"), (1_000, "1,000"), (-1_234_567, "-1,234,567")] {
+            assert_eq!(thousands(number), text);
+        }
+    }
+}

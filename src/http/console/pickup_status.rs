@@ -1,0 +1,109 @@
+//! Pickup status of deliveries to mailboxes and folders. Such a delivery counts as done once it is stored there. This module
+//! reports whether the receiver has fetched it, and whether the receiver has ever fetched anything.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::{i18n::Lang, parts::thousands, view::format_duration};
+use db::{Error, Store};
+use model::clock;
+
+/// The deliveries waiting for one receiver to fetch them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct PickupStatus {
+    pub waiting: i64,
+    /// The time the oldest waiting delivery was stored, in Unix milliseconds.
+    pub since: i64,
+    /// Whether the receiver has ever fetched anything.
+    pub ever: bool,
+}
+
+const MAILBOXES_SQL: &str = "SELECT h.partner, h.cursor - h.acknowledged, COALESCE(m.at, 0), h.acknowledged - h.skipped FROM mailbox_head h \
+     LEFT JOIN mailbox m ON m.partner = h.partner AND m.cursor = h.acknowledged + 1";
+const FOLDERS: &str = "SELECT partner, CAST(SUM(deliveries) AS BIGINT), CAST(MIN(at) AS BIGINT), state FROM partner_file WHERE state <> 'VOID' GROUP BY partner, state";
+/// SQL that selects which of the given deliveries are still unfetched, with the time each was stored.
+const UNFETCHED_SQL: &str = "SELECT delivery_id, at FROM mailbox \
+     WHERE COALESCE(size > 0, FALSE) AND delivery_id IN (SELECT value ->> 0 FROM {rows}) \
+     UNION ALL SELECT i.delivery_id, f.at FROM partner_file_item i JOIN partner_file f ON f.name = i.name \
+     WHERE COALESCE(f.state <> 'ACKED', FALSE) AND i.delivery_id IN (SELECT value ->> 0 FROM {rows})";
+
+impl PickupStatus {
+    /// Describes the status for display: all fetched, how many are waiting and for how long, or never fetched.
+    pub fn text(&self, lang: Lang) -> String {
+        let (waiting, age) = (thousands(self.waiting), format_duration(lang, (clock::millis() - self.since).max(0) / 1000));
+        match (lang, self.waiting, self.ever) {
+            (Lang::Zh, 0, _) => "已全部领取".to_owned(),
+            (Lang::En, 0, _) => "all fetched".to_owned(),
+            (Lang::Zh, _, true) => format!("待领取 {waiting} 条，最早 {age}前"),
+            (Lang::En, _, true) => format!("{waiting} wait to be fetched, the oldest for {age}"),
+            (Lang::Zh, _, false) => format!("从未领取，待领取 {waiting} 条，最早 {age}前"),
+            (Lang::En, _, false) => format!("never fetched anything, {waiting} wait, the oldest for {age}"),
+        }
+    }
+}
+
+/// Loads the pickup status of every mailbox and folder receiver, by partner slug.
+pub(super) async fn all(store: &Store) -> Result<BTreeMap<String, PickupStatus>, Error> {
+    let mut all: BTreeMap<String, PickupStatus> = BTreeMap::new();
+    for row in store.read(MAILBOXES_SQL, &[]).await? {
+        all.insert(row.text(0), PickupStatus { waiting: row.int(1), since: row.int(2), ever: row.int(3) > 0 });
+    }
+    for row in store.read(FOLDERS, &[]).await? {
+        let fetch = all.entry(row.text(0)).or_default();
+        if row.text(3) == "ACKED" {
+            fetch.ever = true;
+            continue;
+        }
+        fetch.since = if fetch.waiting == 0 { row.int(2) } else { fetch.since.min(row.int(2)) };
+        fetch.waiting += row.int(1);
+    }
+    Ok(all)
+}
+
+/// Returns the deliveries among `ids` that have not been fetched, with the time each was stored.
+pub(super) async fn unfetched<'a>(store: &Store, ids: impl Iterator<Item = &'a str>) -> Result<BTreeMap<String, i64>, Error> {
+    let ids: Vec<Value> = ids.map(|id| json!([id])).collect();
+    if ids.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let rows = store.read(UNFETCHED_SQL, &[Value::Array(ids).to_string().into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn waiting_never_connected_and_received_are_three_things() {
+        let since = clock::millis() - 3 * clock::DAY_MS;
+        let text = |waiting, ever| PickupStatus { waiting, since, ever }.text(Lang::Zh);
+        assert_eq!(text(0, true), "已全部领取");
+        assert_eq!(text(3_006, true), "待领取 3,006 条，最早 3 天前");
+        assert_eq!(text(3_006, false), "从未领取，待领取 3,006 条，最早 3 天前");
+    }
+
+    #[tokio::test]
+    async fn a_mailbox_and_a_folder_tell_what_lies_there() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        for sql in [
+            "INSERT INTO mailbox_head (partner, cursor, acknowledged, skipped) VALUES ('bank', 3, 1, 0), ('new', 92, 90, 90), ('done', 4, 4, 0)",
+            "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('bank', 1, 'b1', 0, '', 10), \
+             ('bank', 2, 'b2', 5, 'x', 20), ('bank', 3, 'b3', 5, 'x', 30), ('new', 91, 'n1', 5, 'x', 40), ('new', 92, 'n2', 5, 'x', 50)",
+            "INSERT INTO partner_file (name, partner, day, seq, state, deliveries, tries, body, at) VALUES \
+             ('f1', 'files', '', 1, 'ACKED', 7, 1, '', 5), ('f2', 'files', '', 2, 'PUT', 3, 1, '', 60)",
+            "INSERT INTO partner_file_item (delivery_id, name, at) VALUES ('d1', 'f1', 0), ('d2', 'f2', 0)",
+        ] {
+            store.write(sql, &[]).await.unwrap();
+        }
+        let all = all(&store).await.unwrap();
+        assert_eq!(all["bank"], PickupStatus { waiting: 2, since: 20, ever: true });
+        assert_eq!(all["new"], PickupStatus { waiting: 2, since: 40, ever: false });
+        assert_eq!(all["done"], PickupStatus { waiting: 0, since: 0, ever: true });
+        assert_eq!(all["files"], PickupStatus { waiting: 3, since: 60, ever: true });
+        let lying = unfetched(&store, ["b1", "b2", "d1", "d2", "webhook"].into_iter()).await.unwrap();
+        assert_eq!(lying.into_iter().collect::<Vec<_>>(), [("b2".to_owned(), 20), ("d2".to_owned(), 60)]);
+    }
+}

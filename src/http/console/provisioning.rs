@@ -1,0 +1,182 @@
+//! Provisions accounts for OIDC users. The provider supplies the identity, and the role and division at every login.
+
+use super::{LOGIN, WRONG_ACCOUNT, account::audit_change, login_log, session};
+use auth::oidc::{NO_ACCOUNT, OidcUser};
+use db::{Arg, Row, Store};
+use errors::Fault;
+use model::clock;
+use settings::keys::Keys;
+
+/// Returns the account name of an OIDC user. Creates the account at the first login, and updates its role and division at
+/// later ones.
+pub(super) async fn welcome(store: &Store, keys: &Keys, guest: &OidcUser) -> Result<String, Fault> {
+    let Some(found) = upsert_account(store, keys, guest).await.map_err(|error| error.fault())? else {
+        login_log::record_rejection(store, keys, "", login_log::NOT_ACCEPTED).await?;
+        if guest.division.is_none() {
+            return Err(Fault::new(NO_ACCOUNT, "the new account has no division")
+                .hint("set `oidc.division_claim`, or `oidc.division` for all users; 220000 is the whole province"));
+        }
+        return Err(name_conflict_error(store, &guest.name).await.unwrap_or_else(|error| error.fault()));
+    };
+    if found.str(3) == "active" {
+        return Ok(found.text(0));
+    }
+    login_log::record_rejection(store, keys, found.str(0), login_log::BARRED).await?;
+    Err(Fault::new(LOGIN, "the account is closed").hint("`civilhub console user enable` opens it"))
+}
+
+/// Builds the error for an account name that is already in use. After a change of issuer, every user's own account looks like
+/// someone else's.
+async fn name_conflict_error(store: &Store, name: &str) -> Result<Fault, db::Error> {
+    let sql = "SELECT name FROM console_user WHERE name = $1 AND origin <> ''";
+    if store.read(sql, &[name.into()]).await?.is_empty() {
+        return Ok(Fault::new(WRONG_ACCOUNT, "another account has the name that the provider gives")
+            .hint("`civilhub console user list` shows it; a name belongs to one person"));
+    }
+    Ok(Fault::new(WRONG_ACCOUNT, "the account of this name is bound to another issuer or subject")
+        .hint("if it is the same person, as after a change of `oidc.issuer`, `civilhub console user bind` gives it back"))
+}
+
+/// Ends all sessions of an identity that the provider no longer grants an account, and logs the rejection. Otherwise earlier
+/// sessions would keep their role and division.
+pub(super) async fn revoke_identity(store: &Store, keys: &Keys, origin: &str) -> Result<(), Fault> {
+    let failed = |error: db::Error| error.fault();
+    session::end_provider_sessions(store, "", origin).await.map_err(failed)?;
+    let rows = store.read("SELECT name FROM console_user WHERE origin = $1", &[origin.into()]).await.map_err(failed)?;
+    let name = rows.first().map(|row| row.text(0)).unwrap_or_default();
+    login_log::record_rejection(store, keys, &name, login_log::NOT_ACCEPTED).await
+}
+
+/// Creates or updates the account from the provider's claims, and writes any change to the audit log. Returns its name, role,
+/// division and state.
+async fn upsert_account(store: &Store, keys: &Keys, guest: &OidcUser) -> Result<Option<Row>, db::Error> {
+    let mut tx = store.begin().await?;
+    let division = match &guest.division {
+        Some(division) => division.clone(),
+        None => {
+            let existing =
+                tx.read("SELECT division FROM console_user WHERE origin = $1", &[guest.origin.as_str().into()]).await?;
+            let Some(existing) = existing.first() else { return Ok(None) };
+            existing.text(0)
+        }
+    };
+    let args: [Arg; 5] = [
+        guest.role.as_str().into(),
+        division.into(),
+        guest.origin.as_str().into(),
+        guest.name.as_str().into(),
+        clock::millis().into(),
+    ];
+    // The account has no password or TOTP secret, so local login is impossible. A known identity keeps its existing name.
+    let make = "INSERT INTO console_user (name, role, division, password, totp, totp_step, state, failures, locked_until, created_at, origin) \
+                SELECT $4, $1, $2, '', '', 0, 'active', 0, 0, $5, $3 \
+                WHERE NOT EXISTS (SELECT 1 FROM console_user WHERE origin = $3) ON CONFLICT (name) DO NOTHING";
+    let change = "UPDATE console_user SET role = $1, division = $2 WHERE origin = $3 AND (role <> $1 OR division <> $2)";
+    let made = tx.execute(make, &args).await?;
+    let changed = tx.execute(change, &args[..3]).await?;
+    let found = tx.read("SELECT name, role, division, state FROM console_user WHERE origin = $1", &args[2..3]).await?.pop();
+    if let Some(row) = found.as_ref().filter(|_| made + changed > 0) {
+        audit_change(keys, &mut tx, (if made > 0 { "provided" } else { "role" }, row.str(0)), row).await?;
+    }
+    tx.commit().await?;
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use auth::role::Role;
+
+    use super::*;
+
+    /// The provider made an account an administrator, and the audit log did not know.
+    #[tokio::test]
+    async fn what_the_provider_changes_is_in_the_audit_log() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        for role in [Role::Viewer, Role::Viewer, Role::Administrator] {
+            let guest = OidcUser { name: "li.wei".to_owned(), role, division: Some(String::new()), origin: "1".to_owned() };
+            assert_eq!(welcome(&store, &keys, &guest).await.unwrap(), "li.wei");
+        }
+        let sql = "SELECT (body ->> 'decision') || ' ' || (body ->> 'role') FROM ledger ORDER BY seq";
+        let rows: Vec<String> = store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
+        assert_eq!(rows, ["account-provided viewer", "account-role administrator"]);
+    }
+
+    #[tokio::test]
+    async fn without_a_division_only_existing_accounts_log_in() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let log_in = async |name: &str, division: Option<&str>| {
+            let division = division.map(str::to_owned);
+            welcome(&store, &keys, &OidcUser { name: name.to_owned(), role: Role::Viewer, division, origin: name.to_owned() })
+                .await
+        };
+        for (name, division) in [("county", "220104"), ("province", "")] {
+            log_in(name, Some(division)).await.unwrap();
+            log_in(name, None).await.unwrap();
+        }
+        assert_eq!(log_in("newcomer", None).await.unwrap_err().code, NO_ACCOUNT);
+        let accounts = super::super::account::list(&store).await.unwrap();
+        let divisions: Vec<_> = accounts.iter().map(|account| (account.name.as_str(), account.division.as_str())).collect();
+        assert_eq!(divisions, [("county", "220104"), ("province", "")]);
+    }
+
+    /// After a change of the issuer nobody came in, and nothing led back to the accounts.
+    #[tokio::test]
+    async fn only_the_operator_takes_an_account_to_another_issuer() {
+        use super::super::{account, i18n::Lang, view::chinese_message};
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let enter = async |name: &str, issuer: &str, subject: &str| {
+            let origin = auth::oidc::origin(issuer, subject);
+            let guest = OidcUser { name: name.to_owned(), role: Role::Viewer, division: Some(String::new()), origin };
+            welcome(&store, &keys, &guest).await
+        };
+        let bind = async |name: &str, subject: &str| account::bind(&store, &keys, name, ("new", subject), "root").await;
+        enter("li.wei", "old", "1").await.unwrap();
+        enter("wang.fang", "old", "2").await.unwrap();
+        session::begin(&store, "li.wei", ("s", String::new())).await.unwrap();
+        let refused = enter("li.wei", "new", "1").await.unwrap_err();
+        assert!(refused.to_string().contains("console user bind"), "{refused}");
+        assert!(chinese_message(Lang::Zh, &refused).is_some_and(|text| text.contains("重新绑定")));
+
+        bind("li.wei", "1").await.unwrap();
+        assert!(store.read("SELECT name FROM console_session", &[]).await.unwrap().is_empty());
+        assert_eq!(enter("li.wei", "new", "1").await.unwrap(), "li.wei");
+        assert!(enter("li.wei", "new", "2").await.is_err() && enter("li.wei", "old", "1").await.is_err());
+        let noted = store.read("SELECT body ->> 'by' FROM ledger WHERE body ->> 'decision' = 'account-bind'", &[]).await.unwrap();
+        assert_eq!(noted[0].text(0), "root");
+
+        let own = account::NewAccount {
+            name: "admin",
+            role: Role::Administrator,
+            division: "220000",
+            password: "twelve characters or more",
+        };
+        account::add(&store, &keys, &own, "root").await.unwrap();
+        for (name, subject) in [("wang.fang", "1"), ("wang.fang", ""), ("admin", "3"), ("nobody", "3")] {
+            assert!(bind(name, subject).await.is_err(), "{name} {subject}");
+        }
+        account::disable(&store, &keys, "wang.fang", "root").await.unwrap();
+        bind("wang.fang", "2").await.unwrap();
+        assert_eq!(enter("wang.fang", "new", "2").await.unwrap_err().code, LOGIN, "it stays closed");
+    }
+
+    /// Taken out of every group and refused, an officer worked on in the browser of the morning.
+    #[tokio::test]
+    async fn who_has_no_role_any_more_has_no_session() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        for name in ["li.wei", "wang.fang"] {
+            let guest =
+                OidcUser { name: name.to_owned(), role: Role::Reviewer, division: Some(String::new()), origin: name.to_owned() };
+            welcome(&store, &keys, &guest).await.unwrap();
+            session::begin(&store, name, (name, String::new())).await.unwrap();
+        }
+        revoke_identity(&store, &keys, "li.wei").await.unwrap();
+        let left = store.read("SELECT name FROM console_session", &[]).await.unwrap();
+        assert_eq!(left.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["wang.fang"]);
+        let refused = store.read("SELECT body ->> 'by' FROM ledger WHERE chain = 'login'", &[]).await.unwrap();
+        assert_eq!(refused[0].text(0), "li.wei");
+    }
+}

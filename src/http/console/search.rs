@@ -1,0 +1,339 @@
+//! Record search: by source key, by case or service request number, or the most recent records. Each result includes its
+//! processing state.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use serde_json::{Value, json};
+
+use super::{
+    Console,
+    access::{refuse_personal, shown_key},
+    form::normalize_input,
+    pickup_status,
+    session::Viewer,
+};
+use adapter::spec::AdapterSpec;
+use community::partners::PLATFORM;
+use db::Store;
+use errors::Fault;
+use ledger::{
+    Kind,
+    line::{self, LedgerRow},
+};
+use model::{
+    agreements::partner::Partner,
+    china::{keyed_hash::KeyedHash, resident_id::has_identity_number},
+    event::without_groups,
+};
+
+/// Maximum number of records read for one case, across all divisions.
+const MOST_OF_CASE: i64 = 1_000;
+/// Maximum number of recent records listed.
+const MOST_HITS: usize = 50;
+/// Number of ledger rows read per router chain to find the recent records.
+const NEWEST: i64 = 200;
+
+/// A record in a search result.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Hit {
+    pub event_id: String,
+    pub object_id: String,
+    pub system: String,
+    pub dataset: String,
+    /// The record's key in its source system.
+    pub subject: String,
+    pub division: String,
+    /// The latest processing step, with its time in `at`. Data accesses and identity reviews do not count as steps.
+    pub last: String,
+    pub at: i64,
+    /// The IDs of the record's deliveries to all receivers.
+    deliveries: Vec<String>,
+}
+
+/// The ledger entry kinds that describe a record's processing state.
+const STEPS: [Kind; 10] = [
+    Kind::Received,
+    Kind::Dispatched,
+    Kind::Delivered,
+    Kind::Rejected,
+    Kind::Parked,
+    Kind::Flagged,
+    Kind::Superseded,
+    Kind::Duplicate,
+    Kind::Replayed,
+    Kind::Discarded,
+];
+/// The display state of a delivery that its receiver has not fetched yet.
+pub(super) const AWAITING_PICKUP: &str = "lying";
+
+/// Returns the event subjects that a source key may have. A key that contains an ID number is replaced by its keyed hash.
+/// Such a hash (64 hex digits) may itself look like it contains an ID number, so it is also tried unchanged.
+fn subjects(key: &str, hash: &KeyedHash) -> Vec<String> {
+    if !has_identity_number(key) {
+        return vec![key.to_owned()];
+    }
+    let mut subjects = vec![hash.hex(key)];
+    if key.len() == 64 && key.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        subjects.push(key.to_owned());
+    }
+    subjects
+}
+
+/// Returns alternative keys for a search term with grouped digits: first with the console's own grouping removed, then with
+/// all spaces between digits removed.
+fn ungrouped(word: &str) -> Vec<String> {
+    let is_digit = |c: char| c.is_ascii_digit();
+    let mut joined = String::with_capacity(word.len());
+    for (at, part) in word.split(' ').enumerate() {
+        let goes_on = joined.ends_with(is_digit) && part.starts_with(is_digit);
+        if at > 0 && !goes_on {
+            joined.push(' ');
+        }
+        joined.push_str(part);
+    }
+    let mut keys = vec![without_groups(word), joined];
+    keys.dedup();
+    keys.retain(|key| key != word);
+    keys
+}
+
+/// Sorts results newest first and keeps each event once, since a source may have sent it again.
+fn newest_first(mut hits: Vec<Hit>) -> Vec<Hit> {
+    hits.sort_by(|a, b| b.at.cmp(&a.at).then_with(|| a.event_id.cmp(&b.event_id)));
+    let mut seen = BTreeSet::new();
+    hits.retain(|hit| seen.insert(hit.event_id.clone()));
+    hits
+}
+
+/// Derives each event's processing state from its ledger entries. An event does not count as delivered while any receiver has
+/// yet to fetch it.
+async fn processing_states(store: &Store, lines: Vec<LedgerRow>) -> Result<BTreeMap<String, Hit>, db::Error> {
+    let mut known: BTreeMap<String, Hit> = BTreeMap::new();
+    for line in lines.into_iter().filter(|line| STEPS.iter().any(|kind| line.is(*kind))) {
+        let body = line.body_json();
+        let hit = known.entry(line.event_id).or_default();
+        (hit.last, hit.at, hit.dataset) = (line.kind, line.at, line.dataset);
+        let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
+        if hit.last == Kind::Received.as_str() {
+            (hit.division, hit.subject) = (text("division"), text("subject"));
+        }
+        if hit.last == Kind::Delivered.as_str() {
+            hit.deliveries.push(text("delivery"));
+        }
+    }
+    let deliveries: Vec<String> =
+        known.values().filter(|hit| hit.last == Kind::Delivered.as_str()).flat_map(|hit| hit.deliveries.clone()).collect();
+    let lying = pickup_status::unfetched(store, deliveries.iter().map(String::as_str)).await?;
+    for hit in known.values_mut() {
+        if hit.deliveries.iter().any(|id| lying.contains_key(id)) {
+            AWAITING_PICKUP.clone_into(&mut hit.last);
+        }
+    }
+    Ok(known)
+}
+
+/// Finds the request records that make up the service request `id`, which has no page of its own.
+async fn of_matter(store: &Store, id: &str) -> Result<Vec<Hit>, db::Error> {
+    let sql = "SELECT event_id, object_id, system FROM service_request WHERE matter = $1 ORDER BY first_at, object_id LIMIT $2";
+    let rows = store.read(sql, &[id.into(), MOST_OF_CASE.into()]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| Hit { event_id: row.text(0), object_id: row.text(1), system: row.text(2), ..Hit::default() })
+        .collect())
+}
+
+impl Console {
+    /// Finds records by exact source key or case number, using indexes. Also returns whether the case may have more records
+    /// than were read.
+    ///
+    /// # Errors
+    /// The search term is personal data. A match would reveal who is in the hub.
+    pub(super) async fn find(&self, viewer: &Viewer, key: &str) -> Result<(Vec<Hit>, bool), Fault> {
+        // Try the term unchanged first, because a source key may contain full-width characters.
+        let (found, meant) = (self.find_exactly(viewer, key).await?, normalize_input(key));
+        if found.0.is_empty() && meant != key && !meant.is_empty() { self.find_exactly(viewer, &meant).await } else { Ok(found) }
+    }
+
+    async fn find_exactly(&self, viewer: &Viewer, key: &str) -> Result<(Vec<Hit>, bool), Fault> {
+        refuse_personal(key)?;
+        let mut hits = self.by_subject(key).await.map_err(|error| error.fault())?;
+        for other in ungrouped(key) {
+            if hits.is_empty() {
+                hits = self.by_subject(&other).await.map_err(|error| error.fault())?;
+            }
+        }
+        let case = KeyedHash::new(&self.hub.keys.hmac).hex(key)[..32].to_owned();
+        let sql = "SELECT f.event_id, f.object_id, f.system, f.dataset, f.subject FROM fact_link l JOIN fact f ON f.object_id = l.object_id \
+                   WHERE l.kind = 'case' AND l.value = $1 ORDER BY f.at, f.object_id LIMIT $2";
+        let rows = self.hub.store.read(sql, &[case.into(), MOST_OF_CASE.into()]).await.map_err(|error| error.fault())?;
+        let is_cut = i64::try_from(rows.len()) == Ok(MOST_OF_CASE);
+        for row in rows {
+            if hits.iter().all(|hit| hit.object_id != row.str(1)) {
+                let [event_id, object_id, system, dataset, subject] = [0, 1, 2, 3, 4].map(|column| row.text(column));
+                hits.push(Hit { event_id, object_id, system, dataset, subject, ..Hit::default() });
+            }
+        }
+        hits.extend(of_matter(&self.hub.store, key).await.map_err(|error| error.fault())?);
+        Ok((self.complete(viewer, hits).await.map_err(|error| error.fault())?, is_cut))
+    }
+
+    /// Returns the records most recently received by the routers, newest first.
+    pub(super) async fn newest(&self, viewer: &Viewer) -> Result<Vec<Hit>, db::Error> {
+        let (store, mut hits) = (&self.hub.store, Vec::new());
+        for row in store.read("SELECT chain FROM ledger_head WHERE chain LIKE 'router.%'", &[]).await? {
+            let rows = ledger::page::before(store, &row.text(0), i64::MAX, NEWEST).await?;
+            let received = rows.into_iter().filter(|row| row.kind == Kind::Received.as_str());
+            hits.extend(received.map(|row| Hit { event_id: row.event_id, system: row.system, at: row.at, ..Hit::default() }));
+        }
+        let mut hits = self.complete(viewer, newest_first(hits)).await?;
+        hits.truncate(MOST_HITS);
+        Ok(hits)
+    }
+
+    /// Fills in each result's state from the ledger, and removes results outside the viewer's division.
+    async fn complete(&self, viewer: &Viewer, mut hits: Vec<Hit>) -> Result<Vec<Hit>, db::Error> {
+        let lines = line::of(&self.hub.store, hits.iter().map(|hit| &hit.event_id)).await?;
+        let known = processing_states(&self.hub.store, lines).await?;
+        for hit in &mut hits {
+            let Some(known) = known.get(&hit.event_id) else { continue };
+            (hit.last, hit.at, hit.division) = (known.last.clone(), known.at, known.division.clone());
+            if hit.subject.is_empty() {
+                (hit.dataset, hit.subject) = (known.dataset.clone(), known.subject.clone());
+            }
+            hit.subject = shown_key(&hit.subject);
+        }
+        hits.retain(|hit| viewer.sees(&hit.division));
+        Ok(hits)
+    }
+
+    /// Finds the latest version of every object, in any source, that has this source key.
+    async fn by_subject(&self, key: &str) -> Result<Vec<Hit>, db::Error> {
+        let subjects = subjects(key, &KeyedHash::new(&self.hub.keys.hmac));
+        let mut objects = BTreeMap::new();
+        for (system, dataset) in sources(&self.hub.adapters, self.hub.agreements.partners()) {
+            for subject in &subjects {
+                for id in self.hub.objects(system, dataset, subject) {
+                    objects.insert(id, (system.to_owned(), dataset.to_owned(), subject.clone()));
+                }
+            }
+        }
+        // The settlement service is a source without an adapter, and does not hash its keys.
+        let (desk, dataset) = ("settlement", "medical-settlement");
+        for id in self.hub.objects(desk, dataset, key) {
+            objects.insert(id, (desk.to_owned(), dataset.to_owned(), key.to_owned()));
+        }
+        let rows: Value = objects.keys().map(|id| json!([id])).collect();
+        let sql = "SELECT object_id, event_id FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
+        let found = self.hub.store.read(sql, &[(&rows).into()]).await?;
+        let hit = |row: &db::Row| {
+            let (object_id, event_id) = (row.text(0), row.text(1));
+            let (system, dataset, subject) = objects.get(&object_id).cloned().unwrap_or_default();
+            Hit { event_id, object_id, system, dataset, subject, ..Hit::default() }
+        };
+        Ok(found.iter().map(hit).collect())
+    }
+}
+
+/// Returns all (system, dataset) pairs: from adapters, partners that submit batches, and citizen service platforms.
+fn sources<'a>(adapters: &'a [Arc<AdapterSpec>], partners: &'a [Partner]) -> BTreeSet<(&'a str, &'a str)> {
+    let mut sources = BTreeSet::new();
+    for spec in adapters {
+        let datasets = spec.objects.iter().flat_map(|object| &object.datasets);
+        sources.extend(datasets.map(|dataset| (spec.slug.as_str(), dataset.as_str())));
+    }
+    for partner in partners {
+        sources.extend(partner.sends.keys().map(|dataset| (partner.slug.as_str(), dataset.as_str())));
+        let systems = partner.codes.iter().filter(|_| partner.may(PLATFORM)).filter_map(|code| code.split('/').next());
+        sources.extend(systems.map(|system| (system, "service-request")));
+    }
+    sources
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::agreements::{Agreements, keys::AgreementKeys};
+
+    /// A request that a platform had handed in was not found by its number.
+    #[test]
+    fn what_partners_hand_in_is_looked_for_too() {
+        let keys = AgreementKeys::new([1; 32]).with_lookup(|_| None);
+        let mut partners = Agreements::load("../../../config/partners".as_ref(), &keys).unwrap().partners().to_vec();
+        partners[0].sends.insert("donation".to_owned(), "donation_no".to_owned());
+        let found = sources(&[], &partners);
+        for source in
+            [("internet-plus", "service-request"), ("smart-community", "service-request"), (&partners[0].slug, "donation")]
+        {
+            assert!(found.contains(&source), "{source:?}: {found:?}");
+        }
+        assert!(!found.contains(&("01", "service-request")), "the code of a department is no system");
+    }
+
+    #[test]
+    fn a_key_may_be_typed_in_any_groups() {
+        assert_eq!(ungrouped("JZ220605 20261030 0003"), ["JZ220605202610300003"]);
+        assert_eq!(ungrouped("JZ2206 0520 2610 3000 03"), ["JZ220605202610300003"]);
+        assert_eq!(ungrouped("07 2224 0100 0000 0096"), ["07 2224010000000096", "072224010000000096"]);
+        assert_eq!(ungrouped("12 34 a  5"), ["1234 a  5"]);
+        assert!(ungrouped("R 1").is_empty());
+    }
+
+    /// One hidden key in 130 was hidden once more, and its record was not found.
+    #[test]
+    fn a_hidden_key_is_looked_for_as_it_stands() {
+        let (hash, key) = (KeyedHash::new(b"test"), "tk-220171197001010053");
+        let hidden = format!("a123456789012345{}", "b".repeat(48));
+        assert_eq!(subjects(&hidden, &hash), [hash.hex(&hidden), hidden.clone()]);
+        assert_eq!(subjects(key, &hash), [hash.hex(key)]);
+        assert_eq!(subjects("R1", &hash), ["R1"]);
+    }
+
+    /// The number that departments and overdue alerts give a matter found nothing.
+    #[tokio::test]
+    async fn a_matter_is_found_as_its_requests() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO service_request (object_id, system, request_no, origin_no, person, item, division, status, score, first_at, \
+                   said_at, accepted_at, completed_at, sequence, event_id, named, record, matter, link, news, noted_at) \
+                   VALUES ($1, 'assist-hall', '', '', '', '', '', '', 0, 0, 0, 0, 0, 0, $1, 0, '', $2, '', 0, 0)";
+        for (event, matter) in [("a", "sm_1"), ("b", "sm_2"), ("c", "sm_1")] {
+            store.write(sql, &[event.into(), matter.into()]).await.unwrap();
+        }
+        let events: Vec<String> = of_matter(&store, "sm_1").await.unwrap().into_iter().map(|hit| hit.event_id).collect();
+        assert_eq!(events, ["a", "c"]);
+    }
+
+    /// It stood twice in the list if another had come in between.
+    #[test]
+    fn an_event_that_came_again_is_listed_once() {
+        let hits = [("a", 1), ("b", 2), ("a", 3)].map(|(id, at)| Hit { event_id: id.to_owned(), at, ..Hit::default() });
+        let listed: Vec<i64> = newest_first(hits.into()).iter().map(|hit| hit.at).collect();
+        assert_eq!(listed, [3, 2]);
+    }
+
+    /// The receipt of the lake came later, and the record was called delivered.
+    #[tokio::test]
+    async fn a_record_waits_while_any_receiver_has_not_fetched_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('bank', 1, 'b1', 5, 'x', 10)";
+        store.write(sql, &[]).await.unwrap();
+        let delivered = |(event, delivery): (&str, &str)| LedgerRow {
+            chain: String::new(),
+            seq: 0,
+            at: 0,
+            kind: Kind::Delivered.as_str().to_owned(),
+            event_id: event.to_owned(),
+            system: String::new(),
+            bookdate: String::new(),
+            dataset: String::new(),
+            body: json!({ "delivery": delivery }).to_string(),
+            hash: String::new(),
+        };
+        let known = processing_states(&store, [("a", "b1"), ("a", "l1"), ("b", "l2")].map(delivered).into()).await.unwrap();
+        assert_eq!([known["a"].last.as_str(), known["b"].last.as_str()], [AWAITING_PICKUP, "delivered"]);
+    }
+}

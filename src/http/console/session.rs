@@ -1,0 +1,300 @@
+//! Console sessions. The browser holds a random token, and the database stores its hash. A session ends after 30 idle
+//! minutes, after twelve hours, or when its account has five newer sessions.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::FromRequestParts,
+    http::{Method, StatusCode, header, request::Parts},
+    response::{IntoResponse, Response},
+};
+use sha2::{Digest, Sha256};
+
+use super::{Console, FORBIDDEN, guard::cookie, i18n::Lang, password, tables::TableParams, view};
+use auth::{
+    oidc::random_token,
+    role::{Permission, Role},
+};
+use db::{Error, Store};
+use errors::Fault;
+use model::clock;
+
+/// Names of the session cookie and the language cookie.
+pub(super) const COOKIE: &str = "civilhub_session";
+pub(super) const LANGUAGE: &str = "civilhub_lang";
+/// Maximum session lifetime, in seconds.
+pub(super) const LIFE_SECONDS: i64 = 12 * 3600;
+const IDLE_MILLIS: i64 = 30 * 60 * 1000;
+/// Minimum interval between updates of a session's last-used time, in milliseconds.
+const TOUCH_INTERVAL_MILLIS: i64 = 60 * 1000;
+const MAX_SESSIONS: i64 = 5;
+const PASSWORD: &str = "/console/password";
+
+/// The user who requested a page, with the context needed to render it.
+#[derive(Debug, Clone)]
+pub(super) struct Viewer {
+    pub name: String,
+    pub role: Role,
+    /// Whether separation of duties is on: the system, the accounts and the audit log then have different administrators.
+    pub apart: bool,
+    /// Whether the password is still the one set by the account's creator.
+    pub is_given: bool,
+    /// Prefix of the division codes that the user may see. Empty means the whole province.
+    pub division: String,
+    pub csrf: String,
+    pub lang: Lang,
+    /// The session ID, which is the hash of the session token.
+    pub session: String,
+    /// The requested page's path and query, used by the language switch.
+    pub path: String,
+    /// Whether this is a GET request, which the URL alone can repeat.
+    pub is_get: bool,
+    /// The requested table sorting, paging, search and export.
+    pub wish: TableParams,
+    /// Counts of pending work, for the menu.
+    pub waits: PendingCounts,
+}
+
+/// Counts of pending work items by kind, within the viewer's division.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct PendingCounts {
+    pub alerts: i64,
+    pub reviews: i64,
+    pub checks: i64,
+    pub disputes: i64,
+}
+
+impl Viewer {
+    /// Creates an anonymous viewer for a request without a session.
+    pub fn anonymous(parts: &Parts) -> Self {
+        Self {
+            name: String::new(),
+            role: Role::Viewer,
+            apart: false,
+            is_given: false,
+            division: String::new(),
+            csrf: String::new(),
+            lang: cookie(&parts.headers, LANGUAGE).and_then(Lang::parse).unwrap_or_default(),
+            session: String::new(),
+            path: if parts.method == Method::POST {
+                page_of(parts.uri.path()).to_owned()
+            } else {
+                parts.uri.path_and_query().map_or_else(|| "/console".to_owned(), ToString::to_string)
+            },
+            is_get: parts.method == Method::GET,
+            wish: TableParams::default(),
+            waits: PendingCounts::default(),
+        }
+    }
+
+    /// Returns whether the user must change the initial password. With separation of duties, an account's creator must not
+    /// retain access to it.
+    pub fn must_change_password(&self) -> bool {
+        self.apart && self.is_given
+    }
+
+    /// Returns whether `path` is blocked until the user changes the password.
+    fn is_kept_from(&self, path: &str) -> bool {
+        self.must_change_password() && !matches!(path, PASSWORD | "/console/logout")
+    }
+
+    /// Returns whether the user may see data of `division`. Data without a division is visible only to province-wide
+    /// accounts.
+    pub fn sees(&self, division: &str) -> bool {
+        self.division.is_empty() || division.starts_with(&self.division)
+    }
+
+    pub fn may(&self, right: Permission) -> bool {
+        self.reaches(right) && if self.apart { self.role.may_with_separate_duties(right) } else { self.role.may(right) }
+    }
+
+    /// Returns whether the user's division permits `right`. Auditing and account management are province-only, because the
+    /// audit log covers all counties and a county account could otherwise escalate its own permissions.
+    fn reaches(&self, right: Permission) -> bool {
+        self.division.is_empty() || !matches!(right, Permission::Audit | Permission::Manage)
+    }
+
+    /// Fails with a forbidden error unless the user has the permission `right`.
+    pub fn need(&self, right: Permission) -> Result<(), Fault> {
+        if self.may(right) {
+            return Ok(());
+        }
+        if !self.reaches(right) {
+            return Err(Fault::new(FORBIDDEN, "this is the work of an account of the province"));
+        }
+        Err(Fault::new(FORBIDDEN, format!("the role `{}` does not allow this", self.role.as_str()))
+            .hint("ask an administrator of the console"))
+    }
+}
+
+impl FromRequestParts<Arc<Console>> for Viewer {
+    type Rejection = Response;
+
+    async fn from_request_parts(parts: &mut Parts, console: &Arc<Console>) -> Result<Self, Response> {
+        let nobody = Self::anonymous(parts);
+        let Some(word) = cookie(&parts.headers, COOKIE).filter(|word| word.len() == 64) else { return Err(to_login(parts)) };
+        let id = hash(word);
+        match find(&console.hub.store, &id).await {
+            Ok(Some((name, role, division, csrf, is_given))) => {
+                let wish = TableParams::parse(parts.uri.query().unwrap_or_default(), &console.hub.keys);
+                let apart = console.hub.config.console.separate_duties;
+                let mut viewer = Self { name, role, apart, is_given, division, csrf, session: id, wish, ..nobody };
+                if viewer.is_kept_from(parts.uri.path()) {
+                    return Err((StatusCode::SEE_OTHER, [(header::LOCATION, PASSWORD)]).into_response());
+                }
+                if let Ok(glance) = console.dashboard_snapshot().await {
+                    viewer.waits = glance.open.waits(&viewer);
+                }
+                console.admit(&viewer.session).map_err(|fault| view::fault(&viewer, &fault))?;
+                Ok(viewer)
+            }
+            Ok(None) => Err(to_login(parts)),
+            Err(error) => Err(view::fault(&nobody, &error.fault())),
+        }
+    }
+}
+
+/// Maps a form's POST path to the page that contains the form. Some paths accept only POST, but the language switch returns
+/// by a link.
+fn page_of(path: &str) -> &str {
+    match path {
+        "/console/logout" => "/console/login",
+        "/console/requests" => "/console/failures",
+        "/console/find" | "/console/filter" => "/console",
+        _ if path.starts_with("/console/sights") || path.starts_with("/console/failures/") => "/console/failures",
+        _ => path.strip_suffix("/unmask").unwrap_or(path),
+    }
+}
+
+/// Redirects to the login page, which then returns to the requested page.
+fn to_login(parts: &Parts) -> Response {
+    let location = login_for(&Viewer::anonymous(parts).path, parts.method == Method::POST);
+    (StatusCode::SEE_OTHER, [(header::LOCATION, location)]).into_response()
+}
+
+/// Builds the login URL that returns to `page`. If a form was `sent`, the login page tells the user that it was not saved.
+fn login_for(page: &str, sent: bool) -> String {
+    if page == "/console/login" || page == "/console" {
+        return "/console/login".to_owned();
+    }
+    let page: String = url::form_urlencoded::byte_serialize(page.as_bytes()).collect();
+    format!("/console/login?page={page}{}", if sent { "&lost=1" } else { "" })
+}
+
+fn hash(word: &str) -> String {
+    hex::encode(Sha256::digest(word.as_bytes()))
+}
+
+/// A session's account name, role, division, CSRF token, and whether the password is still the initial one.
+type SessionRow = (String, Role, String, String, bool);
+
+async fn find(store: &Store, id: &str) -> Result<Option<SessionRow>, Error> {
+    let sql = "SELECT s.name, s.csrf, s.created_at, s.seen_at, u.role, u.division, u.password FROM console_session s \
+               JOIN console_user u ON u.name = s.name WHERE s.id = $1 AND u.state = 'active'";
+    let rows = store.read(sql, &[id.into()]).await?;
+    let Some(row) = rows.first() else { return Ok(None) };
+    let now = clock::millis();
+    // Use the absolute difference, so that a session started under a fast clock also expires.
+    if now - row.int(2) > LIFE_SECONDS * 1000 || (now - row.int(3)).abs() > IDLE_MILLIS {
+        end(store, id).await?;
+        return Ok(None);
+    }
+    if now - row.int(3) > TOUCH_INTERVAL_MILLIS {
+        store.write("UPDATE console_session SET seen_at = $2 WHERE id = $1", &[id.into(), now.into()]).await?;
+    }
+    Ok(Some((
+        row.text(0),
+        Role::parse(&row.text(4)),
+        row.text(5),
+        row.text(1),
+        row.str(6).ends_with(password::INITIAL_PASSWORD_SUFFIX),
+    )))
+}
+
+/// Creates a session and returns its cookie token. `sid` and the encrypted `token` come from the OIDC provider, and are empty
+/// for a local account.
+pub(super) async fn begin(store: &Store, name: &str, (sid, token): (&str, String)) -> Result<String, Error> {
+    let (word, now) = (random_token(), clock::millis());
+    let mut tx = store.begin().await?;
+    let sql = "INSERT INTO console_session (id, name, csrf, created_at, seen_at, sid, token) VALUES ($1, $2, $3, $4, $4, $5, $6)";
+    tx.execute(sql, &[hash(&word).into(), name.into(), random_token().into(), now.into(), sid.into(), token.into()]).await?;
+    let sql = "DELETE FROM console_session WHERE created_at < $2 OR seen_at < $3 OR name = $1 AND id NOT IN \
+               (SELECT id FROM console_session WHERE name = $1 ORDER BY created_at DESC, id LIMIT $4)";
+    let args = [name.into(), (now - LIFE_SECONDS * 1000).into(), (now - IDLE_MILLIS).into(), MAX_SESSIONS.into()];
+    tx.execute(sql, &args).await?;
+    tx.commit().await?;
+    Ok(word)
+}
+
+/// Ends a session. Returns the encrypted OIDC token that it was started with, if any.
+pub(super) async fn end(store: &Store, id: &str) -> Result<Option<String>, Error> {
+    let mut tx = store.begin().await?;
+    let rows = tx.read("DELETE FROM console_session WHERE id = $1 RETURNING token", &[id.into()]).await?;
+    tx.commit().await?;
+    Ok(rows.first().map(|row| row.text(0)).filter(|token| !token.is_empty()))
+}
+
+/// Ends the session with the provider's session ID `sid`, or without one, all sessions of the identity `origin`. Returns the
+/// number ended.
+pub(super) async fn end_provider_sessions(store: &Store, sid: &str, origin: &str) -> Result<u64, Error> {
+    // The identity's sessions without a `sid` end too, because any of them could be the one meant.
+    let sql = "DELETE FROM console_session WHERE ($1 <> '' AND sid = $1) OR ($2 <> '' AND ($1 = '' OR sid = '') AND name IN \
+               (SELECT name FROM console_user WHERE origin = $2))";
+    store.write(sql, &[sid.into(), origin.into()]).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::{account, totp},
+        *,
+    };
+    use settings::keys::Keys;
+
+    #[tokio::test]
+    async fn a_password_that_another_has_chosen_opens_no_page_but_its_own() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let (given, own) = ("a password of some length", "another password of length");
+        let parts = axum::http::Request::new(()).into_parts().0;
+        let closed = async |apart: bool| {
+            let word = begin(&store, "li.wei", ("", String::new())).await.unwrap();
+            let is_given = find(&store, &hash(&word)).await.unwrap().unwrap().4;
+            let viewer = Viewer { apart, is_given, ..Viewer::anonymous(&parts) };
+            ["/console/citizens", PASSWORD, "/console/logout"].map(|path| viewer.is_kept_from(path))
+        };
+        let new = account::NewAccount { name: "li.wei", role: Role::Auditor, division: "220000", password: given };
+        account::add(&store, &keys, &new, "zhao").await.unwrap();
+        assert_eq!((closed(true).await, closed(false).await), ([true, false, false], [false; 3]));
+        let sealed = store.read("SELECT totp FROM console_user", &[]).await.unwrap()[0].text(0);
+        let code = totp::code(&keys.open(&sealed).unwrap(), totp::step(clock::millis()));
+        assert!(account::change_password(&store, &keys, ("li.wei", ""), [given, &code, given]).await.is_err());
+        account::change_password(&store, &keys, ("li.wei", ""), [given, &code, own]).await.unwrap();
+        assert_eq!(closed(true).await, [false; 3]);
+        account::reset(&store, &keys, "li.wei", given, "zhao").await.unwrap();
+        assert_eq!(closed(true).await, [true, false, false]);
+    }
+
+    #[test]
+    fn the_page_of_a_form_can_be_opened_by_a_link() {
+        for (form, page) in [
+            ("/console/sights/1", "/console/failures"),
+            ("/console/failures/replay", "/console/failures"),
+            ("/console/requests", "/console/failures"),
+            ("/console/reviews/1/unmask", "/console/reviews/1"),
+            ("/console/records/1", "/console/records/1"),
+            ("/console/logout", "/console/login"),
+        ] {
+            assert_eq!(page_of(form), page);
+        }
+    }
+
+    #[test]
+    fn a_form_that_came_too_late_leads_back_to_its_page() {
+        assert_eq!(login_for("/console/alerts/1", true), "/console/login?page=%2Fconsole%2Falerts%2F1&lost=1");
+        assert_eq!(login_for("/console/alerts/1", false), "/console/login?page=%2Fconsole%2Falerts%2F1");
+        for form in ["/console/logout", "/console/find", "/console/filter"] {
+            assert_eq!(login_for(page_of(form), true), "/console/login");
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! The Chinese messages and HTTP statuses of console errors.
+
+use axum::http::StatusCode;
+
+use super::super::{
+    BAD_ACCOUNT, COUNT_CHANGED, FORBIDDEN, FOREIGN_FORM, FOUR_EYES, LOGIN, NOT_THERE, TOO_MANY, WRONG_ACCOUNT, i18n::Lang, oidc,
+};
+use errors::Fault;
+use identity::index::{self, manual};
+
+/// Returns the console's Chinese message for an error. Returns `None` for English pages and for errors without one, which get
+/// the generic text.
+pub(in super::super) fn chinese_message(lang: Lang, fault: &Fault) -> Option<&'static str> {
+    let text = match fault.code {
+        BAD_ACCOUNT | FORBIDDEN | NOT_THERE | WRONG_ACCOUNT | db::WRITE_CONFLICT if specific_message(fault).is_some() => {
+            specific_message(fault)?
+        }
+        disputes::NO_FIELD => "该字段没有推送给任何对接单位，请选择已推送的字段",
+        disputes::INVALID_TEXT => "理由不能超过 1,000 字",
+        disputes::NOT_RECEIVED => "这条记录没有推送给任何对接单位，不能在此申请更正",
+        LOGIN => "用户名、密码或验证码不正确，或账号已锁定",
+        FORBIDDEN => "您的角色无权进行此操作",
+        FOREIGN_FORM => "表单不是来自本次会话的页面，请重新打开页面后再提交",
+        TOO_MANY => "请求过于频繁，请稍候几秒再试",
+        NOT_THERE => "在您可查看的行政区划内没有这一项",
+        super::super::NO_REASON => "请填写理由，至少四个字，理由将记入审计日志",
+        COUNT_CHANGED => "数量已变化，未作任何操作，请重新核对",
+        FOUR_EYES => "申请人不能审批自己的申请",
+        super::super::PERSONAL_WORD => "此处不能按身份证号或手机号查找，请使用业务编号，或到“服务对象档案”查询",
+        oidc::NO_PROVIDER => "统一身份认证服务暂不可用，请使用本系统账号登录，或稍后再试",
+        oidc::TOKEN => "统一身份认证的登录凭证未被接受，请重新登录",
+        oidc::NO_ACCOUNT => "您的统一身份账号在此没有对应的角色或行政区划，请联系管理员",
+        oidc::NOT_BEGUN => "登录已超时或不是从本浏览器发起，请重新登录",
+        supervision::actions::ALERT_CONFLICT => "这条预警刚被接办、转办或已结束，本次未作任何操作，请重新打开页面查看",
+        disaster::ILLEGAL_ACT => "这份报告已由他人处理或已重新填报，未作任何操作，请重新打开页面核对",
+        disaster::NOT_ABOVE => "这份报告现在不由本单位审核",
+        disaster::OPEN_QUESTIONS => "这份报告的数据有疑问：请退回重报，或填写理由说明数字属实后再审核",
+        manual::NO_PERSON => "没有这个人员编号",
+        manual::ALREADY_MERGED => "这两个编号已是同一人",
+        manual::MARKED_DIFFERENT => "这两人已被人工认定为非同一人",
+        manual::NOTHING_LEFT => "其中一人的记录之后已归他人，不能直接撤销",
+        manual::NO_CORRECTION => "证件号的情况已有变化，不能更正、转移或退回，本次未作任何操作，请重新打开页面查看",
+        manual::NO_CHANGE => "没有这项合并或拆分",
+        manual::ALREADY_UNDONE => "这项合并或拆分已经撤销",
+        manual::HAS_DEPENDENTS => "之后还有与这两人有关的决定，须先撤销那些决定",
+        index::review::NO_REVIEW => "没有这项核实任务",
+        index::review::DECIDED => "这项核实任务已经处理（重复提交，或已由他人处理），本次未作任何操作，请重新打开页面查看",
+        index::review::CHANGED_BACK => "来源系统已把这条记录改回原证件号，请选择“新证件号有误”或“暂缓处理”",
+        db::FAILED => "系统未能完成这次读写，请稍后再试；如仍出现，请把代码告诉系统管理员",
+        db::UNREACHABLE | db::NO_ROOM => "系统暂时无法读写数据，请稍后再试；如仍出现，请告知系统管理员",
+        db::WRITE_CONFLICT => "他人刚刚修改了同一数据，请重新打开页面再试",
+        WRONG_ACCOUNT => "该账号名已被另一人使用，请联系管理员",
+        _ => return None,
+    };
+    (lang == Lang::Zh).then_some(text)
+}
+
+/// Returns a specific Chinese message, chosen by the English message, for codes that cover several mistakes.
+fn specific_message(fault: &Fault) -> Option<&'static str> {
+    Some(match fault.message.as_str() {
+        "the two new passwords differ" => "两次输入的新密码不一致",
+        "the password is too short or too long" => "密码过短或过长，至少须 12 位",
+        "the new password is the old one" => "新密码不能与原密码相同",
+        "the name cannot be used" => "用户名须为 2 至 32 位，以小写字母开头，只含小写字母、数字和 - . _",
+        "there is no such division" => "没有这个行政区划：请填写 4、6、9 或 12 位代码，全省填 220000",
+        "the account has no division" => "请填写行政区划代码，全省填 220000",
+        "there is an account of this name" => "已有这个用户名；如未记下验证器密钥，请重置该账号",
+        "there is no such account, or its password is elsewhere" => "请先选择账号；统一身份认证的账号不能在此重置",
+        "nobody in your divisions is found by that; give a whole identity number, or a name with its last four characters" => {
+            "在您可查看的行政区划内没有找到。请输入完整的身份证号，或姓名和证件号后四位；只输入姓名查不到"
+        }
+        "no such request waits; it may have been decided" => "没有这项待审批的申请，可能已经批准或驳回，请重新打开页面查看",
+        "the account of this name is bound to another issuer or subject" => {
+            "该账号名已绑定另一个统一身份：可能是认证平台更换了地址，或另有同名人员。请联系管理员核实后重新绑定"
+        }
+        "no answer was chosen" => "请先选择答复结论",
+        "nobody closes the own account" => "不能停用本人的账号",
+        "this is the work of an account of the province" => "此项工作须由省级账号办理",
+        "the alert is the work of an office above yours" => "这条预警由上级民政部门办理",
+        "no township was chosen" => "请先选择要转办的乡镇（街道）",
+        "no answer is awaited any more, or the authorisation has ended" => "已无待答复的查询，或授权已失效，不能催办",
+        _ => return None,
+    })
+}
+
+pub(super) fn status(fault: &Fault) -> StatusCode {
+    match fault.code {
+        LOGIN | oidc::TOKEN | oidc::NOT_BEGUN => StatusCode::UNAUTHORIZED,
+        FORBIDDEN | FOREIGN_FORM | FOUR_EYES | oidc::NO_ACCOUNT => StatusCode::FORBIDDEN,
+        TOO_MANY => StatusCode::TOO_MANY_REQUESTS,
+        NOT_THERE | index::review::NO_REVIEW | manual::NO_PERSON | manual::NO_CHANGE => StatusCode::NOT_FOUND,
+        COUNT_CHANGED
+        | index::review::DECIDED
+        | index::review::CHANGED_BACK
+        | manual::ALREADY_UNDONE
+        | manual::HAS_DEPENDENTS
+        | db::WRITE_CONFLICT
+        | disaster::ILLEGAL_ACT => StatusCode::CONFLICT,
+        db::UNREACHABLE | db::NO_ROOM | oidc::NO_PROVIDER => StatusCode::SERVICE_UNAVAILABLE,
+        db::FAILED => StatusCode::INTERNAL_SERVER_ERROR,
+        _ => StatusCode::UNPROCESSABLE_ENTITY,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The officer was told that somebody had changed the data, and to try again.
+    #[test]
+    fn a_reminder_that_cannot_be_sent_says_why() {
+        let fault = Fault::new(db::WRITE_CONFLICT, "no answer is awaited any more, or the authorisation has ended");
+        assert!(chinese_message(Lang::Zh, &fault).is_some_and(|text| text.contains("不能催办")));
+    }
+}

@@ -1,0 +1,30 @@
+//! Parses PEM certificates and their validity periods.
+
+use tokio_rustls::rustls::pki_types::{CertificateDer, pem::PemObject};
+use x509_parser::prelude::{FromDer, X509Certificate};
+
+/// Number of days before a certificate expires at which warnings start.
+pub const SOON_DAYS: i64 = 30;
+
+/// A certificate's validity period, in Unix seconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Validity {
+    pub from: i64,
+    pub to: i64,
+}
+
+/// Returns the readable certificates of a PEM file, and whether all of them were readable.
+pub fn certificates(text: &[u8]) -> (Vec<CertificateDer<'static>>, bool) {
+    let found: Vec<_> = CertificateDer::pem_slice_iter(text).filter_map(Result::ok).collect();
+    let begun = String::from_utf8_lossy(text).lines().filter(|line| line.starts_with("-----BEGIN CERTIFICATE-----")).count();
+    let is_whole = found.len() >= begun;
+    (found, is_whole)
+}
+
+impl Validity {
+    pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
+        let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
+        let validity = parsed.validity();
+        Some(Self { from: validity.not_before.timestamp(), to: validity.not_after.timestamp() })
+    }
+}

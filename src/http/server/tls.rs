@@ -1,0 +1,258 @@
+//! The TLS listener of the partner API, with optional client certificates. It has its own address next to `http.listen`.
+//!
+//! The certificate files are polled every few seconds. New files apply to the next connection, and unusable ones are only
+//! logged. A slow handshake does not block others.
+
+mod files;
+
+use std::{
+    net::SocketAddr,
+    sync::{
+        Arc, PoisonError, RwLock,
+        atomic::{AtomicI64, Ordering},
+    },
+    time::Duration,
+};
+
+use axum::serve::Listener;
+use sha2::{Digest, Sha256};
+use time::Date;
+use tokio::{
+    net::{TcpListener, TcpStream},
+    sync::{Semaphore, mpsc},
+    time::timeout,
+};
+use tokio_rustls::{TlsAcceptor, server::TlsStream};
+use tokio_util::sync::CancellationToken;
+
+use self::files::{LoadedTls, Stamps, load, stamps};
+use crate::certificates::{SOON_DAYS, Validity};
+use errors::{Code, Fault};
+use model::clock;
+use settings::Tls;
+use telemetry::record;
+use urls::multi_host;
+
+/// The HTTP interface cannot listen on its address.
+pub const LISTEN: Code = Code::new(1009);
+/// The files of `[tls]` cannot be used.
+pub const BAD_FILES: Code = Code::new(6905);
+
+/// Interval between checks of the certificate files.
+const EVERY: Duration = Duration::from_secs(5);
+/// Handshake timeout and maximum number of concurrent handshakes, so that idle clients cannot exhaust resources.
+const HANDSHAKE: Duration = Duration::from_secs(10);
+const HANDSHAKES: usize = 256;
+
+/// The client of a TLS connection.
+#[derive(Debug, Clone)]
+pub struct Peer {
+    pub address: SocketAddr,
+    /// The hex SHA-256 fingerprint of the client certificate, if one signed by a CA in `tls.client_ca` was presented.
+    pub certificate: Option<String>,
+}
+
+fn log_unusable_files(fault: &Fault) {
+    tracing::error!(code = %fault.code, error = %fault, "the new certificate files cannot be used; the old ones stay");
+}
+
+/// The TLS settings and the configuration currently loaded from their files.
+struct CertificateState {
+    files: Tls,
+    loaded: RwLock<LoadedTls>,
+}
+
+impl CertificateState {
+    fn loaded(&self) -> LoadedTls {
+        self.loaded.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Reloads the certificate files when they change, until cancelled. Warns once a day if the certificate expires soon.
+    /// `seen` has the stamps of the files in use, or is `None` if the files on disk were not accepted.
+    async fn watch(self: Arc<Self>, mut seen: Option<Stamps>, cancel: CancellationToken) {
+        // Keep retrying rejected files, because they may become valid without changing, as when a certificate's first day
+        // arrives.
+        let (mut warned, mut are_taken) = (None, seen.is_some());
+        loop {
+            warn_of_expiry(self.loaded().validity(), &mut warned);
+            tokio::select! {
+                () = cancel.cancelled() => return,
+                () = tokio::time::sleep(EVERY) => {}
+            }
+            let now = stamps(&self.files);
+            let is_news = seen.as_ref().is_some_and(|seen| *seen != now);
+            if are_taken && !is_news {
+                continue;
+            }
+            let before = self.loaded();
+            let (loaded, faults) = before.renewed(&self.files);
+            are_taken = faults.is_empty();
+            if are_taken || !Arc::ptr_eq(&before.config, &loaded.config) {
+                warned = None;
+                tracing::info!("new certificate files are in use");
+            }
+            *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
+            // Perhaps only one of certificate and key has been replaced so far. The next poll will see both.
+            faults.iter().filter(|_| is_news).for_each(log_unusable_files);
+            seen = Some(now);
+        }
+    }
+}
+
+fn warn_of_expiry(validity: Option<Validity>, warned: &mut Option<Date>) {
+    let Some(validity) = validity else { return };
+    let days = (validity.to - clock::system_now().unix_timestamp()).div_euclid(86_400);
+    record::certificate_days(days);
+    let today = clock::today();
+    if days < SOON_DAYS && warned.replace(today) != Some(today) {
+        tracing::warn!("the certificate of the partner API expires soon: `civilhub doctor` tells when");
+    }
+}
+
+/// A handle to a listener's last usable certificates, to pass on to the listener that replaces it.
+#[derive(Clone)]
+pub struct ActiveCertificates(Arc<CertificateState>);
+
+/// A TLS listener that yields connections once their handshake is complete.
+pub struct TlsListener {
+    ready: mpsc::Receiver<(TlsStream<TcpStream>, Peer)>,
+    address: SocketAddr,
+    in_use: ActiveCertificates,
+}
+
+impl TlsListener {
+    /// Loads the certificate files and starts listening.
+    ///
+    /// # Errors
+    /// The files are unusable, or the address is in use.
+    pub async fn open(files: &Tls, cancel: &CancellationToken) -> Result<Self, Fault> {
+        Self::open_after(None, files, cancel).await
+    }
+
+    /// Like [`Self::open`], but replaces a previous listener and keeps its certificates while the files are unusable.
+    ///
+    /// # Errors
+    /// The files are unusable and there is no previous listener, or the address is in use.
+    pub async fn open_after(before: Option<&ActiveCertificates>, files: &Tls, cancel: &CancellationToken) -> Result<Self, Fault> {
+        let seen = stamps(files);
+        let (loaded, faults) = match before {
+            None => (load(files)?, Vec::new()),
+            Some(before) => before.0.loaded().renewed(files),
+        };
+        faults.iter().for_each(log_unusable_files);
+        if let Some(fault) = loaded.flaw(files) {
+            tracing::error!(code = %fault.code, error = %fault, "partners may not get through with these certificate files");
+        }
+        let taken = |error: std::io::Error| {
+            let text = format!("cannot listen on `{}`: {error}", files.listen);
+            Fault::new(LISTEN, text).hint("choose another `tls.listen`")
+        };
+        let tcp = TcpListener::bind(&files.listen).await.map_err(taken)?;
+        let address = tcp.local_addr().map_err(taken)?;
+        let current = Arc::new(CertificateState { files: files.clone(), loaded: RwLock::new(loaded) });
+        tokio::spawn(Arc::clone(&current).watch(faults.is_empty().then_some(seen), cancel.clone()));
+        let (send, ready) = mpsc::channel(64);
+        tokio::spawn(accept(tcp, Arc::clone(&current), send, HANDSHAKES));
+        Ok(Self { ready, address, in_use: ActiveCertificates(current) })
+    }
+
+    /// Returns the handle for [`Self::open_after`]. It reflects reloads for as long as this listener runs.
+    pub fn in_use(&self) -> ActiveCertificates {
+        self.in_use.clone()
+    }
+
+    /// Returns the local address of the listener.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+}
+
+impl Listener for TlsListener {
+    type Io = TlsStream<TcpStream>;
+    type Addr = Peer;
+
+    async fn accept(&mut self) -> (Self::Io, Self::Addr) {
+        match self.ready.recv().await {
+            Some(connection) => connection,
+            // The channel closes only if the TCP listener is permanently gone.
+            None => std::future::pending().await,
+        }
+    }
+
+    fn local_addr(&self) -> std::io::Result<Self::Addr> {
+        Ok(Peer { address: self.address, certificate: None })
+    }
+}
+
+/// Accepts connections and performs their handshakes. Releases the address as soon as the receiver is dropped, because a
+/// reload binds it again immediately.
+async fn accept(tcp: TcpListener, current: Arc<CertificateState>, send: mpsc::Sender<(TlsStream<TcpStream>, Peer)>, most: usize) {
+    tokio::select! {
+        () = send.closed() => {}
+        () = shake_hands(&tcp, &current, &send, most) => {}
+    }
+}
+
+async fn shake_hands(
+    tcp: &TcpListener,
+    current: &CertificateState,
+    send: &mpsc::Sender<(TlsStream<TcpStream>, Peer)>,
+    most: usize,
+) {
+    let places = Arc::new(Semaphore::new(most));
+    loop {
+        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
+        let Ok((stream, address)) = tcp.accept().await else {
+            // The process may be out of file descriptors. Retry shortly.
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            continue;
+        };
+        let (acceptor, send) = (TlsAcceptor::from(current.loaded().config), send.clone());
+        tokio::spawn(async move {
+            let shaken = timeout(HANDSHAKE, acceptor.accept(stream)).await;
+            drop(place);
+            let stream = match shaken {
+                Ok(Ok(stream)) => stream,
+                Ok(Err(error)) => return log_rejected_client(address, &error.to_string()),
+                Err(_) => return,
+            };
+            let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+            let certificate = shown.map(|certificate| hex::encode(Sha256::digest(certificate)));
+            let _ = send.send((stream, Peer { address, certificate })).await;
+        });
+    }
+}
+
+/// Logs why a client certificate was rejected, since the partner sees only a closed connection. It logs at most once a
+/// minute, because anyone can present a certificate.
+fn log_rejected_client(peer: SocketAddr, error: &str) {
+    static TOLD: AtomicI64 = AtomicI64::new(0);
+    let minute = clock::millis() / 60_000;
+    if let Some(reason) = multi_host::certificate_rejection(error).filter(|_| TOLD.swap(minute, Ordering::Relaxed) != minute) {
+        tracing::warn!(connection = %peer, reason, "the certificate of a caller is not accepted");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+
+    use super::*;
+
+    /// The address was still taken when a renewal came to listen there, and the hub ended.
+    #[tokio::test]
+    async fn the_address_is_let_go_while_all_handshakes_are_under_way() {
+        let loaded = RwLock::new(LoadedTls::bare());
+        let files = Tls {
+            listen: String::new(),
+            certificate: PathBuf::new(),
+            key: PathBuf::new(),
+            client_ca: PathBuf::new(),
+            partners_only: false,
+        };
+        let (tcp, (send, ready)) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), mpsc::channel(1));
+        let accepting = tokio::spawn(accept(tcp, Arc::new(CertificateState { files, loaded }), send, 0));
+        drop(ready);
+        timeout(Duration::from_secs(30), accepting).await.unwrap().unwrap();
+    }
+}

@@ -1,0 +1,242 @@
+//! Loads the `[tls]` files into a server configuration, and decides whether changed files replace those in use.
+
+use std::{
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::SystemTime,
+};
+
+use tokio_rustls::rustls::{
+    Error, RootCertStore, ServerConfig,
+    crypto::aws_lc_rs,
+    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+    server::{ResolvesServerCert, WebPkiClientVerifier, danger::ClientCertVerifier},
+    sign::{CertifiedKey, SingleCertAndKey},
+};
+
+use super::BAD_FILES;
+use crate::certificates::{self, Validity};
+use errors::Fault;
+use model::clock;
+use settings::Tls;
+
+fn bad(file: &Path, text: impl Into<String>) -> Fault {
+    Fault::new(BAD_FILES, text).in_file(file.display().to_string()).hint("PEM files that the user of the hub may read")
+}
+
+fn read(file: &Path) -> Result<Vec<u8>, Fault> {
+    files::text_file::bytes(file).map_err(|error| bad(file, format!("the file cannot be read: {}", error.kind())))
+}
+
+fn secret_key(file: &Path) -> Result<PrivateKeyDer<'static>, Fault> {
+    let text = read(file)?;
+    PrivateKeyDer::from_pem_slice(&text).map_err(|_| {
+        if String::from_utf8_lossy(&text).contains("ENCRYPTED") {
+            bad(file, "the secret key has a password").hint("write it without one: `openssl pkey -in OLD -out NEW`")
+        } else {
+            bad(file, "the file holds no secret key")
+        }
+    })
+}
+
+/// Builds the error for a certificate and key that were both read but cannot be used together.
+fn key_pair_error(files: &Tls, error: &Error) -> Fault {
+    match error {
+        Error::InconsistentKeys(_) => bad(&files.certificate, "certificate and secret key do not belong together")
+            .hint("put the hub's own certificate first in the file, before those of its authorities, and name its key"),
+        Error::InvalidCertificate(_) => bad(&files.certificate, "the first certificate is damaged, or not of X.509 version 3")
+            .hint("have it issued again, with the host in `subjectAltName`"),
+        _ => bad(&files.key, "the secret key is of a kind that cannot be used")
+            .hint("have a certificate issued for RSA of 2048 bits or more, P-256 or P-384; SM2 needs a proxy before the hub"),
+    }
+}
+
+/// Reads the certificates of a PEM file. Also returns an error if some of them are damaged.
+fn certificates(file: &Path) -> Result<(Vec<CertificateDer<'static>>, Option<Fault>), Fault> {
+    let (found, is_whole) = certificates::certificates(&read(file)?);
+    let damaged = (!is_whole).then(|| bad(file, "one of its certificates is damaged"));
+    if found.is_empty() { Err(bad(file, "the file holds no certificate")) } else { Ok((found, damaged)) }
+}
+
+/// The hub's certificate chain with its private key.
+#[derive(Clone)]
+struct ServerIdentity {
+    chain: Vec<CertificateDer<'static>>,
+    shown: Arc<dyn ResolvesServerCert>,
+    damaged: Option<Fault>,
+}
+
+impl ServerIdentity {
+    fn read(files: &Tls) -> Result<Self, Fault> {
+        let (chain, damaged) = certificates(&files.certificate)?;
+        let pair = CertifiedKey::from_der(chain.clone(), secret_key(&files.key)?, &aws_lc_rs::default_provider());
+        let shown = Arc::new(SingleCertAndKey::from(pair.map_err(|error| key_pair_error(files, &error))?));
+        Ok(Self { chain, shown, damaged })
+    }
+
+    fn validity(&self) -> Option<Validity> {
+        self.chain.first().and_then(|certificate| Validity::of(certificate))
+    }
+
+    fn flaw(&self, files: &Tls) -> Option<Fault> {
+        let now = clock::system_now().unix_timestamp();
+        let is_out = self.validity().is_some_and(|validity| !(validity.from..=validity.to).contains(&now));
+        let out =
+            || bad(&files.certificate, "the certificate is not valid yet, or no longer").hint("`civilhub doctor` has its days");
+        is_out.then(out).or_else(|| self.damaged.clone())
+    }
+}
+
+/// The CAs that are trusted for partners' client certificates.
+#[derive(Clone)]
+struct ClientCas {
+    listed: Vec<CertificateDer<'static>>,
+    verifier: Arc<dyn ClientCertVerifier>,
+    damaged: Option<Fault>,
+}
+
+impl ClientCas {
+    fn none() -> Self {
+        Self { listed: Vec::new(), verifier: WebPkiClientVerifier::no_client_auth(), damaged: None }
+    }
+
+    fn read(file: &Path) -> Result<Self, Fault> {
+        if file.as_os_str().is_empty() {
+            return Ok(Self::none());
+        }
+        let ((listed, damaged), mut roots) = (certificates(file)?, RootCertStore::empty());
+        for certificate in &listed {
+            roots.add(certificate.clone()).map_err(|_| bad(file, "a certificate is none of an authority"))?;
+        }
+        // Client certificates are optional here. The API middleware requires one if the partner file says so.
+        let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::new(aws_lc_rs::default_provider()));
+        let verifier = builder.allow_unauthenticated().build().map_err(|_| bad(file, "the authorities cannot be used"))?;
+        Ok(Self { listed, verifier, damaged })
+    }
+}
+
+/// The loaded TLS server configuration, with the certificate and CAs that it was built from.
+#[derive(Clone)]
+pub(super) struct LoadedTls {
+    pub config: Arc<ServerConfig>,
+    own: ServerIdentity,
+    authorities: ClientCas,
+}
+
+impl LoadedTls {
+    fn of(own: ServerIdentity, authorities: ClientCas) -> Result<Self, Fault> {
+        let builder = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
+        let builder = builder.with_safe_default_protocol_versions().map_err(|_| Fault::new(BAD_FILES, "TLS cannot start"))?;
+        let builder = builder.with_client_cert_verifier(Arc::clone(&authorities.verifier));
+        let mut config = builder.with_cert_resolver(Arc::clone(&own.shown));
+        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        Ok(Self { config: Arc::new(config), own, authorities })
+    }
+
+    pub fn validity(&self) -> Option<Validity> {
+        self.own.validity()
+    }
+
+    /// Returns a problem that may keep partners from connecting even though the hub can listen, such as an expired
+    /// certificate.
+    pub fn flaw(&self, files: &Tls) -> Option<Fault> {
+        self.own.flaw(files).or_else(|| self.authorities.damaged.clone())
+    }
+
+    /// Reloads the files, and returns the resulting configuration and the errors of rejected files. The certificate and the
+    /// CAs are evaluated separately, because a certificate issued in advance may wait for weeks while a CA needs removing.
+    pub fn renewed(&self, files: &Tls) -> (Self, Vec<Fault>) {
+        let mut faults = Vec::new();
+        let own = prefer_usable(&self.own, ServerIdentity::read(files), |own| own.flaw(files), &mut faults);
+        let authorities =
+            prefer_usable(&self.authorities, ClientCas::read(&files.client_ca), |one| one.damaged.clone(), &mut faults);
+        if own.chain == self.own.chain && authorities.listed == self.authorities.listed {
+            // Nothing changed, so keep the same configuration and its resumable sessions.
+            return (Self { config: Arc::clone(&self.config), own, authorities }, faults);
+        }
+        Self::of(own, authorities).map_or_else(|fault| (self.clone(), vec![fault]), |new| (new, faults))
+    }
+}
+
+/// Returns `new`, unless it failed to load or has a flaw while `old` has none. In that case, records the error and returns
+/// `old`.
+fn prefer_usable<T: Clone>(old: &T, new: Result<T, Fault>, flaw: impl Fn(&T) -> Option<Fault>, faults: &mut Vec<Fault>) -> T {
+    let taken = new.and_then(|new| flaw(&new).filter(|_| flaw(old).is_none()).map_or(Ok(new), Err));
+    taken.unwrap_or_else(|fault| {
+        faults.push(fault);
+        old.clone()
+    })
+}
+
+pub(super) fn load(files: &Tls) -> Result<LoadedTls, Fault> {
+    LoadedTls::of(ServerIdentity::read(files)?, ClientCas::read(&files.client_ca)?)
+}
+
+/// The modification time, size, mode and owner of each TLS file. Permissions are included because a new key is often readable
+/// only by root at first.
+pub(super) type Stamps = Vec<Option<(SystemTime, u64, [u32; 3])>>;
+
+pub(super) fn stamps(files: &Tls) -> Stamps {
+    let of = |path: &PathBuf| {
+        let meta = path.metadata().ok()?;
+        Some((meta.modified().ok()?, meta.len(), [meta.mode(), meta.uid(), meta.gid()]))
+    };
+    [&files.certificate, &files.key, &files.client_ca].into_iter().map(of).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, os::unix::fs::PermissionsExt};
+
+    use tokio_rustls::rustls::server::ResolvesServerCertUsingSni;
+
+    use super::*;
+
+    impl LoadedTls {
+        /// Without a certificate.
+        pub fn bare() -> Self {
+            let shown = Arc::new(ResolvesServerCertUsingSni::new());
+            Self::of(ServerIdentity { chain: Vec::new(), shown, damaged: None }, ClientCas::none()).unwrap()
+        }
+    }
+
+    /// A key with a password or without rights was said not to be in its file, and one of SM2 to be that of another certificate.
+    #[test]
+    fn what_is_wrong_with_a_key_is_told() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = Tls {
+            listen: String::new(),
+            certificate: dir.path().join("hub.pem"),
+            key: dir.path().join("hub.key"),
+            client_ca: PathBuf::new(),
+            partners_only: false,
+        };
+        let pem = |label: &str| format!("-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n");
+        fs::write(&files.certificate, pem("CERTIFICATE")).unwrap();
+        let told = || load(&files).map(drop).unwrap_err().message;
+        assert!(told().contains("cannot be read"), "{}", told());
+        for (label, cause) in [("ENCRYPTED PRIVATE KEY", "password"), ("PRIVATE KEY", "kind"), ("PUBLIC KEY", "no secret key")] {
+            fs::write(&files.key, pem(label)).unwrap();
+            assert!(told().contains(cause), "{}", told());
+        }
+    }
+
+    /// A new key that the hub was allowed to read only later was never read: the old certificate stayed until it ran out.
+    #[test]
+    fn other_rights_of_a_file_are_a_change() {
+        let key = tempfile::NamedTempFile::new().unwrap();
+        let files = Tls {
+            listen: String::new(),
+            certificate: PathBuf::new(),
+            key: key.path().to_owned(),
+            client_ca: PathBuf::new(),
+            partners_only: false,
+        };
+        let [closed, open] = [0o600, 0o640].map(|mode| {
+            fs::set_permissions(key.path(), fs::Permissions::from_mode(mode)).unwrap();
+            stamps(&files)
+        });
+        assert_ne!(closed, open);
+    }
+}

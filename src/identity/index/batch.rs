@@ -1,0 +1,232 @@
+//! In-memory identity resolution for one batch: takes the state loaded from the database and the queries, and collects the
+//! changes to write.
+//!
+//! Queries are decided in order, and each sees the changes of the earlier ones. A person who appears twice in a batch is
+//! therefore created once. The linking engine matches records as it does for a whole file. This module adds the source
+//! system's own reference, which takes priority over all other evidence.
+
+mod evidence;
+mod lists;
+mod moves;
+mod numbers;
+mod record_update;
+mod shared_numbers;
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::{
+    Evidence,
+    batch_types::{Assertion, Decision, Link, LinkedRecord, Move, PendingReview},
+    match_context::{MatchContext, Statement},
+    person_state::{PersonState, SourcedStatement},
+    remark::{self, OTHER_NAME, UNCERTAIN},
+    standard::{NormalisedQuery, Number},
+};
+use crate::linkage::{Engine, PersonNo};
+use model::event::EventId;
+
+/// The loaded state and the pending writes of one batch.
+pub(super) struct Batch<'a> {
+    lore: &'a MatchContext,
+    pub(super) engine: Engine,
+    pub(super) seats: Vec<PersonState>,
+    pub(super) by_number: FxHashMap<String, PersonNo>,
+    pub(super) by_reference: FxHashMap<String, LinkedRecord>,
+    pub(super) links: Vec<Link<'a>>,
+    pub(super) numbers: Vec<(PersonNo, Number, Assertion<'a>)>,
+    pub(super) merges: Vec<(PersonNo, Assertion<'a>)>,
+    pub(super) moves: Vec<Move<'a>>,
+    pub(super) asks: Vec<PendingReview<'a>>,
+    /// Statements that are newly pinned to their person and can no longer be moved automatically.
+    pub(super) pins: BTreeSet<(PersonNo, String)>,
+    /// Statements whose ID number turned out to belong to someone else (true) or to their own person (false), in order of
+    /// discovery.
+    pub(super) recast: Vec<(PersonNo, String, bool)>,
+    /// Hashes of the ID numbers that were transferred from one person to another, in order.
+    pub(super) handed: Vec<(String, [PersonNo; 2])>,
+    /// Persons whose record switched to another ID number that someone else holds, with the hash of the new number.
+    reclaimed: FxHashMap<PersonNo, String>,
+    pub(super) givers: shared_numbers::SurnamesByNumber,
+    /// IDs of the review tasks in which a reviewer rejected a new ID number for a record of this batch.
+    pub(super) rejected: FxHashSet<String>,
+    /// Pairs of an event and a name that appears in its member list.
+    listed: FxHashSet<(EventId, String)>,
+    /// Persons that this batch changes.
+    pub(super) touched: BTreeSet<PersonNo>,
+    /// Sequence number of the newest person in the index.
+    pub(super) last: i64,
+    pub(super) now: i64,
+}
+
+impl<'a> Batch<'a> {
+    pub(super) fn new(lore: &'a MatchContext, last: i64) -> Self {
+        let mut engine = lore.engine();
+        engine.population = usize::try_from(last).unwrap_or_default();
+        Self {
+            lore,
+            engine,
+            seats: Vec::new(),
+            by_number: FxHashMap::default(),
+            by_reference: FxHashMap::default(),
+            links: Vec::new(),
+            numbers: Vec::new(),
+            merges: Vec::new(),
+            moves: Vec::new(),
+            asks: Vec::new(),
+            pins: BTreeSet::new(),
+            recast: Vec::new(),
+            handed: Vec::new(),
+            reclaimed: FxHashMap::default(),
+            givers: shared_numbers::SurnamesByNumber::default(),
+            rejected: FxHashSet::default(),
+            listed: FxHashSet::default(),
+            touched: BTreeSet::new(),
+            last,
+            now: model::clock::millis(),
+        }
+    }
+
+    /// Adds a person loaded from the database to the batch. Call it in order of creation, oldest first.
+    pub(super) fn add_person(&mut self, seat: PersonState) -> PersonNo {
+        let person = self.engine.add_stored_person(seat.to_engine_person());
+        self.engine.pinned.extend(seat.heard.iter().filter(|heard| heard.pinned).map(|heard| heard.statement.record.id));
+        for heard in seat.heard.iter().filter(|heard| heard.doubted) {
+            self.engine.claim(&heard.statement.record, person);
+        }
+        self.seats.push(seat);
+        person
+    }
+
+    /// Gives the engine the frequencies of the names in the batch. Entry 0 of `counts` is the total number of records.
+    pub(super) fn count_names<'s>(&mut self, asked: impl Iterator<Item = &'s Statement>, counts: &FxHashMap<i64, u32>) {
+        let Some(field) = self.lore.counted else { return };
+        let all = counts.get(&0).copied().unwrap_or_default();
+        for (term, hash) in asked.filter_map(|statement| statement.name) {
+            self.engine.judge.terms.set_frequency(field, term, counts.get(&hash).copied().unwrap_or_default(), all);
+        }
+    }
+
+    /// Follows the merges of this batch to the surviving person.
+    pub(super) fn root(&self, person: PersonNo) -> PersonNo {
+        self.engine.root(person)
+    }
+
+    /// Returns the state of the surviving person after the merges of this batch.
+    pub(super) fn person(&self, person: PersonNo) -> &PersonState {
+        &self.seats[self.root(person) as usize]
+    }
+
+    /// Returns the moves of records away from persons that already exist in the database.
+    pub(super) fn moves_on_file(&self) -> impl Iterator<Item = &Move<'a>> {
+        let is_known = |moved: &&Move<'_>| !self.seats[moved.from as usize].is_new;
+        self.moves.iter().filter(is_known).filter(|moved| self.root(moved.from) != self.root(moved.to))
+    }
+
+    fn holder(&self, statement: &Statement) -> Option<PersonNo> {
+        statement.number.as_ref().and_then(|number| self.by_number.get(&number.hash)).map(|person| self.root(*person))
+    }
+
+    /// Resolves one query to a person. Also returns the ID under which the record is filed, if it is filed with that person.
+    pub(super) fn decide(&mut self, standard: &'a NormalisedQuery, statement: &Arc<Statement>) -> (Decision, Option<&'a str>) {
+        let asked = self.choose_record_id(standard, statement);
+        let decision = match self.by_reference.get(asked.id).cloned() {
+            Some(known) if known.statement.as_ref().is_some_and(|known| known.said.covers(&asked.said)) => {
+                stored_decision(&known, asked)
+            }
+            Some(known) => self.resolve_update(asked, statement, &known),
+            None => self.by_evidence(asked, statement, None),
+        };
+        self.apply_merges(asked);
+        let is_filed = self.by_reference.get(asked.id).is_some_and(|known| self.root(known.person) == self.root(decision.person));
+        (decision, is_filed.then_some(asked.id))
+    }
+
+    /// Chooses the ID under which a record is filed.
+    ///
+    /// Several persons can share one reference, such as an account, a family or a village. Such a reference does not link
+    /// them, and each name under it is filed as a separate record.
+    fn choose_record_id(&self, standard: &'a NormalisedQuery, statement: &Statement) -> Assertion<'a> {
+        let may_be_shared = standard.has_reference && standard.said.name.is_some();
+        let known = self.by_reference.get(&standard.reference_id).filter(|_| may_be_shared);
+        let is_anothers = |known: &&LinkedRecord| {
+            let covers = known.statement.as_ref().is_some_and(|known| known.said.covers(&standard.said));
+            !covers
+                && (self.engine.is_other_person(&statement.record, self.root(known.person))
+                    || (standard.is_account && is_another_payee(statement, known))
+                    || self.replaces_list_member(standard, statement, known))
+        };
+        match known.filter(is_anothers) {
+            None => Assertion { standard, id: &standard.reference_id, beside: None },
+            Some(known) => {
+                let is_asked =
+                    !self.by_reference.contains_key(&standard.named_id) && !self.has_shifted(standard, statement, known);
+                Assertion { standard, id: &standard.named_id, beside: is_asked.then_some(known.person) }
+            }
+        }
+    }
+
+    fn link(
+        &mut self,
+        asked: Assertion<'a>,
+        statement: &Arc<Statement>,
+        person: PersonNo,
+        (evidence, remarks, is_known): (Evidence, &[&'static str], bool),
+    ) {
+        let (person, remarks) = (self.root(person), remarks.join(" "));
+        let known = LinkedRecord { person, statement: Some(Arc::clone(statement)), remarks: remarks.clone() };
+        self.by_reference.insert(asked.id.to_owned(), known);
+        let doubted = remarks.contains(OTHER_NAME);
+        self.count_surname(statement, doubted);
+        let heard = SourcedStatement {
+            statement: Arc::clone(statement),
+            system: asked.system.as_str().into(),
+            at: self.now,
+            records: 1,
+            doubted,
+            pinned: false,
+        };
+        self.seats[person as usize].heard.push(heard);
+        self.touched.insert(person);
+        self.links.push(Link { person, asked, statement: Arc::clone(statement), evidence, remarks, is_known });
+    }
+
+    /// Returns true if the batch has nothing to write.
+    pub(super) fn is_empty(&self) -> bool {
+        self.links.is_empty()
+            && self.numbers.is_empty()
+            && self.merges.is_empty()
+            && self.moves.is_empty()
+            && self.asks.is_empty()
+    }
+}
+
+/// Returns whether a record under an account reference is about a different payee: the name changed, one of the two names is
+/// unusable, and no ID number ties them together.
+///
+/// A welfare home has one account for all its foundlings. Under any other kind of reference, the same change may mean that an
+/// unnamed person was identified.
+fn is_another_payee(statement: &Statement, known: &LinkedRecord) -> bool {
+    known.statement.as_ref().is_some_and(|before| {
+        let has_number = statement.number.as_ref().is_some_and(|number| before.gives(&number.hash));
+        let is_renamed = before.said.name.is_some() && before.said.name != statement.said.name;
+        is_renamed && (before.name.is_none() || statement.name.is_none()) && !has_number
+    })
+}
+
+fn stored_decision(known: &LinkedRecord, asked: Assertion<'_>) -> Decision {
+    let evidence = if asked.evidence().is_some() { Evidence::Number } else { Evidence::Reference };
+    let remarks = super::load::remarks(&known.remarks).collect();
+    Decision { person: known.person, evidence, created: false, remarks }
+}
+
+#[allow(clippy::cast_possible_truncation, reason = "a weight is far below 2^63")]
+pub(super) fn tenths(bits: f32) -> i64 {
+    (bits * 10.0).round() as i64
+}
+
+/// Returns whether a review reason means that two persons may be the same.
+pub(super) fn is_about_two(reason: &str) -> bool {
+    matches!(reason, UNCERTAIN | remark::AMBIGUOUS)
+}

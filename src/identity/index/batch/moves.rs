@@ -1,0 +1,84 @@
+//! Applies the linking engine's merges and record moves to the person states and links of a batch.
+
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+};
+
+use super::Batch;
+use crate::{
+    index::{
+        batch_types::{Assertion, Move},
+        match_context::Statement,
+        person_state::SourcedStatement,
+    },
+    linkage::PersonNo,
+};
+
+impl<'a> Batch<'a> {
+    /// Applies the record moves that the engine has made since the last call to the person states.
+    pub(super) fn apply_moves(&mut self, asked: Assertion<'a>) {
+        for moved in std::mem::take(&mut self.engine.moves) {
+            let (from, to) = (self.root(moved.from), self.root(moved.to));
+            if from == to {
+                continue;
+            }
+            let places = 0..PersonNo::try_from(self.seats.len()).unwrap_or_default();
+            let places: Vec<PersonNo> = places.filter(|place| self.engine.root(*place) == from).collect();
+            for place in places {
+                let is_moved = |heard: &mut SourcedStatement| heard.statement.record.id == moved.record;
+                let heard: Vec<SourcedStatement> = self.seats[place as usize].heard.extract_if(.., is_moved).collect();
+                let Some(statement) = heard.first().map(|heard| Arc::clone(&heard.statement)) else { continue };
+                self.seats[to as usize].heard.extend(heard);
+                self.move_links(&statement, from, to);
+                let engine = &self.engine;
+                let is_known = |known: &&mut Move<'_>| known.statement.id == statement.id && engine.root(known.to) == from;
+                match self.moves.iter_mut().find(is_known) {
+                    Some(known) => known.to = to,
+                    None => self.moves.push(Move { statement, from: place, to, asked }),
+                }
+            }
+            self.touched.extend([from, to]);
+        }
+    }
+
+    /// Moves the records whose latest statement is `statement` to another person, with all their links from this batch.
+    fn move_links(&mut self, statement: &Statement, from: PersonNo, to: PersonNo) {
+        let engine = &self.engine;
+        let moved =
+            self.by_reference.iter_mut().filter(|(_, known)| engine.root(known.person) == from && known.has_statement(statement));
+        let records: HashSet<&str> = moved
+            .map(|(id, known)| {
+                known.person = to;
+                id.as_str()
+            })
+            .collect();
+        self.links.iter_mut().filter(|link| records.contains(link.asked.id)).for_each(|link| link.person = to);
+    }
+
+    /// Applies the merges that the engine has made since the last call to the person states.
+    pub(super) fn apply_merges(&mut self, asked: Assertion<'a>) {
+        if self.engine.counts.merges == self.merges.len() as u64 {
+            return;
+        }
+        let noted: BTreeSet<PersonNo> = self.merges.iter().map(|(person, _)| *person).collect();
+        let places = 0..PersonNo::try_from(self.seats.len()).unwrap_or_default();
+        let merged: Vec<PersonNo> =
+            places.filter(|person| self.engine.root(*person) != *person && !noted.contains(person)).collect();
+        for retired in merged {
+            let survivor = self.engine.root(retired);
+            let gone = &mut self.seats[retired as usize];
+            let (numbers, heard) = (std::mem::take(&mut gone.numbers), std::mem::take(&mut gone.heard));
+            let (kept, awarded) = (std::mem::take(&mut gone.kept), std::mem::take(&mut gone.awarded));
+            let seat = &mut self.seats[survivor as usize];
+            seat.kept.extend(kept);
+            seat.numbers.extend(numbers);
+            seat.awarded.extend(awarded);
+            seat.heard.extend(heard);
+            self.touched.insert(survivor);
+            self.merges.push((retired, asked));
+            // The holder of an ID number and a person doubted for giving it may now be the same person.
+            self.clear_number_doubts(survivor);
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Decides who owns each ID number. Hospitals look persons up by number alone, so a number that first arrived in someone
+//! else's record must reach its real owner.
+
+use std::sync::Arc;
+
+use super::Batch;
+use crate::{
+    index::{
+        batch_types::{Assertion, PendingReview},
+        match_context::Statement,
+        person_state::SourcedStatement,
+        remark::OTHER_NAME,
+    },
+    linkage::{PersonNo, dispute::Dispute},
+};
+
+impl<'a> Batch<'a> {
+    /// Assigns the statement's ID number to the person, if the number counts as evidence and nobody holds it yet.
+    pub(super) fn assign_if_unheld(&mut self, asked: Assertion<'a>, statement: &Statement, person: PersonNo) {
+        let number = statement.number.as_ref().filter(|number| !self.by_number.contains_key(&number.hash));
+        let Some(number) = number.cloned() else { return };
+        let person = self.root(person);
+        self.by_number.insert(number.hash.clone(), person);
+        self.seats[person as usize].numbers.push(number.hash.clone());
+        self.numbers.push((person, number, asked));
+        self.touched.insert(person);
+    }
+
+    /// Settles a filed record's claim to an ID number that another person holds. Returns whether the number was transferred
+    /// to the claimant.
+    pub(super) fn dispute(&mut self, asked: Assertion<'a>, statement: &Arc<Statement>, claimant: PersonNo) -> bool {
+        self.apply_merges(asked);
+        let (claimant, rules) = (self.root(claimant), &self.lore.rules);
+        let holder = self.holder(statement).filter(|holder| *holder != claimant);
+        let Some((number, holder)) = statement.number.as_ref().zip(holder) else { return false };
+        let (hash, held) = (&number.hash, self.person(holder));
+        if held.is_manually_assigned(hash) {
+            return false;
+        }
+        let (bare, word) = (held.without(hash, rules), held.best_statement_with(hash).map(|word| word.without_number(rules)));
+        let sources = self.person(claimant).sources(hash).cmp(&held.sources(hash));
+        if !self.engine.settle(Dispute {
+            number: &statement.record,
+            holder,
+            claimant,
+            bare: bare.to_engine_person(),
+            word,
+            sources,
+        }) {
+            return false;
+        }
+        for heard in bare.giving(hash) {
+            self.set_number_doubted(holder, &heard.statement, true);
+        }
+        self.seats[holder as usize] = bare;
+        self.transfer_number(hash, holder, claimant);
+        // The review task is now about the former holder.
+        self.ask_about_number(asked, statement, [holder, claimant]);
+        true
+    }
+
+    /// Raises a review task that asks whether the person giving an ID number is its holder under another name.
+    pub(super) fn ask_about_number(&mut self, asked: Assertion<'a>, statement: &Arc<Statement>, [person, other]: [PersonNo; 2]) {
+        let [giver, holder] = [person, other].map(|person| &*self.engine.person(self.root(person)).profile);
+        let (statement, score) = (Arc::clone(statement), Some(self.engine.judge.score(giver, holder, true)));
+        self.asks.push(PendingReview { reason: OTHER_NAME, person, other, asked, statement, score, is_second_thought: false });
+    }
+
+    fn transfer_number(&mut self, hash: &str, from: PersonNo, to: PersonNo) {
+        self.by_number.insert(hash.to_owned(), to);
+        self.handed.push((hash.to_owned(), [from, to]));
+        self.touched.extend([from, to]);
+        self.seats[to as usize].numbers.push(hash.to_owned());
+        self.clear_number_doubts(to);
+        let seat = &mut self.seats[to as usize];
+        seat.rebuild_profile(&self.lore.rules);
+        self.engine.replace_person(to, seat.to_engine_person());
+    }
+
+    /// Clears the doubt on statements whose ID number now belongs to their person.
+    pub(super) fn clear_number_doubts(&mut self, person: PersonNo) {
+        let seat = &mut self.seats[person as usize];
+        let is_own = |heard: &SourcedStatement| seat.numbers.iter().any(|number| heard.statement.gives(number));
+        let mut believed = Vec::new();
+        for heard in seat.heard.iter_mut().filter(|heard| heard.doubted && is_own(heard)) {
+            heard.doubted = false;
+            believed.push(Arc::clone(&heard.statement));
+        }
+        believed.iter().for_each(|statement| self.set_number_doubted(person, statement, false));
+    }
+
+    /// Sets or clears the "number belongs to someone else" remark on the person's records that make this statement.
+    fn set_number_doubted(&mut self, person: PersonNo, statement: &Statement, is_doubted: bool) {
+        let person = self.root(person);
+        self.recast.push((person, statement.id.clone(), is_doubted));
+        let sayers = self.by_reference.values_mut().filter(|known| known.has_statement(statement));
+        for known in sayers.filter(|known| self.engine.root(known.person) == person) {
+            let others = known.remarks.split_whitespace().filter(|remark| *remark != OTHER_NAME);
+            known.remarks = others.chain(is_doubted.then_some(OTHER_NAME)).collect::<Vec<_>>().join(" ");
+        }
+    }
+
+    /// Returns whether, since this batch, a person's records give only one ID number and `other` does not hold it. `other` is
+    /// `None` if that person is not loaded.
+    pub(in crate::index) fn claims_elsewhere(&self, person: PersonNo, other: Option<PersonNo>) -> bool {
+        let Some(number) = self.reclaimed.get(&self.root(person)) else { return false };
+        let holder = self.by_number.get(number).map(|holder| self.root(*holder));
+        self.person(person).gives_only(number) && holder != other.map(|other| self.root(other))
+    }
+
+    /// Returns whether a person holds an ID number, and every doubted number in the person's records is therefore a mistake.
+    pub(in crate::index) fn has_own_number(&self, person: PersonNo) -> bool {
+        let (seat, person) = (self.person(person), self.root(person));
+        let is_mistaken = |heard: &SourcedStatement| self.engine.has_another_number(&heard.statement.record, person);
+        !seat.numbers.is_empty() && seat.heard.iter().filter(|heard| heard.doubted).all(is_mistaken)
+    }
+}

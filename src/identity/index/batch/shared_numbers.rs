@@ -1,0 +1,71 @@
+//! Detects shared ID numbers, which appear with many different surnames. Linking a whole file counts them beforehand. The hub
+//! counts them incrementally and keeps the counts in the database.
+
+use std::collections::BTreeSet;
+
+use rustc_hash::FxHashMap;
+
+use super::Batch;
+use crate::{
+    index::match_context::Statement,
+    linkage::common::{SHARED_NUMBER_SURNAMES, surname, whole_number},
+};
+use crypto::fast_hex::hexed;
+
+/// The surnames seen with ID numbers that are not the record's own, as keyed hashes.
+#[derive(Default)]
+pub(in crate::index) struct SurnamesByNumber {
+    /// By number hash: the number's term in the engine, and the hashed surnames.
+    known: FxHashMap<String, (u64, BTreeSet<String>)>,
+    /// Pairs of number hash and surname hash that are not yet in the database.
+    pub(in crate::index) new: BTreeSet<(String, String)>,
+}
+
+impl Batch<'_> {
+    /// Returns the hashes of the ID numbers whose surname counts must be loaded, and starts tracking them. These are the
+    /// numbers that loaded persons or `statements` give but do not own.
+    pub(in crate::index) fn track_unowned_numbers<'s>(&mut self, statements: impl Iterator<Item = &'s Statement>) -> Vec<String> {
+        let is_anothers = |statement: &Statement| {
+            let named = self.holder(statement).zip(statement.name);
+            named.is_some_and(|(holder, (name, _))| !self.person(holder).has_name(name))
+        };
+        let mut given: Vec<_> =
+            statements.filter_map(|statement| self.unowned_number(statement, is_anothers(statement))).collect();
+        let heard = self.seats.iter().flat_map(|seat| &seat.heard);
+        given.extend(heard.filter_map(|heard| self.unowned_number(&heard.statement, heard.doubted)));
+        self.givers.known = given.into_iter().map(|(hash, term)| (hash, (term, BTreeSet::new()))).collect();
+        self.givers.known.keys().cloned().collect()
+    }
+
+    /// Adds a surname to a tracked ID number, and marks the number as shared at the threshold. Returns whether the surname
+    /// was newly counted.
+    pub(in crate::index) fn add_surname(&mut self, hash: &str, name: &str) -> bool {
+        let Some((term, names)) = self.givers.known.get_mut(hash) else { return false };
+        let counts = names.len() < SHARED_NUMBER_SURNAMES && names.insert(name.to_owned());
+        if names.len() == SHARED_NUMBER_SURNAMES {
+            self.engine.judge.common.insert(*term);
+        }
+        counts
+    }
+
+    /// Counts the surname of a record being filed, if its ID number is not its own.
+    pub(super) fn count_surname(&mut self, statement: &Statement, is_doubted: bool) {
+        let Some((hash, term)) = self.unowned_number(statement, is_doubted) else { return };
+        let Some(first) = surname(&self.lore.rules, &statement.record) else { return };
+        let name = hexed(&self.lore.keys.hash(b"surname", &[&hash, &first.to_string()])[..8]);
+        self.givers.known.entry(hash.clone()).or_insert_with(|| (term, BTreeSet::new()));
+        if self.add_surname(&hash, &name) {
+            self.givers.new.insert((hash, name));
+        }
+    }
+
+    /// Returns the hash and term of an ID number that is doubted or is not evidence. Skips a newborn's number, which is known
+    /// to be the mother's.
+    fn unowned_number(&self, statement: &Statement, is_doubted: bool) -> Option<(String, u64)> {
+        if statement.number.is_some() && !is_doubted {
+            return None;
+        }
+        let number = whole_number(&statement.record, self.engine.judge.number?).filter(|number| !number.is_borrowed())?;
+        Some((self.lore.keys.number_hash(number.text()), number.term()))
+    }
+}

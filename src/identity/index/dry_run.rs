@@ -1,0 +1,63 @@
+//! Simulates how a running hub would link a file, by feeding its records in order to the index of an empty database.
+
+use super::{IdentityKeys, PersonIndex, PersonQuery, StoreIndex, review::ReviewTask};
+use crate::linkage::{Model, RawRecord, Rules};
+use crypto::sha::{framed, sha256};
+use db::{Error, Store};
+use errors::Fault;
+use model::event::PersonKey;
+
+/// Records per batch, as a router takes them during a load.
+const BATCH: usize = 2_048;
+
+/// The state of the index after the last record.
+pub struct DryRunResult {
+    /// The person of each record, in the order of the records.
+    pub persons: Vec<PersonKey>,
+    /// The open review tasks, highest score first.
+    pub questions: Vec<ReviewTask>,
+}
+
+/// Links records that were read with `rules`, using `store` as a scratch database.
+///
+/// # Errors
+/// The database failed, or already holds a hub's index.
+pub async fn simulate_linking(store: &Store, rules: &Rules, model: &Model, raws: &[RawRecord]) -> Result<DryRunResult, Fault> {
+    let index = StoreIndex::with_model(store.clone(), keys(raws), model)?;
+    link(&index, rules, raws).await.map_err(|error| error.fault())
+}
+
+async fn link(index: &StoreIndex, rules: &Rules, raws: &[RawRecord]) -> Result<DryRunResult, Error> {
+    index.store.migrate().await?;
+    for (raws, first) in raws.chunks(BATCH).zip((0..).step_by(BATCH)) {
+        let batch: Vec<_> = raws.iter().zip(first..).map(|(raw, place)| query(rules, raw, place)).collect();
+        index.resolve(&batch).await?;
+    }
+    // Read the final persons, because some records moved after they were resolved.
+    let rows = index.store.read("SELECT person_key FROM source_record ORDER BY CAST(reference AS BIGINT)", &[]).await?;
+    let questions = index.reviews(Some("open"), None, i64::MAX).await?;
+    Ok(DryRunResult { persons: rows.iter().map(|row| row.str(0).into()).collect(), questions })
+}
+
+/// Derives the index keys from the file's contents. The result is reproducible, and a leftover database can be decrypted only
+/// by someone who has the file.
+fn keys(raws: &[RawRecord]) -> IdentityKeys {
+    let digest = raws.iter().fold([0; 32], |before, raw| sha256(&framed(&before, raw.texts.iter().flatten())));
+    IdentityKeys::new(digest, sha256(&digest))
+}
+
+/// Builds the query for a record. Its position is the reference, because its ID may be a person's ID number.
+fn query(rules: &Rules, raw: &RawRecord, place: usize) -> PersonQuery {
+    let text = |name: &str| raw.texts[rules.fields.iter().position(|field| field.name == name)?].clone();
+    PersonQuery {
+        system: raw.system.as_str().into(),
+        reference: place.to_string(),
+        name: text("name"),
+        number: text("id_number"),
+        birth_date: text("birth_date"),
+        sex: text("sex"),
+        address: text("address"),
+        phone: text("phone"),
+        event: place.to_string().into(),
+    }
+}

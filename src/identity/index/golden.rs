@@ -1,0 +1,153 @@
+//! Golden records: survivorship rules choose the best value of each field from all records of a person.
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use serde::{Deserialize, Serialize};
+
+use super::{IdentityKeys, number::Class, standard::RawAttributes};
+use crate::linkage::{
+    Record, Rules,
+    value::{Value, name::WILD},
+};
+use db::Error;
+
+/// Encryption purpose of golden records.
+pub(super) const PROFILE: &str = "profile";
+
+/// The surviving value of one field, with the system that supplied it.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SurvivingValue {
+    pub value: String,
+    pub system: String,
+    /// When the hub received the value, in Unix milliseconds.
+    pub at: i64,
+}
+
+/// A person's golden record: the best known value of each field.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GoldenRecord(pub BTreeMap<String, SurvivingValue>);
+
+/// One source record's candidate values for the golden record.
+pub(super) struct CandidateValues<'a> {
+    pub(super) said: &'a RawAttributes,
+    /// The parsed form of `said`.
+    pub(super) record: &'a Record,
+    pub(super) system: &'a str,
+    pub(super) at: i64,
+    /// Another person holds the record's ID number.
+    pub(super) doubted: bool,
+}
+
+/// Builds the golden record. For each field it prefers the most reliable value, then the source with the best rank for that
+/// field, then the latest value.
+pub(super) fn golden(rules: &Rules, voices: &[CandidateValues<'_>]) -> GoldenRecord {
+    let mut golden = GoldenRecord::default();
+    for field in RawAttributes::FIELDS {
+        let ranks = rules.survivorship.get(field).or_else(|| rules.survivorship.get("any"));
+        let place = rules.fields.iter().position(|known| known.name == field);
+        let rank = |voice: &CandidateValues<'_>| {
+            let place = ranks.and_then(|ranks| ranks.iter().position(|system| system == voice.system));
+            place.unwrap_or(usize::MAX)
+        };
+        let spoken = voices.iter().filter(|voice| !(field == "id_number" && voice.doubted));
+        let spoken = spoken.filter_map(|voice| Some((voice.said.get(field)?, voice)));
+        let best = spoken.min_by_key(|(value, voice)| {
+            let read = place.filter(|place| voice.record.states(*place)).and_then(|place| voice.record.values[place].as_ref());
+            (unreliability(read), rank(voice), Reverse(voice.at), *value, voice.system)
+        });
+        if let Some((value, voice)) = best {
+            let word = SurvivingValue { value: value.to_owned(), system: voice.system.to_owned(), at: voice.at };
+            golden.0.insert(field.to_owned(), word);
+        }
+    }
+    golden
+}
+
+/// Rates how unreliable a value is, regardless of its source. 0 is the most reliable.
+fn unreliability(value: Option<&Value>) -> u8 {
+    match value {
+        Some(Value::Name(name)) if !name.kin.is_own() || name.is_surname() => 2,
+        Some(Value::Name(name)) => u8::from(name.chars.contains(&WILD)),
+        Some(Value::Number(number)) => match number.class {
+            Class::Strong => 0,
+            Class::Old => 1,
+            Class::Bad if number.with_genuine_zeros().is_some() => 2,
+            Class::Document => 3,
+            Class::Odd => 4,
+            Class::Bad => 5,
+        },
+        Some(Value::Date(day)) => u8::from(day.is_vague()),
+        Some(_) => 0,
+        // A placeholder such as 不详, 1900-01-01 or 13800000000.
+        None => 6,
+    }
+}
+
+pub(super) fn seal(keys: &IdentityKeys, golden: &GoldenRecord) -> Result<String, Error> {
+    keys.seal(PROFILE, &serde_json::to_string(golden).unwrap_or_default())
+}
+
+/// Decrypts a golden record. A record from an older hub version reads as empty until the person's next update.
+pub(super) fn open(keys: &IdentityKeys, sealed: &str) -> Result<GoldenRecord, Error> {
+    Ok(serde_json::from_str(&keys.open(PROFILE, sealed)?).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn said(name: &str, number: &str) -> RawAttributes {
+        let filled = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+        RawAttributes { name: filled(name), number: filled(number), ..RawAttributes::default() }
+    }
+
+    fn chosen(voices: &[(&str, i64, &RawAttributes, bool)], field: &str) -> String {
+        let rules = Rules::built_in().unwrap();
+        let read =
+            |said: &RawAttributes| Record::of(&rules, &RawAttributes::FIELDS.map(|field| said.get(field).map(str::to_owned)));
+        let records: Vec<Record> = voices.iter().map(|(_, _, said, _)| read(said)).collect();
+        let voices = voices.iter().zip(&records).map(|(&(system, at, said, doubted), record)| CandidateValues {
+            said,
+            record,
+            system,
+            at,
+            doubted,
+        });
+        let voices: Vec<CandidateValues<'_>> = voices.collect();
+        golden(&rules, &voices).0.get(field).map_or(String::new(), |word| word.value.clone())
+    }
+
+    /// The best system's 不详 stood on a citizen's page, though another knew the name.
+    #[test]
+    fn what_says_nothing_or_little_goes_last() {
+        for little in ["不详", "王先生", "王*英", "王xiu英", "李丽之女"] {
+            let voices = [("marriage", 2, &said(little, ""), false), ("x", 1, &said("王秀英", ""), false)];
+            assert_eq!((chosen(&voices, "name"), chosen(&voices[..1], "name")), ("王秀英".to_owned(), little.to_owned()));
+        }
+        let of = |birth: &str, phone: &str| RawAttributes {
+            birth_date: Some(birth.into()),
+            phone: Some(phone.into()),
+            ..RawAttributes::default()
+        };
+        let voices =
+            [("urban-dibao", 2, &of("1950-01-01", "13800000000"), false), ("x", 1, &of("1950-03-12", "14005802577"), false)];
+        assert_eq!([chosen(&voices, "birth_date"), chosen(&voices, "phone")], ["1950-03-12", "14005802577"]);
+    }
+
+    #[test]
+    fn quality_then_rank_then_recency() {
+        let (wild, old, new) = (said("王?", ""), said("王喆", ""), said("王哲", ""));
+        assert_eq!(chosen(&[("marriage", 3, &wild, false), ("x", 1, &old, false), ("y", 2, &new, false)], "name"), "王哲");
+        assert_eq!(chosen(&[("urban-dibao", 1, &old, false), ("y", 2, &new, false)], "name"), "王喆");
+        let (strong, bad) = (said("", "220171197001010053"), said("", "220171197001010054"));
+        assert_eq!(chosen(&[("urban-dibao", 2, &bad, false), ("x", 1, &strong, false)], "id_number"), "220171197001010053");
+        assert_eq!(chosen(&[("x", 1, &strong, true)], "id_number"), "", "a number of somebody else is not theirs");
+    }
+
+    #[test]
+    fn the_order_of_voices_does_not_matter() {
+        let (one, two) = (said("王喆", ""), said("王哲", ""));
+        let forth = chosen(&[("x", 1, &one, false), ("x", 1, &two, false)], "name");
+        assert_eq!(forth, chosen(&[("x", 1, &two, false), ("x", 1, &one, false)], "name"));
+    }
+}

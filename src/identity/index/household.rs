@@ -1,0 +1,169 @@
+//! Households: matches the family records of several systems to find out who lives together.
+//!
+//! Two family descriptions are the same household when they share at least half of the members of the larger one. A household
+//! only relates persons. It is never evidence that two persons are the same.
+
+mod find;
+mod matcher;
+
+use std::collections::BTreeMap;
+
+use super::{IdentityKeys, decision_lock, write};
+use db::{Arg, Error, Store, Tx};
+use model::{
+    clock,
+    event::{EventId, PersonKey, System},
+};
+
+pub use find::{Household, Member, of_person, one};
+use matcher::HouseholdMatcher;
+
+/// One source system's description of a family.
+#[derive(Debug, Clone)]
+pub struct Family {
+    pub system: System,
+    /// The system's own id of the family.
+    pub reference: String,
+    /// The 12-digit administrative division code.
+    pub division: String,
+    pub head: PersonKey,
+    /// Each member with the relation to the head.
+    pub members: Vec<(PersonKey, String)>,
+    pub event: EventId,
+}
+
+/// Identifies a family by its source system and that system's own ID for it.
+pub type FamilyRef = (System, String);
+
+const PUT_HOUSEHOLDS: &str = "INSERT INTO household (household_key, division, head_key, changed_at) \
+     SELECT value ->> 0, value ->> 1, value ->> 2, $2 FROM {rows} WHERE 1 = 1 \
+     ON CONFLICT (household_key) DO UPDATE SET division = excluded.division, head_key = excluded.head_key, changed_at = excluded.changed_at";
+const PUT_SOURCES: &str = "INSERT INTO household_source (source_id, household_key, system, event_id, at) \
+     SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, $2 FROM {rows} WHERE 1 = 1 \
+     ON CONFLICT (source_id) DO UPDATE SET household_key = excluded.household_key, event_id = excluded.event_id, at = excluded.at, \
+     deleted = 0";
+const DELETE: &str = "UPDATE household_source SET deleted = 1 FROM {rows} WHERE source_id = value ->> 0";
+const FILED: &str =
+    "SELECT f.source_id, f.household_key FROM {rows} CROSS JOIN household_source f WHERE f.source_id = value ->> 0";
+const CLEAR: &str = "DELETE FROM household_member WHERE source_id IN (SELECT value ->> 0 FROM {rows})";
+const PUT_MEMBERS: &str = "INSERT INTO household_member (source_id, person_key, relation) \
+     SELECT value ->> 0, value ->> 1, value ->> 2 FROM {rows}";
+
+/// Stores family descriptions and returns the household key of each.
+pub(super) async fn observe(store: &Store, keys: &IdentityKeys, families: &[Family]) -> Result<Vec<String>, Error> {
+    if families.is_empty() {
+        return Ok(Vec::new());
+    }
+    let families: Vec<(String, &Family)> =
+        families.iter().map(|family| (source_id(keys, &family.system, &family.reference), family)).collect();
+    let mut tx = store.begin().await?;
+    decision_lock::lock_households(&mut tx).await?;
+    let mut known = HouseholdMatcher::load(&mut tx, &families).await?;
+    write::execute_rows(&mut tx, CLEAR, known.sources.keys().collect(), &[]).await?;
+    let found = known.assign_all(keys, &families);
+    put(&mut tx, &families, &found).await?;
+    tx.commit().await?;
+    Ok(found)
+}
+
+/// Looks up the household keys of families that were stored earlier. Writes nothing.
+pub(super) async fn look_up_keys(
+    store: &Store,
+    keys: &IdentityKeys,
+    families: &[FamilyRef],
+) -> Result<Vec<Option<String>>, Error> {
+    let sources: Vec<String> = families.iter().map(|(system, reference)| source_id(keys, system, reference)).collect();
+    let rows = store.read(FILED, &[Arg::rows(&sources)]).await?;
+    let filed: BTreeMap<&str, String> = rows.iter().map(|row| (row.str(0), row.text(1))).collect();
+    Ok(sources.iter().map(|source| filed.get(source.as_str()).cloned()).collect())
+}
+
+pub(super) async fn delete(store: &Store, keys: &IdentityKeys, families: &[FamilyRef]) -> Result<(), Error> {
+    let mut tx = store.begin().await?;
+    decision_lock::lock_households(&mut tx).await?;
+    write::execute_rows(
+        &mut tx,
+        DELETE,
+        families.iter().map(|(system, reference)| source_id(keys, system, reference)).collect(),
+        &[],
+    )
+    .await?;
+    tx.commit().await
+}
+
+async fn put(tx: &mut Tx, families: &[(String, &Family)], found: &[String]) -> Result<(), Error> {
+    let now = [Arg::Int(clock::millis())];
+    // One SQL statement cannot touch a row twice. Keep the batch's last version of a family, and the first entry of a member
+    // who is listed twice.
+    let (mut households, mut sources, mut members) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    for ((source, family), key) in families.iter().zip(found) {
+        households.insert(key, (&family.division, &family.head));
+        sources.insert(source, (key, *family));
+    }
+    for (source, (_, family)) in &sources {
+        members.extend(family.members.iter().rev().map(|(member, relation)| ((*source, member), relation)));
+    }
+    let sources = sources.into_iter().map(|(source, (key, family))| (source, key, &family.system, &family.event)).collect();
+    write::execute_rows(tx, PUT_HOUSEHOLDS, households.into_iter().collect(), &now).await?;
+    write::execute_rows(tx, PUT_SOURCES, sources, &now).await?;
+    write::execute_rows(tx, PUT_MEMBERS, members.into_iter().collect(), &[]).await
+}
+
+fn source_id(keys: &IdentityKeys, system: &System, reference: &str) -> String {
+    hex::encode(&keys.hash(b"family", &[system.as_str(), reference])[..16])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn family(system: &str, reference: &str, members: &str) -> Family {
+        let members: Vec<(PersonKey, String)> = members.split(' ').map(|member| (member.into(), "01".to_owned())).collect();
+        let (division, head) = ("220171000000".to_owned(), members[0].0.clone());
+        Family { system: system.into(), reference: reference.to_owned(), division, head, members, event: "e".into() }
+    }
+
+    fn moved(family: Family) -> Family {
+        Family { division: "220102000000".to_owned(), ..family }
+    }
+
+    /// She had taken the child along, and he saw her new community as that of his household.
+    #[tokio::test]
+    async fn a_family_that_separates_is_two_households_however_its_rows_come() {
+        let keys = IdentityKeys::new([1; 32], [2; 32]);
+        let (his, hers, elsewhere) =
+            (family("a", "1", "he"), moved(family("a", "2", "she child")), family("b", "2", "she child"));
+        for batch in [vec![his.clone(), hers.clone()], vec![hers.clone()], vec![elsewhere, his]] {
+            let folder = tempfile::tempdir().unwrap();
+            let store = Store::scratch(folder.path()).await.unwrap();
+            let first = observe(&store, &keys, &[family("a", "1", "he she child")]).await.unwrap().remove(0);
+            let found = observe(&store, &keys, &batch).await.unwrap();
+            assert!(batch.iter().zip(found).all(|(one, key)| (key == first) == (one.reference == "1")), "{batch:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_family_that_is_entered_anew_without_its_dead_head_keeps_its_household() {
+        let (keys, rest) = (IdentityKeys::new([1; 32], [2; 32]), family("a", "2", "she child"));
+        for (deleted, rest) in [(Vec::new(), rest.clone()), (vec![("a".into(), "1".to_owned())], moved(rest))] {
+            let folder = tempfile::tempdir().unwrap();
+            let store = Store::scratch(folder.path()).await.unwrap();
+            let first = observe(&store, &keys, &[family("a", "1", "he she child")]).await.unwrap();
+            delete(&store, &keys, &deleted).await.unwrap();
+            assert_eq!(observe(&store, &keys, &[rest]).await.unwrap(), first, "{deleted:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_household_is_found_by_the_keys_that_its_members_had() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", folder.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let keys = IdentityKeys::new([1; 32], [2; 32]);
+        let first = observe(&store, &keys, &[family("a", "1", "old")]).await.unwrap();
+        let sql = "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('old', 'new', '', '', 0)";
+        store.write(sql, &[]).await.unwrap();
+        assert_eq!(observe(&store, &keys, &[family("b", "1", "new")]).await.unwrap(), first);
+        assert_eq!(of_person(&store, &"new".into()).await.unwrap().len(), 1);
+    }
+}

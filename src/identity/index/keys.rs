@@ -1,0 +1,222 @@
+//! The two secret keys of the person index: an HMAC key for looking up ID numbers, and an AES key for storing them.
+
+use std::time::Duration;
+
+use crypto::{
+    cipher::Cipher,
+    fast_hex::hexed,
+    sha::{Mac, framed},
+};
+use errors::{Code, Fault};
+use model::china::text;
+use settings::keys::Keys;
+
+/// Error code: the keys in use are not those that the index was created with, so a stored value cannot be decrypted.
+pub const WRONG_KEY: Code = Code::new(5002);
+
+/// How often a running process checks that its keys are still valid.
+const KEY_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The keys of the person index: HMAC-SHA-256 for lookups and AES-256-GCM for storage.
+///
+/// A plain hash of an ID number can be reversed by trying all numbers. With the HMAC key kept outside the database, a stolen
+/// database reveals nothing.
+#[derive(Clone)]
+pub struct IdentityKeys {
+    hmac: Mac,
+    aes: Cipher,
+    /// The previous key during a key rotation, for decrypting older values.
+    before: Option<Cipher>,
+    /// The digest under which processes with these keys register. Empty if the keys are not a hub's.
+    pub(super) digest: String,
+}
+
+/// All encryption purposes of the index. The purpose is authenticated along with each value.
+pub const PURPOSES: [&str; 4] =
+    [super::match_context::NUMBER, super::match_context::STATEMENT_PURPOSE, super::golden::PROFILE, super::store_index::CHECK];
+
+impl IdentityKeys {
+    /// Creates the keys from raw bytes. Both must be random and kept for the life of the index.
+    pub fn new(hmac: [u8; 32], aes: [u8; 32]) -> Self {
+        Self { hmac: Mac::new(&hmac), aes: Cipher::new(&aes), before: None, digest: String::new() }
+    }
+
+    /// Derives the index keys from the hub's keys.
+    pub fn of(keys: &Keys) -> Self {
+        let before = keys.before.as_ref().map(|before| Cipher::new(&before.aes));
+        Self { before, digest: db::process::digest_of(keys), ..Self::new(keys.derive("identity"), keys.aes) }
+    }
+
+    /// Returns the keyed hash of a normalised ID number as 64 hex digits. It allows joins without revealing the number.
+    pub fn number_hash(&self, number: &str) -> String {
+        hexed(self.hash(b"number", &[number]))
+    }
+
+    /// Decrypts a stored ID number. Returns `None` if it was encrypted with another key.
+    pub fn number(&self, sealed: &str) -> Option<String> {
+        self.open(super::match_context::NUMBER, sealed).ok()
+    }
+
+    /// Decrypts a person's golden record and returns the name in it.
+    pub fn name(&self, profile: &str) -> Option<String> {
+        super::golden::open(self, profile).ok()?.0.remove("name").map(|word| word.value)
+    }
+
+    /// Returns a source record's ID: the keyed hash of its system and reference.
+    pub(super) fn reference_id(&self, system: &str, reference: &str) -> String {
+        hexed(self.hash(b"reference", &[system, reference]))
+    }
+
+    /// Returns the ID of a source record whose reference is shared by several persons: the keyed hash of system, reference
+    /// and name.
+    pub(super) fn named_id(&self, system: &str, reference: &str, name: &str) -> String {
+        hexed(self.hash(b"reference", &[system, reference, &text::nfkc(name)]))
+    }
+
+    /// Keyed hash over a purpose and parts; each part is preceded by its length so that parts cannot run together.
+    pub(super) fn hash(&self, purpose: &[u8], parts: &[&str]) -> [u8; 32] {
+        self.hmac.of(&framed(purpose, parts))
+    }
+
+    /// Encrypts under a fresh random nonce; `purpose` is authenticated, so that a number cannot pass for a profile.
+    pub(super) fn seal(&self, purpose: &str, plain: &str) -> Result<String, db::Error> {
+        self.aes.seal(purpose.as_bytes(), plain.as_bytes()).ok_or_else(|| wrong_key("encrypted"))
+    }
+
+    /// Checks that these keys can decrypt the check values in the database, if there are any. Read-only.
+    ///
+    /// # Errors
+    /// The keys do not match, or the database failed.
+    pub async fn verify_against(&self, store: &db::Store) -> Result<(), db::Error> {
+        let sql = "SELECT sealed, name FROM identity_key_check WHERE name IN ('aes', 'aes-next') ORDER BY name";
+        for row in store.read_if_there("identity_key_check", sql, &[]).await? {
+            match self.open(super::store_index::CHECK, row.str(0)) {
+                Err(_) if row.str(1) == "aes-next" => {
+                    let fault = Fault::new(WRONG_KEY, "a change of keys has begun, and this file lacks the new ones");
+                    return Err(db::Error::Unfit(Box::new(fault.hint("use the file that `civilhub keys rotate` has written"))));
+                }
+                opened => drop(opened?),
+            }
+        }
+        Ok(())
+    }
+
+    /// Polls the database and returns an error once a key rotation has finished without this process, because it was stalled
+    /// or disconnected. Nobody could decrypt what it writes after that.
+    pub async fn until_discarded(&self, store: &db::Store) -> Fault {
+        loop {
+            tokio::time::sleep(KEY_CHECK_INTERVAL).await;
+            // Database failures are reported elsewhere.
+            let rows = store.read("SELECT sealed FROM identity_key_check WHERE name = 'aes'", &[]).await.unwrap_or_default();
+            if rows.iter().any(|row| self.open(super::store_index::CHECK, row.str(0)).is_err()) {
+                let fault = Fault::new(WRONG_KEY, "the keys of the store were changed while this process had the old ones");
+                return fault.hint("start it with the new key file, then say `civilhub ledger verify`: see docs/keys.md");
+            }
+        }
+    }
+
+    /// Returns whether a key rotation is in progress.
+    pub(super) fn is_rotating(&self) -> bool {
+        self.before.is_some()
+    }
+
+    /// Records the start of a key rotation. Call it before encrypting anything with the new keys.
+    ///
+    /// The original check value is re-encrypted last. Until then the database, and any backup of it, accepts only a key file
+    /// with both keys.
+    ///
+    /// # Errors
+    /// The keys do not match, or the database failed.
+    pub async fn begin_rotation(&self, store: &db::Store) -> Result<(), db::Error> {
+        self.verify_against(store).await?;
+        let sql = "INSERT INTO identity_key_check (name, sealed) VALUES ('aes-next', $1) \
+                   ON CONFLICT (name) DO UPDATE SET sealed = excluded.sealed";
+        store.write(sql, &[self.seal(super::store_index::CHECK, "next")?.into()]).await.map(drop)
+    }
+
+    /// Decrypts a value from [`Self::seal`], with the current or the previous key.
+    pub(super) fn open(&self, purpose: &str, sealed: &str) -> Result<String, db::Error> {
+        let with = |key: &Cipher| key.open(purpose.as_bytes(), sealed);
+        let plain = with(&self.aes).or_else(|| with(self.before.as_ref()?)).ok_or_else(|| wrong_key("decrypted"))?;
+        String::from_utf8(plain).map_err(|_| wrong_key("decoded"))
+    }
+}
+
+fn wrong_key(what: &str) -> db::Error {
+    let fault = Fault::new(WRONG_KEY, format!("a value of the person index cannot be {what}"));
+    db::Error::Unfit(Box::new(fault.hint("use the key file with which the store was made")))
+}
+
+#[cfg(test)]
+mod tests {
+    use hmac::{Hmac, KeyInit, Mac as _};
+    use sha2::Sha256;
+
+    use super::*;
+
+    #[test]
+    fn seals_and_opens_for_one_purpose() {
+        let keys = IdentityKeys::new([1; 32], [2; 32]);
+        let sealed = keys.seal("number", "220171197001010053").unwrap();
+        assert_eq!(keys.open("number", &sealed).unwrap(), "220171197001010053");
+        assert_ne!(sealed, keys.seal("number", "220171197001010053").unwrap());
+        assert!(keys.open("profile", &sealed).is_err());
+        assert!(IdentityKeys::new([1; 32], [3; 32]).open("number", &sealed).is_err());
+        assert!(keys.open("number", "AAAA").is_err());
+    }
+
+    /// A second `rotate` of the old file passed, and its keys took the place of those under which a day's work was sealed. A process
+    /// that had been frozen through a change went on with the old ones.
+    #[tokio::test]
+    async fn old_keys_fit_no_more_once_new_ones_are_in_use_and_end_their_process_with_the_change() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, old) = (db::Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let (both, frozen) = (old.next().unwrap(), IdentityKeys::of(&old));
+        for keys in [&old, &both] {
+            super::super::StoreIndex::new(store.clone(), IdentityKeys::of(keys)).unwrap().check_keys().await.unwrap();
+        }
+        for keys in [&frozen, &IdentityKeys::of(&old.next().unwrap())] {
+            assert!(keys.verify_against(&store).await.unwrap_err().to_string().contains("a change of keys has begun"));
+        }
+        assert!(
+            tokio::time::timeout(KEY_CHECK_INTERVAL * 3 / 2, frozen.until_discarded(&store)).await.is_err(),
+            "it waits for its restart"
+        );
+        Box::pin(control::reseal::reseal(&store, &both, &PURPOSES, &|_, _| {})).await.unwrap();
+        assert_eq!(frozen.until_discarded(&store).await.code, WRONG_KEY);
+    }
+
+    /// A copy from the middle of a change passed with today's key file, which opens half of it.
+    #[tokio::test]
+    async fn a_store_that_is_half_sealed_anew_fits_only_both_keys() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, mut old) = (db::Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let check = IdentityKeys::of(&old).seal(super::super::store_index::CHECK, "first").unwrap();
+        store.write("INSERT INTO identity_key_check (name, sealed) VALUES ('aes', $1)", &[check.into()]).await.unwrap();
+        let fits = async |keys: &Keys| IdentityKeys::of(keys).verify_against(&store).await.is_ok();
+        for _ in 0..2 {
+            let both = old.next().unwrap();
+            let new = Keys { before: None, ..both.clone() };
+            IdentityKeys::of(&both).begin_rotation(&store).await.unwrap();
+            assert_eq!([fits(&old).await, fits(&both).await, fits(&new).await], [false, true, false]);
+            let last = std::sync::Mutex::new(String::new());
+            let tell = |table: &str, _: u64| table.clone_into(&mut last.lock().unwrap());
+            Box::pin(control::reseal::reseal(&store, &both, &PURPOSES, &tell)).await.unwrap();
+            assert_eq!(*last.lock().unwrap(), "identity_key_check");
+            assert_eq!([fits(&old).await, fits(&both).await, fits(&new).await], [false, true, true]);
+            old = new;
+        }
+    }
+
+    #[test]
+    fn hash_is_hmac_sha256_of_the_key() {
+        // Independent computation by the padded-key definition of RFC 2104.
+        let mut reference = Hmac::<Sha256>::new_from_slice(&[1; 32]).unwrap();
+        reference.update(b"number");
+        reference.update(&18_u64.to_be_bytes());
+        reference.update(b"220171197001010053");
+        let keys = IdentityKeys::new([1; 32], [2; 32]);
+        assert_eq!(keys.number_hash("220171197001010053"), hex::encode(reference.finalize().into_bytes()));
+        assert_ne!(keys.reference_id("a", "bc"), keys.reference_id("ab", "c"));
+    }
+}

@@ -1,0 +1,151 @@
+//! Keeps a household member without a reference at the list position under which they were first filed.
+//!
+//! Sources may reorder their lists, and without an ID number nothing else would identify the member again.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use rustc_hash::FxHashMap;
+
+use super::{
+    PersonQuery,
+    match_context::{MatchContext, Statement},
+    source_records::{self, StoredRecords},
+    standard::NormalisedQuery,
+};
+use crate::linkage::value::Value;
+use db::{Error, Store};
+
+/// Maximum number of members in a household.
+const MAX_MEMBERS: usize = 20;
+
+/// The stored statements by record ID.
+type StatementsByRecord = FxHashMap<String, Arc<Statement>>;
+
+/// One mention of a member.
+struct Member<'a> {
+    /// Index of the query in the batch.
+    at: usize,
+    /// Position in the member list.
+    place: usize,
+    asked: &'a NormalisedQuery,
+}
+
+/// The members of one household, across all its versions in a batch.
+struct MemberList<'a> {
+    system: &'a str,
+    /// The common prefix of the members' references, before the position.
+    path: &'a str,
+    members: Vec<Member<'a>>,
+    /// The record ID of each list position.
+    ids: Vec<String>,
+}
+
+/// Finds the queries whose member is filed under a different list position. Returns each one's batch index, and the query
+/// normalised with the filed position.
+pub(super) async fn kept(
+    (store, lore): (&Store, &MatchContext),
+    batch: &[PersonQuery],
+    asked: &[NormalisedQuery],
+    files: &StoredRecords,
+) -> Result<Vec<(usize, NormalisedQuery)>, Error> {
+    let lists = changed(lore, batch, asked, files);
+    let places: Vec<String> = lists.iter().flat_map(|list| list.ids.clone()).collect();
+    let mut words = source_records::words(store, lore, &places).await?;
+    let named: Vec<String> = lists.iter().flat_map(|list| list.named(lore, &words)).map(|(_, id)| id).collect();
+    let more = source_records::words(store, lore, &named).await?;
+    words.extend(more);
+    let mut kept = Vec::new();
+    for list in &lists {
+        for (at, place) in list.moved(lore, &words) {
+            let query = PersonQuery { reference: list.reference(place), ..batch[at].clone() };
+            kept.push((at, NormalisedQuery::of(&query, &lore.keys)));
+        }
+    }
+    Ok(kept)
+}
+
+/// Returns the member lists in which someone is not filed at their current position.
+fn changed<'a>(
+    lore: &MatchContext,
+    batch: &'a [PersonQuery],
+    asked: &'a [NormalisedQuery],
+    files: &StoredRecords,
+) -> Vec<MemberList<'a>> {
+    let mut all: BTreeMap<(&str, &str), Vec<Member<'a>>> = BTreeMap::new();
+    for (at, (query, asked)) in batch.iter().zip(asked).enumerate() {
+        if let Some((path, place)) = split_reference(&query.reference) {
+            all.entry((query.system.as_str(), path)).or_default().push(Member { at, place, asked });
+        }
+    }
+    let mut lists = Vec::new();
+    for ((system, path), members) in all {
+        if !members.iter().all(|member| files.has_name_of(member.asked)) {
+            let mut list = MemberList { system, path, members, ids: Vec::new() };
+            list.ids = (0..MAX_MEMBERS).map(|place| lore.keys.reference_id(system, &list.reference(place))).collect();
+            lists.push(list);
+        }
+    }
+    lists
+}
+
+/// Splits a member reference such as `household:F1#/members/2/person_key` into prefix and position. Other lists are ignored,
+/// because unrelated persons may share a name.
+fn split_reference(reference: &str) -> Option<(&str, usize)> {
+    let (path, place) = reference.strip_suffix("/person_key")?.rsplit_once('/')?;
+    (path.starts_with("household:") && path.ends_with("#/members")).then_some((path, place.parse().ok()?))
+}
+
+impl MemberList<'_> {
+    fn reference(&self, place: usize) -> String {
+        format!("{}/{place}/person_key", self.path)
+    }
+
+    /// Returns, for each occupied position, the record IDs that this list's members would have as its later occupants.
+    fn named(&self, lore: &MatchContext, words: &StatementsByRecord) -> Vec<(usize, String)> {
+        let mut named = Vec::new();
+        for place in (0..MAX_MEMBERS).filter(|place| words.contains_key(&self.ids[*place])) {
+            for name in self.members.iter().filter_map(|member| member.asked.said.name.as_deref()) {
+                named.push((place, lore.keys.named_id(self.system, &self.reference(place), name)));
+            }
+        }
+        named
+    }
+
+    /// Returns the batch index and filed position of each member who has moved. The name must occur once in the list and be
+    /// filed at only that position.
+    fn moved(&self, lore: &MatchContext, words: &StatementsByRecord) -> Vec<(usize, usize)> {
+        let ids = self.ids.iter().cloned().enumerate().chain(self.named(lore, words));
+        let mut filed: Vec<(usize, Arc<Statement>)> =
+            ids.filter_map(|(place, id)| Some((place, Arc::clone(words.get(&id)?)))).collect();
+        let mut moved = Vec::new();
+        for member in &self.members {
+            let now = lore.of(member.asked);
+            let namesakes: Vec<_> = filed.iter().filter(|(_, before)| before.said.name == now.said.name).collect();
+            let is_hers = |place: &usize| namesakes.iter().all(|(other, before)| other == place && fits(before, &now));
+            let former = namesakes.first().map(|(place, _)| *place).filter(is_hers);
+            let place = former.filter(|_| self.is_alone(member)).unwrap_or(member.place);
+            moved.extend((place != member.place).then_some((member.at, place)));
+            // The list's next version may be in this batch too, and is compared with this one.
+            filed.retain(|(other, before)| *other != place || before.said.name != now.said.name);
+            filed.push((place, now));
+        }
+        moved
+    }
+
+    fn is_alone(&self, member: &Member<'_>) -> bool {
+        let mut others =
+            self.members.iter().filter(|other| other.asked.event == member.asked.event && other.place != member.place);
+        others.all(|other| other.asked.said.name != member.asked.said.name)
+    }
+}
+
+/// Returns whether two statements with the same name are about the same member. Descriptions such as 新生儿 or 王丽之子 do not
+/// count, because the next baby has them too. If both give an ID number, the number decides instead.
+fn fits(before: &Statement, now: &Statement) -> bool {
+    let is_own =
+        |value: &Value| matches!(value, Value::Name(name) if name.kin.is_own() && !name.is_partial() && !name.is_surname());
+    let differ = |pair: (&Option<Value>, &Option<Value>)| matches!(pair, (Some(one), Some(other)) if one.term() != other.term());
+    (before.number.is_none() || now.number.is_none())
+        && now.record.values.iter().flatten().any(is_own)
+        && !before.record.values.iter().zip(now.record.values.iter()).any(differ)
+}

@@ -1,0 +1,184 @@
+//! Manual merges and splits of persons, and undo of both manual and automatic ones.
+
+mod assign_number;
+mod change;
+mod claims;
+mod correct;
+mod followup_reviews;
+mod merged_numbers;
+mod nameless;
+mod rebuild;
+mod reconsider_number;
+mod records;
+mod retired;
+mod review_tasks;
+mod sides;
+mod split;
+mod undo;
+mod unnoted;
+
+pub use change::{Change, NO_CHANGE};
+pub use correct::NO_CORRECTION;
+pub use split::SplitResult;
+pub use undo::{ALREADY_UNDONE, HAS_DEPENDENTS, Undone};
+
+use super::{StoreIndex, decision_lock, write};
+use db::{Arg, Tx};
+use errors::{Code, Fault};
+use model::{clock, event::PersonKey};
+use telemetry::log::redact_numbers;
+
+/// Error code: no person has or had the key.
+pub const NO_PERSON: Code = Code::new(5003);
+/// Error code: both keys already belong to the same person.
+pub const ALREADY_MERGED: Code = Code::new(5004);
+/// Error code: a reviewer has marked the two persons as different.
+pub const MARKED_DIFFERENT: Code = Code::new(5005);
+/// Error code: the person has no such record, or the given text matches several.
+pub const NO_RECORD: Code = Code::new(5006);
+/// Error code: a split must leave records on both sides.
+pub const NOTHING_LEFT: Code = Code::new(5007);
+
+/// The context of a merge, split or undo: its ID in events and the ledger, and whether it overrides a reviewer.
+#[derive(Debug, Clone, Default)]
+pub struct DecisionContext {
+    /// The decision's ID. It takes the place of the triggering event ID of an automatic decision.
+    pub event: String,
+    /// Proceed even if a reviewer marked the two persons as different.
+    pub despite: bool,
+}
+
+/// The result of a merge.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+pub struct Merged {
+    pub person_key: PersonKey,
+    pub retired_key: PersonKey,
+    /// The change ID, used to undo the merge.
+    pub change: String,
+}
+
+const CURRENT: &str = "SELECT p.person_key, p.seq FROM person p WHERE p.state = 'active' \
+     AND p.person_key = COALESCE((SELECT new_key FROM person_redirect WHERE old_key = $1), $1)";
+const NAMES: &str =
+    "(SELECT person_key FROM person WHERE person_key = $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1)";
+const OTHER_NAMES: &str =
+    "(SELECT person_key FROM person WHERE person_key = $2 UNION SELECT old_key FROM person_redirect WHERE new_key = $2)";
+const INSERT_CANNOT_LINK: &str = "INSERT INTO cannot_link (one_key, other_key, reason, at, lifted_at) VALUES ($1, $2, $3, $4, 0) \
+     ON CONFLICT (one_key, other_key) DO UPDATE SET reason = excluded.reason, at = excluded.at, lifted_at = 0";
+/// Pins the records of two persons after a manual decision, so that the index never moves them automatically. Routers notice
+/// the new revision (`turn`).
+const PIN: [&str; 2] = [
+    "UPDATE source_record SET pinned = 1 WHERE person_key IN ($1, $2) AND pinned = 0",
+    "UPDATE person SET turn = (SELECT turn FROM identity_turn WHERE name = 'index') WHERE person_key IN ($1, $2)",
+];
+
+impl StoreIndex {
+    /// Takes the decision lock until the transaction ends, and returns the current key and sequence number of the person with
+    /// `key`.
+    pub(super) async fn lock_person(&self, tx: &mut Tx, key: &PersonKey) -> Result<(PersonKey, i64), Fault> {
+        decision_lock::lock_and_increment(tx).await.map_err(|error| error.fault())?;
+        let rows = tx.read(CURRENT, &[Arg::from(key.as_str())]).await.map_err(|error| error.fault())?;
+        let found = rows.first().map(|row| (PersonKey::from(row.text(0)), row.int(1)));
+        found.ok_or_else(|| no_person(key))
+    }
+
+    /// Merges two persons. The older key survives and the other becomes a redirect. A manual merge is allowed even if each
+    /// has their own valid ID number.
+    ///
+    /// # Errors
+    /// A person is unknown, the keys are the same person, a reviewer marked the two as different, or the database failed.
+    pub async fn merge(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey, why: &DecisionContext) -> Result<Merged, Fault> {
+        let (one, other) = (self.lock_person(tx, one).await?, self.lock_person(tx, other).await?);
+        if one.0 == other.0 {
+            let fault = Fault::new(ALREADY_MERGED, "the two keys are one person's already");
+            return Err(fault.hint("`civilhub citizen KEY` shows every key of a person"));
+        }
+        if !why.despite && self.are_marked_different(tx, &one.0, &other.0).await? {
+            let fault = Fault::new(MARKED_DIFFERENT, "the two persons were told apart by a human");
+            return Err(fault.hint("`identity merge`, `review accept` and `review correct` lift that decision with `--despite`"));
+        }
+        self.lift_cannot_link(tx, &one.0, &other.0).await?;
+        pin(tx, &one.0, &other.0).await?;
+        let (new, old) = if one.1 < other.1 { (one, other) } else { (other, one) };
+        let at = decision_lock::next_timestamp(tx).await.map_err(|error| error.fault())?;
+        let row = write::retired_row(old.0.as_str(), new.0.as_str(), "hand", &why.event, at);
+        let change = row["id"].as_str().unwrap_or_default().to_owned();
+        write::retire(tx, vec![row]).await.map_err(|error| error.fault())?;
+        self.rebuild(tx, &[&new.0]).await?;
+        Ok(Merged { person_key: new.0, retired_key: old.0, change })
+    }
+
+    /// Marks two persons as different, so that they are never merged automatically.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn mark_different(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey, reason: &str) -> Result<(), Fault> {
+        pin(tx, one, other).await?;
+        let (one, other) = if one <= other { (one, other) } else { (other, one) };
+        let args = [one.as_str().into(), other.as_str().into(), reason.into(), clock::millis().into()];
+        tx.execute(INSERT_CANNOT_LINK, &args).await.map(|_| ()).map_err(|error| error.fault())
+    }
+
+    async fn are_marked_different(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<bool, Fault> {
+        Ok(!self.reasons_apart(tx, one, other).await?.is_empty())
+    }
+
+    /// Returns the reasons why two persons are marked as different. Empty if they are not.
+    async fn reasons_apart(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<Vec<String>, Fault> {
+        let sql = format!("SELECT reason FROM cannot_link WHERE lifted_at = 0 AND {}", pair());
+        let rows = tx.read(&sql, &[one.as_str().into(), other.as_str().into()]).await;
+        rows.map(|rows| rows.iter().map(|row| row.text(0)).collect()).map_err(|error| error.fault())
+    }
+
+    /// Returns the reason of a manual "different persons" mark that a merge lifted at or before `at`.
+    async fn overruled(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey, at: i64) -> Result<Option<String>, Fault> {
+        let sql = format!(
+            "SELECT reason FROM cannot_link WHERE lifted_at BETWEEN 1 AND $3 AND reason IN ('review', 'split') AND {}",
+            pair()
+        );
+        let rows = tx.read(&sql, &[one.as_str().into(), other.as_str().into(), at.into()]).await;
+        rows.map(|rows| rows.first().map(|row| row.text(0))).map_err(|error| error.fault())
+    }
+
+    async fn lift_cannot_link(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Fault> {
+        let sql = format!("UPDATE cannot_link SET lifted_at = $3 WHERE lifted_at = 0 AND {}", pair());
+        let args = [one.as_str().into(), other.as_str().into(), clock::millis().into()];
+        tx.execute(&sql, &args).await.map(|_| ()).map_err(|error| error.fault())
+    }
+
+    /// Recomputes a person from their source records.
+    pub(super) async fn rebuild_one(&self, tx: &mut Tx, key: &PersonKey) -> Result<(), Fault> {
+        self.rebuild(tx, &[key]).await
+    }
+}
+
+async fn pin(tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Fault> {
+    for sql in PIN {
+        tx.execute(sql, &[one.as_str().into(), other.as_str().into()]).await.map_err(|error| error.fault())?;
+    }
+    Ok(())
+}
+
+/// Returns an SQL condition on `cannot_link` that matches persons `$1` and `$2` under any of their keys, in either order.
+fn pair() -> String {
+    format!("((one_key IN {NAMES} AND other_key IN {OTHER_NAMES}) OR (one_key IN {OTHER_NAMES} AND other_key IN {NAMES}))")
+}
+
+/// Builds the error for an unknown person key. Digits are redacted, because the user may have typed a citizen's ID number.
+pub fn no_person(key: &PersonKey) -> Fault {
+    Fault::new(NO_PERSON, format!("no person has the key `{}`", redact_numbers(key.as_str())))
+        .hint("keys stand in deliveries, and `civilhub trace` shows them")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The fault repeated it.
+    #[test]
+    fn an_identity_number_in_the_place_of_a_key_is_not_shown() {
+        let key = "0190a1b2-1234-7000-8000-138001380001";
+        assert!(no_person(&key.into()).message.contains(key));
+        assert_eq!(no_person(&"220171197001010053".into()).message, "no person has the key `***`");
+    }
+}

@@ -1,0 +1,93 @@
+//! Assigns an ID number to a person by a reviewer's decision. This is needed when no record update will settle it: the
+//! holder's record may be deleted, so its source has nothing to correct.
+//!
+//! Every record stays with its person and no key changes.
+
+use super::{
+    CURRENT, NO_CORRECTION,
+    claims::HOLDER,
+    correct::{SELECT_STATEMENT, read_one_text},
+    reconsider_number::close_number_review,
+};
+use crate::index::{StoreIndex, load, memory_index::seq_index, person_state::PersonState, review::ReviewTask};
+use db::{Error, Row, Store, Tx};
+use errors::Fault;
+use model::event::PersonKey;
+
+const AWARD: &str = "UPDATE person_identifier SET person_key = $2, awarded = 1 WHERE number_hash = $1 AND active = 1";
+const AWARDED: &str =
+    "SELECT number_hash FROM person_identifier WHERE person_key = $1 AND COALESCE(active = 1 AND awarded = 1, FALSE)";
+const STILL: &str =
+    "UPDATE person_identifier SET awarded = 1 WHERE number_hash = $1 AND active = 1 AND COALESCE(person_key = $2, FALSE)";
+
+impl StoreIndex {
+    /// Recomputes both persons after a split. A manually assigned ID number keeps that status if it moves to the new person
+    /// with their records.
+    pub(super) async fn rebuild_parts(&self, tx: &mut Tx, kept: &PersonKey, new: &PersonKey) -> Result<(), Fault> {
+        let awarded = tx.read(AWARDED, &[kept.as_str().into()]).await.map_err(|error| error.fault())?;
+        self.rebuild(tx, &[kept, new]).await?;
+        for number in awarded {
+            tx.execute(STILL, &[number.text(0).into(), new.as_str().into()]).await.map_err(|error| error.fault())?;
+        }
+        Ok(())
+    }
+
+    /// Assigns the ID number of a review task to `to`, and marks the two persons as different. The number must be held by
+    /// `from` or by nobody.
+    pub(in crate::index) async fn assign_number(
+        &self,
+        tx: &mut Tx,
+        item: &ReviewTask,
+        [from, to]: [&PersonKey; 2],
+    ) -> Result<(), Fault> {
+        let failed = |error: Error| error.fault();
+        let ((from, from_seq), (to, to_seq)) = (self.lock_person(tx, from).await?, self.lock_person(tx, to).await?);
+        let word = self.lore.open(&item.said_id, &read_one_text(tx, SELECT_STATEMENT, &item.said_id).await?).map_err(failed)?;
+        let number = &word.number.as_ref().ok_or_else(cannot_assign)?.hash;
+        let seats = load::read(tx, &self.lore, &[seq_index(from_seq), seq_index(to_seq)]).await.map_err(failed)?;
+        let has = |key: &PersonKey| seats.iter().any(|seat| seat.key == *key && seat.numbers.contains(number));
+        let claims = seats.iter().any(|seat| seat.key == to && may_get(seat, number));
+        let is_free = self.load_number_holder(tx, number).await.map_err(failed)?.is_none();
+        if !(claims && (is_free || has(&from))) {
+            return Err(cannot_assign());
+        }
+        if is_free {
+            self.rebuild_one(tx, &to).await?;
+        }
+        self.mark_different(tx, &from, &to, "review").await?;
+        tx.execute(AWARD, &[number.as_str().into(), to.as_str().into()]).await.map_err(failed)?;
+        // Rebuild separately. Together, the first person would get every number that both give.
+        self.rebuild_one(tx, &from).await?;
+        self.rebuild_one(tx, &to).await?;
+        close_number_review(tx, [&to, &from]).await.map_err(failed)
+    }
+
+    /// Returns whether [`Self::assign_number`] would succeed now.
+    pub(in crate::index) async fn can_assign_number(
+        &self,
+        item: &ReviewTask,
+        [from, to]: [&PersonKey; 2],
+    ) -> Result<bool, Error> {
+        let Some(word) = first(&self.store, SELECT_STATEMENT, &item.said_id).await? else { return Ok(false) };
+        let Some(number) = self.lore.open(&item.said_id, word.str(0))?.number else { return Ok(false) };
+        let Some(from) = first(&self.store, CURRENT, from.as_str()).await? else { return Ok(false) };
+        let Some(to) = first(&self.store, CURRENT, to.as_str()).await? else { return Ok(false) };
+        let holder = first(&self.store, HOLDER, &number.hash).await?;
+        let seat = load::read_one(&self.store, &self.lore, seq_index(to.int(1))).await?;
+        Ok(holder.is_none_or(|holder| holder.int(0) == from.int(1)) && seat.is_some_and(|seat| may_get(&seat, &number.hash)))
+    }
+}
+
+/// Returns whether a person gives this ID number and holds none yet. Giving someone a second number is a separate decision.
+fn may_get(seat: &PersonState, number: &str) -> bool {
+    seat.numbers.is_empty() && seat.best_statement_with(number).is_some()
+}
+
+async fn first(store: &Store, sql: &'static str, id: &str) -> Result<Option<Row>, Error> {
+    Ok(store.read(sql, &[id.into()]).await?.pop())
+}
+
+fn cannot_assign() -> Fault {
+    Fault::new(NO_CORRECTION, "the number has left its holder, or the other person has another one or gives it no more")
+        .hint("`civilhub citizen KEY` shows the numbers and records of each")
+}

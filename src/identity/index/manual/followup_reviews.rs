@@ -1,0 +1,141 @@
+//! Opens follow-up review tasks after a manual decision leaves a person with an ID number that resolves to someone else or to
+//! nobody.
+//!
+//! No later record may ever raise the issue, so the task is opened at once unless it already exists. This module never merges
+//! persons or moves numbers.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use super::claims::RECORD_BY_STATEMENT;
+use crate::index::{
+    StoreIndex, decision_lock,
+    number::Class,
+    person_state::PersonState,
+    remark::{OTHER_NAME, TWO_NUMBERS},
+    shared::OPEN,
+    write,
+};
+use db::{Arg, Error, Tx};
+use errors::Fault;
+use model::event::PersonKey;
+
+/// Selects the persons who have or had a review task about an ID number with the given person, with their side and the
+/// decision.
+const SELECT_REVIEWED: &str = "SELECT COALESCE(d.new_key, q.person_key), 'first', q.decision FROM review_item q \
+     LEFT JOIN person_redirect d ON d.old_key = q.person_key \
+     WHERE q.other_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2 \
+     UNION SELECT COALESCE(d.new_key, q.other_key), 'second', q.decision FROM review_item q \
+     LEFT JOIN person_redirect d ON d.old_key = q.other_key \
+     WHERE q.person_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2";
+const JOINED: &str = "UPDATE review_item SET state = 'closed', decision = 'joined', closed_at = $5 \
+     WHERE person_key IN ($1, $2) AND other_key IN ($1, $2) AND person_key <> other_key AND reason = $3 \
+     AND closed_at = 0 AND opened_at >= $4";
+
+impl StoreIndex {
+    /// Opens review tasks for those of these persons and their claimants whose ID number does not resolve to them.
+    ///
+    /// A person who holds another number is included only for the statement `judged`, which a reviewer has just ruled on.
+    ///
+    /// # Errors
+    /// A person is unknown, or the database failed.
+    pub async fn open_followup_reviews(&self, tx: &mut Tx, persons: &[&PersonKey], judged: Option<&str>) -> Result<(), Fault> {
+        let mut unfound: BTreeMap<String, BTreeMap<i64, Arc<PersonState>>> = BTreeMap::new();
+        for person in persons {
+            let (person, _) = self.lock_person(tx, person).await?;
+            for seat in self.disputants(tx, &person).await.map_err(|error| error.fault())? {
+                for number in doubted(&seat, judged) {
+                    unfound.entry(number).or_default().insert(seat.seq, Arc::clone(&seat));
+                }
+            }
+        }
+        for (number, givers) in unfound {
+            let givers: Vec<Arc<PersonState>> = givers.into_values().collect();
+            self.review_claimants(tx, &number, &givers).await.map_err(|error| error.fault())?;
+        }
+        Ok(())
+    }
+
+    /// Opens a review task for each person who gives `number`, paired with its holder.
+    ///
+    /// Without a holder, each is paired with the oldest giver, whose own task comes last, because only the first person of a
+    /// task can be assigned the number. A sole giver gets no task: the number was found not to fit, and there is nobody to
+    /// compare with.
+    async fn review_claimants(&self, tx: &mut Tx, number: &str, givers: &[Arc<PersonState>]) -> Result<(), Error> {
+        if let Some(holder) = self.load_number_holder(tx, number).await? {
+            return self.open_reviews_with(tx, number, givers, &holder).await;
+        }
+        let [eldest, second, ..] = givers else { return Ok(()) };
+        self.open_reviews_with(tx, number, &givers[1..], eldest).await?;
+        self.open_reviews_with(tx, number, &givers[..1], second).await
+    }
+
+    async fn open_reviews_with(
+        &self,
+        tx: &mut Tx,
+        number: &str,
+        givers: &[Arc<PersonState>],
+        other: &PersonState,
+    ) -> Result<(), Error> {
+        let asked = already_reviewed(tx, number, other).await?;
+        for giver in givers.iter().filter(|giver| !asked.contains(giver.key.as_str())) {
+            let Some(word) = giver.best_statement_with(number) else { continue };
+            if has_blocking_review(tx, giver).await? {
+                continue;
+            }
+            let records = tx.read(RECORD_BY_STATEMENT, &[giver.key.as_str().into(), word.id.as_str().into()]).await?;
+            let Some(record) = records.first() else { continue };
+            let (mut row, at) =
+                (self.claim_row([giver.as_ref(), other], number, record), decision_lock::next_timestamp(tx).await?);
+            // Include the time in the ID, because the same two may have been reviewed and merged before the split.
+            row["id"] = write::review_id(&self.lore, &[giver.key.as_str(), other.key.as_str(), number, &at.to_string()]).into();
+            // Clear the score. A scored task about a person who has a number would be closed by the next record.
+            if !giver.numbers.is_empty() {
+                row["t"] = "0".into();
+                row["f"] = "[]".into();
+            }
+            write::execute_json_rows(tx, write::ADD_REVIEWS, vec![row], "id", &[at.into()]).await?;
+            let two: db::Rows = [&giver.key, &other.key].into_iter().collect();
+            versions::facts::mark_due(tx, two).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the hashes of the resident ID numbers that a person gives but does not hold.
+fn doubted(seat: &PersonState, judged: Option<&str>) -> Vec<String> {
+    let heard = seat.heard.iter().filter(|heard| heard.doubted);
+    let heard = heard.filter(|heard| seat.numbers.is_empty() || judged == Some(heard.statement.id.as_str()));
+    let numbers = heard.filter_map(|heard| heard.statement.number.as_ref());
+    let numbers = numbers.filter(|number| number.class != Class::Document && !seat.numbers.contains(&number.hash));
+    numbers.map(|number| number.hash.clone()).collect()
+}
+
+/// Returns the persons whose review task with `other` about this number is open or answered. Rejecting the number for a
+/// task's first person does not make it the second person's.
+async fn already_reviewed(tx: &mut Tx, number: &str, other: &PersonState) -> Result<BTreeSet<String>, Error> {
+    let is_holder = other.numbers.iter().any(|held| held == number);
+    let rows = tx.read(SELECT_REVIEWED, &[other.key.as_str().into(), OTHER_NAME.into()]).await?;
+    let standing = rows.iter().filter(|row| match row.str(2) {
+        "" | "corrected" => true,
+        "rejected" => is_holder || row.str(1) == "first",
+        _ => false,
+    });
+    Ok(standing.map(|row| row.text(0)).collect())
+}
+
+/// Returns whether another review must be answered first: the person holds no ID number, and one of their records has changed
+/// its number.
+async fn has_blocking_review(tx: &mut Tx, giver: &PersonState) -> Result<bool, Error> {
+    let open = tx.read(OPEN, &[Arg::rows([&giver.key])]).await?;
+    Ok(giver.numbers.is_empty() && open.iter().any(|row| row.str(1) == TWO_NUMBERS && row.str(4) == "[]"))
+}
+
+/// Closes the ID number review tasks opened between two persons since a split that is being undone.
+pub(super) async fn close_followup_reviews(tx: &mut Tx, [one, other]: [&PersonKey; 2], since: i64) -> Result<(), Error> {
+    let now = decision_lock::next_timestamp(tx).await?;
+    let args = [one.as_str().into(), other.as_str().into(), OTHER_NAME.into(), since.into(), now.into()];
+    tx.execute(JOINED, &args).await.map(|_| ())
+}

@@ -1,0 +1,55 @@
+//! Moves records without a name, such as settlements, along with the records of a manual split.
+//!
+//! If they stayed, they would keep their ID number with the other person, and with it the claims and caps.
+
+use std::collections::BTreeSet;
+
+use super::{
+    merged_numbers::moved_with_keys,
+    records::{SplitRecord, belongs_to_first, keys_of},
+    retired::{RetiredKey, retired_of},
+    split::partition_records,
+};
+use crate::index::{StoreIndex, standard::RawAttributes};
+use db::{Error, Tx};
+use errors::Fault;
+use model::event::PersonKey;
+
+impl StoreIndex {
+    /// Returns the IDs of the nameless records that move with `records`. It never returns all remaining records.
+    ///
+    /// A record goes to the side that alone gives its ID number. If that is inconclusive, it moves when it or its number came
+    /// with a key of the chosen records.
+    pub(super) async fn nameless_records_to_move(
+        &self,
+        tx: &mut Tx,
+        key: &PersonKey,
+        records: &[String],
+        retired: &[RetiredKey],
+    ) -> Result<Vec<String>, Fault> {
+        let failed = |error: Error| error.fault();
+        let all = self.records_with_attributes(tx, key).await.map_err(failed)?;
+        let (chosen, _) = partition_records(all.iter().map(|(filed, _)| filed.clone()).collect(), records)?;
+        let ids: BTreeSet<String> = chosen.iter().map(|filed| filed.id.clone()).collect();
+        let (going, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|(filed, _)| ids.contains(&filed.id));
+        let (nameless, staying): (Vec<_>, Vec<_>) = rest.into_iter().partition(|(_, said)| said.name.is_none());
+        let earlier: Vec<SplitRecord> = staying.iter().map(|(filed, _)| filed.clone()).filter(|filed| !filed.is_new).collect();
+        let going_keys = keys_of(&chosen, &earlier);
+        let going_numbers = moved_with_keys(tx, &retired_of(&chosen, &earlier, retired), key).await.map_err(failed)?;
+        let staying_numbers = moved_with_keys(tx, &retired_of(&earlier, &chosen, retired), key).await.map_err(failed)?;
+        let goes = |filed: &SplitRecord, said: &RawAttributes| {
+            let number_stays = self.gives_one_of(said, &staying_numbers)
+                || staying.iter().any(|(_, other)| other.get("id_number") == said.get("id_number"));
+            // Without an earlier record to compare, every key would appear to belong only to the chosen records.
+            let key_goes = !earlier.is_empty() && !filed.is_new && going_keys.contains(&filed.first_key);
+            belongs_to_first(said, &going, &staying)
+                .unwrap_or_else(|| !number_stays && (key_goes || self.gives_one_of(said, &going_numbers)))
+        };
+        let (along, left): (Vec<_>, Vec<_>) = nameless.into_iter().partition(|(filed, said)| goes(filed, said));
+        // If nothing else would stay, the nameless records are the side that the reviewer meant to separate.
+        if staying.is_empty() && left.is_empty() {
+            return Ok(Vec::new());
+        }
+        Ok(along.into_iter().map(|(filed, _)| filed.id).collect())
+    }
+}

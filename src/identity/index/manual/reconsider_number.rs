@@ -1,0 +1,81 @@
+//! Reconsiders who owns an ID number after a review answer. The holder may now have another number, or be known to differ
+//! from a claimant.
+
+use std::sync::Arc;
+
+use crate::{
+    index::{StoreIndex, load, match_context::Statement, memory_index::seq_index, person_state::PersonState, remark::OTHER_NAME},
+    linkage::dispute::Dispute,
+};
+use db::{Error, Tx};
+use errors::Fault;
+use model::{clock, event::PersonKey};
+
+/// Selects a person, and the persons without an ID number who were reviewed for giving one of that person's numbers.
+const SIDES: &str = "SELECT seq FROM person WHERE person_key IN (SELECT $1 UNION SELECT COALESCE(d.new_key, q.person_key) FROM review_item q \
+     LEFT JOIN person_redirect d ON d.old_key = q.person_key \
+     WHERE q.other_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2 \
+     AND NOT EXISTS (SELECT 1 FROM person_identifier i WHERE i.person_key = COALESCE(d.new_key, q.person_key) AND i.active = 1))";
+/// Closes the open review tasks about the number between two persons. Postponed tasks are left to the reviewer who postponed
+/// them.
+const PARTED: &str = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $4 \
+     WHERE person_key IN ($1, $2) AND other_key IN ($1, $2) AND person_key <> other_key AND reason = $3 \
+     AND closed_at = 0 AND postponed_at = 0";
+
+impl StoreIndex {
+    /// Transfers one of `holder`'s ID numbers to a claimant with better evidence for it, if there is exactly one such
+    /// claimant.
+    pub(in crate::index) async fn reconsider_numbers(&self, tx: &mut Tx, holder: &PersonKey) -> Result<(), Fault> {
+        let sides = self.disputants(tx, holder).await.map_err(|error| error.fault())?;
+        let Some(held) = sides.iter().find(|seat| seat.key == *holder) else { return Ok(()) };
+        for number in held.numbers.iter().filter(|number| !held.is_manually_assigned(number)) {
+            let mut better = Vec::new();
+            for claimant in sides.iter().filter(|seat| seat.key != *holder) {
+                let Some(word) = sole_claim(claimant, number) else { continue };
+                // The mark matters only if the claimant has more sources. Skip the query otherwise, because thousands may
+                // give a made-up number.
+                let are_two = claimant.sources(number) > held.sources(number)
+                    && self.are_marked_different(tx, holder, &claimant.key).await?;
+                better.extend(self.is_better((number, word), [held, claimant], are_two).then_some(&claimant.key));
+            }
+            if let [claimant] = better[..] {
+                if held.numbers.len() > 1 || held.best_statement_with(number).is_none() {
+                    close_number_review(tx, [claimant, holder]).await.map_err(|error| error.fault())?;
+                }
+                // Transfer only one number at a time, because the holder having another may have been the reason.
+                return self.rebuild(tx, &[claimant, holder]).await;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn disputants(&self, tx: &mut Tx, holder: &PersonKey) -> Result<Vec<Arc<PersonState>>, Error> {
+        let rows = tx.read(SIDES, &[holder.as_str().into(), OTHER_NAME.into()]).await?;
+        load::read(tx, &self.lore, &rows.iter().map(|row| seq_index(row.int(0))).collect::<Vec<_>>()).await
+    }
+
+    fn is_better(&self, (number, word): (&str, &Statement), two: [&PersonState; 2], are_two: bool) -> bool {
+        let mut engine = self.lore.engine();
+        let [holder, claimant] = two.map(|seat| engine.add_stored_person(seat.to_engine_person()));
+        if are_two {
+            engine.mark_different(holder, claimant);
+        }
+        let (bare, sources) =
+            (two[0].without(number, &self.lore.rules).to_engine_person(), two[1].sources(number).cmp(&two[0].sources(number)));
+        engine.settle(Dispute { number: &word.record, holder, claimant, bare, word: None, sources })
+    }
+}
+
+/// Closes the review task between two persons once the ownership of the ID number is settled, and reruns their rules. While
+/// the task is open, the rules apply the death of one person to the other.
+pub(super) async fn close_number_review(tx: &mut Tx, two: [&PersonKey; 2]) -> Result<(), Error> {
+    let args = [two[0].as_str().into(), two[1].as_str().into(), OTHER_NAME.into(), clock::millis().into()];
+    tx.execute(PARTED, &args).await?;
+    let persons: db::Rows = two.into_iter().collect();
+    versions::facts::mark_due(tx, persons).await
+}
+
+/// Returns the statement in which a person gives this ID number, provided they give no other.
+pub(super) fn sole_claim<'s>(seat: &'s PersonState, number: &str) -> Option<&'s Arc<Statement>> {
+    seat.best_statement_with(number).filter(|_| seat.gives_only(number))
+}

@@ -1,0 +1,101 @@
+//! Loads the source records of a person who is being split, and works out which side each belongs to.
+
+use std::collections::BTreeSet;
+
+use crate::index::{StoreIndex, number::classify, standard::RawAttributes};
+use db::{Error, Row, Tx};
+use model::event::PersonKey;
+
+/// The last column is the time of the person's last merge, 0 if there was none.
+const RECORDS: &str = "SELECT s.reference_id, s.system || '/' || s.reference, s.first_key, s.linked_at, t.sealed, \
+     (SELECT COALESCE(MAX(r.at), 0) FROM person_redirect r WHERE r.new_key = $1) \
+     FROM source_record s LEFT JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1 ORDER BY s.reference_id";
+
+/// A source record of the person being split.
+#[derive(Clone)]
+pub(super) struct SplitRecord {
+    pub id: String,
+    pub name: String,
+    /// The person key that the record was first linked to.
+    pub first_key: String,
+    pub linked_at: i64,
+    /// The record was linked after the last merge, so `first_key` does not show which side it belongs to.
+    pub is_new: bool,
+}
+
+impl SplitRecord {
+    fn of(row: &Row) -> Self {
+        let (linked_at, merged_at) = (row.int(3), row.int(5));
+        let is_new = merged_at > 0 && linked_at > merged_at;
+        Self { id: row.text(0), name: row.text(1), first_key: row.text(2), linked_at, is_new }
+    }
+}
+
+pub(super) async fn records_of(tx: &mut Tx, key: &PersonKey) -> Result<Vec<SplitRecord>, Error> {
+    Ok(tx.read(RECORDS, &[key.as_str().into()]).await?.iter().map(SplitRecord::of).collect())
+}
+
+impl StoreIndex {
+    /// Loads a person's records, each with its current attributes, normalised for comparison.
+    pub(super) async fn records_with_attributes(
+        &self,
+        tx: &mut Tx,
+        key: &PersonKey,
+    ) -> Result<Vec<(SplitRecord, RawAttributes)>, Error> {
+        let mut all = Vec::new();
+        for row in tx.read(RECORDS, &[key.as_str().into()]).await? {
+            let said = match row.optional_text(4) {
+                Some(sealed) => self.lore.unseal(&sealed)?,
+                None => RawAttributes::default(),
+            };
+            all.push((SplitRecord::of(&row), comparable(said)));
+        }
+        Ok(all)
+    }
+}
+
+/// Normalises the ID number, so that its 15-digit and 18-digit forms compare as equal.
+fn comparable(said: RawAttributes) -> RawAttributes {
+    RawAttributes { number: said.number.as_deref().map(|text| classify(text, None, None).0), ..said }
+}
+
+/// Returns the first keys that occur in `part` but not in `rest`.
+pub(super) fn keys_of(part: &[SplitRecord], rest: &[SplitRecord]) -> BTreeSet<String> {
+    let mut keys: BTreeSet<String> = part.iter().map(|filed| filed.first_key.clone()).collect();
+    for filed in rest {
+        keys.remove(&filed.first_key);
+    }
+    keys
+}
+
+/// Returns whether a record belongs to `one` rather than `other`. It belongs to the side that alone gives its ID number, or
+/// failing that its name. Returns `None` if neither decides.
+pub(super) fn belongs_to_first(
+    said: &RawAttributes,
+    one: &[(SplitRecord, RawAttributes)],
+    other: &[(SplitRecord, RawAttributes)],
+) -> Option<bool> {
+    for field in ["id_number", "name"] {
+        let Some(value) = said.get(field) else { continue };
+        let gives = |part: &[(SplitRecord, RawAttributes)]| part.iter().any(|(_, said)| said.get(field) == Some(value));
+        let (one, other) = (gives(one), gives(other));
+        if one != other {
+            return Some(one);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Between namesakes a record under the old form of a number stayed with the other one.
+    #[test]
+    fn both_forms_of_a_number_speak_of_one_person() {
+        let said = |number: &str| comparable(RawAttributes { number: Some(number.to_owned()), ..RawAttributes::default() });
+        let filed = SplitRecord { id: String::new(), name: String::new(), first_key: String::new(), linked_at: 0, is_new: false };
+        let [one, other] = ["220171197001010053", "220171201001010108"].map(|number| [(filed.clone(), said(number))]);
+        assert_eq!(belongs_to_first(&said("220171700101005"), &one, &other), Some(true));
+    }
+}

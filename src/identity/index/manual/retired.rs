@@ -1,0 +1,133 @@
+//! Decides in a split which side each retired key follows, and which retired key is revived.
+
+use std::collections::BTreeSet;
+
+use super::records::SplitRecord;
+use db::{Error, Tx};
+use model::event::PersonKey;
+
+/// Selects a person's retired keys, oldest first, because the oldest key of a side is revived.
+const REDIRECTS: &str = "SELECT r.old_key, r.at, \
+     (SELECT COUNT(*) FROM source_record s WHERE s.person_key = $1 AND s.first_key = r.old_key) \
+     FROM person_redirect r JOIN person p ON p.person_key = r.old_key WHERE r.new_key = $1 ORDER BY p.seq";
+/// Selects the records that each retired key had at its last merge.
+const RECORDS_AT_MERGE: &str = "SELECT r.old_key, m.id FROM person_redirect r CROSS JOIN identity_moved m WHERE r.new_key = $1 \
+     AND m.change = (SELECT e.id FROM identity_event e WHERE e.other_key = r.old_key AND COALESCE(e.kind = 'person.merged', FALSE) \
+     ORDER BY e.at DESC LIMIT 1) AND m.kind = 'record'";
+
+/// A retired key that redirects to the person.
+pub(super) struct RetiredKey {
+    key: String,
+    /// The time of the merge that retired it.
+    at: i64,
+    /// IDs of the records that the key had at that merge.
+    noted: BTreeSet<String>,
+    /// At least one of the person's records has this key as its first key. False for a key that a split created.
+    is_first: bool,
+}
+
+impl RetiredKey {
+    /// Returns whether a record belongs to this key. First keys take priority over the merge log, which also lists strangers'
+    /// records that a split had left with the key.
+    fn has(&self, filed: &SplitRecord) -> bool {
+        if self.is_first { filed.first_key == self.key } else { self.noted.contains(&filed.id) }
+    }
+
+    /// Returns whether this key has records in `part` and none in `rest`.
+    fn is_of(&self, part: &[SplitRecord], rest: &[SplitRecord]) -> bool {
+        part.iter().any(|filed| self.has(filed)) && !rest.iter().any(|filed| self.has(filed))
+    }
+}
+
+/// Loads the retired keys that redirect to a person, oldest first.
+pub(super) async fn redirects(tx: &mut Tx, key: &PersonKey) -> Result<Vec<RetiredKey>, Error> {
+    let (mut all, had) = (Vec::new(), tx.read(RECORDS_AT_MERGE, &[key.as_str().into()]).await?);
+    for row in tx.read(REDIRECTS, &[key.as_str().into()]).await? {
+        let noted = had.iter().filter(|record| record.str(0) == row.str(0)).map(|record| record.text(1)).collect();
+        all.push(RetiredKey { key: row.text(0), at: row.int(1), noted, is_first: row.int(2) > 0 });
+    }
+    Ok(all)
+}
+
+/// Returns the retired keys whose records are in `part` and not in `rest`.
+pub(super) fn retired_of(part: &[SplitRecord], rest: &[SplitRecord], redirects: &[RetiredKey]) -> BTreeSet<String> {
+    redirects.iter().filter(|old| old.is_of(part, rest)).map(|old| old.key.clone()).collect()
+}
+
+/// Returns the retired key to revive, in the tuple position of its side.
+///
+/// If both sides have one, the more recent merge is reversed, because the other side already used the surviving key before
+/// it.
+pub(super) fn key_to_revive(
+    one: &[SplitRecord],
+    other: &[SplitRecord],
+    redirects: &[RetiredKey],
+) -> (Option<String>, Option<String>) {
+    let (first, second) = (own_key(one, other, redirects), own_key(other, one, redirects));
+    let key = |old: &RetiredKey| old.key.clone();
+    if first.map(|old| old.at) >= second.map(|old| old.at) { (first.map(key), None) } else { (None, second.map(key)) }
+}
+
+/// Returns the retired key under which `part` was known. This is the oldest of its keys such that all its records from before
+/// that merge came with its keys.
+///
+/// A record linked after the merge has the surviving key as its first key, whichever person it is about. So does a record
+/// linked during an earlier merge of the two, which only the merge log reveals.
+fn own_key<'r>(part: &[SplitRecord], rest: &[SplitRecord], redirects: &'r [RetiredKey]) -> Option<&'r RetiredKey> {
+    let own: Vec<&RetiredKey> = redirects.iter().filter(|old| old.is_of(part, rest)).collect();
+    let is_own = |filed: &SplitRecord| own.iter().any(|old| old.key == filed.first_key || old.noted.contains(&filed.id));
+    own.iter().find(|old| part.iter().all(|filed| is_own(filed) || filed.linked_at > old.at)).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Its id is its first key and its time, such as `A5`.
+    fn filed((key, linked_at): (&str, i64)) -> SplitRecord {
+        SplitRecord { id: format!("{key}{linked_at}"), name: String::new(), first_key: key.to_owned(), linked_at, is_new: false }
+    }
+
+    fn retired(key: &str, at: i64, noted: &[&str]) -> RetiredKey {
+        RetiredKey { key: key.to_owned(), at, noted: noted.iter().copied().map(str::to_owned).collect(), is_first: true }
+    }
+
+    /// Named with a record that had come since, B did not get its key back, and A could lose its own to B.
+    #[test]
+    fn records_since_its_merge_do_not_keep_a_key_retired() {
+        let redirects = [retired("B", 10, &[]), retired("C", 20, &[])];
+        let rest = [("A", 1), ("C", 3)].map(filed);
+        for (other, key) in [(("A", 25), Some("B")), (("A", 15), Some("B")), (("A", 5), None), (("C", 4), None)] {
+            assert_eq!(key_to_revive(&[("B", 2), other].map(filed), &rest, &redirects).0.as_deref(), key, "{other:?}");
+        }
+        assert_eq!(key_to_revive(&[filed(("A", 25))], &rest, &redirects), (None, None));
+        // A's first record has no say, as a settlement that goes along. C must not get A's key, whichever part is named.
+        let (hers, his) = ([("B", 2), ("A", 15)].map(filed), [filed(("C", 3))]);
+        assert_eq!(key_to_revive(&hers, &his, &redirects), (None, Some("C".to_owned())));
+        assert_eq!(key_to_revive(&his, &hers, &redirects), (Some("C".to_owned()), None));
+    }
+
+    /// A record of B came while the two were one. After a split and a second merge it kept B retired, and B's person took A.
+    #[test]
+    fn a_key_comes_back_from_its_second_merge() {
+        let redirects = [retired("B", 20, &["B2", "A15"])];
+        let all = [("A", 1), ("A", 15), ("B", 2)].map(filed);
+        // Also if that record was A's, and the first split a mistake.
+        for place in [1, 2] {
+            let (rest, part) = all.split_at(place);
+            assert_eq!(key_to_revive(part, rest, &redirects).0.as_deref(), Some("B"), "{place}");
+        }
+    }
+
+    /// No record has it as its first key, so it stayed retired and led to the other person.
+    #[test]
+    fn a_key_that_a_split_made_goes_with_its_noted_records() {
+        let redirects = [RetiredKey { is_first: false, ..retired("N", 20, &["A2", "A3"]) }];
+        let all = [("A", 1), ("A", 2), ("A", 3)].map(filed);
+        for (place, key) in [(1, Some("N")), (2, None)] {
+            let (rest, part) = all.split_at(place);
+            assert_eq!(key_to_revive(part, rest, &redirects).0.as_deref(), key, "{place}");
+            assert_eq!(retired_of(part, rest, &redirects).first().map(String::as_str), key, "{place}");
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! Splits a person by moving some of their source records to another key.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::{
+    DecisionContext, NO_RECORD, NOTHING_LEFT,
+    merged_numbers::{moved_with_keys, restore_numbers},
+    records::{SplitRecord, records_of},
+    retired::{RetiredKey, key_to_revive, redirects, retired_of},
+    review_tasks,
+};
+use crate::index::{
+    StoreIndex, decision_lock,
+    golden::{self, GoldenRecord},
+    reassign::{announce, follow, record_new_households},
+    write,
+};
+use db::{Arg, Error, Tx};
+use errors::Fault;
+use model::{clock, event::PersonKey};
+
+/// The result of a split.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+pub struct SplitResult {
+    /// The person who keeps the original key.
+    pub person_key: PersonKey,
+    pub split_key: PersonKey,
+    /// Whether `split_key` is a key that an earlier merge had retired.
+    pub revived: bool,
+    /// Number of records moved to `split_key`.
+    pub records: usize,
+    /// The change ID, used to undo the split.
+    pub change: String,
+}
+
+/// The plan of a split: the records that move and stay, and the key of each side.
+pub(super) struct SplitPlan<'a> {
+    pub key: &'a PersonKey,
+    pub new: &'a PersonKey,
+    pub moved: &'a [SplitRecord],
+    pub stay: &'a [SplitRecord],
+    /// The retired keys that redirect to the person, oldest first.
+    pub redirects: &'a [RetiredKey],
+}
+
+const ADD: &str = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \
+     VALUES ($1, 'active', $2, 1, $3, (SELECT COALESCE(MAX(seq), 0) + 1 FROM person), \
+     (SELECT turn FROM identity_turn WHERE name = 'index'))";
+/// Bumps the revision of the retired keys of both sides, because their redirects may have changed.
+const BUMP_RETIRED_KEYS: &str = "UPDATE person SET turn = (SELECT turn FROM identity_turn WHERE name = 'index') \
+     WHERE person_key IN (SELECT old_key FROM person_redirect WHERE new_key = $1 OR new_key = $2)";
+const MOVE: &str = "UPDATE source_record SET person_key = $2 WHERE reference_id IN (SELECT value ->> 'r' FROM {rows})";
+
+impl StoreIndex {
+    /// Splits the given records from the other records of a person, and marks the two resulting persons as different.
+    ///
+    /// A key that a merge had retired is revived for the records that came with it. Otherwise the larger side keeps the key.
+    ///
+    /// Each item of `records` is a record ID, a prefix of at least eight digits, or `system/reference`. With
+    /// `takes_nameless`, related records without a name move too, but do not affect which side gets which key.
+    ///
+    /// # Errors
+    /// The person or a record is unknown, one side would be empty, or the database failed.
+    pub async fn split(
+        &self,
+        tx: &mut Tx,
+        key: &PersonKey,
+        records: &[String],
+        takes_nameless: bool,
+        why: &DecisionContext,
+    ) -> Result<SplitResult, Fault> {
+        let (key, _) = self.lock_person(tx, key).await?;
+        let failed = |error: Error| error.fault();
+        Box::pin(self.note_old_merges(tx, &key)).await.map_err(failed)?;
+        let filed = records_of(tx, &key).await.map_err(failed)?;
+        let redirects = redirects(tx, &key).await.map_err(failed)?;
+        let (mut named, rest) = partition_records(filed, records)?;
+        let along = if takes_nameless {
+            Box::pin(self.nameless_records_to_move(tx, &key, records, &redirects)).await?
+        } else {
+            Vec::new()
+        };
+        let (following, rest): (Vec<SplitRecord>, Vec<SplitRecord>) =
+            rest.into_iter().partition(|filed| along.contains(&filed.id));
+        let retired = key_to_revive(&named, &rest, &redirects);
+        // Count without the nameless records, so that a stranger's settlements cannot win the key.
+        let is_larger = named.len() > rest.len();
+        named.extend(following);
+        let (moved, stay, revived) = match retired {
+            (Some(old), _) => (named, rest, Some(old)),
+            (None, Some(old)) => (rest, named, Some(old)),
+            _ if is_larger => (rest, named, None),
+            _ => (named, rest, None),
+        };
+        // Read before the split, while all retired keys still redirect to the person.
+        let mut keys = retired_of(&moved, &stay, &redirects);
+        keys.extend(revived.clone());
+        let numbers = moved_with_keys(tx, &keys, &key).await.map_err(failed)?;
+        let new = match &revived {
+            Some(old) => self.revive(tx, old).await.map_err(failed)?,
+            None => self.add(tx, &key, &moved).await.map_err(failed)?,
+        };
+        let cut = SplitPlan { key: &key, new: &new, moved: &moved, stay: &stay, redirects: &redirects };
+        let change = self.apply_split(tx, &cut, why).await.map_err(failed)?;
+        let merge = decision_lock::last_merge(tx, new.as_str()).await.map_err(failed)?;
+        Box::pin(self.restore_rejections(tx, &merge.id, &key, &new)).await?;
+        review_tasks::restore_review_sides(tx, &merge.id, key.as_str(), new.as_str()).await.map_err(failed)?;
+        review_tasks::move_with_records(tx, key.as_str(), new.as_str()).await.map_err(failed)?;
+        self.mark_different(tx, &key, &new, "split").await?;
+        // Do this before the rebuild, which gives the kept key every number that its records give.
+        restore_numbers(tx, &numbers, &new).await.map_err(failed)?;
+        Box::pin(self.rebuild_parts(tx, &key, &new)).await?;
+        Ok(SplitResult { person_key: key, split_key: new, revived: revived.is_some(), records: moved.len(), change })
+    }
+
+    /// Moves records and their dependent data to the new key, and adds the split to the outbox. Returns the ID of the split.
+    pub(super) async fn apply_split(&self, tx: &mut Tx, cut: &SplitPlan<'_>, why: &DecisionContext) -> Result<String, Error> {
+        self.move_records(tx, cut.moved, cut.new).await?;
+        self.redirect_retired_keys(tx, cut).await?;
+        let (kept, new) = (cut.key.as_str(), cut.new.as_str());
+        let [gone, _] = follow(tx, &self.lore.keys, kept, new).await?;
+        tx.execute(BUMP_RETIRED_KEYS, &[kept.into(), new.into()]).await?;
+        let change = announce(tx, "split", [kept, new], &why.event, &gone.all).await?;
+        record_new_households(tx, &change, &gone.founded).await?;
+        Ok(change)
+    }
+
+    pub(super) async fn revive(&self, tx: &mut Tx, old: &str) -> Result<PersonKey, Error> {
+        tx.execute("DELETE FROM person_redirect WHERE old_key = $1", &[old.into()]).await?;
+        tx.execute("UPDATE person SET state = 'active', version = version + 1 WHERE person_key = $1", &[old.into()]).await?;
+        Ok(PersonKey::from(old.to_owned()))
+    }
+
+    async fn add(&self, tx: &mut Tx, from: &PersonKey, moved: &[SplitRecord]) -> Result<PersonKey, Error> {
+        let now = clock::millis();
+        let first = moved.first().map_or("", |filed| &filed.id);
+        let key = self.lore.person_key(&[first, "split", from.as_str(), &now.to_string()]);
+        let profile = golden::seal(&self.lore.keys, &GoldenRecord::default())?;
+        tx.execute(ADD, &[key.as_str().into(), profile.into(), now.into()]).await?;
+        Ok(key)
+    }
+
+    async fn move_records(&self, tx: &mut Tx, moved: &[SplitRecord], new: &PersonKey) -> Result<(), Error> {
+        let rows: Value = moved.iter().map(|filed| json!({"r": filed.id})).collect();
+        tx.execute(MOVE, &[Arg::from(&rows), new.as_str().into()]).await.map(|_| ())
+    }
+
+    /// Redirects a retired key to the new person if all its records moved there.
+    async fn redirect_retired_keys(
+        &self,
+        tx: &mut Tx,
+        SplitPlan { new, moved, stay, redirects, .. }: &SplitPlan<'_>,
+    ) -> Result<(), Error> {
+        let gone = retired_of(moved, stay, redirects);
+        let rows: Vec<Value> =
+            gone.iter().filter(|old| *old != new.as_str()).map(|old| json!({"old": old, "new": new})).collect();
+        let sql = "UPDATE person_redirect SET new_key = value ->> 'new' FROM {rows} WHERE old_key = value ->> 'old'";
+        write::execute_json_rows(tx, sql, rows, "old", &[]).await.map(|_| ())
+    }
+}
+
+/// Partitions a person's records into those named in `records` and the rest.
+pub(super) fn partition_records(
+    filed: Vec<SplitRecord>,
+    records: &[String],
+) -> Result<(Vec<SplitRecord>, Vec<SplitRecord>), Fault> {
+    let hint = "`civilhub citizen KEY` shows the ids of its records";
+    let mut wanted = BTreeSet::new();
+    for text in records.iter().map(|text| text.trim()).filter(|text| !text.is_empty()) {
+        let fits = |filed: &&SplitRecord| filed.name == text || (text.len() >= 8 && filed.id.starts_with(text));
+        let found: Vec<&SplitRecord> = filed.iter().filter(fits).collect();
+        match found.as_slice() {
+            [one] => drop(wanted.insert(one.id.clone())),
+            [] => return Err(Fault::new(NO_RECORD, "the person has no record that is called so").hint(hint)),
+            _ => return Err(Fault::new(NO_RECORD, "several records of the person begin so").hint(hint)),
+        }
+    }
+    let (named, rest): (Vec<SplitRecord>, Vec<SplitRecord>) = filed.into_iter().partition(|filed| wanted.contains(&filed.id));
+    if named.is_empty() || rest.is_empty() {
+        let fault = Fault::new(NOTHING_LEFT, "a split leaves records on both sides").expected("some, but not all records");
+        return Err(fault.hint(hint));
+    }
+    Ok((named, rest))
+}

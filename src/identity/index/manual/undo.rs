@@ -1,0 +1,162 @@
+//! Undoes merges and splits.
+//!
+//! Decisions must be undone newest first. Undoing a change that later manual decisions depend on is rejected, and the error
+//! lists them. New records and automatic merges since the change go to the side that they match.
+
+use serde::Serialize;
+
+use super::{
+    DecisionContext, MARKED_DIFFERENT, NOTHING_LEFT,
+    change::{COLUMNS, Change, NO_CHANGE, later_decisions, no_change},
+    followup_reviews::close_followup_reviews,
+    merged_numbers::{brought, restore_numbers},
+    pair,
+    retired::redirects,
+    review_tasks,
+    sides::MERGED_RECORDS,
+    split::SplitPlan,
+};
+use crate::index::{StoreIndex, decision_lock, reassign::rejoin};
+use db::{Error, Tx};
+use errors::{Code, Fault};
+use model::event::PersonKey;
+
+/// Error code: the change has already been undone.
+pub const ALREADY_UNDONE: Code = Code::new(5021);
+/// Error code: later decisions about the same persons depend on the change.
+pub const HAS_DEPENDENTS: Code = Code::new(5022);
+
+/// The `cannot_link` reason for two persons whose merge was undone.
+pub(super) const UNDONE: &str = "undone";
+
+/// The result of an undo.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Undone {
+    /// ID of the merge or split that was undone.
+    pub undone: String,
+    /// Kind of the undone change: `person.merged` or `person.split`.
+    pub kind: String,
+    pub person_key: PersonKey,
+    /// The key that got its records back, or that redirects to `person_key` again.
+    pub other_key: PersonKey,
+    /// Number of records that moved with `other_key`.
+    pub records: usize,
+    /// Change ID of the undo itself, which can also be undone.
+    pub change: String,
+}
+
+impl StoreIndex {
+    /// Undoes a merge or a split. Undoing a merge marks the two persons as different and reopens the review task that the
+    /// merge answered.
+    ///
+    /// # Errors
+    /// The change is unknown or already undone, a later decision depends on it, one side would be empty, or the database
+    /// failed.
+    pub async fn undo(&self, tx: &mut Tx, id: &str, why: &DecisionContext) -> Result<Undone, Fault> {
+        let failed = |error: Error| error.fault();
+        decision_lock::lock_and_increment(tx).await.map_err(failed)?;
+        let sql = format!("SELECT {COLUMNS} FROM identity_event e WHERE e.id = $1");
+        let found = tx.read(&sql, &[id.into()]).await.map_err(failed)?;
+        let change = found.first().map(Change::of).ok_or_else(no_change)?;
+        if !change.undone.is_empty() {
+            return Err(already_undone());
+        }
+        if !change.can_be_undone() {
+            let fault = Fault::new(NO_CHANGE, "a record found its own person here; nobody decided it");
+            return Err(fault.hint("`civilhub identity split` takes a record away from a person"));
+        }
+        let (one, other) = (self.lock_person(tx, &change.person_key).await?.0, self.lock_person(tx, &change.other_key).await?.0);
+        let later = later_decisions(tx, (&one, &other), change.at).await.map_err(failed)?;
+        if !later.is_empty() {
+            return Err(has_dependents(&later));
+        }
+        let undone = match (change.is_merge(), one == other) {
+            (true, true) => self.unmerge(tx, &change, one, why).await?,
+            (false, false) => self.unsplit(tx, &change, (&one, &other), why).await?,
+            _ => return Err(already_undone()),
+        };
+        let sql = "UPDATE identity_event SET undone = $2 WHERE id = $1";
+        tx.execute(sql, &[id.into(), undone.change.as_str().into()]).await.map_err(failed)?;
+        // Undoing an undo counts as an ordinary decision.
+        if change.undoes.is_empty() {
+            let sql = "UPDATE identity_event SET undoes = $2 WHERE id = $1";
+            tx.execute(sql, &[undone.change.as_str().into(), id.into()]).await.map_err(failed)?;
+        }
+        Box::pin(self.open_followup_reviews(tx, &[&undone.person_key, &undone.other_key], None)).await?;
+        Ok(undone)
+    }
+
+    async fn unsplit(
+        &self,
+        tx: &mut Tx,
+        change: &Change,
+        (one, other): (&PersonKey, &PersonKey),
+        why: &DecisionContext,
+    ) -> Result<Undone, Fault> {
+        // One side may since have been merged automatically with a third person whom a reviewer marked as different from the
+        // other side.
+        let sql = format!(
+            "SELECT reason FROM cannot_link WHERE lifted_at = 0 AND reason IN ('review', 'split', '{UNDONE}') AND {} \
+             AND NOT (one_key IN ($3, $4) AND other_key IN ($3, $4))",
+            pair()
+        );
+        let keys = [one, other, &change.person_key, &change.other_key].map(|key| key.as_str().into());
+        if !tx.read(&sql, &keys).await.map_err(|error| error.fault())?.is_empty() {
+            let fault = Fault::new(MARKED_DIFFERENT, "another decision of a human has told the two apart");
+            return Err(fault.hint("`identity merge` lifts that decision with `--despite`"));
+        }
+        close_followup_reviews(tx, [one, other], change.at).await.map_err(|error| error.fault())?;
+        let merged = self.merge(tx, one, other, &DecisionContext { event: why.event.clone(), despite: true }).await?;
+        Box::pin(self.uncorrect(tx, change, &merged.person_key)).await?;
+        Box::pin(rejoin(tx, &change.id)).await.map_err(|error| error.fault())?;
+        let records = tx.read(MERGED_RECORDS, &[merged.change.as_str().into()]).await.map_err(|error| error.fault())?.len();
+        let (undone, kind) = (change.id.clone(), change.kind.clone());
+        Ok(Undone { undone, kind, person_key: merged.person_key, other_key: merged.retired_key, records, change: merged.change })
+    }
+
+    async fn unmerge(&self, tx: &mut Tx, change: &Change, key: PersonKey, why: &DecisionContext) -> Result<Undone, Fault> {
+        let failed = |error: Error| error.fault();
+        Box::pin(self.note_old_merges(tx, &key)).await.map_err(failed)?;
+        let mut numbers = brought(tx, &change.id, &key).await.map_err(failed)?;
+        let (moved, stay) = self.sides(tx, change, &key, &mut numbers).await.map_err(failed)?;
+        if moved.is_empty() || stay.is_empty() {
+            let fault = Fault::new(NOTHING_LEFT, "the records of one of the two have gone elsewhere since");
+            return Err(fault.hint("`civilhub citizen KEY` shows whose they are"));
+        }
+        let old = change.other_key.clone();
+        let redirects = redirects(tx, &key).await.map_err(failed)?;
+        self.revive(tx, old.as_str()).await.map_err(failed)?;
+        let cut = SplitPlan { key: &key, new: &old, moved: &moved, stay: &stay, redirects: &redirects };
+        let done = self.apply_split(tx, &cut, why).await.map_err(failed)?;
+        Box::pin(self.restore_rejections(tx, &change.id, &key, &old)).await?;
+        review_tasks::reopen_answered(tx, change).await.map_err(failed)?;
+        review_tasks::move_with_records(tx, key.as_str(), old.as_str()).await.map_err(failed)?;
+        let overruled = Box::pin(self.overruled(tx, &key, &old, change.at)).await?;
+        self.mark_different(tx, &key, &old, overruled.as_deref().unwrap_or(UNDONE)).await?;
+        Box::pin(self.rebuild_parts(tx, &key, &old)).await?;
+        // Unlike in a split, do this after the rebuild. A number that both give returns to its holder from before the merge.
+        restore_numbers(tx, &numbers, &old).await.map_err(failed)?;
+        // Rebuild separately. Together, the first person would get every number that both give.
+        for one in [&key, &old] {
+            self.rebuild_one(tx, one).await?;
+        }
+        let (undone, kind, records) = (change.id.clone(), change.kind.clone(), moved.len());
+        Ok(Undone { undone, kind, person_key: key, other_key: old, records, change: done })
+    }
+
+    /// Returns whether the two persons are marked as different only because their merge was undone.
+    pub(in crate::index) async fn is_undone(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<bool, Fault> {
+        let reasons = self.reasons_apart(tx, one, other).await?;
+        Ok(!reasons.is_empty() && reasons.iter().all(|reason| reason == UNDONE))
+    }
+}
+
+fn already_undone() -> Fault {
+    Fault::new(ALREADY_UNDONE, "this has been taken back").hint("`civilhub identity changes KEY` shows by what")
+}
+
+fn has_dependents(later: &[Change]) -> Fault {
+    let names: Vec<String> = later.iter().map(|change| format!("`{}`", change.id)).collect();
+    Fault::new(HAS_DEPENDENTS, format!("later decisions about the same persons rest on it: {}", names.join(", ")))
+        .hint("take those back first, the newest before the others")
+}

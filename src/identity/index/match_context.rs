@@ -1,0 +1,241 @@
+//! The matching context of the index: rules, weights, keys and a cache of parsed statements. A statement is the set of
+//! attributes that a record gives for a person.
+
+use std::sync::Arc;
+
+use moka::{policy::EvictionPolicy, sync::Cache};
+
+use super::{
+    IdentityKeys,
+    number::Class,
+    sound::PhoneticDigest,
+    standard::{NormalisedQuery, Number, RawAttributes},
+};
+use crate::linkage::{
+    Engine, Model, Record, Rules, Weights, keys, trailing_zeros,
+    value::{Kind, Value, hash},
+};
+use errors::Fault;
+use model::event::PersonKey;
+
+/// Capacity of the parsed statement cache, about 10 MB when full. Statements are immutable, so other routers never invalidate
+/// an entry.
+const CACHE: u64 = 8_000;
+/// Encryption purpose of ID numbers.
+pub(super) const NUMBER: &str = "number";
+/// Encryption purpose of statements.
+pub(super) const STATEMENT_PURPOSE: &str = "said";
+
+/// Decrypts and deserialises a stored statement.
+pub(super) fn unseal(keys: &IdentityKeys, sealed: &str) -> Result<RawAttributes, db::Error> {
+    let plain = keys.open(STATEMENT_PURPOSE, sealed)?;
+    // Do not include the parser's message, which could quote personal data.
+    serde_json::from_str(&plain).map_err(|_| db::Error::Failed("a statement of the person index is damaged".to_owned()))
+}
+
+/// A record's attributes of a person, parsed for comparison.
+pub(super) struct Statement {
+    pub(super) id: String,
+    pub(super) said: Arc<RawAttributes>,
+    /// The normalised record. It may move to another person as long as it has no ID number that counts as evidence.
+    pub(super) record: Arc<Record>,
+    pub(super) found: IndexEntry,
+    /// The ID number, if it counts as evidence.
+    pub(super) number: Option<Number>,
+    /// The name's term, and its keyed hash in the database.
+    pub(super) name: Option<(u64, i64)>,
+}
+
+/// The part of a statement that the in-memory index keeps.
+pub(super) struct IndexEntry {
+    /// Blocking keys.
+    pub(super) keys: Vec<u64>,
+    pub(super) sound: PhoneticDigest,
+    /// No ID number ties the statement to its person, so it may turn out to be someone else's.
+    pub(super) is_loose: bool,
+    /// The term of its ID number, if that is valid and ends in 000.
+    pub(super) uncut: Option<u64>,
+}
+
+impl Statement {
+    /// Returns whether the statement gives the ID number with this hash.
+    pub(super) fn gives(&self, hash: &str) -> bool {
+        self.number.as_ref().is_some_and(|number| number.hash == hash)
+    }
+
+    /// Returns the record to compare when the statement's ID number belongs to someone else.
+    pub(super) fn without_number(&self, rules: &Rules) -> Record {
+        self.record.without_number(rules.of_kind(Kind::Number))
+    }
+}
+
+/// The matching context of an index: rules, weights, cryptographic keys and the statement cache.
+pub(super) struct MatchContext {
+    pub(super) rules: Rules,
+    pub(super) weights: Weights,
+    pub(super) keys: IdentityKeys,
+    /// Index of the field whose term frequencies are counted.
+    pub(super) counted: Option<usize>,
+    /// Index of the ID number field.
+    number: Option<usize>,
+    read: Cache<String, Arc<Statement>>,
+}
+
+impl MatchContext {
+    /// Creates the context from the built-in rules and the given model.
+    pub(super) fn new(keys: IdentityKeys, model: &Model) -> Result<Self, Fault> {
+        let rules = Rules::built_in()?;
+        let weights = Weights::new(&rules, model)?;
+        let counted = rules.fields.iter().position(|field| field.terms);
+        let number = rules.of_kind(Kind::Number);
+        let read = Cache::builder().max_capacity(CACHE).eviction_policy(EvictionPolicy::lru()).build();
+        Ok(Self { rules, weights, keys, counted, number, read })
+    }
+
+    /// Creates an empty linking engine.
+    pub(super) fn engine(&self) -> Engine {
+        let mut engine = Engine::new(self.rules.clone(), self.weights.clone());
+        // The batch settles disputes, because it knows every statement and its source system.
+        engine.settles_disputes = false;
+        engine
+    }
+
+    /// Returns the parsed statement of a query.
+    pub(super) fn of(&self, asked: &NormalisedQuery) -> Arc<Statement> {
+        self.statement(&asked.said_id, &asked.said)
+    }
+
+    /// Returns the statement that results from applying a query's attributes to a record's earlier ones.
+    pub(super) fn followed_by(&self, before: &RawAttributes, asked: &NormalisedQuery) -> Arc<Statement> {
+        let said = before.updated_with(&asked.said);
+        self.statement(&said.id(&self.keys), &Arc::new(said))
+    }
+
+    /// Returns the parsed statement with this ID, from the cache if possible.
+    pub(super) fn statement(&self, id: &str, said: &Arc<RawAttributes>) -> Arc<Statement> {
+        self.read.get_with_by_ref(id, || Arc::new(self.make(id, Arc::clone(said))))
+    }
+
+    /// Decrypts and parses a stored statement. It bypasses the statement cache, because it is cached with its person if at
+    /// all.
+    pub(super) fn open(&self, id: &str, sealed: &str) -> Result<Statement, db::Error> {
+        Ok(self.make(id, Arc::new(self.unseal(sealed)?)))
+    }
+
+    /// Decrypts a stored statement and computes only its index data. Startup does this for every statement.
+    pub(super) fn open_index_entry(&self, sealed: &str) -> Result<IndexEntry, db::Error> {
+        Ok(self.index_entry_of(&self.record_of(&self.unseal(sealed)?)))
+    }
+
+    /// Decrypts a stored statement without parsing its values, which is enough to detect an update.
+    pub(super) fn unseal(&self, sealed: &str) -> Result<RawAttributes, db::Error> {
+        unseal(&self.keys, sealed)
+    }
+
+    /// Builds a statement for an ID number that a person holds but no record gives any more, or gives only in a weaker form.
+    /// An upgraded 15-digit number keeps its class, because its check digit was computed.
+    pub(super) fn held_number_statement(&self, hash: &str, sealed: &str, is_old: bool) -> Result<Arc<Statement>, db::Error> {
+        let id = format!("number:{is_old}:{hash}");
+        let number = Some(self.keys.open(NUMBER, sealed)?);
+        let mut made = self.make(&id, Arc::new(RawAttributes { number, ..RawAttributes::default() }));
+        if is_old {
+            if let Some(Some(Value::Number(number))) = self.number.map(|place| &mut Arc::make_mut(&mut made.record).values[place])
+            {
+                number.class = Class::Old;
+            }
+            made.number.iter_mut().for_each(|number| number.class = Class::Old);
+        }
+        Ok(Arc::new(made))
+    }
+
+    pub(super) fn seal(&self, said: &RawAttributes) -> Result<String, db::Error> {
+        self.keys.seal(STATEMENT_PURPOSE, &serde_json::to_string(said).unwrap_or_default())
+    }
+
+    fn record_of(&self, said: &RawAttributes) -> Record {
+        let texts: Vec<Option<String>> = self.rules.fields.iter().map(|field| said.get(&field.name).map(str::to_owned)).collect();
+        Record::of(&self.rules, &texts)
+    }
+
+    fn index_entry_of(&self, record: &Record) -> IndexEntry {
+        let mut found = Vec::new();
+        keys::keys(&self.rules.keys, record, &mut found);
+        found.sort_unstable();
+        found.dedup();
+        let is_tied = |place: usize| record.values[place].as_ref().is_some_and(Value::is_good_number);
+        let uncut = trailing_zeros::stated_number(&self.rules, record).map(|number| number.term());
+        IndexEntry { keys: found, sound: PhoneticDigest::of(record), is_loose: !self.number.is_some_and(is_tied), uncut }
+    }
+
+    fn make(&self, id: &str, said: Arc<RawAttributes>) -> Statement {
+        let mut record = self.record_of(&said);
+        let number = self.number.and_then(|place| match &record.values[place] {
+            Some(Value::Number(number)) if number.class.is_evidence() => {
+                let text = number.text().to_owned();
+                Some(Number { hash: self.keys.number_hash(&text), text, class: number.class })
+            }
+            _ => None,
+        });
+        if number.is_none() {
+            record.id = movable(id);
+        }
+        let name = self.counted.and_then(|place| record.values[place].as_ref()).map(Value::term);
+        Statement {
+            id: id.to_owned(),
+            name: name.map(|term| (term, self.stored_term_hash("name", term))),
+            found: self.index_entry_of(&record),
+            number,
+            record: Arc::new(record),
+            said,
+        }
+    }
+
+    /// Returns a keyed hash for storing a term. A plain hash of a name or phone number could be reversed.
+    fn stored_term_hash(&self, purpose: &str, key: u64) -> i64 {
+        let hash = self.keys.hash(purpose.as_bytes(), &[&key.to_string()]);
+        hash.first_chunk().map_or(0, |bytes| i64::from_be_bytes(*bytes))
+    }
+
+    /// Derives the key of a new person from the record in which they first appear. The key reveals nothing without the
+    /// secret, and a batch retried after a crash derives the same key.
+    pub(super) fn person_key(&self, parts: &[&str]) -> PersonKey {
+        PersonKey::new(uuid(self.keys.hash(b"person", parts)))
+    }
+}
+
+/// Converts a statement ID to the engine's non-zero record ID, which marks the record as movable.
+pub(super) fn movable(id: &str) -> u64 {
+    hash(id) | 1
+}
+
+/// Formats the first 128 bits of a hash as a version 8 (custom) UUID, per RFC 9562.
+pub(super) fn uuid(hash: [u8; 32]) -> String {
+    let mut bytes: [u8; 16] = hash.first_chunk().copied().unwrap_or_default();
+    bytes[6] = bytes[6] & 0x0f | 0x80;
+    bytes[8] = bytes[8] & 0x3f | 0x80;
+    let hex = hex::encode(bytes);
+    format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_person_key_is_a_uuid() {
+        let lore = MatchContext::new(IdentityKeys::new([1; 32], [2; 32]), &Model::built_in().unwrap()).unwrap();
+        let key = lore.person_key(&["r"]);
+        assert_eq!((key.as_str().len(), &key.as_str()[14..15]), (36, "8"));
+        assert_ne!(key, lore.person_key(&["s"]));
+    }
+
+    #[test]
+    fn sealed_statements_open_as_they_were() {
+        let lore = MatchContext::new(IdentityKeys::new([1; 32], [2; 32]), &Model::built_in().unwrap()).unwrap();
+        let said = RawAttributes { name: Some("王喆".to_owned()), ..RawAttributes::default() };
+        let sealed = lore.seal(&said).unwrap();
+        assert!(!sealed.contains("王喆"));
+        assert!(*lore.open("x", &sealed).unwrap().said == said);
+        assert!(lore.open("y", "AAAA").is_err());
+    }
+}

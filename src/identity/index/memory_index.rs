@@ -1,0 +1,264 @@
+//! The in-memory candidate index of each router, which finds persons by blocking key and ID number.
+//!
+//! It is a cache built from the statements in the database. After a commit it applies this router's decisions. Before a
+//! decision it catches up on those of other processes ([`MemoryIndex::turn`]). Full statements are cached only for recently used
+//! persons. The others are cold and are reloaded on demand.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use moka::{policy::EvictionPolicy, sync::Cache};
+use rustc_hash::FxHashMap;
+
+use super::{
+    batch::Batch,
+    match_context::{IndexEntry, Statement},
+    number::Class,
+    person_state::PersonState,
+    sound::PhoneticDigest,
+};
+use crate::linkage::{
+    PersonNo, Rules,
+    blocks::{BlockingIndex, RankedCandidate, Ranking},
+    trailing_zeros::PLACEHOLDER_PERSONS,
+};
+
+/// Capacity of the person cache, counted as persons plus statements. About 20 MB when full.
+///
+/// Eviction is by recency, not frequency: a person's record is followed by a family and a case, and then nothing for a month.
+const STATEMENTS: u64 = 20_000;
+
+/// The in-memory index. Persons are identified by their sequence number in the database.
+pub(super) struct MemoryIndex {
+    /// The decision counter up to which the index is current. `None` before the first load.
+    pub(super) turn: Option<i64>,
+    pub(super) blocks: BlockingIndex,
+    /// The holder of each ID number, by shortened hash.
+    holders: FxHashMap<[u8; 12], u32>,
+    /// The persons who give or gave a valid ID number that ends in 000, by the number's term.
+    uncut: FxHashMap<u64, BTreeSet<u32>>,
+    /// A summary of each person, indexed by sequence number.
+    briefs: Vec<PersonSummary>,
+    /// The number of records with each name hash. Key 0 has the total.
+    pub(super) names: FxHashMap<i64, u32>,
+    /// The surviving person of each merged person.
+    redirects: FxHashMap<u32, u32>,
+    seats: Cache<u32, Arc<PersonState>>,
+    /// Sequence number of the newest person.
+    pub(super) last: i64,
+}
+
+/// The summary kept for every person, even if their statements are not cached.
+#[derive(Clone, Copy, Default)]
+struct PersonSummary {
+    /// The person holds a strong resident ID number.
+    is_numbered: bool,
+    /// The person has or had a statement that may turn out to be someone else's.
+    is_loose: bool,
+    sound: PhoneticDigest,
+}
+
+impl MemoryIndex {
+    pub(super) fn new(rules: &Rules) -> Self {
+        let weight = |_: &u32, seat: &Arc<PersonState>| u32::try_from(1 + seat.heard.len()).unwrap_or(u32::MAX);
+        Self {
+            turn: None,
+            blocks: BlockingIndex::new(rules.decide.block),
+            holders: FxHashMap::default(),
+            uncut: FxHashMap::default(),
+            briefs: Vec::new(),
+            names: FxHashMap::default(),
+            redirects: FxHashMap::default(),
+            seats: Cache::builder().max_capacity(STATEMENTS).eviction_policy(EvictionPolicy::lru()).weigher(weight).build(),
+            last: 0,
+        }
+    }
+
+    /// Follows merges to the surviving person.
+    pub(super) fn root(&self, mut person: u32) -> u32 {
+        while let Some(next) = self.redirects.get(&person) {
+            person = *next;
+        }
+        person
+    }
+
+    /// Returns the candidates who share the most blocking keys with `keys`, best first.
+    pub(super) fn rank_candidates<'r>(&self, keys: &[u64], ranking: &'r mut Ranking) -> &'r [RankedCandidate] {
+        self.blocks.rank(keys, |person| self.root(person), ranking);
+        &ranking.ranked
+    }
+
+    /// Returns the holder of the ID number with this hash.
+    pub(super) fn holder(&self, hash: &str) -> Option<u32> {
+        self.holders.get(&short_hash(hash)).map(|person| self.root(*person))
+    }
+
+    /// Returns the persons who give or gave the [uncut](Self::uncut) numbers with these terms.
+    pub(super) fn persons_with_numbers(&self, numbers: impl Iterator<Item = u64>) -> BTreeSet<u32> {
+        numbers.filter_map(|number| self.uncut.get(&number)).flatten().map(|person| self.root(*person)).collect()
+    }
+
+    /// Returns whether at least [`PLACEHOLDER_PERSONS`] persons give this number that ends in 000.
+    pub(super) fn is_crowded(&self, number: u64) -> bool {
+        let mut persons = BTreeSet::new();
+        self.uncut
+            .get(&number)
+            .into_iter()
+            .flatten()
+            .any(|giver| persons.insert(self.root(*giver)) && persons.len() == PLACEHOLDER_PERSONS)
+    }
+
+    /// Returns all pairs of a number that ends in 000 and a person who gives it.
+    pub(super) fn all_number_persons(&self) -> Vec<(u64, u32)> {
+        let mut all = Vec::new();
+        for (number, persons) in &self.uncut {
+            all.extend(persons.iter().map(|person| (*number, self.root(*person))));
+        }
+        all
+    }
+
+    /// Returns whether a person is known to hold a strong resident ID number and to have a name that does not sound like
+    /// `called`.
+    pub(super) fn is_stranger(&self, person: u32, called: PhoneticDigest) -> bool {
+        self.briefs.get(person as usize).is_some_and(|brief| brief.is_numbered && brief.sound.differs(called))
+    }
+
+    /// Returns whether a person holds a strong resident ID number and all their statements give a number.
+    pub(super) fn is_settled(&self, person: u32) -> bool {
+        self.briefs.get(person as usize).is_some_and(|brief| brief.is_numbered && !brief.is_loose)
+    }
+
+    fn brief(&mut self, person: u32) -> &mut PersonSummary {
+        let place = person as usize;
+        if place >= self.briefs.len() {
+            self.briefs.resize(place + 1, PersonSummary::default());
+        }
+        &mut self.briefs[place]
+    }
+
+    /// Returns a person's state if it is cached.
+    pub(super) fn cached_person(&self, person: u32) -> Option<Arc<PersonState>> {
+        self.seats.get(&person)
+    }
+
+    pub(super) fn cache_person(&self, seat: &Arc<PersonState>) {
+        self.seats.insert(seq_index(seat.seq), Arc::clone(seat));
+    }
+
+    /// Updates the index with a person whom another process has changed in the database.
+    pub(super) fn update_person(&mut self, seat: &Arc<PersonState>) {
+        let person = seq_index(seat.seq);
+        self.redirects.remove(&person);
+        self.index_statements(person, seat.heard.iter().map(|heard| &*heard.statement));
+        self.reindex_numbers(seat);
+        self.last = self.last.max(seat.seq);
+        self.cache_person(seat);
+    }
+
+    /// Indexes all ID numbers of a person again, because the person may have lost one.
+    fn reindex_numbers(&mut self, seat: &PersonState) {
+        self.brief(seq_index(seat.seq)).is_numbered = false;
+        for number in &seat.numbers {
+            self.set_holder(number, seq_index(seat.seq), seat.gives_strong(number));
+        }
+    }
+
+    /// Indexes a person under the blocking keys of the statements.
+    pub(super) fn index_statements<'s>(&mut self, person: u32, statements: impl Iterator<Item = &'s Statement>) {
+        statements.for_each(|statement| self.put(&statement.found, person));
+    }
+
+    pub(super) fn put(&mut self, found: &IndexEntry, person: u32) {
+        found.keys.iter().for_each(|key| self.blocks.put(*key, person));
+        if let Some(number) = found.uncut {
+            self.uncut.entry(number).or_default().insert(person);
+        }
+        let brief = self.brief(person);
+        brief.sound = brief.sound.and(found.sound);
+        brief.is_loose |= found.is_loose;
+    }
+
+    pub(super) fn set_holder(&mut self, hash: &str, person: u32, is_strong: bool) {
+        self.holders.insert(short_hash(hash), person);
+        self.brief(person).is_numbered |= is_strong;
+    }
+
+    pub(super) fn release(&mut self, hash: &str) {
+        self.holders.remove(&short_hash(hash));
+    }
+
+    /// Records that person `old` was merged into `new`.
+    pub(super) fn redirect(&mut self, old: u32, new: u32) {
+        self.redirects.insert(old, new);
+        self.seats.invalidate(&old);
+        self.last = self.last.max(i64::from(old));
+    }
+
+    /// Applies a committed batch to the index. `turn` is the decision counter after the commit.
+    pub(super) fn apply_batch(&mut self, batch: &Batch<'_>, rules: &Rules, turn: i64) {
+        let at = |person: PersonNo| seq_index(batch.person(person).seq);
+        for (person, number, _) in &batch.numbers {
+            self.set_holder(&number.hash, at(*person), number.class == Class::Strong);
+        }
+        batch.handed.iter().flat_map(|(_, two)| two).for_each(|person| self.reindex_numbers(batch.person(*person)));
+        // Evict the persons of updated records, so that their statements are reloaded from the database.
+        let mut stale: BTreeSet<u32> = batch.links.iter().filter(|link| link.is_known).map(|link| at(link.person)).collect();
+        for moved in &batch.moves {
+            self.index_statements(at(moved.to), std::iter::once(&*moved.statement));
+            stale.extend([at(moved.from), at(moved.to)]);
+        }
+        // A statement may have arrived and moved away within the batch. Other routers index it from the moved statements, so
+        // do the same.
+        for moved in batch.moves_on_file() {
+            self.index_statements(at(moved.from), std::iter::once(&*moved.statement));
+        }
+        for link in &batch.links {
+            self.index_statements(at(link.person), std::iter::once(&*link.statement));
+        }
+        let mut survivors = BTreeSet::new();
+        for (retired, _) in batch.merges.iter().filter(|(retired, _)| !batch.seats[*retired as usize].is_new) {
+            self.redirect(seq_index(batch.seats[*retired as usize].seq), at(*retired));
+            if survivors.insert(at(*retired)) {
+                self.index_statements(at(*retired), batch.person(*retired).heard.iter().map(|heard| &*heard.statement));
+            }
+        }
+        let touched: BTreeMap<u32, &PersonState> =
+            batch.touched.iter().map(|person| (at(*person), batch.person(*person))).collect();
+        for (person, seat) in touched {
+            if stale.contains(&person) {
+                self.seats.invalidate(&person);
+            } else {
+                let mut seat = PersonState { is_new: false, ..seat.clone() };
+                seat.rebuild_profile(rules);
+                self.seats.insert(person, Arc::new(seat));
+            }
+        }
+        for (_, name) in batch.links.iter().filter_map(|link| link.statement.name) {
+            *self.names.entry(name).or_default() += 1;
+            *self.names.entry(0).or_default() += 1;
+        }
+        self.last = self.last.max(batch.last);
+        self.turn = Some(turn);
+    }
+
+    /// Estimates the memory of the index in bytes, without the cache of person states.
+    pub(super) fn bytes(&self) -> usize {
+        // As in `BlockingIndex::bytes`.
+        let table = |entries: usize, size: usize| entries * (size + 1) * 3 / 2;
+        let tables = table(self.holders.len() + self.names.len(), 16) + table(self.redirects.len(), 8);
+        self.blocks.bytes() + size_of_val(self.briefs.as_slice()) + tables
+    }
+}
+
+/// Shortens a hex hash to 96 bits, which is enough to be unique among a country's ID numbers.
+fn short_hash(hash: &str) -> [u8; 12] {
+    let half = hash.get(..32).and_then(|half| u128::from_str_radix(half, 16).ok()).unwrap_or_default();
+    half.to_le_bytes().first_chunk().copied().unwrap_or_default()
+}
+
+/// Converts a person's sequence number to `u32`. There are fewer than four billion persons.
+pub(super) fn seq_index(seq: i64) -> u32 {
+    u32::try_from(seq).unwrap_or(u32::MAX)
+}

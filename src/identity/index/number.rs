@@ -1,0 +1,150 @@
+//! Classifies ID numbers by their strength as evidence of identity.
+
+use crate::linkage::value::{Kind, Name, Number, PartialDate, Value, age, implies_borrowed_number};
+
+/// The strength of an ID number as evidence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Class {
+    /// 18 digits with a real date and a correct check digit.
+    Strong,
+    /// An old 15-digit number, upgraded to 18. The computed check digit proves nothing, but the number is equally unique.
+    Old,
+    /// The number of another document, such as a passport, permit or military card. It is unique within its type but has no
+    /// check digit.
+    Document,
+    /// Well formed but unreliable: its birth date is far from the stated one, or it belongs to someone born before 1900 or to
+    /// someone else.
+    Odd,
+    /// Not a valid ID number.
+    Bad,
+}
+
+impl Class {
+    /// Returns whether a number of this class may identify a person and be stored as theirs.
+    pub fn is_evidence(self) -> bool {
+        matches!(self, Self::Strong | Self::Old | Self::Document)
+    }
+
+    /// Returns the name of the class as stored in the database.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Strong => "strong",
+            Self::Old => "old",
+            Self::Document => "document",
+            Self::Odd => "odd",
+            Self::Bad => "bad",
+        }
+    }
+}
+
+/// Normalises and classifies an ID number exactly as the linking engine does.
+///
+/// A resident ID number becomes 18 characters with a capital X. Other document numbers lose their punctuation, except for the
+/// hyphen in a Korean number.
+pub fn classify(text: &str, stated_birth: Option<&str>, name: Option<&str>) -> (String, Class) {
+    let mut number = Number::read(text).filter(|number| !number.is_dummy());
+    if let (Some(number), Some(mut name)) = (&mut number, name.and_then(Name::read)) {
+        name.resolve_relation(number);
+    }
+    let born = number.as_ref().and_then(Number::shown_birth).map(PartialDate::of);
+    let stated = stated_birth.and_then(|text| PartialDate::read(text).or_else(|| age::year_of_child(text, born)));
+    if let Some(number) = number.as_mut().filter(|number| number.is_labelled_anothers(text, stated)) {
+        number.mark_borrowed();
+    }
+    if let (Some(number), Some(stated)) = (&mut number, stated) {
+        number.compare_birth(stated);
+    }
+    match number {
+        Some(number) if number.class != Class::Bad => (number.text().to_owned(), number.class),
+        _ => (text.chars().filter(|c| !c.is_whitespace()).map(plain).collect(), Class::Bad),
+    }
+}
+
+/// Returns whether `birth` is the date in the `earlier` ID number while the `later` number has another. Software often copies
+/// the birth date from the number.
+pub(super) fn outdates_birth([earlier, later]: [&str; 2], birth: &str) -> bool {
+    let born = |text: &str| {
+        Number::read(text).filter(|number| number.class.is_evidence() && !number.is_dummy())?.birth.map(PartialDate::of)
+    };
+    born(earlier).zip(born(later)).is_some_and(|(earlier, later)| earlier != later && PartialDate::read(birth) == Some(earlier))
+}
+
+/// Returns whether `name` only describes a person, so that the ID number next to it is taken as someone else's, such as the
+/// mother's or the reporter's.
+pub fn is_borrowed_number(text: &str, stated_birth: Option<&str>, name: &str) -> bool {
+    let Some(mut number) = Number::read(text).filter(|number| !number.is_dummy()) else { return false };
+    if let Some(Value::Name(mut name)) = Value::read(Kind::Name, name) {
+        name.resolve_relation(&mut number);
+        return number.is_borrowed();
+    }
+    let born = number.birth.or_else(|| number.with_genuine_zeros()?.birth).map(PartialDate::of);
+    implies_borrowed_number(name, born.is_some() && born == stated_birth.and_then(PartialDate::read))
+}
+
+/// Returns whether an ID number is a placeholder built from 1900-01-01 or from ones. Earlier versions assigned such numbers
+/// to persons, and their databases still have them.
+pub fn is_dummy(text: &str) -> bool {
+    Number::read(text).is_some_and(|number| number.is_dummy())
+}
+
+/// Returns the normalised number if it is valid and ends in 000. [`classify`] treats such a number as truncated by a
+/// spreadsheet.
+pub fn uncut(text: &str) -> Option<Number> {
+    match Value::read(Kind::Number, text)? {
+        Value::Number(number) if !number.is_labelled_anothers(text, None) => number.with_genuine_zeros(),
+        _ => None,
+    }
+}
+
+fn plain(c: char) -> char {
+    match c {
+        '\u{ff10}'..='\u{ff19}' => char::from_u32(u32::from(c) - 0xfee0).unwrap_or(c),
+        'x' | 'ｘ' | 'Ｘ' => 'X',
+        _ => c,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[track_caller]
+    fn check(text: &str, birth: Option<&str>, number: &str, class: Class) {
+        assert_eq!(classify(text, birth, Some("王丽")), (number.to_owned(), class));
+    }
+
+    #[test]
+    fn numbers_of_every_class() {
+        check(" １１０１０５１９４９１２３１００２ｘ ", None, "11010519491231002X", Class::Strong);
+        check("220105800315004", None, "220105198003150042", Class::Old);
+        check("110105491231002", Some("1949-12-31"), "11010519491231002X", Class::Old);
+        check("220171197001010053", Some("1970-02-20"), "220171197001010053", Class::Strong);
+        check("220171197001010053", Some("1971-01-01"), "220171197001010053", Class::Odd);
+        check("220171197001010053", Some("unknown"), "220171197001010053", Class::Strong);
+        check("220105198003150041", None, "220105198003150041", Class::Bad);
+        check("220105800230004", None, "220105800230004", Class::Bad);
+        check("220105000101997", None, "220105190001019976", Class::Odd);
+        check("220171000101001", None, "220171000101001", Class::Bad);
+        check("军字第1号", None, "军字第1号", Class::Bad);
+        check("m 1234-5678", None, "M12345678", Class::Document);
+        assert_eq!(classify("11010519491231002X", None, Some("王丽之子")).1, Class::Odd);
+    }
+
+    /// A mapping upgrades them, and with a check digit they joined strangers.
+    #[test]
+    fn fifteen_ones_are_no_number_when_they_are_upgraded() {
+        for (old, class) in [("111111111111111", Class::Bad), ("220171111111111", Class::Bad), ("220171111111012", Class::Strong)]
+        {
+            let upgraded = model::china::resident_id::ResidentId::parse(old).unwrap();
+            assert_eq!(classify(upgraded.as_str(), None, Some("王丽")).1, class, "{old}");
+        }
+    }
+
+    #[test]
+    fn a_number_beside_a_description_is_anothers() {
+        let is = |name: &str, birth: Option<&str>| is_borrowed_number("220171197001010053", birth, name);
+        assert!(is("李杨宝宝", Some("1970-01-01")) && is("王丽之子", None) && is("哑巴", None));
+        assert!(!is("王丽", Some("1980-05-05")) && !is("不详", None) && !is("王丽(夫)", None));
+        assert!(!is_borrowed_number("220171200909090027", Some("2009-09-09"), "弃婴"));
+    }
+}

@@ -1,0 +1,181 @@
+//! The in-memory state of a person: the statements of their records, and the profile derived from them for comparison.
+
+use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
+
+use super::{golden::CandidateValues, match_context::Statement, number::Class, standard::Number};
+use crate::linkage::{Record, Rules, people::Person, profile::Profile};
+use model::event::PersonKey;
+
+/// The loaded state of a person. In a batch it has the same index as the engine's person.
+#[derive(Clone)]
+pub(super) struct PersonState {
+    pub(super) key: PersonKey,
+    pub(super) seq: i64,
+    pub(super) is_new: bool,
+    /// Hashes of the ID numbers that the person holds.
+    pub(super) numbers: Vec<String>,
+    /// The subset of `numbers` that a reviewer assigned to the person.
+    pub(super) awarded: Vec<String>,
+    pub(super) heard: Vec<SourcedStatement>,
+    /// ID numbers that the person holds but no record gives any more.
+    pub(super) kept: Vec<Arc<Statement>>,
+    /// The combined values for comparison, as of the last [`PersonState::rebuild_profile`].
+    pub(super) profile: Arc<Profile>,
+    /// The statements that may still move to someone else, as of the last [`PersonState::rebuild_profile`].
+    pub(super) loose: Vec<Arc<Record>>,
+}
+
+impl PersonState {
+    /// Creates the empty state of a person who exists in the database.
+    pub(super) fn existing(key: PersonKey, seq: i64) -> Self {
+        let (numbers, heard, kept, loose) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        Self { key, seq, is_new: false, numbers, awarded: Vec::new(), heard, kept, profile: Arc::default(), loose }
+    }
+
+    /// Creates the state of a new person.
+    pub(super) fn new(key: PersonKey) -> Self {
+        Self { is_new: true, ..Self::existing(key, 0) }
+    }
+
+    /// Sorts and deduplicates the statements, and derives the profile from them.
+    ///
+    /// The result does not depend on arrival order, because a router that has the person in memory and one that reloads it
+    /// must agree.
+    pub(super) fn rebuild_profile(&mut self, rules: &Rules) {
+        self.heard.sort_by(|one, other| one.sort_key().cmp(&other.sort_key()));
+        self.heard.dedup_by(|later, first| {
+            let is_same =
+                later.statement.id == first.statement.id && later.system == first.system && later.doubted == first.doubted;
+            if is_same {
+                (first.records, first.pinned) = (first.records + later.records, first.pinned || later.pinned);
+            }
+            is_same
+        });
+        let kept = std::mem::take(&mut self.kept);
+        self.kept = kept.into_iter().filter(|kept| kept.number.as_ref().is_some_and(|number| !self.states(number))).collect();
+        let mut profile = Profile::default();
+        self.loose.clear();
+        // Identical statements from two systems count once and move together, so they do not support each other.
+        for same in self.heard.chunk_by(|one, other| one.statement.id == other.statement.id) {
+            let heard = &same[0];
+            if heard.statement.record.id != 0 {
+                self.loose.push(Arc::clone(&heard.statement.record));
+            }
+            match heard.doubted {
+                true => profile.absorb(&heard.statement.without_number(rules)),
+                false => profile.absorb(&heard.statement.record),
+            };
+        }
+        self.kept.sort_by(|one, other| one.id.cmp(&other.id));
+        for kept in &self.kept {
+            profile.absorb(&kept.record);
+        }
+        self.profile = Arc::new(profile);
+    }
+
+    /// Removes one record of `system` from a statement. The statement's ID number stays with the person.
+    pub(super) fn remove_statement(&mut self, id: &str, system: &str, doubted: bool) {
+        let is_it = |heard: &SourcedStatement| heard.statement.id == id && *heard.system == *system && heard.doubted == doubted;
+        let Some(place) = self.heard.iter().position(is_it) else { return };
+        self.heard[place].records -= 1;
+        if self.heard[place].records == 0 {
+            let gone = self.heard.remove(place);
+            let is_last = gone.statement.number.as_ref().is_some_and(|number| !self.states(number));
+            self.kept.extend((!doubted && is_last).then_some(gone.statement));
+        }
+    }
+
+    /// Returns the engine's view of the person as of the last [`PersonState::rebuild_profile`]. Identical statements count as one record.
+    pub(super) fn to_engine_person(&self) -> Person {
+        let statements = self.heard.chunk_by(|one, other| one.statement.id == other.statement.id).count();
+        let records = u32::try_from(statements).unwrap_or(u32::MAX);
+        Person { profile: Arc::clone(&self.profile), records, loose: self.loose.clone() }
+    }
+
+    /// Returns whether an undoubted record of the person gives this ID number with at least the same strength.
+    fn states(&self, held: &Number) -> bool {
+        let is_it = |number: &Number| number.hash == held.hash && (number.class == held.class || held.class == Class::Old);
+        self.heard.iter().any(|heard| !heard.doubted && heard.statement.number.as_ref().is_some_and(is_it))
+    }
+
+    /// Returns whether the person has this as a strong resident ID number, from a record or among the kept numbers.
+    pub(super) fn gives_strong(&self, hash: &str) -> bool {
+        let said = self.heard.iter().filter(|heard| !heard.doubted).map(|heard| &heard.statement).chain(&self.kept);
+        said.filter_map(|statement| statement.number.as_ref()).any(|number| number.class == Class::Strong && number.hash == hash)
+    }
+
+    /// Returns the person's statements that give this ID number, doubted or not.
+    pub(super) fn giving(&self, hash: &str) -> impl Iterator<Item = &SourcedStatement> {
+        self.heard.iter().filter(move |heard| heard.statement.gives(hash))
+    }
+
+    /// Returns whether no record of the person gives any other ID number.
+    pub(super) fn gives_only(&self, hash: &str) -> bool {
+        self.heard.iter().all(|heard| heard.statement.number.is_none() || heard.statement.gives(hash))
+    }
+
+    /// Returns the most complete statement that gives this ID number.
+    pub(super) fn best_statement_with(&self, hash: &str) -> Option<&Arc<Statement>> {
+        self.giving(hash).map(|heard| &heard.statement).max_by_key(|statement| (statement.record.filled(), &statement.id))
+    }
+
+    /// Returns the number of source systems that give the ID number. Systems are counted because a mistake appears in all
+    /// records of one.
+    ///
+    /// The result is at least one. A correction from another number to this one adds one.
+    pub(super) fn sources(&self, hash: &str) -> usize {
+        let systems: BTreeSet<_> = self.giving(hash).map(|heard| &heard.system).collect();
+        systems.len().max(1) + usize::from(self.kept.iter().any(|kept| !kept.gives(hash)))
+    }
+
+    /// Returns whether a reviewer assigned the ID number and the person has no other. No record can then take it away.
+    pub(super) fn is_manually_assigned(&self, hash: &str) -> bool {
+        self.numbers.len() == 1 && self.awarded.iter().any(|number| number == hash)
+    }
+
+    /// Returns a copy of the person in which the ID number is treated as someone else's.
+    pub(super) fn without(&self, hash: &str, rules: &Rules) -> Self {
+        let mut seat = self.clone();
+        seat.numbers.retain(|number| number != hash);
+        seat.awarded.retain(|number| number != hash);
+        seat.kept.retain(|kept| !kept.gives(hash));
+        seat.heard.iter_mut().for_each(|heard| heard.doubted |= heard.statement.gives(hash));
+        seat.rebuild_profile(rules);
+        seat
+    }
+
+    /// Returns whether an undoubted record of the person has exactly this name.
+    pub(super) fn has_name(&self, term: u64) -> bool {
+        self.heard.iter().any(|heard| !heard.doubted && heard.statement.name.is_some_and(|(name, _)| name == term))
+    }
+
+    /// Returns the candidate values of the person's records for the golden record.
+    pub(super) fn candidate_values<'s>(&'s self) -> Vec<CandidateValues<'s>> {
+        let voice = |heard: &'s SourcedStatement| {
+            let Statement { said, record, .. } = &*heard.statement;
+            CandidateValues { said, record, system: &heard.system, at: heard.at, doubted: heard.doubted }
+        };
+        self.heard.iter().map(voice).collect()
+    }
+}
+
+/// A statement about a person, with its source system and time.
+#[derive(Clone)]
+pub(super) struct SourcedStatement {
+    pub(super) statement: Arc<Statement>,
+    pub(super) system: Arc<str>,
+    pub(super) at: i64,
+    /// Number of the system's records that make this statement.
+    pub(super) records: i64,
+    /// Its ID number belongs to someone else.
+    pub(super) doubted: bool,
+    /// It is never moved to another person automatically.
+    pub(super) pinned: bool,
+}
+
+impl SourcedStatement {
+    /// Returns the sort key within a person's statements. Undoubted comes before doubted, and newer before older.
+    fn sort_key(&self) -> (&str, bool, &str, Reverse<i64>) {
+        (&self.statement.id, self.doubted, &self.system, Reverse(self.at))
+    }
+}

@@ -1,0 +1,114 @@
+//! Reassigns events, facts and household memberships when source records move to another person.
+//!
+//! Most sources never resend a record, so the hub must do this itself. Ownership is derived from the current owner of the
+//! records, which makes the operation idempotent.
+
+pub mod current_keys;
+mod events;
+mod facts;
+mod households;
+pub mod late;
+
+use std::collections::BTreeMap;
+
+use super::{IdentityKeys, decision_lock, write};
+use db::{Arg, Error, Tx};
+
+pub use events::{RecordMark, record_mentions};
+pub(super) use households::{record_new_households, rejoin};
+
+const RETIRED: &str = "SELECT old_key, new_key FROM person_redirect WHERE new_key IN ($1, $2)";
+const ANNOUNCE: &str = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published, turn) \
+     VALUES ($1, 'person.split', $2, $3, $4, $5, 0, (SELECT turn FROM identity_turn WHERE name = 'index'))";
+const LIST: &str = "INSERT INTO identity_moved (change, kind, id) SELECT $2, 'event', value ->> 0 FROM {rows}";
+
+/// Two persons between whom records have moved.
+struct PersonPair<'a> {
+    now: [&'a str; 2],
+    /// All current and retired keys of the two persons, each with the index of its person in `now`.
+    sides: BTreeMap<String, usize>,
+}
+
+impl<'a> PersonPair<'a> {
+    async fn of(tx: &mut Tx, now: [&'a str; 2]) -> Result<Self, Error> {
+        let retired = tx.read(RETIRED, &now.map(Arg::from)).await?;
+        let retired = retired.iter().map(|row| (row.text(0), usize::from(row.str(1) == now[1])));
+        Ok(Self { now, sides: retired.chain(now.map(str::to_owned).into_iter().zip(0..)).collect() })
+    }
+
+    fn keys(&self) -> [Arg; 1] {
+        [Arg::rows(self.sides.keys())]
+    }
+
+    fn side(&self, key: &str) -> usize {
+        self.sides.get(key).copied().unwrap_or_default()
+    }
+}
+
+/// The reassignment of an event from one of the two persons to the other.
+#[derive(Clone, Copy)]
+struct Reassignment<'a> {
+    /// Key of the person that the event now refers to.
+    to: &'a str,
+    /// The event mentions no remaining record of the previous person.
+    has_left: bool,
+}
+
+/// Reassignments by event ID and by the index of the person that the event referred to.
+type Reassignments<'a> = BTreeMap<(String, usize), Reassignment<'a>>;
+
+/// The events that refer only to the second of two persons.
+#[derive(Default)]
+pub(super) struct ReassignedEvents {
+    pub all: Vec<String>,
+    /// The subset that has just moved from the first person.
+    pub came: Vec<String>,
+    /// The households created by the move, in the format that [`record_new_households`] takes.
+    pub founded: Vec<String>,
+}
+
+/// Gives each of two persons the events, facts and households of their records. Returns the result for both directions: from
+/// `kept` to `new`, and back.
+pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, kept: &str, new: &str) -> Result<[ReassignedEvents; 2], Error> {
+    // Lock in the same order as a router: first the facts, then their links, alerts and events.
+    versions::facts::lock_for_persons(tx, [kept, new].into_iter().collect()).await?;
+    let two = PersonPair::of(tx, [kept, new]).await?;
+    let (turns, mut followed) = events::reassign_events(tx, &two).await?;
+    if !turns.is_empty() {
+        facts::reassign_facts(tx, keys, &two, &turns).await?;
+        followed[0].founded = households::reassign_memberships(tx, keys, &two, &turns).await?;
+    }
+    Ok(followed)
+}
+
+/// Reassigns the data of records that were relinked automatically, and announces the move as a split.
+pub(super) async fn reassign_and_announce(
+    tx: &mut Tx,
+    keys: &IdentityKeys,
+    [old, new]: [&str; 2],
+    shown_by: &str,
+) -> Result<(), Error> {
+    let [forth, back] = follow(tx, keys, old, new).await?;
+    announce(tx, "moved", [old, new], shown_by, &forth.came).await?;
+    if !back.came.is_empty() {
+        announce(tx, "moved", [new, old], shown_by, &back.came).await?;
+    }
+    Ok(())
+}
+
+/// Adds a split to the outbox, with the list of events that it moves. Returns the ID of the split.
+pub(super) async fn announce(
+    tx: &mut Tx,
+    how: &str,
+    [old, new]: [&str; 2],
+    shown_by: &str,
+    events: &[String],
+) -> Result<String, Error> {
+    let at = decision_lock::next_timestamp(tx).await?;
+    let id = format!("{how}:{old}:{new}:{at}");
+    tx.execute(ANNOUNCE, &[id.as_str().into(), old.into(), new.into(), shown_by.into(), at.into()]).await?;
+    // The empty ID marks that a list exists. Earlier hub versions wrote no list.
+    write::execute_rows(tx, LIST, events.iter().map(String::as_str).chain([""]).collect(), &[id.as_str().into()]).await?;
+    late::look_again(tx, &id, old, at).await?;
+    Ok(id)
+}

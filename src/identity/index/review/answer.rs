@@ -1,0 +1,184 @@
+//! Applies a reviewer's answer to a review task.
+
+use std::collections::BTreeMap;
+
+use super::{COLUMNS, ObsoleteReason, ReviewTask, STAKE, no_review};
+use crate::index::{StoreIndex, decision_lock, manual::DecisionContext};
+use db::{Error, Tx};
+use errors::{Code, Fault};
+use model::{clock, event::PersonKey};
+use telemetry::log::redact_numbers;
+
+/// Error code: the review task has already been decided.
+pub const DECIDED: Code = Code::new(5009);
+
+const CLOSE: &str = "UPDATE review_item SET state = 'closed', decision = $2, note = $3, closed_at = $4 WHERE id = $1";
+const POSTPONE: &str = "UPDATE review_item SET postponed_at = $2, note = $3 WHERE id = $1";
+
+/// A reviewer's answer to a review task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Answer {
+    /// The two persons are the same, or the record is right.
+    Accept,
+    /// The two persons are permanently different, or the record is wrong.
+    Reject,
+    /// The record's earlier ID number was a mistake, or the number's holder has it by mistake.
+    Correct,
+    /// Postpone the task to the end of the queue.
+    Later,
+}
+
+impl Answer {
+    /// Returns the name of the answer in the ledger.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Accept => "accepted",
+            Self::Reject => "rejected",
+            Self::Correct => "corrected",
+            Self::Later => "postponed",
+        }
+    }
+}
+
+impl StoreIndex {
+    /// Decides a review task. Accepting merges the two persons, and rejecting marks them as permanently different.
+    ///
+    /// `stale` lists the obsolete tasks, which are never accepted along with another. With `despite`, persons that a reviewer
+    /// marked as different are merged too.
+    ///
+    /// # Errors
+    /// The task is unknown or already decided, its record has changed back, the persons are marked as different, or the
+    /// database failed.
+    pub async fn answer(
+        &self,
+        tx: &mut Tx,
+        id: &str,
+        answer: Answer,
+        reason: &str,
+        stale: &BTreeMap<String, ObsoleteReason>,
+        despite: bool,
+    ) -> Result<ReviewTask, Fault> {
+        decision_lock::lock_and_increment(tx).await.map_err(|error| error.fault())?;
+        let sql = format!("SELECT {COLUMNS}, {STAKE} FROM review_item WHERE id = $1");
+        let rows = tx.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
+        let mut item = rows.first().map(ReviewTask::of).ok_or_else(no_review)?;
+        if item.state != "open" && item.other_answer() != Some(answer) {
+            let fault = Fault::new(DECIDED, format!("the review was decided before: {}", item.decision));
+            return Err(fault.hint("`civilhub identity undo` takes a merge back, and the question is open again"));
+        }
+        if matches!(answer, Answer::Accept | Answer::Correct) && stale.get(id) == Some(&ObsoleteReason::ChangedBack) {
+            return Err(ObsoleteReason::ChangedBack.fault());
+        }
+        match answer {
+            Answer::Later => {
+                let done = tx.execute(POSTPONE, &[id.into(), clock::millis().into(), redact_numbers(reason).into()]).await;
+                return done.map(|_| item).map_err(|error| error.fault());
+            }
+            // The person is confirmed. Keep the stored number, or a later record could move this one elsewhere.
+            Answer::Accept if item.is_number_cleared() => {}
+            Answer::Accept => {
+                // Undoing a merge reopens its task, so the undo's mark does not block a new answer.
+                let despite = despite || self.is_undone(tx, &item.person_key, &item.other_key).await?;
+                let key = self.accept(tx, &mut item, despite).await?;
+                item.alike = self.accept_alike(tx, &item, &key, reason, stale).await?;
+            }
+            Answer::Correct if item.is_claim() => {
+                Box::pin(self.assign_number(tx, &item, [&item.other_key, &item.person_key])).await?
+            }
+            Answer::Reject if item.state != "open" => {
+                Box::pin(self.assign_number(tx, &item, [&item.person_key, &item.other_key])).await?;
+            }
+            Answer::Correct => self.correct(tx, &mut item, despite).await?,
+            Answer::Reject if item.is_about_one() => {}
+            Answer::Reject => {
+                self.mark_different(tx, &item.person_key, &item.other_key, "review").await?;
+                self.reconsider_numbers(tx, &item.other_key).await?;
+                let two = [&item.person_key, &item.other_key].into_iter().collect();
+                versions::facts::mark_due(tx, two).await.map_err(|error| error.fault())?;
+            }
+        }
+        close(tx, id, answer, reason).await?;
+        Box::pin(self.open_followups(tx, &item)).await.map(|()| item)
+    }
+
+    /// Opens follow-up tasks for ID numbers that the answer left unresolved. Only an unscored task is a ruling on its
+    /// record's statement.
+    async fn open_followups(&self, tx: &mut Tx, item: &ReviewTask) -> Result<(), Fault> {
+        let mut persons = vec![&item.person_key, &item.other_key];
+        if let Some(parted) = &item.parted {
+            persons.extend([&parted.person_key, &parted.split_key]);
+        }
+        persons.dedup();
+        let judged = item.fields.as_array().is_none_or(Vec::is_empty).then_some(item.said_id.as_str());
+        self.open_followup_reviews(tx, &persons, judged).await
+    }
+
+    /// Merges the task's two persons and accepts the record's statement. Returns the record's person.
+    pub(in crate::index) async fn accept(&self, tx: &mut Tx, item: &mut ReviewTask, despite: bool) -> Result<PersonKey, Fault> {
+        let mut key = item.person_key.clone();
+        if !item.is_about_one() {
+            let why = DecisionContext { event: item.event_id.clone(), despite };
+            let merged = self.merge(tx, &item.person_key, &item.other_key, &why).await?;
+            (key, item.change) = (merged.person_key, merged.change);
+        }
+        self.adopt(tx, item).await.map_err(|error| error.fault())?;
+        self.rebuild_one(tx, &key).await?;
+        self.reconsider_numbers(tx, &key).await?;
+        Ok(key)
+    }
+
+    /// Also accepts the person's other open tasks about the same new ID number, and returns them.
+    async fn accept_alike(
+        &self,
+        tx: &mut Tx,
+        item: &ReviewTask,
+        key: &PersonKey,
+        reason: &str,
+        stale: &BTreeMap<String, ObsoleteReason>,
+    ) -> Result<Vec<ReviewTask>, Fault> {
+        let sql = format!(
+            "SELECT {COLUMNS}, CAST(0 AS BIGINT), (SELECT t.sealed FROM statement t WHERE t.said_id = review_item.said_id) \
+             FROM review_item WHERE person_key = $1 AND other_key = $1 AND closed_at = 0"
+        );
+        let mut waiting = Vec::new();
+        for row in tx.read(&sql, &[key.as_str().into()]).await.map_err(|error| error.fault())? {
+            let Some(one) = Some(ReviewTask::of(&row)).filter(ReviewTask::is_renumbering) else { continue };
+            let word = self.lore.open(&one.said_id, row.str(18)).map_err(|error| error.fault())?;
+            waiting.extend(word.number.map(|number| (number.hash, one)));
+        }
+        let Some(place) = waiting.iter().position(|(_, one)| one.id == item.id) else { return Ok(Vec::new()) };
+        let (accepted, _) = waiting.swap_remove(place);
+        waiting.retain(|(number, one)| *number == accepted && !stale.contains_key(&one.id));
+        for (_, one) in &mut waiting {
+            self.accept(tx, one, false).await?;
+            close(tx, &one.id, Answer::Accept, reason).await?;
+        }
+        Ok(waiting.into_iter().map(|(_, one)| one).collect())
+    }
+
+    /// Makes the reviewed statement the record's current one, unless it was already in effect and a later one has replaced
+    /// it.
+    async fn adopt(&self, tx: &mut Tx, item: &ReviewTask) -> Result<(), Error> {
+        let now = decision_lock::next_timestamp(tx).await?;
+        let sql = "UPDATE source_record SET said_id = $2, said_at = $3, remarks = '' WHERE reference_id = $1 AND said_id <> $2 \
+             AND NOT EXISTS (SELECT 1 FROM said h WHERE h.reference_id = $1 AND h.said_id = $2 AND h.at <= $4 AND said_at >= $4)";
+        let args = [item.reference_id.as_str().into(), item.said_id.as_str().into(), now.into()];
+        // A changed or dropped number has not been in effect since the task opened, even if the record gave it earlier.
+        let since = if item.is_renumbering() || item.is_number_cleared() { 0 } else { item.opened_at };
+        if tx.execute(sql, &[args.as_slice(), &[since.into()]].concat()).await? > 0 {
+            let sql = "INSERT INTO said (reference_id, said_id, at, event_id) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING";
+            let more = [item.event_id.as_str().into()];
+            tx.execute(sql, &[args.as_slice(), &more].concat()).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Closes a task with the answer. Call it after the merge, because an undo relies on the merge's timestamp.
+async fn close(tx: &mut Tx, id: &str, answer: Answer, reason: &str) -> Result<(), Fault> {
+    let now = decision_lock::next_timestamp(tx).await.map_err(|error| error.fault())?;
+    tx.execute(CLOSE, &[id.into(), answer.as_str().into(), redact_numbers(reason).into(), now.into()])
+        .await
+        .map(drop)
+        .map_err(|error| error.fault())
+}

@@ -1,0 +1,174 @@
+//! Detects obsolete review tasks. The source may have deleted the task's record or reverted it to earlier values, and the
+//! index treats neither as an update.
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::index::{
+    StoreIndex, cleared_numbers,
+    number::classify,
+    remark::{NUMBER_EMPTIED, OTHER_REFERENCE_NAME, TWO_NUMBERS},
+};
+use db::Error;
+use errors::{Code, Fault};
+use model::china::resident_id::ResidentId;
+
+/// Error code: the record has its earlier ID number again.
+pub const CHANGED_BACK: Code = Code::new(5028);
+/// Warning code: the record is deleted, or no longer has the value under review.
+pub const WITHDRAWN: Code = Code::new(5029);
+
+/// Selects the open tasks that an answer to task `$1` may settle. A scored task is about two persons, so it depends on its
+/// record only while that is the first person's only record.
+const WAITING: &str = "SELECT r.id, r.event_id, f.sealed, w.sealed, r.reason, r.fields, r.reference_id, f.said_id \
+     FROM review_item a CROSS JOIN review_item r CROSS JOIN statement w CROSS JOIN source_record s CROSS JOIN statement f \
+     WHERE a.id = $1 AND r.person_key IN (a.person_key, a.other_key) AND r.closed_at = 0 \
+     AND w.said_id = r.said_id AND s.reference_id = r.reference_id AND f.said_id = s.said_id \
+     AND CASE WHEN r.fields = '[]' THEN r.id = a.id OR r.reason = $2 ELSE r.id = a.id AND s.person_key = r.person_key \
+     AND NOT EXISTS (SELECT 1 FROM source_record o WHERE o.person_key = s.person_key AND o.reference_id <> s.reference_id) END";
+
+/// The reason why a review task is obsolete.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ObsoleteReason {
+    /// The record has its earlier number again.
+    ChangedBack,
+    /// The record is deleted, or no longer has the name or number. That may mean a corrected mistake, or a benefit or
+    /// membership that ended, so a reviewer must judge.
+    Withdrawn,
+}
+
+impl ObsoleteReason {
+    /// Returns the error or warning shown to the reviewer.
+    pub fn fault(self) -> Fault {
+        match self {
+            Self::ChangedBack => {
+                Fault::new(CHANGED_BACK, "the source has changed the record back to its earlier identity number")
+                    .hint("reject the review, or put it off if the source may change it again")
+            }
+            Self::Withdrawn => Fault::new(WITHDRAWN, "the source has deleted the record, or what the review asks about in it")
+                .hint("a record that has only ended is as good as before; if it was a mistake, join nobody by it"),
+        }
+    }
+}
+
+/// An open review task that depends on one source record.
+pub struct OpenReview {
+    pub id: String,
+    /// ID of the event (record version) that raised the task.
+    pub event_id: String,
+    /// Whether a known record raised the task by changing or dropping its ID number.
+    pub is_renumbering: bool,
+    ground: ReviewSubject,
+}
+
+/// The part of its record that a review task is about. ID numbers are normalised.
+enum ReviewSubject {
+    /// The whole record. The index receives its updates and rescores the task.
+    Record,
+    /// A name or a birth date.
+    Text(String),
+    Number {
+        new: String,
+        earlier: Option<String>,
+    },
+    /// The dropped ID number. `None` once another answer has replaced it.
+    Emptied(Option<String>),
+}
+
+impl OpenReview {
+    /// Returns whether the record's latest version must be read. If not, only its deletion matters.
+    pub fn is_about_a_value(&self) -> bool {
+        !matches!(self.ground, ReviewSubject::Record)
+    }
+
+    /// Returns whether a later version of the record makes the task obsolete. A version without any ID number does not
+    /// contradict the new number.
+    pub fn obsolete_reason(&self, record: &Value) -> Option<ObsoleteReason> {
+        let gives = |number: &str| has(record, &|text| standard(text) == number);
+        match &self.ground {
+            ReviewSubject::Record => None,
+            ReviewSubject::Text(said) => {
+                (!has(record, &|text| text.trim() == said.as_str())).then_some(ObsoleteReason::Withdrawn)
+            }
+            ReviewSubject::Emptied(Some(earlier)) => gives(earlier).then_some(ObsoleteReason::ChangedBack),
+            ReviewSubject::Emptied(None) => Some(ObsoleteReason::Withdrawn),
+            ReviewSubject::Number { new, .. } if gives(new) => None,
+            ReviewSubject::Number { earlier: Some(earlier), .. } if gives(earlier) => Some(ObsoleteReason::ChangedBack),
+            ReviewSubject::Number { .. } => {
+                has(record, &|text| ResidentId::parse(text).is_ok()).then_some(ObsoleteReason::Withdrawn)
+            }
+        }
+    }
+}
+
+fn standard(number: &str) -> String {
+    classify(number, None, None).0
+}
+
+fn has(value: &Value, fits: &dyn Fn(&str) -> bool) -> bool {
+    match value {
+        Value::String(text) => fits(text),
+        Value::Array(items) => items.iter().any(|item| has(item, fits)),
+        Value::Object(fields) => fields.values().any(|field| has(field, fits)),
+        _ => false,
+    }
+}
+
+impl StoreIndex {
+    /// Returns the open tasks that an answer to task `id` may settle, including that task.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn related_open_reviews(&self, id: &str) -> Result<Vec<OpenReview>, Error> {
+        let mut all = Vec::new();
+        for row in self.store.read(WAITING, &[id.into(), TWO_NUMBERS.into()]).await? {
+            let (filed, word) = (self.lore.open(row.str(7), row.str(2))?, self.lore.unseal(row.str(3))?);
+            let is_renumbering = matches!(row.str(4), TWO_NUMBERS | NUMBER_EMPTIED) && row.str(5) == "[]";
+            let earlier = filed.said.number.as_deref().filter(|_| is_renumbering).map(standard);
+            let ground = match row.str(4) {
+                _ if row.str(5) != "[]" => None,
+                OTHER_REFERENCE_NAME if word.name == filed.said.name && word.birth_date != filed.said.birth_date => {
+                    word.birth_date.map(ReviewSubject::Text)
+                }
+                OTHER_REFERENCE_NAME => word.name.map(ReviewSubject::Text),
+                NUMBER_EMPTIED => {
+                    let stands =
+                        cleared_numbers::cleared_review_id(&self.lore, row.str(6), &filed).as_deref() == Some(row.str(0));
+                    Some(ReviewSubject::Emptied(earlier.filter(|_| stands)))
+                }
+                _ => word.number.map(|new| ReviewSubject::Number { new: standard(&new), earlier }),
+            };
+            all.push(OpenReview {
+                id: row.text(0),
+                event_id: row.text(1),
+                is_renumbering,
+                ground: ground.unwrap_or(ReviewSubject::Record),
+            });
+        }
+        Ok(all)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// A name that was changed back, and a number that was corrected once more, could be accepted.
+    #[test]
+    fn a_question_lapses_with_the_value_that_it_is_about() {
+        let [earlier, new, third] = ["220171201001010108", "220171201001010124", "220171201001010140"];
+        let lapse = |ground, says: [&str; 2]| {
+            let record = json!({"members": [{"name": says[0], "id_number": says[1]}]});
+            OpenReview { id: String::new(), event_id: String::new(), is_renumbering: false, ground }.obsolete_reason(&record)
+        };
+        let number = || ReviewSubject::Number { new: new.to_owned(), earlier: Some(earlier.to_owned()) };
+        let found = [new, "", earlier, third].map(|given| lapse(number(), ["王芳", given]));
+        assert_eq!(found, [None, None, Some(ObsoleteReason::ChangedBack), Some(ObsoleteReason::Withdrawn)]);
+        let found = ["赵丽 ", "王芳"].map(|given| lapse(ReviewSubject::Text("赵丽".to_owned()), [given, new]));
+        assert_eq!(found, [None, Some(ObsoleteReason::Withdrawn)]);
+        assert_eq!(lapse(ReviewSubject::Record, ["王芳", third]), None);
+    }
+}

@@ -1,0 +1,157 @@
+//! Loads a review task with the records of both sides, for a field-by-field comparison.
+
+use super::{Answer, COLUMNS, ReviewTask, STAKE, no_review, stamp};
+use crate::index::{
+    StoreIndex,
+    person::{SourceRecord, shown},
+    remark::OTHER_NAME,
+    standard::RawAttributes,
+};
+use db::Error;
+use errors::Fault;
+use model::china::resident_id::ResidentId;
+
+/// A review task with the records of both sides.
+pub struct ReviewSides {
+    pub item: ReviewTask,
+    pub person: Vec<SourceRecord>,
+    pub other: Vec<SourceRecord>,
+    /// The pending version of a record that changed its ID number.
+    pub renumbered: Option<SourceRecord>,
+    /// Whether an answer can assign the ID number to the first person, or give it back afterwards.
+    pub number_may_go: bool,
+    /// Fingerprint of the two persons and their records as shown, for detecting concurrent changes.
+    pub stamp: String,
+}
+
+/// One field of a review task: the values of each side, their similarity level and its weight.
+pub struct FieldComparison {
+    pub field: &'static str,
+    pub person: Vec<String>,
+    pub other: Vec<String>,
+    /// Both sides have values and they differ. Masked values may look the same even then.
+    pub differs: bool,
+    pub level: String,
+    /// The weight in tenths of a bit. `None` if the field was not scored.
+    pub tenths: Option<i64>,
+}
+
+impl ReviewSides {
+    /// Compares the two sides field by field. Values are masked unless `plain` is set.
+    pub fn compare(&self, plain: bool) -> Vec<FieldComparison> {
+        let weighed = |field: &str| self.item.fields.as_array().into_iter().flatten().find(|weighed| weighed["field"] == field);
+        let compare = |field: &'static str| {
+            let (one, other) = (values(&self.person, field, true), values(&self.other, field, true));
+            // A doubted number that both sides give is scored like one with a typo, so show it as equal. Masked or
+            // zero-padded numbers keep their scored level, because they may look equal and still differ, as for twins.
+            let is_about_it = self.item.reason == OTHER_NAME || one == other;
+            let is_whole = one.iter().any(|own| other.contains(own) && ResidentId::parse(own).is_ok());
+            let is_shared = field == "id_number" && is_about_it && is_whole;
+            let level = weighed(field).and_then(|weighed| weighed["level"].as_str());
+            FieldComparison {
+                field,
+                person: values(&self.person, field, plain),
+                other: values(&self.other, field, plain),
+                differs: !one.is_empty() && !other.is_empty() && one != other,
+                level: level.map_or("", |level| if is_shared && level == "one-edit" { "equal" } else { level }).to_owned(),
+                tenths: weighed(field).and_then(|weighed| weighed["tenths"].as_i64()),
+            }
+        };
+        RawAttributes::FIELDS.into_iter().map(compare).collect()
+    }
+}
+
+/// Returns the distinct values of a field in one side's records, sorted.
+fn values(side: &[SourceRecord], field: &str, plain: bool) -> Vec<String> {
+    let mut values: Vec<String> = side.iter().filter_map(|filed| shown(&filed.said, plain).remove(field)).collect();
+    values.sort();
+    values.dedup();
+    values
+}
+
+impl StoreIndex {
+    /// Loads a review task with the records of both sides.
+    ///
+    /// # Errors
+    /// The task is unknown, or the database failed.
+    pub async fn review(&self, id: &str) -> Result<ReviewSides, Fault> {
+        let sql = format!("SELECT {COLUMNS}, {STAKE} FROM review_item WHERE id = $1");
+        let rows = self.store.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
+        let item = rows.first().map(ReviewTask::of).ok_or_else(no_review)?;
+        // Compute the stamp before reading the records, so that the page is never older than its stamp.
+        let stamp = stamp::of(&self.store.read(stamp::SHOWN, &[id.into()]).await.map_err(|error| error.fault())?);
+        let person = self.records(&item.person_key).await.map_err(|error| error.fault())?;
+        let other = match item.is_about_one() {
+            true => self.pending_record(&item).await.map_err(|error| error.fault())?,
+            false => self.records(&item.other_key).await.map_err(|error| error.fault())?,
+        };
+        let renumbered = match item.is_renumbering() && item.state == "open" {
+            true => self.pending_record(&item).await.map_err(|error| error.fault())?.pop(),
+            false => None,
+        };
+        let number_may_go = Box::pin(self.number_may_go(&item)).await.map_err(|error| error.fault())?;
+        Ok(ReviewSides { item, person, other, renumbered, number_may_go, stamp })
+    }
+
+    async fn number_may_go(&self, item: &ReviewTask) -> Result<bool, Error> {
+        let two = match item.other_answer() {
+            Some(Answer::Reject) => [&item.person_key, &item.other_key],
+            None if item.state != "open" || !item.is_claim() => return Ok(false),
+            _ => [&item.other_key, &item.person_key],
+        };
+        self.can_assign_number(item, two).await
+    }
+
+    /// Loads the pending statement of the record that contradicts its own person, dated to when the task opened.
+    async fn pending_record(&self, item: &ReviewTask) -> Result<Vec<SourceRecord>, Error> {
+        let sql = "SELECT t.sealed, s.system, s.reference, s.evidence FROM statement t, source_record s \
+             WHERE t.said_id = $1 AND s.reference_id = $2";
+        let rows = self.store.read(sql, &[item.said_id.as_str().into(), item.reference_id.as_str().into()]).await?;
+        let mut words = Vec::new();
+        for row in rows {
+            let said = self.lore.unseal(&row.text(0))?;
+            let word = SourceRecord::unlinked(item.reference_id.clone(), row.text(1), row.text(2), said);
+            words.push(SourceRecord { evidence: row.text(3), linked_at: item.opened_at, ..word });
+        }
+        Ok(words)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::index::IdentityKeys;
+    use db::Store;
+
+    /// Two names had one mask and no mark, and their one number was said to differ in a digit.
+    #[tokio::test]
+    async fn masked_sides_are_compared_by_what_they_say() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \
+                   closed_at, fields) VALUES ('1', $1, 'open', 'a', 'b', '', '', '', '', 0, 0, $2)";
+        let fields = r#"[{"field":"name","level":"surname","tenths":-79},{"field":"id_number","level":"one-edit","tenths":148}]"#;
+        store.write(sql, &[OTHER_NAME.into(), fields.into()]).await.unwrap();
+        let index = StoreIndex::new(store, IdentityKeys::new([1; 32], [2; 32])).unwrap();
+        for (number, level) in [("22017119350412058X", "equal"), ("220171********058X", "one-edit")] {
+            let item = index.reviews_in("", 1).await.unwrap().remove(0);
+            let side = |name: &str| {
+                let said =
+                    RawAttributes { name: Some(name.to_owned()), number: Some(number.to_owned()), ..RawAttributes::default() };
+                vec![SourceRecord::unlinked(String::new(), String::new(), String::new(), said)]
+            };
+            let compared = ReviewSides {
+                item,
+                person: side("周桂兰"),
+                other: side("周大海"),
+                renumbered: None,
+                number_may_go: false,
+                stamp: String::new(),
+            }
+            .compare(false);
+            assert_eq!(compared[0].person, compared[0].other);
+            let told: Vec<_> = compared.iter().take(3).map(|one| (one.field, one.differs, one.level.as_str())).collect();
+            assert_eq!(told, [("name", true, "surname"), ("id_number", false, level), ("birth_date", false, "")]);
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Deduplicates review tasks, and closes those that later records have answered, as when a twin arrives with her own ID
+//! number.
+
+use std::collections::BTreeSet;
+
+use rustc_hash::FxHashMap;
+
+use super::{
+    batch::{Batch, is_about_two},
+    batch_types::PendingReview,
+    remark::OTHER_NAME,
+    shared::{self, OPEN},
+};
+use crate::linkage::PersonNo;
+use db::{Arg, Error, Tx};
+
+/// Closes the given tasks. Postponed tasks are left to the reviewer who postponed them.
+const CLOSE: &str = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $2 FROM {rows} \
+     WHERE review_item.id = value ->> 0 AND postponed_at = 0";
+
+/// Closes the open tasks that a batch has answered. Call it after the batch's merges are written.
+///
+/// Returns the batch's own questions that are new and still open, and the persons of the closed tasks who shared an ID
+/// number.
+pub(super) async fn sift<'b, 'a>(tx: &mut Tx, batch: &'b Batch<'a>) -> Result<(Vec<&'b PendingReview<'a>>, Vec<String>), Error> {
+    let touched = batch.touched.iter().map(|person| batch.person(*person));
+    let keys: BTreeSet<_> = touched.filter(|seat| !seat.is_new).map(|seat| &seat.key).collect();
+    let open = if keys.is_empty() { Vec::new() } else { tx.read(OPEN, &[Arg::rows(keys)]).await? };
+    let places: FxHashMap<&str, PersonNo> = batch.seats.iter().map(|seat| seat.key.as_str()).zip(0..).collect();
+    let (mut answered, mut asked) = (Vec::new(), BTreeSet::new());
+    for row in &open {
+        let (reason, [one, other]) = (row.str(1), [2, 3].map(|side| places.get(row.str(side)).copied()));
+        let is_weighed = row.str(4) != "[]";
+        if is_weighed && row.str(2) != row.str(3) && one.is_some_and(|one| are_distinct(batch, reason, one, other)) {
+            answered.push(row);
+        } else {
+            asked.extend(one.zip(other).map(|(one, other)| (reason, pair(batch, one, other))));
+        }
+    }
+    if !answered.is_empty() {
+        tx.execute(CLOSE, &[Arg::rows(answered.iter().map(|row| row.str(0))), batch.now.into()]).await?;
+    }
+    let parted = answered.into_iter().filter_map(shared::pair).flatten().map(str::to_owned).collect();
+    let is_new = |ask: &&PendingReview<'_>| {
+        let two = pair(batch, ask.person, ask.other);
+        let is_answered = || {
+            two.0 == two.1
+                || batch.engine.are_marked_different(two.0, two.1)
+                || are_distinct(batch, ask.reason, ask.person, Some(ask.other))
+        };
+        // An unscored task is about one record's statement, which takes effect only if a reviewer accepts it.
+        if ask.score.is_none() {
+            asked.insert((ask.reason, two));
+            return true;
+        }
+        !is_answered() && asked.insert((ask.reason, two))
+    };
+    Ok((batch.asks.iter().filter(is_new).collect(), parted))
+}
+
+fn pair(batch: &Batch<'_>, one: PersonNo, other: PersonNo) -> (PersonNo, PersonNo) {
+    let (one, other) = (batch.root(one), batch.root(other));
+    (one.min(other), one.max(other))
+}
+
+/// Returns whether a task's persons are now clearly different. `other` is `None` if that person is not loaded.
+fn are_distinct(batch: &Batch<'_>, reason: &str, one: PersonNo, other: Option<PersonNo>) -> bool {
+    match reason {
+        OTHER_NAME => batch.has_own_number(one) || batch.claims_elsewhere(one, other),
+        _ => is_about_two(reason) && other.is_some_and(|other| !batch.engine.need_review(batch.root(one), batch.root(other))),
+    }
+}

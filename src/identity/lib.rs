@@ -1,0 +1,5 @@
+//! Identity resolution: the master person index, and the manual decisions about it.
+
+pub mod index;
+pub mod linkage;
+pub mod stewardship;

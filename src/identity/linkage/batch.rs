@@ -1,0 +1,120 @@
+//! Offline record linkage of a whole file. The resulting clusters do not depend on the order of the records.
+
+use rustc_hash::FxHashMap;
+
+use super::{
+    common::forget_common_numbers,
+    compare::GROUP,
+    engine::{Engine, LinkResult, MatchMethod},
+    model::{Model, Weights},
+    order::order,
+    people::PersonNo,
+    record::{RawRecord, Record},
+    rounded::demote_rounded_numbers,
+    rules::Rules,
+    value::{Kind, PartialDate, Value, hash},
+};
+use errors::Fault;
+
+/// The result of linking a file: the person that each record was assigned to.
+pub struct Clusters {
+    pub engine: Engine,
+    /// The person of each record, in the order of the records.
+    pub persons: Vec<PersonNo>,
+    /// How each record was matched, in the order of the records.
+    pub linked: Vec<LinkResult>,
+}
+
+/// Clusters raw records into persons.
+///
+/// # Errors
+/// The model is inconsistent with the rules.
+pub fn cluster(rules: &Rules, model: &Model, raws: &[RawRecord]) -> Result<Clusters, Fault> {
+    cluster_stated(rules, model, raws, stated(rules, raws))
+}
+
+/// Parses raw records as stated, without derived values, which is the form used for training. Parsing is expensive, so a
+/// caller that trains and links does it once.
+pub fn stated(rules: &Rules, raws: &[RawRecord]) -> Vec<Record> {
+    raws.iter().map(|raw| Record::as_stated(rules, &raw.texts)).collect()
+}
+
+/// Like [`cluster`], for records that are already [parsed](stated).
+///
+/// # Errors
+/// The model is inconsistent with the rules.
+pub fn cluster_stated(rules: &Rules, model: &Model, raws: &[RawRecord], mut stated: Vec<Record>) -> Result<Clusters, Fault> {
+    forget_common_numbers(rules, &mut stated);
+    forget_made_up_numbers(rules, &mut stated);
+    demote_rounded_numbers(rules, &mut stated);
+    let mut engine = Engine::new(rules.clone(), Weights::new(rules, model)?);
+    let records: Vec<Record> = stated.into_iter().map(|record| record.completed(rules)).collect();
+    // Count term frequencies before the first comparison, so that early and late records get the same weights.
+    engine.counts_terms = false;
+    for record in &records {
+        engine.judge.terms.count(&engine.judge.rules, record);
+    }
+    engine.judge.has_families = engine.judge.has_families && !engine.judge.shows_no_families(&records);
+    let mut linked = vec![LinkResult { person: 0, way: MatchMethod::New, score: None }; records.len()];
+    for place in order(rules, raws, &records) {
+        linked[place] = engine.link(&records[place]);
+    }
+    let persons = |engine: &Engine| linked.iter().map(|linked| engine.root(linked.person)).collect::<Vec<_>>();
+    let open = engine.refine();
+    engine.link_by_odds(&records, &persons(&engine), &open);
+    engine.rebuild_questions(&open);
+    Ok(Clusters { persons: persons(&engine), engine, linked })
+}
+
+/// Drops made-up ID numbers with the sequence 000 and keeps only their birth date. This applies when one record gives such a
+/// number and the file has a real number with the same name, county and birth date.
+fn forget_made_up_numbers(rules: &Rules, records: &mut [Record]) {
+    let [Some(name), Some(number), Some(date)] = [Kind::Name, Kind::Number, Kind::Date].map(|kind| rules.of_kind(kind)) else {
+        return;
+    };
+    let bearer = |record: &Record| match (&record.values[name], &record.values[number]) {
+        (Some(Value::Name(called)), Some(Value::Number(given))) if given.class.is_evidence() => {
+            Some((hash(&(called.term, given.chars().get(..GROUP)?)), given.birth?))
+        }
+        _ => None,
+    };
+    let is_made_up = |record: &Record| matches!(&record.values[number], Some(Value::Number(given)) if given.may_be_made_up());
+    // For each name, county and birth date: the counts of records with a real and with a made-up number.
+    let mut givers: FxHashMap<u64, [u32; 2]> =
+        records.iter().filter(|record| is_made_up(record)).filter_map(bearer).map(|(who, _)| (who, [0; 2])).collect();
+    for record in &*records {
+        if let Some(counts) = bearer(record).and_then(|(who, _)| givers.get_mut(&who)) {
+            counts[usize::from(is_made_up(record))] += 1;
+        }
+    }
+    for record in records.iter_mut().filter(|record| is_made_up(record)) {
+        if let Some((who, born)) = bearer(record)
+            && matches!(givers[&who], [real, 1] if real > 0)
+        {
+            record.values[number] = None;
+            record.values[date].get_or_insert(Value::Date(PartialDate::of(born)));
+        }
+    }
+}
+
+impl Clusters {
+    /// Returns the record indexes of each person, in ascending order.
+    pub fn members(&self) -> FxHashMap<PersonNo, Vec<usize>> {
+        let mut members: FxHashMap<PersonNo, Vec<usize>> = FxHashMap::default();
+        for (record, person) in self.persons.iter().enumerate() {
+            members.entry(*person).or_default().push(record);
+        }
+        members
+    }
+
+    /// Returns each record's cluster ID. It is the smallest record ID in the cluster, so it does not depend on the input
+    /// order.
+    pub fn ids<'a>(&self, raws: &'a [RawRecord]) -> Vec<&'a str> {
+        let mut least: FxHashMap<PersonNo, &str> = FxHashMap::default();
+        for (raw, person) in raws.iter().zip(&self.persons) {
+            let id = least.entry(*person).or_insert(&raw.id);
+            *id = (*id).min(&raw.id);
+        }
+        self.persons.iter().map(|person| least[person]).collect()
+    }
+}

@@ -1,0 +1,241 @@
+//! In-memory storage of the engine's persons, indexed by [`PersonNo`].
+
+use std::sync::Arc;
+
+use super::{
+    profile::{HasFields, Profile},
+    record::Record,
+    score,
+    value::Value,
+};
+
+/// Index of a person in the engine. Older persons have lower numbers, and the lower number survives a merge.
+pub type PersonNo = u32;
+
+/// Number of persons prefetched into the CPU cache at a time.
+pub(super) const PREFETCH_COUNT: usize = 8;
+
+/// A person with more movable records than this is never reconsidered, because each new record would rescore all the others.
+const MAX_RESCORED: usize = 64;
+
+/// A person in the engine: the combined values of their records.
+#[derive(Debug, Clone, Default)]
+pub struct Person {
+    /// The person's values. Shared with the caller's cache when the engine holds only a subset of all persons.
+    pub profile: Arc<Profile>,
+    pub records: u32,
+    /// Records that may still turn out to be somebody else's.
+    pub loose: Vec<Arc<Record>>,
+}
+
+impl Person {
+    /// Returns the records to rescore when new data arrives. Empty if there are too many.
+    pub(super) fn records_to_rescore(&self) -> &[Arc<Record>] {
+        if self.loose.len() > MAX_RESCORED { &[] } else { &self.loose }
+    }
+}
+
+/// All persons of an engine. The frequently read fields are in a separate compact table, because most of millions of persons
+/// are not in the CPU cache.
+#[derive(Debug)]
+pub struct People {
+    all: Vec<Person>,
+    briefs: Vec<PersonSummary>,
+    /// Index of the ID number field.
+    number: Option<usize>,
+}
+
+/// The fields of a person that are read for every candidate.
+#[derive(Debug, Clone, Copy)]
+struct PersonSummary {
+    /// The person that this one was merged into, or itself.
+    root: PersonNo,
+    strong: NumberDigest,
+}
+
+/// A 32-bit digest of a person's strong ID number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct NumberDigest(u32);
+
+impl NumberDigest {
+    const NONE: Self = Self(0);
+    const SEVERAL: Self = Self(1);
+
+    /// Digests a person's numbers. Numbers of other document types always need a full comparison, because not all of them
+    /// conflict.
+    fn of<'v>(mut numbers: impl Iterator<Item = &'v Value>) -> Self {
+        match (numbers.next(), numbers.next()) {
+            (None, _) => Self::NONE,
+            (Some(Value::Number(number)), None) if number.form == 0 => Self((number.term() >> 32) as u32 | 2),
+            _ => Self::SEVERAL,
+        }
+    }
+
+    /// Returns whether both sides have ID numbers but none in common, or `None` if that needs a full comparison.
+    fn is_another(self, other: Self) -> Option<bool> {
+        match (self, other) {
+            (Self::NONE, _) | (_, Self::NONE) => Some(false),
+            (Self::SEVERAL, _) | (_, Self::SEVERAL) => None,
+            _ => (self != other).then_some(true),
+        }
+    }
+}
+
+impl People {
+    pub fn new(number: Option<usize>) -> Self {
+        Self { all: Vec::new(), briefs: Vec::new(), number }
+    }
+
+    /// Returns the number of persons ever created, including those merged since.
+    pub fn len(&self) -> usize {
+        self.all.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    /// Iterates over all persons. Merged persons are empty.
+    pub fn iter(&self) -> impl Iterator<Item = &Person> {
+        self.all.iter()
+    }
+
+    pub fn add(&mut self, person: Person) -> PersonNo {
+        let place = PersonNo::try_from(self.all.len()).unwrap_or(PersonNo::MAX);
+        self.briefs.push(PersonSummary { root: place, strong: self.strong(&*person.profile) });
+        self.all.push(person);
+        place
+    }
+
+    /// Follows merges from any person number to the surviving person.
+    pub fn root(&self, mut person: PersonNo) -> PersonNo {
+        loop {
+            let next = self.briefs[person as usize].root;
+            if next == person {
+                return person;
+            }
+            person = next;
+        }
+    }
+
+    pub fn get(&self, person: PersonNo) -> &Person {
+        &self.all[person as usize]
+    }
+
+    pub fn get_mut(&mut self, person: PersonNo) -> &mut Person {
+        &mut self.all[person as usize]
+    }
+
+    pub fn profile(&self, person: PersonNo) -> &Profile {
+        &self.all[person as usize].profile
+    }
+
+    /// Prefetches the persons about to be compared, and the first movable record of each. The cache misses then overlap
+    /// instead of stalling the comparisons one by one.
+    pub fn prefetch(&self, mut persons: impl Iterator<Item = PersonNo>) {
+        let near: [Option<&Person>; PREFETCH_COUNT] = std::array::from_fn(|_| persons.next().map(|person| self.get(person)));
+        let known = near.map(|person| person.and_then(|person| person.profile.first()));
+        let loose = near.map(|person| person.filter(|person| person.records > 1)?.loose.first());
+        let said = loose.map(|record| record.and_then(|record| record.values.first()?.as_ref()));
+        std::hint::black_box([known.map(term), said.map(term)]);
+    }
+
+    pub fn replace(&mut self, place: PersonNo, person: Person) {
+        self.briefs[place as usize].strong = self.strong(&*person.profile);
+        self.all[place as usize] = person;
+    }
+
+    /// Modifies a person's profile and refreshes their ID number digest.
+    pub fn change(&mut self, person: PersonNo, change: impl FnOnce(&mut Profile)) {
+        change(Arc::make_mut(&mut self.all[person as usize].profile));
+        self.briefs[person as usize].strong = self.strong(self.profile(person));
+    }
+
+    /// Returns whether the record and the person both have strong ID numbers, but none in common.
+    pub fn has_another_number(&self, record: &Record, person: PersonNo) -> bool {
+        let Some(place) = self.number else { return false };
+        let brief = self.strong(record).is_another(self.briefs[person as usize].strong);
+        brief.unwrap_or_else(|| score::two_numbers(place, record, self.profile(person)))
+    }
+
+    /// Returns whether two persons both have strong ID numbers, but none in common.
+    pub fn have_two_numbers(&self, one: PersonNo, other: PersonNo) -> bool {
+        let Some(place) = self.number else { return false };
+        let brief = self.briefs[one as usize].strong.is_another(self.briefs[other as usize].strong);
+        brief.unwrap_or_else(|| score::two_numbers(place, self.profile(one), self.profile(other)))
+    }
+
+    /// Moves all values and records of `retired` to `survivor`.
+    pub fn merge(&mut self, survivor: PersonNo, retired: PersonNo) {
+        let gone = std::mem::take(self.get_mut(retired));
+        self.briefs[retired as usize].root = survivor;
+        self.change(survivor, |profile| profile.merge(&gone.profile));
+        let person = self.get_mut(survivor);
+        person.records += gone.records;
+        for record in gone.loose {
+            // An identical record of both persons counts as one from now on, and moves as one.
+            if person.loose.iter().any(|known| known.id == record.id) {
+                person.records -= 1;
+                Arc::make_mut(&mut person.profile).forget(&record);
+            } else {
+                person.loose.push(record);
+            }
+        }
+    }
+
+    fn strong(&self, one: &impl HasFields) -> NumberDigest {
+        self.number.map_or(NumberDigest::NONE, |place| NumberDigest::of(score::proven(place, one)))
+    }
+}
+
+fn term(value: Option<&Value>) -> u64 {
+    value.map_or(0, Value::term)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::linkage::{Rules, value::Kind};
+
+    #[test]
+    fn short_numbers_say_the_same_as_whole_ones() {
+        let rules = Rules::built_in().unwrap();
+        let place = rules.of_kind(Kind::Number).unwrap();
+        let record = |numbers: &str| {
+            let text = |field: usize| (field == place).then(|| numbers.to_owned());
+            Record::of(&rules, &(0..rules.fields.len()).map(text).collect::<Vec<_>>())
+        };
+        let texts = [
+            "",
+            "11010519491231002X",
+            "220171197001010053",
+            "110105194912310021",
+            "110105491231002",
+            "M12345678",
+            "M87654321",
+            "EA1234567",
+        ];
+        let records = texts.map(record);
+        let mut people = People::new(Some(place));
+        // One person of each record, and one of each two.
+        for (at, one) in records.iter().enumerate() {
+            for other in &records[at..] {
+                let mut profile = Profile::of_one(one);
+                profile.absorb(other);
+                people.add(Person { profile: Arc::new(profile), records: 2, loose: Vec::new() });
+            }
+        }
+        let everybody = || 0..PersonNo::try_from(people.len()).unwrap();
+        for one in everybody() {
+            for record in &records {
+                let whole = score::two_numbers(place, record, people.profile(one));
+                assert_eq!(people.has_another_number(record, one), whole);
+            }
+            for other in everybody() {
+                let whole = score::two_numbers(place, people.profile(one), people.profile(other));
+                assert_eq!(people.have_two_numbers(one, other), whole);
+            }
+        }
+        assert!(people.have_two_numbers(8, 15) && !people.have_two_numbers(8, 8));
+    }
+}

@@ -1,0 +1,181 @@
+//! Reconsiders weak links. A record that was linked by name and birth date alone may belong to a namesake who only appears
+//! later.
+
+use std::sync::Arc;
+
+use super::{
+    engine::{Engine, Verdict},
+    guard::HOMOPHONE,
+    people::{Person, PersonNo},
+    profile::ProfileWithout,
+    record::Record,
+    score::Score,
+    trailing_zeros::is_named,
+    value::Kind,
+};
+
+/// Maximum number of movable records tracked per person. A person with more is known well enough.
+pub(super) const MAX_MOVABLE: usize = 12;
+
+/// A record that went from one person to another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Moved {
+    pub record: u64,
+    pub from: PersonNo,
+    pub to: PersonNo,
+}
+
+/// Records that leave a person together.
+type LeavingRecords = (PersonNo, Vec<Arc<Record>>);
+
+impl Engine {
+    /// Remembers a record as movable if no strong ID number ties it to its person.
+    pub(super) fn track_movable(&mut self, record: &Record, person: PersonNo) {
+        let loose = &mut self.people.get_mut(person).loose;
+        if record.id != 0 && loose.len() < MAX_MOVABLE && record.strong(self.judge.number).is_none() {
+            loose.push(Arc::new(record.clone()));
+        }
+    }
+
+    /// Returns whether the person already has an identical movable record. The two will move together.
+    pub(super) fn has_identical_record(&self, record: &Record, person: PersonNo) -> bool {
+        record.id != 0 && self.person(person).loose.iter().any(|loose| loose.id == record.id)
+    }
+
+    /// Relinks weak records after a person gains new data: those that no longer fit the person, and those that fit better on
+    /// the other side of a candidate pair.
+    ///
+    /// `except` is the record that was just linked. It moves only together with its household.
+    pub(super) fn reconsider(&mut self, person: PersonNo, except: u64) {
+        let most = self.judge.rules.decide.compare;
+        let mut strays = Vec::new();
+        self.collect_misfits(self.root(person), &mut strays);
+        // A record linked by a number that ends in 000 may now belong to either person.
+        self.others_with_number(self.root(person)).for_each(|other| self.collect_misfits(other, &mut strays));
+        for place in 0..self.near.ranked.len().min(most) {
+            let (person, other) = (self.root(person), self.root(self.near.ranked[place].person));
+            if person != other {
+                self.collect_better_fits(person, other, &mut strays);
+                self.collect_better_fits(other, person, &mut strays);
+            }
+        }
+        for (from, records) in strays.into_iter().filter(|(_, records)| records.iter().any(|record| record.id != except)) {
+            self.relink_records(from, records);
+        }
+        if let Some(guests) = self.find_false_subcluster(self.root(person)) {
+            self.relink_records(person, guests);
+        }
+    }
+
+    /// Collects the records that would not be linked to their person if they arrived now.
+    fn collect_misfits(&self, person: PersonNo, strays: &mut Vec<LeavingRecords>) {
+        let known = self.person(person);
+        let fits = |record: &Record| {
+            let score = self.fit(record, known);
+            // When a number that ends in 000 no longer holds the records together, the nameless record is the one to leave.
+            self.verdict(&score) == Verdict::Link || (score.uncut.is_some() && is_named(&self.judge.rules, record))
+        };
+        if known.records > 1 {
+            strays.extend(
+                known.records_to_rescore().iter().filter(|record| !fits(record)).map(|record| (person, vec![Arc::clone(record)])),
+            );
+        }
+    }
+
+    /// Collects the records of `from` that fit `to` at least as well.
+    fn collect_better_fits(&self, from: PersonNo, to: PersonNo, strays: &mut Vec<LeavingRecords>) {
+        let (from_person, to_person) = (self.person(from), self.person(to));
+        if from_person.records < 2 {
+            return;
+        }
+        for record in
+            from_person.records_to_rescore().iter().filter(|record| !self.judge.have_other_names(&***record, &*to_person.profile))
+        {
+            let there = self.judge.score(&**record, &*to_person.profile, true);
+            let fits = self.verdict(&there) == Verdict::Link;
+            let own = || self.fit(record, from_person);
+            let is_either = || {
+                (self.may_be_masked_twin(&there) || self.matches_name_and_home(&there))
+                    && self.may_be_either([&own(), &there], [from, to])
+            };
+            if fits
+                && there.at_home
+                && let Some(lodgers) = self.household_to_move(record, from_person, to_person)
+            {
+                strays.push((from, lodgers));
+            } else if (fits && there.bits > own().bits - self.judge.rules.decide.rival) || is_either() {
+                strays.push((from, vec![Arc::clone(record)]));
+            }
+        }
+    }
+
+    /// Scores a record against the other records of its person.
+    fn fit(&self, record: &Record, person: &Person) -> Score {
+        self.judge.score(record, &ProfileWithout { profile: &person.profile, without: record }, true)
+    }
+
+    /// Detaches records from a person and links them again. All are detached first, so that none supports another's link.
+    fn relink_records(&mut self, from: PersonNo, mut records: Vec<Arc<Record>>) {
+        let from = self.root(from);
+        records.retain(|record| self.detach_if_movable(from, record));
+        let asked = self.questions.len();
+        for record in records {
+            let linked = self.by_evidence(&record, None);
+            if linked.person != self.root(from) {
+                self.moves.push(Moved { record: record.id, from, to: linked.person });
+            }
+        }
+        self.questions[asked..].iter_mut().for_each(|question| question.is_second_thought = true);
+    }
+
+    /// Detaches a record from its person if it is movable, and returns whether it did. A person's last record always stays.
+    fn detach_if_movable(&mut self, from: PersonNo, record: &Record) -> bool {
+        let person = self.people.get_mut(from);
+        let place = person.loose.iter().position(|loose| loose.id == record.id).filter(|_| person.records > 1);
+        let Some(place) = place.filter(|_| !self.pinned.contains(&record.id)) else { return false };
+        person.loose.swap_remove(place);
+        person.records -= 1;
+        self.people.change(from, |profile| profile.forget(record));
+        true
+    }
+
+    /// Detaches the record `before` from its person if it is movable and its new version `now` would not be linked. Returns
+    /// whether it did.
+    pub fn detach_if_unmatched(&mut self, person: PersonNo, before: &Record, now: &Record) -> bool {
+        let rest = ProfileWithout { profile: self.people.profile(person), without: before };
+        self.verdict(&self.judge.score(now, &rest, true)) != Verdict::Link && self.detach_if_movable(person, before)
+    }
+
+    /// Returns the movable records that a shared home or phone ties to the rest of their person. Excludes records with a
+    /// merely similar name, which may turn out to be a twin's.
+    pub fn records_linked_by_home(&self, person: PersonNo) -> impl Iterator<Item = u64> {
+        let known = self.person(person);
+        let is_tied = |score: Score| {
+            score.at_home && self.judge.is_within(&score, Kind::Name, HOMOPHONE) && self.verdict(&score) == Verdict::Link
+        };
+        known.records_to_rescore().iter().filter(move |record| is_tied(self.fit(record, known))).map(|record| record.id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::linkage::{
+        profile::Profile,
+        tests::{HOME, check},
+    };
+
+    /// Six thousand records of one person cost twelve times as much as fifteen hundred.
+    #[test]
+    fn who_has_very_many_records_gets_no_second_thoughts() {
+        let mut engine = check(&[], &[]).engine;
+        let texts = ["汪秀英", "", "1982-03-15", "女", HOME, ""].map(|text| (!text.is_empty()).then(|| text.to_owned()));
+        let record = Arc::new(Record::of(&engine.judge.rules, &texts));
+        for (records, weighed) in [(64, 64), (65, 0)] {
+            let (mut profile, loose) = (Profile::default(), vec![Arc::clone(&record); records as usize]);
+            loose.iter().for_each(|record| profile.absorb(record));
+            let person = engine.add_stored_person(Person { profile: Arc::new(profile), records, loose });
+            assert_eq!(engine.records_linked_by_home(person).count(), weighed);
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! Computes the similarity level and weight of one field from the best pair of its values.
+
+use super::{Scorer, is_partial_name};
+use crate::linkage::{
+    compare::{self, Level, SWAPPED, TWO_EDITS},
+    guard::{ANOTHER, CONFLICT, DISTRICT, HOMOPHONE, LETTERS, NEAR, PLACE, VAGUE, YEAR},
+    profile::HasFields,
+    rules::Field,
+    value::{Address, Kind, PartialDate, Value, date::MAX_LUNAR_OFFSET_DAYS},
+};
+
+/// Fraction of the term frequency adjustment that applies when two values are similar but not equal.
+const SIMILAR: f32 = 0.5;
+
+/// Minimum weight in bits that the term frequency adjustment leaves to a similar pair of frequent values.
+const LEAST: f32 = 0.5;
+/// Extra weight in bits for an equal month in addition to the year. Slightly less than log2(12), because some dates are
+/// lunar.
+const MONTH: f32 = 3.0;
+
+impl Scorer {
+    /// Compares one field and returns the level and weight of the best pair of values, or `None` if nothing can be compared.
+    pub(super) fn field(
+        &self,
+        place: usize,
+        field: &Field,
+        one: &impl HasFields,
+        other: &impl HasFields,
+    ) -> Option<(Level, f32)> {
+        if field.kind == Kind::Name && self.rules.of_kind(Kind::Name) == Some(place) && self.are_marked_apart(one, other) {
+            let level = field.fold[usize::from(ANOTHER)];
+            return Some((level, self.weights.bits[place][usize::from(level)]));
+        }
+        let mut best: Option<(Level, f32)> = None;
+        // Ignore partial names if both sides have a full name. 刘 matches both father and son, and would hide that they
+        // differ.
+        let is_hiding = |name: &Value| {
+            is_partial_name(name) && !one.each(place).all(is_partial_name) && !other.each(place).all(is_partial_name)
+        };
+        for left in informative_values(place, one).filter(|left| !is_hiding(left)) {
+            for right in informative_values(place, other).filter(|right| !is_hiding(right)) {
+                if !self.common.is_empty() && left == right && self.is_common(left, one, other) {
+                    continue;
+                }
+                let Some(mut level) = self.compare(field.kind, left, right) else { continue };
+                if hides_two_homes(place, level, [left, right], one, other)
+                    || hides_two_numbers(place, level, [left, right], one, other)
+                {
+                    continue;
+                }
+                if let Some(partner) = field.swap_with.filter(|_| level > compare::SWAPPED && field.kind == Kind::Text)
+                    && is_swapped(place, partner, one, other)
+                {
+                    level = SWAPPED;
+                }
+                // 1 January is a real birth date if an ID number confirms it.
+                let is_born = || left == right && self.number_confirms_date(left, one, other);
+                if field.kind == Kind::Date
+                    && level > 0
+                    && (is_born()
+                        || self.number_overrides_date(one, other, right)
+                        || self.number_overrides_date(other, one, left))
+                {
+                    level = 0;
+                }
+                if level == VAGUE {
+                    level = self.against_midyear([left, right], one, other).unwrap_or(level);
+                }
+                let level = field.fold[usize::from(level)];
+                let own =
+                    || if field.kind == Kind::Name { [one.givers(place, left), other.givers(place, right)] } else { [0; 2] };
+                let bits = self.bits(place, field, level, [left, right], own);
+                best = Some(best.map_or((level, bits), |best| stronger_comparison(field.kind, best, (level, bits))));
+            }
+        }
+        best
+    }
+
+    /// Returns whether an ID number of either side encodes this birth date.
+    pub(in super::super) fn number_confirms_date(&self, day: &Value, one: &impl HasFields, other: &impl HasFields) -> bool {
+        let gives = |value: &Value| match (value, day) {
+            (Value::Number(number), Value::Date(day)) => number.birth.is_some() && number.birth == day.date(),
+            _ => false,
+        };
+        self.number.is_some_and(|number| one.each(number).any(gives) || other.each(number).any(gives))
+    }
+
+    /// Returns the level of two dates in the same year if one is a 1 July confirmed by an ID number. That date is no
+    /// placeholder, so the two really differ.
+    fn against_midyear(&self, [left, right]: [&Value; 2], one: &impl HasFields, other: &impl HasFields) -> Option<Level> {
+        let (Value::Date(first), Value::Date(second)) = (left, right) else { return None };
+        let (given, vague, exact) = if first.is_vague() { (left, first, second) } else { (right, second, first) };
+        let days = (vague.date()? - exact.date()?).whole_days().abs();
+        let is_real = vague.month == 7 && !exact.is_vague() && self.number_confirms_date(given, one, other);
+        is_real.then_some(if days <= MAX_LUNAR_OFFSET_DAYS { NEAR } else { YEAR })
+    }
+
+    /// Returns whether a valid ID number of `holder` encodes the birth date that `other`, who has no number, gives. The
+    /// holder's stated date is ignored, because it is often the lunar one.
+    fn number_overrides_date(&self, holder: &impl HasFields, other: &impl HasFields, day: &Value) -> bool {
+        let (Some(place), Value::Date(day)) = (self.number, day) else { return false };
+        let gives = |value: &Value| matches!(value, Value::Number(number) if number.class.is_evidence() && number.birth.is_some_and(|born| Some(born) == day.date()));
+        other.each(place).next().is_none() && holder.each(place).any(gives)
+    }
+
+    /// Returns the weight in bits of two values at a level, adjusted for term frequency. `own` gives the number of records
+    /// with each value on its own side.
+    fn bits(&self, place: usize, field: &Field, level: Level, [left, right]: [&Value; 2], own: impl Fn() -> [u32; 2]) -> f32 {
+        let weights = &self.weights.bits[place];
+        let bits = match (left, right, level) {
+            (Value::Date(left), Value::Date(right), VAGUE) if left.shares_month(*right) => {
+                (weights[usize::from(VAGUE)] + MONTH).min(weights[0])
+            }
+            // Latin letters reveal the sound, even if the model was trained on records without any.
+            (Value::Name(_), _, LETTERS) => weights[usize::from(LETTERS)].max(weights[usize::from(HOMOPHONE)]),
+            _ => weights[usize::from(level)],
+        };
+        let average = self.weights.equal[place];
+        if !field.terms || bits <= 0.0 || average <= 0.0 {
+            return bits;
+        }
+        let own = own();
+        let frequency = |value: &Value, own: u32| self.terms.frequency(place, value.term(), own, average);
+        match level {
+            0 => bits + (average / frequency(left, own[0] + own[1])).log2(),
+            // Similarity is always positive evidence, however frequent the names are.
+            _ => (bits + SIMILAR * (average / frequency(left, own[0]).max(frequency(right, own[1]))).log2()).max(bits.min(LEAST)),
+        }
+    }
+}
+
+/// Combines two comparisons of one field. Usually the one with the greater weight wins.
+fn stronger_comparison(kind: Kind, one: (Level, f32), other: (Level, f32)) -> (Level, f32) {
+    match kind {
+        // Keep the best level too, so that a heavier spelling does not hide a closer name match from the vetoes.
+        Kind::Name => (one.0.min(other.0), one.1.max(other.1)),
+        _ if other.1 > one.1 => other,
+        _ => one,
+    }
+}
+
+/// Returns whether two addresses only agree because one lacks the county or house number, which both persons have in other
+/// addresses.
+fn hides_two_homes(place: usize, level: Level, pair: [&Value; 2], one: &impl HasFields, other: &impl HasFields) -> bool {
+    let [Value::Address(left), Value::Address(right)] = pair else { return false };
+    let both_have = |is_it: &dyn Fn(&Address) -> bool| {
+        let is_it = |value: &Value| matches!(value, Value::Address(home) if is_it(home));
+        one.each(place).any(is_it) && other.each(place).any(is_it)
+    };
+    [left, right].into_iter().any(|vague| match level {
+        PLACE => vague.site.door == 0 && both_have(&|home| home.site.place == vague.site.place && home.site.door != 0),
+        DISTRICT => vague.district == 0 && both_have(&|home| home.district != 0),
+        _ => false,
+    })
+}
+
+/// Returns whether a truncated ID number only agrees because it fits both twins, while their other, masked numbers show that
+/// they differ.
+fn hides_two_numbers(
+    place: usize,
+    level: Level,
+    [left, right]: [&Value; 2],
+    one: &impl HasFields,
+    other: &impl HasFields,
+) -> bool {
+    let level_of = |one, other| compare::compare(Kind::Number, one, other);
+    let fits = |given, part| level_of(given, part).is_none_or(|level| level <= TWO_EDITS);
+    let differ = |hers, theirs| fits(hers, left) && fits(theirs, right) && level_of(hers, theirs) >= Some(CONFLICT);
+    matches!(left, Value::Number(_))
+        && level == TWO_EDITS
+        && one.each(place).any(|hers| other.each(place).any(|theirs| differ(hers, theirs)))
+}
+
+/// Returns a field's values without those that would hide a mismatch. It skips a placeholder, year or month when the real
+/// birth date is known, and a sex that one record gives against three or more.
+fn informative_values(place: usize, one: &impl HasFields) -> impl Iterator<Item = &Value> {
+    let is_filling = move |day: &PartialDate| {
+        let is_real = |other: &PartialDate| match () {
+            () if day.is_epoch() => other.year != day.year,
+            () if day.is_year() && !other.is_vague() => other.year == day.year,
+            () => other.day != 0 && day.shares_month(*other),
+        };
+        day.is_vague() && one.each(place).any(|other| matches!(other, Value::Date(other) if is_real(other)))
+    };
+    let is_outvoted = move |value: &Value| {
+        let is_usual = |other: &Value| one.givers(place, other) > 2;
+        matches!(value, Value::Category(_)) && one.givers(place, value) == 1 && one.each(place).any(is_usual)
+    };
+    one.each(place).filter(move |value| !matches!(value, Value::Date(day) if is_filling(day)) && !is_outvoted(value))
+}
+
+fn is_swapped(place: usize, partner: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
+    let near = |left: usize, right: usize| one.each(left).any(|l| other.each(right).any(|r| compare::is_near(l, r)));
+    near(place, partner) && near(partner, place)
+}

@@ -1,0 +1,192 @@
+//! Decides whether an equal ID number or reference can be trusted, given the other fields.
+
+use super::Scorer;
+use crate::{
+    index::number::Class,
+    linkage::{
+        compare::Level,
+        guard::{DROPPED, ELSEWHERE, YEAR},
+        profile::HasFields,
+        rules::FieldScope,
+        value::{Kind, Value},
+    },
+};
+
+/// The example ID numbers from GB 11643, which clerks enter for persons who have none.
+const EXAMPLE_NUMBERS: [&str; 2] = ["11010519491231002X", "440524188001010014"];
+
+/// How far an equal ID number can be trusted as a match.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NumberTrust {
+    /// No other field contradicts it.
+    Sure,
+    /// The name differs slightly: either a typo, or the number is a sibling's.
+    Slip,
+    /// The name is only partly readable and no other field confirms the number, so it may be a twin's.
+    Unread,
+    /// The number belongs to someone else.
+    Clash,
+}
+
+impl Scorer {
+    /// Returns whether a name under a person's reference belongs to someone else. An equal ID number outweighs any name
+    /// difference, and an equal birth date outweighs a small one.
+    pub fn is_other_person(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
+        let Some(place) = self.rules.of_kind(Kind::Name) else { return false };
+        let (field, score) = (&self.rules.fields[place], self.score(one, other, true));
+        let is = |levels: &[Level]| score.levels[place].is_some_and(|level| levels.contains(&level));
+        let has_number = self.number.is_some_and(|number| score.levels[number] == Some(0));
+        !has_number && (is(&field.clash) || (is(&field.veto) && !self.have_one_birthday(&score)))
+    }
+
+    /// Returns how far an equal ID number can be trusted, given the other fields.
+    pub fn number_trust(&self, one: &impl HasFields, other: &impl HasFields) -> NumberTrust {
+        let mut belief = NumberTrust::Sure;
+        let (mut against, mut is_silent) = (false, false);
+        for (place, field) in self.rules.fields.iter().enumerate().filter(|(place, _)| Some(*place) != self.number) {
+            if field.speaks_of == FieldScope::Household && field.kind != Kind::Name && field.clash.is_empty() {
+                continue;
+            }
+            if field.kind == Kind::Name && self.are_of_two_kinds(place, one, other) {
+                is_silent = true;
+                against |= self.share_a_document_alone(place, one, other);
+                continue;
+            }
+            match self.field(place, field, one, other) {
+                Some((level, _)) if field.clash.contains(&level) && self.are_spellings(place, one, other) => {
+                    belief = NumberTrust::Slip
+                }
+                Some((level, _)) if field.clash.contains(&level) => return NumberTrust::Clash,
+                Some((level, _)) if field.kind == Kind::Name && field.veto.contains(&level) => belief = NumberTrust::Slip,
+                Some((level, _)) if field.kind == Kind::Name => is_silent |= level == DROPPED,
+                Some((_, bits)) => against |= bits < 0.0 && field.speaks_of != FieldScope::Household,
+                None => is_silent |= field.kind == Kind::Name,
+            }
+        }
+        // If the birth date or sex differs too, and the name is different or uninformative, the number is wrong.
+        match belief {
+            NumberTrust::Slip if against || self.state_two_birthdays(one, other) || self.share_a_made_up_number(one, other) => {
+                NumberTrust::Clash
+            }
+            NumberTrust::Sure if is_silent && against => NumberTrust::Clash,
+            NumberTrust::Sure if self.is_unread(one, other) => NumberTrust::Unread,
+            belief => belief,
+        }
+    }
+
+    /// Returns whether the explicitly stated birth dates clearly differ. Dates derived from the shared number always agree
+    /// and would hide that.
+    fn state_two_birthdays(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
+        let Some(date) = self.rules.of_kind(Kind::Date) else { return false };
+        let levels = |left| other.stated(date).filter_map(move |right| self.compare(Kind::Date, left, right));
+        one.stated(date).flat_map(levels).min() >= Some(YEAR)
+    }
+
+    /// Returns whether two sides share nothing but a document number: their names in two scripts do not sound alike, they
+    /// live in different counties, and they share no birth date or phone.
+    fn share_a_document_alone(&self, name: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
+        let level = |kind: Kind| {
+            let place = self.rules.of_kind(kind)?;
+            Some(self.field(place, &self.rules.fields[place], one, other)?.0)
+        };
+        one.each(name).chain(other.each(name)).all(|value| matches!(value, Value::Name(it) if it.kin.is_own()))
+            && level(Kind::Name).is_none_or(|level| level > DROPPED)
+            && level(Kind::Address) == Some(ELSEWHERE)
+            && level(Kind::Date).is_none()
+            && level(Kind::Phone) != Some(0)
+    }
+
+    /// Returns whether both sides give the same made-up, example or widely shared ID number. Among the many persons who give
+    /// one, some names differ by only one character.
+    fn share_a_made_up_number(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
+        let is_it = |value: &&Value| match value {
+            Value::Number(it) => it.may_be_made_up() || EXAMPLE_NUMBERS.contains(&it.text()) || self.common.contains(&it.term()),
+            _ => false,
+        };
+        self.number.is_some_and(|place| {
+            one.each(place).filter(is_it).any(|left| other.each(place).any(|right| left.term() == right.term()))
+        })
+    }
+
+    /// Returns whether two names in Latin letters may be spellings of one name (LEE MINJUN, YI MIN-JOON). Both must give the
+    /// same passport number and state the same birth date, which that number does not encode.
+    fn are_spellings(&self, name: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
+        let (Some(number), Some(date)) = (self.number, self.rules.of_kind(Kind::Date)) else { return false };
+        let is_in_letters = |value: &Value| matches!(value, Value::Name(name) if name.is_in_letters() && name.kin.is_own());
+        let is_document = |value: &&Value| matches!(value, Value::Number(number) if number.class == Class::Document);
+        one.each(name).any(is_in_letters)
+            && other.each(name).any(is_in_letters)
+            && one.each(number).filter(is_document).any(|left| other.each(number).any(|right| left == right))
+            && one.stated(date).any(|left| other.stated(date).any(|right| left == right))
+    }
+
+    /// Returns whether the names cannot contradict an equal ID number: one only describes a person by kinship, or a
+    /// foreigner's name is in two scripts.
+    ///
+    /// A birth certificate is always the child's and never that of the parent named in its description.
+    fn are_of_two_kinds(&self, place: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
+        let is_foreign = || {
+            let is_it = |value: &Value| matches!(value, Value::Number(number) if number.is_foreign());
+            self.number.is_some_and(|number| one.each(number).any(is_it) && other.each(number).any(is_it))
+        };
+        let has_certificate = || {
+            let is_it = |value: &Value| matches!(value, Value::Number(number) if number.is_birth_certificate());
+            self.number.is_some_and(|number| one.each(number).any(is_it) || other.each(number).any(is_it))
+        };
+        let mut pairs = one.each(place).flat_map(|left| other.each(place).map(move |right| (left, right))).peekable();
+        pairs.peek().is_some()
+            && pairs.all(|pair| match pair {
+                (Value::Name(left), Value::Name(right)) => {
+                    let is_described = left.kin.is_own() != right.kin.is_own();
+                    let is_parent = is_described && left.sounds == right.sounds && has_certificate();
+                    !is_parent && (is_described || (left.is_in_letters() != right.is_in_letters() && is_foreign()))
+                }
+                _ => false,
+            })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::linkage::{
+        Record,
+        tests::{HOME, check, ids_of},
+    };
+
+    /// The mother went for the name that her baby was given later.
+    #[test]
+    fn a_birth_certificate_does_not_make_a_baby_its_mother() {
+        let of = |name| [name, "Q220123456", "", "", HOME, ""];
+        for mother in ["邝雨", "邝宇", "KUANG YU"] {
+            check(&[of(mother), of("邝雨之女")], &["0", "1"]);
+        }
+        check(&[["邝雨", "220171198203150243", "1982-03-15", "女", HOME, ""], of("邝雨"), of("邝雨之女")], &["0", "0", "2"]);
+        check(&[of("陆小禾"), of("邝雨之女")], &["0", "0"]);
+    }
+
+    #[test]
+    fn a_record_without_a_birthday_does_not_make_brothers_under_one_number_one() {
+        let of = |name, born| [name, "220182197807116550", born, "男", HOME, "14005802577"];
+        for (his, brothers) in [("王建华", "王建军"), ("王建军", "王建华"), ("邝士波", "邝士国"), ("邝士国", "邝士波")]
+        {
+            let ids = ids_of(&[of(his, "1978-07-11"), of(brothers, "1981-04-12"), of(brothers, "")]);
+            assert_ne!(ids[0], ids[1], "{his}");
+        }
+    }
+
+    /// Who gave it first gathered all of a like name, and then all of a name like theirs.
+    #[test]
+    fn another_character_beside_a_filler_is_no_slip() {
+        let of = |name, number| [name, number, "", "", "", ""];
+        for number in EXAMPLE_NUMBERS {
+            assert!(!check(&[of("王桂兰", number), of("王桂芝", number)], &["0", "1"]).engine.questions.is_empty());
+        }
+        let mut judge = check(&[], &[]).engine.judge;
+        let texts = |name| of(name, "220171198203150243").map(|text| (!text.is_empty()).then(|| text.to_owned()));
+        let [one, other] = ["王桂兰", "王桂芝"].map(|name| Record::of(&judge.rules, &texts(name)));
+        assert_eq!(judge.number_trust(&one, &other), NumberTrust::Slip);
+        judge.common.extend(one.strong(judge.number));
+        assert_eq!((judge.number_trust(&one, &other), judge.number_trust(&one, &one)), (NumberTrust::Clash, NumberTrust::Sure));
+    }
+}

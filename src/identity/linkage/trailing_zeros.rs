@@ -1,0 +1,206 @@
+//! Handles valid ID numbers that end in 000, which may have been truncated by a spreadsheet.
+//!
+//! One citizen in 1,100 has such a number. So does one in eleven of those whose number was truncated, and then twins and
+//! others with the same county and birth date share it. Such a number weighs as much as 15 digits. It identifies its holder
+//! only while there is no sign of truncation.
+
+use std::collections::BTreeSet;
+
+use super::{
+    compare::TWO_EDITS,
+    engine::Engine,
+    guard::PLACE,
+    people::PersonNo,
+    profile::HasFields,
+    rules::Rules,
+    score::{Score, Scorer, is_partial_name},
+    value::{Kind, Number, Value},
+};
+
+/// A number given by this many persons is an office's placeholder, because fewer are born on one day in one county. Those
+/// persons are not compared with each other.
+pub const PLACEHOLDER_PERSONS: usize = 64;
+
+/// Returns the [uncut](Number::uncut) number of a record or person, unless the stated birth date shows that it is a
+/// relative's.
+pub fn stated_number(rules: &Rules, one: &impl HasFields) -> Option<Number> {
+    let number = one.each(rules.of_kind(Kind::Number)?).filter_map(of_resident).find_map(Number::with_genuine_zeros)?;
+    let is_far = |value: &Value| matches!(value, Value::Date(day) if number.is_far_from(*day));
+    let is_anothers = rules.of_kind(Kind::Date).is_some_and(|date| all(one.stated(date), is_far));
+    (!is_anothers).then_some(number)
+}
+
+/// Like [`stated_number`], but only if the number may link records. Clerks write four zeros for everyone with one county and birth
+/// date.
+pub fn linkable_number(rules: &Rules, one: &impl HasFields) -> Option<Number> {
+    stated_number(rules, one).filter(|number| !number.may_be_made_up())
+}
+
+/// Like [`stated_number`], but only if the record or person has no other valid resident ID number.
+pub fn claimed(rules: &Rules, one: &impl HasFields) -> Option<Number> {
+    let number = stated_number(rules, one)?;
+    let is_other = |other: &Number| other.with_genuine_zeros().map_or_else(|| other.class.is_evidence(), |other| other != number);
+    let has_other = one.each(rules.of_kind(Kind::Number)?).filter_map(of_resident).any(is_other);
+    (!has_other).then_some(number)
+}
+
+/// Like [`claimed`], but only if the number may link records and the sex does not show a truncation.
+fn untruncated_number(rules: &Rules, one: &impl HasFields) -> Option<Number> {
+    let number = claimed(rules, one).filter(|number| !number.may_be_made_up())?;
+    let is_cut = rules.of_kind(Kind::Category).is_some_and(|sex| all(one.each(sex), |sex| proves_truncation(&number, sex)));
+    (!is_cut).then_some(number)
+}
+
+/// Returns whether the sex proves that a number ending in 000 was truncated. The 17th digit of a man's number is odd.
+pub fn proves_truncation(number: &Number, sex: &Value) -> bool {
+    number.sex().is_some() && Value::read(Kind::Category, "1").as_ref() == Some(sex)
+}
+
+/// Returns whether a value is a complete name, which can distinguish twins.
+pub fn is_whole_name(value: &Value) -> bool {
+    matches!(value, Value::Name(_)) && !is_partial_name(value)
+}
+
+pub(super) fn is_named(rules: &Rules, one: &impl HasFields) -> bool {
+    rules.of_kind(Kind::Name).is_some_and(|name| one.each(name).any(is_whole_name))
+}
+
+fn of_resident(value: &Value) -> Option<&Number> {
+    match value {
+        Value::Number(number) if number.form == 0 => Some(number),
+        _ => None,
+    }
+}
+
+/// Returns whether `values` is non-empty and all of them satisfy `is_so`.
+fn all<'v>(values: impl Iterator<Item = &'v Value>, is_so: impl Fn(&Value) -> bool) -> bool {
+    let mut values = values.peekable();
+    values.peek().is_some() && values.all(is_so)
+}
+
+impl Scorer {
+    /// Returns the term of a number ending in 000 that may be the genuine number of both sides. They must have the same name,
+    /// or one must have no name and no conflicting home.
+    pub(super) fn uncut_of_both(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> Option<u64> {
+        let level = self.number.and_then(|place| score.levels[place]);
+        if level != Some(TWO_EDITS) || score.vetoed || score.other_veto {
+            return None;
+        }
+        let number = untruncated_number(&self.rules, one)?;
+        let lacks_name = !is_named(&self.rules, one) || !is_named(&self.rules, other);
+        let has_other_home = self.level(score, Kind::Address).is_some_and(|level| level > PLACE);
+        let may_be_one = self.is_within(score, Kind::Name, 0) || (lacks_name && !has_other_home);
+        (may_be_one && untruncated_number(&self.rules, other)? == number).then(|| number.term())
+    }
+}
+
+impl Engine {
+    /// Returns whether a shared number ending in 000 links the scored pair. If two named persons give it, a nameless record
+    /// could belong to either and is not linked.
+    pub(super) fn links_by_zero_number(&self, score: &Score) -> bool {
+        let is_shared = |number| self.crowded.contains(&number) || self.count_named_with_number(number) > 1;
+        score.uncut.is_some_and(|number| self.judge.is_within(score, Kind::Name, 0) || !is_shared(number))
+    }
+
+    /// Returns the other persons who give this person's number ending in 000.
+    pub(super) fn others_with_number(&self, person: PersonNo) -> impl Iterator<Item = PersonNo> {
+        let givers =
+            linkable_number(&self.judge.rules, self.people.profile(person)).map(|number| self.persons_with_number(number.term()));
+        givers.into_iter().flatten().filter(move |giver| *giver != person)
+    }
+
+    /// Merges the persons whom the number with this term would have linked, unless they are marked as different.
+    pub fn merge_by_zero_number(&mut self, number: u64) {
+        let mut givers = Vec::from_iter(self.persons_with_number(number));
+        // Merge named persons first. One name under two keys would look like twins to the nameless ones.
+        givers.sort_by_key(|giver| !self.has_a_name(*giver));
+        for (place, later) in givers.iter().enumerate() {
+            for earlier in &givers[..place] {
+                let (one, other) = (self.root(*earlier), self.root(*later));
+                if one != other
+                    && !self.are_marked_different(one, other)
+                    && self.links_by_zero_number(&self.judge.score(self.people.profile(one), self.people.profile(other), true))
+                {
+                    self.merge(one, other);
+                }
+            }
+        }
+    }
+
+    pub(super) fn track_zero_number(&mut self, number: Option<Number>, person: PersonNo) {
+        let Some(number) = number.map(|number| number.term()) else { return };
+        let givers = self.uncut.entry(number).or_default();
+        // Count only named persons. The nameless may all be one, because earlier versions created a person for each such
+        // record.
+        if givers.insert(person)
+            && givers.len().is_multiple_of(PLACEHOLDER_PERSONS)
+            && self.count_named_with_number(number) >= PLACEHOLDER_PERSONS
+        {
+            self.crowded.insert(number);
+        }
+    }
+
+    /// Returns the persons who currently give the number with this term. Empty if the number is a placeholder shared by a
+    /// crowd.
+    fn persons_with_number(&self, number: u64) -> BTreeSet<PersonNo> {
+        let gives = |giver: &PersonNo| {
+            stated_number(&self.judge.rules, self.people.profile(*giver)).is_some_and(|it| it.term() == number)
+        };
+        let noted = self.uncut.get(&number).filter(|_| !self.crowded.contains(&number));
+        noted.into_iter().flatten().map(|giver| self.root(*giver)).filter(gives).collect()
+    }
+
+    fn count_named_with_number(&self, number: u64) -> usize {
+        self.persons_with_number(number).into_iter().filter(|giver| self.has_a_name(*giver)).count()
+    }
+
+    fn has_a_name(&self, person: PersonNo) -> bool {
+        is_named(&self.judge.rules, self.people.profile(person))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::linkage::{Record, people::Person, profile::Profile, tests::check};
+
+    const ZEROS: &str = "220171195006013000";
+
+    /// An engine with a person for each name, all of whom give one such number.
+    fn givers(names: impl Iterator<Item = String>) -> Engine {
+        let mut engine = check(&[], &[]).engine;
+        for name in names {
+            let texts = [name.as_str(), ZEROS, "", "", "", ""].map(|text| (!text.is_empty()).then(|| text.to_owned()));
+            let profile = Arc::new(Profile::of_one(&Record::of(&engine.judge.rules, &texts)));
+            engine.add_stored_person(Person { profile, records: 1, loose: Vec::new() });
+        }
+        engine
+    }
+
+    fn name(n: usize) -> String {
+        let nth = |chars: &str, place| chars.chars().nth(place).unwrap();
+        format!("{}{}花", nth("王李张刘陈杨赵黄周吴", n / 10), nth("金银玉桂兰梅菊莲翠春", n % 10))
+    }
+
+    /// Each record had all earlier givers weighed again: sixteen thousand took minutes.
+    #[test]
+    fn a_crowd_is_not_looked_through_and_gets_no_record_without_a_name() {
+        assert_eq!(givers((1..PLACEHOLDER_PERSONS).map(name)).others_with_number(0).count(), PLACEHOLDER_PERSONS - 2);
+        let engine = givers((0..PLACEHOLDER_PERSONS).map(name).chain([String::new()]));
+        assert_eq!(engine.others_with_number(0).count(), 0);
+        let is_hers = |other: usize| {
+            let other = engine.people.profile(PersonNo::try_from(other).unwrap());
+            engine.links_by_zero_number(&engine.judge.score(engine.people.profile(0), other, true))
+        };
+        assert_eq!([is_hers(0), is_hers(PLACEHOLDER_PERSONS)], [true, false]);
+    }
+
+    #[test]
+    fn her_own_records_without_a_name_are_no_crowd() {
+        let mut engine = givers([name(0)].into_iter().chain(vec![String::new(); 2 * PLACEHOLDER_PERSONS]));
+        engine.merge_by_zero_number(linkable_number(&engine.judge.rules, engine.people.profile(0)).unwrap().term());
+        assert_eq!(engine.person(0).records as usize, 2 * PLACEHOLDER_PERSONS + 1);
+    }
+}

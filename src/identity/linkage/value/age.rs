@@ -1,0 +1,92 @@
+//! Parses a child's age entered in the birth date field, as hospital wards do: `3天`, `1岁3个月`, `新生儿`.
+
+use super::{PartialDate, half_width};
+use model::clock;
+
+/// Minimum age difference between a mother and her child, in years.
+pub const GENERATION: u16 = 14;
+
+/// Age units with their count per year. Longer spellings come first.
+const UNITS: [(&str, u32); 17] = [
+    ("周岁", 1),
+    ("岁", 1),
+    ("歲", 1),
+    ("y", 1),
+    ("个月", 12),
+    ("個月", 12),
+    ("月龄", 12),
+    ("月", 12),
+    ("m", 12),
+    ("周", 52),
+    ("w", 52),
+    ("日龄", 365),
+    ("天", 365),
+    ("d", 365),
+    ("小时", 8_760),
+    ("h", 8_760),
+    ("分钟", 525_600),
+];
+/// Words for an age below one year.
+const OF_INFANTS: [&str; 6] = ["新生儿", "新生", "刚出生", "满月", "未满月", "半岁"];
+
+/// Returns the birth year implied by a child's age, assuming that the age is current.
+///
+/// It is unknown when the age was written, so the year is used only to distinguish a child from its mother. That means next
+/// to the ID number of someone a generation older, or for an infant without a number.
+pub fn year_of_child(text: &str, born_by_number: Option<PartialDate>) -> Option<PartialDate> {
+    let age = years(text).filter(|age| *age < GENERATION)?;
+    let year = u16::try_from(clock::today().year()).ok()?.checked_sub(age)?;
+    born_by_number.map_or(age == 0, |born| born.year + GENERATION <= year).then(|| PartialDate::in_year(year))
+}
+
+/// Returns the age in whole years if the string is only an age. `3月5日` and `05-8月` are partial dates, not ages.
+fn years(text: &str) -> Option<u16> {
+    let text: String = text.chars().map(|c| half_width(c).to_ascii_lowercase()).filter(|c| !" 零余多".contains(*c)).collect();
+    if OF_INFANTS.contains(&text.as_str()) {
+        return Some(0);
+    }
+    let (mut rest, mut years) = (text.as_str(), None);
+    while !rest.is_empty() && rest != "半" {
+        let (count, behind) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
+        let (unit, in_year) = UNITS.iter().find(|(unit, _)| behind.starts_with(unit))?;
+        years = years.or(Some(count.parse::<u32>().ok()? / in_year));
+        rest = &behind[unit.len()..];
+    }
+    u16::try_from(years?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        index::number::{Class, classify},
+        linkage::tests::{HOME, check},
+    };
+
+    const HERS: &str = "220171198203150243";
+
+    #[test]
+    fn ages_and_what_is_none() {
+        let ages = ["3天", "12小时", "1月零5天", "３个月", "2周", "3D", "新生儿", "18个月", "1岁3个月", "2岁半", "5周岁"];
+        assert_eq!(ages.map(years), [0, 0, 0, 0, 0, 0, 0, 1, 1, 2, 5].map(Some));
+        assert_eq!(["", "3", "天", "半", "3月5日", "05-8月", "不详"].map(years), [None; 7]);
+    }
+
+    /// The age said nothing, and the baby had her name, number, home and telephone.
+    #[test]
+    fn a_child_with_an_age_is_not_its_mother() {
+        let of = |number, born| ["邝雨", number, born, "女", HOME, "14005802577"];
+        for age in ["3天", "2月", "1岁3个月", "5岁", "新生儿"] {
+            check(&[of(HERS, "1982-03-15"), of(HERS, age)], &["0", "1"]);
+            assert_eq!(classify(HERS, Some(age), Some("邝雨")).1, Class::Odd, "{age}");
+        }
+        check(&[of(HERS, "1982-03-15"), of("", "3天")], &["0", "1"]);
+        check(&[of(HERS, "1982-03-15"), of(HERS, "44岁")], &["0", "0"]);
+    }
+
+    #[test]
+    fn an_age_of_some_years_ago_leaves_a_child_its_own_number() {
+        let born = PartialDate::in_year(u16::try_from(clock::today().year()).unwrap() - 9);
+        assert_eq!([year_of_child("3天", Some(born)), year_of_child("5岁", Some(born)), year_of_child("5岁", None)], [None; 3]);
+    }
+}

@@ -1,0 +1,204 @@
+//! Data subject access report: the data that the hub holds about a citizen, its sources, the agreements that allow sharing
+//! it, and who received it when.
+//!
+//! Asset verifications are not included, because the ledger files them under their request and not under a person.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::StewardshipService;
+use crate::index::{
+    household::{self, Household},
+    manual::no_person,
+    person::{Person, SourceRecord, shown},
+};
+use db::Error;
+use errors::Fault;
+use ledger::{
+    Kind, holders,
+    line::{self, LedgerRow},
+};
+use model::{china::text::mask_field, event::PersonKey};
+
+/// The report of everything that the hub holds about one person. Personal values are masked unless the caller asked for plain
+/// text.
+#[derive(Debug, Serialize)]
+pub struct CitizenReport {
+    pub person_key: PersonKey,
+    /// Retired person keys that were merged into this one.
+    pub former_keys: Vec<PersonKey>,
+    /// The golden record: the best known value of each field, with the system that supplied it.
+    pub golden: BTreeMap<String, Value>,
+    pub numbers: Vec<Number>,
+    /// The source records that are linked to this person.
+    pub records: Vec<Record>,
+    pub households: Vec<Household>,
+    /// Persons that a reviewer marked as different from this one.
+    pub told_apart: Vec<PersonKey>,
+    /// IDs of the open review tasks about this person.
+    pub open_reviews: Vec<String>,
+    /// The sharing agreements under which this person's data was routed to receivers.
+    pub agreements: Vec<Agreement>,
+    /// Deliveries of this person's data, oldest first.
+    pub deliveries: Vec<Delivery>,
+}
+
+/// An ID number that the person holds.
+#[derive(Debug, Serialize)]
+pub struct Number {
+    pub number: String,
+    pub class: String,
+    pub since: i64,
+}
+
+/// A source system's record of the person.
+#[derive(Debug, Serialize)]
+pub struct Record {
+    /// The record ID that `identity split` accepts.
+    pub id: String,
+    pub system: String,
+    pub reference: String,
+    /// The evidence that linked the record to this person.
+    pub evidence: Value,
+    pub since: i64,
+    pub remarks: Vec<String>,
+    pub says: BTreeMap<&'static str, String>,
+    /// The versions of the record's attributes, oldest first.
+    pub history: Vec<RecordVersion>,
+}
+
+/// One version of a source record's attributes, with the time from which it applied.
+#[derive(Debug, Serialize)]
+pub struct RecordVersion {
+    pub at: i64,
+    pub says: BTreeMap<&'static str, String>,
+}
+
+/// A sharing agreement under which the person's data was routed to a receiver.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Agreement {
+    pub receiver: String,
+    pub agreement: String,
+    pub purpose: String,
+    pub datasets: BTreeSet<String>,
+    pub records: usize,
+}
+
+/// A delivery that has a receipt, or an attempt that was never confirmed.
+#[derive(Debug, Serialize)]
+pub struct Delivery {
+    pub at: i64,
+    pub receiver: String,
+    pub purpose: String,
+    pub system: String,
+    pub dataset: String,
+    pub event_id: String,
+    pub delivery_id: String,
+    /// Reference to the ledger row that proves the delivery.
+    pub proof: String,
+    /// The delivery told the receiver to discard a record.
+    pub withdrawal: bool,
+    /// No receipt arrived, so the receiver may or may not have the data.
+    pub unconfirmed: bool,
+}
+
+impl StewardshipService {
+    /// Loads the report for a citizen, by a current or a retired person key.
+    ///
+    /// # Errors
+    /// The person is unknown, or the database failed.
+    pub async fn citizen(&self, key: &PersonKey, plain: bool) -> Result<CitizenReport, Fault> {
+        let person = self.index.person(key).await.map_err(|error| error.fault())?;
+        let person = person.ok_or_else(|| no_person(key))?;
+        let households = household::of_person(&self.store, &person.key).await.map_err(|error| error.fault())?;
+        let mut citizen = build_report(person, households, plain);
+        self.fill_disclosures(&mut citizen).await.map_err(|error| error.fault())?;
+        Ok(citizen)
+    }
+
+    /// Fills in agreements and deliveries, from the ledger.
+    async fn fill_disclosures(&self, citizen: &mut CitizenReport) -> Result<(), Error> {
+        let keys = citizen.former_keys.iter().chain([&citizen.person_key]).map(PersonKey::as_str);
+        let mut lines: Vec<LedgerRow> = line::of_persons(&self.store, keys).await?.into_iter().map(|(_, line)| line).collect();
+        let told = Box::pin(holders::withdrawals(&self.store, &lines)).await?;
+        let by_routers: BTreeSet<String> = told.iter().map(LedgerRow::proof).collect();
+        let withdraws = |line: &&LedgerRow| line.is(Kind::Received) && line.body_json()["withdraws"].is_string();
+        let by_disputes: BTreeSet<String> = lines.iter().filter(withdraws).map(|line| line.event_id.clone()).collect();
+        lines.extend(told);
+        lines.sort_by(|one, other| (one.at, &one.chain, one.seq).cmp(&(other.at, &other.chain, other.seq)));
+        // A ledger entry that names the person under two keys counts once.
+        lines.dedup();
+        let delivery = |line: &LedgerRow| line.body_json()["delivery"].to_string();
+        let mut listed: BTreeSet<String> = lines.iter().filter(|line| line.is(Kind::Delivered)).map(delivery).collect();
+        let mut agreements: BTreeMap<(String, String, String), (BTreeSet<String>, usize)> = BTreeMap::new();
+        for line in lines {
+            let (body, proof) = (line.body_json(), line.proof());
+            let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+            // List an unconfirmed delivery once, and only if it has no receipt.
+            let unconfirmed = line.is(Kind::Parked) && body["unconfirmed"] == true && listed.insert(delivery(&line));
+            if line.is(Kind::Delivered) || unconfirmed {
+                citizen.deliveries.push(Delivery {
+                    unconfirmed,
+                    withdrawal: by_routers.contains(&proof) || by_disputes.contains(&line.event_id),
+                    at: line.at,
+                    receiver: text(&body["subscription"]),
+                    purpose: text(&body["purpose"]),
+                    system: line.system,
+                    dataset: line.dataset,
+                    event_id: line.event_id,
+                    delivery_id: text(&body["delivery"]),
+                    proof,
+                });
+            } else if line.is(Kind::Received) {
+                for to in body["to"].as_array().into_iter().flatten() {
+                    let slot = agreements.entry((text(&to[0]), text(&to[1]), text(&to[2]))).or_default();
+                    slot.0.insert(line.dataset.clone());
+                    slot.1 += 1;
+                }
+            }
+        }
+        let agreement =
+            |((receiver, agreement, purpose), (datasets, records))| Agreement { receiver, agreement, purpose, datasets, records };
+        citizen.agreements = agreements.into_iter().map(agreement).collect();
+        Ok(())
+    }
+}
+
+fn build_report(person: Person, households: Vec<Household>, plain: bool) -> CitizenReport {
+    let show = |field: &str, text: &str| if plain { text.to_owned() } else { mask_field(field, text) };
+    let golden = person.golden.0.iter();
+    let golden = golden
+        .map(|(field, word)| (field.clone(), json!({"value": show(field, &word.value), "system": word.system, "at": word.at})));
+    CitizenReport {
+        golden: golden.collect(),
+        numbers: person
+            .numbers
+            .iter()
+            .map(|(text, class, since)| Number { number: show("id_number", text), class: class.clone(), since: *since })
+            .collect(),
+        records: person.records.iter().map(|filed| record(filed, plain)).collect(),
+        former_keys: person.former_keys.into_iter().map(|(key, _)| key).collect(),
+        person_key: person.key,
+        households,
+        told_apart: person.told_apart,
+        open_reviews: person.open_reviews,
+        agreements: Vec::new(),
+        deliveries: Vec::new(),
+    }
+}
+
+/// Converts a stored source record for display. Values are masked unless `plain` is set.
+pub fn record(filed: &SourceRecord, plain: bool) -> Record {
+    Record {
+        id: filed.id.get(..16).unwrap_or(&filed.id).to_owned(),
+        system: filed.system.clone(),
+        reference: filed.reference.clone(),
+        evidence: serde_json::from_str(&filed.evidence).unwrap_or_default(),
+        since: filed.linked_at,
+        remarks: filed.remarks.split(' ').filter(|word| !word.is_empty()).map(str::to_owned).collect(),
+        says: shown(&filed.said, plain),
+        history: filed.history.iter().map(|(at, said)| RecordVersion { at: *at, says: shown(said, plain) }).collect(),
+    }
+}

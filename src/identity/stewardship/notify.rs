@@ -1,0 +1,243 @@
+//! Outbox publisher that notifies receivers when a person key they were sent is merged or split.
+//!
+//! An outbox event becomes one delivery for each receiver that is entitled to person keys and was sent a record of the
+//! person. The delivery carries the purpose of that record. Publishing is at-least-once: IDs are derived from the event, so
+//! deliveries that are published again after a crash are recognised as duplicates.
+
+mod again;
+mod holders;
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use serde_json::{Value, json};
+use time::OffsetDateTime;
+use tokio_util::sync::CancellationToken;
+
+pub use again::again;
+
+use super::SYSTEM;
+use crate::index::{
+    IdentityKeys,
+    reassign::late,
+    store_index::{IdentityEvent, OUTBOX},
+};
+use bus::{
+    Bus, Confirm, Message,
+    send::{self, Ordered, Rounds},
+};
+use db::{Arg, Error, Row, Store, Tx};
+use holders::{KeyHolders, Receivers, SentEvents, old_key};
+use ledger::{
+    Entry, Kind,
+    chain::Chain,
+    internal_events::{self, InternalEvent},
+};
+use model::{
+    clock,
+    event::{ContentHash, DeliveryId, Event, EventId, PartitionKey, SubscriptionId},
+};
+use settings::keys::Keys;
+
+/// The `dataschema` of a merge or split.
+pub const SCHEMA: &str = "person-key/v1";
+/// Maximum number of outbox events read in one pass.
+const MAX_EVENTS_PER_PASS: i64 = 1_000;
+const PAUSE: Duration = Duration::from_secs(1);
+
+const MARK_PUBLISHED: &str = "UPDATE identity_event SET published = 1 FROM {rows} \
+     WHERE identity_event.id = value ->> 0 AND COALESCE(published = 0, FALSE)";
+
+/// Polls the outbox and publishes notifications until cancelled. `entitled` is called for each pass, because another process
+/// may have newer agreements.
+pub async fn run<F>(bus: Arc<dyn Bus>, store: Store, keys: Keys, entitled: impl Fn() -> F, cancel: CancellationToken)
+where
+    F: Future<Output = Result<Vec<SubscriptionId>, Error>>,
+{
+    while !cancel.is_cancelled() {
+        let go = async {
+            if !pending(&store).await? {
+                return Ok(0);
+            }
+            let subscriptions = entitled().await?;
+            publish_pending(bus.as_ref(), &store, &keys, &subscriptions).await
+        };
+        match Box::pin(go).await {
+            Ok(0) => {}
+            Ok(told) => tracing::info!(deliveries = told, "receivers are told of changed person keys"),
+            Err(error) => tracing::warn!(%error, "changes of person keys could not be told yet"),
+        }
+        clock::pause(PAUSE, &cancel).await;
+    }
+}
+
+/// Returns whether any notification is waiting to be published.
+///
+/// # Errors
+/// The database failed.
+pub async fn pending(store: &Store) -> Result<bool, Error> {
+    let sql = "SELECT id FROM identity_event WHERE published = 0 UNION ALL SELECT id FROM identity_late LIMIT 1";
+    Ok(!store.read(sql, &[]).await?.is_empty())
+}
+
+/// Publishes the oldest outbox events, only to the given subscriptions. Returns the number of deliveries.
+///
+/// # Errors
+/// The database or the bus failed, or another router published the events first. Events that were not marked as published are
+/// retried.
+pub async fn publish_pending(
+    bus: &dyn Bus,
+    store: &Store,
+    keys: &Keys,
+    subscriptions: &[SubscriptionId],
+) -> Result<usize, Error> {
+    // A failure to reassign one person's late records must not block the notifications about all other persons.
+    let followed = late::follow(store, &IdentityKeys::of(keys)).await;
+    let (outbox, needless) = due(store).await?;
+    if outbox.is_empty() && needless.is_empty() {
+        return followed.map(|()| 0);
+    }
+    let mut chain = Chain::open(store, "person-index", Arc::clone(&keys.ledger)).await?;
+    let mut holders = KeyHolders::of(store, &outbox).await?;
+    let mut told = Vec::new();
+    for event in outbox {
+        let receivers = holders.receivers_to_notify(&event, subscriptions);
+        told.push((event, receivers));
+    }
+    let batch = deliveries(bus, &told, &holders);
+    // A returned message means that the queue is gone and has no receiver. Any other failure is retried.
+    if !send::try_once(bus, batch, &[Confirm::Stored, Confirm::Returned]).await.is_empty() {
+        return Err(Error::Unreachable("the bus has not confirmed the deliveries".to_owned()));
+    }
+    mark_published(store, &mut chain, &told, &needless).await?;
+    followed.map(|()| told.iter().map(|(_, receivers)| receivers.len()).sum())
+}
+
+/// Builds the delivery messages in publishing order.
+///
+/// A receiver's next message about a key is sent only after the previous one is confirmed. Otherwise a broker could reject a
+/// merge and store the split that undoes it. All messages share one ordering key, because all are retried if one fails.
+fn deliveries(bus: &dyn Bus, told: &[(IdentityEvent, Receivers)], holders: &KeyHolders) -> Vec<Ordered> {
+    let (mut rounds, mut batch) = (Rounds::on(bus, told.len()), Vec::new());
+    for (event, receivers) in told {
+        for (name, sent) in receivers {
+            let keys = [(name, &event.person_key), (name, &event.other_key)];
+            batch.push(rounds.ordered(message(event, name, sent, holders), SYSTEM, keys));
+        }
+    }
+    batch
+}
+
+/// Returns the events to publish, and the IDs of late-record notes that need no event because their merge is published in
+/// this pass.
+async fn due(store: &Store) -> Result<(Vec<IdentityEvent>, Vec<String>), Error> {
+    let mut late = store.read(late::MERGES, &[Arg::Int(MAX_EVENTS_PER_PASS)]).await?;
+    let mut outbox: Vec<IdentityEvent> =
+        store.read(OUTBOX, &[Arg::Int(MAX_EVENTS_PER_PASS)]).await?.iter().map(IdentityEvent::of).collect();
+    if !late.is_empty() {
+        // Another router may have published a merge between the two queries. Read the notes again, or its note would look
+        // like another event to publish.
+        let still = store.read(late::MERGES, &[Arg::Int(MAX_EVENTS_PER_PASS)]).await?;
+        let still: BTreeSet<&str> = still.iter().map(|row| row.str(0)).collect();
+        late.retain(|row| still.contains(row.str(0)));
+    }
+    let known_until = outbox.get(MAX_EVENTS_PER_PASS as usize - 1).map_or(i64::MAX, |last| last.at - 1);
+    let first: BTreeSet<&str> = outbox.iter().map(|event| event.id.as_str()).collect();
+    let (needless, again): (Vec<&Row>, Vec<&Row>) = late.iter().partition(|row| first.contains(row.str(6)));
+    let needless = needless.iter().map(|row| row.text(0)).collect();
+    outbox.extend(again.into_iter().map(IdentityEvent::of).filter(|event| event.at <= known_until));
+    outbox.sort_by_key(|event| event.at);
+    Ok((outbox, needless))
+}
+
+fn moment(at: i64) -> OffsetDateTime {
+    clock::in_china(OffsetDateTime::from_unix_timestamp_nanos(i128::from(at) * 1_000_000).unwrap_or(OffsetDateTime::UNIX_EPOCH))
+}
+
+/// Builds the notification payload for one receiver. For a split, it lists only the events that this receiver was sent.
+fn record(event: &IdentityEvent, sent: &SentEvents, holders: &KeyHolders) -> Value {
+    match event.kind.as_str() {
+        "person.split" => {
+            let events: Vec<&String> = sent.events.keys().filter(|id| holders.moved_by_split(event, id)).collect();
+            json!({"person_key": event.person_key, "split_key": event.other_key, "events": events})
+        }
+        _ => json!({"person_key": event.person_key, "retired_key": event.other_key}),
+    }
+}
+
+fn message(event: &IdentityEvent, receiver: &str, sent: &SentEvents, holders: &KeyHolders) -> Message {
+    let subscription = SubscriptionId::new(receiver);
+    let word = key_change_event(event, record(event, sent, holders));
+    let delivery = DeliveryId::derive(&word.occurrence, &subscription);
+    let moved = sent.events.iter().filter(|(id, _)| event.kind == "person.split" && holders.moved_by_split(event, id));
+    let copy = Event {
+        uniqueid: true,
+        splitids: moved.flat_map(|(_, delivered)| delivered).cloned().collect(),
+        purpose: Some(sent.purpose.clone()),
+        deliveryid: Some(delivery.clone()),
+        subscription: Some(subscription.clone()),
+        ..word
+    };
+    Message::delivery(&subscription, &delivery, &copy)
+}
+
+/// Wraps a merge or split in an event of the person index. The event's IDs are the same for every receiver.
+fn key_change_event(event: &IdentityEvent, record: Value) -> Event {
+    let id = EventId::derive(&SYSTEM.into(), "person", &event.id, &ContentHash::of(&Value::Null), event.at);
+    Event {
+        kind: event.kind.clone(),
+        subject: old_key(event).to_owned(),
+        time: clock::rfc3339(moment(event.at)),
+        dataschema: SCHEMA.to_owned(),
+        sequence: event.at,
+        partitionkey: PartitionKey::new(event.person_key.as_str()),
+        bookdate: clock::iso_date(moment(event.at).date()),
+        ..Event::new(SYSTEM, id, "person", record)
+    }
+}
+
+/// Marks the outbox events as published and updates the reconciliation counts and the ledger, in one transaction.
+async fn mark_published(
+    store: &Store,
+    chain: &mut Chain,
+    told: &[(IdentityEvent, Receivers)],
+    needless: &[String],
+) -> Result<(), Error> {
+    let mut tx = store.begin().await?;
+    let ids = [Arg::rows(told.iter().map(|(event, _)| &event.id))];
+    if tx.execute(MARK_PUBLISHED, &ids).await? + tx.execute(late::TOLD, &ids).await? < told.len() as u64 {
+        return Err(Error::Taken("another router was quicker".to_owned()));
+    }
+    tx.execute(late::TOLD, &[Arg::rows(needless)]).await?;
+    count(&mut tx, told).await?;
+    let entries: Vec<Entry> = told.iter().filter(|(_, receivers)| !receivers.is_empty()).map(entry).collect();
+    chain.append(&mut tx, &entries).await?;
+    tx.commit().await?;
+    chain.committed();
+    Ok(())
+}
+
+async fn count(tx: &mut Tx, told: &[(IdentityEvent, Receivers)]) -> Result<(), Error> {
+    let heard: Vec<(Event, &Receivers, &IdentityEvent)> = told
+        .iter()
+        .filter(|(_, receivers)| !receivers.is_empty())
+        .map(|(event, receivers)| (key_change_event(event, Value::Null), receivers, event))
+        .collect();
+    // A notified receiver now has the new key too, and must be notified when that key changes.
+    let told: Vec<InternalEvent<'_>> = heard
+        .iter()
+        .map(|(word, receivers, event)| InternalEvent {
+            event: word,
+            receivers: receivers.keys().map(String::as_str).collect(),
+            persons: vec![event.person_key.as_str(), event.other_key.as_str()],
+        })
+        .collect();
+    internal_events::count(tx, &told).await
+}
+
+fn entry((event, receivers): &(IdentityEvent, Receivers)) -> Entry {
+    let to: Vec<Value> = receivers.iter().map(|(name, sent)| json!([name, sent.agreement, sent.purpose])).collect();
+    let word = key_change_event(event, Value::Null);
+    let persons = [&event.person_key, &event.other_key];
+    let body = json!({"occurrence": word.occurrence, "to": to, "persons": persons, "change": event.kind});
+    Entry::of(Kind::Received, &word, body)
+}

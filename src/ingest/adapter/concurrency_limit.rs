@@ -1,0 +1,93 @@
+//! Limits how many polled systems process a batch at the same time.
+//!
+//! Thirty systems on their first load would each hold a batch. With more batches than CPU cores, the extra ones only wait and
+//! use memory.
+
+use std::{pin::pin, sync::Arc, time::Duration};
+
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::backpressure::Backpressure;
+use settings::resources;
+
+/// Maximum number of cores counted for the limit. This many map more rows than a few routers can consume.
+const MAX_CORES: usize = 4;
+
+/// How long a source may hold a permit while it waits for a read to return.
+const MAX_READ_HOLD: Duration = Duration::from_millis(250);
+
+/// The concurrency limit for reading, mapping and publishing batches, with the batch size and the backpressure state.
+#[derive(Clone)]
+pub struct BatchLimiter {
+    turns: Arc<Semaphore>,
+    /// Maximum rows per read.
+    pub(super) rows: usize,
+    pub(super) pace: Backpressure,
+}
+
+/// A permit to process one batch, released on drop. The semaphore is never closed, so acquiring always yields `Some`.
+pub(super) type BatchPermit<'a> = Option<SemaphorePermit<'a>>;
+
+impl Default for BatchLimiter {
+    fn default() -> Self {
+        Self::with_batch_size(2_048)
+    }
+}
+
+impl BatchLimiter {
+    /// Creates the limiter. The read size is the router's `batch` size, clamped to the range that sources read efficiently.
+    pub fn with_batch_size(batch: usize) -> Self {
+        let turns = Semaphore::new(1 + resources::cores(MAX_CORES));
+        Self { turns: Arc::new(turns), rows: batch.clamp(256, 8_192), pace: Backpressure::default() }
+    }
+
+    pub(super) async fn acquire(&self) -> BatchPermit<'_> {
+        self.turns.acquire().await.ok()
+    }
+
+    /// Acquires a permit and then runs the read, so that no batch waits in memory. A read slower than [`MAX_READ_HOLD`] gives up
+    /// the permit and returns without it.
+    pub(super) async fn read_with_permit<T>(&self, reading: impl Future<Output = T>) -> (T, BatchPermit<'_>) {
+        let (mut reading, turn) = (pin!(reading), self.acquire().await);
+        if let Ok(read) = tokio::time::timeout(MAX_READ_HOLD, &mut reading).await {
+            return (read, turn);
+        }
+        drop(turn);
+        (reading.await, None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use futures_util::FutureExt;
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    fn one() -> BatchLimiter {
+        BatchLimiter { turns: Arc::new(Semaphore::new(1)), ..BatchLimiter::default() }
+    }
+
+    #[tokio::test]
+    async fn nothing_is_read_before_its_turn() {
+        let (hands, began) = (one(), AtomicBool::new(false));
+        let other = hands.acquire().await;
+        let mut read = pin!(hands.read_with_permit(async { began.store(true, Ordering::Relaxed) }));
+        assert!((&mut read).now_or_never().is_none() && !began.load(Ordering::Relaxed));
+        drop(other);
+        let ((), turn) = read.await;
+        assert!(turn.is_some() && began.load(Ordering::Relaxed));
+    }
+
+    #[tokio::test]
+    async fn a_source_that_does_not_answer_keeps_nobody_waiting() {
+        let (hands, (answer, answered)) = (one(), oneshot::channel());
+        // It answers only after the other one has had its turn.
+        let other = async { answer.send(hands.acquire().await.is_some()) };
+        let both = async { tokio::join!(biased; hands.read_with_permit(answered), other) };
+        let ((read, turn), _) = tokio::time::timeout(Duration::from_secs(30), both).await.unwrap();
+        assert!(read.unwrap() && turn.is_none());
+    }
+}

@@ -1,0 +1,265 @@
+//! Ingests batches of rows: maps them, publishes them to the bus, and only then commits the source position.
+//!
+//! Delivery is at-least-once. After a crash between the publisher confirm and the commit, the batch is published again with
+//! the same ids and occurrences, and the router deduplicates it.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+use time::OffsetDateTime;
+use tokio_util::sync::CancellationToken;
+
+pub use super::concurrency_limit::BatchLimiter;
+use super::{
+    event::EventMaker,
+    lift::{Lifts, Place, Read},
+    publish::{publish_records, to_ordered_message, to_ordered_messages},
+    row_dead_letters,
+    source_status::ObservedColumns,
+    spec::{AdapterSpec, FileNameCache, SourceKind},
+};
+use bus::{
+    Bus,
+    send::{Ordered, Rounds},
+};
+use control::ControlView;
+use db::{Error, Store};
+use dead_letters::{DeadLetter, State};
+use errors::Fault;
+use ledger::chain::Chain;
+use mapping::{MapRuntime, Row};
+use model::{china::keyed_hash::KeyedHash, clock, event::Event};
+use settings::keys::Keys;
+use sources::{BadRow, Batch, NO_ROWS, Position, load::book};
+use telemetry::{
+    export::{self, SpanTiming},
+    record,
+    stage::{Stage, StageSpan},
+    trace::{self, Trace},
+};
+
+mod commit;
+
+pub(crate) use commit::{count_new_occurrences, has_overlapping_object, insert_new_occurrences, rejection_entry};
+
+/// The connections, keys and limits shared by all source objects of all adapters.
+#[derive(Clone)]
+pub struct AdapterContext {
+    pub bus: Arc<dyn Bus>,
+    pub store: Store,
+    pub keys: Keys,
+    pub cancel: CancellationToken,
+    /// Runtime commands from operators, such as pause and poll now.
+    pub orders: ControlView,
+    pub hands: BatchLimiter,
+}
+
+/// Maps and publishes the rows of one system, and records its position, reconciliation counts and ledger entries.
+pub struct Ingestor {
+    pub(super) spec: Arc<AdapterSpec>,
+    pub(super) maker: EventMaker,
+    hash: KeyedHash,
+    runtime: MapRuntime,
+    pub(super) chain: Chain,
+    pub(super) shared: AdapterContext,
+    /// The timing of the read that produced the next batch, for tracing.
+    pub(super) reading: Option<SpanTiming>,
+    pub(super) columns: ObservedColumns,
+}
+
+/// A batch after mapping: its events, bus messages and dead letters.
+#[derive(Default)]
+struct MappedBatch {
+    /// The reconciliation day of the whole batch. It is fixed at mapping time, because the bus may be unavailable past
+    /// midnight.
+    bookdate: String,
+    trace: Trace,
+    /// The events without their records, which are only kept in `messages`.
+    events: Vec<Event>,
+    /// The row index and output index of each event.
+    places: Vec<Place>,
+    messages: Vec<Ordered>,
+    rounds: Rounds,
+    letters: Vec<DeadLetter>,
+    /// The row indexes of the first entries of `letters`, which are the rows that the mapping script rejected.
+    refused: Vec<usize>,
+    /// Keys of a full load or a delta.
+    notes: book::Notes,
+}
+
+impl MappedBatch {
+    /// Adds an event, serializes it at once and drops its record. A JSON tree takes several times the memory of its bytes,
+    /// and the next record can reuse the freed memory while it is still in the CPU cache.
+    fn add(&mut self, place: Place, mut event: Event) {
+        self.trace.stamp(&mut event);
+        self.messages.push(to_ordered_message(&event, &mut self.rounds));
+        event.data.record = Value::Null;
+        self.events.push(event);
+        self.places.push(place);
+    }
+
+    /// Assigns ordering keys to the events and dead letters in row order, and returns the keys of the events.
+    ///
+    /// When a dead letter is replayed, only this key shows which of two versions with the same timestamp is later. The router
+    /// may receive the other version before or after the dead letter is stored.
+    fn assign_order_keys(&mut self) -> Vec<i64> {
+        let first = dead_letters::next_ordinal();
+        let turn = |row: usize| first.saturating_add(i64::try_from(row).unwrap_or_default());
+        for (letter, row) in self.letters.iter_mut().zip(&self.refused) {
+            letter.place = Some(turn(*row));
+        }
+        self.places.iter().map(|(row, _)| turn(*row)).collect()
+    }
+
+    fn records(&self) -> Vec<(Place, &Event)> {
+        self.places.iter().copied().zip(&self.events).collect()
+    }
+}
+
+impl Ingestor {
+    /// Creates the ingestor and opens its ledger chain. `writer` names the chain, of which there is one per source object.
+    pub async fn new(spec: Arc<AdapterSpec>, writer: &str, shared: AdapterContext) -> Result<Self, Error> {
+        let chain =
+            Chain::open(&shared.store, &format!("adapter.{}.{writer}", spec.slug), Arc::clone(&shared.keys.ledger)).await?;
+        let hash = KeyedHash::new(&shared.keys.hmac);
+        let runtime = MapRuntime::new(&hash, clock::now());
+        let maker = EventMaker::from_keys(spec.slug.clone(), &shared.keys);
+        Ok(Self { maker, hash, runtime, chain, spec, shared, reading: None, columns: ObservedColumns::default() })
+    }
+
+    /// Maps and publishes a batch. Once the bus has confirmed all of it, commits the position and the counts. Returns `false`
+    /// if cancelled before that.
+    ///
+    /// `from` is the object and the position from which the batch was read. It is `None` for pushed rows.
+    pub async fn ingest_batch(&mut self, batch: &Batch, from: Option<(&str, &Position)>) -> Result<bool, Error> {
+        let read = self.reading.take().unwrap_or_else(SpanTiming::begin);
+        let map = SpanTiming::begin();
+        let mut mapped = self.map_with_sequence_overrides(batch).await?;
+        let map = map.end();
+        self.record_metrics(batch, &mapped);
+        self.columns.observe_rows(&batch.rows);
+        // Only warn. The element may be a summary, and a dead letter would block the full load of an empty file.
+        if let (SourceKind::File, Some((object, _))) = (self.spec.kind, from)
+            && batch.seem_renamed > 0
+        {
+            let (system, files) = (&self.spec.slug, batch.seem_renamed);
+            tracing::warn!(%system, object, code = %NO_ROWS, files, "a file has no rows, but an element of another name looks like one");
+        }
+        let publish = SpanTiming::begin();
+        if !self.send(std::mem::take(&mut mapped.messages)).await? {
+            return Ok(false);
+        }
+        export::mapped(&self.spec.slug, batch.rows.len(), &mapped.events, read, map, publish.end());
+        let result = self.commit(&mut mapped, batch, from).await;
+        match result {
+            Ok(()) => self.chain.committed(),
+            Err(_) => {
+                self.columns = ObservedColumns::default();
+                self.chain.reload(&self.shared.store).await?;
+            }
+        }
+        result.map(|()| true)
+    }
+
+    /// Publishes events that were not mapped from a row. Returns `false` if cancelled first.
+    pub(super) async fn publish(&self, mut events: Vec<Event>) -> Result<bool, Error> {
+        trace::stamp(&mut events);
+        let messages = to_ordered_messages(self.shared.bus.as_ref(), &events);
+        self.send(messages).await
+    }
+
+    async fn send(&self, messages: Vec<Ordered>) -> Result<bool, Error> {
+        let records = messages.len();
+        let AdapterContext { bus, store, keys, cancel, .. } = &self.shared;
+        let sent = publish_records(bus.as_ref(), store, keys, messages, cancel).await?;
+        if sent {
+            record::records_published(&self.spec.slug, records);
+        }
+        Ok(sent)
+    }
+
+    fn record_metrics(&self, batch: &Batch, mapped: &MappedBatch) {
+        record::rows_read(&self.spec.slug, batch.rows.len() + batch.bad.len());
+        record::rows_refused(&self.spec.slug, Stage::Map, mapped.letters.len() - batch.bad.len());
+        record::rows_refused(&self.spec.slug, Stage::Decode, batch.bad.len());
+        record::rows_passed_over(&self.spec.slug, batch.passed_over);
+    }
+
+    async fn map_with_sequence_overrides(&mut self, batch: &Batch) -> Result<MappedBatch, Error> {
+        let (spec, hash, store, now) = (Arc::clone(&self.spec), self.hash.clone(), self.shared.store.clone(), clock::now());
+        let read = Read { spec: &spec, hash: &hash, batch, now };
+        let step = || StageSpan::new(Stage::Map).system(&spec.slug).records(batch.rows.len());
+        read.lifted(&store, |lifts| step().scope(|| self.map(batch, now, lifts)), MappedBatch::records).await
+    }
+
+    fn map(&mut self, batch: &Batch, now: OffsetDateTime, lifts: &Lifts) -> MappedBatch {
+        let bookdate = clock::iso_date(now.date());
+        let rounds = Rounds::on(self.shared.bus.as_ref(), batch.rows.len());
+        let mut mapped = MappedBatch { bookdate: bookdate.clone(), rounds, ..MappedBatch::default() };
+        self.runtime.set_clock(now);
+        let mut name = FileNameCache::default();
+        for (number, row) in batch.rows.iter().enumerate() {
+            let outputs = lifts.map(&self.spec, &self.maker, &mut self.runtime, &mut name, number, row);
+            if batch.load.is_some() {
+                let key = self.spec.object(&row.object).map_or(&[][..], |object| &object.key);
+                match &outputs {
+                    Ok((outputs, _)) => mapped.notes.mapped(&self.hash, key, row, outputs),
+                    Err(faults) => mapped.notes.rejected(&self.hash, key, &row.data, faults),
+                }
+            }
+            match outputs {
+                Ok((outputs, before)) => {
+                    for output in outputs {
+                        let (index, mut event) = (output.index, self.maker.make(output, row, &bookdate));
+                        if let Some(id) = before.id(index) {
+                            event.occurrence = self.maker.occurrence(id, row, index);
+                        }
+                        mapped.add((number, index), event);
+                    }
+                }
+                Err(faults) => {
+                    mapped.letters.push(self.mapping_dead_letter(row, faults, now, &bookdate));
+                    mapped.refused.push(number);
+                }
+            }
+        }
+        mapped.letters.extend(batch.bad.iter().map(|bad| self.decode_dead_letter(bad, &bookdate)));
+        mapped
+    }
+
+    /// Builds the dead letter for a row that the mapping script rejected at time `now`. A file row is retried by reading the
+    /// file again. Any other row is retried from the body of this dead letter.
+    pub(super) fn mapping_dead_letter(&self, row: &Row, faults: Vec<Fault>, now: OffsetDateTime, bookdate: &str) -> DeadLetter {
+        let bad = BadRow { object: row.object.clone(), origin: row.origin.clone(), faults, raw: String::new() };
+        let body = match self.spec.object(&row.object) {
+            Some(object) if self.spec.kind != SourceKind::File => {
+                let then = object.mapper.reads_clock().then(|| clock::millis_of(now));
+                row_dead_letters::dead_letter_body(row, object.mapper.used_header_values(row), then)
+            }
+            _ => row.data.to_string().into_bytes(),
+        };
+        DeadLetter { body, stage: "map".to_owned(), ..self.decode_dead_letter(&bad, bookdate) }
+    }
+
+    /// Builds the dead letter for a row that could not be decoded. Its id is derived from the row's origin, so reading the
+    /// row again creates no duplicate.
+    pub(super) fn decode_dead_letter(&self, bad: &BadRow, bookdate: &str) -> DeadLetter {
+        let place = row_dead_letters::dead_letter_id(&self.spec.slug, &bad.object, &bad.origin);
+        DeadLetter {
+            id: place.clone(),
+            state: State::Rejected,
+            stage: "decode".to_owned(),
+            subscription: String::new(),
+            partition_key: place.clone(),
+            event_id: place.clone(),
+            occurrence: place,
+            system: self.spec.slug.as_str().to_owned(),
+            bookdate: bookdate.to_owned(),
+            dataset: bad.object.clone(),
+            division: String::new(),
+            faults: bad.faults.clone(),
+            body: bad.raw.clone().into_bytes(),
+            place: None,
+        }
+    }
+}

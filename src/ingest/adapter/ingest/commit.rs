@@ -1,0 +1,151 @@
+//! The transaction that follows a published batch: stores its position, full-load keys, dead letters, counts and ledger
+//! entries.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use super::{Ingestor, MappedBatch};
+use crate::{
+    row_dead_letters,
+    spec::{AdapterSpec, ObjectSpec, SourceKind},
+};
+use db::{Arg, Error, Tx};
+use dead_letters::DeadLetter;
+use ledger::{Entry, Kind, source_counts};
+use mapping::Row;
+use model::{
+    clock,
+    event::{Event, System},
+};
+use sources::{Batch, Position, load::book};
+
+impl Ingestor {
+    pub(super) async fn commit(
+        &mut self,
+        mapped: &mut MappedBatch,
+        batch: &Batch,
+        from: Option<(&str, &Position)>,
+    ) -> Result<(), Error> {
+        let mut tx = self.shared.store.begin().await?;
+        if let Some((object, before)) = from {
+            save_position(&mut tx, &self.spec.slug, object, (before, &batch.next)).await?;
+        }
+        if let (Some(load), Some((object, _))) = (&batch.load, from) {
+            let book = book::Book { system: &self.spec.slug, object, load, keys: &self.shared.keys };
+            book.note(&mut tx, &mapped.notes, batch.bad.len()).await?;
+        }
+        // Rows can repeat in three cases: a push is retried after a lost response, a polled page has too many rows to
+        // remember, or a parent is read again for a child change that it already included.
+        let is_touched = |object| self.spec.object(object).is_some_and(|object| object.options.contains_key("touch"));
+        let repeats = from.is_none_or(|(object, _)| is_touched(object))
+            || matches!(self.spec.kind, SourceKind::HttpPull | SourceKind::Soap);
+        let records = if repeats {
+            let turns = mapped.assign_order_keys();
+            let records: Vec<(&Event, i64)> = mapped.events.iter().zip(turns).collect();
+            insert_new_occurrences(&mut tx, &records).await?.len()
+        } else if from.is_some_and(|(object, _)| has_overlapping_object(&self.spec, object)) {
+            count_new_occurrences(&mut tx, &mapped.events).await?
+        } else {
+            count_occurrences(&mapped.events)
+        };
+        // A rejected row that is read again from the same origin has the same dead letter, and counts once.
+        let refused_rows = dead_letters::file(&mut tx, &self.shared.keys, &mapped.letters).await?.new;
+        self.count(&mut tx, &mapped.bookdate, records, refused_rows).await?;
+        self.columns.persist(&mut tx, &self.spec.slug).await?;
+        let mut entries: Vec<Entry> = mapped.letters.iter().map(rejection_entry).collect();
+        if let Some((_, before)) = from
+            && self.spec.kind == SourceKind::File
+            && (before.0["digest"] != batch.next.0["digest"] || before.0["stage"] != "open")
+        {
+            entries.extend(self.close_file_dead_letters(&mut tx, batch).await?);
+        }
+        self.chain.append(&mut tx, &entries).await?;
+        tx.commit().await
+    }
+
+    /// Closes the file-level dead letters of the files in this batch. A file that was rejected whole may be readable after an
+    /// adapter change.
+    async fn close_file_dead_letters(&self, tx: &mut Tx, batch: &Batch) -> Result<Vec<Entry>, Error> {
+        let mut firsts: Vec<&Row> = batch.rows.iter().collect();
+        firsts.dedup_by(|one, other| row_dead_letters::file_origin(&one.origin) == row_dead_letters::file_origin(&other.origin));
+        let letters = |row: &Row| {
+            row_dead_letters::file_level_origins(&row.origin)
+                .into_iter()
+                .map(|whole| row_dead_letters::dead_letter_id(&self.spec.slug, &row.object, &whole))
+                .collect::<Vec<_>>()
+        };
+        let ids: BTreeSet<String> = firsts.into_iter().flat_map(letters).collect();
+        row_dead_letters::close(tx, &self.spec.slug, ids.iter().map(String::as_str), "the file is read now").await
+    }
+
+    pub(crate) async fn count(&self, tx: &mut Tx, bookdate: &str, records: usize, refused: usize) -> Result<(), Error> {
+        let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+        source_counts::add(tx, self.spec.slug.as_str(), bookdate, (number(records), number(refused))).await
+    }
+}
+
+/// Builds the ledger entry for a rejected row.
+pub(crate) fn rejection_entry(letter: &DeadLetter) -> Entry {
+    let codes: Vec<String> = letter.faults.iter().map(|fault| fault.code.to_string()).collect();
+    Entry {
+        kind: Kind::Rejected,
+        event_id: letter.event_id.clone(),
+        system: letter.system.clone(),
+        bookdate: letter.bookdate.clone(),
+        dataset: letter.dataset.clone(),
+        body: json!({ "occurrence": letter.occurrence, "stage": letter.stage, "codes": codes }),
+    }
+}
+
+/// Counts the distinct occurrences, which are the unit of reconciliation. One source row may yield the same record twice.
+fn count_occurrences(events: &[Event]) -> usize {
+    events.iter().map(|event| &event.occurrence).collect::<std::collections::HashSet<_>>().len()
+}
+
+/// Returns whether another file object has the same `files` and a common dataset, and so may produce the same occurrence.
+///
+/// An occurrence depends on the file content and the row, not on the object or sheet. Objects with their own `files`, such as
+/// a full file and its deltas, avoid the cost of recording every occurrence.
+pub(crate) fn has_overlapping_object(spec: &AdapterSpec, object: &str) -> bool {
+    let Some(own) = spec.object(object).filter(|_| spec.kind == SourceKind::File) else { return false };
+    let is_twin = |other: &ObjectSpec| {
+        let shares = other.datasets.iter().any(|dataset| own.datasets.contains(dataset));
+        other.name != own.name && shares && other.options.get("files") == own.options.get("files")
+    };
+    spec.objects.iter().any(is_twin)
+}
+
+/// Records the events' occurrences and returns how many were not yet counted by another object. They get no ordering key,
+/// because the order of the files decides which version is later.
+pub(crate) async fn count_new_occurrences(tx: &mut Tx, events: &[Event]) -> Result<usize, Error> {
+    let now = clock::millis();
+    let records: Vec<(&Event, i64)> = events.iter().map(|event| (event, now)).collect();
+    Ok(insert_new_occurrences(tx, &records).await?.len())
+}
+
+/// Records the occurrences with their ordering keys, and returns the ones that were not counted before. The keys are on the
+/// same scale as those of dead letters.
+///
+/// The rows are kept permanently, like `arrival`. A page or push may repeat at any time, and counting it twice would show as
+/// a gap in reconciliation.
+pub(crate) async fn insert_new_occurrences(tx: &mut Tx, records: &[(&Event, i64)]) -> Result<Vec<String>, Error> {
+    let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE true \
+               ON CONFLICT DO NOTHING RETURNING occurrence";
+    let rows = Arg::rows(records.iter().map(|(event, turn)| (&event.occurrence, *turn)));
+    let fresh = tx.read(sql, &[rows]).await?;
+    Ok(fresh.iter().map(|row| row.text(0)).collect())
+}
+
+/// Advances the position with a compare-and-swap against `before`. This fails if another reader, such as a previous process
+/// that is still running, has moved it. The records would otherwise be counted twice.
+async fn save_position(tx: &mut Tx, system: &System, object: &str, (before, next): (&Position, &Position)) -> Result<(), Error> {
+    let args = [system.as_str().into(), object.into(), (&next.0).into(), clock::millis().into(), (&before.0).into()];
+    let sql = "INSERT INTO position (system, object, position, updated_at) VALUES ($1, $2, $3, $4) \
+               ON CONFLICT (system, object) DO UPDATE SET position = excluded.position, updated_at = excluded.updated_at \
+               WHERE position.position = $5";
+    if tx.execute(sql, &args).await? == 0 {
+        return Err(Error::Taken(format!("the position of `{object}` was moved by another reader")));
+    }
+    Ok(())
+}

@@ -1,0 +1,147 @@
+//! Receives pushed records, and acknowledges them only after they are on the bus and counted for reconciliation.
+//!
+//! Requests that arrive while a batch is in flight are queued and then committed as a group, with one publish and one
+//! transaction. This handles bursts, such as 900 townships reporting a flood in the same hour.
+
+use std::{
+    collections::BTreeMap,
+    panic::AssertUnwindSafe,
+    sync::{Arc, Mutex, PoisonError, Weak},
+};
+
+use async_trait::async_trait;
+use futures_util::FutureExt;
+use tokio::{
+    sync::{mpsc, oneshot},
+    task::JoinSet,
+};
+
+use super::{
+    ingest::{AdapterContext, Ingestor},
+    spec::AdapterSpec,
+};
+use control::{ControlView, PauseTarget};
+use db::Error;
+use errors::{Code, Fault};
+use model::event::System;
+use sources::{
+    Batch,
+    http_push::{Accepted, Intake, IntakeError},
+};
+
+/// A pushed record could not be made durable; the sender is asked to send it again.
+pub const NOT_TAKEN: Code = Code::new(2201);
+
+/// Maximum number of requests per system in one group commit. Memory is limited at the HTTP endpoint.
+const MAX_GROUP_SIZE: usize = 256;
+
+/// Accepts pushed batches for all push systems, with one queue per system.
+pub struct PushIntake {
+    systems: BTreeMap<System, mpsc::Sender<QueuedPush>>,
+    orders: ControlView,
+}
+
+/// A queued push request. It holds only a weak reference to its rows, so they are freed when the request ends. Otherwise
+/// every retry of a sender would accumulate here during an outage.
+struct QueuedPush {
+    batch: Weak<Mutex<Batch>>,
+    answer: oneshot::Sender<Result<(), String>>,
+}
+
+impl QueuedPush {
+    fn take(self) -> Option<PendingPush> {
+        let batch = self.batch.upgrade()?;
+        let batch = std::mem::take(&mut *batch.lock().unwrap_or_else(PoisonError::into_inner));
+        Some(PendingPush { batch, answer: self.answer })
+    }
+}
+
+/// A dequeued push request whose sender is waiting for the response.
+struct PendingPush {
+    batch: Batch,
+    answer: oneshot::Sender<Result<(), String>>,
+}
+
+/// The reason why a group of push requests was not accepted.
+struct PushFailure {
+    reason: String,
+    /// Whether a single request may be the cause. If so, each is retried separately.
+    of_one: bool,
+}
+
+impl PushIntake {
+    /// Starts one task per system. A task ends after its last response once the intake is dropped. A sender that disconnects
+    /// cancels its request, but not a batch that is published and not yet counted.
+    pub async fn start(specs: &[Arc<AdapterSpec>], shared: &AdapterContext, tasks: &mut JoinSet<()>) -> Result<Self, Error> {
+        let mut systems = BTreeMap::new();
+        for spec in specs {
+            let hand_over = Ingestor::new(Arc::clone(spec), "push", shared.clone()).await?;
+            let (sender, receiver) = mpsc::channel(MAX_GROUP_SIZE);
+            tasks.spawn(serve(hand_over, receiver));
+            systems.insert(spec.slug.clone(), sender);
+        }
+        Ok(Self { systems, orders: shared.orders.clone() })
+    }
+}
+
+#[async_trait]
+impl Intake for PushIntake {
+    async fn accept(&self, system: &System, batch: Batch) -> Result<Accepted, IntakeError> {
+        let unavailable = |text: &str| IntakeError::Unavailable(Fault::new(NOT_TAKEN, text).hint("send it again after a pause"));
+        if self.orders.is_paused(PauseTarget::Adapter, system.as_str()) {
+            return Err(unavailable("the system is paused"));
+        }
+        let Some(queue) = self.systems.get(system) else { return Err(unavailable("the system is not served here")) };
+        let rows = batch.rows.len();
+        let (answer, answered) = oneshot::channel();
+        let batch = Arc::new(Mutex::new(batch));
+        queue.send(QueuedPush { batch: Arc::downgrade(&batch), answer }).await.map_err(|_| unavailable("the hub is stopping"))?;
+        match answered.await {
+            Ok(Ok(())) => Ok(Accepted { rows }),
+            Ok(Err(reason)) => Err(unavailable(&reason)),
+            Err(_) => Err(unavailable("taking the delivery ended early")),
+        }
+    }
+}
+
+async fn serve(mut hand_over: Ingestor, mut queue: mpsc::Receiver<QueuedPush>) {
+    let mut queued = Vec::new();
+    while queue.recv_many(&mut queued, MAX_GROUP_SIZE).await > 0 {
+        let waiting: Vec<PendingPush> = queued.drain(..).filter_map(QueuedPush::take).collect();
+        if !waiting.is_empty() {
+            take(&mut hand_over, waiting).await;
+        }
+    }
+}
+
+/// Ingests the requests as one batch and responds to each. If one of them may have caused a failure, retries them separately.
+async fn take(hand_over: &mut Ingestor, mut waiting: Vec<PendingPush>) {
+    let sizes: Vec<usize> = waiting.iter().map(|one| one.batch.rows.len()).collect();
+    let rows = waiting.iter_mut().flat_map(|one| one.batch.rows.drain(..)).collect();
+    let bad = waiting.iter().flat_map(|one| one.batch.bad.iter().cloned()).collect();
+    let mut together = Batch { rows, bad, ..Batch::default() };
+    match try_ingest(hand_over, &together).await {
+        Err(PushFailure { of_one: true, .. }) if waiting.len() > 1 => {
+            for (one, size) in waiting.into_iter().zip(sizes) {
+                let alone = Batch { rows: together.rows.drain(..size).collect(), bad: one.batch.bad.clone(), ..Batch::default() };
+                answer(one, &try_ingest(hand_over, &alone).await);
+            }
+        }
+        done => waiting.into_iter().for_each(|one| answer(one, &done)),
+    }
+}
+
+/// Sends the result to a waiting request. A sender that has disconnected will retry, and the retry is deduplicated.
+fn answer(waiting: PendingPush, done: &Result<(), PushFailure>) {
+    let _ = waiting.answer.send(done.as_ref().copied().map_err(|not| not.reason.clone()));
+}
+
+async fn try_ingest(hand_over: &mut Ingestor, batch: &Batch) -> Result<(), PushFailure> {
+    let not = |reason: &str, of_one| Err(PushFailure { reason: reason.to_owned(), of_one });
+    match AssertUnwindSafe(hand_over.ingest_batch(batch, None)).catch_unwind().await {
+        Ok(Ok(true)) => Ok(()),
+        Ok(Ok(false)) => not("the hub is stopping", false),
+        Ok(Err(error)) => not(&error.to_string(), !matches!(error, Error::Unreachable(_))),
+        Err(_) => not("taking the delivery ended early", true),
+    }
+}

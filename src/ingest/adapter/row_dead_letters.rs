@@ -1,0 +1,113 @@
+//! Dead letters for source rows: their ids and bodies, and closing them once the row is read successfully.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value, json};
+
+use db::{Error, Tx};
+use dead_letters::replayed::{self, CloseReason, ClosedDeadLetter};
+use ledger::{Entry, Kind, source_counts};
+use mapping::Row;
+use model::event::{Occurrence, System};
+
+/// The origin prefix of a row replayed from its dead letter. The dead letter's id follows.
+pub const DEAD_LETTER_ORIGIN_PREFIX: &str = "letter/";
+
+/// The member of a dead letter's body that holds the mapping context (header and clock).
+const CONTEXT_MEMBER: &str = "civilhub.beside";
+
+/// Serializes a row as a dead letter body that can be replayed. It includes the header values that the mapping script reads
+/// and, if the script reads the clock, the time in Unix milliseconds.
+pub(crate) fn dead_letter_body(row: &Row, header: Map<String, Value>, clock: Option<i64>) -> Vec<u8> {
+    let mut beside = Map::new();
+    if !header.is_empty() {
+        beside.insert("header".to_owned(), Value::Object(header));
+    }
+    beside.extend(clock.map(|clock| ("clock".to_owned(), Value::from(clock))));
+    let mut body = Value::clone(&row.data);
+    if let Some(members) = body.as_object_mut().filter(|_| !beside.is_empty()) {
+        members.insert(CONTEXT_MEMBER.to_owned(), Value::Object(beside));
+    }
+    body.to_string().into_bytes()
+}
+
+/// Removes the mapping context from a dead letter body, leaving the row. Returns the header and the clock.
+pub(crate) fn take_mapping_context(body: &mut Value) -> (Option<Value>, Option<i64>) {
+    let beside = body.as_object_mut().and_then(|members| members.remove(CONTEXT_MEMBER)).unwrap_or_default();
+    (beside.get("header").cloned(), beside.get("clock").and_then(Value::as_i64))
+}
+
+/// Returns the dead letter id for a row. It is derived from the row's origin, so reading the row again creates no duplicate.
+pub fn dead_letter_id(system: &System, object: &str, origin: &str) -> String {
+    match origin.strip_prefix(DEAD_LETTER_ORIGIN_PREFIX) {
+        Some(id) => id.to_owned(),
+        None => Occurrence::derive(&system.as_str().into(), &format!("{object}/{origin}")).as_str().to_owned(),
+    }
+}
+
+/// Returns the part of an origin that identifies the file or archive member.
+pub fn file_origin(origin: &str) -> &str {
+    origin.split('#').next().unwrap_or_default()
+}
+
+/// Returns the origins of file-level dead letters that cover this row: one for the file and, in an archive, one for the
+/// member.
+pub fn file_level_origins(origin: &str) -> Vec<String> {
+    let part = file_origin(origin);
+    let file = part.split('/').next().unwrap_or_default();
+    let mut wholes = vec![format!("{file}#0")];
+    if part != file {
+        wholes.push(format!("{part}#0"));
+    }
+    wholes
+}
+
+/// Returns the origins that this row had in earlier deliveries of the same file content. See `State::turn` in the file
+/// source.
+pub fn earlier_origins(origin: &str) -> Vec<String> {
+    let Some((digest, rest)) = origin.split_once('~') else { return Vec::new() };
+    let (turn, place) = rest.split_at(rest.find(['#', '/']).unwrap_or(rest.len()));
+    let turns = 0..turn.parse::<u32>().unwrap_or_default();
+    turns.map(|turn| if turn == 0 { format!("{digest}{place}") } else { format!("{digest}~{turn}{place}") }).collect()
+}
+
+/// Closes the dead letters of rows that are now valid, and subtracts them from the count of rejected rows. Returns the ledger
+/// entries to append.
+pub async fn close(tx: &mut Tx, system: &System, ids: impl Iterator<Item = &str>, why: &str) -> Result<Vec<Entry>, Error> {
+    let ids: Vec<&str> = ids.collect();
+    let closed = replayed::close(tx, &ids, CloseReason::Mended(why)).await?;
+    let mut days: BTreeMap<String, i64> = BTreeMap::new();
+    for letter in &closed {
+        *days.entry(letter.bookdate.clone()).or_default() += 1;
+    }
+    for (day, rows) in days {
+        source_counts::add(tx, system.as_str(), &day, (0, -rows)).await?;
+    }
+    let entry = |letter: ClosedDeadLetter| Entry {
+        kind: Kind::Replayed,
+        body: json!({ "occurrence": letter.id, "stage": letter.stage, "reason": why }),
+        event_id: letter.id,
+        system: system.as_str().to_owned(),
+        bookdate: letter.bookdate,
+        dataset: letter.dataset,
+    };
+    Ok(closed.into_iter().map(entry).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_letter_is_known_by_the_place_of_its_row() {
+        let system = System::from("funeral");
+        let id = dead_letter_id(&system, "HH", "0123#7");
+        assert_eq!(id, dead_letter_id(&system, "HH", "0123#7"));
+        assert_ne!(id, dead_letter_id(&system, "HH", "0123#8"));
+        assert_eq!(dead_letter_id(&system, "HH", &format!("{DEAD_LETTER_ORIGIN_PREFIX}{id}")), id);
+        assert_eq!(file_level_origins("0123#7"), ["0123#0"]);
+        assert_eq!(file_level_origins("0123/2#7"), ["0123#0", "0123/2#0"]);
+        assert_eq!(earlier_origins("0123~2/4#7"), ["0123/4#7", "0123~1/4#7"]);
+        assert!(earlier_origins("0123#7").is_empty());
+    }
+}

@@ -1,0 +1,251 @@
+//! The `[counter]` table of an adapter: declares that a number in the file names increases within a day, so that a late file
+//! cannot overwrite a newer one.
+//!
+//! A record's timestamp becomes the start of its day plus the file number in milliseconds. Loads, rereads and receivers treat
+//! it like any other timestamp, and it depends only on the file name.
+
+use super::{
+    AdapterSpec, ObjectSpec, SourceKind,
+    reader::{Table, TomlReader},
+};
+use errors::{Code, Fault};
+use mapping::{Mapped, Row};
+use model::clock;
+use sources::COUNTED_FROM;
+
+/// The `[counter]` table is invalid.
+const COUNTER_INVALID: Code = Code::new(3025);
+/// A row cannot be ordered by `[counter]`.
+const NOT_COUNTED: Code = Code::new(3026);
+
+const DAY: &str = "{day}";
+const NUMBER: &str = "{number}";
+
+/// The parsed `[counter]` table: how a system numbers its files within a day.
+#[derive(Debug, Clone)]
+pub(super) struct FileCounter {
+    /// The start of the counter, in Unix milliseconds. Earlier records are left unchanged. They are stored without file
+    /// numbers, so rereading any file of such a day with its number would overwrite the later files.
+    from: i64,
+    names: Vec<NamePattern>,
+}
+
+/// A cache of the day and number parsed from the previous row's file name, so that each name is parsed once.
+#[derive(Debug, Default)]
+pub struct FileNameCache {
+    file: String,
+    place: Option<(i64, i64)>,
+}
+
+/// A file name pattern, stored as the lowercase literals around `{day}` and `{number}`.
+#[derive(Debug, Clone)]
+struct NamePattern {
+    before: String,
+    behind_day: String,
+    /// The literal after the number, or `None` if the pattern has no number.
+    behind_number: Option<String>,
+}
+
+impl NamePattern {
+    /// Parses a pattern. Wildcards are rejected, because they could match a second sender whose numbers are unrelated.
+    fn parse(text: &str) -> Option<Self> {
+        let text = text.to_ascii_lowercase();
+        let (before, rest) = text.split_once(DAY)?;
+        let (behind_day, behind_number) = rest.split_once(NUMBER).map_or((rest, None), |(day, number)| (day, Some(number)));
+        let is_plain = |part: &&str| !part.contains(['{', '}', '*', '?', '/', '\\']);
+        [before, behind_day, behind_number.unwrap_or_default()].iter().all(is_plain).then(|| Self {
+            before: before.to_owned(),
+            behind_day: behind_day.to_owned(),
+            behind_number: behind_number.map(str::to_owned),
+        })
+    }
+
+    /// Returns the start of the file's day in Unix milliseconds and the file's number, if the name matches this pattern.
+    fn day_and_number(&self, file: &str) -> Option<(i64, i64)> {
+        let (day, rest) = file.strip_prefix(self.before.as_str())?.split_at_checked(8)?;
+        let day = clock::beginning_of(&format!("{}-{}-{}", day.get(..4)?, day.get(4..6)?, day.get(6..)?))?;
+        let rest = rest.strip_prefix(self.behind_day.as_str())?;
+        let Some(end) = &self.behind_number else { return rest.is_empty().then_some((day, 0)) };
+        let number = i64::from(rest.strip_suffix(end.as_str())?.parse::<u32>().ok()?);
+        (number < clock::DAY_MS).then_some((day, number))
+    }
+}
+
+impl FileCounter {
+    /// Passes the counter's first day to the object's source, which from that day on need not warn about files out of order.
+    pub(super) fn configure_object(&self, object: &mut ObjectSpec) {
+        object.options.insert(COUNTED_FROM.to_owned(), clock::day_of(self.from).replace('-', "").into());
+    }
+
+    /// Returns the start of the file's day and the file's number, if the name matches any pattern.
+    fn day_and_number(&self, file: &str) -> Option<(i64, i64)> {
+        // An archive member takes the number of its archive.
+        let file = file.split('/').next().unwrap_or_default().to_ascii_lowercase();
+        self.names.iter().find_map(|name| name.day_and_number(&file))
+    }
+
+    fn apply_timestamps(
+        &self,
+        place: Option<(i64, i64)>,
+        row: &Row,
+        mut outputs: Vec<Mapped>,
+    ) -> Result<Vec<Mapped>, Vec<Fault>> {
+        let refused = |message: &str, expected: &str, hint: &str| {
+            vec![Fault::new(NOT_COUNTED, message).in_file(row.file.as_str()).at_row(row.number).expected(expected).hint(hint)]
+        };
+        // Also check outputs with an earlier time or their own small `sequence`, because nothing else warns about a late file
+        // on such a day.
+        let is_due = place.is_some_and(|(day, _)| day >= self.from);
+        for output in outputs.iter_mut().filter(|output| is_due || output.sequence >= self.from) {
+            let Some((day, number)) = place else {
+                let hint = "if the same sender has numbered it, add the name and read the file again";
+                return Err(refused("the name of the file does not count", "one of the `names` of `[counter]`", hint));
+            };
+            if output.sequence != day || !output.is_ordered_by_time() {
+                let expected = "the beginning of the day in the name as `occurred_at`, and no `sequence`";
+                let hint = "take the day from `%file` and read the file again";
+                return Err(refused("the record is not dated by the day of its file", expected, hint));
+            }
+            output.sequence = day + number;
+            output.occurred_at = clock::rfc3339(clock::second_of(day) + time::Duration::milliseconds(number));
+        }
+        Ok(outputs)
+    }
+}
+
+/// Parses and validates the optional `[counter]` table.
+pub(super) fn read(reader: &mut TomlReader<'_>, root: &Table<'_>, kind: Option<SourceKind>) -> Option<FileCounter> {
+    let table = reader.optional_table(root, "counter")?;
+    reader.reject_unknown_keys(&table, &["names", "from"]);
+    let (texts, day) = (reader.list(&table, "names"), reader.text(&table, "from"));
+    let mut wrong = |key: &str, message: &str, expected: &str| {
+        reader.add_error_at(&table, key, COUNTER_INVALID, message.to_owned(), expected);
+    };
+    if kind.is_some_and(|kind| kind != SourceKind::File) {
+        wrong("names", "only files have names that count", "no `[counter]`, or a source of the kind `file`");
+    }
+    let from = day.as_deref().and_then(clock::beginning_of);
+    if day.is_some() && from.is_none() {
+        wrong("from", "`from` is no day", "`yyyy-mm-dd`, a day of which no hub has read a file yet");
+    }
+    let names: Option<Vec<NamePattern>> = texts?.iter().map(String::as_str).map(NamePattern::parse).collect();
+    let names = names.filter(|names| names.iter().any(|name| name.behind_number.is_some()));
+    if names.is_none() {
+        let expected = "whole names without `*` and `?`, each with `{day}`, at least one with `{number}` behind it";
+        wrong("names", "`names` does not say where day and number stand", expected);
+    }
+    Some(FileCounter { from: from?, names: names? })
+}
+
+impl AdapterSpec {
+    /// Applies the `[counter]` timestamps to the outputs of a row.
+    ///
+    /// # Errors
+    /// The file name matches no pattern, or an output is not dated on the day in the name. Without a number the record would
+    /// count as older than every numbered file of that day, and would never be delivered.
+    pub fn apply_counter(&self, last: &mut FileNameCache, row: &Row, outputs: Vec<Mapped>) -> Result<Vec<Mapped>, Vec<Fault>> {
+        let Some(counter) = &self.counter else { return Ok(outputs) };
+        if last.file != row.file {
+            *last = FileNameCache { file: row.file.clone(), place: counter.day_and_number(&row.file) };
+        }
+        counter.apply_timestamps(last.place, row, outputs)
+    }
+
+    /// Like [`Self::apply_counter`], for a golden sample whose name is the object name followed by a numbered file name. Other
+    /// samples are left unchanged.
+    pub(crate) fn apply_counter_to_sample(&self, row: &Row, outputs: Vec<Mapped>) -> Result<Vec<Mapped>, Vec<Fault>> {
+        let Some(counter) = &self.counter else { return Ok(outputs) };
+        let Some(place) = row.file.split_once('.').and_then(|(_, name)| counter.day_and_number(name)) else { return Ok(outputs) };
+        counter.apply_timestamps(Some(place), row, outputs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use model::event::Op;
+
+    const TOML: &str = r#"system = { slug = "sample", name = "样例", owner = "nobody" }
+source = { kind = "file" }
+object = [{ name = "D", files = "*", format = "csv", key = ["id"], datasets = ["person"] }]
+
+[counter]
+names = ["D_{day}_{number}.csv", "d_{day}{number}.zip", "full_{day}.csv"]
+from = "2017-07-03"
+"#;
+
+    fn load(toml: &str) -> Result<AdapterSpec, Code> {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("sample");
+        std::fs::create_dir(&dir).unwrap();
+        std::fs::write(dir.join("adapter.toml"), toml).unwrap();
+        std::fs::write(dir.join("d.vrl"), ". = []\n").unwrap();
+        AdapterSpec::load(&dir).map_err(|faults| faults[0].code)
+    }
+
+    /// By how much a record of a day becomes later in a file.
+    fn later(spec: &AdapterSpec, last: &mut FileNameCache, file: &str, day: &str) -> Result<i64, Code> {
+        let (data, meta) = (json!({}).into(), json!({}).into());
+        let row = Row { object: "D".to_owned(), origin: "a#1".to_owned(), file: file.to_owned(), number: 1, data, meta };
+        let sequence = clock::beginning_of(day).unwrap();
+        let output = Mapped {
+            dataset: "person".into(),
+            version: 1,
+            op: Op::Upsert,
+            key: "1".to_owned(),
+            division: "220171000000".to_owned(),
+            occurred_at: clock::rfc3339_of(sequence),
+            sequence,
+            partition: None,
+            purpose: None,
+            authorization: None,
+            record: json!({}),
+            quality: Vec::new(),
+            index: 0,
+        };
+        let outputs = spec.apply_counter(last, &row, vec![output]).map_err(|faults| faults[0].code)?;
+        assert!(outputs[0].is_ordered_by_time() && outputs[0].occurred_at.starts_with(day), "{file}");
+        Ok(outputs[0].sequence - sequence)
+    }
+
+    /// `_1` and `_2` had one sequence, and the one that was read last held.
+    #[test]
+    fn a_record_is_as_new_as_its_file_counts() {
+        let (spec, mut last) = (load(TOML).unwrap(), FileNameCache::default());
+        for (file, day, expected) in [
+            ("d_20170703_001.csv", "2017-07-03", Ok(1)),
+            ("d_20170703_001.csv", "2017-07-03", Ok(1)),
+            ("D_20170703_10.CSV", "2017-07-03", Ok(10)),
+            ("d_2017070402.zip/a/d.csv", "2017-07-04", Ok(2)),
+            ("full_20170703.csv", "2017-07-03", Ok(0)),
+            // Before the switch.
+            ("d_20170702_2.csv", "2017-07-02", Ok(0)),
+            ("any.csv", "2017-07-02", Ok(0)),
+            // Another sender, a copy, a number that would reach the next day.
+            ("d_220102_20170703_1.csv", "2017-07-03", Err(NOT_COUNTED)),
+            ("d_20170703_1 (1).csv", "2017-07-03", Err(NOT_COUNTED)),
+            ("full_20170703.csv.csv", "2017-07-03", Err(NOT_COUNTED)),
+            ("d_20170703_86400000.csv", "2017-07-03", Err(NOT_COUNTED)),
+            ("d_二〇一七.csv", "2017-07-03", Err(NOT_COUNTED)),
+            // Its number would be held against those of another day.
+            ("d_20170704_1.csv", "2017-07-03", Err(NOT_COUNTED)),
+            ("d_20170703_1.csv", "2017-07-02", Err(NOT_COUNTED)),
+        ] {
+            assert_eq!(later(&spec, &mut last, file, day), expected, "{file}");
+        }
+        assert_eq!(spec.objects[0].options[COUNTED_FROM].as_str(), Some("20170703"));
+        let without = load(TOML.split("[counter]").next().unwrap()).unwrap();
+        assert_eq!(later(&without, &mut last, "d_20170703_2.csv", "2017-07-03"), Ok(0));
+    }
+
+    #[test]
+    fn a_counter_that_cannot_work_is_refused() {
+        for (right, wrong) in
+            [("\"file\"", "\"sql\""), ("2017-07-03", "tomorrow"), ("D_", "D_*_"), ("full_{day}", "full"), (NUMBER, "")]
+        {
+            assert_eq!(load(&TOML.replace(right, wrong)).err(), Some(COUNTER_INVALID), "{right}");
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Discovers and loads all adapters in a directory, in parallel.
+
+use std::{
+    collections::BTreeSet,
+    fs, io,
+    path::{Path, PathBuf},
+    sync::{
+        OnceLock,
+        atomic::{AtomicUsize, Ordering},
+    },
+    thread,
+};
+
+use super::{AdapterSpec, program::CompileMode, unreadable};
+use errors::Fault;
+use settings::resources;
+
+/// Stack size in bytes of the loader threads. It matches the main thread, because the VRL compiler is recursive.
+const STACK: usize = 8 << 20;
+/// Maximum number of adapters loaded in parallel.
+const CORES: usize = 4;
+
+/// The adapters that loaded, and the errors of those that did not.
+type LoadedAdapters = (Vec<AdapterSpec>, Vec<Fault>);
+
+/// Loads every folder below `dir` that has an `adapter.toml`, in the order of their names.
+pub fn load_all(dir: &Path) -> LoadedAdapters {
+    load_directory(dir, CompileMode::AtOnce)
+}
+
+/// Like [`load_all`], but does not compile the mapping scripts. For callers that only list adapters.
+pub fn list_all(dir: &Path) -> LoadedAdapters {
+    load_directory(dir, CompileMode::WhenNeeded)
+}
+
+/// Loads only the named systems. If no names are given or one fails to load, loads all adapters so that an error can list the
+/// available ones.
+pub fn load_named(dir: &Path, systems: &[String], when: CompileMode) -> LoadedAdapters {
+    let folders: Vec<PathBuf> = systems.iter().collect::<BTreeSet<_>>().into_iter().map(|name| dir.join(name)).collect();
+    let (specs, faults) = load_in_parallel(&folders, when);
+    if specs.is_empty() || !faults.is_empty() { load_directory(dir, when) } else { (specs, faults) }
+}
+
+/// Returns whether a folder contains an adapter. An unreadable folder counts too, so that loading it reports the reason.
+pub fn is_adapter(folder: &Path) -> bool {
+    let file = folder.join("adapter.toml");
+    let is_of_the_volume = folder.file_name().is_some_and(|name| name == "lost+found" || name.to_string_lossy().starts_with('.'));
+    if is_of_the_volume { file.exists() } else { !files::text_file::is_missing(&file) }
+}
+
+fn load_directory(dir: &Path, when: CompileMode) -> LoadedAdapters {
+    let listed = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+    let entries = match listed {
+        Ok(entries) => entries.into_iter().map(|entry| entry.path()),
+        Err(error) => return (Vec::new(), vec![unreadable(dir, &error)]),
+    };
+    let mut folders: Vec<PathBuf> = entries.filter(|path| is_adapter(path)).collect();
+    folders.sort();
+    load_in_parallel(&folders, when)
+}
+
+/// Loads the folders on several threads and returns the results in folder order.
+fn load_in_parallel(folders: &[PathBuf], when: CompileMode) -> LoadedAdapters {
+    let (loaded, next): (Vec<OnceLock<_>>, _) = (folders.iter().map(|_| OnceLock::new()).collect(), AtomicUsize::new(0));
+    let work = || {
+        let places = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        for place in places.take_while(|place| *place < folders.len()) {
+            loaded[place].get_or_init(|| AdapterSpec::read(&folders[place], when));
+        }
+    };
+    thread::scope(|scope| {
+        for _ in 1..resources::cores(CORES).min(folders.len()) {
+            // If spawning fails, the current thread does all the work.
+            let _ = thread::Builder::new().stack_size(STACK).spawn_scoped(scope, work);
+        }
+        work();
+    });
+    let (mut specs, mut faults) = (Vec::new(), Vec::new());
+    for one in loaded.into_iter().filter_map(OnceLock::into_inner) {
+        match one {
+            Ok(spec) => specs.push(spec),
+            Err(found) => faults.extend(found),
+        }
+    }
+    (specs, faults)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_folder_that_cannot_be_looked_into_is_a_fault() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("README.md"), "").unwrap();
+        for name in ["funeral", "lost+found", ".snapshot"] {
+            // It keeps out root too, which rights do not.
+            std::os::unix::fs::symlink(name, dir.path().join(name)).unwrap();
+        }
+        let (specs, faults) = list_all(dir.path());
+        assert_eq!((specs.len(), faults.len()), (0, 1));
+    }
+}

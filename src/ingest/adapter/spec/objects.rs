@@ -1,0 +1,116 @@
+//! Parses the `[[object]]` tables of `adapter.toml` and loads their mapping scripts.
+
+use std::{collections::BTreeSet, path::Path};
+
+use super::{
+    ObjectSpec, SPEC_PROGRAM_MISSING, SPEC_VALUE,
+    program::{CompileMode, MappingScript},
+    read_bounded,
+    reader::{self, TomlReader},
+    versions,
+};
+use mapping::MapContext;
+use sources::NAME_COUNTS;
+
+pub(super) fn objects(
+    reader: &mut TomlReader<'_>,
+    root: &reader::Table<'_>,
+    dir: &Path,
+    context: &MapContext,
+    when: CompileMode,
+) -> Vec<ObjectSpec> {
+    let mut objects: Vec<ObjectSpec> = Vec::new();
+    for table in reader.tables(root, "object") {
+        let Some(object) = object(reader, &table, dir, context, when) else { continue };
+        // Samples and programs are found by the name in lower case.
+        if objects.iter().any(|other| other.name.to_lowercase() == object.name.to_lowercase()) {
+            reader.add_error_at(
+                &table,
+                "name",
+                SPEC_VALUE,
+                format!("the object `{}` is there twice", object.name),
+                "names that differ in more than case",
+            );
+        }
+        objects.push(object);
+    }
+    objects
+}
+
+fn object(
+    reader: &mut TomlReader<'_>,
+    table: &reader::Table<'_>,
+    dir: &Path,
+    context: &MapContext,
+    when: CompileMode,
+) -> Option<ObjectSpec> {
+    let name = reader.text(table, "name");
+    let key = reader.list(table, "key");
+    let written = versions::read(reader, table);
+    let sequence = reader.optional_text(table, "sequence");
+    let program = reader.optional_text(table, "program");
+    let mut options = reader::to_plain_table(table);
+    options.retain(|name, _| !["name", "program", "key", "datasets", "sequence"].contains(&name));
+    let name = name?;
+    let file = program.unwrap_or_else(|| format!("{}.vrl", name.to_lowercase()));
+    if file.contains(['/', '\\']) {
+        reader.add_error_at(
+            table,
+            "program",
+            SPEC_VALUE,
+            format!("the program `{file}` is outside the folder"),
+            "the name of a file in the adapter's folder",
+        );
+        return None;
+    }
+    let program = dir.join(&file);
+    let (datasets, versions) = written.clone().unwrap_or_default();
+    let mapper = compile(reader, table, &program, MapContext { datasets, versions, ..context.clone() }, when);
+    let (datasets, versions) = written?;
+    let columns_of_others = BTreeSet::new();
+    Some(ObjectSpec { name, program, key: key?, datasets, versions, sequence, options, mapper: mapper?, columns_of_others })
+}
+
+fn compile(
+    reader: &mut TomlReader<'_>,
+    table: &reader::Table<'_>,
+    program: &Path,
+    context: MapContext,
+    when: CompileMode,
+) -> Option<MappingScript> {
+    if !program.exists() {
+        let field = if table.contains_key("program") { "program" } else { "name" };
+        let shown = program.display();
+        reader.add_error_at(
+            table,
+            field,
+            SPEC_PROGRAM_MISSING,
+            format!("the mapping program `{shown}` is missing"),
+            "a VRL program of that name, or the key `program`",
+        );
+        return None;
+    }
+    let compiled = read_bounded(program).and_then(|text| MappingScript::new(text, program.display().to_string(), context, when));
+    compiled.map_err(|faults| reader.add(faults)).ok()
+}
+
+/// Passes the ignored columns to the workbook decoder, so that it does not validate cells that are never read.
+pub(super) fn pass_ignored_columns(object: &mut ObjectSpec, ignore: &[(String, String)]) {
+    if object.options.get("format").and_then(toml::Value::as_str) == Some("xlsx") {
+        let columns: Vec<&str> = ignore.iter().filter_map(|(key, _)| ignored_field(key, &object.name)).collect();
+        object.options.insert("ignore".to_owned(), columns.into());
+    }
+}
+
+/// Marks the file name as significant if the script reads it. A script may take a date or county from the name, so the same
+/// content under another name is different data.
+pub(super) fn flag_file_name_use(object: &mut ObjectSpec) {
+    if object.options.contains_key("files") && object.mapper.reads_file_name() {
+        object.options.insert(NAME_COUNTS.to_owned(), true.into());
+    }
+}
+
+/// Returns the field named by a key of `[ignore]`, or `None` if the key has the `object:` prefix of another object.
+pub fn ignored_field<'a>(key: &'a str, object: &str) -> Option<&'a str> {
+    key.split_once(':').map_or(Some(key), |(of, rest)| (of.trim() == object).then_some(rest.trim()))
+}

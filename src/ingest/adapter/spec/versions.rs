@@ -1,0 +1,90 @@
+//! Parses and validates the schema versions that an object writes, as in `datasets = ["person/v2"]`. The default is
+//! version 1.
+
+use std::collections::BTreeMap;
+
+use errors::Fault;
+use model::{
+    event::Dataset,
+    schema::{
+        SchemaRegistry,
+        registry::{COMPATIBILITY_HINT, NO_SUCCESSOR, UNKNOWN_SCHEMA},
+    },
+};
+
+use super::{
+    AdapterSpec, ObjectSpec, SPEC_VALUE,
+    reader::{Table, TomlReader},
+};
+
+/// Parses an object's `datasets` into the dataset names and the versions above 1.
+pub(super) fn read(reader: &mut TomlReader<'_>, table: &Table<'_>) -> Option<(Vec<Dataset>, BTreeMap<Dataset, u32>)> {
+    let (mut datasets, mut versions) = (Vec::new(), BTreeMap::new());
+    for written in reader.list(table, "datasets")? {
+        let (name, version) = written.split_once('/').unwrap_or((written.as_str(), "v1"));
+        let dataset = Dataset::from(name);
+        match version.strip_prefix('v').and_then(|major| major.parse::<u32>().ok()) {
+            Some(major @ 1..) if *versions.entry(dataset.clone()).or_insert(major) == major => {}
+            _ => {
+                let expected = "one version of each dataset, such as `person` or `person/v2`";
+                reader.add_error_at(table, "datasets", SPEC_VALUE, format!("`{written}` has a wrong version"), expected);
+            }
+        }
+        datasets.push(dataset);
+    }
+    versions.retain(|_, major| *major > 1);
+    Some((datasets, versions))
+}
+
+impl ObjectSpec {
+    /// Returns the schema version in which this object writes a dataset.
+    pub fn version(&self, dataset: &Dataset) -> u32 {
+        self.versions.get(dataset).copied().unwrap_or(1)
+    }
+}
+
+/// Adds the known dataset that is most like `dataset`, or all known datasets if none is close.
+fn with_nearest(fault: Fault, dataset: &Dataset, registry: &SchemaRegistry) -> Fault {
+    if registry.latest(dataset).is_some() {
+        return fault.hint("`civilhub schema list` shows the known versions");
+    }
+    let known: Vec<&str> = registry.newest().map(|schema| schema.dataset.as_str()).collect();
+    fault.suggest_closest(dataset.as_str(), &known, &format!("write its schema, or use one of: {}", known.join(", ")))
+}
+
+impl AdapterSpec {
+    /// Returns an error for each dataset that an object writes in version 1 and that has no schema. The router would reject
+    /// all its records.
+    pub fn missing_schemas(&self, registry: &SchemaRegistry) -> Vec<Fault> {
+        let file = self.dir.join("adapter.toml").display().to_string();
+        let mut faults = Vec::new();
+        for object in &self.objects {
+            let is_missing = |dataset: &&Dataset| object.version(dataset) == 1 && registry.version(dataset, 1).is_none();
+            for dataset in object.datasets.iter().filter(is_missing) {
+                let fault = Fault::new(UNKNOWN_SCHEMA, format!("`{}` writes `{dataset}`, which has no schema", object.name));
+                faults.push(with_nearest(fault.in_file(file.as_str()), dataset, registry));
+            }
+        }
+        faults
+    }
+
+    /// Returns an error for each declared version above 1 that has no schema or is not a pure widening of version 1.
+    pub fn version_faults(&self, registry: &SchemaRegistry) -> Vec<Fault> {
+        let mut faults = Vec::new();
+        for object in &self.objects {
+            for (dataset, major) in &object.versions {
+                let writes = format!("`{}` writes `{dataset}/v{major}`", object.name);
+                let Some(schema) = registry.version(dataset, *major) else {
+                    let fault = Fault::new(UNKNOWN_SCHEMA, format!("{writes}, which has no schema"));
+                    faults.push(with_nearest(fault, dataset, registry));
+                    continue;
+                };
+                for why in registry.breaking_changes(schema) {
+                    faults.push(Fault::new(NO_SUCCESSOR, format!("{writes}, but {why}")).hint(COMPATIBILITY_HINT));
+                }
+            }
+        }
+        let file = self.dir.join("adapter.toml").display().to_string();
+        faults.into_iter().map(|fault| fault.in_file(file.as_str())).collect()
+    }
+}

@@ -1,0 +1,51 @@
+//! Verifies the trailer (control line) at the end of a CSV file: its row count and MD5 checksum.
+
+use std::io::{Read, SeekFrom};
+
+use md5::{Digest, Md5};
+
+use super::{Csv, TRAILER, record::Record};
+use crate::{Input, read_failed_error};
+use errors::Fault;
+
+impl Csv {
+    /// Compares the control line `EOF,count,md5` with the file: `count` data records, MD5 of every byte before the line.
+    pub(super) fn check_trailer(&self, line: Option<&Record>, count: u64, input: &mut dyn Input) -> Result<(), Vec<Fault>> {
+        let form = "`EOF,<number of data rows>,<MD5 of all bytes before this line>`";
+        let Some(line) = line else {
+            let hint = "the file may be cut off; ask the sender for it again";
+            return Err(vec![Fault::new(TRAILER, "the control line at the end is missing").expected(form).hint(hint)]);
+        };
+        let text = String::from_utf8_lossy(&line.bytes);
+        let parts: Vec<&str> = text.split([',', char::from(self.delimiter)]).map(str::trim).collect();
+        let place = |fault: Fault| fault.at_row(line.number);
+        let [_, said, digest] = parts[..] else {
+            return Err(vec![place(Fault::new(TRAILER, "the control line has the wrong form").expected(form))]);
+        };
+        let mut faults = Vec::new();
+        if said.parse() != Ok(count) {
+            let fault = Fault::new(TRAILER, format!("the file holds {count} data rows, its control line says otherwise"));
+            faults.push(place(fault.expected("the count of the control line")));
+        }
+        let real = md5_of(input, line.offset).map_err(|error| vec![read_failed_error(&error)])?;
+        if !digest.eq_ignore_ascii_case(&real) {
+            let fault = Fault::new(TRAILER, "the MD5 of the file is not that of its control line");
+            faults.push(place(fault.hint("the file was changed or cut after it was written; ask the sender for it again")));
+        }
+        if faults.is_empty() { Ok(()) } else { Err(faults) }
+    }
+}
+
+fn md5_of(input: &mut dyn Input, length: u64) -> std::io::Result<String> {
+    input.seek(SeekFrom::Start(0))?;
+    let mut hash = Md5::new();
+    let mut buffer = vec![0; 64 * 1024];
+    let mut rest = input.take(length);
+    loop {
+        let read = rest.read(&mut buffer)?;
+        if read == 0 {
+            return Ok(hex::encode(hash.finalize()));
+        }
+        hash.update(&buffer[..read]);
+    }
+}

@@ -1,0 +1,39 @@
+//! Checks the header of a file against the columns that its mapping program reads.
+
+use serde::Deserialize;
+
+use super::csv::header::{MAX_HEADER_ERRORS, is_name};
+use errors::{Code, Fault, nearest};
+
+/// The hint for a column that the mapping script reads and the source lacks.
+pub const MISSING_COLUMN_HINT: &str =
+    "restore the column or correct the mapping program; test a column that is optional with `exists(.NAME)`";
+
+/// The columns that a file must have. Each item lists alternatives, of which one is enough.
+#[derive(Debug, Clone, Default, Deserialize)]
+pub struct RequiredColumns(Vec<Vec<String>>);
+
+impl RequiredColumns {
+    /// Checks that `header` has all required columns.
+    ///
+    /// # Errors
+    /// Returns an error with this `code` for each missing column.
+    pub fn check<'a>(&self, code: Code, header: impl IntoIterator<Item = &'a str>) -> Result<(), Vec<Fault>> {
+        let header: Vec<&str> = header.into_iter().collect();
+        let is_present = |alternatives: &&Vec<String>| alternatives.iter().any(|name| header.contains(&name.as_str()));
+        // A first line with none of the columns may be a person's row, and must not be quoted.
+        let may_quote = self.0.iter().any(|alternatives| is_present(&alternatives));
+        let fault = |alternatives: &Vec<String>| {
+            let message = format!("the file has no column `{}`, which the mapping program reads", alternatives.join("` or `"));
+            let column = alternatives.first().cloned().unwrap_or_default();
+            let similar = nearest(&column, header.iter().filter(|name| may_quote && is_name(name)));
+            let hint = similar.map_or_else(
+                || MISSING_COLUMN_HINT.to_owned(),
+                |similar| format!("did you mean `{similar}`? {MISSING_COLUMN_HINT}"),
+            );
+            Fault::new(code, message).at_column(column).hint(hint)
+        };
+        let faults: Vec<Fault> = self.0.iter().filter(|names| !is_present(names)).take(MAX_HEADER_ERRORS).map(fault).collect();
+        if faults.is_empty() { Ok(()) } else { Err(faults) }
+    }
+}

@@ -1,0 +1,176 @@
+//! Finds the header of a sheet: the first row with all of the adapter's columns, possibly combined with the two rows above
+//! it.
+
+use calamine::{Cell, DataRef};
+
+use super::{HEADER, WorkbookOptions};
+use crate::{
+    csv::{self, header::is_name},
+    options,
+};
+use errors::Fault;
+use model::china::text::nfkc;
+
+/// Number of rows searched for the header. Titles and the author's name may precede it.
+const TITLE_ROWS: u32 = 30;
+
+/// The indexes and names of a header's columns, from left to right.
+pub type HeaderColumns = Vec<(u32, String)>;
+type Line = [(u32, String)];
+
+/// The state of the search for a sheet's header row.
+#[derive(Default)]
+pub struct HeaderSearch {
+    /// The strings in the two previous rows, the upper one first.
+    above: [HeaderColumns; 2],
+    /// The names in the most header-like row so far, for the error message.
+    near: Vec<String>,
+}
+
+impl HeaderSearch {
+    /// Examines a row, and returns the columns if it is the header.
+    ///
+    /// # Errors
+    /// The header names a column twice.
+    pub fn try_row(
+        &mut self,
+        plan: &WorkbookOptions,
+        number: u32,
+        cells: &[Cell<DataRef<'_>>],
+    ) -> Result<Option<HeaderColumns>, Fault> {
+        if number >= TITLE_ROWS {
+            return Ok(None);
+        }
+        let own = candidate_names(plan, cells);
+        let [upper, middle] = std::mem::take(&mut self.above);
+        let both = fill_from_above(&middle, &own);
+        let ways = [
+            has_all(plan, &own).then(|| both.clone()),
+            Some(qualify_duplicates(&middle, &own)),
+            combine_lines(&upper, &middle, &own),
+        ];
+        self.above = [middle, own];
+        if let Some(names) = ways.into_iter().flatten().find(|names| has_all(plan, names) && first_duplicate(names).is_none()) {
+            return Ok(Some(names));
+        }
+        if has_all(plan, &both) {
+            return require_unique(plan, number, both).map(Some);
+        }
+        if count(plan, &both) > plan.columns.iter().filter(|wanted| self.near.contains(wanted)).count() {
+            self.near = both.into_iter().map(|(_, name)| name).collect();
+        }
+        Ok(None)
+    }
+
+    /// Returns the errors for a sheet without a header, one per missing column.
+    pub fn missing_column_errors(&self, plan: &WorkbookOptions) -> Vec<Fault> {
+        let missing = plan.columns.iter().filter(|wanted| !self.near.contains(wanted));
+        let near: Vec<&str> = self.near.iter().map(String::as_str).filter(|name| is_name(name)).collect();
+        let fault = |wanted: &String| {
+            let nearest = options::unknown_name(HEADER, "column", wanted, &near).hint;
+            let fault = Fault::new(HEADER, format!("no row is a header with a column `{wanted}`")).at_column(wanted.clone());
+            fault.hint(nearest.unwrap_or_else(|| "compare the sheet with the adapter's `columns`".to_owned()))
+        };
+        missing.take(20).map(fault).collect()
+    }
+}
+
+/// Returns the columns of a data row if it is a repeated header with all of the adapter's columns.
+pub fn repeated_header(plan: &WorkbookOptions, cells: &[Cell<DataRef<'_>>]) -> Option<HeaderColumns> {
+    // This runs for every row, so rule most out by a single character.
+    let first = plan.columns.first()?.chars().next()?;
+    let first = [first.to_ascii_lowercase(), first.to_ascii_uppercase()];
+    let may_be = cells.iter().filter_map(|cell| string(cell.get_value())).any(|text| text.contains(first));
+    may_be.then(|| candidate_names(plan, cells)).filter(|names| has_all(plan, names))
+}
+
+/// Returns `names` if they are unique.
+///
+/// # Errors
+/// The header names a column twice.
+pub fn require_unique(plan: &WorkbookOptions, number: u32, names: HeaderColumns) -> Result<HeaderColumns, Fault> {
+    let Some(at) = first_duplicate(&names) else { return Ok(names) };
+    let fault = Fault::new(csv::COLUMNS, "the header names a column twice").at_row(u64::from(number) + 1);
+    let fault = fault.hint("rename one of them; below two captions they are `<caption>/<name>` in `columns`");
+    // In a form, values are next to their labels. Quote only names from the adapter, since others may be personal data.
+    let (place, name) = &names[at];
+    Err(fault.at_column(if plan.columns.contains(name) { name.clone() } else { (place + 1).to_string() }))
+}
+
+/// Combines a header of two or three lines into column names. Returns `None` unless the first column is named in a line above
+/// `own`.
+pub fn combine_lines(upper: &Line, middle: &Line, own: &Line) -> Option<HeaderColumns> {
+    let is_lower = |above: &Line, line: &Line| above.first().zip(line.first()).is_some_and(|(above, line)| above.0 < line.0);
+    let above = if is_lower(upper, middle) { qualify_duplicates(upper, middle) } else { middle.to_vec() };
+    is_lower(&above, own).then(|| qualify_duplicates(&above, own))
+}
+
+/// Fills the empty cells of a header's lower line with the names from the line above, as for merged cells.
+fn fill_from_above(above: &Line, own: &Line) -> HeaderColumns {
+    // A row with a single value is a title.
+    let upper = above.iter().filter(|(_, name)| above.len() > 1 && is_name(name));
+    let free = upper.filter(|(at, name)| !own.iter().any(|(taken, other)| taken == at || other == name));
+    let mut both: HeaderColumns = own.iter().chain(free).cloned().collect();
+    both.sort();
+    both
+}
+
+/// Like [`fill_from_above`], but prefixes a duplicate name with its group's caption: `户主/姓名`, `配偶/姓名`.
+fn qualify_duplicates(above: &Line, own: &Line) -> HeaderColumns {
+    let is_taken = |place: u32| own.iter().any(|(at, _)| *at == place);
+    let all: Vec<&str> = own.iter().chain(above.iter().filter(|(at, _)| !is_taken(*at))).map(|(_, name)| name.as_str()).collect();
+    let mut names = own.to_vec();
+    for (at, name) in &mut names {
+        if above.len() > 1
+            && all.iter().filter(|other| **other == name.as_str()).count() > 1
+            && let Some((from, caption)) = above.iter().rfind(|(from, _)| *from <= *at)
+            && is_taken(*from)
+            && is_name(caption)
+        {
+            *name = format!("{caption}/{name}");
+        }
+    }
+    fill_from_above(above, &names)
+}
+
+fn first_duplicate(names: &Line) -> Option<usize> {
+    (1..names.len()).find(|at| names[..*at].iter().any(|(_, name)| *name == names[*at].1))
+}
+
+fn has_all(plan: &WorkbookOptions, names: &Line) -> bool {
+    count(plan, names) == plan.columns.len()
+}
+
+fn count(plan: &WorkbookOptions, names: &Line) -> usize {
+    plan.columns.iter().filter(|wanted| names.iter().any(|(_, name)| name == *wanted)).count()
+}
+
+fn string<'v>(value: &'v DataRef<'_>) -> Option<&'v str> {
+    match value {
+        DataRef::String(text) => Some(text.as_str()),
+        DataRef::SharedString(text) => Some(*text),
+        _ => None,
+    }
+}
+
+/// Returns the indexes and values of the cells that may be column names.
+///
+/// A number such as a year counts only if the adapter lists it. A name that differs only in case gets the adapter's spelling.
+fn candidate_names(plan: &WorkbookOptions, cells: &[Cell<DataRef<'_>>]) -> HeaderColumns {
+    let name = |value: &DataRef<'_>| match value {
+        DataRef::Int(number) => Some(number.to_string()).filter(|text| plan.columns.contains(text)),
+        DataRef::Float(number) => Some(number.to_string()).filter(|text| plan.columns.contains(text)),
+        _ => string(value).map(|text| nfkc(text).into_owned()).filter(|text| !text.is_empty() && text.len() <= 256),
+    };
+    let mut names: HeaderColumns =
+        cells.iter().filter_map(|cell| Some((cell.get_position().1, name(cell.get_value())?))).collect();
+    for column in &plan.columns {
+        if names.iter().all(|(_, name)| name != column)
+            && let Some((_, name)) =
+                names.iter_mut().find(|(_, name)| name.eq_ignore_ascii_case(column) && !plan.columns.contains(name))
+        {
+            name.clone_from(column);
+        }
+    }
+    names
+}

@@ -1,0 +1,215 @@
+//! Reads a workbook on a dedicated thread and passes its rows through a channel in chunks.
+
+use std::{
+    sync::mpsc::{Receiver, SyncSender, sync_channel},
+    thread,
+    vec::IntoIter,
+};
+
+use super::{BROKEN, WorkbookOptions, read::read};
+use crate::{BadRow, DecodedRow, RowReader, resource_exhaustion};
+use errors::Fault;
+
+/// The maximum rows and bytes of one chunk.
+const CHUNK_LIMITS: (usize, usize) = (64, 1 << 20);
+/// Maximum bytes of rows cached from the verification. A larger workbook is decoded a second time.
+const MAX_CACHED_BYTES: usize = 16 << 20;
+
+pub type Row = Result<DecodedRow, BadRow>;
+
+enum Message {
+    /// The header was found.
+    Ready,
+    Rows(Vec<Row>),
+    /// The last row has been sent.
+    End(RowCounts),
+    Refused(Vec<Fault>),
+}
+
+/// Counts of a workbook's skipped and hidden rows.
+#[derive(Default, Clone, Copy)]
+pub struct RowCounts {
+    /// Skipped rows that are not records, such as totals and remarks.
+    pub passed_over: u64,
+    /// Rows below the header that have a value and are hidden.
+    pub hidden: u64,
+}
+
+/// The reason why the reading thread stops early: the workbook is rejected, or the receiver has gone.
+pub enum StopReason {
+    Faults(Vec<Fault>),
+    Unwanted,
+}
+
+impl From<Fault> for StopReason {
+    fn from(fault: Fault) -> Self {
+        Self::Faults(vec![fault])
+    }
+}
+
+/// The row reader that receives rows from the reading thread.
+pub struct Rows {
+    from: Receiver<Message>,
+    rows: IntoIter<Row>,
+    last: u64,
+    counts: RowCounts,
+    ended: bool,
+}
+
+impl Rows {
+    /// Starts the reading thread, and waits until the workbook is scanned and its header is found.
+    pub fn start(bytes: Vec<u8>, plan: WorkbookOptions) -> Result<Self, Vec<Fault>> {
+        let (to, from) = sync_channel(1);
+        let work = move || {
+            let mut out = RowSender::new(&to);
+            // Sending fails only if the receiver was dropped.
+            let _ = match read(bytes, &plan, &mut out).and_then(|()| out.flush()) {
+                Ok(()) => to.send(Message::End(out.counts)),
+                Err(StopReason::Faults(faults)) => to.send(Message::Refused(faults)),
+                Err(StopReason::Unwanted) => Ok(()),
+            };
+        };
+        thread::Builder::new()
+            .name("workbook".to_owned())
+            .spawn(work)
+            .map_err(|_| vec![resource_exhaustion::exhaustion_error()])?;
+        let mut rows = Self { from, rows: Vec::new().into_iter(), last: 0, counts: RowCounts::default(), ended: false };
+        match rows.from.recv() {
+            Ok(Message::Ready) => Ok(rows),
+            Ok(Message::Refused(faults)) => Err(faults),
+            Ok(Message::Rows(more)) => {
+                rows.rows = more.into_iter();
+                Ok(rows)
+            }
+            Ok(Message::End(_)) | Err(_) => Err(vec![reader_crashed_error()]),
+        }
+    }
+
+    /// Reads to the end and returns the row count. Also returns a reader over the cached rows if they are small enough.
+    pub fn count(self) -> Result<(u64, Option<Self>), Vec<Fault>> {
+        if self.ended {
+            return Ok((self.rows.len() as u64, Some(self)));
+        }
+        let (mut count, mut bytes, mut kept) = (0, 0, Vec::new());
+        loop {
+            match self.from.recv() {
+                Ok(Message::Rows(rows)) => {
+                    count += rows.len() as u64;
+                    bytes += rows.iter().map(weight).sum::<usize>();
+                    if bytes <= MAX_CACHED_BYTES {
+                        kept.extend(rows);
+                    } else {
+                        kept = Vec::new();
+                    }
+                }
+                Ok(Message::End(counts)) => {
+                    let again = Self { rows: kept.into_iter(), counts, ended: true, ..self };
+                    return Ok((count, (bytes <= MAX_CACHED_BYTES).then_some(again)));
+                }
+                Ok(Message::Refused(faults)) => return Err(faults),
+                Ok(Message::Ready) => {}
+                Err(_) => return Err(vec![reader_crashed_error()]),
+            }
+        }
+    }
+}
+
+impl RowReader for Rows {
+    fn next(&mut self) -> Option<Row> {
+        loop {
+            if let Some(row) = self.rows.next() {
+                self.last = row.as_ref().map_or_else(|bad| bad.number, |row| row.number);
+                // Convert to JSON, because counties add their own columns. The source status (`seen`) accumulates the columns
+                // of JSON rows, but keeps only the latest of flat rows.
+                return Some(row.map(|row| DecodedRow { data: row.data.into_json().into(), ..row }));
+            }
+            if self.ended {
+                return None;
+            }
+            let faults = match self.from.recv() {
+                Ok(Message::Rows(rows)) => {
+                    self.rows = rows.into_iter();
+                    continue;
+                }
+                Ok(Message::Ready) => continue,
+                Ok(Message::End(counts)) => {
+                    (self.ended, self.counts) = (true, counts);
+                    return None;
+                }
+                Ok(Message::Refused(faults)) => faults,
+                Err(_) => vec![reader_crashed_error()],
+            };
+            // This is not reached after a successful verification.
+            self.ended = true;
+            return Some(Err(BadRow::new(self.last + 1, faults, &[])));
+        }
+    }
+
+    fn passed_over(&self) -> u64 {
+        self.counts.passed_over
+    }
+
+    fn hidden(&self) -> u64 {
+        self.counts.hidden
+    }
+}
+
+/// Estimates a row's size in memory, in bytes. Each of its cells may have an error.
+fn weight(row: &Row) -> usize {
+    row.as_ref().map_or_else(|bad| bad.raw.len() + bad.faults.len() * 1024, |row| row.data.weight())
+}
+
+/// Builds the error for a reading thread that ended because `calamine` panicked.
+fn reader_crashed_error() -> Fault {
+    Fault::new(BROKEN, "the workbook cannot be read").hint("open it in Excel and save it anew")
+}
+
+/// Buffers rows on the reading thread and sends them in chunks.
+pub struct RowSender<'a> {
+    to: &'a SyncSender<Message>,
+    rows: Vec<Row>,
+    bytes: usize,
+    pub counts: RowCounts,
+}
+
+impl<'a> RowSender<'a> {
+    fn new(to: &'a SyncSender<Message>) -> Self {
+        Self { to, rows: Vec::new(), bytes: 0, counts: RowCounts::default() }
+    }
+
+    pub fn ready(&self) -> Result<(), StopReason> {
+        self.to.send(Message::Ready).map_err(|_| StopReason::Unwanted)
+    }
+
+    pub fn push(&mut self, row: Row) -> Result<(), StopReason> {
+        self.bytes += weight(&row);
+        self.rows.push(row);
+        if self.rows.len() < CHUNK_LIMITS.0 && self.bytes < CHUNK_LIMITS.1 { Ok(()) } else { self.flush() }
+    }
+
+    fn flush(&mut self) -> Result<(), StopReason> {
+        self.bytes = 0;
+        let rows = std::mem::take(&mut self.rows);
+        if rows.is_empty() { Ok(()) } else { self.to.send(Message::Rows(rows)).map_err(|_| StopReason::Unwanted) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_are_kept_whole_or_not_at_all() {
+        for (sizes, expected) in [([1, MAX_CACHED_BYTES / 2, 1], Some(3)), ([1, MAX_CACHED_BYTES, 1], None)] {
+            let (to, from) = sync_channel(4);
+            for size in sizes {
+                let row = BadRow { number: 1, faults: Vec::new(), raw: vec![0; size] };
+                to.send(Message::Rows(vec![Err(row)])).unwrap();
+            }
+            to.send(Message::End(RowCounts::default())).unwrap();
+            let rows = Rows { from, rows: Vec::new().into_iter(), last: 0, counts: RowCounts::default(), ended: false };
+            let (count, kept) = rows.count().unwrap();
+            assert_eq!((count, kept.map(|kept| kept.rows.len())), (3, expected));
+        }
+    }
+}

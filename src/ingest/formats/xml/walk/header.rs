@@ -1,0 +1,114 @@
+//! The values outside the rows of a document, which a mapping reads as `%header`.
+//!
+//! A value is scoped to the parent element it appears in. With `rows = "list/family/item"`, the `card` of one family is not
+//! visible to the rows of the next family.
+
+use std::{mem, sync::Arc};
+
+use serde_json::{Map, Value, json};
+
+use super::super::text::INVALID_CHAR;
+use mapping::data::{RowMetadata, empty_metadata};
+
+/// Maximum number of names kept. The columns of other lists in the document count too.
+const NAMES: usize = 512;
+/// A value of this length is always kept. A longer one is kept while all values together fit [`HEADER_BYTES`].
+const VALUE_BYTES: usize = 4096;
+pub const HEADER_BYTES: usize = 65_536;
+
+type Values = Map<String, Value>;
+
+/// Where a value appears.
+#[derive(Clone, Copy)]
+pub enum Scope {
+    /// It applies until the innermost open element of the row path ends.
+    Path,
+    /// It is in a branch beside the row path, which may turn out to be another parent of rows.
+    Branch,
+}
+
+#[derive(Default)]
+pub struct Header {
+    /// The values that apply to the next row.
+    current: Values,
+    /// `current` as it was before each open element of the row path.
+    saved: Vec<Values>,
+    /// The values of the open branch, and whether the branch has rows of its own.
+    branch: Values,
+    branch_has_rows: bool,
+    /// The last value of each name regardless of scope, if the caller needs them.
+    all: Option<Values>,
+    /// `current` in the form that rows share, until it changes.
+    shared: Option<RowMetadata>,
+}
+
+impl Header {
+    /// Creates a header that also collects the values for [`Self::into_all`].
+    pub fn collecting_all() -> Self {
+        Self { all: Some(Values::new()), ..Self::default() }
+    }
+
+    /// Returns the last value of each name in the whole document, such as the return code of a response.
+    pub fn into_all(self) -> Values {
+        self.all.unwrap_or_default()
+    }
+
+    pub fn set(&mut self, scope: Scope, name: String, text: String) {
+        let value = if text.contains(INVALID_CHAR) { json!({ "damaged": true }) } else { Value::String(text) };
+        if let Some(all) = &mut self.all {
+            insert(all, name.clone(), value.clone());
+        }
+        match scope {
+            Scope::Path => {
+                self.shared = None;
+                insert(&mut self.current, name, value);
+            }
+            Scope::Branch => insert(&mut self.branch, name, value),
+        }
+    }
+
+    /// Starts an element of the row path.
+    pub fn enter_parent(&mut self) {
+        self.saved.push(self.current.clone());
+    }
+
+    /// Ends an element of the row path and discards its values.
+    pub fn leave_parent(&mut self) {
+        if let Some(saved) = self.saved.pop() {
+            (self.current, self.shared) = (saved, None);
+        }
+    }
+
+    /// Records that the open branch repeats the structure of the row path, like `all/removed/item` beside `all/added/item`.
+    pub fn note_rows_in_branch(&mut self) {
+        self.branch_has_rows = true;
+    }
+
+    /// Ends a branch. Its values apply to the following rows, unless they belong to rows of its own.
+    pub fn leave_branch(&mut self) {
+        let values = mem::take(&mut self.branch);
+        if !mem::take(&mut self.branch_has_rows) {
+            self.shared = None;
+            values.into_iter().for_each(|(name, value)| insert(&mut self.current, name, value));
+        }
+    }
+
+    /// Returns the metadata of the next row.
+    pub fn facts(&mut self) -> RowMetadata {
+        let current = &self.current;
+        let facts = || if current.is_empty() { empty_metadata() } else { json!({ "header": current }).into() };
+        Arc::clone(self.shared.get_or_insert_with(facts))
+    }
+}
+
+/// Stores a value within the limits. A value that is too long is usually a signature or an attachment that no mapping reads, so it
+/// must not fail the document. It is not stored as null, which a mapping would take for an empty string.
+fn insert(values: &mut Values, name: String, value: Value) {
+    if values.len() >= NAMES && !values.contains_key(&name) {
+        return;
+    }
+    let length = value.as_str().map_or(0, str::len);
+    let others = values.iter().filter(|(other, _)| **other != name).filter_map(|(_, other)| other.as_str());
+    let fits = length <= VALUE_BYTES || length + others.map(str::len).sum::<usize>() <= HEADER_BYTES;
+    values.insert(name, if fits { value } else { json!({ "too_long": true }) });
+}

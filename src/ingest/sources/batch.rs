@@ -1,0 +1,85 @@
+//! The result of one read from a source: its rows, the rows that could not be decoded, and the next position.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use time::OffsetDateTime;
+
+use crate::load::Load;
+use errors::Fault;
+use mapping::{Row, data::RowData};
+use model::clock;
+
+/// A checkpoint from which a source resumes reading, opaque to everything but that source. It is stored only after every
+/// record of the batch is confirmed.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Position(pub Value);
+
+/// A row that could not be decoded. Its errors hold the location. `raw` is the input as base64, used only for the dead
+/// letter.
+#[derive(Debug, Clone, PartialEq)]
+pub struct BadRow {
+    pub object: String,
+    pub origin: String,
+    pub faults: Vec<Fault>,
+    pub raw: String,
+}
+
+/// The rows returned by one read of a source, with the position from which to continue.
+#[derive(Debug, Default)]
+pub struct Batch {
+    pub rows: Vec<Row>,
+    pub bad: Vec<BadRow>,
+    /// When reading a [list](super::Source::begin_list): the key columns of rows that exist but are not read. Their records
+    /// are left unchanged.
+    pub present: Vec<RowData>,
+    /// The number of skipped non-data rows, such as totals and remarks, in files that were read to their end.
+    pub passed_over: u64,
+    /// The number of finished files without rows that contain a row-like element under another name.
+    pub seem_renamed: u64,
+    /// The position after this batch.
+    pub next: Position,
+    /// The full load or delta that the rows belong to, if the adapter distinguishes them.
+    pub load: Option<Load>,
+    /// Requests a reread from this point, in the form that [`Source::since`](super::Source::since) takes, because polling may
+    /// have missed rows. An empty string means from the start.
+    pub again: Option<String>,
+    /// Whether paging ended with far fewer rows than the server's reported total.
+    pub is_below_total: bool,
+    /// Whether pages shifted while being read, so that rows may have been skipped until the next poll.
+    pub has_shifted: bool,
+    /// For a file that is being reread: details of its first read.
+    pub first_read: Option<FirstRead>,
+    /// A file that failed during a reread and is skipped.
+    pub unread: Option<String>,
+    /// Whether more data is available now. Otherwise the source waits for its next scheduled poll.
+    pub more: bool,
+}
+
+impl Batch {
+    /// Returns whether everything must be reread, because the adapter now names other columns or pages than the stored
+    /// position refers to.
+    pub fn requests_full_reread(&self) -> bool {
+        self.again.as_deref() == Some("")
+    }
+}
+
+/// When a file was first read, and whether newer files have superseded it.
+#[derive(Debug, Clone, Copy)]
+pub struct FirstRead {
+    /// When it was read to its end, in milliseconds since 1970.
+    pub at: i64,
+    /// Whether a later file exists that this reread will not repeat, because it belongs to another object or was not
+    /// requested.
+    pub is_overtaken: bool,
+}
+
+impl FirstRead {
+    /// Returns the time at which mapping scripts run for this file: its first read. With today's date, its rows would
+    /// overwrite all later changes and deletions.
+    pub fn clock(self) -> OffsetDateTime {
+        let now = clock::now();
+        let then = OffsetDateTime::from_unix_timestamp_nanos(i128::from(self.at) * 1_000_000);
+        then.map_or(now, |then| clock::in_china(then.min(now)))
+    }
+}

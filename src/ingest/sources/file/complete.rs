@@ -1,0 +1,175 @@
+//! Decides when an upload is complete.
+//!
+//! A file that has not changed for `settle` may be an upload that pauses. That is good enough for upserts, which a later read of the
+//! whole file corrects. Deletions, a last line without its line end, and the removal from an SFTP server need more: a marker file
+//! from the sender, or a much longer [quiet period](quiet_period).
+//!
+//! After its last row, a full file stays in the drop folder in the stage [`FileStage::Unconfirmed`]. Its load ends, and may delete, only
+//! when the file is confirmed to be complete. If the file grows instead, that load is abandoned and the file is read again.
+
+use std::{
+    collections::BTreeSet,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use super::{
+    Error, FileSource, STEP_TIMEOUT, VERIFY_TIMEOUT, blocking, blocking_on_file, database_error, reader,
+    state::{FilePosition, FileStage},
+};
+use crate::Batch;
+use db::{Arg, Slices};
+use errors::{Code, Fault};
+use formats::sidecar::unless_gone;
+use model::clock;
+
+/// A file is not read because a process keeps it open for writing.
+const STILL_OPEN: Code = Code::new(2101);
+
+/// A sender declares `<name>` complete by creating `<name>.ok`.
+pub(super) const MARKER: &str = ".ok";
+
+/// The longest quiet period, unless `settle` itself is longer.
+const LONGEST_QUIET: Duration = Duration::from_secs(600);
+/// How often a file is checked during its quiet period.
+pub(super) const POLL: Duration = Duration::from_millis(500);
+
+static IS_SINGLE_RUN: AtomicBool = AtomicBool::new(false);
+
+/// Shortens the quiet period for a process that exits when its sources are read, because its caller waits for it.
+pub fn use_short_quiet_period() {
+    IS_SINGLE_RUN.store(true, Ordering::Relaxed);
+}
+
+/// How long a file without a marker must stay unchanged to count as complete: by default 60 s, and 15 s in a single run.
+pub(super) fn quiet_period(settle: Duration) -> Duration {
+    let period = settle.saturating_mul(30).min(LONGEST_QUIET);
+    settle.max(if IS_SINGLE_RUN.load(Ordering::Relaxed) { period / 4 } else { period })
+}
+
+/// The error for a file that has stayed open for writing, unchanged, for the whole quiet period.
+pub(super) fn still_open_error() -> Fault {
+    Fault::new(STILL_OPEN, "a file in the drop folder is not read, because a process still has it open for writing")
+        .hint("have the sender finish and close it, or create `<name>.ok` if it is complete")
+}
+
+/// The result of waiting for an upload to complete.
+#[derive(PartialEq, Eq)]
+pub(super) enum UploadOutcome {
+    Complete,
+    Changed,
+    Removed,
+    /// The hub is stopping.
+    Undecided,
+}
+
+impl FileSource {
+    /// Holds back the end of a full load whose file has no trailer or structure that proves it complete.
+    pub(super) fn defer_end(&self, mut batch: Batch) -> Batch {
+        // The SFTP fetch has already waited for the upload to complete.
+        if self.format.may_be_cut()
+            && self.remote.is_none()
+            && let Some(load) = batch.load.as_mut().filter(|load| load.ended && load.full.is_some())
+            && let Some(state) = FilePosition::decode(&batch.next)
+        {
+            load.ended = false;
+            batch.next = FilePosition { stage: FileStage::Unconfirmed, ..state }.position();
+        }
+        batch
+    }
+
+    /// Checks that an unconfirmed full file is complete, and returns the batch that ends or abandons its load.
+    pub(super) async fn confirm_end(&mut self, state: FilePosition) -> Result<Batch, Error> {
+        let mut upload = UploadOutcome::Complete;
+        if self.lacks_known_keys(&state).await? {
+            let (system, object) = (&self.seen.system, &self.seen.object);
+            tracing::info!(%system, %object, "a full load checks that its file is complete before it deletes");
+            let checked = self.check_unchanged(&state).await;
+            upload = self.skip_if_broken(&state.file, checked).await?.unwrap_or(UploadOutcome::Removed);
+        }
+        Ok(match upload {
+            UploadOutcome::Complete => {
+                let state = FilePosition { stage: FileStage::Read, ..state };
+                Batch { load: self.load_of_file(&state), next: state.position(), more: true, ..Batch::default() }
+            }
+            UploadOutcome::Changed => {
+                Batch { next: FilePosition { stage: FileStage::Gone, ..state }.position(), more: true, ..Batch::default() }
+            }
+            UploadOutcome::Removed => reader::changed_file_batch(&self.seen.object, state),
+            UploadOutcome::Undecided => Batch { next: state.position(), ..Batch::default() },
+        })
+    }
+
+    /// Returns whether a known key is missing from the file. If none is, the load deletes nothing and need not wait.
+    async fn lacks_known_keys(&mut self, state: &FilePosition) -> Result<bool, Error> {
+        let Some(load) = self.load_of_file(state) else { return Ok(false) };
+        let sql = "SELECT MAX(id), COUNT(CASE WHEN load_id <> $3 THEN 1 END) \
+                   FROM (SELECT id, load_id FROM load_key WHERE system = $1 AND keys = $2 AND id > $4 ORDER BY id LIMIT $5) AS slice";
+        let args: [Arg; 3] = [self.seen.system.as_str().into(), load.keys.into(), load.full.unwrap_or_default().into()];
+        let mut slices = Slices::new(&self.seen.store, sql, &args);
+        while let Some(row) = slices.read().await.map_err(|error| database_error(&error))? {
+            if row.int(1) > 0 {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Waits until the file is complete, and checks that it still has the content that was read.
+    async fn check_unchanged(&mut self, state: &FilePosition) -> Result<UploadOutcome, Error> {
+        let upload = self.await_complete(&state.file, quiet_period(self.folder.settle())).await?;
+        if upload != UploadOutcome::Complete {
+            return Ok(upload);
+        }
+        let (folder, read) = (self.folder.clone(), state.clone());
+        let check = move || {
+            let name = read.file.as_str();
+            if !folder.has_marker(name) && !folder.open_for_writing(&BTreeSet::from([name])).is_empty() {
+                return Ok(None);
+            }
+            // A file with another stamp may have the same content, for example after a change of its owner.
+            let is_same = folder.stamp_if_there(name)?.is_some_and(|stamp| stamp.text() == read.stamp)
+                || unless_gone(reader::stamp_and_digest(&folder, name))?.is_some_and(|(_, content)| content == read.content());
+            Ok(Some(if is_same { UploadOutcome::Complete } else { UploadOutcome::Changed }))
+        };
+        let upload = blocking_on_file(self.folder.path(), self.folder.file_identity(&state.file), VERIFY_TIMEOUT, check).await?;
+        // The next poll checks again.
+        self.has_stalled_writer |= upload.is_none();
+        Ok(upload.unwrap_or(UploadOutcome::Undecided))
+    }
+
+    /// Waits until a file has its marker or has been unchanged for the quiet period, but no longer than `limit`.
+    pub(super) async fn await_complete(&mut self, name: &str, limit: Duration) -> Result<UploadOutcome, Error> {
+        let (quiet, started, mut first) = (quiet_period(self.folder.settle()), Instant::now(), None);
+        loop {
+            let (folder, file) = (self.folder.clone(), name.to_owned());
+            let sample = move || Ok((folder.stamp_if_there(&file)?, folder.has_marker(&file)));
+            let (stamp, has_marker) = blocking(self.folder.path(), STEP_TIMEOUT, sample).await?;
+            let Some(stamp) = stamp else { return Ok(UploadOutcome::Removed) };
+            if *first.get_or_insert_with(|| stamp.written()) != stamp.written() {
+                return Ok(UploadOutcome::Changed);
+            }
+            let left = quiet.saturating_sub(stamp.age()).min(limit.saturating_sub(started.elapsed()));
+            if has_marker || left.is_zero() {
+                return Ok(UploadOutcome::Complete);
+            }
+            clock::pause(left.min(POLL), &self.waits.stop).await;
+            if self.waits.stop.is_cancelled() {
+                return Ok(UploadOutcome::Undecided);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_quiet_period_grows_with_settle_up_to_ten_minutes() {
+        let seconds = |settle| quiet_period(Duration::from_secs(settle)).as_secs();
+        assert_eq!([0, 2, 60, 3600].map(seconds), [0, 60, 600, 3600]);
+    }
+}

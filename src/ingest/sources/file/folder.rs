@@ -1,0 +1,237 @@
+//! The drop folder of one system, and safe access to its files.
+//!
+//! Anyone with write access can plant symlinks there. Only regular files directly in the folder are opened, and the opened
+//! file is compared with the one that was inspected.
+
+mod archiving;
+mod scan;
+mod writers;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, File, Metadata},
+    io::{self, Read},
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use sha2::{Digest, Sha256};
+use tokio::time::Instant;
+
+use super::complete::MARKER;
+pub use archiving::{FinishedFile, MovedFile};
+use formats::sidecar::{FolderFile, find_sidecar};
+use model::clock;
+pub use scan::{ScanResult, is_final_name};
+
+/// Maximum number of matching files per scan, taken in name order. The rest wait until these are archived.
+const SCAN_LIMIT: usize = 50_000;
+
+/// A file's size and mtime (seconds, nanoseconds). These survive a move, also on most network shares.
+pub type SizeAndMtime = (u64, i64, i64);
+
+pub fn written(metadata: &Metadata) -> SizeAndMtime {
+    FileStamp::of(metadata).written()
+}
+
+/// The metadata that identifies one version of a file. It changes when the file is written, replaced or renamed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FileStamp {
+    device: u64,
+    inode: u64,
+    size: u64,
+    modified: (i64, i64),
+    changed: (i64, i64),
+}
+
+impl FileStamp {
+    fn of(metadata: &Metadata) -> Self {
+        Self {
+            device: metadata.dev(),
+            inode: metadata.ino(),
+            size: metadata.size(),
+            modified: (metadata.mtime(), metadata.mtime_nsec()),
+            changed: (metadata.ctime(), metadata.ctime_nsec()),
+        }
+    }
+
+    pub fn written(&self) -> SizeAndMtime {
+        (self.size, self.modified.0, self.modified.1)
+    }
+
+    /// The time since the last write, according to the clock of the file system.
+    pub fn age(&self) -> Duration {
+        let written = self.modified.0.saturating_mul(1_000).saturating_add(self.modified.1 / 1_000_000);
+        Duration::from_millis(u64::try_from(clock::millis_of(clock::system_now()).saturating_sub(written)).unwrap_or_default())
+    }
+
+    /// Formats the stamp as a string for storing in the position.
+    pub fn text(&self) -> String {
+        let Self { device, inode, size, modified, changed } = self;
+        format!("{device}-{inode}-{size}-{}.{}-{}.{}", modified.0, modified.1, changed.0, changed.1)
+    }
+}
+
+/// A drop folder as seen by one object: its path, the object's globs and the results of the last scan.
+#[derive(Clone)]
+pub struct DropFolder {
+    path: PathBuf,
+    globs: Vec<String>,
+    /// The globs of the system's other objects. Set only on the one folder per system that counts unmatched files.
+    others: Option<Vec<String>>,
+    settle: Duration,
+    /// The extension of the sidecar files, if the format has them.
+    companion: Option<&'static str>,
+    looked: Arc<BTreeMap<String, ScannedFile>>,
+    /// Files whose metadata could not be read in the last scan. Clones share the set, because the clone used by a failed scan
+    /// is discarded.
+    failed: Arc<Mutex<BTreeSet<String>>>,
+    scan_limit: usize,
+}
+
+/// The state of a file at the last scan.
+struct ScannedFile {
+    stamp: FileStamp,
+    /// The name and stamp of its sidecar file.
+    second: Option<(String, FileStamp)>,
+    /// When the file was first seen in this state.
+    since: Instant,
+}
+
+impl DropFolder {
+    pub fn new(path: PathBuf, globs: Vec<String>, settle: Duration) -> Self {
+        let (looked, failed) = (Arc::default(), Arc::default());
+        Self { path, globs, others: None, settle, companion: None, looked, failed, scan_limit: SCAN_LIMIT }
+    }
+
+    /// Sets the extension of the sidecar file that accompanies each file.
+    pub fn with_sidecar(mut self, ending: Option<&'static str>) -> Self {
+        self.companion = ending;
+        self
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub fn globs(&self) -> &[String] {
+        &self.globs
+    }
+
+    /// Returns how long a file must stay unchanged before it is read.
+    pub(super) fn settle(&self) -> Duration {
+        self.settle
+    }
+
+    /// Returns how long a file from the last scan has been unchanged. Uses its mtime, or the observed time if the share's
+    /// clock is ahead.
+    pub(super) fn unchanged_for(&self, name: &str) -> Duration {
+        let Some(ScannedFile { stamp, since, .. }) = self.looked.get(name) else { return Duration::MAX };
+        since.elapsed().max(stamp.age())
+    }
+
+    /// Returns whether the sender has declared a file complete. A marker that is older than the file belongs to an earlier
+    /// upload.
+    pub(super) fn has_marker(&self, name: &str) -> bool {
+        self.stamp(&format!("{name}{MARKER}"))
+            .is_ok_and(|marker| self.stamp(name).is_ok_and(|file| marker.modified >= file.modified))
+    }
+
+    /// Returns the object's globs plus the globs of their sidecar files.
+    pub fn all_globs(&self) -> Vec<String> {
+        let with = |ending: &str| -> Vec<String> {
+            self.globs
+                .iter()
+                .map(|glob| format!("{}.{ending}", glob.rsplit_once('.').map_or(glob.as_str(), |(stem, _)| stem)))
+                .collect()
+        };
+        [self.globs.clone(), self.companion.map(with).unwrap_or_default()].concat()
+    }
+
+    /// Makes this folder count the files that match neither its own globs nor `others`.
+    pub fn count_unmatched(&mut self, others: Vec<String>) {
+        self.others = Some(others);
+    }
+
+    /// Returns the stamp of a regular file directly in the folder.
+    pub fn stamp(&self, name: &str) -> io::Result<FileStamp> {
+        let metadata = fs::symlink_metadata(self.checked_path(name)?)?;
+        if metadata.is_file() { Ok(FileStamp::of(&metadata)) } else { Err(io::Error::from(io::ErrorKind::InvalidInput)) }
+    }
+
+    /// Like [`Self::stamp`], but returns `None` if the file is missing or not a regular file.
+    pub fn stamp_if_there(&self, name: &str) -> io::Result<Option<FileStamp>> {
+        match self.stamp(name) {
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidInput) => Ok(None),
+            stamp => stamp.map(Some),
+        }
+    }
+
+    /// Opens a regular file directly in the folder. Fails if it was replaced, for example by a symlink, between the check and
+    /// the open.
+    pub fn open(&self, name: &str) -> io::Result<(File, FileStamp)> {
+        let looked = self.stamp(name)?;
+        let file = File::open(self.checked_path(name)?)?;
+        let opened = FileStamp::of(&file.metadata()?);
+        if opened == looked { Ok((file, opened)) } else { Err(io::Error::from(io::ErrorKind::InvalidInput)) }
+    }
+
+    /// Like [`DropFolder::open`], but the returned input can also open sidecar files.
+    pub fn input(&self, name: &str) -> io::Result<(FolderFile, FileStamp)> {
+        let (file, stamp) = self.open(name)?;
+        Ok((FolderFile::new(file, self.checked_path(name)?), stamp))
+    }
+
+    /// Returns whether a file and its sidecar are unchanged since the last scan.
+    pub fn is_unchanged_since_scan(&self, name: &str, stamp: &FileStamp) -> bool {
+        self.looked.get(name).is_some_and(|look| {
+            let same =
+                |(second, before): &(String, FileStamp)| !self.stamp_if_there(second).is_ok_and(|now| now != Some(*before));
+            look.stamp == *stamp && look.second.as_ref().is_none_or(same)
+        })
+    }
+
+    /// Returns the size and mtime of a file's sidecar at the last scan.
+    pub fn scanned_sidecar(&self, name: &str) -> Option<SizeAndMtime> {
+        self.looked.get(name)?.second.as_ref().map(|(_, stamp)| stamp.written())
+    }
+
+    /// Returns an identifier made of the path and the last scanned stamp, without disk access. It distinguishes files that
+    /// had the same name.
+    pub fn file_identity(&self, name: &str) -> String {
+        let stamp = self.looked.get(name).map(|look| look.stamp.text()).unwrap_or_default();
+        format!("{}/{name}/{stamp}", self.path.display())
+    }
+
+    /// Returns the name of a file's sidecar, if it has one.
+    pub fn sidecar_name(&self, name: &str) -> io::Result<Option<String>> {
+        match (self.companion, self.looked.get(name)) {
+            (None, _) => Ok(None),
+            (_, Some(look)) => Ok(look.second.as_ref().map(|(second, _)| second.clone())),
+            (Some(ending), None) => find_sidecar(&self.path, name, ending),
+        }
+    }
+
+    fn checked_path(&self, name: &str) -> io::Result<PathBuf> {
+        if name.is_empty() || name == "." || name == ".." || name.contains(['/', '\0']) {
+            return Err(io::Error::from(io::ErrorKind::InvalidInput));
+        }
+        Ok(self.path.join(name))
+    }
+}
+
+/// Computes the SHA-256 of a file's content, as 64 hex digits.
+pub fn digest(file: &mut File) -> io::Result<String> {
+    let mut hash = Sha256::new();
+    // A larger buffer makes the allocator keep 4 MiB for each thread that has ever read a file.
+    let mut buffer = vec![0; 32 * 1024];
+    loop {
+        let read = file.read(&mut buffer)?;
+        if read == 0 {
+            return Ok(hex::encode(hash.finalize()));
+        }
+        hash.update(&buffer[..read]);
+    }
+}

@@ -1,0 +1,269 @@
+//! Moves files between a drop folder and its archive and quarantine subfolders.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use super::{DropFolder, FileStamp, SizeAndMtime, written};
+use crate::file::{grown_after_archive::original_name, reader, state::content_of};
+use files::{durable, permissions};
+use formats::sidecar::DIGEST_SUFFIX_LEN;
+
+/// A file to be archived or quarantined, with its digest and stamp from when it was read.
+pub struct FinishedFile {
+    pub name: String,
+    pub digest: String,
+    pub stamp: FileStamp,
+    /// The size and mtime of its sidecar file, if it had one.
+    pub second: Option<SizeAndMtime>,
+}
+
+/// A file that was moved to a subfolder: its new path, and its size and mtime after the move.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MovedFile {
+    pub file: PathBuf,
+    pub as_read: SizeAndMtime,
+    /// The path, size and mtime of its sidecar file.
+    pub second: Option<(PathBuf, SizeAndMtime)>,
+}
+
+impl DropFolder {
+    /// Moves files into the subfolder `to`, each after its sidecar. A digest suffix is added if the name is taken. If a
+    /// sender has replaced a file since it was read, the file and its sidecar stay.
+    pub fn move_to_subfolder(&self, files: &[FinishedFile], to: &str) -> io::Result<Vec<MovedFile>> {
+        let folder = self.ensure_subfolder(to)?;
+        let mut moved = Vec::with_capacity(files.len());
+        for file in files {
+            if let Some(pair) = self.pair_if_unchanged(file)? {
+                moved.extend(self.move_checked(&pair, &file.digest, to)?);
+            }
+        }
+        durable::flush_folder(&folder)?;
+        Ok(moved)
+    }
+
+    /// Returns a handle on the subfolder `name`, with the same globs.
+    pub fn child_folder(&self, name: &str) -> Self {
+        Self::new(self.path.join(name), self.globs.clone(), Duration::ZERO).with_sidecar(self.companion)
+    }
+
+    /// Returns the sidecar and the file in the order of moving, with size and mtime. Returns `None` if either has changed
+    /// since it was read.
+    fn pair_if_unchanged(&self, file: &FinishedFile) -> io::Result<Option<Vec<(String, SizeAndMtime)>>> {
+        let mut pair = Vec::new();
+        if let Some(name) = self.sidecar_name(&file.name)? {
+            match self.stamp(&name).map(|stamp| stamp.written()) {
+                Ok(now) if file.second.is_none_or(|read| read == now) => pair.push((name, now)),
+                Ok(_) => return Ok(None),
+                // An interrupted earlier attempt has already moved it.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
+        }
+        pair.push((file.name.clone(), file.stamp.written()));
+        Ok((self.stamp(&file.name)?.written() == file.stamp.written()).then_some(pair))
+    }
+
+    /// Moves a file and its sidecar, then verifies that the moved files are the ones that were read and moves them back if
+    /// not.
+    ///
+    /// A slow share may perform the rename long after the hub's timeout, when a new file has that name. The moving thread
+    /// therefore checks the result itself.
+    fn move_checked(&self, pair: &[(String, SizeAndMtime)], digest: &str, to: &str) -> io::Result<Option<MovedFile>> {
+        let (archive, mut moved) = (self.child_folder(to), Vec::new());
+        let names = archive.names_for(pair, digest)?;
+        for ((name, _), new) in pair.iter().zip(&names) {
+            let there = archive.path.join(new);
+            fs::rename(self.checked_path(name)?, &there)?;
+            let now = written(&fs::symlink_metadata(&there)?);
+            moved.push((there, now));
+        }
+        let looks = || pair.iter().zip(&moved).map(|((_, read), (_, now))| (read, now));
+        // Where a move is a copy, as on an object store, the mtime changes. Compare the content then.
+        let has_content =
+            |name: &String| reader::stamp_and_digest(&archive, name).is_ok_and(|(_, found)| found == content_of(digest));
+        let is_read = looks().all(|(read, now)| read == now)
+            || (looks().all(|(read, now)| read.0 == now.0) && names.last().is_some_and(has_content));
+        if is_read {
+            return Ok(moved.pop().map(|(file, as_read)| MovedFile { file, as_read, second: moved.pop() }));
+        }
+        // If the name is taken again, the sender has replaced this file too.
+        for ((name, _), (there, _)) in pair.iter().zip(&moved) {
+            durable::rename_if_free(there, &self.checked_path(name)?)?;
+        }
+        Ok(None)
+    }
+
+    /// Chooses the names of a file and its sidecar in this subfolder. If either name is taken, both get the digest suffix so
+    /// that they stay paired.
+    fn names_for(&self, pair: &[(String, SizeAndMtime)], digest: &str) -> io::Result<Vec<String>> {
+        let mut is_taken = false;
+        for (name, _) in pair {
+            is_taken |= durable::is_taken(&self.path.join(name))?;
+        }
+        let ending = format!(".{}", &digest[..DIGEST_SUFFIX_LEN.min(digest.len())]);
+        Ok(pair.iter().map(|(name, _)| if is_taken { durable::with_suffix(name, &ending) } else { name.clone() }).collect())
+    }
+
+    /// Moves a file from this subfolder back to the drop folder, its sidecar first. Returns false if either name is taken
+    /// there.
+    pub fn send_back(&self, name: &str) -> io::Result<bool> {
+        let home = self.path().parent().unwrap_or_else(|| self.path());
+        let names: Vec<String> = self.sidecar_name(name)?.into_iter().chain([name.to_owned()]).collect();
+        let own = |name: &String| home.join(original_name(Path::new(name)));
+        if names.iter().any(|name| fs::symlink_metadata(own(name)).is_ok()) {
+            return Ok(false);
+        }
+        let mut moved: Vec<(&String, SizeAndMtime)> = Vec::new();
+        for name in &names {
+            let before = self.stamp(name)?.written();
+            if !durable::rename_if_free(&self.path().join(name), &own(name))? {
+                // A file of this name has arrived since the check. Keep the pair together, unless the sender has replaced the
+                // sidecar too.
+                if let Some((second, before)) = moved.pop()
+                    && fs::symlink_metadata(own(second)).is_ok_and(|now| written(&now) == before)
+                {
+                    fs::rename(own(second), self.path().join(second))?;
+                }
+                return Ok(false);
+            }
+            moved.push((name, before));
+        }
+        // The error report is written again if the file is rejected again.
+        let _ = fs::remove_file(self.path().join(error_report_name(name)));
+        Ok(true)
+    }
+
+    /// Writes a file's error report into the subfolder `to`, where the sender can read it.
+    pub fn write_error_report(&self, to: &str, name: &str, text: &str) -> io::Result<()> {
+        durable::write(&self.ensure_subfolder(to)?, &error_report_name(name), text.as_bytes())
+    }
+
+    fn ensure_subfolder(&self, name: &str) -> io::Result<PathBuf> {
+        let folder = self.path.join(name);
+        permissions::reject_foreign_symlink(&folder)?;
+        permissions::folder_in(&folder)?;
+        Ok(folder)
+    }
+}
+
+/// Returns the name of the error report for a rejected file.
+fn error_report_name(name: &str) -> String {
+    durable::with_suffix(name, ".fault.json")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn handled(drop: &DropFolder, name: &str, digest: &str) -> FinishedFile {
+        let second = drop.sidecar_name(name).unwrap().map(|second| drop.stamp(&second).unwrap().written());
+        FinishedFile { name: name.to_owned(), digest: digest.to_owned(), stamp: drop.stamp(name).unwrap(), second }
+    }
+
+    /// It lay in the archive unread, and the books had no gap.
+    #[test]
+    fn a_file_that_took_the_place_of_one_that_was_read_is_not_put_away() {
+        for newer in [["newer", "newer"], ["newer", "old"], ["old", "newer"]] {
+            let folder = tempfile::tempdir().unwrap();
+            let drop = DropFolder::new(folder.path().into(), vec!["*.dbf".into()], Duration::ZERO).with_sidecar(Some("fpt"));
+            let files = ["a.dbf", "a.fpt"].map(|name| folder.path().join(name));
+            let waiting = || files.each_ref().map(|file| fs::read_to_string(file).unwrap());
+            for file in &files {
+                fs::write(file, "old").unwrap();
+            }
+            let read = [handled(&drop, "a.dbf", "1111111111111111")];
+            let pair = drop.pair_if_unchanged(&read[0]).unwrap().unwrap();
+            for (file, text) in files.iter().zip(newer).filter(|(_, text)| *text != "old") {
+                fs::write(file, text).unwrap();
+            }
+            assert!(drop.move_to_subfolder(&read, ".done").unwrap().is_empty());
+            assert_eq!(waiting(), newer, "it came before the last look");
+            assert_eq!(drop.move_checked(&pair, &read[0].digest, ".done").unwrap(), None);
+            assert_eq!(waiting(), newer, "it came between the last look and the move");
+            assert_eq!(fs::read_dir(folder.path().join(".done")).unwrap().count(), 0);
+        }
+    }
+
+    /// On such a share every file was given back, for ever. A new time between look and move stands for it.
+    #[test]
+    fn a_move_that_sets_the_time_is_judged_by_the_content() {
+        for (memo, is_moved) in [("old", true), ("new", false)] {
+            let folder = tempfile::tempdir().unwrap();
+            let drop = DropFolder::new(folder.path().into(), vec!["*.dbf".into()], Duration::ZERO).with_sidecar(Some("fpt"));
+            let write = |name: &str, text: &str, seconds: u64| {
+                fs::write(folder.path().join(name), text).unwrap();
+                let file = fs::File::options().write(true).open(folder.path().join(name)).unwrap();
+                file.set_modified(std::time::UNIX_EPOCH + Duration::from_secs(seconds)).unwrap();
+            };
+            write("a.dbf", "old", 1);
+            write("a.fpt", "old", 1);
+            let (_, digest) = reader::stamp_and_digest(&drop, "a.dbf").unwrap();
+            let pair = drop.pair_if_unchanged(&handled(&drop, "a.dbf", &digest)).unwrap().unwrap();
+            write("a.dbf", "old", 2);
+            write("a.fpt", memo, 2);
+            drop.ensure_subfolder(".done").unwrap();
+            let moved = drop.move_checked(&pair, &digest, ".done").unwrap();
+            assert_eq!(moved.map(|moved| moved.as_read), is_moved.then_some((3, 2, 0)), "it is watched as it is now");
+            assert_eq!(["a.dbf", "a.fpt"].map(|name| folder.path().join(name).exists()), [!is_moved; 2]);
+        }
+    }
+
+    /// The new memos lay beside the old table, and were read again as its own.
+    #[test]
+    fn a_pair_stays_one_where_only_one_of_its_names_is_taken() {
+        let folder = tempfile::tempdir().unwrap();
+        let drop = DropFolder::new(folder.path().into(), vec!["*.dbf".into()], Duration::ZERO).with_sidecar(Some("fpt"));
+        for (names, digest) in [(vec!["a.dbf"], "1111111111111111"), (vec!["a.dbf", "a.fpt"], "2222222222222222")] {
+            names.iter().for_each(|name| fs::write(folder.path().join(name), digest).unwrap());
+            drop.move_to_subfolder(&[handled(&drop, "a.dbf", digest)], ".done").unwrap();
+        }
+        let seconds = ["a.dbf", "a.dbf.2222222222222222"].map(|name| drop.child_folder(".done").sidecar_name(name).unwrap());
+        assert_eq!(seconds, [None, Some("a.fpt.2222222222222222".to_owned())]);
+    }
+
+    #[test]
+    fn a_taken_name_in_the_archive_is_kept() {
+        let folder = tempfile::tempdir().unwrap();
+        let drop = DropFolder::new(folder.path().into(), vec!["*".into()], Duration::ZERO);
+        for digest in ["1111111111111111", "2222222222222222"] {
+            fs::write(folder.path().join("a.csv"), digest).unwrap();
+            drop.move_to_subfolder(&[handled(&drop, "a.csv", digest)], ".done").unwrap();
+        }
+        assert_eq!(fs::read_to_string(folder.path().join(".done/a.csv")).unwrap(), "1111111111111111");
+        assert!(folder.path().join(".done/a.csv.2222222222222222").exists());
+    }
+
+    /// Such a file could not be put away, and none behind it was read.
+    #[test]
+    fn a_name_of_the_greatest_length_is_refused_twice() {
+        let folder = tempfile::tempdir().unwrap();
+        let drop = DropFolder::new(folder.path().into(), vec!["TK*.csv".into()], Duration::ZERO);
+        let name = format!("TK{}.csv", "名".repeat(83));
+        for digest in ["1111111111111111", "2222222222222222"] {
+            fs::write(folder.path().join(&name), digest).unwrap();
+            drop.write_error_report(".quarantine", &name, "[]").unwrap();
+            let moved = drop.move_to_subfolder(&[handled(&drop, &name, digest)], ".quarantine").unwrap();
+            assert!(drop.wants(&original_name(&moved[0].file)));
+        }
+        assert_eq!(fs::read_dir(folder.path().join(".quarantine")).unwrap().count(), 3);
+    }
+
+    #[test]
+    fn files_are_put_away_through_a_link_of_the_operator_alone() {
+        let (folder, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let drop = DropFolder::new(folder.path().into(), vec!["*".into()], Duration::ZERO);
+        let put_away = |name: &str| {
+            fs::write(folder.path().join(name), "").unwrap();
+            drop.move_to_subfolder(&[handled(&drop, name, "")], ".done").is_ok()
+        };
+        std::os::unix::fs::symlink(elsewhere.path(), folder.path().join(".done")).unwrap();
+        assert!(put_away("a.csv"));
+        // Only root can give a link away.
+        if std::os::unix::fs::lchown(folder.path().join(".done"), Some(65_533), None).is_ok() {
+            assert!(!put_away("b.csv") && !elsewhere.path().join("b.csv").exists());
+        }
+    }
+}

@@ -1,0 +1,264 @@
+//! Scans a drop folder for ready files: those that match a glob, have not changed for the settle time, and are not open for
+//! writing.
+
+use std::{
+    collections::BTreeSet,
+    ffi::OsStr,
+    fs, io,
+    os::unix::ffi::OsStrExt,
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
+
+use encoding_rs::GB18030;
+use tokio::time::Instant;
+
+use super::{DropFolder, ScannedFile};
+use crate::file::{FOLDER, archive::decode_file_name, complete::MARKER};
+use files::{durable, permissions};
+use formats::{glob::matches, sidecar::SidecarIndex};
+
+/// The result of a folder scan: the ready files, and how long to wait for the next file to settle.
+pub struct ScanResult {
+    /// The names of the ready files, sorted.
+    pub ready: Vec<String>,
+    pub wait: Option<Duration>,
+    /// The number of files that match no object of the system.
+    pub strays: usize,
+    /// Files that have settled, and that a process still has open for writing.
+    pub open: Vec<String>,
+}
+
+impl DropFolder {
+    /// Scans the folder. A file is ready once its stamp has stayed the same across scans for the settle time.
+    pub fn scan(&mut self) -> io::Result<ScanResult> {
+        permissions::folder_in(&self.path)?;
+        let (names, strays) = self.first_matching_names()?;
+        let ending = self.companion.filter(|_| !names.is_empty());
+        let beside = match ending {
+            Some(ending) => self.list_sidecars(&names, ending)?,
+            None => Vec::new(),
+        };
+        let seconds = SidecarIndex::with_extension(&beside, ending.unwrap_or_default());
+        let (mut looked, mut failed) = (Vec::new(), Vec::new());
+        let mut stamp_of = |name: &str| self.stamp_if_there(name).map_err(|error| failed.push((name.to_owned(), error))).ok()?;
+        for name in &names {
+            let Some(stamp) = stamp_of(name) else { continue };
+            let second = seconds.find(name).and_then(|second| Some((second.to_owned(), stamp_of(second)?)));
+            let before = self.looked.get(name).filter(|before| before.stamp == stamp && before.second == second);
+            looked.push((name.clone(), before.map(|before| before.since), stamp, second));
+        }
+        let ready = self.handle_stat_failures(failed, looked.is_empty())?;
+        // New files get the same start time, so that they settle together and keep their name order.
+        let now = Instant::now();
+        let look = |(name, since, stamp, second)| (name, ScannedFile { stamp, second, since: Option::unwrap_or(since, now) });
+        self.looked = Arc::new(looked.into_iter().map(look).collect());
+        let mut scan = ScanResult { ready, wait: None, strays, open: Vec::new() };
+        for (name, look) in &*self.looked {
+            match self.settle.checked_sub(now.duration_since(look.since)).filter(|left| !left.is_zero()) {
+                None => scan.ready.push(name.clone()),
+                Some(left) => scan.wait = Some(scan.wait.map_or(left, |wait| wait.min(left))),
+            }
+        }
+        let second = |name: &str| self.looked.get(name)?.second.as_ref().map(|(second, _)| second.as_str());
+        let settled = scan.ready.iter().flat_map(|name| second(name).into_iter().chain([name.as_str()]));
+        let written = self.open_for_writing(&settled.collect());
+        let is_written = |name: &str| written.contains(name) || second(name).is_some_and(|second| written.contains(second));
+        (scan.open, scan.ready) = scan.ready.into_iter().partition(|name| is_written(name) && !self.has_marker(name));
+        Ok(scan)
+    }
+
+    /// Handles files whose metadata could not be read. A first failure fails the scan, and a repeated one is skipped.
+    ///
+    /// If all files fail (`are_all`), they are returned as ready. Reading them then reports the cause without blocking the
+    /// objects that wait for this folder.
+    fn handle_stat_failures(&self, failed: Vec<(String, io::Error)>, are_all: bool) -> io::Result<Vec<String>> {
+        let names: Vec<String> = failed.iter().map(|(name, _)| name.clone()).collect();
+        let failing = names.iter().cloned().collect();
+        let known = std::mem::replace(&mut *self.failed.lock().unwrap_or_else(PoisonError::into_inner), failing);
+        if let Some((_, error)) = failed.into_iter().find(|(name, _)| !known.contains(name)) {
+            return Err(error);
+        }
+        if names.is_empty() || !are_all {
+            return Ok(Vec::new());
+        }
+        // If the folder can be listed but not entered, the error is the folder's.
+        fs::metadata(self.path.join(".")).map(|_| names)
+    }
+
+    /// Streams all file names, of which there may be millions. Listing errors are passed on, because a partial listing would
+    /// let later files overtake earlier ones.
+    fn listing(&self) -> io::Result<impl Iterator<Item = io::Result<String>>> {
+        let name = move |entry: fs::DirEntry| self.decode_name(&entry.file_name());
+        Ok(fs::read_dir(&self.path)?.filter_map(move |entry| entry.map(name).transpose()))
+    }
+
+    /// Lists the sidecar files with extension `ending` that belong to the files in `firsts`.
+    fn list_sidecars(&self, firsts: &[String], ending: &str) -> io::Result<Vec<String>> {
+        let mut ended = Ok(());
+        let all = self.listing()?.map_while(|name| name.map_err(|error| ended = Err(error)).ok());
+        let seconds = SidecarIndex::select_sidecars(all, firsts, ending);
+        ended.map(|()| seconds)
+    }
+
+    /// Returns the first matching names in sorted order, up to the scan limit, and the number of unmatched files.
+    fn first_matching_names(&self) -> io::Result<(Vec<String>, usize)> {
+        let (mut names, mut strays) = (BTreeSet::new(), 0);
+        for name in self.listing()? {
+            let name = name?;
+            if self.wants(&name) {
+                names.insert(name);
+                if names.len() > self.scan_limit {
+                    names.pop_last();
+                }
+            } else {
+                strays += usize::from(self.is_unmatched(&name));
+            }
+        }
+        Ok((Vec::from_iter(names), strays))
+    }
+
+    /// Lists the matching files whether or not they have settled, including files whose metadata cannot be read right now.
+    pub fn matching_names(&self) -> io::Result<Vec<String>> {
+        let waits = |name: &String| self.wants(name) && !matches!(self.stamp_if_there(name), Ok(None));
+        let name = |entry: fs::DirEntry| entry.file_name().into_string().ok().filter(waits);
+        fs::read_dir(&self.path)?.filter_map(|entry| entry.map(name).transpose()).take(self.scan_limit).collect()
+    }
+
+    /// Decodes a file name, and renames the file if the name is in GBK, as Chinese Windows sends it. Some GBK names are also
+    /// valid UTF-8, so the reading that matches a glob wins.
+    fn decode_name(&self, raw: &OsStr) -> Option<String> {
+        let Some(text) = raw.to_str() else {
+            return self.rename(raw, GB18030.decode_without_bom_handling(raw.as_bytes()).0.into_owned());
+        };
+        let fits = |name: &str| self.all_globs().iter().any(|glob| matches(glob, name));
+        if text.is_ascii() || fits(text) {
+            return Some(text.to_owned());
+        }
+        match decode_file_name(raw.as_bytes()) {
+            Some(name) if fits(&name) => self.rename(raw, name),
+            _ => Some(text.to_owned()),
+        }
+    }
+
+    /// Renames a file to its UTF-8 name. Returns `None` if that name is taken or the rename fails.
+    fn rename(&self, raw: &OsStr, name: String) -> Option<String> {
+        let to = self.checked_path(&name).ok().filter(|_| is_final_name(&name))?;
+        let renamed = durable::rename_if_free(&self.path.join(raw), &to);
+        if let Err(error) = &renamed
+            && error.kind() != io::ErrorKind::NotFound
+            && self.wants(&name)
+        {
+            let reason = error.kind().to_string();
+            tracing::warn!(code = %FOLDER, reason, "a file with a name in GBK is not read, since it cannot be renamed");
+        }
+        renamed.ok()?.then_some(name)
+    }
+
+    pub(super) fn wants(&self, name: &str) -> bool {
+        is_final_name(name) && self.globs.iter().any(|glob| matches(glob, name))
+    }
+
+    fn is_unmatched(&self, name: &str) -> bool {
+        let Some(others) = &self.others else { return false };
+        is_final_name(name)
+            && !name.ends_with(MARKER)
+            && !others.iter().any(|glob| matches(glob, name))
+            && self.stamp(name).is_ok()
+    }
+}
+
+/// Returns whether a name belongs to a finished file: not hidden, not a temporary upload name, and not an Office lock file.
+pub fn is_final_name(name: &str) -> bool {
+    let lower = name.to_ascii_lowercase();
+    let is_hidden = lower.starts_with('.') || lower.starts_with("~$");
+    !is_hidden && ![".tmp", ".part", ".filepart", "~"].iter().any(|end| lower.ends_with(end))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_settled_regular_files_are_ready() {
+        let folder = tempfile::tempdir().unwrap();
+        let put = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
+        for name in ["b.csv", "a.csv", "c.csv.tmp", ".d.csv", "e.part", "f.txt"] {
+            put(name, "x");
+        }
+        std::os::unix::fs::symlink("/etc/passwd", folder.path().join("link.csv")).unwrap();
+        fs::create_dir(folder.path().join("folder.csv")).unwrap();
+        let mut drop = DropFolder::new(
+            folder.path().into(),
+            vec!["*.csv".into(), "*.tmp".into(), "*.part".into()],
+            Duration::from_millis(60),
+        );
+        drop.count_unmatched(vec!["*.dbf".into()]);
+        let first = drop.scan().unwrap();
+        assert_eq!(first.strays, 1);
+        assert!(first.ready.is_empty() && first.wait.is_some());
+        tokio::time::sleep(Duration::from_millis(70)).await;
+        put("b.csv", "xx");
+        assert_eq!(drop.scan().unwrap().ready, ["a.csv"]);
+        tokio::time::sleep(Duration::from_millis(70)).await;
+        assert_eq!(drop.scan().unwrap().ready, ["a.csv", "b.csv"]);
+        assert!(drop.open("link.csv").is_err() && drop.open("../x").is_err() && drop.open("a.csv").is_ok());
+    }
+
+    /// It was refused as a damaged workbook, and became a dead letter.
+    #[test]
+    fn what_office_keeps_beside_an_open_workbook_is_left_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["201707.xlsx", "~$201707.xlsx"] {
+            fs::write(folder.path().join(name), "x").unwrap();
+        }
+        let mut drop = DropFolder::new(folder.path().into(), vec!["*.xlsx".into()], Duration::ZERO);
+        assert_eq!(drop.scan().unwrap().ready, ["201707.xlsx"]);
+    }
+
+    /// The bytes of 医院 in GBK are two Cyrillic characters in UTF-8: it was a stray.
+    #[test]
+    fn a_name_in_gbk_that_is_utf_8_too_is_read_as_it_fits() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in [OsStr::from_bytes(b"\xd2\xbd\xd4\xba1.csv"), OsStr::new("é.csv")] {
+            fs::write(folder.path().join(name), "").unwrap();
+        }
+        let ready = |glob: &str| DropFolder::new(folder.path().into(), vec![glob.into()], Duration::ZERO).scan().unwrap().ready;
+        assert_eq!(ready("医院*.csv"), ["医院1.csv"]);
+        assert_eq!(ready("*.csv"), ["é.csv", "医院1.csv"]);
+    }
+
+    #[test]
+    fn other_files_hide_none_that_fits() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in (0..40).map(|number| format!("{number}.ok")).chain(["c.csv", "a.csv", "b.csv", "B.OK"].map(str::to_owned)) {
+            fs::write(folder.path().join(name), "").unwrap();
+        }
+        let pairs = DropFolder::new(folder.path().into(), vec!["*.csv".into()], Duration::ZERO).with_sidecar(Some("ok"));
+        let mut drop = DropFolder { scan_limit: 2, ..pairs };
+        assert_eq!(drop.scan().unwrap().ready, ["a.csv", "b.csv"]);
+        assert_eq!(drop.matching_names().unwrap().len(), 2);
+        assert_eq!(drop.first_matching_names().unwrap().0.len(), 2, "no more are kept in memory");
+        assert_eq!(["a.csv", "b.csv"].map(|name| drop.sidecar_name(name).unwrap()), [None, Some("B.OK".to_owned())]);
+    }
+
+    #[test]
+    fn a_folder_whose_files_cannot_be_looked_at_is_not_empty() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join(format!("{}.csv", "a".repeat(240))), "").unwrap();
+        // Rights do not keep out root. This path leads to the folder, and is too long with the name of the file.
+        let long = format!("{}{}", folder.path().display(), "/.".repeat((4000 - folder.path().as_os_str().len()) / 2));
+        assert!(fs::read_dir(&long).is_ok());
+        let drop = || DropFolder::new(long.as_str().into(), vec!["*.csv".into()], Duration::ZERO);
+        let mut alone = drop();
+        assert!(alone.scan().is_err());
+        // Every scan failed for it: nothing more was fetched, and later objects waited for good.
+        assert_eq!(alone.scan().unwrap().ready.len(), 1);
+        // After one failed look a later file was read before it.
+        fs::write(folder.path().join("b.csv"), "").unwrap();
+        let mut both = drop();
+        assert_eq!(both.matching_names().unwrap().len(), 2);
+        assert!(both.scan().is_err());
+        assert_eq!(both.scan().unwrap().ready, ["b.csv"]);
+    }
+}

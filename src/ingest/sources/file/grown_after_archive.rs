@@ -1,0 +1,282 @@
+//! Detects files that kept growing after they were archived, and applies retention to archived files.
+//!
+//! A sender that pauses for longer than `settle` still has its file open and continues writing into the archive. Such a file
+//! is moved back to the drop folder and read again in full. The rows that were already read are deduplicated.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, DirEntry, Metadata},
+    io,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use super::folder::{DropFolder, MovedFile, SizeAndMtime, written};
+use files::permissions;
+use formats::sidecar::{SidecarIndex, split_digest_suffix};
+
+/// How long a file is watched for changes after it is archived.
+const WATCH_DURATION: Duration = Duration::from_secs(3600);
+
+/// Allowance in seconds for a folder's clock being behind the database's clock.
+const MAX_CLOCK_SKEW_SECS: i64 = 86_400;
+
+/// Watches the files that this process or its predecessor archived recently.
+#[derive(Clone, Default)]
+pub struct ArchiveWatcher {
+    files: Vec<(MovedFile, Instant)>,
+    /// Whether the archive has been scanned since this process started.
+    pub begun: bool,
+}
+
+impl ArchiveWatcher {
+    pub fn add(&mut self, moved: MovedFile) {
+        self.files.push((moved, Instant::now()));
+    }
+
+    /// Moves archived files that have changed back to the drop folder, and returns how many. A file and its sidecar move
+    /// together if either changed.
+    pub fn restore_changed(&mut self, archive: &DropFolder) -> io::Result<usize> {
+        permissions::reject_foreign_symlink(archive.path())?;
+        self.files.retain(|(_, since)| since.elapsed() < WATCH_DURATION);
+        let differs =
+            |(file, before): &(PathBuf, SizeAndMtime)| fs::symlink_metadata(file).is_ok_and(|now| written(&now) != *before);
+        let mut back = 0;
+        let mut watched = Vec::new();
+        for (moved, since) in self.files.drain(..) {
+            let is_grown = match fs::symlink_metadata(&moved.file) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                looked => looked.is_ok_and(|now| written(&now) != moved.as_read || moved.second.as_ref().is_some_and(differs)),
+            };
+            // If a new file of the same name is waiting in the drop folder, it is read first.
+            if is_grown && archive.send_back(&moved.file.file_name().unwrap_or_default().to_string_lossy())? {
+                back += 1;
+            } else {
+                watched.push((moved, since));
+            }
+        }
+        self.files = watched;
+        Ok(back)
+    }
+
+    /// Registers a file that grew while no hub was running.
+    pub fn add_grown(&mut self, file: PathBuf) {
+        self.add(MovedFile { file, as_read: SizeAndMtime::default(), second: None });
+    }
+}
+
+/// Lists the archived files that may have grown while no hub was running. Their mtime equals their ctime, because writing or
+/// copying sets both and moving sets only the ctime.
+///
+/// If a sidecar file with extension `ending` qualifies, its main file is listed too.
+pub fn written_after_archiving(archive: &Path, ending: Option<&str>) -> io::Result<Vec<String>> {
+    permissions::reject_foreign_symlink(archive)?;
+    let was_written = |file: Metadata| file.is_file() && (file.mtime(), file.mtime_nsec()) == (file.ctime(), file.ctime_nsec());
+    let mut names = Vec::new();
+    for entry in entries(archive)? {
+        let entry = entry?;
+        // Include a file whose metadata cannot be read. Its content will be compared.
+        if entry.metadata().ok().is_none_or(was_written) {
+            names.extend(entry.file_name().into_string().ok());
+        }
+    }
+    let mut all = names.clone();
+    if let Some(ending) = ending.filter(|_| !names.is_empty()) {
+        let seconds = SidecarIndex::with_extension(&names, ending);
+        for entry in entries(archive)? {
+            all.extend(entry?.file_name().into_string().ok().filter(|name| seconds.find(name).is_some()));
+        }
+    }
+    all.sort();
+    all.dedup();
+    Ok(all)
+}
+
+/// Updates the ctime of an unchanged file and its sidecar, so that they are not hashed again at every start.
+pub fn touch_unchanged(archive: &DropFolder, name: &str) -> io::Result<()> {
+    for name in archive.sidecar_name(name)?.as_deref().into_iter().chain([name]) {
+        let file = archive.path().join(name);
+        fs::set_permissions(&file, fs::metadata(&file)?.permissions())?;
+    }
+    Ok(())
+}
+
+/// Deletes archived and quarantined files of all systems that were moved there before `before` (Unix seconds), and returns
+/// how many.
+///
+/// `open` maps each system to the time since which it has open dead letters. Files quarantined since then are kept for an
+/// operator.
+///
+/// # Errors
+/// A folder cannot be read or a file cannot be removed. The other folders are still processed.
+pub fn purge_expired(inbox: &Path, before: i64, open: &BTreeMap<String, i64>) -> io::Result<usize> {
+    let (mut removed, mut failed) = (0, None);
+    for system in entries(inbox)? {
+        let system = system?;
+        // This folder belongs to the file system and only root can read it.
+        if system.file_name() == "lost+found" {
+            continue;
+        }
+        let since = open.get(system.file_name().to_string_lossy().as_ref());
+        let decided = since.map_or(before, |since| before.min(since - MAX_CLOCK_SKEW_SECS));
+        for (folder, before) in [(super::DONE, before), (super::QUARANTINE, decided)] {
+            match remove(&system.path().join(folder), before) {
+                Ok(files) => removed += files,
+                Err(error) => failed = Some(error),
+            }
+        }
+    }
+    failed.map_or(Ok(removed), Err)
+}
+
+fn remove(folder: &Path, before: i64) -> io::Result<usize> {
+    // The target of a symlink may contain files that the hub did not archive.
+    if folder.is_symlink() {
+        return Ok(0);
+    }
+    let mut removed = 0;
+    for file in entries(folder)? {
+        let path = file?.path();
+        // The ctime is the time of the move, regardless of when the file was written.
+        if fs::symlink_metadata(&path).is_ok_and(|file| file.is_file() && file.ctime() < before) {
+            fs::remove_file(&path)?;
+            removed += 1;
+        }
+    }
+    Ok(removed)
+}
+
+/// Lists a folder. A missing folder gives no entries.
+fn entries(folder: &Path) -> io::Result<impl Iterator<Item = io::Result<DirEntry>>> {
+    match fs::read_dir(folder) {
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+            Ok(None.into_iter().flatten())
+        }
+        entries => Ok(Some(entries?).into_iter().flatten()),
+    }
+}
+
+/// Returns a file's name without the digest suffix that archiving adds on a name collision.
+pub fn original_name(file: &Path) -> String {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    match split_digest_suffix(&name) {
+        Some((name, _)) => name.to_owned(),
+        None => name.into_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::file::folder::FinishedFile;
+
+    fn tables(folder: &Path) -> DropFolder {
+        DropFolder::new(folder.into(), vec!["*.dbf".into()], Duration::ZERO).with_sidecar(Some("fpt"))
+    }
+
+    /// A table came back without its memos, and memos that grew were not looked at.
+    #[test]
+    fn a_pair_comes_back_whole_whichever_of_the_two_grows() {
+        let names = ["a.dbf", "a.fpt"];
+        for grown in names {
+            let (dir, mut away) = (tempfile::tempdir().unwrap(), ArchiveWatcher::default());
+            let (folder, archive) = (tables(dir.path()), tables(dir.path()).child_folder(".done"));
+            names.iter().for_each(|name| fs::write(dir.path().join(name), "x").unwrap());
+            let read =
+                FinishedFile { name: "a.dbf".into(), digest: String::new(), stamp: folder.stamp("a.dbf").unwrap(), second: None };
+            away.add(folder.move_to_subfolder(&[read], ".done").unwrap().remove(0));
+            assert_eq!(away.restore_changed(&archive).unwrap(), 0);
+            fs::write(archive.path().join(grown), "xx").unwrap();
+            assert_eq!(away.restore_changed(&archive).unwrap(), 1, "{grown}");
+            assert_eq!(names.map(|name| dir.path().join(name).exists()), [true; 2], "{grown}");
+        }
+    }
+
+    #[test]
+    fn memos_that_grew_while_no_hub_ran_name_their_table() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["a.dbf", "b.dbf"] {
+            fs::File::create(dir.path().join(name)).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        }
+        fs::write(dir.path().join("a.FPT"), "x").unwrap();
+        assert_eq!(written_after_archiving(dir.path(), Some("fpt")).unwrap(), ["a.FPT", "a.dbf"]);
+    }
+
+    #[test]
+    fn what_was_put_away_long_ago_goes_and_what_was_refused_stays_while_its_letter_is_open() {
+        let inbox = tempfile::tempdir().unwrap();
+        for file in ["tekun/.done/a.csv", "tekun/.quarantine/b.csv", "tekun/c.csv"] {
+            let file = inbox.path().join(file);
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "x").unwrap();
+        }
+        fs::write(inbox.path().join("stray"), "x").unwrap();
+        let now = fs::metadata(inbox.path().join("stray")).unwrap().ctime();
+        let (none, open) = (BTreeMap::new(), BTreeMap::from([("tekun".to_owned(), now)]));
+        assert_eq!(purge_expired(inbox.path(), now - 60, &none).unwrap(), 0, "they are of today");
+        assert_eq!(purge_expired(inbox.path(), now + 60, &open).unwrap(), 1);
+        assert!(!inbox.path().join("tekun/.done/a.csv").exists() && inbox.path().join("tekun/.quarantine/b.csv").exists());
+        assert_eq!(purge_expired(inbox.path(), now + 60, &none).unwrap(), 1);
+        fs::create_dir(inbox.path().join("funeral")).unwrap();
+        std::os::unix::fs::symlink("../tekun", inbox.path().join("funeral/.done")).unwrap();
+        assert_eq!(purge_expired(inbox.path(), now + 60, &none).unwrap(), 0, "no link is followed");
+        assert!(inbox.path().join("tekun/c.csv").exists());
+        assert_eq!(purge_expired(&inbox.path().join("none"), now, &none).unwrap(), 0);
+    }
+
+    /// Those that were listed behind `lost+found` kept their files for ever.
+    #[test]
+    fn a_folder_that_is_shut_keeps_no_files_in_the_others() {
+        let (inbox, none) = (tempfile::tempdir().unwrap(), BTreeMap::new());
+        // Rights do not keep out root; a link to itself does.
+        let shut = |name: &str| std::os::unix::fs::symlink(name, inbox.path().join(name)).unwrap();
+        shut("lost+found");
+        assert_eq!(purge_expired(inbox.path(), i64::MAX, &none).unwrap(), 0);
+        let files: Vec<PathBuf> = (0..10).map(|number| inbox.path().join(format!("{number}/.done/a.csv"))).collect();
+        for (number, file) in files.iter().enumerate() {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "x").unwrap();
+            shut(&format!("{number}-shut"));
+        }
+        assert!(purge_expired(inbox.path(), i64::MAX, &none).is_err());
+        assert!(files.iter().all(|file| !file.exists()));
+    }
+
+    /// What lay behind it counted as grown, and was moved to where the sender could read it.
+    #[test]
+    fn nothing_is_brought_back_through_a_link_of_a_sender() {
+        let (folder, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (done, mut away) = (folder.path().join(".done"), ArchiveWatcher::default());
+        fs::write(elsewhere.path().join("a.csv"), "x").unwrap();
+        std::os::unix::fs::symlink(elsewhere.path(), &done).unwrap();
+        away.add_grown(done.join("a.csv"));
+        // Only root can give a link away.
+        let is_foreign = std::os::unix::fs::lchown(&done, Some(65_533), None).is_ok();
+        assert_eq!(
+            [written_after_archiving(&done, None).is_err(), away.restore_changed(&tables(&done)).is_err()],
+            [is_foreign; 2]
+        );
+        assert_eq!(elsewhere.path().join("a.csv").exists(), is_foreign);
+    }
+
+    #[test]
+    fn a_file_has_its_own_name_again() {
+        assert_eq!(original_name(Path::new("x/.done/a.csv.0123456789abcdef")), "a.csv");
+        assert_eq!(original_name(Path::new("x/.done/a.csv")), "a.csv");
+    }
+
+    /// What was written into it later was not read.
+    #[test]
+    fn a_file_that_cannot_be_looked_at_stays_watched() {
+        let (folder, mut away) = (tempfile::tempdir().unwrap(), ArchiveWatcher::default());
+        let done = folder.path().join(".done");
+        fs::write(&done, "no folder").unwrap();
+        away.add_grown(done.join("a.csv"));
+        assert_eq!(away.restore_changed(&tables(&done)).unwrap(), 0);
+        fs::remove_file(&done).unwrap();
+        fs::create_dir(&done).unwrap();
+        fs::write(done.join("a.csv"), "x").unwrap();
+        assert_eq!(away.restore_changed(&tables(&done)).unwrap(), 1);
+    }
+}

@@ -1,0 +1,134 @@
+//! Loads the history of a file whose content was read before, builds the [`DuplicateCase`] for duplicate detection, and records the
+//! decision.
+
+use std::cmp::Ordering;
+
+use super::{
+    duplicate_content::{DuplicateCase, DuplicateVerdict, NamedFile},
+    name,
+    state::{FileHistory, FilePosition, FileRecord, content_of},
+};
+use db::Error;
+use model::clock;
+
+/// The result of duplicate detection for one file and object.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct DuplicateCheck {
+    pub verdict: DuplicateVerdict,
+    /// The repeat count under which the file is or would be read, 0 for the first delivery.
+    pub turn: u32,
+}
+
+fn intended_marker(digest: &str) -> String {
+    format!("meant: {digest}")
+}
+
+impl FileRecord {
+    /// Returns the latest name of this content: the name under which it was read, or that of a later repeat.
+    fn name(&self) -> &str {
+        if self.is_before(&self.file, &self.repeated) { &self.repeated } else { &self.file }
+    }
+
+    /// Returns whether `later` is in the same series as this file and has a later date than `own`.
+    fn is_before(&self, own: &str, later: &str) -> bool {
+        name::compare_dates(later, own) == Some(Ordering::Greater) && name::is_same_series(later, &self.file)
+    }
+
+    /// Returns whether this file was read after `other`, or has a later date that is not in the future. Files of one batch
+    /// share a timestamp and are ordered by name.
+    fn follows(&self, other: &Self, today: &str) -> bool {
+        let days = name::date_in_name(self.name()).zip(name::date_in_name(&other.file));
+        (self.at, &self.file) > (other.at, &other.file) || days.is_some_and(|(own, other)| own > other && own.as_str() <= today)
+    }
+}
+
+impl FileHistory {
+    /// Finds the earlier read that a file may repeat. If file names are significant, it must have the same date and division.
+    /// For a full file, any read of the same content in its series matches.
+    pub(super) async fn previous_read(&self, file: &str, digest: &str) -> Result<Option<FileRecord>, Error> {
+        let (noted, content) = (self.find_record(digest).await?, content_of(digest));
+        if noted.is_some() || digest == content || !self.named(&self.object, file).is_full {
+            return Ok(noted);
+        }
+        let latest = self.latest(&self.object).await?;
+        Ok(latest.into_iter().find(|one| content_of(&one.digest) == content && name::is_same_series(file, &one.file)))
+    }
+
+    /// Decides whether a file in the drop folder is a change or a duplicate. The files in `before` are read ahead of it and
+    /// are not recorded yet.
+    pub(super) async fn check_duplicate(&self, file: &str, digest: &str, before: &[String]) -> Result<DuplicateCheck, Error> {
+        let Some(last) = self.previous_read(file, digest).await? else {
+            return Ok(DuplicateCheck { verdict: DuplicateVerdict::News, turn: 0 });
+        };
+        let is_replacing = self.last_of_name(file).await?.is_some_and(|other| content_of(&other) != content_of(digest));
+        let case = DuplicateCase { is_replacing, ..self.build_case(file, digest, &last, before).await? };
+        let turn = if case.is_renamed { 0 } else { last.turns.saturating_add(1) };
+        let verdict = case.verdict();
+        let is_meant = verdict == DuplicateVerdict::Doubt && self.repeat_count(&intended_marker(digest)).await? >= Some(turn);
+        Ok(DuplicateCheck { verdict: if is_meant { DuplicateVerdict::News } else { verdict }, turn })
+    }
+
+    /// Collects the facts for duplicate detection: the file, the `last` read of its content, and the files read before and
+    /// since.
+    pub(super) async fn build_case(
+        &self,
+        file: &str,
+        digest: &str,
+        last: &FileRecord,
+        before: &[String],
+    ) -> Result<DuplicateCase, Error> {
+        let mut case = DuplicateCase {
+            file: self.named(&self.object, file),
+            last: last.file.clone(),
+            is_renamed: last.digest != digest,
+            has_deltas: self.loads.iter().any(|(_, loads)| loads.has_deltas()),
+            today: clock::today_in_digits(),
+            ..DuplicateCase::default()
+        };
+        // Other files are irrelevant if the name is the same too, or if the file has no rows and deletes nothing.
+        if file == last.file || (last.records == 0 && !case.file.is_full) {
+            return Ok(case);
+        }
+        let mut objects: Vec<&str> = self.loads.iter().map(|(object, _)| object.as_str()).collect();
+        if objects.is_empty() {
+            objects.push(&self.object);
+        }
+        for object in objects {
+            let latest = self.latest(object).await?;
+            for other in latest.iter().filter(|other| content_of(&other.digest) != content_of(digest)) {
+                let files = if other.follows(last, &case.today) { &mut case.since } else { &mut case.earlier };
+                files.push(self.named(object, other.name()));
+            }
+        }
+        case.since.extend(before.iter().filter(|other| *other != file).map(|other| self.named(&self.object, other)));
+        Ok(case)
+    }
+
+    fn named(&self, object: &str, file: &str) -> NamedFile {
+        let is_full = self.loads.iter().any(|(name, loads)| name == object && loads.is_full(file));
+        NamedFile { name: file.to_owned(), is_full }
+    }
+
+    /// Records that a series is still unchanged, if a duplicate file's name has a later date that is not in the future.
+    pub(super) async fn record_repeat(&self, file: &str, content: &str) -> Result<(), Error> {
+        let digest = self.digest(file, content).await?;
+        let Some(last) = self.previous_read(file, &digest).await? else { return Ok(()) };
+        if last.records > 0
+            && last.is_before(last.name(), file)
+            && name::date_in_name(file).is_some_and(|day| day <= clock::today_in_digits())
+        {
+            self.set_repeated_name(&last.digest, file).await?;
+        }
+        Ok(())
+    }
+
+    /// Records that an operator has declared a suspected duplicate to be a change. The record uses a synthetic digest and
+    /// applies to one delivery.
+    pub(super) async fn mark_as_intended(&self, file: &str, state: &FilePosition) -> Result<(), Error> {
+        let digest = self.digest(file, state.content()).await?;
+        let DuplicateCheck { verdict: DuplicateVerdict::Doubt, turn } = self.check_duplicate(file, &digest, &[]).await? else {
+            return Ok(());
+        };
+        self.add(&[FilePosition { file: String::new(), digest: intended_marker(&digest), turn, ..state.clone() }]).await
+    }
+}

@@ -1,0 +1,203 @@
+//! Extracts dates and division codes from file names, and sorts names by their counters.
+//!
+//! Days, weeks, months and counties are numbers of six or more digits. Any other difference between two names only marks a
+//! copy, which a mapping script may date by the day on which it is read.
+
+use std::{cmp::Ordering, collections::BTreeSet};
+
+/// Returns the numbers in `name` if they give another date or division than `first`, the first name of the same content.
+/// Returns `None` for a mere copy.
+pub(super) fn distinguishing_numbers(name: &str, first: &str) -> Option<String> {
+    let (mut own, first) = (long_numbers(name), long_numbers(first));
+    if !first.is_empty() {
+        // Further numbers are the time at which the copy was made.
+        own.truncate(first.len());
+    }
+    (!first.starts_with(&own)).then(|| own.join(" "))
+}
+
+/// Returns the first day or month in a name, as `20170701` or `201707`.
+pub(super) fn date_in_name(name: &str) -> Option<String> {
+    let is_day = |number: &String| number.len() != 7 && number.starts_with("20") && ("01"..="12").contains(&&number[4..6]);
+    long_numbers(name).into_iter().find(is_day).map(|number| number.chars().take(8).collect())
+}
+
+/// Compares the dates in two names, if both have one.
+pub(super) fn compare_dates(name: &str, other: &str) -> Option<Ordering> {
+    Some(date_in_name(name)?.cmp(&date_in_name(other)?))
+}
+
+/// Re-sorts names from byte order into counter order, unless one of them has an alphanumeric [code](has_code).
+pub(super) fn sort(names: &mut [String]) {
+    if !names.iter().any(|name| has_code(name)) {
+        let counted: BTreeSet<String> = names.iter().flat_map(|name| counter_prefixes(name)).collect();
+        names.sort_by_cached_key(|name| sort_key(name, &counted));
+    }
+}
+
+/// Compares two names in counter order, ignoring their extensions.
+pub(super) fn compare_counters(name: &str, other: &str) -> Ordering {
+    if has_code(name) || has_code(other) {
+        return stem(name).cmp(stem(other));
+    }
+    let counted: BTreeSet<String> = [name, other].into_iter().flat_map(counter_prefixes).collect();
+    sort_key(name, &counted).cmp(&sort_key(other, &counted))
+}
+
+/// Returns whether a Latin letter follows a digit, as in a hexadecimal counter or a ULID. Such digits are not decimal
+/// numbers: `1a` follows `19`.
+fn has_code(name: &str) -> bool {
+    stem(name).as_bytes().windows(2).any(|pair| pair[0].is_ascii_digit() && pair[1].is_ascii_alphabetic())
+}
+
+/// Returns the prefix before each number that is above 24 and has at most three digits. Such a number must be a counter and
+/// not a time of day.
+///
+/// A counter passes these numbers on its way from `11` to `1030`. Without them the two are times of day, and `1030` is
+/// earlier. The evidence applies only to names with the same prefix, and its file is read after those that look like hours.
+/// The remaining files therefore keep their order at the next scan.
+fn counter_prefixes(name: &str) -> Vec<String> {
+    let (mut found, mut before) = (Vec::new(), String::new());
+    for part in stem(name).split_inclusive(|sign: char| !sign.is_ascii_digit()) {
+        let number = part.trim_end_matches(|sign: char| !sign.is_ascii_digit());
+        if number.len() <= 3 && number.parse::<u16>().is_ok_and(|number| number > 24) {
+            found.push(before.clone());
+        }
+        before.push_str(part);
+    }
+    found
+}
+
+/// Returns a sort key that puts `d_9` before `d_10`, and `d` before `d (1)`. Numbers are padded to two digits, or to four
+/// after a prefix in `counted`. Longer numbers are dates and times, which sort correctly from their first digit.
+fn sort_key(name: &str, counted: &BTreeSet<String>) -> String {
+    let (mut rank, mut before) = (String::new(), String::new());
+    for part in stem(name).split_inclusive(|sign: char| !sign.is_ascii_digit()) {
+        let digits = part.bytes().take_while(u8::is_ascii_digit).count();
+        if digits > 0 {
+            let width: usize = if counted.contains(&before) { 4 } else { 2 };
+            rank.push_str(&"0".repeat(width.saturating_sub(digits)));
+        }
+        rank.push_str(part);
+        before.push_str(part);
+    }
+    rank
+}
+
+/// Returns a name without its extension.
+pub(super) fn stem(name: &str) -> &str {
+    name.rsplit_once('.').map_or(name, |(stem, _)| stem)
+}
+
+/// Returns whether two names belong to the same series of files. They may differ in numbers other than the province's
+/// division codes, and one may have extra trailing words.
+pub(super) fn is_same_series(name: &str, other: &str) -> bool {
+    series_key(name)
+        .iter()
+        .zip(&series_key(other))
+        .all(|(own, other)| own.starts_with(other.as_str()) || other.starts_with(own.as_str()))
+}
+
+/// Returns the series key of a name: its letters, and its division codes of the province.
+pub(super) fn series_key(name: &str) -> [String; 2] {
+    let words: String = stem(name).to_lowercase().chars().filter(|sign| sign.is_alphabetic()).collect();
+    let divisions: String = long_numbers(name).into_iter().filter(|number| number.starts_with("22")).collect();
+    [words, divisions]
+}
+
+/// Returns whether two files may be parts of one export: their names have a date and agree in date, time and county.
+pub fn may_be_parts(name: &str, other: &str) -> bool {
+    date_in_name(name).is_some() && long_numbers(name) == long_numbers(other)
+}
+
+/// Returns the digits of a name that are not part of a date or a division code.
+pub(super) fn short_numbers(name: &str) -> String {
+    let digits: String = stem(name).chars().filter(char::is_ascii_digit).collect();
+    long_numbers(name).iter().fold(digits, |digits, number| digits.replacen(number.as_str(), "", 1))
+}
+
+/// Returns the numbers of six or more digits in a name. `2017-07-01` and `2017年7月1日` give `20170701`. The counters in
+/// `201707_1` and `2017-07(1)` are not taken as days.
+fn long_numbers(name: &str) -> Vec<String> {
+    let name = name.replace(['(', '（'], "  ");
+    let (mut numbers, mut number, mut is_parted) = (Vec::new(), String::new(), false);
+    for part in name.split(|sign: char| !sign.is_ascii_digit()) {
+        is_parted = matches!((number.len(), part.len(), is_parted), (4, 1 | 2, _) | (6, 2, _) | (6, 1, true));
+        if !is_parted {
+            numbers.push(std::mem::take(&mut number));
+        } else if part.len() == 1 {
+            number.push('0');
+        }
+        number.push_str(part);
+    }
+    numbers.push(number);
+    numbers.retain(|number| number.len() >= 6);
+    numbers
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_says_nothing_new() {
+        for first in ["GL_delta", "GL_delta20170701", "GL_delta_2017-07", "JC_220102_201707"] {
+            for end in [".CSV", " (1).csv", "(12).csv", "_copy.csv", " - 副本 (2).csv"] {
+                assert_eq!(distinguishing_numbers(&format!("{first}{end}"), &format!("{first}.csv")), None, "{first}{end}");
+            }
+        }
+        for name in ["gl_201707.csv", "GL_201707_1.csv", "GL_2017-07.csv", "GL_201707_20170805.csv", "GL_again.csv"] {
+            assert_eq!(distinguishing_numbers(name, "GL_201707.csv"), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn counters_rank_by_their_value_and_times_by_their_digits() {
+        for list in [
+            "2017-7-9 2017-7-10 201707031200 20170704 20170704-2 20170704-10",
+            "2 9 10 24 99 100 999 1000",
+            "1 1(1) 87 1203",
+            "0830 09 09(1) 0930 10 1030 103045 11 2215 23 2330 24",
+            "830 930 1030",
+            "20170703_130 20170704_0830 20170704_09",
+            "101_2017-07-31_1030 101_2017-07-31_11",
+        ] {
+            let names: Vec<String> = list.split(' ').map(|end| format!("d_{end}.csv")).collect();
+            // Whichever have been read before the folder is looked at again.
+            for read in 0..names.len() {
+                let mut left = names[read..].to_vec();
+                left.sort();
+                sort(&mut left);
+                assert_eq!(left, &names[read..]);
+            }
+            assert!(names.is_sorted_by(|name, next| compare_counters(name, next).is_lt()), "{list}");
+        }
+    }
+
+    #[test]
+    fn codes_keep_the_order_of_their_bytes() {
+        let names: Vec<String> = (0..300).map(|number| format!("d_{number:04x}.csv")).collect();
+        let mut sorted = names.clone();
+        sort(&mut sorted);
+        assert_eq!(sorted, names);
+        assert!(names.is_sorted_by(|name, next| compare_counters(name, next).is_lt()));
+    }
+
+    #[test]
+    fn a_county_or_counter_is_no_day() {
+        for name in ["d20170703.csv", "220102_2017-7-3.csv", "d20170703153012.csv", "200099_20170703_20170805.csv"] {
+            assert_eq!(date_in_name(name).as_deref(), Some("20170703"), "{name}");
+        }
+        assert_eq!(date_in_name("GL_201707_1.csv").as_deref(), Some("201707"));
+        assert_eq!(date_in_name("GL_220102_000017.csv"), None);
+    }
+
+    #[test]
+    fn another_day_or_county_is_news_however_it_is_written() {
+        for name in ["d20170703.csv", "d20170703 (1).csv", "d2017-07-03.csv", "2017年7月3日.csv", "d20170703_153012.csv"] {
+            assert_eq!(distinguishing_numbers(name, "d20170701.csv").as_deref(), Some("20170703"), "{name}");
+        }
+        assert_eq!(distinguishing_numbers("JC_220103_201707.xls", "JC_220102_201707.xls").as_deref(), Some("220103 201707"));
+        assert_eq!(distinguishing_numbers("d20170703.csv", "d.csv").as_deref(), Some("20170703"), "the name was mended");
+    }
+}

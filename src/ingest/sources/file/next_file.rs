@@ -1,0 +1,255 @@
+//! Chooses the next file to read from the queue of settled files. The folder is scanned again when the queue is empty.
+
+use std::path::Path;
+
+use super::{
+    DONE, Error, FileSource, NextFile, STEP_TIMEOUT, VERIFY_TIMEOUT, blocking, blocking_on_file,
+    complete::quiet_period,
+    database_error,
+    duplicate_content::{self, DuplicateVerdict},
+    folder::{FileStamp, FinishedFile},
+    grown_after_archive,
+    history::DuplicateCheck,
+    name::compare_counters,
+    reader,
+    state::{FileHistory, FilePosition, FileStage},
+};
+use formats::{glob, resource_exhaustion, sidecar};
+
+impl FileSource {
+    /// Returns the next file, hashed and verified. Fetches from the SFTP server when the drop folder has nothing left.
+    pub(super) async fn pick_next_file(&mut self) -> Result<NextFile, Error> {
+        loop {
+            if let Some(picked) = self.next_waiting(&[]).await? {
+                return Ok(picked);
+            }
+            // The search for more files may take long.
+            self.release_if_read();
+            self.restore_grown_files().await?;
+            let ready = self.ready_names().await?;
+            // A file that always fails keeps the folder from becoming empty, and must not block the SFTP fetch.
+            if let Some(remote) = &self.remote
+                && self.tries.have_failed(&ready)
+            {
+                // A failing server must not block this file's retry either. Its error is reported once the folder is empty.
+                let _ = remote.fetch().await;
+            }
+            self.queue_files(ready).await?;
+            if let Some(picked) = self.next_waiting(&[]).await? {
+                return Ok(picked);
+            }
+            match &self.remote {
+                Some(remote) if remote.fetch().await? > 0 => {}
+                _ => return Ok(NextFile::Nothing),
+            }
+        }
+    }
+
+    /// Opens the first queued file that this object has not read, archiving duplicates on the way. Stops at a file with the
+    /// same content as one in `batch`, which is not recorded yet.
+    pub(super) async fn next_waiting(&mut self, batch: &[FilePosition]) -> Result<Option<NextFile>, Error> {
+        while let Some(name) = self.waiting.pop_front() {
+            self.tries.taken = batch.is_empty().then(|| name.clone());
+            if !self.wait_if_truncated(&name).await? {
+                self.waiting.push_front(name);
+                return Ok(Some(NextFile::Nothing));
+            }
+            let (folder, file) = (self.folder.clone(), name.clone());
+            let identify = move || match reader::stamp_and_digest(&folder, &file) {
+                Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => Ok(None),
+                // The file has not changed, so it keeps its position in the order.
+                Err(error) if sidecar::is_disk_failure(&error) => Err(error),
+                found => Ok(Some(
+                    resource_exhaustion::ok_unless_exhausted(found)?
+                        .filter(|(stamp, _)| folder.is_unchanged_since_scan(&file, stamp)),
+                )),
+            };
+            let Some(found) =
+                blocking_on_file(self.folder.path(), self.folder.file_identity(&name), VERIFY_TIMEOUT, identify).await?
+            else {
+                // A file without read permission does not block the others.
+                self.is_shut_out = true;
+                continue;
+            };
+            // A file that has changed must settle again.
+            let Some((stamp, content)) = found else { continue };
+            let digest = self.seen.digest(&name, &content).await.map_err(|error| database_error(&error))?;
+            if batch.iter().any(|state| state.digest == digest) {
+                self.waiting.push_front(name);
+                return Ok(None);
+            }
+            // Yield before duplicate detection. After the other object's file, known content may count as a change.
+            if self.should_yield(&name).await? {
+                self.waiting.push_front(name);
+                return Ok(Some(NextFile::Nothing));
+            }
+            let state = FilePosition {
+                second: self.folder.scanned_sidecar(&name),
+                ..FilePosition::at_start(name.clone(), digest, &stamp)
+            };
+            match self.open_or_skip(state, stamp, batch).await? {
+                // No later file may overtake one that waited for memory.
+                NextFile::Nothing if self.waits.stop.is_cancelled() => {
+                    self.waiting.push_front(name);
+                    return Ok(Some(NextFile::Nothing));
+                }
+                NextFile::Nothing => {}
+                NextFile::Refused(_) if !batch.is_empty() => {
+                    // A rejected file is reported in a batch of its own.
+                    self.waiting.push_front(name);
+                    return Ok(None);
+                }
+                picked => return Ok(Some(picked)),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Opens a file that is a change, rejects an ambiguous one, and archives a duplicate.
+    async fn open_or_skip(&mut self, state: FilePosition, stamp: FileStamp, batch: &[FilePosition]) -> Result<NextFile, Error> {
+        let before: Vec<String> = batch.iter().map(|read| read.file.clone()).collect();
+        let DuplicateCheck { verdict, turn } =
+            self.seen.check_duplicate(&state.file, &state.digest, &before).await.map_err(|error| database_error(&error))?;
+        if verdict != DuplicateVerdict::News && self.is_needed_by_others(&state.file, state.content()).await? {
+            return Ok(NextFile::Nothing);
+        }
+        if matches!(verdict, DuplicateVerdict::Same | DuplicateVerdict::Old) {
+            self.archive_duplicate(&state, stamp, verdict).await?;
+            return Ok(NextFile::Nothing);
+        }
+        let turn = turn.max(self.seen.first_unused_repeat(&state.digest).await.map_err(|error| database_error(&error))?);
+        if verdict == DuplicateVerdict::Doubt {
+            // Use the repeat count that it would be read with, so that reading it later closes its dead letter.
+            let faults = vec![duplicate_content::ambiguous_duplicate_error(self.seen.system.as_str())];
+            return Ok(NextFile::Refused(FilePosition { turn, stage: FileStage::Refused, faults, ..state }));
+        }
+        self.verify(FilePosition { turn, ..state }, stamp).await
+    }
+
+    /// Archives a duplicate file and records the repeat for all objects that read it.
+    async fn archive_duplicate(
+        &mut self,
+        state: &FilePosition,
+        stamp: FileStamp,
+        verdict: DuplicateVerdict,
+    ) -> Result<(), Error> {
+        tracing::info!(system = %self.seen.system, object = %self.seen.object, digest = &state.digest[..16], "file came again");
+        if verdict == DuplicateVerdict::Same {
+            let readers = self.histories_for(&state.file);
+            for seen in readers {
+                seen.record_repeat(&state.file, state.content()).await.map_err(|error| database_error(&error))?;
+            }
+        }
+        let file = FinishedFile { name: state.file.clone(), digest: state.digest.clone(), stamp, second: state.second };
+        self.move_to_subfolder(vec![file], DONE).await?;
+        self.seen.count_duplicate(state.content()).await.map_err(|error| database_error(&error))
+    }
+
+    /// Returns the file histories of this object and of the other objects that read the file.
+    pub(super) fn histories_for(&self, name: &str) -> Vec<FileHistory> {
+        let others = self.others.iter().filter(|(_, globs)| globs.iter().any(|glob| glob::matches(glob, name)));
+        std::iter::once(&self.seen).chain(others.map(|(seen, _)| seen)).cloned().collect()
+    }
+
+    /// Returns whether another object of the system still has to read the file.
+    pub(super) async fn is_needed_by_others(&mut self, name: &str, content: &str) -> Result<bool, Error> {
+        for (seen, globs) in &self.others {
+            let reads = |file: &str| globs.iter().any(|glob| glob::matches(glob, file));
+            if !reads(name) {
+                continue;
+            }
+            let digest = seen.digest(name, content).await.map_err(|error| database_error(&error))?;
+            let Some(last) = seen.previous_read(name, &digest).await.map_err(|error| database_error(&error))? else {
+                return Ok(true);
+            };
+            let mut before = Vec::new();
+            if last.file != name {
+                // It may count as a change after the files that the other object has yet to read.
+                let folder = self.folder.clone();
+                before = blocking(self.folder.path(), STEP_TIMEOUT, move || folder.matching_names()).await?;
+                before.retain(|file| compare_counters(file, name).then(file.as_str().cmp(name)).is_lt() && reads(file.as_str()));
+            }
+            let known = seen.check_duplicate(name, &digest, &before).await.map_err(|error| database_error(&error))?;
+            if known.verdict == DuplicateVerdict::News {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Moves files that grew after they were archived back to the drop folder, to be read again.
+    async fn restore_grown_files(&mut self) -> Result<(), Error> {
+        if !self.away.begun {
+            self.find_grown().await?;
+            self.away.begun = true;
+        }
+        // Work on a copy, so that the files are still watched if this check fails.
+        let (archive, mut away) = (self.folder.child_folder(DONE), self.away.clone());
+        let (away, back) = blocking(self.folder.path(), STEP_TIMEOUT, move || {
+            let back = away.restore_changed(&archive)?;
+            Ok((away, back))
+        })
+        .await?;
+        self.away = away;
+        if back > 0 {
+            tracing::warn!(system = %self.seen.system, object = %self.seen.object, files = back, "files grew after they were read; they are read again: raise `settle`");
+        }
+        Ok(())
+    }
+
+    /// Registers the archived files that were written after archiving and now have unknown content. The files of a copied
+    /// archive have new times but known content.
+    async fn find_grown(&mut self) -> Result<(), Error> {
+        let (archive, globs) = (self.folder.child_folder(DONE), self.folder.globs());
+        let (path, ending) = (archive.path().to_owned(), self.format.companion());
+        let mut names =
+            blocking(self.folder.path(), STEP_TIMEOUT, move || grown_after_archive::written_after_archiving(&path, ending))
+                .await?;
+        names.retain(|name| globs.iter().any(|glob| glob::matches(glob, &grown_after_archive::original_name(Path::new(name)))));
+        for name in names {
+            let (folder, file) = (archive.clone(), name.clone());
+            let identify = move || resource_exhaustion::ok_unless_exhausted(reader::stamp_and_digest(&folder, &file));
+            let found = blocking_on_file(self.folder.path(), archive.file_identity(&name), VERIFY_TIMEOUT, identify).await?;
+            let Some((_, digest)) = found else { continue };
+            match self.seen.repeat_count(&digest).await.map_err(|error| database_error(&error))? {
+                None => self.away.add_grown(archive.path().join(name)),
+                Some(_) => {
+                    let folder = archive.clone();
+                    drop(
+                        blocking(self.folder.path(), STEP_TIMEOUT, move || grown_after_archive::touch_unchanged(&folder, &name))
+                            .await,
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Scans the folder and returns the ready files by name. If there are none, waits once for files that are settling.
+    async fn ready_names(&mut self) -> Result<Vec<String>, Error> {
+        for last in [false, true] {
+            let mut folder = self.folder.clone();
+            let (folder, scan) = blocking(self.folder.path(), STEP_TIMEOUT, move || {
+                let scan = folder.scan()?;
+                Ok((folder, scan))
+            })
+            .await?;
+            self.folder = folder;
+            if scan.strays > std::mem::replace(&mut self.strays, scan.strays) {
+                tracing::warn!(system = %self.seen.system, files = scan.strays, "files in the drop folder fit no object");
+            }
+            if !scan.open.is_empty() {
+                let (system, object, files) = (&self.seen.system, &self.seen.object, scan.open.len());
+                tracing::info!(%system, %object, files, "files are still open for writing, and wait for a later poll");
+            }
+            let quiet = quiet_period(self.folder.settle());
+            self.has_stalled_writer = scan.open.iter().any(|name| self.folder.unchanged_for(name) > quiet);
+            match scan.wait {
+                _ if !scan.ready.is_empty() => return Ok(scan.ready),
+                Some(wait) if !last => tokio::time::sleep(wait.min(STEP_TIMEOUT)).await,
+                _ => break,
+            }
+        }
+        Ok(Vec::new())
+    }
+}

@@ -1,0 +1,101 @@
+//! Warns when a file is read after a later file of the same day. If their rows have the same timestamp, the older values win.
+//!
+//! This is only a warning. Names do not show whether `_1` is late, corrected, or from another township than `_2`, so holding
+//! it back or rereading the later file would often be wrong. The adapter's author can declare the order with `[counter]`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    name,
+    state::{FileHistory, FilePosition},
+};
+use db::Error;
+use errors::Code;
+
+/// A file was read after a later file of the same day. It is still accepted.
+const OUT_OF_ORDER: Code = Code::new(2067);
+
+/// Number of recent files to compare with. It is small because the query runs for every batch.
+const RECENT: i64 = 64;
+
+impl FileHistory {
+    /// Logs a warning for finished files that were read out of order. File names are not logged, because they may contain a
+    /// person's name.
+    pub(super) async fn warn_out_of_order(&self, read: &[FilePosition]) -> Result<(), Error> {
+        for day in self.out_of_order_days(read).await? {
+            tracing::warn!(code = %OUT_OF_ORDER, system = %self.system, object = %self.object, %day, "a file was read after a later one of its day, and may have undone it");
+        }
+        Ok(())
+    }
+
+    /// Returns the dates of the files in `read` that a later file of the same series has overtaken, except dates covered by
+    /// `[counter]`.
+    async fn out_of_order_days(&self, read: &[FilePosition]) -> Result<BTreeSet<String>, Error> {
+        let recent = self.recent(&self.object, RECENT).await?;
+        let list = |file: &str| Some((name::date_in_name(file)?, name::series_key(file)));
+        let mut last = BTreeMap::<(String, [String; 2]), &str>::new();
+        // After a crash, the batch's own files may already be recorded.
+        for noted in recent.iter().filter(|noted| read.iter().all(|state| state.digest != noted.digest)) {
+            let Some(list) = list(&noted.file) else { continue };
+            if last.get(&list).is_none_or(|known| name::compare_counters(known, &noted.file).is_lt()) {
+                last.insert(list, &noted.file);
+            }
+        }
+        let day = |state: &FilePosition| {
+            let list = list(&state.file)?;
+            name::compare_counters(&state.file, last.get(&list)?).is_lt().then_some(list.0)
+        };
+        let is_at_risk = |day: &String| self.counted_from.as_ref().is_none_or(|from| day < from);
+        Ok(read.iter().filter_map(day).filter(is_at_risk).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use db::Store;
+
+    fn read(names: &str) -> Vec<FilePosition> {
+        let state = |name: &str| json!({ "file": format!("{name}.csv"), "digest": name, "stamp": "", "row": 1, "records": 1, "stage": "read" });
+        names.split(',').map(|name| serde_json::from_value(state(name)).unwrap()).collect()
+    }
+
+    /// An amount went back to the older value, and nothing said so.
+    #[tokio::test]
+    async fn a_file_behind_a_later_one_of_its_day_is_noticed() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let counted_from = Some("20170704".to_owned());
+        let seen = FileHistory {
+            store,
+            system: "sample".into(),
+            object: "D".into(),
+            name_counts: false,
+            counted_from,
+            loads: Vec::new(),
+        };
+        for (names, is_overtaken) in [
+            ("d_20170703_2,d_20170703_9", false),
+            ("d_20170703_10", false),
+            ("d_20170703_1", true),
+            ("d_20170703_9 (1)", true),
+            ("d_20170703_11,d_20170703_12", false),
+            ("d_20170702_1", false),
+            ("c_20170703_1", false),
+            ("d_220103_20170703_2", false),
+            ("d_220102_20170703_1", false),
+            ("d_2", false),
+            ("d_1", false),
+            // From this day on it undoes nothing.
+            ("d_20170704_2", false),
+            ("d_20170704_1", false),
+        ] {
+            let (states, days) = (read(names), BTreeSet::from_iter(is_overtaken.then(|| "20170703".to_owned())));
+            assert_eq!(seen.out_of_order_days(&states).await.unwrap(), days, "{names}");
+            seen.add(&states).await.unwrap();
+            assert_eq!(seen.out_of_order_days(&states).await.unwrap(), days, "{names}, once more");
+        }
+    }
+}

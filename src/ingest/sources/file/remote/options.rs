@@ -1,0 +1,203 @@
+//! Parses and validates the options of an SFTP server without connecting to it.
+
+use std::sync::Arc;
+
+use russh::keys::{Algorithm, HashAlg, PrivateKey, PublicKey, decode_secret_key};
+use serde::Deserialize;
+
+use errors::Fault;
+use formats::options;
+use urls::multi_host;
+
+/// The default maximum size in bytes of a fetched file.
+const DEFAULT_MAX_FILE_BYTES: u64 = 4 << 30;
+
+/// The SFTP options as written in `[source]`, plus the drop folder's `settle`.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Options {
+    pub settle: Option<String>,
+    sftp: Option<String>,
+    sftp_key: Option<String>,
+    sftp_password: Option<String>,
+    sftp_host_key: Option<String>,
+    sftp_limit: Option<u64>,
+    sftp_remove: Option<bool>,
+    sftp_legacy: Option<bool>,
+}
+
+/// The validated settings of an SFTP folder: server, path, credentials and pinned host key.
+#[derive(Clone)]
+pub struct SftpTarget {
+    pub host: String,
+    pub port: u16,
+    pub user: String,
+    pub path: String,
+    pub login: Login,
+    pub pinned: PinnedHostKey,
+    pub limit: u64,
+    /// Whether files are removed from the server after they are fetched.
+    pub remove: bool,
+    /// Whether SHA-1 key exchanges and MACs, and ciphers of that era, are allowed.
+    pub legacy: bool,
+}
+
+#[derive(Clone)]
+pub enum Login {
+    Key(Arc<PrivateKey>),
+    Password(Arc<str>),
+}
+
+/// The pinned host key that the server must present.
+#[derive(Clone)]
+pub struct PinnedHostKey {
+    fingerprint: String,
+    /// The key type, or `None` if only a fingerprint was given.
+    pub algorithm: Option<Algorithm>,
+}
+
+impl PinnedHostKey {
+    /// Parses a fingerprint (`SHA256:…`) or a public key line (`ssh-ed25519 AAAA…`).
+    fn new(text: &str) -> Option<Self> {
+        let text = text.trim();
+        if let Some(digest) = text.strip_prefix("SHA256:") {
+            let good = digest.len() == 43 && digest.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'+' || c == b'/');
+            return good.then(|| Self { fingerprint: text.to_owned(), algorithm: None });
+        }
+        let key = PublicKey::from_openssh(text).ok()?;
+        Some(Self { fingerprint: fingerprint(&key), algorithm: Some(key.algorithm()) })
+    }
+
+    pub fn fits(&self, key: &PublicKey) -> bool {
+        self.fingerprint == fingerprint(key)
+    }
+}
+
+fn fingerprint(key: &PublicKey) -> String {
+    key.fingerprint(HashAlg::Sha256).to_string()
+}
+
+impl Options {
+    /// Creates options from only a URL, the path of a private key, and the host key.
+    pub fn with_key(address: &str, key: &str, host_key: &str) -> Self {
+        let text = |text: &str| Some(text.to_owned());
+        Self { sftp: text(address), sftp_key: text(key), sftp_host_key: text(host_key), ..Self::default() }
+    }
+
+    /// Validates the options and returns the SFTP settings, or `None` if the source has no SFTP server.
+    ///
+    /// # Errors
+    /// Returns an error for each invalid or missing option.
+    pub fn to_target(&self) -> Result<Option<SftpTarget>, Vec<Fault>> {
+        let Some(text) = &self.sftp else {
+            let lone = [&self.sftp_key, &self.sftp_password, &self.sftp_host_key].iter().any(|option| option.is_some());
+            let alone = lone || self.sftp_limit.is_some() || self.sftp_remove.is_some() || self.sftp_legacy.is_some();
+            let fault = || options::invalid_option("sftp", "is missing beside other `sftp_` options").expected(URL_FORMAT);
+            return if alone { Err(vec![fault()]) } else { Ok(None) };
+        };
+        let mut faults = Vec::new();
+        let url = url::Url::parse(text).ok().filter(|url| url.scheme() == "sftp" && url.password().is_none());
+        let named = url.as_ref().filter(|url| !url.username().is_empty() && url.host_str().is_some());
+        if named.is_none() {
+            faults.push(options::invalid_option("sftp", "is no address of an SFTP folder").expected(URL_FORMAT));
+        }
+        let login = self.login().map_err(|fault| faults.push(fault)).ok();
+        let pinned = self.sftp_host_key.as_deref().and_then(PinnedHostKey::new);
+        if pinned.is_none() {
+            let fault = options::invalid_option("sftp_host_key", "names no host key; without it anybody could be the server");
+            faults.push(fault.expected("`SHA256:…` as `ssh-keygen -lf` prints it, or `ssh-ed25519 AAAA…`"));
+        }
+        let (Some(url), Some(login), Some(pinned), true) = (named, login, pinned, faults.is_empty()) else { return Err(faults) };
+        Ok(Some(SftpTarget {
+            host: multi_host::ipv6(url).unwrap_or_else(|| url.host_str().unwrap_or_default().to_owned()),
+            port: url.port().unwrap_or(22),
+            user: percent_decode(url.username()),
+            path: folder(url.path()),
+            login,
+            pinned,
+            limit: self.sftp_limit.unwrap_or(DEFAULT_MAX_FILE_BYTES),
+            remove: self.sftp_remove.unwrap_or(false),
+            legacy: self.sftp_legacy.unwrap_or(false),
+        }))
+    }
+
+    fn login(&self) -> Result<Login, Fault> {
+        match (&self.sftp_key, &self.sftp_password) {
+            (Some(key), None) => private_key(key).map(|key| Login::Key(Arc::new(key))),
+            (None, Some(password)) => Ok(Login::Password(password.as_str().into())),
+            _ => Err(options::invalid_option("sftp_key", "or `sftp_password` must be given, and not both")),
+        }
+    }
+}
+
+/// Loads a private key from its text or its path. Errors never include `given`, because a supposed path may be a secret.
+fn private_key(given: &str) -> Result<PrivateKey, Fault> {
+    let bad = |why: &str| {
+        options::invalid_option("sftp_key", format!("cannot be read: {why}")).expected("the path of a private key, or its text")
+    };
+    let is_text = given.contains("PRIVATE KEY") || given.contains("PuTTY-User-Key-File");
+    let text =
+        if is_text { given.to_owned() } else { files::text_file::read(given).map_err(|error| bad(&error.kind().to_string()))? };
+    decode_secret_key(&text, None).map_err(|error| {
+        // For encrypted PEM, PKCS #8 and PuTTY keys, the library may only report that they are damaged.
+        let is_marked = ["4,ENCRYPTED", "BEGIN ENCRYPTED", "Encryption: aes"].iter().any(|mark| text.contains(*mark));
+        if is_marked || matches!(error, russh::keys::Error::KeyIsEncrypted) {
+            bad("it has a passphrase").hint("take it off a copy, with `ssh-keygen -p -N '' -f <copy>` or PuTTYgen")
+        } else {
+            bad("it is no private key of OpenSSH, PEM or PuTTY").hint("the public half, `.pub`, belongs on the server")
+        }
+    })
+}
+
+/// Converts a URL path into the remote folder. `/~` is the account's home directory, as in `curl`.
+fn folder(path: &str) -> String {
+    match path.strip_prefix("/~") {
+        Some(below) if below.is_empty() || below.starts_with('/') => format!(".{}", percent_decode(below)),
+        _ if path.is_empty() => ".".to_owned(),
+        _ => percent_decode(path),
+    }
+}
+
+const URL_FORMAT: &str = "`sftp://user@host:22/folder`";
+
+/// Percent-decodes a part of a URL, in which Chinese characters appear as `%E5…`.
+fn percent_decode(part: &str) -> String {
+    // Protect the characters that are special only in form encoding.
+    let text = part.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
+    url::form_urlencoded::parse(text.as_bytes()).next().map(|(text, _)| text.into_owned()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn users_and_folders_may_have_chinese_names_and_servers_an_ipv6_address() {
+        let text = |text: &str| Some(text.to_owned());
+        let (sftp, sftp_password) = (text("sftp://张@[2001:db8::1]/数据 a+b=c&d/100%25"), text("p"));
+        let sftp_host_key = Some(format!("SHA256:{}", "a".repeat(43)));
+        let place = Options { sftp, sftp_password, sftp_host_key, ..Options::default() }.to_target().unwrap().unwrap();
+        assert_eq!((place.user.as_str(), place.path.as_str()), ("张", "/数据 a+b=c&d/100%"));
+        assert_eq!(place.host, "2001:db8::1");
+    }
+
+    /// A folder below that of the account could be named only by who knew the whole path.
+    #[test]
+    fn a_folder_may_lie_below_that_of_the_account() {
+        assert_eq!(["", "/~", "/~/a%20b", "/~a", "/in"].map(folder), [".", ".", "./a b", "/~a", "/in"]);
+    }
+
+    /// All of them "cannot be read", and no more.
+    #[test]
+    fn a_key_that_cannot_be_read_says_why() {
+        for (given, why) in [
+            ("/no/such/key", "not found"),
+            (concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"), "no private key"),
+            ("-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----", "passphrase"),
+            ("PuTTY-User-Key-File-3: ssh-rsa\nEncryption: aes256-cbc\n", "passphrase"),
+        ] {
+            let fault = private_key(given).err().unwrap();
+            assert!(fault.message.contains(why), "{fault}");
+        }
+    }
+}

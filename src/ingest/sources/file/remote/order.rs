@@ -1,0 +1,46 @@
+//! Orders SFTP downloads in the order in which the files are read, keeping each table together with its memo file.
+//!
+//! A fetch may be interrupted after any file, and the files fetched so far are read before the server is contacted again.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::SftpFetcher;
+use crate::file::{backlog::order_key, name};
+use formats::{
+    glob::matches,
+    sidecar::{SIDECAR_EXTENSIONS, SidecarIndex},
+};
+
+/// Groups listed names into units that are fetched all or nothing: a single file, or a sidecar followed by its main file.
+pub fn group_with_sidecars(listed: &[String]) -> Vec<Vec<String>> {
+    let [ending] = SIDECAR_EXTENSIONS;
+    let seconds = SidecarIndex::with_extension(listed, ending);
+    let taken: BTreeSet<&str> = listed.iter().filter_map(|first| seconds.find(first)).collect();
+    let mut all = Vec::new();
+    for first in listed.iter().filter(|first| !taken.contains(first.as_str())) {
+        all.push(seconds.find(first).into_iter().chain([first.as_str()]).map(str::to_owned).collect());
+    }
+    all
+}
+
+impl SftpFetcher {
+    /// Returns the groups from [`group_with_sidecars`] in reading order. Groups with unusable names come last.
+    pub(super) fn in_reading_order(&self, listed: &[String]) -> Vec<Vec<String>> {
+        let (mut named, mut misnamed) = (BTreeMap::<String, Vec<Vec<String>>>::new(), Vec::new());
+        for files in group_with_sidecars(listed) {
+            match files.last().and_then(|last| self.local_name(last)) {
+                Some(own) => named.entry(own).or_default().push(files),
+                None => misnamed.push(files),
+            }
+        }
+        let mut names: Vec<String> = named.keys().cloned().collect();
+        name::sort(&mut names);
+        let object = |file: &str| self.loads.iter().position(|(globs, _)| globs.iter().any(|glob| matches(glob, file)));
+        if names.iter().all(|file| name::date_in_name(file).is_some()) {
+            names.sort_by_cached_key(|file| order_key(&self.loads[object(file.as_str())?].1, file));
+        } else {
+            names.sort_by_cached_key(|file| object(file.as_str()));
+        }
+        names.iter().filter_map(|own| named.remove(own)).flatten().chain(misnamed).collect()
+    }
+}

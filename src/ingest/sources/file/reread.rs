@@ -1,0 +1,308 @@
+//! Rereads archived and quarantined files in place, in the order in which they were first read.
+//!
+//! A file unknown to the hub is moved back to the drop folder for the regular poll. This happens if the database is older
+//! than the file, or if the file was rejected whole and none of its rows was counted. A file that counts as a change under
+//! its name is moved back too. A stale copy is skipped, because reading it would overwrite the files before it.
+
+mod action;
+mod entry;
+
+use std::{collections::HashSet, path::PathBuf, time::Duration};
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    DONE, DropFolder, Error, FOLDER, FileSource, NextFile, Position, QUARANTINE, STEP_TIMEOUT, VERIFY_TIMEOUT, blocking,
+    blocking_on_file, database_error, reader,
+    remote::SftpFetcher,
+    retries::is_folder_error,
+    state::{FilePosition, FileStage},
+};
+use crate::{Batch, Source};
+use entry::{ArchivedFile, ReadTimes, list_folder};
+use errors::Fault;
+use files::permissions;
+use formats::glob::matches;
+use model::clock;
+
+/// The delay between the two attempts to read a file.
+const RETRY_DELAY: Duration = Duration::from_secs(3);
+/// How long a file waits for its name to become free in the drop folder, in addition to the settle time.
+const NAME_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The position of a reread: the last file started and, unless it is finished, the progress within it.
+#[derive(Default, Serialize, Deserialize)]
+struct RereadCursor {
+    file: Option<ArchivedFile>,
+    state: Option<FilePosition>,
+    /// The next file, if it is waiting for its name to become free in the drop folder, and the deadline in Unix milliseconds.
+    waits: Option<(ArchivedFile, i64)>,
+}
+
+impl RereadCursor {
+    fn position(&self) -> Position {
+        Position(serde_json::to_value(self).unwrap_or_default())
+    }
+}
+
+/// A source that rereads the archived and quarantined files of one object.
+pub struct FileRereader {
+    /// The regular file source, pointed at the folder of the file being reread.
+    files: FileSource,
+    inbox: PathBuf,
+    settle: Duration,
+    asked: crate::RereadScope,
+    /// The files still to be read, in reverse order.
+    left: Option<Vec<ArchivedFile>>,
+    /// The latest read time (Unix milliseconds) of the system's files that are not part of this reread: those of other
+    /// objects, those not requested, and those removed.
+    beside: i64,
+    /// The file that the last read was working on, or `None` if the drop folder itself failed.
+    taken: Option<ArchivedFile>,
+}
+
+impl FileRereader {
+    pub fn new(mut files: FileSource, asked: &crate::RereadScope) -> Self {
+        files.attempts_in.take_if(|_| asked.look);
+        let (inbox, settle) = (files.folder.path().to_owned(), files.folder.settle());
+        Self { files, inbox, settle, asked: asked.clone(), left: None, beside: 0, taken: None }
+    }
+
+    /// Returns the next file after the position `place`.
+    fn next(&mut self, place: &RereadCursor) -> Option<ArchivedFile> {
+        let left = self.left.as_mut()?;
+        let before = |entry: &ArchivedFile| place.file.as_ref().is_some_and(|done| entry <= done);
+        while left.last().is_some_and(before) {
+            left.pop();
+        }
+        // Keep the entry until a position shows it as started, so that it is retried after a failure.
+        left.last().cloned()
+    }
+
+    /// Downloads the files that are still on the SFTP server but no longer in the archive.
+    async fn fetch(&mut self) -> Result<(), Error> {
+        let Some(remote) = self.files.remote.as_ref().filter(|_| !self.asked.look) else { return Ok(()) };
+        let globs = self.asked.file.clone().map_or_else(|| remote.globs.clone(), |file| vec![file]);
+        let missing = SftpFetcher { inbox: self.inbox.join(DONE), globs, again: true, ..remote.clone() };
+        let archive = missing.inbox.clone();
+        blocking(&self.inbox, STEP_TIMEOUT, move || permissions::reject_foreign_symlink(&archive)).await?;
+        missing.fetch().await.map(drop)
+    }
+
+    /// Lists all archived and quarantined files, unordered, together with their read times from the database.
+    async fn list_stored_files(&mut self) -> Result<(Vec<ArchivedFile>, ReadTimes), Error> {
+        let seen = &self.files.seen;
+        let sql = "SELECT file, digest, at FROM file_seen WHERE system = $1 AND object = $2 ORDER BY at";
+        let rows = seen.store.read(sql, &[seen.system.as_str().into(), seen.object.as_str().into()]).await;
+        let known = ReadTimes::from_rows(&rows.map_err(|error| database_error(&error))?);
+        let (inbox, globs) = (self.inbox.clone(), self.files.folder.globs().to_vec());
+        blocking(&self.inbox, STEP_TIMEOUT, move || {
+            let mut entries = Vec::new();
+            for folder in [DONE, QUARANTINE] {
+                entries.extend(list_folder(&inbox, folder, &globs, &known)?);
+            }
+            Ok((entries, known))
+        })
+        .await
+    }
+
+    async fn list(&mut self) -> Result<Vec<ArchivedFile>, Error> {
+        let (mut entries, known) = self.list_stored_files().await?;
+        for entry in &mut entries {
+            if entry.folder == DONE && known.is_reused(&entry.name) {
+                Box::pin(self.date_by_content(entry, &known)).await?;
+            }
+        }
+        let asked = &self.asked;
+        entries.retain(|entry| {
+            let named = asked.file.as_ref().is_none_or(|file| matches(file, &entry.original_name()));
+            named && asked.since.is_none_or(|since| entry.at >= since)
+        });
+        entries.sort_by(|one, other| other.cmp(one));
+        Ok(entries)
+    }
+
+    /// Corrects the read time of a file by its content digest. Once `retention.files` has removed the first file of a name, a
+    /// later file is archived under that name.
+    async fn date_by_content(&mut self, entry: &mut ArchivedFile, known: &ReadTimes) -> Result<(), Error> {
+        let (folder, name) = (self.switch_folder(entry), entry.name.clone());
+        let file = folder.file_identity(&name);
+        let found = blocking_on_file(&self.inbox, file, VERIFY_TIMEOUT, move || reader::stamp_and_digest(&folder, &name)).await;
+        // An unreadable file is reported later, when the reread reaches it.
+        let Ok((_, content)) = found else { return Ok(()) };
+        let digest = self.files.seen.digest(&entry.name, &content).await.map_err(|error| database_error(&error))?;
+        entry.at = entry.at.max(known.time_by_digest(&digest).unwrap_or_default());
+        Ok(())
+    }
+
+    async fn latest_excluded_read(&mut self, entries: &[ArchivedFile]) -> Result<i64, Error> {
+        let seen = &self.files.seen;
+        let sql = "SELECT object, file, at FROM file_seen WHERE system = $1 AND file <> ''";
+        let rows = seen.store.read(sql, &[seen.system.as_str().into()]).await.map_err(|error| database_error(&error))?;
+        let listed: HashSet<String> = entries.iter().map(ArchivedFile::original_name).collect();
+        let is_read = |row: &&db::Row| row.str(0) == seen.object && listed.contains(row.str(1));
+        Ok(rows.iter().filter(|row| !is_read(row)).map(|row| row.int(2)).max().unwrap_or_default())
+    }
+
+    /// Reads a batch from the open file, or else from the next file.
+    async fn read_file(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
+        let mut place: RereadCursor = serde_json::from_value(position.0.clone()).unwrap_or_default();
+        if self.left.is_none() {
+            self.fetch().await?;
+            let entries = self.list().await?;
+            self.beside = self.latest_excluded_read(&entries).await?;
+            self.left = Some(entries);
+        }
+        if let (Some(entry), Some(state)) = (place.file.clone(), place.state.take()) {
+            self.taken = Some(entry.clone());
+            if self.files.open.is_none() {
+                self.switch_folder(&entry);
+            }
+            let batch = self.files.continue_file(state, max).await?;
+            return self.adjust_batch(entry, batch).await;
+        }
+        while let Some(entry) = self.next(&place) {
+            self.taken = Some(entry.clone());
+            let Some(picked) = self.start_file(&entry, true).await? else { return self.wait_for_name(entry, place) };
+            place.file = Some(entry.clone());
+            let batch = match picked {
+                NextFile::Nothing => continue,
+                NextFile::Refused(state) => reader::rejected_file_batch(&self.files.seen.object, state),
+                NextFile::Open(open) => self.files.fill_batch(open, Batch::default(), max).await?,
+            };
+            return self.adjust_batch(entry, batch).await;
+        }
+        // A dry run stores no position.
+        self.files.release_if_read();
+        Ok(Batch { next: place.position(), ..Batch::default() })
+    }
+
+    /// Waits for a file's name to become free in the drop folder.
+    ///
+    /// The position is stored first. Otherwise a rejected file that was moved back would take the name again on each attempt.
+    /// After the deadline the file is skipped and reported, so that a file stuck in the drop folder cannot block this and all
+    /// later rereads.
+    fn wait_for_name(&mut self, entry: ArchivedFile, place: RereadCursor) -> Result<Batch, Error> {
+        self.taken = None;
+        let now = clock::millis();
+        match place.waits.filter(|(waiting, _)| *waiting == entry) {
+            None => {
+                let patience = i64::try_from(self.settle.saturating_add(NAME_WAIT_TIMEOUT).as_millis()).unwrap_or(i64::MAX);
+                let place = RereadCursor { file: place.file, state: None, waits: Some((entry, now.saturating_add(patience))) };
+                Ok(Batch { next: place.position(), more: true, ..Batch::default() })
+            }
+            Some((_, until)) if now < until => {
+                Err(Error::AwaitsTurn(Fault::new(FOLDER, "a file of the same name waits in the drop folder")))
+            }
+            Some(_) => Ok(skipped_file_batch(entry)),
+        }
+    }
+
+    /// Points the file source at the folder that contains `entry`.
+    fn switch_folder(&mut self, entry: &ArchivedFile) -> DropFolder {
+        let folder = DropFolder::new(self.inbox.join(&entry.folder), self.files.folder.globs().to_vec(), Duration::ZERO);
+        self.files.folder = folder.with_sidecar(self.files.format.companion());
+        self.files.folder.clone()
+    }
+
+    /// Adjusts a batch for the reread: restores the original file name, disables deletions and sets the reread's own
+    /// position.
+    async fn adjust_batch(&mut self, entry: ArchivedFile, mut batch: Batch) -> Result<Batch, Error> {
+        let own = entry.original_name();
+        let name = |file: &str| file.replacen(&entry.name, &own, 1);
+        for row in &mut batch.rows {
+            row.file = name(&row.file);
+        }
+        for fault in batch.bad.iter_mut().flat_map(|bad| &mut bad.faults) {
+            let Fault { place, .. } = fault;
+            place.file = place.file.as_deref().map(name);
+        }
+        if let Some(load) = &mut batch.load {
+            // An old full file must not delete records that it lacks today.
+            (load.was, load.dated, load.ended) = (load.full.take(), None, false);
+        }
+        let state = FilePosition::decode(&batch.next);
+        if let Some(state) = &state {
+            self.files.keep_as_suspect(state).await?;
+        }
+        // A duplicate file gets the read time of its original.
+        let digest = state.as_ref().map_or("", |state| state.digest.as_str());
+        let noted = self.files.seen.find_record(digest).await.map_err(|error| database_error(&error))?;
+        let at = noted.map_or(entry.at, |noted| noted.at);
+        batch.first_read = Some(crate::FirstRead { at, is_overtaken: self.beside >= entry.at });
+        if state.as_ref().is_some_and(|state| state.stage == FileStage::Gone) {
+            batch.bad.clear();
+        }
+        let state = state.filter(|state| state.stage == FileStage::Open);
+        batch.next = RereadCursor { file: Some(entry), state, waits: None }.position();
+        Ok(batch)
+    }
+}
+
+/// Builds an empty batch that reports `entry` as skipped and moves past it.
+fn skipped_file_batch(entry: ArchivedFile) -> Batch {
+    let unread = Some(entry.original_name());
+    Batch {
+        unread,
+        next: RereadCursor { file: Some(entry), ..RereadCursor::default() }.position(),
+        more: true,
+        ..Batch::default()
+    }
+}
+
+#[async_trait]
+impl Source for FileRereader {
+    /// Reads the next batch. As in regular polling, a file that fails twice while its folder can be listed is considered
+    /// broken and is skipped.
+    async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
+        let mut failed = None;
+        loop {
+            self.taken = None;
+            let read = Box::pin(self.read_file(position, max)).await;
+            let Some(entry) = self.taken.take().filter(|_| read.as_ref().is_err_and(is_folder_error)) else { return read };
+            self.files.open = None;
+            let folder = self.switch_folder(&entry);
+            blocking(&self.inbox, STEP_TIMEOUT, move || folder.matching_names()).await?;
+            if failed.as_ref() == Some(&entry) {
+                return Ok(skipped_file_batch(entry));
+            }
+            failed = Some(entry);
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn stored(&mut self, _: &Position) -> Result<(), Error> {
+        self.files.release_if_read();
+        Ok(())
+    }
+
+    fn release_memory(&mut self) {
+        self.files.close_file();
+    }
+
+    /// Moves archived files that the database does not know back to the drop folder. Only files with unknown names are
+    /// opened, because new files wait meanwhile and the archive may be large.
+    async fn put_back(&mut self) -> Result<(), Error> {
+        let (mut entries, known) = self.list_stored_files().await?;
+        entries.retain(|entry| entry.folder == DONE && known.time_by_name(&entry.name).is_none());
+        entries.sort();
+        for entry in entries {
+            self.taken = Some(entry.clone());
+            match Box::pin(self.start_file(&entry, false)).await {
+                Ok(Some(_)) => {}
+                // Later files must not overtake this one. The reread moves them back in order.
+                Ok(None) => break,
+                // A broken file is reported later by the reread.
+                Err(error) if self.taken.is_some() && is_folder_error(&error) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the start position. Files are filtered by time when they are listed.
+    fn since(&self, _: &str, _: &Position) -> Option<Position> {
+        Some(Position::default())
+    }
+}

@@ -1,0 +1,118 @@
+//! Decides what a reread does with an archived file: read it in place, skip it, or move it back to the drop folder.
+
+use std::{cmp::Ordering, time::Duration};
+
+use super::{FileRereader, entry::ArchivedFile};
+use crate::file::{
+    DONE, DropFolder, Error, NextFile, QUARANTINE, STEP_TIMEOUT, VERIFY_TIMEOUT, blocking, blocking_on_file, database_error,
+    duplicate_content::DuplicateVerdict,
+    name::compare_dates,
+    reader,
+    state::{FilePosition, FileRecord},
+};
+use formats::{
+    glob::matches,
+    sidecar::{is_disk_failure, unless_gone},
+};
+
+/// The action that a reread takes for one file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FileAction {
+    Read,
+    Pass,
+    /// Move the file back to the drop folder.
+    Back,
+    /// Move the file back and treat it as a change. It was a suspected duplicate, and an operator has requested it by name.
+    Meant,
+}
+
+impl FileRereader {
+    /// Opens a file, skips it, or moves it back to the drop folder. Returns `None` if it must be moved back but its name is
+    /// taken there. If `opens` is false, a file that stays is not opened.
+    pub(super) async fn start_file(&mut self, entry: &ArchivedFile, opens: bool) -> Result<Option<NextFile>, Error> {
+        let (folder, name) = (self.switch_folder(entry), entry.name.clone());
+        let file = folder.file_identity(&name);
+        let look = self.asked.look;
+        let identify = move || match reader::stamp_and_digest(&folder, &name) {
+            // A file that the hub may not read is not missing. Report the error to the requester.
+            Err(error) if !look && is_disk_failure(&error) => Err(error),
+            found => unless_gone(found),
+        };
+        let found = blocking_on_file(&self.inbox, file, VERIFY_TIMEOUT, identify).await?;
+        let Some((stamp, content)) = found else { return Ok(Some(NextFile::Nothing)) };
+        let own = entry.original_name();
+        let digest = self.files.seen.digest(&own, &content).await.map_err(|error| database_error(&error))?;
+        let last = self.files.seen.previous_read(&own, &digest).await.map_err(|error| database_error(&error))?;
+        let way = match &last {
+            Some(last) => self.choose_action(entry, &own, &digest, last).await?,
+            None => FileAction::Back,
+        };
+        let is_unknown = last.is_none() && entry.folder == DONE;
+        let turn = last.filter(|last| last.digest == digest).map_or(0, |last| last.turns);
+        let begun = FilePosition::at_start(entry.name.clone(), digest, &stamp);
+        if matches!(way, FileAction::Back | FileAction::Meant) && !self.asked.look {
+            let (folder, name) = (self.files.folder.clone(), entry.name.clone());
+            let is_back = blocking(&self.inbox, STEP_TIMEOUT, move || folder.send_back(&name)).await;
+            // A full or inaccessible drop folder is not the file's fault, so the reread waits and does not skip it.
+            if is_back.inspect_err(|_| self.taken = None)? {
+                if way == FileAction::Meant {
+                    self.mark_as_intended(&own, &begun).await?;
+                }
+                return Ok(Some(NextFile::Nothing));
+            }
+            // If read in place, it would be overwritten by the earlier file of the same name that was just moved back.
+            if is_unknown {
+                return Ok(None);
+            }
+        }
+        if !opens || matches!(way, FileAction::Pass | FileAction::Meant) {
+            return Ok(Some(NextFile::Nothing));
+        }
+        self.files.verify(FilePosition { turn, ..begun }, stamp).await.map(Some)
+    }
+
+    /// Chooses the action for a file whose content has been read before.
+    async fn choose_action(
+        &mut self,
+        entry: &ArchivedFile,
+        own: &str,
+        digest: &str,
+        last: &FileRecord,
+    ) -> Result<FileAction, Error> {
+        let (seen, asked) = (&self.files.seen, self.asked.file.as_deref());
+        if entry.folder == QUARANTINE {
+            let known = seen.check_duplicate(own, digest, &[]).await.map_err(|error| database_error(&error))?;
+            if known.verdict == DuplicateVerdict::Doubt {
+                return Ok(if asked == Some(own) { FileAction::Meant } else { FileAction::Pass });
+            }
+        }
+        if last.file == own {
+            return Ok(FileAction::Read);
+        }
+        // After a restore, the files between the two copies have already been moved back to the drop folder.
+        let home = DropFolder::new(self.inbox.clone(), self.files.folder.globs().to_vec(), Duration::ZERO);
+        let mut waiting =
+            blocking(&self.inbox, STEP_TIMEOUT, move || home.matching_names()).await.inspect_err(|_| self.taken = None)?;
+        // Files of later days are read after this one and do not affect the decision.
+        waiting.retain(|file| compare_dates(file, own) != Some(Ordering::Greater));
+        let case = seen.build_case(own, digest, last, &waiting).await.map_err(|error| database_error(&error))?;
+        Ok(match case.verdict() {
+            DuplicateVerdict::News => FileAction::Back,
+            // Its rows would get the date in its name, under which they were never read.
+            _ if case.is_renamed => FileAction::Pass,
+            DuplicateVerdict::Old | DuplicateVerdict::Doubt if asked.is_none_or(|file| matches(file, &last.file)) => {
+                FileAction::Pass
+            }
+            _ => FileAction::Read,
+        })
+    }
+
+    /// Marks a file as an intended change for every object that reads it.
+    async fn mark_as_intended(&mut self, own: &str, state: &FilePosition) -> Result<(), Error> {
+        let readers = self.files.histories_for(own);
+        for seen in readers {
+            seen.mark_as_intended(own, state).await.map_err(|error| database_error(&error))?;
+        }
+        Ok(())
+    }
+}

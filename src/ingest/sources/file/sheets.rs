@@ -1,0 +1,76 @@
+//! Records workbook sheets that no object reads, so that a county's new second sheet does not go unnoticed.
+
+use super::{Error, FileSource, STEP_TIMEOUT, database_error, name::series_key};
+use crypto::{fast_hex::hexed, sha::sha256};
+use formats::{glob, xlsx::preview};
+use model::clock;
+
+/// How long such a record is kept, in milliseconds. It outlasts a monthly delivery, but a file name that never recurs does
+/// not warn forever.
+const RETENTION_MS: i64 = 40 * clock::DAY_MS;
+
+/// The globs and options with which one object reads workbooks.
+#[derive(Clone)]
+pub(super) struct WorkbookSelection {
+    pub globs: Vec<String>,
+    pub options: toml::Table,
+}
+
+impl FileSource {
+    /// Records in `source_columns` which sheets of a workbook contain a table that no object reads. The next workbook of the
+    /// same series replaces the record, but that of another county does not.
+    pub(super) async fn record_unread_sheets(&mut self, file: &str, digest: &str) -> Result<(), Error> {
+        let name = file.to_lowercase();
+        let fits = |reading: &&WorkbookSelection| reading.globs.iter().any(|glob| glob::matches(glob, &name));
+        let objects: Vec<_> = self.workbooks.iter().filter(fits).map(|reading| reading.options.clone()).collect();
+        if objects.is_empty() {
+            return Ok(());
+        }
+        let notes = format!("{}{SHEETS}", self.seen.object);
+        // Hash the name, because it may contain a person's name.
+        let own = format!("{notes}{}", hexed(&sha256(series_key(file).concat().as_bytes())[..8]));
+        // Set aside the attempt of a later file, which may be in progress.
+        let later = self.attempt.take();
+        let unread = self.unread_sheets(file, digest, objects).await;
+        self.attempt = later;
+        let Some(unread) = unread? else { return Ok(()) };
+        let (store, system, now) = (&self.seen.store, self.seen.system.as_str(), clock::millis());
+        let sql =
+            "DELETE FROM source_columns WHERE system = $1 AND (object = $2 OR substr(object, 1, length($3)) = $3 AND at < $4)";
+        let args = [system.into(), own.as_str().into(), notes.into(), (now - RETENTION_MS).into()];
+        store.write(sql, &args).await.map_err(|error| database_error(&error))?;
+        if unread.is_empty() {
+            return Ok(());
+        }
+        let numbers: Vec<String> = unread.iter().map(ToString::to_string).collect();
+        let args = [system.into(), own.into(), serde_json::json!(numbers).to_string().into(), now.into()];
+        let sql = "INSERT INTO source_columns (system, object, columns, at) VALUES ($1, $2, $3, $4) \
+                   ON CONFLICT (system, object) DO UPDATE SET columns = excluded.columns, at = excluded.at";
+        store.write(sql, &args).await.map(drop).map_err(|error| database_error(&error))
+    }
+
+    /// Returns the numbers of the sheets that none of the `objects` reads. The result is only advisory, so the check is
+    /// skipped if it has crashed before.
+    async fn unread_sheets(&mut self, file: &str, digest: &str, objects: Vec<toml::Table>) -> Result<Option<Vec<usize>>, Error> {
+        let Some(stamp) = self.begin_attempt(file, &format!("{SHEETS}{digest}")).await? else { return Ok(None) };
+        if self.has_crashed() {
+            return self.clear_attempt().await.map(|()| None);
+        }
+        if self.reservation.is_none() {
+            self.reserve(self.format.memory(stamp.written().0)).await;
+        }
+        let (folder, name) = (self.folder.clone(), file.to_owned());
+        let unread = move || {
+            let mut bytes = Vec::new();
+            let (mut input, _) = folder.input(&name)?;
+            std::io::Read::read_to_end(&mut input, &mut bytes)?;
+            // Ignore errors. They were reported when the workbook was read.
+            Ok(Some(preview::unread_sheets(&bytes, &objects).unwrap_or_default()))
+        };
+        self.decode(file, STEP_TIMEOUT, unread).await
+    }
+}
+
+/// The separator between object name and series hash in `source_columns`. Rows with it hold sheet numbers instead of column
+/// names.
+pub const SHEETS: &str = "/sheets/";

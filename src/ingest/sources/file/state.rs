@@ -1,0 +1,254 @@
+//! The persistent state of a file source: the content of its [`Position`], and the history of read files in `file_seen`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use super::{
+    folder::{FileStamp, SizeAndMtime},
+    name,
+};
+use crate::{Position, load::Loads};
+use db::{Arg, Error, Store};
+use errors::Fault;
+use model::{clock, event::System};
+
+/// Number of an object's latest files that duplicate detection considers.
+const HISTORY_DEPTH: i64 = 4096;
+/// The `file_seen` columns from which a [`FileRecord`] is built.
+const COLUMNS: &str = "file, digest, at, records, turns, repeated";
+
+/// The processing stage of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum FileStage {
+    /// Rows are still to come.
+    Open,
+    /// All rows of a full file are published, but the file may still grow.
+    Unconfirmed,
+    /// Read to its end.
+    Read,
+    /// Rejected as a whole.
+    Refused,
+    /// It disappeared or changed before it was read to its end.
+    Gone,
+}
+
+/// The position of a file source: the current file and the progress within it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct FilePosition {
+    pub file: String,
+    /// The SHA-256 of the content, possibly with the name-dependent prefix from [`FileHistory::digest`].
+    pub digest: String,
+    /// The file's `FileStamp` as a string, which identifies this exact version.
+    pub stamp: String,
+    /// The size and mtime of the sidecar file when it was hashed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub second: Option<SizeAndMtime>,
+    /// How many times this content has been read again after other content. It gives repeated rows new origins.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub turn: u32,
+    /// The number of the archive member that the last row came from, or 0 for a plain file.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub member: u32,
+    /// The number of the last row processed, valid or not.
+    pub row: u64,
+    /// The number of data rows, as counted during verification.
+    pub records: u64,
+    pub stage: FileStage,
+    /// Files that were read to their end in the same batch, before this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub behind: Vec<FilePosition>,
+    /// The errors for which the file was rejected, for its `.fault.json`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<Fault>,
+}
+
+impl FilePosition {
+    /// Creates the state of a file before its first row.
+    pub fn at_start(file: String, digest: String, stamp: &FileStamp) -> Self {
+        let stamp = stamp.text();
+        Self {
+            file,
+            digest,
+            stamp,
+            second: None,
+            turn: 0,
+            member: 0,
+            row: 0,
+            records: 0,
+            stage: FileStage::Open,
+            behind: Vec::new(),
+            faults: Vec::new(),
+        }
+    }
+
+    pub fn decode(position: &Position) -> Option<Self> {
+        serde_json::from_value(position.0.clone()).ok()
+    }
+
+    pub fn position(&self) -> Position {
+        Position(serde_json::to_value(self).unwrap_or_default())
+    }
+
+    /// Returns the SHA-256 of the content, without any prefix.
+    pub fn content(&self) -> &str {
+        content_of(&self.digest)
+    }
+
+    /// Returns the id of this file's full load. It differs for each repeat of the content.
+    pub fn load_id(&self) -> String {
+        match self.turn {
+            0 => self.digest.split('/').next().unwrap_or_default().to_owned(),
+            turn => hex::encode(Sha256::digest(format!("{}~{turn}", self.digest))),
+        }
+    }
+
+    /// Returns the origin of the last processed row. It is the same whenever that row is read again.
+    pub fn origin(&self) -> String {
+        let mut digest = self.digest[..16.min(self.digest.len())].to_owned();
+        if self.turn > 0 {
+            digest = format!("{digest}~{}", self.turn);
+        }
+        match self.member {
+            0 => format!("{digest}#{}", self.row),
+            member => format!("{digest}/{member}#{}", self.row),
+        }
+    }
+}
+
+/// Returns the content hash in a digest made by [`FileHistory::digest`].
+pub fn content_of(digest: &str) -> &str {
+    digest.split_once('/').map_or(digest, |(_, content)| content)
+}
+
+/// A row of `file_seen`: the last read of one file content.
+pub struct FileRecord {
+    pub file: String,
+    pub digest: String,
+    /// When the read finished, in Unix milliseconds.
+    pub at: i64,
+    pub records: i64,
+    pub turns: u32,
+    /// The name under which the content last arrived unchanged, or empty.
+    pub repeated: String,
+}
+
+impl FileRecord {
+    fn decode(row: &db::Row) -> Self {
+        let turns = u32::try_from(row.int(4)).unwrap_or(u32::MAX);
+        Self { file: row.text(0), digest: row.text(1), at: row.int(2), records: row.int(3), turns, repeated: row.text(5) }
+    }
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks for a reference")]
+fn is_zero(number: &u32) -> bool {
+    *number == 0
+}
+
+fn interrupted_marker(digest: &str) -> String {
+    format!("broken off: {digest}")
+}
+
+/// The history of the files that one object has read, stored in the table `file_seen`.
+#[derive(Clone)]
+pub struct FileHistory {
+    pub store: Store,
+    pub system: System,
+    pub object: String,
+    /// Whether the object's mapping script reads file names.
+    pub name_counts: bool,
+    /// The day, as `20170703`, from which the numbers in file names order the records.
+    pub counted_from: Option<String>,
+    /// The objects that share this object's keys, including itself. Empty if it has no loads.
+    pub loads: Vec<(String, Loads)>,
+}
+
+impl FileHistory {
+    /// Returns the identity of a file, which is normally its content digest. If names are significant and the content first
+    /// arrived under another date or division, a hash of the content and those numbers is prefixed.
+    pub async fn digest(&self, file: &str, content: &str) -> Result<String, Error> {
+        let sql = "SELECT file FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3";
+        let first = if self.name_counts { self.store.read(sql, &self.key(content)).await? } else { Vec::new() };
+        Ok(match first.first().and_then(|first| name::distinguishing_numbers(file, first.str(0))) {
+            Some(news) => format!("{}/{content}", hex::encode(Sha256::digest(format!("{content} {news}")))),
+            None => content.to_owned(),
+        })
+    }
+
+    /// Returns how many times a content has been read again, or `None` if it was never read.
+    pub async fn repeat_count(&self, digest: &str) -> Result<Option<u32>, Error> {
+        Ok(self.find_record(digest).await?.map(|noted| noted.turns))
+    }
+
+    pub async fn find_record(&self, digest: &str) -> Result<Option<FileRecord>, Error> {
+        let sql = format!("SELECT {COLUMNS} FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3");
+        Ok(self.store.read(&sql, &self.key(digest)).await?.first().map(FileRecord::decode))
+    }
+
+    /// Returns the latest files of one of the system's objects, newest first.
+    pub async fn latest(&self, object: &str) -> Result<Vec<FileRecord>, Error> {
+        self.recent(object, HISTORY_DEPTH).await
+    }
+
+    /// Like [`Self::latest`], limited to `most` files.
+    pub async fn recent(&self, object: &str, most: i64) -> Result<Vec<FileRecord>, Error> {
+        // The last condition matches that of the partial index.
+        let sql = format!(
+            "SELECT {COLUMNS} FROM file_seen WHERE system = $1 AND object = $2 AND length(file) > 0 ORDER BY at DESC LIMIT $3"
+        );
+        let rows = self.store.read(&sql, &[self.system.as_str().into(), object.into(), most.into()]).await?;
+        Ok(rows.iter().map(FileRecord::decode).collect())
+    }
+
+    /// Returns the digest of the last file read under this name.
+    pub async fn last_of_name(&self, file: &str) -> Result<Option<String>, Error> {
+        // The subqueries hide the values from the planner. For an object without statistics, PostgreSQL expects one file and
+        // would scan all of them.
+        let sql = "SELECT digest FROM file_seen WHERE system = (SELECT $1) AND object = (SELECT $2) AND file = $3 \
+                   ORDER BY at DESC, turns DESC LIMIT 1";
+        Ok(self.store.read(sql, &self.key(file)).await?.first().map(|row| row.text(0)))
+    }
+
+    /// Records fully read files, which must have distinct digests. Each gets a later timestamp than the last file of its
+    /// name, even if the clock was set back.
+    pub async fn add(&self, states: &[FilePosition]) -> Result<(), Error> {
+        let sql = "INSERT INTO file_seen (system, object, digest, file, records, at, repeats, turns) \
+                   SELECT $2, $3, value ->> 'digest', value ->> 'file', CAST(value ->> 'records' AS BIGINT), \
+                      (SELECT CASE WHEN MAX(s.at) >= $4 THEN MAX(s.at) + 1 ELSE $4 END FROM file_seen s \
+                       WHERE s.system = $2 AND s.object = $3 AND s.file = value ->> 'file'), 0, \
+                      CAST(value ->> 'turn' AS BIGINT) FROM {rows} WHERE true \
+                   ON CONFLICT (system, object, digest) DO UPDATE SET file = excluded.file, at = excluded.at, turns = excluded.turns \
+                   WHERE excluded.turns > file_seen.turns";
+        let row = |state: &FilePosition| json!({ "digest": state.digest, "file": state.file, "records": state.records, "turn": state.turn });
+        let rows = Value::Array(states.iter().map(row).collect());
+        let args = [(&rows).into(), self.system.as_str().into(), self.object.as_str().into(), clock::millis().into()];
+        self.store.write(sql, &args).await.map(drop)
+    }
+
+    /// Records under a synthetic digest that a file disappeared before its end.
+    pub async fn record_interrupted(&self, state: &FilePosition) -> Result<(), Error> {
+        self.add(&[FilePosition { file: String::new(), digest: interrupted_marker(&state.digest), ..state.clone() }]).await
+    }
+
+    /// Returns the lowest repeat count under which no row of this content has been counted. Restarting an interrupted file
+    /// under its old count would count its rows twice.
+    pub async fn first_unused_repeat(&self, digest: &str) -> Result<u32, Error> {
+        Ok(self.repeat_count(&interrupted_marker(digest)).await?.map_or(0, |turn| turn + 1))
+    }
+
+    pub async fn count_duplicate(&self, digest: &str) -> Result<(), Error> {
+        let sql = "UPDATE file_seen SET repeats = repeats + 1 WHERE system = $1 AND object = $2 AND digest = $3";
+        self.store.write(sql, &self.key(digest)).await.map(drop)
+    }
+
+    pub async fn set_repeated_name(&self, digest: &str, file: &str) -> Result<(), Error> {
+        let sql = "UPDATE file_seen SET repeated = $4 WHERE system = $1 AND object = $2 AND digest = $3";
+        let [system, object, digest] = self.key(digest);
+        self.store.write(sql, &[system, object, digest, file.into()]).await.map(drop)
+    }
+
+    fn key(&self, digest: &str) -> [Arg; 3] {
+        [self.system.as_str().into(), self.object.as_str().into(), digest.into()]
+    }
+}

@@ -1,0 +1,113 @@
+//! The options of one HTTP endpoint: its paging parameters, and where its responses hold rows, totals and status codes.
+
+use std::sync::Arc;
+
+use reqwest::header::HeaderName;
+use serde::Deserialize;
+
+use super::link;
+use crate::{watermark::WatermarkFormat, web::status::StatusCheck};
+use errors::Fault;
+use formats::options;
+
+#[derive(Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Endpoint {
+    pub(super) path: String,
+    #[serde(default)]
+    pub(super) items: String,
+    pub(super) updated: String,
+    pub(super) updated_format: Option<WatermarkFormat>,
+    #[serde(default = "page")]
+    pub(super) page: String,
+    #[serde(default = "size")]
+    pub(super) size: String,
+    /// The name of the offset parameter. It is sent instead of `page`.
+    pub(super) offset: Option<String>,
+    /// The offset of the first row.
+    #[serde(default)]
+    pub(super) first_offset: u64,
+    pub(super) since: Option<String>,
+    #[serde(default = "page_size")]
+    pub(super) page_size: u64,
+    #[serde(default = "first_page")]
+    pub(super) first_page: u64,
+    #[serde(default)]
+    pub(super) ends_short: bool,
+    pub(super) overlap: Option<String>,
+    /// The name of the cursor parameter. `next` is the JSON pointer to its next value in the response.
+    pub(super) cursor: Option<String>,
+    pub(super) next: Option<String>,
+    /// The JSON pointer to the response's status code. `good` lists the success codes, and `expired` those of an expired
+    /// cursor.
+    pub(super) code: Option<String>,
+    #[serde(default)]
+    pub(super) good: Vec<String>,
+    #[serde(default)]
+    pub(super) expired: Vec<String>,
+    /// The JSON pointer to the total number of rows.
+    pub(super) total: Option<String>,
+    /// Where the link to the next page is: a JSON pointer, the name of a header, or `none`. By default, at any conventional place.
+    pub(super) link: Option<String>,
+    /// Detects failures reported in the body when `good` is not configured.
+    #[serde(skip)]
+    pub(super) status: Arc<StatusCheck>,
+}
+
+impl Endpoint {
+    /// Returns whether the adapter configures where the links are. Paging then uses links only.
+    pub(super) fn names_link(&self) -> bool {
+        self.link.as_deref().is_some_and(|place| place != link::OFF)
+    }
+}
+
+fn page() -> String {
+    "page".to_owned()
+}
+fn size() -> String {
+    "size".to_owned()
+}
+fn page_size() -> u64 {
+    100
+}
+fn first_page() -> u64 {
+    1
+}
+
+/// Validates the paging and status options: required pairs, conflicts and JSON pointer syntax.
+pub(super) fn validate_paging_options(endpoint: &Endpoint, faults: &mut Vec<Fault>) {
+    if endpoint.cursor.is_some() != endpoint.next.is_some() {
+        faults.push(options::invalid_option("cursor", "and `next` belong together").expected("a parameter and a JSON pointer"));
+    }
+    if endpoint.cursor.is_some() && endpoint.offset.is_some() {
+        faults.push(options::invalid_option("offset", "and `cursor` are two ways to ask for pages").expected("one of them"));
+    }
+    if endpoint.names_link() && (endpoint.cursor.is_some() || endpoint.offset.is_some()) {
+        faults.push(options::invalid_option("link", "cannot be combined with `cursor` or `offset`").expected("one of them"));
+    }
+    if endpoint.link.as_deref().is_some_and(|place| !place.starts_with('/') && HeaderName::try_from(place).is_err()) {
+        faults.push(
+            options::invalid_option("link", "is neither a JSON pointer nor a header name").expected("for example `/paging/more`"),
+        );
+    }
+    if endpoint.first_offset > u64::from(endpoint.offset.is_some()) {
+        faults.push(
+            options::invalid_option("first_offset", "says where `offset` begins").expected("0 or 1, together with `offset`"),
+        );
+    }
+    if endpoint.code.is_some() == (endpoint.expired.is_empty() && endpoint.good.is_empty()) {
+        let list = if endpoint.good.is_empty() { "expired" } else { "good" };
+        faults.push(options::invalid_option(list, "and `code` belong together").expected("a JSON pointer and a list of codes"));
+    }
+    let pointers = [
+        ("items", Some(&endpoint.items)),
+        ("next", endpoint.next.as_ref()),
+        ("code", endpoint.code.as_ref()),
+        ("total", endpoint.total.as_ref()),
+    ];
+    for (name, pointer) in pointers {
+        if pointer.is_some_and(|pointer| !pointer.is_empty() && !pointer.starts_with('/')) {
+            faults.push(options::invalid_option(name, "is no JSON pointer").expected("for example `/data/list`"));
+        }
+    }
+}

@@ -1,0 +1,233 @@
+//! Parses an HTTP response into a page: its rows with their errors, and the location of the next page.
+
+use std::collections::BTreeMap;
+
+use reqwest::header::HeaderMap;
+use serde_json::Value;
+
+use super::{
+    endpoint::Endpoint,
+    link::{self, NextLink},
+};
+use crate::{
+    ObjectOptions, load, soap,
+    web::{
+        client::{BODY_LIMIT, ResponseOutcome, status_error, too_large},
+        sweep::{NextPage, Page, PageRow},
+    },
+    window::fingerprint,
+};
+use errors::Fault;
+use files::json::{
+    self, Limits,
+    status::{self, Status},
+};
+use formats::{BadRow, bom, jsonfile, options};
+
+/// Maximum memory in bytes for the parsed values of one page.
+pub(super) const PAGE_MEMORY: usize = 32 << 20;
+/// Maximum number of JSON errors in a page. A page with more is rejected whole, and [`MAX_REPORTED_ERRORS`] of them are reported.
+const MAX_PAGE_ERRORS: usize = 2_000;
+const MAX_REPORTED_ERRORS: usize = 20;
+
+/// How a page was requested.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum PageRequestKind {
+    First,
+    /// By number or offset, which may lie beyond the last page.
+    Position,
+    /// By a cursor or a link that the server gave, which may have expired.
+    Continuation,
+}
+
+impl Endpoint {
+    pub(super) fn read(
+        &self,
+        status: u16,
+        headers: &HeaderMap,
+        bytes: Option<Vec<u8>>,
+        request: PageRequestKind,
+    ) -> ResponseOutcome<(Page, NextLink)> {
+        let without_link = |page| ResponseOutcome::Done((page, NextLink::Absent));
+        let may_expire = request == PageRequestKind::Continuation;
+        if status == 204 || (status == 404 && request == PageRequestKind::Position) {
+            return without_link(Page::Beyond);
+        }
+        if status != 200 {
+            let coded = bytes.and_then(|bytes| json::strict(bom::strip_utf8_bom(&bytes), &Limits::default()).ok());
+            let expired = status == 410 || coded.is_some_and(|document| self.has_code(&document, &self.expired));
+            return if expired && may_expire {
+                without_link(Page::Expired)
+            } else {
+                ResponseOutcome::Lasting(status_error(status))
+            };
+        }
+        let Some(bytes) = bytes else { return without_link(Page::Spoiled(vec![too_large()])) };
+        let limits = Limits { bytes: BODY_LIMIT, faults: MAX_PAGE_ERRORS, memory: PAGE_MEMORY, ..Limits::default() };
+        let (document, faults) = match json::salvage_rows(bom::strip_utf8_bom(&bytes), &limits, &self.items) {
+            Ok(parsed) => parsed,
+            Err(faults) => return without_link(Page::Spoiled(faults.into_iter().take(MAX_REPORTED_ERRORS).collect())),
+        };
+        if may_expire && self.has_code(&document, &self.expired) {
+            return without_link(Page::Expired);
+        }
+        if let Err(fault) = self.check_status(&document) {
+            return without_link(Page::Spoiled(vec![fault]));
+        }
+        let link = link::find(self.link.as_deref(), headers, &document, &self.items);
+        ResponseOutcome::Done((self.rows(document, faults), link))
+    }
+
+    fn has_code(&self, document: &Value, codes: &[String]) -> bool {
+        self.code.as_ref().is_some_and(|pointer| status::has_code(document, pointer, codes))
+    }
+
+    /// Fails if the response reports a failure in its body.
+    fn check_status(&self, document: &Value) -> Result<(), Fault> {
+        if self.good.is_empty() {
+            return match document.pointer(&self.items) {
+                // The fields of a row are no status.
+                Some(row) if self.is_row(row) && self.items.is_empty() => Ok(()),
+                rows => {
+                    let has_rows = rows.is_some_and(|rows| self.is_row(rows) || rows.get(0).is_some());
+                    self.status.check(Status::of(document), has_rows)
+                }
+            };
+        }
+        if self.has_code(document, &self.good) {
+            return Ok(());
+        }
+        let fault = Fault::new(soap::RETURN_CODE, "the answer has no return code of success");
+        let fault = fault.at_pointer(self.code.clone().unwrap_or_default()).expected(format!("`{}`", self.good.join("`, `")));
+        Err(fault.hint("check the token and the parameters, or ask the operator of the service"))
+    }
+
+    /// Returns whether a value in place of the list is a single row. Any other object there describes a failure.
+    fn is_row(&self, value: &Value) -> bool {
+        jsonfile::field(value, &self.updated).is_some()
+    }
+
+    /// Extracts the rows of a page with their errors, or rejects the page if its structure is wrong.
+    fn rows(&self, document: Value, faults: Vec<Fault>) -> Page {
+        let mut of_rows = BTreeMap::<usize, Vec<Fault>>::new();
+        for fault in faults {
+            let pointer = fault.place.pointer.clone().unwrap_or_default();
+            match jsonfile::row_of(&fault, &self.items) {
+                Some(row) => of_rows.entry(row).or_default().push(fault),
+                // The error affects the array of rows itself.
+                None if format!("{}/", self.items).starts_with(&format!("{pointer}/")) => {
+                    return Page::Spoiled(vec![fault]);
+                }
+                None => {}
+            }
+        }
+        if document.pointer(&self.items).is_some_and(is_numbered) {
+            let fault = Fault::new(jsonfile::SHAPE, "the rows are numbered members of an object").at_pointer(self.items.clone());
+            let hint = "PHP writes a list with gaps so: have the service pass it through `array_values`";
+            return Page::Spoiled(vec![fault.expected("an array of objects").hint(hint)]);
+        }
+        let object = document.pointer(&self.items).filter(|rows| !self.is_row(rows)).and_then(Value::as_object);
+        if object.is_some_and(|fields| !fields.is_empty()) {
+            let fault = Fault::new(jsonfile::SHAPE, "there is an object in place of the rows").at_pointer(self.items.clone());
+            return Page::Spoiled(vec![fault.expected("an array of objects; check `items`")]);
+        }
+        // Many servers write `null` or `{}` for "no rows".
+        let none = object.is_some() || document.pointer(&self.items).is_some_and(Value::is_null);
+        let is_in_doubt = none && self.good.is_empty();
+        let next = match self.next(&document) {
+            NextPage::Numbered { total } if is_in_doubt => NextPage::InDoubt { total },
+            NextPage::Last { total } if is_in_doubt => NextPage::InDoubt { total: Some(total) },
+            NextPage::Cursor(None) if is_in_doubt => NextPage::InDoubt { total: None },
+            next => next,
+        };
+        let rows = match if none { Ok(Vec::new()) } else { jsonfile::items(document, &self.items) } {
+            Ok(rows) => rows,
+            Err(fault) => return Page::Spoiled(vec![fault]),
+        };
+        let row = |(at, data): (usize, Value)| -> PageRow {
+            let bad = of_rows.remove(&at).map(|faults| BadRow { number: at as u64 + 1, faults, raw: Vec::new() });
+            (fingerprint("", &data), bad.map_or(Ok(data), Err))
+        };
+        Page::Rows(rows.into_iter().enumerate().map(row).collect(), next)
+    }
+
+    fn next(&self, document: &Value) -> NextPage {
+        let total = self.total.as_ref().and_then(|pointer| document.pointer(pointer));
+        let total = total.and_then(|total| total.as_u64().or_else(|| total.as_str()?.trim().parse().ok()));
+        let Some(pointer) = &self.next else { return NextPage::Numbered { total } };
+        match (document.pointer(pointer), total) {
+            (Some(Value::String(cursor)), _) if !cursor.is_empty() => NextPage::Cursor(Some(cursor.clone())),
+            (Some(Value::Number(cursor)), _) => NextPage::Cursor(Some(cursor.to_string())),
+            (_, Some(total)) => NextPage::Last { total },
+            (_, None) => NextPage::Cursor(None),
+        }
+    }
+}
+
+/// Returns whether the rows are numbered members, as in `{"0": {…}, "2": {…}}`. Treated as one row without a key, all of them
+/// would be lost.
+fn is_numbered(rows: &Value) -> bool {
+    let is_row = |(name, row): (&String, &Value)| name.parse::<u64>().is_ok() && row.is_object();
+    rows.as_object().is_some_and(|rows| !rows.is_empty() && rows.iter().all(is_row))
+}
+
+/// Parses a saved response with an object's options, and returns each row or its errors.
+///
+/// # Errors
+/// The whole page is rejected.
+pub fn rows_of(object: &ObjectOptions, bytes: &[u8]) -> Result<Vec<Result<Value, Vec<Fault>>>, Vec<Fault>> {
+    let mut table = object.source_specific();
+    load::strip(&mut table);
+    let endpoint: Endpoint = options::read(&table)?;
+    match endpoint.read(200, &HeaderMap::new(), Some(bytes.to_vec()), PageRequestKind::First) {
+        ResponseOutcome::Done((Page::Rows(rows, _) | Page::WithFacts(rows, ..), _)) => {
+            Ok(rows.into_iter().map(|(_, row)| row.map_err(|bad| bad.faults)).collect())
+        }
+        ResponseOutcome::Done((Page::Spoiled(faults), _)) => Err(faults),
+        ResponseOutcome::Done((Page::Expired | Page::Beyond, _)) => Ok(Vec::new()),
+        ResponseOutcome::Lasting(fault) | ResponseOutcome::Passing(fault) => Err(vec![fault]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The pointers said `*` for the name of the array: no row had the fault, and one of two amounts went on as if it were the only one.
+    #[test]
+    fn a_fault_costs_its_row_under_a_chinese_name_too() {
+        let options = toml::from_str("path = 'list'\nupdated = 'at'\nitems = '/数据'").unwrap();
+        let object = ObjectOptions { options, ..ObjectOptions::default() };
+        let read = |page: &str| rows_of(&object, page.as_bytes());
+        let rows = read(r#"{"数据": [{"金额": 1}, {"金额": 1, "金额": 2}]}"#).unwrap();
+        assert!(rows[0].is_ok());
+        let fault = &rows[1].as_ref().unwrap_err()[0];
+        assert_eq!((fault.code, fault.place.pointer.as_deref()), (json::DUPLICATE_KEY, Some("/数据/1/*")));
+        assert_eq!(read(r#"{"数据": [{}], "数据": []}"#).unwrap_err()[0].code, json::DUPLICATE_KEY, "which are the rows?");
+        let beside = read(r#"{"消息": 1, "消息": 2, "其他": [{"a": 1, "a": 2}], "数据": [{}]}"#).unwrap();
+        assert!(beside[0].is_ok(), "what stands beside the rows costs none");
+    }
+
+    fn page(text: &str) -> Result<usize, Vec<Fault>> {
+        let options = toml::from_str("path = 'list'\nupdated = 'at'\nitems = '/d'").unwrap();
+        rows_of(&ObjectOptions { options, ..ObjectOptions::default() }, text.as_bytes()).map(|rows| rows.len())
+    }
+
+    /// No page of such a service was read.
+    #[test]
+    fn an_answer_may_begin_with_byte_order_marks() {
+        assert_eq!(page("\u{feff}\u{feff}{\"d\": [{}, {}]}"), Ok(2));
+    }
+
+    #[test]
+    fn rows_that_were_serialised_twice_are_called_so() {
+        assert!(page(r#"{"d": "[{}]"}"#).unwrap_err()[0].message.contains("within a text"));
+    }
+
+    /// It was one bad row, and `since` moved past the rows in it.
+    #[test]
+    fn a_list_of_php_with_gaps_spoils_its_page() {
+        assert!(page(r#"{"d": {"0": {}, "2": {}}}"#).unwrap_err()[0].message.contains("numbered"));
+        assert_eq!(page(r#"{"d": {"0": 1, "at": {}}}"#), Ok(1));
+    }
+}

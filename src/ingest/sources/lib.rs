@@ -1,0 +1,291 @@
+//! [`Source`]: reads batches of raw rows from one legacy system, each with a position to resume from.
+//!
+//! Each kind of source is one module here and one match arm in [`open`]. Push sources do not implement [`Source`]. Their
+//! routes ([`http_push`]) pass batches to an [`http_push::Intake`].
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use async_trait::async_trait;
+use tokio_util::sync::CancellationToken;
+
+use db::Store;
+use errors::{Code, Fault};
+use formats::options;
+use mapping::Row;
+use model::event::System;
+
+mod batch;
+pub mod file;
+pub mod http_pull;
+pub mod http_push;
+pub mod live;
+pub mod load;
+pub mod login_backoff;
+mod row_fingerprints;
+pub mod secrets;
+pub mod soap;
+pub mod sql;
+mod watermark;
+mod web;
+mod window;
+
+pub use batch::{BadRow, Batch, FirstRead, Position};
+pub use formats::xml::PATH as NO_ROWS;
+pub use web::{client::check_certificate, sweep::BELOW_TOTAL};
+
+/// The source is unavailable. It is retried on schedule.
+pub const UNREACHABLE: Code = Code::new(2001);
+/// The source returned an error that a retry cannot fix (bad credentials, missing table, wrong protocol).
+pub const REFUSED: Code = Code::new(2002);
+
+/// The kind of a source is not known.
+pub const UNKNOWN_KIND: Code = Code::new(2005);
+
+/// The valid values of `kind`.
+pub const KINDS: [&str; 5] = ["sql", "file", "http_pull", "http_push", "soap"];
+
+/// A failure of a whole source, as opposed to an error in one row.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("{0}")]
+    Unreachable(Fault),
+    #[error("{0}")]
+    Refused(Fault),
+    /// A reread cannot continue until the regular poll has run.
+    #[error("{0}")]
+    AwaitsTurn(Fault),
+}
+
+impl Error {
+    pub fn fault(self) -> Fault {
+        let (Self::Unreachable(fault) | Self::Refused(fault) | Self::AwaitsTurn(fault)) = self;
+        fault
+    }
+}
+
+/// A pollable reader for one object of a legacy system.
+#[async_trait]
+pub trait Source: Send {
+    /// Reads at most `max` rows after `position`. Reading again from the same position gives the same rows in the same order,
+    /// as far as the legacy system allows.
+    async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error>;
+
+    /// Reads up to `max` rows from the beginning, as a preview.
+    async fn glance(&mut self, max: usize) -> Result<Batch, Error> {
+        self.read(&Position::default(), max).await
+    }
+
+    /// Switches to reading a complete list. Records that the source then neither returns nor reports as
+    /// [present](Batch::present) are deleted.
+    fn begin_list(&mut self) {}
+
+    /// Returns the position from which to reread all changes since a time or a value of the source's counter. Returns `None`
+    /// if the source cannot interpret `since`.
+    ///
+    /// `known` is the position of the regular poll, which shows the source's time format.
+    fn since(&self, since: &str, known: &Position) -> Option<Position> {
+        let _ = (since, known);
+        None
+    }
+
+    /// Returns a row's watermark in milliseconds or counter units, if the source is polled by watermark.
+    fn place(&self, row: &Row) -> Option<i64> {
+        let _ = row;
+        None
+    }
+
+    /// Returns the [watermark](Self::place) below which a poll at position `known` no longer reads.
+    fn reached(&self, known: &Position) -> Option<i64> {
+        let _ = known;
+        None
+    }
+
+    /// Called after `position` is committed. Files may now be archived or quarantined.
+    async fn stored(&mut self, position: &Position) -> Result<(), Error> {
+        let _ = position;
+        Ok(())
+    }
+
+    /// Called when the source will not be read for a while. It returns the memory that other sources may be waiting for.
+    fn release_memory(&mut self) {}
+
+    /// Called after the reread that the last batch [requested](Batch::again) has been stored.
+    fn ordered(&mut self) {}
+
+    /// For a [reread](open_again) source: moves files unknown to the database back to the regular poll. It yields no rows and
+    /// is idempotent.
+    async fn put_back(&mut self) -> Result<(), Error> {
+        Ok(())
+    }
+
+    /// Returns whether later objects with the same datasets must wait for this one after `error`.
+    fn keeps_turn(&self, error: &Error) -> bool {
+        let _ = error;
+        false
+    }
+
+    /// Returns and clears the reason why data was skipped since the last call. An earlier retry would not help, so an
+    /// operator has to act.
+    fn passed_over(&mut self) -> Option<Fault> {
+        None
+    }
+
+    /// Returns and clears the name of the object that this source has yielded to. That object is read first, and this source
+    /// then continues.
+    fn gave_way(&mut self) -> Option<String> {
+        None
+    }
+
+    /// Sets the token that cancels waits for incomplete files. A cancelled read returns without that file.
+    fn stop_with(&mut self, cancel: &CancellationToken) {
+        let _ = cancel;
+    }
+}
+
+/// The parts of an adapter's `[[object]]` table that its source needs.
+#[derive(Debug, Clone, Default)]
+pub struct ObjectOptions {
+    pub name: String,
+    /// The columns that identify a row at its source.
+    pub key: Vec<String>,
+    /// The rest of the object's table. It may still contain mapping options such as `program` and `datasets`.
+    pub options: toml::Table,
+}
+
+impl ObjectOptions {
+    /// Options of an object that belong to the mapping, not to its source.
+    const MAPPING_OPTIONS: [&'static str; 4] = ["name", "key", "datasets", "program"];
+
+    fn source_specific(&self) -> toml::Table {
+        let own = |entry: &(&String, &toml::Value)| !Self::MAPPING_OPTIONS.contains(&entry.0.as_str());
+        self.options.iter().filter(own).map(|(name, value)| (name.clone(), value.clone())).collect()
+    }
+}
+
+/// The process resources that sources need: the database, the inbox folder and variables.
+#[derive(Clone)]
+pub struct SourceContext {
+    pub store: Store,
+    /// Parent of the drop folders, one per system.
+    pub inbox: PathBuf,
+    /// Values for `${NAME}` in options. They take precedence over the environment.
+    pub env: BTreeMap<String, String>,
+}
+
+/// The sources of one system, each with the name of its object.
+pub type Sources = Vec<(String, Box<dyn Source>)>;
+
+/// Creates the sources of one system, one per object in adapter order, without connecting. For `http_push` it only validates
+/// the options, see [`http_push::open`].
+///
+/// # Errors
+/// Returns an error for each unknown or invalid option of the source and its objects. The location names the object.
+pub fn open(
+    system: &System,
+    source: &toml::Table,
+    objects: &[ObjectOptions],
+    context: &SourceContext,
+) -> Result<Sources, Vec<Fault>> {
+    let (written, source) = (source, secrets::resolve(source, &context.env)?);
+    match source.get("kind").and_then(toml::Value::as_str).unwrap_or_default() {
+        "sql" => sql::open(system, &source, objects),
+        "file" => file::open(system, &source, objects, context),
+        "http_pull" => http_pull::open(system, &source, objects, &context.env),
+        "soap" => soap::open(system, &source, objects, written),
+        "http_push" => http_push::open(system, written, objects, context).map(|_| Vec::new()),
+        other => Err(vec![options::unknown_name(UNKNOWN_KIND, "source kind", other, &KINDS)]),
+    }
+}
+
+/// Parses a date, or a date and time with an optional zone, into Unix milliseconds.
+pub fn parse_time_millis(text: &str) -> Option<i64> {
+    watermark::WatermarkFormat::Timestamp.parse_units(text)
+}
+
+/// The selection of files for a reread.
+#[derive(Debug, Clone, Default)]
+pub struct RereadScope {
+    /// Only files archived since this time, in Unix milliseconds.
+    pub since: Option<i64>,
+    /// Only files that match this name or glob.
+    pub file: Option<String>,
+    /// Whether this is a dry run, in which nothing is fetched or moved.
+    pub look: bool,
+}
+
+/// Like [`open`], but creates sources for a reread. File sources read from the archive. All other sources are the regular
+/// ones, to be read from an empty position.
+///
+/// # Errors
+/// The same as [`open`].
+pub fn open_for_reread(
+    system: &System,
+    source: &toml::Table,
+    objects: &[ObjectOptions],
+    context: &SourceContext,
+    again: &RereadScope,
+) -> Result<Sources, Vec<Fault>> {
+    if source.get("kind").and_then(toml::Value::as_str) != Some("file") {
+        return open(system, source, objects, context);
+    }
+    file::open_for_reread(system, &secrets::resolve(source, &context.env)?, objects, context, again)
+}
+
+/// Calls `make` for each object. Collects the errors of all objects, with the object as their location.
+fn build_per_object<T>(
+    objects: &[ObjectOptions],
+    make: impl Fn(&ObjectOptions) -> Result<T, Vec<Fault>>,
+) -> Result<Vec<(String, T)>, Vec<Fault>> {
+    let (mut made, mut faults) = (Vec::new(), Vec::new());
+    for object in objects {
+        match make(object) {
+            Ok(source) => made.push((object.name.clone(), source)),
+            Err(more) => faults.extend(more.into_iter().map(|fault| match &fault.place.pointer {
+                None => fault.at_pointer(format!("/object/{}", object.name)),
+                Some(_) => fault,
+            })),
+        }
+    }
+    if faults.is_empty() { Ok(made) } else { Err(faults) }
+}
+
+/// Deserializes the `[source]` table, ignoring `kind`.
+fn source_options<T: serde::de::DeserializeOwned>(source: &toml::Table) -> Result<T, Vec<Fault>> {
+    let mut rest = source.clone();
+    rest.remove("kind");
+    options::read(&rest)
+}
+
+/// Maximum bytes of row data in one batch, regardless of the row count.
+const BATCH_BYTES: usize = 16 << 20;
+
+/// The internal option set on an object whose mapping script reads `%file`, so that the file name is significant.
+pub const NAME_COUNTS: &str = "name_counts";
+/// The internal option set on the objects of an adapter with `[counter]`: the counter's first day, in the format used in file
+/// names.
+pub const COUNTED_FROM: &str = "counted_from";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A password with braces left its source out, and one with `${` was asked for a variable.
+    #[tokio::test]
+    async fn the_signs_of_a_secret_are_no_syntax() {
+        let dir = tempfile::tempdir().unwrap();
+        let env = BTreeMap::from([("HUSH".to_owned(), "sixteen {bytes} or ${hub.no.such}".to_owned())]);
+        let context = SourceContext { store: Store::scratch(dir.path()).await.unwrap(), inbox: dir.path().to_owned(), env };
+        let opens = |source: &str, object: &str| {
+            let object = ObjectOptions { name: "a".to_owned(), key: vec!["no".to_owned()], options: object.parse().unwrap() };
+            open(&"shelter".into(), &source.parse().unwrap(), &[object], &context).is_ok()
+        };
+        assert!(opens("kind = 'http_push'\nsecret = '${HUSH}'", ""));
+        let soap = "kind = 'soap'\nurl = 'http://127.0.0.1/'\nnamespace = 'urn:s'\n[[parameters]]\nname = 'login'";
+        let object = "operation = 'g'\nrows = 'D/list/r'\nupdated = 'at'\nparameters = [{ name = 'no', value = '{page}' }]";
+        for (value, is_good) in
+            [("${HUSH}", true), (r#"{"user": "u", "pwd": "${HUSH}", "of": {}}"#, true), ("${HUSH}{pgae}", false)]
+        {
+            assert_eq!(opens(&format!("{soap}\nvalue = '{value}'"), object), is_good, "{value}");
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! Samples a live database or HTTP API, to draft an adapter that does not exist yet.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use url::{Url, form_urlencoded};
+
+use super::{http_pull, secrets, sql, web::client::parse_http_url};
+use errors::Fault;
+
+/// Suffixes of query parameter names that hold secrets. [`NO_SECRETS`] lists the prefixes of false positives such as
+/// `sslkey`, `sortKey` and `pageToken`.
+const SECRETS: [&str; 9] = ["password", "passwd", "pwd", "secret", "token", "key", "ticket", "sign", "signature"];
+const NO_SECRETS: [&str; 5] = ["ssl", "sort", "order", "page", "next"];
+
+/// The description of the source to sample.
+#[derive(Debug, Clone, Copy)]
+pub struct SampleRequest<'a> {
+    /// The adapter's slug, used to name environment variables.
+    pub slug: &'a str,
+    /// The URL of a database or a JSON API. It may contain `${NAME}` variables.
+    pub address: &'a str,
+    /// The SQL dialect, if neither the URL nor the driver implies it.
+    pub dialect: Option<&'a str>,
+    pub tables: &'a [String],
+    /// The name of the variable that holds the API token. It is sent in the header `token_header`.
+    pub token: Option<&'a str>,
+    pub token_header: Option<&'a str>,
+}
+
+/// The result of sampling a source: a draft of its settings, and sample rows per object.
+#[derive(Debug)]
+pub struct SourceSample {
+    /// The `[source]` table for the adapter, with variables in place of secrets.
+    pub source: toml::Table,
+    /// The names of the variables that replace passwords and tokens typed into the URL.
+    pub variables: Vec<String>,
+    pub objects: Vec<ObjectSample>,
+}
+
+/// A sample of one table or one API response.
+#[derive(Debug)]
+pub struct ObjectSample {
+    pub name: String,
+    /// The object options that could be inferred.
+    pub options: toml::Table,
+    /// The primary key columns, if the database reports them.
+    pub key: Vec<String>,
+    /// A column that the database itself increments on every change of a row.
+    pub version: Option<String>,
+    pub rows: SampleRows,
+}
+
+#[derive(Debug)]
+pub enum SampleRows {
+    /// The column names in order, and the rows as the mapping script would get them.
+    Table(Vec<String>, Vec<Value>),
+    /// A raw response that contains the rows.
+    Document(Vec<u8>),
+}
+
+/// Returns whether a string is the URL of a source and not a file name.
+pub fn is_source_url(text: &str) -> bool {
+    text.contains("://") || ["sqlite:", "odbc:"].iter().any(|scheme| text.starts_with(scheme))
+}
+
+/// Fetches some rows of each table, or one response of the API.
+///
+/// # Errors
+/// The URL is invalid, the source is unavailable, or no table was chosen.
+pub async fn sample_source(wanted: &SampleRequest<'_>, env: &BTreeMap<String, String>) -> Result<SourceSample, Vec<Fault>> {
+    let own = |fault: Fault| vec![fault];
+    let (shown, variables) = without_secrets(wanted.address, wanted.slug);
+    let mut given = toml::Table::from_iter([("url".to_owned(), wanted.address.into())]);
+    given.extend(wanted.token.map(|name| ("token".to_owned(), format!("${{{name}}}").into())));
+    let given = secrets::resolve(&given, env)?;
+    let text = |name: &str| given.get(name).and_then(toml::Value::as_str);
+    let url = text("url").unwrap_or_default();
+    let mut source = toml::Table::new();
+    let objects = if url.starts_with("http:") || url.starts_with("https:") {
+        let url = parse_http_url("--from", url).map_err(own)?;
+        let place = shown_path(wanted.address, &url, env);
+        let mut seen = http_pull::live::sample_endpoint(&url, &place, wanted.token_header, text("token"))
+            .await
+            .map_err(|error| own(error.fault()))?;
+        if let Some(toml::Value::String(path)) = seen.options.get_mut("path") {
+            *path = with_variables(path, &place, &shown);
+        }
+        source.insert("kind".to_owned(), "http_pull".into());
+        source.insert("base".to_owned(), base_of(&shown, &url).into());
+        source.extend(wanted.token_header.map(|header| ("token_header".to_owned(), header.into())));
+        source.extend(wanted.token.map(|name| ("token".to_owned(), format!("${{{name}}}").into())));
+        vec![seen]
+    } else {
+        source.insert("kind".to_owned(), "sql".into());
+        source.insert("url".to_owned(), shown.into());
+        source.extend(wanted.dialect.map(|dialect| ("dialect".to_owned(), dialect.into())));
+        let mut real = source.clone();
+        real.insert("url".to_owned(), url.into());
+        sql::live::sample_tables(&real, wanted.tables).await?
+    };
+    Ok(SourceSample { source, variables, objects })
+}
+
+/// Returns the URL as typed, without its path and query.
+fn base_of(typed: &str, url: &Url) -> String {
+    let host = typed.find("://").map_or(0, |at| at + 3);
+    let end = typed[host..].find(['/', '?', '#']).map_or(typed.len(), |at| host + at);
+    if host == 0 { url.origin().ascii_serialization() } else { typed[..end].to_owned() }
+}
+
+/// Replaces the secrets typed into a URL with variables. Returns the new URL and the variable names.
+fn without_secrets(address: &str, slug: &str) -> (String, Vec<String>) {
+    let variable = |name: &str| format!("{slug}_{name}").to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+    let hidden = without_password(address, &variable("password"));
+    let mut variables: Vec<String> = hidden.iter().map(|_| variable("password")).collect();
+    let address = hidden.as_deref().unwrap_or(address);
+    let Some((place, query)) = address.split_once('?') else { return (address.to_owned(), variables) };
+    let mut pairs = Vec::new();
+    for pair in query.split('&') {
+        match pair.split_once('=') {
+            Some((name, value)) if is_secret(name) && !value.is_empty() && !value.contains("${") => {
+                pairs.push(format!("{name}=${{{}}}", variable(name)));
+                variables.push(variable(name));
+            }
+            _ => pairs.push(pair.to_owned()),
+        }
+    }
+    (format!("{place}?{}", pairs.join("&")), variables)
+}
+
+fn is_secret(parameter: &str) -> bool {
+    let name = parameter.to_lowercase();
+    let only_seems = NO_SECRETS.iter().any(|start| name.starts_with(start)) && !name.ends_with("password");
+    SECRETS.iter().any(|end| name.ends_with(end)) && !only_seems
+}
+
+/// Returns the path and the query of a URL as typed.
+fn path_and_query(typed: &str) -> (&str, &str) {
+    let rest = typed.split_once("://").map_or("", |(_, rest)| rest);
+    let rest = rest.split_once('#').map_or(rest, |(before, _)| before);
+    let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
+    (place.find('/').map_or("", |at| &place[at..]), query)
+}
+
+/// Returns the path of a URL with its variables unexpanded.
+fn shown_path(typed: &str, url: &Url, env: &BTreeMap<String, String>) -> String {
+    let (place, _) = path_and_query(typed);
+    if !place.contains("${") {
+        return url.path().to_owned();
+    }
+    // A variable for the host may also contain the start of the path.
+    let base = secrets::try_expand(&base_of(typed, url), env).and_then(|base| Url::parse(&base).ok());
+    format!("{}{place}", base.as_ref().map_or("", |base| base.path().trim_end_matches('/')))
+}
+
+/// Builds the draft's `path` from `place` and the typed query parameters that remain in `asked`, with variables unexpanded.
+fn with_variables(asked: &str, place: &str, address: &str) -> String {
+    let (kept, (_, typed)) = (asked.split_once('?').map_or("", |(_, query)| query), path_and_query(address));
+    let name = |pair: &str| form_urlencoded::parse(pair.as_bytes()).next().map(|(name, _)| name.into_owned());
+    let stays = |pair: &&str| {
+        name(pair).is_some_and(|own| own.contains("${") || kept.split('&').any(|other| name(other).as_ref() == Some(&own)))
+    };
+    let has_variables = typed.contains("${") || place.contains("${");
+    let query = if has_variables { typed.split('&').filter(stays).collect::<Vec<_>>().join("&") } else { kept.to_owned() };
+    if query.is_empty() { place.to_owned() } else { format!("{place}?{query}") }
+}
+
+/// Replaces the password in a URL or ODBC string with a variable. Returns `None` if it has no literal password.
+fn without_password(address: &str, variable: &str) -> Option<String> {
+    let (start, end) = if let Some(text) = address.strip_prefix("odbc:") {
+        let upper = text.to_ascii_uppercase();
+        let at = ["PWD=", "PASSWORD="].iter().find_map(|name| {
+            let found = upper.match_indices(name).find(|(at, _)| *at == 0 || upper[..*at].trim_end().ends_with(';'));
+            found.map(|(at, name)| at + name.len())
+        })?;
+        let length = match text[at..].strip_prefix('{') {
+            // Inside braces, a closing brace is escaped by doubling it.
+            Some(inner) => inner.replace("}}", "..").find('}').map(|end| end + 2),
+            None => text[at..].find(';'),
+        };
+        ("odbc:".len() + at, length.map_or(address.len(), |length| "odbc:".len() + at + length))
+    } else {
+        let host = address.find("://")? + 3;
+        let path = address[host..].find(['/', '?', '#']).map_or(address.len(), |at| host + at);
+        let end = host + address[host..path].rfind('@')?;
+        (host + address[host..end].find(':')? + 1, end)
+    };
+    let typed = &address[start..end];
+    (!typed.is_empty() && !typed.contains("${")).then(|| format!("{}${{{variable}}}{}", &address[..start], &address[end..]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_that_was_typed_is_written_nowhere() {
+        for (address, hidden) in [
+            ("postgres://reader:hush@db:5432/dibao?x=1", Some("postgres://reader:${P}@db:5432/dibao?x=1")),
+            ("mysql://reader:hu@sh@db/dibao", Some("mysql://reader:${P}@db/dibao")),
+            ("odbc:Driver={Oracle};UID=u;Pwd=hush;DBQ=x", Some("odbc:Driver={Oracle};UID=u;Pwd=${P};DBQ=x")),
+            ("odbc:password={hu;sh};UID=u", Some("odbc:password=${P};UID=u")),
+            ("odbc:PWD={hu}};sh}}};UID=u", Some("odbc:PWD=${P};UID=u")),
+            ("odbc:UID=u;PWD=hush", Some("odbc:UID=u;PWD=${P}")),
+            ("postgres://reader:${DIBAO}@db/dibao", None),
+            ("postgres://reader@db/dibao", None),
+            ("sqlite:///data/a.db", None),
+            ("https://host/list?page=1", None),
+        ] {
+            assert_eq!(without_password(address, "P").as_deref(), hidden, "{address}");
+        }
+    }
+
+    #[test]
+    fn addresses_are_told_from_files() {
+        for (text, is) in
+            [("https://a/b", true), ("odbc:dibao", true), ("sqlite:a.db", true), ("in/rz.csv", false), ("a.db", false)]
+        {
+            assert_eq!(is_source_url(text), is, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_secret_among_the_parameters_is_written_nowhere() {
+        let (shown, variables) = without_secrets("postgres://db/dibao?user=u&password=hush&sslkey=/a.key", "di-bao");
+        assert_eq!(shown, "postgres://db/dibao?user=u&password=${DI_BAO_PASSWORD}&sslkey=/a.key");
+        assert_eq!(variables, ["DI_BAO_PASSWORD"]);
+        assert_eq!(without_secrets("mysql://u:hush@db/a", "a").1, ["A_PASSWORD"]);
+        assert_eq!(without_secrets("postgres://db/a?sslpassword=hush", "a").0, "postgres://db/a?sslpassword=${A_SSLPASSWORD}");
+        let path = |asked: &str, query: &str| with_variables(asked, "/list", &format!("http://host/list?page=1&{query}"));
+        assert_eq!(path("/list?type=A&k=hush", "type=A&k=${K}"), "/list?type=A&k=${K}");
+        assert_eq!(path("/list?k=A&k=hush", "k=A&k=${K}#top"), "/list?k=A&k=${K}");
+        assert_eq!(path("/list?k=hush", "${PAIR}"), "/list?${PAIR}");
+    }
+}

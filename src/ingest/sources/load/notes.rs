@@ -1,0 +1,319 @@
+//! The keys of one batch before they are stored: under which ids records and rows are known, and what their deletions would say.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::damaged::{Suspect, is_rounded, shape};
+use errors::Fault;
+use formats::jsonfile::{field, text_of};
+use mapping::{Mapped, Row, data::RowData};
+use model::{china::keyed_hash::KeyedHash, event::Op};
+
+/// What a transmission leaves in the place of a character that it has lost.
+const LOST: [char; 2] = ['?', char::REPLACEMENT_CHARACTER];
+
+/// What a deletion must say; sealed in the store.
+#[derive(Serialize, Deserialize)]
+pub struct Gone {
+    pub dataset: String,
+    pub key: String,
+    pub division: String,
+    pub partition: Option<String>,
+    pub purpose: Option<String>,
+    pub authorization: Option<String>,
+    /// The fields of the record that hold its key: receivers find their copy by them.
+    pub record: Value,
+    /// Its sequence is a counter of the source, beside which a time says nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_counted: bool,
+}
+
+/// The keys of one batch.
+#[derive(Default)]
+pub struct Notes {
+    /// The last word about each key of the batch, by its id: the store must not be told twice in one statement.
+    pub(super) said: BTreeMap<String, Said>,
+    /// Rows that are there but could not be mapped, by their id.
+    pub(super) unmapped: Vec<String>,
+    /// How many of them have a key.
+    pub(super) refused: i64,
+    /// How many have none: like a row that nobody can read, each may be any of those that vanished.
+    pub(super) keyless: usize,
+    /// Rows whose key may be damaged.
+    pub(super) suspects: Vec<Suspect>,
+    /// The shapes of the keys of valid rows.
+    pub(super) shapes: BTreeSet<String>,
+    pub(super) newest: Option<(i64, String)>,
+    pub(super) oldest: Option<i64>,
+}
+
+pub(super) struct Said {
+    pub(super) row: String,
+    pub(super) sequence: i64,
+    /// None when the source deleted it.
+    pub(super) gone: Option<Gone>,
+}
+
+impl Notes {
+    /// A row that was mapped.
+    pub fn mapped(&mut self, hash: &KeyedHash, key: &[String], row: &Row, outputs: &[Mapped]) {
+        let (data, row) = (&row.data, id_of_data(hash, key, &row.data));
+        if !outputs.is_empty() {
+            self.check_key(hash, key, data, &row);
+        }
+        for output in outputs.iter().filter(|output| output.op != Op::Event) {
+            let id = key_id(hash, output);
+            let gone = (output.op == Op::Upsert).then(|| gone(output));
+            let said = Said { row: row.clone(), sequence: output.sequence, gone };
+            if self.said.get(&id).is_none_or(|before| before.sequence <= said.sequence) {
+                self.said.insert(id, said);
+            }
+            self.oldest = Some(self.oldest.unwrap_or(i64::MAX).min(output.sequence));
+            if self.newest.as_ref().is_none_or(|(newest, _)| *newest < output.sequence) && !is_far_ahead(output) {
+                self.newest = Some((output.sequence, output.occurred_at.clone()));
+            }
+        }
+    }
+
+    /// A mapping script may accept a key that is visibly damaged. The record under the correct key must stay all the same.
+    fn check_key(&mut self, hash: &KeyedHash, key: &[String], data: &RowData, id: &str) {
+        let parts = match data.cells() {
+            Some(_) => key.iter().map(|column| data.text(column).unwrap_or_default().trim().to_owned()).collect(),
+            None => texts(key, data),
+        };
+        if parts.iter().any(|part| is_rounded(part)) {
+            self.keyless += 1;
+        } else if parts.iter().any(|part| part.contains(LOST)) {
+            let candidates = undamaged(hash, key, data);
+            self.unmapped.extend_from_slice(&candidates);
+            self.suspects.push(Suspect { id: id.to_owned(), candidates, shape: None });
+        } else {
+            self.shapes.insert(shape(&parts));
+        }
+    }
+
+    /// A row that the mapping script rejected with these errors. If its key is unknown, it is either new or damaged.
+    pub fn rejected(&mut self, hash: &KeyedHash, key: &[String], data: &Value, faults: &[Fault]) {
+        let first = self.unmapped.len();
+        self.unmapped(hash, key, data);
+        if is_keyless(key, data) {
+            return;
+        }
+        // `meta` and `meta.no` overlap, and so do `no` and `no.#text`.
+        let is_key = |column: &str| key.iter().any(|part| part.split('.').next() == column.split('.').next());
+        let names_other_column = |fault: &Fault| fault.place.column.as_deref().is_some_and(|column| !is_key(column));
+        let shape = faults.iter().all(names_other_column).then(|| shape(&texts(key, data)));
+        self.suspects.push(Suspect { id: row_id(hash, key, data), candidates: self.unmapped[first..].to_vec(), shape });
+    }
+
+    /// A row that could not be mapped: what it became before is not gone.
+    pub fn unmapped(&mut self, hash: &KeyedHash, key: &[String], data: &Value) {
+        // Earlier versions took a key as it was spelled, and saw no field within another: what they noted is found by their ids.
+        let mut ids = vec![
+            id_of(hash, key.iter().map(|column| data.get(column).cloned())),
+            id_of(hash, key.iter().map(|column| field(data, column).cloned())),
+            row_id(hash, key, data),
+        ];
+        ids.dedup();
+        ids.extend(undamaged(hash, key, data));
+        self.unmapped.append(&mut ids);
+        if is_keyless(key, data) {
+            self.keyless += 1;
+        } else {
+            self.refused += 1;
+        }
+    }
+}
+
+/// Such a record does not date its file: keys of later deltas would vanish, and none that the file deletes could ever come back.
+fn is_far_ahead(output: &Mapped) -> bool {
+    output.sequence > super::horizon() && output.is_ordered_by_time()
+}
+
+/// What the key of a record is kept under.
+pub fn key_id(hash: &KeyedHash, output: &Mapped) -> String {
+    hash.hex(&format!("load\n{}\n{}", output.dataset, output.key))
+}
+
+fn row_id(hash: &KeyedHash, key: &[String], data: &Value) -> String {
+    id_of(hash, key.iter().map(|column| part(data, column).map(plain)))
+}
+
+/// One column of a key. Of an element of XML with attributes it is the text: a server may tell its type today and not tomorrow.
+fn part<'a>(data: &'a Value, column: &str) -> Option<&'a Value> {
+    field(data, column).map(text_of)
+}
+
+/// The columns of a key as trimmed text.
+fn texts(key: &[String], data: &Value) -> Vec<String> {
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), |text| text.trim().to_owned());
+    key.iter().map(|column| part(data, column).filter(|value| !value.is_null()).map(text).unwrap_or_default()).collect()
+}
+
+/// The [`row_id`], without making JSON of a whole flat row for the sake of its key.
+fn id_of_data(hash: &KeyedHash, key: &[String], data: &RowData) -> String {
+    match data.cells() {
+        Some(_) => id_of(hash, key.iter().map(|column| data.text(column).map(|text| plain(&Value::from(text))))),
+        None => row_id(hash, key, data),
+    }
+}
+
+/// Whether a key is empty, rounded, or has lost too many characters to be [tried](undamaged).
+fn is_keyless(key: &[String], data: &Value) -> bool {
+    let is_blank = |value: &Value| match value {
+        Value::String(text) => text.trim().is_empty(),
+        Value::Object(members) => members.keys().all(|name| name.starts_with('@')),
+        other => other.is_null(),
+    };
+    let has_rounded = texts(key, data).iter().any(|part| is_rounded(part));
+    has_rounded || lost(key, data) > 1 || key.iter().all(|column| part(data, column).is_none_or(is_blank))
+}
+
+/// How many characters a key has lost.
+fn lost(key: &[String], data: &Value) -> usize {
+    key.iter().filter_map(|column| part(data, column)?.as_str()).map(|text| text.matches(LOST).count()).sum()
+}
+
+/// The ids that a key may have had before it lost one character: `K?` is any of `K0` to `KZ`. Only their deletions wait while the row
+/// is refused. Keys are kept as hashes, so they must be tried, and more damage would make too many.
+fn undamaged(hash: &KeyedHash, key: &[String], data: &Value) -> Vec<String> {
+    if lost(key, data) != 1 {
+        return Vec::new();
+    }
+    let with = |value: &Value, sign: char| match value {
+        Value::String(text) => plain(&Value::String(text.replace(LOST, &sign.to_string()))),
+        other => plain(other),
+    };
+    let id = |sign: char| id_of(hash, key.iter().map(|column| part(data, column).map(|value| with(value, sign))));
+    ('0'..='9').chain('A'..='Z').map(id).collect()
+}
+
+/// A key without what exports and spreadsheets change: blanks around it, zeros before it, its case, whether it is a number.
+/// Where that makes two keys one, a deletion waits while the other row is refused.
+fn plain(value: &Value) -> Value {
+    match value {
+        Value::String(text) => Value::String(text.trim().trim_start_matches('0').to_ascii_uppercase()),
+        Value::Number(number) => plain(&Value::String(number.to_string())),
+        other => other.clone(),
+    }
+}
+
+/// A value that is missing counts as null.
+fn id_of(hash: &KeyedHash, values: impl Iterator<Item = Option<Value>>) -> String {
+    let values: Vec<Option<Value>> = values.collect();
+    hash.hex(&format!("row\n{}", json!(values)))
+}
+
+/// What the deletion of a record would say.
+pub fn gone(output: &Mapped) -> Gone {
+    let holds = |value: &Value| value.as_str().is_some_and(|text| !output.key.is_empty() && text.contains(&output.key));
+    let fields = output.record.as_object().into_iter().flatten().filter(|(_, value)| holds(value));
+    let record: Map<String, Value> = fields.map(|(name, value)| (name.clone(), value.clone())).collect();
+    Gone {
+        dataset: output.dataset.as_str().to_owned(),
+        key: output.key.clone(),
+        division: output.division.clone(),
+        partition: output.partition.clone(),
+        purpose: output.purpose.clone(),
+        authorization: output.authorization.clone(),
+        record: Value::Object(record),
+        is_counted: !output.is_ordered_by_time(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use mapping::data::{Cells, ColumnNames, PackedStrings};
+    use model::clock;
+
+    #[test]
+    fn a_flat_row_has_the_id_of_its_json() {
+        let names: ColumnNames = ["no", "a.b", "none", "twice", "twice"].map(str::to_owned).into_iter().collect();
+        let mut texts = PackedStrings::default();
+        [Some(" 07x"), Some(""), None, Some("1"), Some("2")].into_iter().for_each(|text| texts.push(text));
+        let (hash, data) = (KeyedHash::new(b"key"), RowData::from(Cells::new(&names, texts)));
+        let key = ["no", "a.b", "none", "twice", "no.within", "missing"].map(str::to_owned);
+        assert_eq!(id_of_data(&hash, &key, &data), row_id(&hash, &key, &data));
+    }
+
+    /// One mistyped year was the time of all deletions of its file.
+    #[test]
+    fn a_time_far_ahead_does_not_date_a_file() {
+        let (hash, mut notes) = (KeyedHash::new(b"key"), Notes::default());
+        let (data, meta) = (json!({}).into(), mapping::data::empty_metadata());
+        let row = Row { object: "GL".into(), origin: "f#1".into(), file: "f".into(), number: 1, data, meta };
+        let mut newest_after = |day: &str, counter: Option<i64>| {
+            let output = Mapped {
+                dataset: "person".into(),
+                version: 1,
+                op: Op::Upsert,
+                key: day.into(),
+                division: "220105000000".into(),
+                occurred_at: format!("{day}T00:00:00+08:00"),
+                sequence: counter.or_else(|| clock::beginning_of(day)).unwrap(),
+                partition: None,
+                purpose: None,
+                authorization: None,
+                record: json!({}),
+                quality: Vec::new(),
+                index: 0,
+            };
+            notes.mapped(&hash, &[], &row, &[output]);
+            notes.newest.as_ref().map(|(sequence, _)| *sequence)
+        };
+        assert_eq!(newest_after("2017-07-01", None), Some(1_498_838_400_000));
+        assert_eq!(newest_after("2917-07-01", None), Some(1_498_838_400_000));
+        assert_eq!(newest_after("2017-07-02", Some(20_170_702_000_000)), Some(20_170_702_000_000), "a counter has any size");
+        assert_eq!(notes.said.len(), 3, "its key is there all the same");
+    }
+
+    /// All rows had one id, that of null.
+    #[test]
+    fn a_key_may_lie_within_a_field() {
+        let (hash, key) = (KeyedHash::new(b"key"), ["meta.no".to_owned()]);
+        let of = |values: &str| hash.hex(&format!("row\n{values}"));
+        let row = json!({ "meta": { "no": 1 } });
+        assert_eq!(row_id(&hash, &key, &row), of(r#"["1"]"#));
+        assert_eq!(row_id(&hash, &key, &json!({ "meta.no": 2, "meta": { "no": 1 } })), of(r#"["2"]"#));
+        let mut notes = Notes::default();
+        notes.unmapped(&hash, &key, &row);
+        assert_eq!(notes.unmapped, [of("[null]"), of("[1]"), of(r#"["1"]"#)], "what an earlier version noted is not gone");
+    }
+
+    /// The row was not recognised, and its record was deleted.
+    #[test]
+    fn a_refused_row_is_known_in_another_spelling() {
+        let (hash, key) = (KeyedHash::new(b"key"), ["no".to_owned()]);
+        let is_known = |before: Value, now: Value| {
+            let mut notes = Notes::default();
+            notes.unmapped(&hash, &key, &json!({ "no": now }));
+            notes.unmapped.contains(&row_id(&hash, &key, &json!({ "no": before })))
+        };
+        for (before, now) in [("007", "7"), ("7", "007"), ("7", "7 "), ("7 ", "7"), ("7x", "7X"), ("k0", "K?"), ("07", "?7")] {
+            assert!(is_known(json!(before), json!(now)), "{before}, {now}");
+        }
+        assert!(is_known(json!("007"), json!(7)));
+        let typed = |text: &str| json!({ "@type": "xsd:string", "#text": text });
+        assert!(is_known(json!("7"), typed("7")) && is_known(typed("007"), json!("7")) && is_known(typed("K0"), typed("K?")));
+        assert!(!is_known(typed("7"), typed("8")));
+        assert!(!is_known(json!("70"), json!("7")));
+        assert!(!is_known(json!("L0"), json!("K?")) && !is_known(json!("K0"), json!("K1")), "other deletions do not wait");
+    }
+
+    #[test]
+    fn a_key_may_be_empty_in_part() {
+        let key = ["no".to_owned(), "part".to_owned()];
+        for row in [json!({}), json!({ "no": " ", "part": null }), json!({ "no": "K??", "part": 1 })] {
+            assert!(is_keyless(&key, &row), "{row}");
+        }
+        for no in [json!({ "@type": "xsd:string" }), json!({ "@type": "xsd:string", "#text": "K??" })] {
+            assert!(is_keyless(&key, &json!({ "no": no })), "{no}");
+        }
+        for row in [json!({ "no": 0 }), json!({ "no": "K1", "part": "" }), json!({ "no": "K?" })] {
+            assert!(!is_keyless(&key, &row), "{row}");
+        }
+    }
+}

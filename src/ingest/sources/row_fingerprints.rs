@@ -1,0 +1,54 @@
+//! [`RowFingerprints`] detects rows that revert to an earlier content without a new watermark.
+//!
+//! The deduplication window and the router both drop such a row, because it has the origin of its first state. It is left to
+//! a reread, which compares with the record's latest version. This state is in memory only, because the position is written
+//! with every batch. The audit finds changes missed across a restart.
+
+use std::hash::BuildHasher;
+
+use rustc_hash::{FxBuildHasher, FxHashMap};
+
+use crate::window::CAPACITY;
+
+/// The last seen fingerprint of each row, by a hash of its watermark and key.
+#[derive(Default)]
+pub struct RowFingerprints {
+    last: FxHashMap<u64, u64>,
+    /// The hash of the previous row in this page.
+    before: Option<u64>,
+    /// The start of a needed reread that is not stored in the database yet. It is kept because a change is seen only once and
+    /// its batch may be lost.
+    pub wanted: Option<String>,
+}
+
+impl RowFingerprints {
+    /// Starts a page or a run of pages, and clears the map if it is too large. The next poll fills it again.
+    pub fn start_page(&mut self) {
+        self.before = None;
+        if self.last.len() > 4 * CAPACITY {
+            self.last.clear();
+        }
+    }
+
+    /// Returns whether a row's content differs from when it was last seen. Of consecutive rows with the same watermark and
+    /// key, only the first counts.
+    pub fn has_changed(&mut self, mark: &str, key: &[String], print: u64) -> bool {
+        let row = FxBuildHasher.hash_one((mark, key));
+        self.before.replace(row) != Some(row) && self.last.insert(row, print).is_some_and(|last| last != print)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_rows_of_one_key_are_no_change() {
+        let mut states = RowFingerprints::default();
+        let polls = [[1, 9], [1, 9], [2, 9], [1, 9]].map(|prints| {
+            states.start_page();
+            prints.map(|print| states.has_changed("5", &["A".to_owned()], print))
+        });
+        assert_eq!(polls, [[false, false], [false, false], [true, false], [true, false]]);
+    }
+}

@@ -1,0 +1,91 @@
+//! Charset handling for SOAP envelopes that are not multipart, which old services write in GBK.
+
+use std::borrow::Cow;
+
+use super::parameter;
+use errors::Fault;
+use formats::{bom, charset::Charset, xml};
+
+/// Converts an envelope to UTF-8 and drops its XML declaration, if the header or the declaration says GBK. Other envelopes
+/// are returned unchanged.
+///
+/// # Errors
+/// The same as [`xml::as_text`].
+pub(super) fn to_utf8<'a>(content_type: &str, bytes: &'a [u8]) -> Result<Cow<'a, [u8]>, Fault> {
+    let (declared, rest) = declaration(bytes).unwrap_or((None, bytes));
+    let is_gbk = |name: Option<&str>| name.is_some() && Charset::from_name(name) == Ok(Charset::Gb18030);
+    let is_marked = bom::detect_utf16(bytes).is_some() || bytes.starts_with(bom::UTF8);
+    if is_marked || !(is_gbk(declared) || is_gbk(parameter(content_type, "charset"))) {
+        return Ok(Cow::Borrowed(bytes));
+    }
+    // GBK that happens to be valid UTF-8 decodes to Greek, Hebrew and the like, and rarely to only `·`, `é` or Korean.
+    let says_utf8 = Charset::from_name(declared) == Ok(Charset::Utf8);
+    let is_likely = |text: &str| says_utf8 || !text.contains(|c: char| ('\u{100}'..'\u{800}').contains(&c));
+    if has_chinese_in_utf8(rest) || (!is_gbk(declared) && std::str::from_utf8(rest).is_ok_and(is_likely)) {
+        return Ok(Cow::Borrowed(rest));
+    }
+    Ok(Cow::Owned(xml::as_text(rest, Charset::Gb18030)?.into_owned().into_bytes()))
+}
+
+/// Returns the charset named in the XML declaration, and the bytes after the declaration.
+fn declaration(bytes: &[u8]) -> Option<(Option<&str>, &[u8])> {
+    let rest = bytes.trim_ascii_start().strip_prefix(b"<?xml")?;
+    let end = memchr::memmem::find(rest, b"?>")?;
+    let inner = std::str::from_utf8(&rest[..end]).ok()?;
+    Some((inner.split_once("encoding").and_then(|(_, value)| value.split(['"', '\'']).nth(1)), &rest[end + 2..]))
+}
+
+/// Returns whether the bytes have more UTF-8 ideographs than invalid sequences, so that one damaged character does not
+/// decide.
+///
+/// This check is needed because servers send one header for everything, and UTF-8 decodes as GBK nonsense without an error.
+fn has_chinese_in_utf8(bytes: &[u8]) -> bool {
+    let (mut ideographs, mut misfits) = (0, 0);
+    for chunk in bytes.utf8_chunks() {
+        ideographs += chunk.valid().chars().filter(|c| ('\u{4e00}'..='\u{9fff}').contains(c)).count();
+        misfits += usize::from(!chunk.invalid().is_empty());
+    }
+    ideographs > misfits
+}
+
+#[cfg(test)]
+mod tests {
+    use encoding_rs::GBK;
+
+    use super::*;
+
+    fn read(charset: &str, bytes: &[u8]) -> Vec<u8> {
+        to_utf8(&format!("text/xml; {charset}"), bytes).unwrap().into_owned()
+    }
+
+    /// Each was refused, with a hint at options that SOAP does not have. The bytes of the second name are good UTF-8 too.
+    #[test]
+    fn gbk_is_named_by_the_header_or_by_the_declaration() {
+        for text in ["<r>王建国</r>", "<r>郑伟</r>"] {
+            let declared = format!("<?xml version=\"1.0\" encoding = 'gb2312'?>{text}");
+            for (charset, answer) in [("charset=\"GBK\"", text), ("", declared.as_str()), ("charset=utf-8", declared.as_str())] {
+                assert_eq!(read(charset, &GBK.encode(answer).0), text.as_bytes(), "{charset} {answer}");
+            }
+        }
+        let lie = GBK.encode("<?xml version='1.0' encoding='UTF-8'?><r>王建国</r>").0;
+        assert_eq!(read("charset=GBK", &lie), "<r>王建国</r>".as_bytes());
+    }
+
+    #[test]
+    fn the_declaration_is_found_behind_blanks() {
+        let answer = GBK.encode("\r\n\r\n<?xml version='1.0' encoding='GBK'?><r>王建国</r>").0;
+        assert_eq!(read("", &answer), "<r>王建国</r>".as_bytes());
+    }
+
+    #[test]
+    fn utf_8_stays_what_it_is_under_any_header() {
+        let damaged = ["<r>王建国".as_bytes(), &b"\xe5\xbc</r>"[..]].concat();
+        for bytes in ["<r>王建国</r>".as_bytes(), "\u{feff}<r/>".as_bytes(), damaged.as_slice()] {
+            assert_eq!(read("charset=GBK", bytes), bytes);
+        }
+        for text in ["<r>A·B é</r>", "<r>김철수</r>", "<r>１２</r>"] {
+            assert_eq!(read("charset=GBK", text.as_bytes()), text.as_bytes());
+        }
+        assert_eq!(read("charset=GBK", "<?xml version='1.0' encoding='UTF-8'?><r>é</r>".as_bytes()), "<r>é</r>".as_bytes());
+    }
+}

@@ -1,0 +1,233 @@
+//! The read-only connection to a source database, through a native driver or ODBC.
+
+use std::time::Duration;
+
+use sqlx::mysql::MySqlConnectOptions;
+
+use super::{
+    TABLE,
+    catalogue::{self, CatalogParams, CatalogQuery},
+    dialect::{Dialect, valid_type},
+    gbk,
+    native::NativeDriver,
+    odbc::Odbc,
+    order::SortProfile,
+    query::Query,
+    table::{Column, QueryResult, Table},
+};
+use crate::{Error, UNREACHABLE};
+use errors::{Code, Fault};
+use formats::options;
+use mapping::data::PackedStrings;
+use urls::multi_host;
+
+/// The source database rejected the login.
+pub const LOGIN_REFUSED: Code = Code::new(2078);
+
+/// The connect timeout. [`STATEMENT_TIMEOUT`] is the timeout for one statement.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+pub const STATEMENT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The description of the supported URLs, for error messages.
+const SUPPORTED_URLS: &str = "a URL beginning with `sqlite:`, `postgres:`, `mysql:`, `mariadb:` or `odbc:`";
+
+/// A connection to a source database, shared by its clones. It connects at the first query, so that options can be validated
+/// without an async runtime.
+#[derive(Clone)]
+pub struct Connection {
+    road: Driver,
+    pub dialect: Dialect,
+    /// Whether the dialect is detected from the ODBC driver at the first table lookup.
+    pub finds_out: bool,
+}
+
+#[derive(Clone)]
+enum Driver {
+    Native(NativeDriver),
+    Odbc(Odbc),
+}
+
+impl Connection {
+    /// Validates the URL without connecting. `dialect` selects the SQL dialect behind ODBC or a compatible protocol.
+    pub fn new(url: &str, dialect: Option<Dialect>) -> Result<Self, Fault> {
+        if let Some(text) = url.strip_prefix("odbc:") {
+            let finds_out = dialect.is_none();
+            let dialect = dialect.unwrap_or(Dialect::Generic);
+            if dialect == Dialect::Sqlite {
+                return Err(
+                    options::invalid_option("dialect", "SQLite is read without ODBC").expected("a URL beginning with `sqlite:`")
+                );
+            }
+            return Ok(Self { road: Driver::Odbc(Odbc::new(text, dialect, finds_out)?), dialect, finds_out });
+        }
+        let native = Dialect::from_url(url)
+            .ok_or_else(|| options::invalid_option("url", "unknown kind of database").expected(SUPPORTED_URLS))?;
+        let dialect = dialect.unwrap_or(native);
+        if !dialect.is_compatible_with(native) {
+            let fault = options::invalid_option("dialect", "is not spoken by a database of such a `url`");
+            return Err(fault
+                .expected("`kingbase`, `opengauss` with `postgres:`, `mysql-5.1`, `oceanbase` with `mysql:`, any with `odbc:`"));
+        }
+        if let Some(fault) = settings::ignored_tls::check("`url`", url).into_iter().next() {
+            return Err(fault);
+        }
+        if multi_host::has_bare_password(url) {
+            return Err(options::invalid_option("url", "has `#`, `/` or `?` in its password").hint(multi_host::ENCODE_PASSWORD));
+        }
+        if dialect != Dialect::Sqlite && multi_host::split_hosts(url).len() > 1 {
+            return Err(
+                options::invalid_option("url", "names several servers").hint("name one, or a name that leads to the one in use")
+            );
+        }
+        let native = NativeDriver::new(url, dialect).ok_or_else(|| invalid_url_error(url))?;
+        Ok(Self { road: Driver::Native(native), dialect, finds_out: false })
+    }
+
+    /// Runs a query whose columns are all strings. Stops early with `complete` set to false if the result exceeds 16 MiB.
+    pub async fn fetch(&self, query: Query, columns: usize) -> Result<QueryResult, Error> {
+        match &self.road {
+            Driver::Native(native) => native.fetch(query, columns).await,
+            Driver::Odbc(odbc) => odbc.fetch(query, columns).await,
+        }
+    }
+
+    /// Runs the queries in order, and returns the first result that fills a page of `limit` rows, or else the last.
+    ///
+    /// Results are never combined. A row committed between two queries could belong to the first, and the second would move
+    /// the cursor past it.
+    pub async fn fetch_page(&self, beginnings: Vec<Query>, columns: usize, limit: usize) -> Result<QueryResult, Error> {
+        let mut answer = QueryResult::empty();
+        for query in beginnings {
+            answer = self.fetch(query, columns).await?;
+            if !answer.complete || answer.rows.len() >= limit {
+                break;
+            }
+        }
+        Ok(answer)
+    }
+
+    /// Determines the actual dialect: from the ODBC driver if none is configured, and from the server version for MySQL.
+    pub async fn detect_dialect(&self) -> Result<Dialect, Error> {
+        let mut dialect = self.dialect;
+        if let (Driver::Odbc(odbc), true) = (&self.road, self.finds_out) {
+            dialect = Dialect::from_product_name(&odbc.name().await?).unwrap_or(dialect);
+        }
+        if dialect != Dialect::MySql {
+            return Ok(dialect);
+        }
+        let version = self.fetch(Query { sql: catalogue::VERSION.to_owned(), args: Vec::new() }, 1).await?;
+        Ok(dialect.for_server_version(version.value().unwrap_or_default()))
+    }
+
+    /// Loads a table's definition with all columns from the catalog. The name is matched case-insensitively.
+    pub async fn table(&self, name: &str) -> Result<Table, Error> {
+        let (schema, bare) = self.split_schema(name);
+        let dialect = self.detect_dialect().await?;
+        let found = match (catalogue::columns(dialect), &self.road) {
+            (Some(catalogue), _) => self.query_catalog(&catalogue, name, 3).await?,
+            (None, Driver::Odbc(odbc)) => odbc.columns(bare, schema.as_deref()).await?,
+            (None, Driver::Native(_)) => Vec::new(),
+        };
+        let real = found.first().and_then(|row| row.get(2)).map(str::to_owned).ok_or_else(|| {
+            let hides_views = matches!(dialect, Dialect::Postgres | Dialect::Kingbase);
+            let views = if hides_views { "; a materialized view is read through a plain view on it" } else { "" };
+            let fault = Fault::new(TABLE, format!("there is no table `{name}`"));
+            Error::Refused(fault.hint(format!("check `table`, and that the account may read it{views}")))
+        })?;
+        let mut columns = Vec::new();
+        for row in found.iter().filter(|row| row.get(2) == Some(&real)) {
+            if let Some(column) = row.get(0) {
+                let kind = row.get(1).filter(|kind| valid_type(kind)).unwrap_or("text").to_owned();
+                let gbk = gbk::collation(dialect, &kind).is_some();
+                columns.push(Column { name: column.to_owned(), kind, gbk });
+            }
+        }
+        let name = schema.map_or_else(|| real.clone(), |schema| format!("{schema}.{real}"));
+        Ok(Table { dialect, numbered: self.uses_numbered_params(), name, columns, folded: false, order: SortProfile::default() })
+    }
+
+    /// Splits a table name into its optional schema and the bare name.
+    fn split_schema<'n>(&self, name: &'n str) -> (Option<String>, &'n str) {
+        let (schema, bare) = name.split_once('.').map_or((None, name), |(schema, bare)| (Some(schema.to_owned()), bare));
+        // SQLite has no schemas, so the legacy system's owner prefix is dropped.
+        (schema.filter(|_| self.dialect != Dialect::Sqlite), bare)
+    }
+
+    /// Runs a catalog query for the table `name`.
+    pub async fn query_catalog(&self, catalogue: &CatalogQuery, name: &str, columns: usize) -> Result<Vec<PackedStrings>, Error> {
+        let (schema, table) = self.split_schema(name);
+        let table = table.to_owned();
+        let args = match catalogue.asks {
+            CatalogParams::TableSchema => vec![Some(table), schema],
+            CatalogParams::TableSchemaTable => vec![Some(table.clone()), schema, Some(table)],
+            CatalogParams::Whole => vec![Some(schema.map_or_else(|| table.clone(), |schema| format!("{schema}.{table}")))],
+        };
+        let sql = if self.uses_numbered_params() { catalogue.sql.to_owned() } else { unnumbered(catalogue.sql) };
+        Ok(self.fetch(Query { sql, args }, columns).await?.rows)
+    }
+
+    fn uses_numbered_params(&self) -> bool {
+        matches!(self.road, Driver::Native(_)) && !matches!(self.dialect, Dialect::MySql | Dialect::OldMySql)
+    }
+}
+
+/// Builds the error for an unparsable URL without quoting the parser's message, which may contain the password. Only MySQL
+/// URLs have their mode validated before connecting.
+fn invalid_url_error(url: &str) -> Fault {
+    match url.parse::<MySqlConnectOptions>().err().and_then(|error| multi_host::explain_tls_error(&error.to_string())) {
+        Some(why) => options::invalid_option("url", why).hint(multi_host::CORRECT_ADDRESS),
+        None => options::invalid_option("url", "cannot be read").expected(SUPPORTED_URLS),
+    }
+}
+
+/// Replaces numbered parameters with ODBC's `?`. In catalog queries each number appears once, in order.
+fn unnumbered(sql: &str) -> String {
+    ["$1", "$2", "$3"].iter().fold(sql.to_owned(), |sql, number| sql.replace(number, "?"))
+}
+
+/// Builds the retryable error for an unavailable database.
+pub fn unreachable(message: String) -> Error {
+    Error::Unreachable(Fault::new(UNREACHABLE, message).hint("check `url`, the network and that the database runs"))
+}
+
+/// Builds the error for a login that the database rejected with `code`.
+pub fn login_refused(code: &str) -> Error {
+    let fault = Fault::new(LOGIN_REFUSED, format!("the database does not let the hub in, {code}"));
+    Error::Refused(
+        fault.hint(
+            "check user and password in `url`, and that the account is not locked and may use this database from this machine",
+        ),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It was read as port 12 of a host `reader`.
+    #[test]
+    fn a_password_that_is_not_encoded_is_refused() {
+        let fault = Connection::new("postgres://reader:12#hush@127.0.0.1/db", None).err().unwrap();
+        let said = format!("{fault:?}");
+        assert!(said.contains("%23") && !said.contains("hush"), "{said}");
+        assert!(Connection::new("postgres://reader:12%23hush@127.0.0.1/db", None).is_ok());
+    }
+
+    /// It "cannot be read", and was to begin with `mysql:`.
+    #[test]
+    fn a_mode_that_mysql_lacks_is_named() {
+        let fault = Connection::new("mysql://reader:hush@127.0.0.1/db?ssl-mode=verify-full", None).err().unwrap();
+        assert!(fault.message.contains("`VERIFY_IDENTITY`") && !format!("{fault:?}").contains("hush"), "{fault:?}");
+    }
+
+    /// With ports it "cannot be read"; without them `a,b` was looked up as one name.
+    #[test]
+    fn several_servers_are_refused_as_such() {
+        for url in ["postgres://reader@a:5432,b:5432/db", "postgres://reader@a,b/db", "mysql://reader@a:3306,b:3306/db"] {
+            assert!(Connection::new(url, None).err().unwrap().message.contains("several servers"), "{url}");
+        }
+        for url in ["postgres://reader:a,b@a/db", "sqlite://a,b/old.db"] {
+            assert!(Connection::new(url, None).is_ok(), "{url}");
+        }
+    }
+}

@@ -1,0 +1,509 @@
+//! The position of the SQL source: the paging cursor and the deduplication window of recently emitted rows.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{query::Cursor, rescan_ranges::RescanRanges};
+use crate::{
+    Position,
+    watermark::WatermarkFormat,
+    window::{CAPACITY, DedupWindow},
+};
+use model::clock;
+
+/// The assumed maximum lag of a source's clock, in milliseconds. No rows older than this are still being committed.
+const MAX_CLOCK_LAG_MS: i64 = clock::DAY_MS;
+/// The assumed maximum time in milliseconds until a change with a counter watermark is committed.
+const COMMIT_DELAY_MS: i64 = 300_000;
+
+/// The serialized form of the position. `window` and `touched` are handled separately, because they are large and serde would
+/// copy them for each page.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct StoredPollState {
+    watermark: Option<String>,
+    /// The key of the cursor. If absent, rows with exactly this watermark are included.
+    key: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    alike: Option<usize>,
+    /// The last row read, from which an exact cursor can be made.
+    last: Option<(String, Vec<String>)>,
+    high: Option<i64>,
+    floor: Option<i64>,
+    checked: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bound: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rest: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "RescanRanges::is_empty")]
+    unseen: RescanRanges,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    by: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    format: Option<(WatermarkFormat, String)>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_sought: bool,
+}
+
+/// The polling state of one table: cursor, high-water mark and deduplication window.
+#[derive(Default)]
+pub struct PollState {
+    pub cursor: Cursor,
+    /// The number of rows up to the cursor that share its watermark.
+    alike: usize,
+    /// The watermark and key of the row with the highest watermark read.
+    last: Option<(String, Vec<String>)>,
+    high: Option<i64>,
+    /// The lowest watermark that the window still covers. Polls do not go back further.
+    floor: Option<i64>,
+    /// The last report of unreadable rows: its date, `/`, and their count or `?`. The previous release stored only the date.
+    pub checked: String,
+    /// The upper bound of the current run of pages, if the object has one.
+    pub bound: Option<String>,
+    /// For a list whose pages have ended: the last key fetched of the remaining rows.
+    pub rest: Option<Vec<String>>,
+    /// The separate position for polling changed children.
+    pub touched: Value,
+    unseen: RescanRanges,
+    window: DedupWindow,
+    /// The table and column of the watermark. The previous release did not store this.
+    by: Option<String>,
+    /// The watermark format and the key columns. The previous release did not store this.
+    format: Option<(WatermarkFormat, String)>,
+    /// Whether the watermark settings have changed, so that this run only seeks the end without emitting rows.
+    pub is_sought: bool,
+}
+
+impl PollState {
+    pub fn from_position(position: &Position) -> Self {
+        Self::from_json(&position.0)
+    }
+
+    pub fn from_json(json: &Value) -> Self {
+        // `high` without a row comes from an earlier HTTP source of this object. It would exceed every counter and prevent
+        // any overlap, so discard it.
+        let is_own = |stored: &StoredPollState| stored.high.is_none() || stored.last.is_some() || stored.watermark.is_some();
+        let Some(stored) = StoredPollState::deserialize(json).ok().filter(is_own) else { return Self::default() };
+        let cursor = match (stored.watermark, stored.key) {
+            (None, _) => Cursor::Start,
+            (Some(mark), None) => Cursor::From(mark),
+            (Some(mark), Some(key)) => Cursor::After(mark, key),
+        };
+        Self {
+            cursor,
+            alike: stored.alike.unwrap_or_default(),
+            high: stored.high.filter(|_| stored.last.is_some()),
+            last: stored.last,
+            floor: stored.floor,
+            checked: stored.checked,
+            bound: stored.bound,
+            rest: stored.rest,
+            touched: json["touched"].clone(),
+            unseen: stored.unseen,
+            window: DedupWindow::from_json(&json["window"]),
+            by: stored.by,
+            format: stored.format,
+            is_sought: stored.is_sought,
+        }
+    }
+
+    /// Binds the position to a watermark column, and resets it if it was stored for another one. Differences in case or in an
+    /// optional schema prefix are ignored.
+    pub fn for_column(self, table: &str, watermark: &str) -> Self {
+        let name = format!("{table}.{watermark}").to_lowercase();
+        let is_same = |known: &str| known.rsplit('.').zip(name.rsplit('.')).all(|(was, is)| was == is);
+        let place = if self.by.as_deref().is_none_or(is_same) { self } else { Self { is_sought: true, ..Self::default() } };
+        Self { by: Some(name), ..place }
+    }
+
+    /// Binds the position to a watermark format and key, and resets it if they have changed.
+    ///
+    /// The database would reject a value of another format, or sort it after all rows. A changed key matters only while the
+    /// cursor contains a key.
+    pub fn for_format(self, kind: WatermarkFormat, key: &[String]) -> Self {
+        let (key, has_key) = (key.join(",").to_lowercase(), matches!(self.cursor, Cursor::After(..)));
+        let is_same = self.format.as_ref().is_none_or(|known| known.0 == kind && (known.1 == key || !has_key));
+        let place = if is_same { self } else { Self { by: self.by, is_sought: true, ..Self::default() } };
+        Self { format: Some((kind, key)), ..place }
+    }
+
+    /// Returns a position as if everything before the time or counter value `since` had been read.
+    pub fn since(kind: WatermarkFormat, since: &str, known: &Position) -> Option<Position> {
+        let like = Self::from_position(known).last.map(|(mark, _)| mark).unwrap_or_default();
+        // A source learns only at its first read that its integers are row versions.
+        let is_version = |text: &str| text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let has_letters = [since, like.as_str()].iter().any(|text| text.parse::<u64>().is_err());
+        let are_versions =
+            kind == WatermarkFormat::Integer && has_letters && is_version(since) && is_version(like.trim_start_matches("0x"));
+        let kind = if are_versions { WatermarkFormat::RowVersion } else { kind };
+        Some(Self::starting_at(Some(to_source_format(kind, since, &like)?)).position())
+    }
+
+    /// Creates a position that starts at a watermark in the source's format.
+    pub fn starting_at(mark: Option<String>) -> Self {
+        Self { cursor: mark.map_or(Cursor::Start, Cursor::From), ..Self::default() }
+    }
+
+    /// Returns the watermark below which no poll reads any more. For a run in progress it allows for the overlap at its end.
+    pub fn reached(&self, kind: WatermarkFormat, overlap: i64) -> Option<i64> {
+        match &self.cursor {
+            Cursor::Start => None,
+            Cursor::From(mark) => kind.parse_units(mark),
+            Cursor::After(mark, _) => Some(kind.parse_units(mark)?.saturating_sub(overlap)),
+        }
+    }
+
+    /// Returns whether more rows share the cursor's watermark than the window can hold.
+    pub fn has_many_ties(&self) -> bool {
+        self.alike > CAPACITY
+    }
+
+    pub fn position(self) -> Position {
+        let (watermark, key) = match self.cursor {
+            Cursor::Start => (None, None),
+            Cursor::From(mark) => (Some(mark), None),
+            Cursor::After(mark, key) => (Some(mark), Some(key)),
+        };
+        let (window, alike) = (self.window.to_json(), Some(self.alike).filter(|alike| *alike > 0 && key.is_some()));
+        let Self { last, high, floor, checked, bound, rest, touched, unseen, by, format, is_sought, .. } = self;
+        let stored =
+            StoredPollState { watermark, key, alike, last, high, floor, checked, bound, rest, unseen, by, format, is_sought };
+        let mut json = serde_json::to_value(stored).unwrap_or_default();
+        json["window"] = window;
+        if !touched.is_null() {
+            json["touched"] = touched;
+        }
+        Position(json)
+    }
+
+    /// Advances the cursor past a row. Returns true if the row has not been emitted with this content before.
+    pub fn advance(&mut self, kind: WatermarkFormat, mark: &str, key: &[String], print: u64) -> bool {
+        self.alike = if matches!(&self.cursor, Cursor::After(known, _) if known == mark) { self.alike + 1 } else { 1 };
+        match &mut self.cursor {
+            Cursor::After(known, known_key) => overwrite(known, known_key, mark, key),
+            cursor => *cursor = Cursor::After(mark.to_owned(), key.to_vec()),
+        }
+        if kind == WatermarkFormat::Text {
+            self.set_last_row(mark, key);
+            return true;
+        }
+        // An unparsable watermark is recorded under the highest parsable one.
+        let units = kind.parse_units(mark).or(self.high).unwrap_or_default();
+        if self.high.is_none_or(|high| units >= high) {
+            self.high = Some(units);
+            self.set_last_row(mark, key);
+        }
+        self.window.insert(units, print)
+    }
+
+    /// Records a row without moving the cursor. Returns true if it has not been emitted with this content before.
+    pub fn insert_if_new(&mut self, kind: WatermarkFormat, mark: &str, print: u64) -> bool {
+        self.window.insert(kind.parse_units(mark).or(self.high).unwrap_or_default(), print)
+    }
+
+    fn set_last_row(&mut self, mark: &str, key: &[String]) {
+        let (known, known_key) = self.last.get_or_insert_default();
+        overwrite(known, known_key, mark, key);
+    }
+
+    /// Returns the highest watermark, capped at the current time. Rows from a fast clock must not hide later rows with
+    /// correct timestamps.
+    fn newest(&self, kind: WatermarkFormat) -> Option<i64> {
+        let high = self.high?;
+        Some(if kind.is_counter() { high } else { high.min(clock::now().unix_timestamp() * 1000) })
+    }
+
+    /// Migrates a position from the previous release, whose window covered only the `asked` overlap, even in the middle of a
+    /// run.
+    ///
+    /// It limits the new, wider `overlap` to that range. Earlier rows would be published and counted twice, which would show
+    /// as a gap in reconciliation.
+    pub fn migrate_overlap(&mut self, kind: WatermarkFormat, asked: i64, overlap: i64) {
+        let (Some(reached), Some(newest)) = (self.reached(kind, asked), self.newest(kind)) else { return };
+        let (known, is_released) = (reached.min(newest.saturating_sub(asked)), !self.checked.contains('/'));
+        if is_released && known > newest.saturating_sub(overlap) {
+            self.floor = self.floor.max(Some(known));
+        }
+    }
+
+    /// Migrates a position from the previous release, which recorded fractional Unix times as the last whole value or as 0.
+    ///
+    /// Rows that it has read are not read again, unless the last one is in the future and would hide correctly timestamped
+    /// rows.
+    pub fn migrate_fractional_times(&mut self, kind: WatermarkFormat) {
+        let (WatermarkFormat::Unix | WatermarkFormat::UnixMillis, Some(known), Some((mark, key))) = (kind, self.high, &self.last)
+        else {
+            return;
+        };
+        if let Some(high) = kind.parse_units(mark).filter(|high| *high > known && *high <= clock::millis()) {
+            self.cursor = Cursor::After(mark.clone(), key.clone());
+            (self.high, self.floor) = (Some(high), Some(next_watermark(kind, high)));
+        }
+    }
+
+    /// Drops window entries that are older than the overlap or exceed the capacity.
+    pub fn trim(&mut self, kind: WatermarkFormat, overlap: i64) {
+        let (Some(high), Some(newest)) = (self.high, self.newest(kind)) else {
+            // Text watermarks have no age, so only the capacity applies.
+            self.window.shrink();
+            return;
+        };
+        // Keep the entries of rows that this run has not reread yet.
+        let read = if let Cursor::After(mark, _) = &self.cursor { kind.parse_units(mark) } else { None };
+        self.window.forget_before(newest.min(read.unwrap_or(newest)).saturating_sub(overlap));
+        if self.window.shrink() {
+            self.floor = Some(self.window.oldest().unwrap_or_else(|| next_watermark(kind, high)));
+        }
+    }
+
+    /// Ends a run of pages. The next poll starts `overlap` before the newest row, or at the start of the window if that is
+    /// later.
+    pub fn rewind(&mut self, kind: WatermarkFormat, overlap: i64) {
+        self.trim(kind, overlap);
+        self.bound = None;
+        let (Some(high), Some(newest), Some((mark, key))) = (self.high, self.newest(kind), &self.last) else { return };
+        let (wanted, now) = (newest.saturating_sub(overlap), clock::millis());
+        let from = wanted.max(self.floor.unwrap_or(i64::MIN));
+        if kind.is_counter() || from >= now - overlap - MAX_CLOCK_LAG_MS {
+            self.unseen.add_range(wanted..from, now);
+        }
+        let looked_back = if from <= high { kind.format_units(from, mark) } else { None };
+        self.cursor = match looked_back {
+            Some(text) => Cursor::From(text),
+            None => Cursor::After(mark.clone(), key.clone()),
+        };
+    }
+
+    /// Returns the argument for [`Self::since`] to reread a range that the overlap could not cover, once all rows in it are
+    /// committed.
+    pub fn due_reread(&mut self, kind: WatermarkFormat, overlap: i64) -> Option<String> {
+        let from = self.unseen.take_due(if kind.is_counter() { COMMIT_DELAY_MS } else { overlap }, clock::millis())?;
+        format_since(kind, from)
+    }
+
+    /// Moves the cursor back to `since`, so that the next poll emits the rows that have left the window again.
+    pub fn go_back(&mut self, kind: WatermarkFormat, since: &str) {
+        let like = self.last.as_ref().map_or("", |(mark, _)| mark);
+        if let Some(mark) = to_source_format(kind, since, like) {
+            self.cursor = Cursor::From(mark);
+        }
+    }
+}
+
+/// Returns the next watermark after `units`. Whole seconds advance by a second, because such a column would round one more
+/// millisecond back and repeat its rows.
+fn next_watermark(kind: WatermarkFormat, units: i64) -> i64 {
+    units.saturating_add(if !kind.is_counter() && units % 1000 == 0 { 1000 } else { 1 })
+}
+
+/// Formats watermark units as the string that [`PollState::since`] takes.
+pub fn format_since(kind: WatermarkFormat, units: i64) -> Option<String> {
+    if kind.is_counter() { kind } else { WatermarkFormat::Timestamp }.format_units(units, "")
+}
+
+/// Converts a time or counter value into the source's watermark format, using `like` as the example.
+fn to_source_format(kind: WatermarkFormat, since: &str, like: &str) -> Option<String> {
+    match kind {
+        WatermarkFormat::Text => Some(since.to_owned()),
+        counter if counter.is_counter() => counter.format_units(counter.parse_units(since)?, like),
+        time => time.format_units(WatermarkFormat::Timestamp.parse_units(since)?, like),
+    }
+}
+
+/// Overwrites a watermark and key in place, to avoid allocating for each row.
+fn overwrite(known: &mut String, known_key: &mut Vec<String>, mark: &str, key: &[String]) {
+    mark.clone_into(known);
+    key.clone_into(known_key);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_moment_is_written_as_the_source_writes_it() {
+        let known = |mark: &str| {
+            let mut place = PollState::default();
+            place.advance(WatermarkFormat::Text, mark, &["1".to_owned()], 1);
+            place.position()
+        };
+        for (kind, since, like, expected) in [
+            (WatermarkFormat::Digits, "2017-07-03", "20170701090000", "20170703000000"),
+            (WatermarkFormat::Timestamp, "2017-07-03T09:00:00+08:00", "2017-07-01 09:00:00", "2017-07-03 09:00:00"),
+            (WatermarkFormat::Timestamp, "2017-07-03 09:00:00", "2017-07-01T09:00:00", "2017-07-03T09:00:00"),
+            (WatermarkFormat::Unix, "2017-07-03 09:00:00", "1499000000", "1499043600"),
+            (WatermarkFormat::Integer, "4711", "9999", "4711"),
+            (WatermarkFormat::Integer, "00000000000007d1", "0000000000000900", "00000000000007d1"),
+            (WatermarkFormat::Integer, "0000000000000100", "00000000000007d1", "0000000000000100"),
+            (WatermarkFormat::RowVersion, "0x7d1", "0x0000000000000001", "0x00000000000007D1"),
+        ] {
+            let Cursor::From(mark) = PollState::from_position(&PollState::since(kind, since, &known(like)).unwrap()).cursor
+            else {
+                panic!("{since}")
+            };
+            assert_eq!(mark, expected, "{kind:?}");
+        }
+        assert_eq!(PollState::since(WatermarkFormat::Integer, "yesterday", &Position::default()), None);
+        assert_eq!(PollState::since(WatermarkFormat::Timestamp, "4711", &Position::default()), None);
+    }
+
+    #[test]
+    fn a_stored_position_is_written_as_it_was_read() {
+        let plain = serde_json::json!({"watermark": "7", "key": ["1"], "last": ["7", ["1"]], "high": 7, "floor": null,
+            "checked": "2017-07-03", "window": {"7": "0123456789abcdef"}});
+        let mut full = plain.clone();
+        (full["touched"], full["bound"]) = (plain.clone(), "9".into());
+        for json in [plain, full] {
+            assert_eq!(PollState::from_json(&json).position().0, json);
+        }
+    }
+
+    #[test]
+    fn a_name_that_is_only_written_otherwise_keeps_its_place() {
+        for (was, is, keeps) in [
+            ("pay", "PAY", true),
+            ("pay", "dbo.pay", true),
+            ("dbo.pay", "pay", true),
+            ("old.pay", "new.pay", false),
+            ("pay", "repay", false),
+        ] {
+            let stored = PollState::starting_at(Some("7".to_owned())).for_column(was, "T").position();
+            let place = PollState::from_position(&stored).for_column(is, "t");
+            assert_eq!((place.cursor != Cursor::Start, place.is_sought), (keeps, !keeps), "{was} {is}");
+        }
+    }
+
+    #[test]
+    fn a_mass_update_is_read_again_unless_it_is_long_past() {
+        let after = |rows: usize, seconds: i64| {
+            let mut place = PollState::default();
+            (0..rows as u64)
+                .for_each(|row| _ = place.advance(WatermarkFormat::Unix, &seconds.to_string(), &[row.to_string()], row));
+            place.rewind(WatermarkFormat::Unix, 0);
+            PollState::from_position(&place.position())
+                .due_reread(WatermarkFormat::Unix, 0)
+                .and_then(|since| to_source_format(WatermarkFormat::Unix, &since, ""))
+        };
+        let (now, many) = (clock::now().unix_timestamp() - 1, CAPACITY + 1);
+        assert_eq!([after(many, now), after(many - 1, now), after(many, now - 90_000)], [Some(now.to_string()), None, None]);
+    }
+
+    #[test]
+    fn a_crowd_is_known_by_the_position_until_it_is_passed() {
+        for kind in [WatermarkFormat::Integer, WatermarkFormat::Text] {
+            let mut place = PollState::default();
+            let mut read = |mark: &str, rows: std::ops::Range<u64>| {
+                rows.for_each(|row| _ = place.advance(kind, mark, &[row.to_string()], row));
+                place.trim(kind, 1000);
+                place = PollState::from_position(&std::mem::take(&mut place).position());
+                place.has_many_ties()
+            };
+            let many = CAPACITY as u64 + 1;
+            let known = [read("7", 0..2), read("7", 2..many), read("7", many..many + 2), read("8", 0..2)];
+            assert_eq!(known, [false, true, true, false], "{kind:?}");
+        }
+    }
+
+    /// Each parent that `touch` had brought stayed in the position, which every batch writes.
+    #[test]
+    fn the_window_has_its_limit_under_a_text_too() {
+        let mut place = PollState::default();
+        (0..=CAPACITY as u64).for_each(|row| _ = place.insert_if_new(WatermarkFormat::Text, "a", row));
+        place.rewind(WatermarkFormat::Text, 0);
+        assert_eq!(place.window.oldest(), None);
+    }
+
+    /// An audit beside a run of pages told of rows that the next poll would find.
+    #[test]
+    fn a_run_of_pages_has_not_passed_its_overlap() {
+        let mut place = PollState::default();
+        place.advance(WatermarkFormat::Integer, "5000", &["1".to_owned()], 1);
+        assert_eq!(place.reached(WatermarkFormat::Integer, 1000), Some(4000));
+        place.rewind(WatermarkFormat::Integer, 1000);
+        assert_eq!(place.reached(WatermarkFormat::Integer, 1000), Some(4000));
+    }
+
+    #[test]
+    fn a_wider_overlap_gives_no_forgotten_row_again_unless_it_was_asked_for() {
+        let (kind, key, minutes, days) = (WatermarkFormat::Timestamp, ["1".to_owned()], 300_000, 2 * clock::DAY_MS);
+        let from = |before: i64, asked: i64, newest: &str| {
+            let mut place = PollState::default();
+            place.advance(kind, "2017-07-03 09:00:00", &key, 1);
+            place.rewind(kind, before);
+            place.migrate_overlap(kind, asked, days);
+            let mut place = PollState::from_position(&place.position());
+            place.advance(kind, newest, &key, 1);
+            place.rewind(kind, days);
+            let Cursor::From(mark) = place.cursor else { panic!("it does not look back") };
+            mark
+        };
+        assert_eq!(from(minutes, minutes, "2017-07-03 09:00:00"), "2017-07-03 08:55:00");
+        assert_eq!(from(minutes, minutes, "2017-07-06 09:00:00"), "2017-07-04 09:00:00");
+        assert_eq!(from(minutes, days, "2017-07-03 09:00:00"), "2017-07-01 09:00:00");
+        assert_eq!(from(days, minutes, "2017-07-03 09:00:00"), "2017-07-01 09:00:00");
+    }
+
+    /// The released version was stopped between two pages, and the end of the run gave two days of rows again.
+    #[test]
+    fn a_run_of_the_released_version_ends_within_what_it_remembered() {
+        for (checked, expected) in [("2017-07-03", "2017-07-03 08:55:00"), ("2017-07-03/0", "2017-07-01 09:00:00")] {
+            let mut place = PollState { checked: checked.to_owned(), ..PollState::default() };
+            place.advance(WatermarkFormat::Timestamp, "2017-07-03 09:00:00", &["1".to_owned()], 1);
+            place.migrate_overlap(WatermarkFormat::Timestamp, 300_000, 2 * clock::DAY_MS);
+            place.rewind(WatermarkFormat::Timestamp, 2 * clock::DAY_MS);
+            assert_eq!(place.cursor, Cursor::From(expected.to_owned()));
+        }
+    }
+
+    #[test]
+    fn a_row_of_tomorrow_does_not_hide_those_of_today() {
+        let (now, mut place) = (clock::now().unix_timestamp(), PollState::default());
+        let (ahead, key) = ((now + 50_000).to_string(), ["1".to_owned()]);
+        assert!(place.advance(WatermarkFormat::Unix, &ahead, &key, 1));
+        place.rewind(WatermarkFormat::Unix, 300_000);
+        let Cursor::From(mark) = &place.cursor else { panic!("it does not look back") };
+        assert!((now - 300..now - 200).contains(&mark.parse::<i64>().unwrap()), "{mark}");
+        assert!(!place.advance(WatermarkFormat::Unix, &ahead, &key, 1), "it is still known");
+    }
+
+    #[test]
+    fn only_past_times_with_decimals_go_on_behind_the_last_row() {
+        let ahead = format!("{}.5", clock::now().unix_timestamp() + 50_000);
+        for (kind, mark, high, goes_on) in [
+            (WatermarkFormat::Unix, "1499043660.5", 0_i64, true),
+            (WatermarkFormat::Unix, "1499043660.5", 1_499_000_000_000, true),
+            (WatermarkFormat::Unix, "1499043660.5", 1_499_043_660_000, false),
+            (WatermarkFormat::Unix, ahead.as_str(), 0, false),
+            (WatermarkFormat::RowVersion, "00000000000007d1", 0, false),
+        ] {
+            let mut place = PollState::from_json(&serde_json::json!({"watermark": "0", "last": [mark, ["2"]], "high": high}));
+            place.migrate_fractional_times(kind);
+            assert_eq!(matches!(place.cursor, Cursor::After(..)), goes_on, "{mark} {high}");
+        }
+    }
+
+    /// Rows that were committed late were passed over for good. What was read meanwhile would be counted twice from the start.
+    #[test]
+    fn a_table_that_was_an_interface_looks_back() {
+        let former = serde_json::json!({"newest": "2017-07-03 09:00:00", "high": 1_499_043_600_000_i64});
+        let polled = serde_json::json!({"watermark": "4999", "key": ["1"], "last": null, "high": 1_499_043_600_000_i64});
+        for (stored, cursor) in [(former, Cursor::Start), (polled, Cursor::After("4999".to_owned(), vec!["1".to_owned()]))] {
+            let mut place = PollState::from_json(&stored);
+            assert_eq!(place.cursor, cursor);
+            place.advance(WatermarkFormat::Integer, "5000", &["1".to_owned()], 1);
+            place.rewind(WatermarkFormat::Integer, 1000);
+            assert_eq!(place.cursor, Cursor::From("4000".to_owned()));
+        }
+    }
+
+    /// With the next change, the poll went back to the second of a mass update and gave all that it had forgotten again.
+    #[test]
+    fn no_poll_goes_back_into_a_forgotten_second() {
+        let mut place = PollState::default();
+        (0..=CAPACITY as u64).for_each(|row| _ = place.advance(WatermarkFormat::Unix, "1499043600", &[row.to_string()], row));
+        place.rewind(WatermarkFormat::Unix, 300_000);
+        place.advance(WatermarkFormat::Unix, "1499043605", &["1".to_owned()], 1);
+        place.rewind(WatermarkFormat::Unix, 300_000);
+        assert_eq!(place.cursor, Cursor::From("1499043601".to_owned()));
+    }
+}

@@ -1,0 +1,125 @@
+//! Lists a table for a full load: all rows in watermark order, and then the keys of the rows that no page returned.
+//!
+//! Records missing from the list are deleted. But a row without a usable watermark still exists, and so does a row that an
+//! update moved past the last page. These keys are queried last, because a row can get into either state during the listing.
+
+use super::{
+    SqlSource, UNREADABLE_WATERMARK,
+    cursor::PollState,
+    page_boundary::{cursor_key, stuck_page_error},
+    query,
+    table::Table,
+};
+use crate::{BadRow, Batch, Error};
+use errors::Fault;
+use model::clock;
+
+impl SqlSource {
+    /// Reads one page of the list and returns whether more follow. Every row is visited, so there is no overlap and no
+    /// polling for changed children.
+    pub(super) async fn list_page(
+        &mut self,
+        table: &Table,
+        place: &mut PollState,
+        batch: &mut Batch,
+        max: usize,
+    ) -> Result<bool, Error> {
+        if place.rest.is_none() && self.set_upper_bound(table, place).await? && self.read_page(table, place, batch, max).await? {
+            return Ok(true);
+        }
+        let why = match self.list_remaining_keys(table, place, batch, max).await {
+            Ok(more) => return Ok(more),
+            Err(error) => error.fault(),
+        };
+        // Retry if the database is unavailable. If it responds, each retry would scan the table and fail again, blocking all
+        // later reads of the system. So end the list, and add a bad row that holds back its deletions.
+        self.connection.table(&self.name).await?;
+        let message = format!("rows without a usable watermark could not be listed, and count as gone: {}", why.message);
+        let hint = "put an index on the watermark; release no held load before the source system is known to have no such rows";
+        let fault = Fault::new(UNREADABLE_WATERMARK, message).in_file(self.name.clone()).hint(hint);
+        let origin = format!("unlisted/{}", clock::iso_date(clock::today()));
+        batch.bad.push(BadRow { object: self.object.clone(), origin, faults: vec![fault], raw: String::new() });
+        Ok(false)
+    }
+
+    /// Fetches the next keys of rows that no page returned, and returns whether more follow.
+    ///
+    /// Rows that were read are not reported as present, because records that they no longer produce must be deleted.
+    async fn list_remaining_keys(
+        &self,
+        table: &Table,
+        place: &mut PollState,
+        batch: &mut Batch,
+        max: usize,
+    ) -> Result<bool, Error> {
+        let keys = table.clone().retain_columns(&self.key, std::slice::from_ref(&self.watermark))?;
+        let (watermark, after) = ((self.watermark.as_str(), self.has_text_times(table)), place.rest.take().unwrap_or_default());
+        let query = query::remaining_rows(&keys, watermark, &self.key, &place.cursor, &after, max);
+        let answer = self.connection.fetch(query, keys.columns.len()).await?;
+        let full = answer.rows.len() >= max || !answer.complete;
+        let mut rows = keys.rows(answer.rows);
+        if full {
+            keys.end_page(&self.connection, &self.key, &mut rows, None).await?;
+        }
+        batch.present = rows;
+        let last = batch.present.last().map(|row| cursor_key(row, &self.key)).unwrap_or_default();
+        if full && last == after {
+            return Err(stuck_page_error(&self.name));
+        }
+        place.rest = Some(last);
+        Ok(full)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::super::{UNREADABLE_WATERMARK, UpperBound, tests::source_on, text};
+    use crate::{Position, Source};
+
+    /// Such rows were taken for gone: a release deleted their records, and those that changed during the list were not even held.
+    #[tokio::test]
+    async fn a_list_has_every_row_that_is_there() {
+        let make = "CREATE TABLE t (ID INTEGER, T TEXT); \
+                    WITH n(v) AS (VALUES (1), (2), (3), (4), (5), (6)) INSERT INTO t SELECT v, '2017-07-0' || v || ' 09:00:00' FROM n; \
+                    INSERT INTO t VALUES (7, NULL), (8, '2999-01-01 09:00:00'), (9, '07/03/2017'), (NULL, NULL), (NULL, NULL)";
+        for (upper, change, read, present) in [
+            (None, "UPDATE t SET T = NULL WHERE ID = 5", "1,2,3,4,6", ",5,7,8,9"),
+            (Some(UpperBound::Max), "UPDATE t SET T = '2017-07-09 09:00:00' WHERE ID = 5", "1,2,3,4,6", ",5,7"),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let (mut source, mut database) = source_on(folder.path(), make, "timestamp").await;
+            if upper.is_some() {
+                sqlx::raw_sql("DELETE FROM t WHERE ID > 7").execute(&mut database).await.unwrap();
+            }
+            source.upper = upper;
+            source.begin_list();
+            let (mut position, mut more) = (Position::default(), true);
+            let (mut rows, mut keys) = (BTreeSet::new(), BTreeSet::new());
+            while more {
+                let batch = source.read(&position, 2).await.unwrap();
+                assert!(batch.bad.is_empty(), "they are not counted");
+                rows.extend(batch.rows.iter().map(|row| text(&row.data, "ID")));
+                keys.extend(batch.present.iter().map(|row| text(row, "ID")));
+                (position, more) = (batch.next, batch.more);
+                sqlx::raw_sql(change).execute(&mut database).await.unwrap();
+            }
+            assert_eq!([rows, keys].map(|ids| ids.into_iter().collect::<Vec<_>>().join(",")), [read, present]);
+        }
+    }
+
+    /// The list was tried for ever, and every later reading of its system waited behind it.
+    #[tokio::test]
+    async fn a_list_whose_other_rows_are_not_told_ends_and_is_held() {
+        // The view fails at the row that no page has.
+        let make = "CREATE TABLE u (ID INTEGER, T TEXT); CREATE VIEW t AS SELECT abs(ID) AS ID, T FROM u; \
+                    INSERT INTO u VALUES (1, '2017-07-03 09:00:00'), (-9223372036854775807 - 1, NULL)";
+        let folder = tempfile::tempdir().unwrap();
+        let (mut source, _database) = source_on(folder.path(), make, "timestamp").await;
+        source.begin_list();
+        let batch = source.read(&Position::default(), 2).await.unwrap();
+        assert_eq!((batch.rows.len(), batch.bad.len(), batch.more), (1, 1, false));
+        assert_eq!(batch.bad[0].faults[0].code, UNREADABLE_WATERMARK);
+    }
+}

@@ -1,0 +1,202 @@
+//! Reads databases through ODBC: Oracle, SQL Server, Dameng, Kingbase and any other with a driver.
+//!
+//! A driver is blocking foreign code, so it runs on a dedicated thread that owns the connection. A call that hangs is
+//! abandoned with its thread, and the number of such threads is limited.
+//!
+//! The Cargo feature `odbc` enables this and links the system library unixODBC. Without it, options are still validated and
+//! reading fails with an explanation.
+
+use std::sync::Arc;
+#[cfg(feature = "odbc")]
+use std::sync::{
+    Mutex, PoisonError,
+    atomic::{AtomicUsize, Ordering},
+};
+
+use super::{dialect::Dialect, query::Query, table::QueryResult};
+use crate::Error;
+#[cfg(feature = "odbc")]
+use crate::login_backoff::Account;
+use errors::{Code, Fault};
+use formats::options;
+use mapping::data::PackedStrings;
+
+#[cfg(feature = "odbc")]
+mod worker;
+
+/// The binary was built without ODBC.
+pub const ODBC_MISSING: Code = Code::new(3500);
+/// The ODBC driver or data source is not there or cannot be loaded.
+pub const ODBC_DRIVER: Code = Code::new(3501);
+/// Too many calls to the ODBC driver have hung.
+pub const ODBC_HANGS: Code = Code::new(3502);
+
+/// Maximum number of threads that may hang in a driver at once.
+#[cfg(feature = "odbc")]
+const MAX_HUNG_THREADS: usize = 4;
+
+/// One ODBC data source. Clones share its worker thread.
+#[derive(Clone)]
+pub struct Odbc {
+    #[cfg_attr(not(feature = "odbc"), allow(dead_code, reason = "read by the worker alone"))]
+    login: Arc<worker_login::Login>,
+    #[cfg(feature = "odbc")]
+    worker: Arc<Mutex<Option<worker::Worker>>>,
+    #[cfg(feature = "odbc")]
+    hanging: Arc<AtomicUsize>,
+    #[cfg(feature = "odbc")]
+    account: Account,
+}
+
+mod worker_login {
+    use super::Dialect;
+
+    /// The connection string and SQL dialect of a data source.
+    #[cfg_attr(not(feature = "odbc"), allow(dead_code, reason = "read by the worker alone"))]
+    pub struct Login {
+        /// The connection string. It may contain a password and must never be shown.
+        pub text: String,
+        pub dialect: Dialect,
+        /// Whether the dialect is detected from the driver.
+        pub finds_out: bool,
+    }
+}
+
+impl Odbc {
+    /// Creates the data source without connecting. `text` is a connection string or a bare DSN.
+    pub fn new(text: &str, dialect: Dialect, finds_out: bool) -> Result<Self, Fault> {
+        let text = text.trim();
+        if text.is_empty() || text.contains('\0') {
+            let known = "`odbc:<name of a data source>` or `odbc:Driver={…};Server=…;UID=…;PWD=…`";
+            return Err(options::invalid_option("url", "names no ODBC data source").expected(known));
+        }
+        let text = if text.contains('=') { text.to_owned() } else { format!("DSN={text}") };
+        // Always end with `;`. Some drivers (MariaDB Connector/ODBC 3.1) read past the end of an empty or final value.
+        let text = format!("{};", text.trim_end_matches(';'));
+        Ok(Self {
+            #[cfg(feature = "odbc")]
+            account: Account::new(user(&text), &[text.as_str()], |fault| fault.code == super::connection::LOGIN_REFUSED),
+            login: Arc::new(worker_login::Login { text, dialect, finds_out }),
+            #[cfg(feature = "odbc")]
+            worker: Arc::default(),
+            #[cfg(feature = "odbc")]
+            hanging: Arc::default(),
+        })
+    }
+}
+
+/// Returns the `UID` of a connection string. It is empty if the DSN supplies the user.
+#[cfg(feature = "odbc")]
+fn user(text: &str) -> &str {
+    let mut pairs = text.split(';').filter_map(|pair| pair.split_once('='));
+    pairs.find(|(name, _)| name.trim().eq_ignore_ascii_case("uid")).map_or("", |(_, user)| user.trim())
+}
+
+#[cfg(not(feature = "odbc"))]
+#[allow(clippy::unused_async, reason = "the same form as with ODBC")]
+impl Odbc {
+    pub async fn fetch(&self, _: Query, _: usize) -> Result<QueryResult, Error> {
+        Err(missing())
+    }
+
+    pub async fn columns(&self, _: &str, _: Option<&str>) -> Result<Vec<PackedStrings>, Error> {
+        Err(missing())
+    }
+
+    pub async fn name(&self) -> Result<String, Error> {
+        Err(missing())
+    }
+}
+
+#[cfg(not(feature = "odbc"))]
+fn missing() -> Error {
+    let fault = Fault::new(ODBC_MISSING, "this program was built without ODBC");
+    Error::Refused(fault.hint("install `unixodbc-dev` and build with `cargo build --features odbc`"))
+}
+
+#[cfg(feature = "odbc")]
+impl Odbc {
+    /// Runs a query whose columns are read as text.
+    pub async fn fetch(&self, query: Query, columns: usize) -> Result<QueryResult, Error> {
+        self.call_with_backoff(worker::Work::Query(query, columns)).await
+    }
+
+    /// Returns the product name that the database reports.
+    pub async fn name(&self) -> Result<String, Error> {
+        Ok(self.call_with_backoff(worker::Work::Name).await?.value().unwrap_or_default().to_owned())
+    }
+
+    /// Lists (column, type, table) for the matching table, using the driver's catalog function.
+    pub async fn columns(&self, table: &str, schema: Option<&str>) -> Result<Vec<PackedStrings>, Error> {
+        // The driver compares names exactly.
+        for name in [table.to_owned(), table.to_uppercase(), table.to_lowercase()] {
+            let work = worker::Work::Columns { schema: schema.unwrap_or_default().to_owned(), table: name };
+            let rows = self.call_with_backoff(work).await?.rows;
+            if !rows.is_empty() {
+                return Ok(rows);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// Runs a call under the account's login backoff, because any call may have to log in first.
+    async fn call_with_backoff(&self, work: worker::Work) -> Result<QueryResult, Error> {
+        self.account.log_in(Box::pin(self.call(work))).await
+    }
+
+    async fn call(&self, work: worker::Work) -> Result<QueryResult, Error> {
+        let (send, receive) = tokio::sync::oneshot::channel();
+        self.send(worker::Job { work, answer: send })?;
+        match tokio::time::timeout(worker::CALL_TIMEOUT, receive).await {
+            Ok(Ok(answer)) => answer,
+            Ok(Err(_)) => {
+                self.abandon_worker();
+                Err(super::connection::unreachable("the ODBC driver ended its thread".to_owned()))
+            }
+            Err(_) => {
+                self.abandon_worker();
+                let seconds = worker::CALL_TIMEOUT.as_secs();
+                Err(super::connection::unreachable(format!("the ODBC driver did not come back within {seconds} s")))
+            }
+        }
+    }
+
+    fn send(&self, job: worker::Job) -> Result<(), Error> {
+        let mut worker = self.worker.lock().unwrap_or_else(PoisonError::into_inner);
+        if worker.is_none() {
+            if self.hanging.load(Ordering::Acquire) > MAX_HUNG_THREADS {
+                let fault = Fault::new(ODBC_HANGS, "too many calls of the ODBC driver have not come back");
+                return Err(Error::Unreachable(fault.hint("start the hub again; look at the driver and the network")));
+            }
+            *worker = Some(worker::Worker::start(Arc::clone(&self.login), Arc::clone(&self.hanging))?);
+        }
+        match worker.as_ref().map(|worker| worker.send(job)) {
+            Some(true) => Ok(()),
+            _ => {
+                *worker = None;
+                Err(super::connection::unreachable("the ODBC driver ended its thread".to_owned()))
+            }
+        }
+    }
+
+    /// Abandons the worker thread. It exits by itself if its call ever returns.
+    fn abandon_worker(&self) {
+        *self.worker.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bare_name_is_a_data_source() {
+        assert_eq!(
+            Odbc::new("dibao", Dialect::Oracle, false).map(|odbc| odbc.login.text.clone()).ok().as_deref(),
+            Some("DSN=dibao;")
+        );
+        let full = Odbc::new("Driver={X};Server=h", Dialect::Mssql, false).map(|odbc| odbc.login.text.clone());
+        assert_eq!(full.ok().as_deref(), Some("Driver={X};Server=h;"));
+        assert!(Odbc::new(" ", Dialect::Generic, true).is_err());
+    }
+}

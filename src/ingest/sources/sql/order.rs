@@ -1,0 +1,284 @@
+//! [`SortProfile`]: properties of a table's sort order that the catalog does not give and that must be probed with queries.
+
+use std::{borrow::Cow, time::Instant};
+
+use super::{
+    connection::{Connection, STATEMENT_TIMEOUT},
+    dialect::Dialect,
+    emit::CHECK_SHARE,
+    query::{self, Cursor},
+    table::Table,
+};
+use crate::{Error, watermark::WatermarkFormat};
+use mapping::data::RowData;
+
+/// The width to which counters of different lengths are zero-padded for comparison.
+const PADDED_WIDTH: usize = 40;
+
+/// The probed sort behaviour of a table: counter padding, enum ordering and the position of NULL.
+#[derive(Debug, Clone, Default)]
+pub struct SortProfile {
+    /// A text column whose counters differ in length, so that `1000` would sort before `999`. It is zero-padded for
+    /// comparison. No index supports that, so counters of equal length are not padded.
+    pub padded: Option<String>,
+    /// An `ENUM` watermark column whose labels are times or numbers. It is ordered by label and not by declaration order.
+    enum_by_text: Option<String>,
+    /// The earliest time at which the counter lengths are probed again.
+    measure_at: Option<Instant>,
+    /// Whether the last length probe succeeded or timed out, so that repeating it early would not help.
+    is_measured: bool,
+    /// Whether the last length probe failed.
+    is_unknown: bool,
+    /// Whether NULL sorts first, for Dameng (where it is a setting) and generic databases. `None` while the table is empty.
+    is_null_first: Option<bool>,
+}
+
+impl SortProfile {
+    pub fn is_padded(&self, column: &str) -> bool {
+        self.padded.as_deref() == Some(column)
+    }
+
+    pub fn is_enum_by_text(&self, column: &str) -> bool {
+        self.enum_by_text.as_deref() == Some(column)
+    }
+
+    /// Returns a value in the form in which it is compared with `column`, zero-padded if necessary.
+    pub fn value(&self, column: &str, value: &str) -> String {
+        if self.is_padded(column) { format!("{:0>PADDED_WIDTH$}", value.trim()) } else { value.to_owned() }
+    }
+
+    /// Returns whether NULL sorts last. Standard SQL does not define it. The generic dialect assumes so unless probed, as for
+    /// the PostgreSQL family behind ODBC.
+    pub fn is_null_last(&self, dialect: Dialect) -> bool {
+        match dialect {
+            Dialect::Generic => self.is_null_first != Some(true),
+            Dialect::Dameng => self.is_null_first == Some(false),
+            _ => matches!(dialect, Dialect::Postgres | Dialect::Kingbase | Dialect::Oracle),
+        }
+    }
+
+    /// Returns whether a page in string order may move the cursor past unread counters, as when `9900` follows `990`.
+    fn may_skip(&self, cursor: &Cursor, rows: &[RowData], column: &str) -> bool {
+        if self.padded.is_some() || self.measure_at.is_none() {
+            return false;
+        }
+        let mut counters = rows.iter().filter_map(|row| row.text(column)).map(str::trim).filter(|counter| !counter.is_empty());
+        let Some(first) = counters.next() else { return false };
+        let from = match cursor {
+            Cursor::Start => "",
+            Cursor::From(mark) | Cursor::After(mark, _) => mark.trim(),
+        };
+        // From the start or from `0500`, a page that begins at `1000` does not show whether `999` exists.
+        let is_below = from.is_empty() || (from.starts_with('0') && matches!(cursor, Cursor::From(_)));
+        let may_hide_shorter = self.is_unknown && is_below && !first.starts_with('0');
+        may_hide_shorter || counters.chain([from]).any(|counter| !counter.is_empty() && counter.len() != first.len())
+    }
+}
+
+impl Table {
+    /// Fetches one page and returns its rows and whether more follow.
+    ///
+    /// If string order may have skipped counters, the page is read again with zero padding. Other pages are not padded while
+    /// the lengths are unknown, because a table too large to probe can only be read through its index.
+    pub async fn page(
+        &self,
+        connection: &Connection,
+        (watermark, texts): (&str, bool),
+        key: &[String],
+        (cursor, is_in_crowd): (&Cursor, bool),
+        upper: Option<&str>,
+        limit: usize,
+    ) -> Result<(Vec<RowData>, bool), Error> {
+        let mut table = Cow::Borrowed(self);
+        loop {
+            let page = query::page_prefixes(&table, (watermark, texts), key, (cursor, is_in_crowd), upper, limit);
+            let answer = connection.fetch_page(page, self.columns.len(), limit).await?;
+            let full = answer.rows.len() >= limit || !answer.complete;
+            let rows = self.rows(answer.rows);
+            if !table.order.may_skip(cursor, &rows, watermark) {
+                return Ok((rows, full));
+            }
+            table.to_mut().order.padded = Some(watermark.to_owned());
+        }
+    }
+
+    /// Reuses the probed order of the previous definition if it is still valid. A table is reloaded after each failure, which
+    /// should not trigger another full column scan.
+    pub fn keep_order(&mut self, former: Option<Self>, watermark: &str) {
+        if let Some(former) = former
+            && former.order.is_measured
+            && former.order.measure_at.is_some_and(|at| at > Instant::now())
+            && former.kind(watermark) == self.kind(watermark)
+        {
+            self.order = former.order;
+        }
+    }
+
+    /// Probes the sort properties that are unknown or may have changed. A failed probe does not prevent reading.
+    pub async fn probe_order(&mut self, connection: &Connection, watermark: &str, kind: WatermarkFormat) {
+        self.order.enum_by_text =
+            (kind != WatermarkFormat::Text && self.is_declared_enum(watermark)).then(|| watermark.to_owned());
+        if matches!(self.dialect, Dialect::Generic | Dialect::Dameng) && self.order.is_null_first.is_none() {
+            let usual = !self.order.is_null_last(self.dialect);
+            let answer = connection.fetch(query::null_order_probe(self, watermark), 1).await;
+            self.order.is_null_first =
+                answer.map_or(Some(usual), |answer| answer.rows.first().map(|first| first.get(0).is_none()));
+        }
+        if self.dialect == Dialect::Generic {
+            // The string functions of a generic database are unknown.
+            return;
+        }
+        let is_due = self.order.padded.is_none() && self.order.measure_at.is_none_or(|at| at <= Instant::now());
+        if is_due && kind == WatermarkFormat::Integer && self.is_declared_text(watermark) {
+            let started = Instant::now();
+            let lengths = connection.fetch(query::count_lengths(self, watermark), 1).await;
+            // The probe scanned the whole column, so limit its frequency. No row is lost meanwhile: longer counters wait or
+            // show up in a page.
+            self.order.measure_at = Some(Instant::now() + started.elapsed() * CHECK_SHARE);
+            self.order.is_measured = lengths.is_ok() || started.elapsed() >= STATEMENT_TIMEOUT;
+            self.order.is_unknown = lengths.is_err();
+            let Ok(lengths) = lengths else {
+                tracing::warn!(
+                    file = %self.name,
+                    "the lengths of the counters in a column of text are not known; longer ones may have to wait"
+                );
+                return;
+            };
+            if lengths.value().is_some_and(|count| !matches!(count.trim(), "0" | "1")) {
+                self.order.padded = Some(watermark.to_owned());
+            }
+        }
+    }
+}
+
+impl Dialect {
+    /// Returns the expression for an enum's label as a string. In MySQL, `CONCAT` keeps the column's collation.
+    pub fn enum_label(self, column: &str) -> String {
+        if matches!(self, Self::MySql | Self::OldMySql) { format!("CONCAT({column})") } else { format!("CAST({column} AS TEXT)") }
+    }
+
+    /// Returns the expression for the length of a trimmed string.
+    pub fn length(self, text: &str) -> String {
+        if self == Self::Mssql { format!("LEN(LTRIM({text}))") } else { format!("LENGTH(TRIM({text}))") }
+    }
+
+    /// Returns the expression that left-pads a string with zeros. A numeric cast is avoided, because one non-numeric value
+    /// would block the whole table.
+    pub fn padded(self, text: &str) -> String {
+        match self {
+            Self::Sqlite => format!("substr('{}' || trim({text}), -{PADDED_WIDTH})", "0".repeat(PADDED_WIDTH)),
+            Self::Mssql => format!("RIGHT(REPLICATE('0', {PADDED_WIDTH}) + LTRIM(RTRIM({text})), {PADDED_WIDTH})"),
+            _ => format!("LPAD(TRIM({text}), {PADDED_WIDTH}, '0')"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::{SqlSource, cursor::PollState, table::Column},
+        *,
+    };
+    use crate::{ObjectOptions, Source};
+
+    /// Where the look at the whole column ran out of time, no row of the table came any more.
+    #[tokio::test]
+    async fn lengths_that_are_not_told_leave_counters_as_they_are() {
+        let folder = tempfile::tempdir().unwrap();
+        let connection = Connection::new(&format!("sqlite://{}", folder.path().join("none.db").display()), None).unwrap();
+        let (columns, order) = (vec![Column { name: "T".into(), kind: "TEXT".into(), gbk: false }], SortProfile::default());
+        let mut table = Table { dialect: Dialect::Sqlite, numbered: true, name: "t".into(), columns, folded: false, order };
+        table.probe_order(&connection, "T", WatermarkFormat::Integer).await;
+        assert!(table.order.measure_at.is_some() && table.order.is_unknown && !table.order.is_padded("T"));
+        assert!(!table.order.is_measured, "a database that was away is asked again when it is back");
+    }
+
+    /// As a text `9900` follows `990`, and the next poll began there.
+    #[tokio::test]
+    async fn no_counter_is_passed_over_while_their_lengths_are_unknown() {
+        use sqlx::Connection as _;
+        let folder = tempfile::tempdir().unwrap();
+        let url = format!("sqlite://{}?mode=rwc", folder.path().join("old.db").display());
+        let make = "CREATE TABLE t (ID INTEGER PRIMARY KEY, T TEXT);
+                    INSERT INTO t (T) VALUES ('990'), ('991'), ('1000'), ('1001'), ('1002'), ('5000'), ('9900')";
+        let mut database = sqlx::SqliteConnection::connect(&url).await.unwrap();
+        sqlx::raw_sql(make).execute(&mut database).await.unwrap();
+        let connection = Connection::new(&url, None).unwrap();
+        let options = "table = 't'\nwatermark = 'T'\nwatermark_format = 'integer'\noverlap = 0".parse().unwrap();
+        let object = ObjectOptions { name: "T".into(), key: vec!["ID".into()], options };
+        for from in [Some("990"), Some("0990"), None] {
+            let mut source = SqlSource::new(&model::event::System::from("dibao"), &connection, &object).unwrap();
+            let measure_at = Some(Instant::now() + std::time::Duration::from_secs(9 * 3600));
+            let order = SortProfile { measure_at, is_unknown: true, ..SortProfile::default() };
+            source.table = Some(Table { order, ..connection.table("t").await.unwrap() });
+            let (mut position, mut read) = (PollState::starting_at(from.map(str::to_owned)).position(), Vec::new());
+            for _ in 0..6 {
+                let batch = source.read(&position, 2).await.unwrap();
+                read.extend(batch.rows.iter().map(|row| row.data.text("T").unwrap().to_owned()));
+                position = batch.next;
+                // The lengths are told, in the middle of a run.
+                source.table = None;
+            }
+            assert_eq!(read, ["990", "991", "1000", "1001", "1002", "5000", "9900"], "{from:?}");
+        }
+    }
+
+    /// A table that is too large to tell its lengths would give no page without its index either.
+    #[test]
+    fn counters_of_one_length_keep_their_index_while_the_lengths_are_unknown() {
+        let order = SortProfile { measure_at: Some(Instant::now()), is_unknown: true, ..SortProfile::default() };
+        for (cursor, counters) in [
+            (Cursor::From("4000".into()), ["4000", "5000"]),
+            (Cursor::From("0990".into()), ["0999", "1000"]),
+            (Cursor::After("0999".into(), Vec::new()), ["1000", "1001"]),
+            (Cursor::Start, ["", "005019"]),
+        ] {
+            let rows = counters.map(|counter| RowData::from(serde_json::json!({"T": counter})));
+            assert!(!order.may_skip(&cursor, &rows, "T"), "{cursor:?}");
+        }
+    }
+
+    /// While a page failed, each try read the whole column.
+    #[test]
+    fn lengths_outlast_a_failure_until_they_are_due() {
+        let table = |kind: &str, order| {
+            let columns = vec![Column { name: "T".into(), kind: kind.into(), gbk: false }];
+            Table { dialect: Dialect::Sqlite, numbered: true, name: "t".into(), columns, folded: false, order }
+        };
+        for (kind, is_measured, hours, is_kept) in
+            [("TEXT", true, 9, true), ("TEXT", true, 0, false), ("TEXT", false, 9, false), ("INTEGER", true, 9, false)]
+        {
+            let measure_at = Some(Instant::now() + std::time::Duration::from_secs(hours * 3600));
+            let former =
+                table("TEXT", SortProfile { padded: Some("T".into()), measure_at, is_measured, ..SortProfile::default() });
+            let mut table = table(kind, SortProfile::default());
+            table.keep_order(Some(former), "T");
+            assert_eq!((table.order.measure_at.is_some(), table.order.is_padded("T")), (is_kept, is_kept));
+        }
+    }
+
+    /// With `ORDER_BY_NULLS_FLAG = 1`, as it is set for systems that come from Oracle, keys with a NULL were passed over.
+    #[tokio::test]
+    async fn dameng_is_asked_where_null_sorts() {
+        let folder = tempfile::tempdir().unwrap();
+        let make = "CREATE TABLE t (ID INTEGER, T INTEGER); INSERT INTO t VALUES (1, 1)";
+        let (source, _database) = super::super::tests::source_on(folder.path(), make, "integer").await;
+        let mut table = Table { dialect: Dialect::Dameng, ..source.connection.table("t").await.unwrap() };
+        table.probe_order(&source.connection, "T", WatermarkFormat::Integer).await;
+        assert_eq!(table.order.is_null_first, Some(true));
+        assert!(SortProfile { is_null_first: Some(false), ..SortProfile::default() }.is_null_last(Dialect::Dameng));
+    }
+
+    /// Behind a NULL at the edge of a page, all other rows of its watermark were passed over.
+    #[test]
+    fn a_database_that_is_not_known_may_sort_null_first() {
+        for (is_null_first, behind) in [(true, "AND source.\"K\" IS NOT NULL"), (false, "AND 1 = 0")] {
+            let order = SortProfile { is_null_first: Some(is_null_first), ..SortProfile::default() };
+            let table =
+                Table { dialect: Dialect::Generic, numbered: false, name: "t".into(), columns: Vec::new(), folded: false, order };
+            let cursor = Cursor::After("7".into(), vec![query::NULL.into()]);
+            let page = query::page(&table, ("T", false), &["K".into()], &cursor, None, 10);
+            assert!(page.sql.contains(behind), "{}", page.sql);
+        }
+    }
+}

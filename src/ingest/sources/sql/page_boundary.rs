@@ -1,0 +1,160 @@
+//! Chooses a safe page boundary for keyset pagination.
+//!
+//! The next page starts after the last row of this one. No unread row may compare equal to that row in the database, and the
+//! row's string values must identify its position exactly.
+
+use serde_json::Value;
+
+use super::{
+    STUCK, SqlSource,
+    children::normalize_for_join,
+    connection::Connection,
+    cursor::PollState,
+    dialect::Dialect,
+    query,
+    table::{NOT_UTF8, Table},
+    text,
+};
+use crate::{BadRow, Batch, Error, window::fingerprint};
+use errors::Fault;
+use mapping::data::RowData;
+
+/// Returns the values of the `key` columns of a row, as stored in a cursor.
+pub(super) fn cursor_key(row: &RowData, key: &[String]) -> Vec<String> {
+    key.iter().map(|column| row.text(column).unwrap_or(query::NULL).to_owned()).collect()
+}
+
+/// Builds the error for a full page that does not advance the cursor.
+pub(super) fn stuck_page_error(table: &str) -> Error {
+    let fault = Fault::new(STUCK, "a page of rows does not get past its watermark").in_file(table.to_owned());
+    Error::Refused(
+        fault.hint("the key must be unique, and key and watermark exact as texts: no floats, no characters that arrive as `?`"),
+    )
+}
+
+/// Counts the leading columns in which the database may consider two rows equal.
+fn common_prefix_len(row: &[String], other: &[String]) -> usize {
+    row.iter().zip(other).take_while(|(ours, its)| normalize_for_join(ours) == normalize_for_join(its)).count()
+}
+
+impl Table {
+    /// Truncates a full page, sorted by `columns`, to a row after which the next page can safely start. `next` is the
+    /// following row, if known. If no row is certain to be safe, this is tested with queries.
+    pub(super) async fn end_page(
+        &self,
+        connection: &Connection,
+        columns: &[String],
+        rows: &mut Vec<RowData>,
+        next: Option<RowData>,
+    ) -> Result<(), Error> {
+        if rows.last().is_none_or(|row| self.reliable_columns(columns, &cursor_key(row, columns)).is_none()) {
+            return Ok(());
+        }
+        let texts: Vec<Vec<String>> = rows.iter().chain(&next).map(|row| cursor_key(row, columns)).collect();
+        if let Some(edge) = self.last_safe_row(columns, &texts, true) {
+            rows.truncate(edge + 1);
+            return Ok(());
+        }
+        // A page of a single row cannot be shortened.
+        if texts.len() == 1 {
+            return Ok(());
+        }
+        let last = rows.len() - 1;
+        let found = connection.fetch(query::with_values(self, columns, &texts[last]), self.columns.len()).await?;
+        if !found.rows.is_empty() {
+            return Ok(());
+        }
+        for edge in std::iter::once(last).chain(self.last_safe_row(columns, &texts, false)) {
+            let behind = self.first_row_after(connection, columns, &texts[edge]).await?;
+            // Repeated rows are deduplicated, so the next page only has to start later than this one.
+            if behind.is_some_and(|row| row != texts[0] && texts.contains(&row)) {
+                rows.truncate(edge + 1);
+                return Ok(());
+            }
+        }
+        Err(stuck_page_error(&self.name))
+    }
+
+    /// Returns the index of the last row whose cursor cannot skip the following row. With `must_advance`, the cursor must
+    /// also be past the first row.
+    fn last_safe_row(&self, columns: &[String], texts: &[Vec<String>], must_advance: bool) -> Option<usize> {
+        texts.windows(2).rposition(|pair| match self.reliable_columns(columns, &pair[0]) {
+            Some(placing) => {
+                common_prefix_len(&pair[0], &pair[1]) < placing
+                    && (!must_advance || common_prefix_len(&pair[0], &texts[0]) < placing)
+            }
+            None => common_prefix_len(&pair[0], &pair[1]) < columns.len(),
+        })
+    }
+
+    /// Returns how many leading columns reliably position a row with inexact values, or `None` if all values are exact.
+    ///
+    /// Its cursor may land anywhere among the rows that share these columns. A rounded value keeps its order, but a garbled
+    /// one does not.
+    fn reliable_columns(&self, columns: &[String], row: &[String]) -> Option<usize> {
+        columns.iter().zip(row).enumerate().find_map(|(at, (column, text))| {
+            if self.may_garble(text) { Some(at) } else { self.may_round(column, text).then_some(at + 1) }
+        })
+    }
+
+    /// Queries the cursor values of the first row of the page that would start after `row`.
+    async fn first_row_after(
+        &self,
+        connection: &Connection,
+        columns: &[String],
+        row: &[String],
+    ) -> Result<Option<Vec<String>>, Error> {
+        let ([column, key @ ..], [mark, after @ ..]) = (columns, row) else { return Ok(None) };
+        if mark == query::NULL {
+            return Ok(None);
+        }
+        let cursor = query::Cursor::After(mark.clone(), after.to_vec());
+        let page = query::page(self, (column.as_str(), false), key, &cursor, None, 1);
+        let answer = connection.fetch(page, self.columns.len()).await?;
+        Ok(self.rows(answer.rows).first().map(|first| cursor_key(first, columns)))
+    }
+
+    /// Returns whether a value may contain a character that failed charset conversion. SQLite and PostgreSQL never substitute
+    /// characters.
+    fn may_garble(&self, text: &str) -> bool {
+        let replaces = !matches!(self.dialect, Dialect::Sqlite | Dialect::Postgres | Dialect::Kingbase);
+        text.contains(NOT_UTF8) || (replaces && text.contains(['?', char::REPLACEMENT_CHARACTER]))
+    }
+
+    /// Returns whether a decimal value may have been rounded. Only MySQL and PostgreSQL are known to return all digits.
+    fn may_round(&self, column: &str, text: &str) -> bool {
+        let is_exact = matches!(self.dialect, Dialect::MySql | Dialect::OldMySql | Dialect::Postgres | Dialect::Kingbase);
+        !is_exact && text.contains('.') && text.parse::<f64>().is_ok() && !self.is_declared_text(column)
+    }
+}
+
+impl SqlSource {
+    /// Defers the last row, and the rows before it with the same watermark and key, to the next page. Returns the row with
+    /// which that page should start.
+    ///
+    /// If all rows have the same watermark and key, adds a bad row that reports the unreachable rows.
+    pub(super) fn trim_trailing_ties(
+        &self,
+        rows: &mut Vec<RowData>,
+        place: &mut PollState,
+        batch: &mut Batch,
+    ) -> Option<RowData> {
+        let [_, .., last] = rows.as_slice() else { return None };
+        let order = |row: &RowData| -> Vec<String> {
+            std::iter::once(&self.watermark).chain(&self.key).map(|column| normalize_for_join(&text(row, column))).collect()
+        };
+        let (edge, mark) = (order(last), text(last, &self.watermark));
+        if let Some(other) = rows.iter().rposition(|row| order(row) != edge) {
+            return rows.drain(other + 1..).next();
+        }
+        rows.pop();
+        let print = fingerprint(&edge.join("\u{1f}"), &Value::Null);
+        if place.insert_if_new(self.kind, &mark, print) {
+            let fault = Fault::new(STUCK, "more rows than a page holds have one watermark and key; the others are not read");
+            let fault = fault.in_file(self.name.clone()).hint("correct `key`, then `civilhub adapter reread`");
+            let origin = format!("alike/{mark}/{print:016x}");
+            batch.bad.push(BadRow { object: self.object.clone(), origin, faults: vec![fault], raw: String::new() });
+        }
+        None
+    }
+}

@@ -1,0 +1,254 @@
+//! Polls one table: reads pages from the stored position until one contains new or changed rows.
+
+use async_trait::async_trait;
+use time::Duration;
+
+use super::{
+    MAX_PAGE_ROWS, SqlSource, TOO_MANY_CHILDREN, UpperBound,
+    cursor::{self, PollState},
+    page_boundary::{cursor_key, stuck_page_error},
+    query, settled_unsupported_error,
+    table::Table,
+    text,
+};
+use crate::{Batch, Error, Position, Source, load::Loads, watermark::WatermarkFormat, window::fingerprint};
+use mapping::Row;
+use model::clock;
+
+/// Maximum number of pages that one read skips because all their rows are duplicates.
+const MAX_PAGES_PER_READ: usize = 32;
+/// The minimum overlap in milliseconds for timestamps stored as text. With mixed formats a later time may sort earlier, but
+/// not by days.
+const TEXT_OVERLAP: i64 = 2 * clock::DAY_MS;
+
+impl SqlSource {
+    async fn table(&mut self) -> Result<Table, Error> {
+        let mut table = match self.table.take() {
+            Some(table) if self.is_amid => table,
+            // Reload the definition at each poll. A changed column type causes no query error, and would be read and sorted
+            // as the old type.
+            known => {
+                self.former = known.clone().or_else(|| self.former.take());
+                let found = self.look_up().await?;
+                known.filter(|known| known.columns == found.columns).unwrap_or(found)
+            }
+        };
+        table.probe_order(&self.connection, &self.watermark, self.kind).await;
+        if let Some(touch) = &mut self.touch {
+            touch.find_order(&self.connection, self.kind).await;
+        }
+        self.table = Some(table.clone());
+        Ok(table)
+    }
+
+    async fn look_up(&mut self) -> Result<Table, Error> {
+        let mut needed: Vec<String> = self.key.iter().cloned().chain([self.watermark.clone()]).collect();
+        let table = self.connection.table(&self.name).await?.fold_column_case(&needed);
+        for child in &mut self.children {
+            needed.push(child.look_up(&self.connection, &table, &self.key).await?);
+        }
+        if let Some(touch) = &mut self.touch {
+            touch.look_up(&self.connection, &self.children).await?;
+        }
+        table.require(&self.required)?;
+        needed.extend_from_slice(&self.required);
+        let mut table = table.retain_columns(&self.columns, &needed)?.with_gbk(&self.gbk)?;
+        table.keep_order(self.former.take(), &self.watermark);
+        if self.kind == WatermarkFormat::Integer && table.has_row_versions(&self.watermark) {
+            // Row versions arrive as hexadecimal bytes, even if the adapter was developed against a database with integers.
+            self.kind = WatermarkFormat::RowVersion;
+        }
+        Ok(table)
+    }
+
+    /// Returns the watermark for this time tomorrow, or `None` for counters. Later values are mistakes, and one such row
+    /// would hide all valid rows after it.
+    pub(super) fn tomorrow(&self) -> Option<String> {
+        let tomorrow = (clock::now() + Duration::DAY).unix_timestamp() * 1000;
+        if self.kind.is_counter() { None } else { self.kind.format_units(tomorrow, "") }
+    }
+
+    /// Returns whether the watermark is a timestamp that the database compares as text.
+    pub(super) fn has_text_times(&self, table: &Table) -> bool {
+        self.kind == WatermarkFormat::Timestamp && table.is_text(&self.watermark)
+    }
+
+    fn overlap(&self, table: &Table) -> i64 {
+        self.overlap_of(table, &self.watermark)
+    }
+
+    /// Returns the overlap for polling by `column`, in watermark units.
+    pub(super) fn overlap_of(&self, table: &Table, column: &str) -> i64 {
+        let has_text_times = self.kind == WatermarkFormat::Timestamp && table.is_text(column);
+        if has_text_times { self.overlap.max(TEXT_OVERLAP) } else { table.overlap(column, self.overlap) }
+    }
+
+    /// Returns the upper watermark limit of the next page: tomorrow, or the run's bound if that is earlier.
+    fn upper(&self, place: &PollState) -> Option<String> {
+        let tomorrow = self.tomorrow();
+        let Some(bound) = &place.bound else { return tomorrow };
+        let units = |text: &str| self.kind.parse_units(text);
+        match tomorrow {
+            Some(tomorrow) if units(&tomorrow) < units(bound) => Some(tomorrow),
+            _ => Some(bound.clone()),
+        }
+    }
+
+    /// Sets the upper bound at the start of a run. Returns false if the table has no rows to bound.
+    pub(super) async fn set_upper_bound(&self, table: &Table, place: &mut PollState) -> Result<bool, Error> {
+        let (Some(upper), None) = (self.upper, &place.bound) else { return Ok(true) };
+        let query = match upper {
+            UpperBound::Max => query::max_watermark(table, &self.watermark),
+            UpperBound::Settled => {
+                // Behind ODBC the dialect is known only now.
+                let sql = table.dialect.committed_counter_sql().ok_or_else(|| Error::Refused(settled_unsupported_error()))?;
+                query::Query { sql: sql.to_owned(), args: Vec::new() }
+            }
+        };
+        let answer = self.connection.fetch(query, 1).await?;
+        place.bound = match (upper, answer.value().and_then(|text| text.parse().ok())) {
+            (UpperBound::Settled, Some(number)) => self.kind.format_units(number, "0x"),
+            _ => answer.value().map(str::to_owned),
+        };
+        Ok(place.bound.is_some())
+    }
+
+    /// Reads pages until one contains new or changed rows, and returns them as a batch.
+    async fn read_until_change(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
+        let table = self.table().await?;
+        let mut place =
+            PollState::from_position(position).for_column(&self.name, &self.watermark).for_format(self.kind, &self.key);
+        place.migrate_fractional_times(self.kind);
+        if self.has_text_times(&table) {
+            place.migrate_overlap(self.kind, self.overlap, self.overlap(&table));
+        }
+        let mut batch = Batch { again: self.states.wanted.clone(), ..Batch::default() };
+        let begins = !matches!(place.cursor, query::Cursor::After(..));
+        let read = async {
+            if self.is_list {
+                batch.more = self.list_page(&table, &mut place, &mut batch, max).await?;
+                return Ok(());
+            }
+            self.init_child_cursor(&mut place).await?;
+            for _ in 0..MAX_PAGES_PER_READ {
+                // A new run begins after a page of changed children.
+                if !self.set_upper_bound(&table, &mut place).await? {
+                    break;
+                }
+                batch.more = self.read_page(&table, &mut place, &mut batch, max).await?;
+                if !batch.more {
+                    batch.more = self.poll_changed_children(&table, &mut place, &mut batch, max).await?;
+                }
+                if !batch.more || !batch.rows.is_empty() || !batch.bad.is_empty() {
+                    break;
+                }
+            }
+            Ok(())
+        };
+        let done: Result<(), Error> = read.await;
+        if let Err(error) = done {
+            // The table may have been changed: look it up again next time.
+            self.former = self.table.take();
+            return Err(error);
+        }
+        self.is_amid = batch.more;
+        if place.is_sought {
+            // Most of these rows were read before and would be counted twice. Drop them and request a reread, which publishes
+            // only changes.
+            place.is_sought = batch.more;
+            batch = Batch { more: batch.more, again: (!batch.more).then(String::new), ..Batch::default() };
+        }
+        if !self.is_list {
+            // Do this after the pages. A failed read discards its position, and each retry would scan the whole table again.
+            self.report_unreadable(&table, begins, &mut place, &mut batch).await;
+        }
+        batch.next = place.position();
+        batch.load = self.loads.as_ref().map(Loads::changes);
+        Ok(batch)
+    }
+
+    /// Reads one page and adds its new or changed rows to the batch. Returns whether more rows follow.
+    pub(super) async fn read_page(
+        &mut self,
+        table: &Table,
+        place: &mut PollState,
+        batch: &mut Batch,
+        max: usize,
+    ) -> Result<bool, Error> {
+        let (watermark, upper) = ((self.watermark.as_str(), self.has_text_times(table)), self.upper(place));
+        let from = (&place.cursor, place.has_many_ties());
+        let (mut rows, full) = table.page(&self.connection, watermark, &self.key, from, upper.as_deref(), max + 1).await?;
+        if full {
+            let next = self.trim_trailing_ties(&mut rows, place, batch);
+            let columns = [std::slice::from_ref(&self.watermark), self.key.as_slice()].concat();
+            table.end_page(&self.connection, &columns, &mut rows, next).await?;
+        }
+        for child in &self.children {
+            child.nest(&self.connection, &mut rows).await?;
+        }
+        let before = place.cursor.clone();
+        self.states.start_page();
+        for data in rows {
+            let mark = text(&data, &self.watermark);
+            let key: Vec<String> = self.key.iter().map(|column| text(&data, column)).collect();
+            let print = fingerprint(&key.join("\u{1f}"), &data);
+            let has_changed = self.states.has_changed(&mark, &key, print);
+            if place.advance(self.kind, &mark, &cursor_key(&data, &self.key), print) {
+                self.emit(batch, &mark, &key, print, data);
+            } else if has_changed && batch.again.is_none() {
+                batch.again = self
+                    .kind
+                    .parse_units(&mark)
+                    .and_then(|at| cursor::format_since(self.kind, at.saturating_sub(self.overlap(table))));
+                self.states.wanted.clone_from(&batch.again);
+            }
+        }
+        if full && place.cursor == before {
+            return Err(stuck_page_error(&self.name));
+        }
+        if full || self.is_list {
+            place.trim(self.kind, self.overlap(table));
+        } else {
+            place.rewind(self.kind, self.overlap(table));
+            batch.again = batch.again.take().or_else(|| place.due_reread(self.kind, self.overlap(table)));
+        }
+        Ok(full)
+    }
+}
+
+#[async_trait]
+impl Source for SqlSource {
+    fn begin_list(&mut self) {
+        self.is_list = true;
+    }
+
+    fn ordered(&mut self) {
+        self.states.wanted = None;
+    }
+
+    fn since(&self, since: &str, known: &Position) -> Option<Position> {
+        PollState::since(self.kind, since, known)
+    }
+
+    fn place(&self, row: &Row) -> Option<i64> {
+        self.kind.parse_units(row.data.text(&self.watermark)?)
+    }
+
+    fn reached(&self, known: &Position) -> Option<i64> {
+        PollState::from_position(known).reached(self.kind, self.overlap(self.table.as_ref()?))
+    }
+
+    async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
+        loop {
+            let max = max.min(self.longest).max(2);
+            match self.read_until_change(position, max).await {
+                Err(Error::Refused(fault)) if fault.code == TOO_MANY_CHILDREN && max > 2 => self.longest = max / 2,
+                Ok(batch) => {
+                    self.longest = MAX_PAGE_ROWS.min(self.longest + self.longest.div_ceil(8));
+                    return Ok(batch);
+                }
+                read => return read,
+            }
+        }
+    }
+}

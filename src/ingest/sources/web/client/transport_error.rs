@@ -1,0 +1,89 @@
+//! Explains HTTP transport errors. The library's messages are never passed on, because they contain the URL with its query.
+
+use std::{error::Error, time::Duration};
+
+use reqwest::redirect::Policy;
+use url::Url;
+
+use crate::UNREACHABLE;
+use errors::Fault;
+use urls::multi_host;
+
+/// The hint for a proxy that requires authentication.
+pub const PROXY_LOGIN: &str =
+    "write the proxy as `http://user:password@host:port` in `HTTP_PROXY` and `HTTPS_PROXY`, or add the server to `NO_PROXY`";
+
+const NOT_TRUSTED: &str = "the certificate of the server is not trusted";
+
+/// Checks a server's TLS certificate, and returns an error if a source would reject it. It sends `HEAD /` without credentials
+/// or a proxy.
+pub async fn check_certificate(address: &str) -> Option<Fault> {
+    let server = Url::parse(address).ok().filter(|url| url.scheme() == "https")?.origin().ascii_serialization();
+    let client = reqwest::Client::builder().redirect(Policy::none()).no_proxy().timeout(Duration::from_secs(5)).build().ok()?;
+    let error = client.head(server).send().await.err()?;
+    Some(explain_error(&error)).filter(|fault| fault.message == NOT_TRUSTED)
+}
+
+/// Converts a transport error, naming a proxy or certificate as the cause where possible, so that the operator does not
+/// investigate a healthy server.
+pub fn explain_error(error: &(dyn Error + 'static)) -> Fault {
+    let mut cause = Some(error);
+    while let Some(inner) = cause {
+        if let Some((message, hint)) = match_known_error(&inner.to_string()) {
+            return Fault::new(UNREACHABLE, message).hint(hint);
+        }
+        cause = inner.source();
+    }
+    Fault::new(UNREACHABLE, "the server did not answer")
+}
+
+/// Recognizes certificate and proxy errors by their message, because their types are private to the libraries.
+fn match_known_error(said: &str) -> Option<(&'static str, &'static str)> {
+    if multi_host::certificate_rejection(said).is_some() {
+        let hint = "check its dates and that `subjectAltName` has the host; add its authorities, or that of a proxy that opens TLS, \
+                    to those of this machine";
+        return Some((NOT_TRUSTED, hint));
+    }
+    Some(match said.strip_prefix("tunnel error: ")? {
+        "proxy authorization required" => ("the proxy asked for a login", PROXY_LOGIN),
+        _ => (
+            "the proxy did not connect to the server",
+            "check that both run and that the proxy allows this host and port, or add the server to `NO_PROXY`",
+        ),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        io::{self, BufRead, BufReader, Write},
+        net::TcpListener,
+    };
+
+    use super::*;
+
+    /// What the client makes of a proxy that answers so when it is asked for a tunnel.
+    async fn behind(status: u16) -> Fault {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        std::thread::spawn(move || {
+            let (mut stream, _) = listener.accept().unwrap();
+            let mut lines = BufReader::new(stream.try_clone().unwrap()).lines();
+            while !lines.next().unwrap().unwrap().is_empty() {}
+            stream.write_all(format!("HTTP/1.1 {status} No\r\n\r\n").as_bytes()).unwrap();
+        });
+        let client = reqwest::Client::builder().proxy(reqwest::Proxy::all(format!("http://{address}")).unwrap());
+        let error = client.build().unwrap().get(format!("https://{address}/rows")).send().await.unwrap_err();
+        explain_error(&error)
+    }
+
+    /// All were "the server did not answer", of a server that was never asked.
+    #[tokio::test]
+    async fn a_proxy_and_a_certificate_are_told_from_a_server_that_is_away() {
+        assert_eq!(behind(407).await.message, "the proxy asked for a login");
+        assert_eq!(behind(403).await.message, "the proxy did not connect to the server");
+        let told = |said: &str| explain_error(&io::Error::other(said.to_owned())).message;
+        assert_eq!(told("invalid peer certificate: UnknownIssuer"), "the certificate of the server is not trusted");
+        assert_eq!(told("connection refused"), "the server did not answer");
+    }
+}

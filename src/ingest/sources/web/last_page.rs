@@ -1,0 +1,169 @@
+//! Heuristics for detecting the end of numbered pages ([`LastPageDetector`]), and rows that repeat across pages.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::client::is_auth_failure;
+use errors::Fault;
+
+/// The tolerated error in a reported total, in rows. Totals change during paging.
+const TOTAL_TOLERANCE: u64 = 2;
+
+/// Returns whether `read` rows reach the total. A total below the `rows` of its own response is ignored, because some servers
+/// count only on the first page and report 0 afterwards.
+pub fn is_reached(total: Option<u64>, read: u64, rows: u64) -> bool {
+    total.is_some_and(|total| (rows..=read).contains(&total))
+}
+
+/// Tracks rows that appear on several pages of one pass.
+///
+/// A database that sorts by time alone orders equal timestamps differently for each page. Some rows then appear twice, and as
+/// many are never returned.
+#[derive(Default)]
+pub struct RepeatedRows {
+    /// The page and the run of equal timestamps in which each row was last seen.
+    places: BTreeMap<u64, (u64, u64)>,
+    /// The number of the current run of consecutive rows with equal timestamps. `time` is its timestamp.
+    stretch: u64,
+    time: String,
+    rows: BTreeSet<u64>,
+    /// The number of rows that repeated within one run of equal timestamps.
+    tied: u64,
+    /// Whether a single page had a row twice, which shows that the list itself has duplicates.
+    has_twins: bool,
+}
+
+impl RepeatedRows {
+    /// Records a row by its fingerprint, with its change time and page number.
+    pub fn observe(&mut self, row: u64, time: &str, page: u64) {
+        if self.time != time {
+            self.stretch += 1;
+            time.clone_into(&mut self.time);
+        }
+        let Some((before, stretch)) = self.places.insert(row, (page, self.stretch)) else { return };
+        self.has_twins |= before == page;
+        self.tied += u64::from(stretch == self.stretch);
+        self.rows.insert(row);
+    }
+
+    /// Returns whether the repeated rows probably displace others, because the same ones repeated in the pass `before`. A
+    /// list that merely shifts repeats different rows in each pass.
+    pub fn hide_rows(&self, before: &Self) -> bool {
+        !self.has_twins && self.rows.len() as u64 > TOTAL_TOLERANCE && self.rows == before.rows
+    }
+
+    /// Returns whether sorting by time alone explains the repeats. With other timestamps between them, they may be real
+    /// duplicates.
+    pub fn are_tied(&self) -> bool {
+        self.tied > TOTAL_TOLERANCE
+    }
+}
+
+/// Statistics on the pages of one pass, used to decide whether the last page has been reached.
+#[derive(Default)]
+pub struct LastPageDetector {
+    /// Whether the previous page had fewer rows than requested. `empty` means that it had none.
+    pub short: bool,
+    pub empty: bool,
+    rows: BTreeSet<u64>,
+    /// The row count of the longest page. If the server caps its pages, all of them are short.
+    longest: u64,
+    /// Whether the previous page was as long as the longest earlier one.
+    as_long: bool,
+    /// Whether the total indicates more rows.
+    unread: bool,
+    /// Whether the last non-empty page was full and the total indicates more rows after it.
+    is_cut: bool,
+    /// Whether two pages had the longest length, which is then taken as the server's page size.
+    has_length: bool,
+    /// The number of the first page of this pass. `given` counts the rows since.
+    first: Option<u64>,
+    given: u64,
+    /// The total from the last non-empty page. An empty page may be a failure with a wrong total.
+    total: Option<u64>,
+    /// Whether the previous page linked to a next one.
+    pub has_link: bool,
+    /// The number of consecutive pages with a link and no new rows.
+    pub stalled: u64,
+    /// Whether the previous page looked like the last one.
+    looks_last: bool,
+}
+
+impl LastPageDetector {
+    /// Records the page with this 1-based number, which returned `rows` of the `asked` rows.
+    pub fn observe(&mut self, number: u64, (rows, asked): (u64, u64), total: Option<u64>) {
+        (self.short, self.empty, self.as_long) = (rows < asked, rows == 0, rows > 0 && rows == self.longest);
+        self.longest = self.longest.max(rows);
+        self.unread = rows > 0 && total.is_some_and(|total| number.saturating_mul(self.longest) < total);
+        self.has_length |= self.as_long;
+        self.first = self.first.or(Some(number));
+        self.given += rows;
+        self.total = if rows > 0 { total } else { self.total.or(total) };
+        if rows > 0 {
+            let counted = number.saturating_mul(self.longest).saturating_add(TOTAL_TOLERANCE);
+            self.is_cut = (!self.short || self.as_long) && total.is_some_and(|total| counted < total);
+        }
+        self.has_link = false;
+        self.looks_last = self.empty || self.is_total_reached() || (self.short && !self.is_in_doubt());
+    }
+
+    /// Records a page that has a cursor to a next one.
+    pub fn observe_cursor_page(&mut self, rows: u64, asked: u64) {
+        self.looks_last = rows == 0 || (rows < asked && rows != self.longest);
+        self.longest = self.longest.max(rows);
+    }
+
+    /// Returns whether null in place of the next page's list may mean that the rows have ended. `total` is the one in that
+    /// response.
+    pub fn may_be_null(&self, total: Option<u64>) -> bool {
+        !self.has_link && (self.looks_last || (self.longest == 0 && total == Some(0)))
+    }
+
+    /// Returns whether the pages ended on a full page although the total indicates more.
+    pub fn is_cut(&self) -> bool {
+        self.is_cut
+    }
+
+    /// Returns the total if the finished pages fall short of it by a page or a tenth. A smaller gap may be rows that the
+    /// server counts but hides.
+    pub fn total_if_short(&self, asked: u64) -> Option<u64> {
+        let (total, length) = (self.total?, if self.has_length { self.longest } else { asked });
+        let given = self.first?.saturating_sub(1).saturating_mul(length).saturating_add(self.given);
+        let missing = total.saturating_sub(given);
+        (self.is_cut || (missing > TOTAL_TOLERANCE && missing >= length.min(total / 10))).then_some(total)
+    }
+
+    /// Returns the total if every row returned so far counts towards it. Pages that exceed the total or the `asked` size
+    /// overlap without losing rows.
+    pub fn total_if_consistent(&self, asked: u64) -> Option<u64> {
+        let given = self.first?.saturating_sub(1).saturating_mul(self.longest).saturating_add(self.given);
+        self.total.filter(|total| given <= *total && self.longest <= asked)
+    }
+
+    /// Records a page's rows, and returns whether it is non-empty and contains only rows seen before.
+    pub fn repeats(&mut self, prints: impl ExactSizeIterator<Item = u64>) -> bool {
+        let (known, is_empty) = (self.rows.len(), prints.len() == 0);
+        self.rows.extend(prints);
+        !is_empty && self.rows.len() == known
+    }
+
+    /// Returns whether a rejected request for the next page may mean that there is none. Some services treat paging past the
+    /// end as an error.
+    pub fn may_mean_end(&self, refusal: &Fault) -> bool {
+        self.short && !self.has_link && !is_auth_failure(refusal) && !(self.as_long && self.unread)
+    }
+
+    /// Returns whether the total confirms that no page is left.
+    pub fn is_total_reached(&self) -> bool {
+        self.total.is_some_and(|total| total >= self.longest) && !self.unread
+    }
+
+    /// Returns whether the total indicates pages after page `number`.
+    pub fn has_pages_after(&self, number: u64) -> bool {
+        self.longest > 0 && self.total.is_some_and(|total| number.saturating_mul(self.longest) < total)
+    }
+
+    /// Returns whether an apparent end may be a failure with more rows behind it.
+    pub fn is_in_doubt(&self) -> bool {
+        self.as_long || self.unread
+    }
+}

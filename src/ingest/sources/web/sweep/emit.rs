@@ -1,0 +1,119 @@
+//! Splits a fetched run of pages into batches, and computes the position after each.
+
+use serde_json::Value;
+
+use super::{FetchedRow, MAX_PASSES, PageFetcher, PageRef, PageRun, Sweep, SweepPosition};
+use crate::{
+    Batch, Position,
+    load::Load,
+    watermark::WatermarkFormat,
+    window::{DedupWindow, fingerprint},
+};
+use mapping::Row;
+use model::clock;
+
+impl<P: PageFetcher> Sweep<P> {
+    fn row(&self, item: FetchedRow) -> Row {
+        let key = fingerprint(&item.key, &Value::Null);
+        Row {
+            object: self.plan.object.clone(),
+            origin: format!("{}/{key:016x}/{:08x}", item.updated, item.print >> 32),
+            file: self.plan.shown.clone(),
+            number: 0,
+            data: item.data.into(),
+            meta: item.facts,
+        }
+    }
+
+    /// Returns the time from which to reread for a row that reverted to earlier content. Returns `None` for counters, because
+    /// pages are reread only by time.
+    fn reread_since(&self, item: &FetchedRow) -> Option<String> {
+        let at = item.units.filter(|_| !self.plan.kind.is_some_and(WatermarkFormat::is_counter))?;
+        WatermarkFormat::Timestamp.format_units(at.saturating_sub(self.plan.overlap), "")
+    }
+
+    /// Returns whether a time is more than a day ahead, and so a mistake. As the high-water mark it would tie later polls to
+    /// the hub's clock, and hide the rows of a server whose clock is behind.
+    pub(super) fn is_far_ahead(&self, units: i64) -> bool {
+        !self.plan.kind.is_some_and(WatermarkFormat::is_counter) && units > clock::millis() + clock::DAY_MS
+    }
+
+    /// Emits up to `max` new or changed rows of the run as a batch, and advances the position.
+    pub(super) fn emit(&mut self, run: &mut PageRun, max: usize) -> Batch {
+        let has_gaps = run.at.unsettled || run.at.hides_rows;
+        let load = self.plan.loads.as_ref().map(|loads| Load { has_gaps, ..loads.changes() });
+        let is_below_total = std::mem::take(&mut run.is_below_total);
+        let again = self.states.wanted.clone();
+        let mut batch = Batch { load, again, is_below_total, has_shifted: run.has_shifted, ..Batch::default() };
+        let mut place = run.at.clone();
+        let mut window = DedupWindow::from_json(&place.window);
+        for (print, bad) in std::mem::take(&mut run.bad) {
+            if window.insert(place.high.unwrap_or_default(), print) {
+                batch.bad.push(bad);
+            }
+        }
+        while batch.rows.len() < max {
+            let Some(item) = run.rows.pop() else { break };
+            let units = item.units.or(place.high).unwrap_or_default();
+            if item.units.is_some() && !self.is_far_ahead(units) && place.high.is_none_or(|high| units >= high) {
+                place.high = Some(units);
+                place.newest = Some(item.updated.clone());
+            }
+            // Each pass may have seen another state of the row. Combine all of them, or a revert to the first would not count
+            // as a change.
+            let later =
+                run.rows.iter().rev().take(MAX_PASSES).take_while(|next| next.key == item.key && next.updated == item.updated);
+            let states = later.fold(item.print, |states, next| states ^ next.print);
+            let has_changed = self.states.has_changed(&item.updated, std::slice::from_ref(&item.key), states);
+            if window.insert(units, item.print) {
+                batch.rows.push(self.row(item));
+            } else if has_changed && batch.again.is_none() {
+                batch.again = self.reread_since(&item);
+                self.states.wanted.clone_from(&batch.again);
+            }
+        }
+        batch.more = !run.rows.is_empty() || run.next.is_some();
+        if run.rows.is_empty() {
+            self.advance_position(&mut place, &mut window, run.next.clone());
+            place.edge = if place.page.is_some() { std::mem::take(&mut run.edge) } else { Vec::new() };
+        }
+        if place.is_sought {
+            // Most of these rows were read before and would be counted twice. Drop them and request a reread, which publishes
+            // only changes.
+            place.is_sought = batch.more;
+            let again = (!batch.more).then(String::new);
+            batch = Batch { more: batch.more, load: batch.load.take(), again, ..Batch::default() };
+        }
+        window.shrink();
+        place.window = window.to_json();
+        batch.next = Position(serde_json::to_value(&place).unwrap_or_default());
+        run.at = place;
+        batch
+    }
+
+    /// Advances the position after a fully emitted run, to the next pages or to the next sweep.
+    fn advance_position(&self, place: &mut SweepPosition, window: &mut DedupWindow, next: Option<PageRef>) {
+        let ended = next.is_none();
+        (place.page, place.cursor) = match next {
+            // Rows may have shifted to an earlier page, so the last page is read again.
+            Some(PageRef::Number(page)) => (Some(page - 1), None),
+            Some(PageRef::Cursor(cursor)) => (None, cursor),
+            None => (None, None),
+        };
+        let took = place.began.take_if(|_| ended).map_or(0, |began| clock::millis() - began);
+        place.hides_rows &= !ended;
+        let is_whole = ended && !std::mem::take(&mut place.unsettled);
+        if let (true, Some(high), Some(newest)) = (is_whole, place.high, &place.newest) {
+            // Cap at the current time, so that one row from a fast clock does not hide later changes.
+            let mut from = high.min(clock::now().unix_timestamp() * 1000).saturating_sub(self.plan.overlap);
+            // After a slow sweep, go back by its duration. A row on the first pages may have changed long before the newest
+            // row on the last pages.
+            if took > (self.plan.overlap / 2).max(1_000) {
+                let before = place.since.as_deref().and_then(|since| self.plan.kind_of(since).parse_units(since));
+                from = from.saturating_sub(took / 1_000 * 1_000 + 1_000).max(before.unwrap_or(i64::MIN).min(from));
+            }
+            window.forget_before(from);
+            place.since = self.plan.kind_of(newest).format_units(from, newest).or_else(|| place.since.take());
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Parses the `[provider]` table of a partner file: the verification queries that the partner answers, and its deadline.
+
+use std::time::Duration;
+
+use super::reader::{INVALID, MISSING, Section};
+use crate::{
+    agreements::{
+        agreement::{Agreement, DisclosureMode},
+        partner::{AnswerDeadline, ProviderSettings},
+    },
+    china::codes::CodeLists,
+    clock,
+};
+
+/// The dataset of queries.
+const QUERY: &str = "asset-query";
+/// The default answer deadline in workdays. `ON_LINE` is the default for online providers.
+const WORKDAYS: u32 = 5;
+const ON_LINE: AnswerDeadline = AnswerDeadline::Time(Duration::from_secs(2 * 3600));
+const LONGEST: Duration = Duration::from_secs(30 * 86_400);
+
+pub(super) fn provider(root: &Section<'_>, slug: &str, agreements: &[Agreement]) -> Option<ProviderSettings> {
+    let query = root.open_section("query");
+    let format = query.and_then(|query| query.get("format").and_then(|format| format.get_ref().as_str()).map(str::to_owned));
+    let Some(section) = root.section("provider", &["code", "answers", "within"]) else {
+        return bank_defaults(agreements, format);
+    };
+    let code = section.get("code").and_then(|_| section.optional_text("code")).unwrap_or_else(|| slug.to_owned());
+    let kinds = kinds(&section, "answers");
+    if section.get("answers").is_none() {
+        section.report_error(MISSING, "answers", "a provider answers something", "codes of `query_kind`, like VEHICLE");
+    }
+    let format = format.unwrap_or_else(|| "json".to_owned());
+    if ["csv", "fixed"].contains(&format.as_str())
+        && !kinds.iter().all(|kind| ProviderSettings::ACCOUNTS.contains(&kind.as_str()))
+    {
+        let expected = "DEPOSIT and WEALTH, or another `format` under [query]";
+        section.report_error(INVALID, "answers", "files have columns for accounts only", expected);
+    }
+    if format == "fixed" && code.len() > 8 {
+        section.report_error(INVALID, "code", "the header of a file has no room for the code", "a `code` of up to 8 bytes");
+    }
+    if !agreements.iter().any(|agreement| agreement.dataset == QUERY && agreement.when == DisclosureMode::Requested) {
+        let expected = "an agreement on `asset-query` with `when = \"requested\"`";
+        section.report_error(MISSING, "answers", "no agreement lets a query leave", expected);
+    }
+    Some(ProviderSettings { code, kinds, within: within(&section), format })
+}
+
+/// Returns the `query_kind` codes listed under `key`, and reports unknown kinds.
+pub(super) fn kinds(section: &Section<'_>, key: &str) -> Vec<String> {
+    let list = CodeLists::embedded().get("query_kind");
+    let mut kinds = Vec::new();
+    for written in section.texts(key) {
+        match list.and_then(|list| list.find(&written)) {
+            Some(entry) => kinds.push(entry.code.clone()),
+            None => section.report_error(INVALID, key, "no query asks for such a kind", "codes of `query_kind`, like VEHICLE"),
+        }
+    }
+    kinds
+}
+
+fn within(section: &Section<'_>) -> AnswerDeadline {
+    let usual = AnswerDeadline::Workdays(WORKDAYS);
+    let Some(text) = section.get("within").and_then(|_| section.optional_text("within")) else { return usual };
+    let days = text.strip_suffix(" workdays").and_then(|days| days.parse::<u32>().ok()).filter(|days| (1..=60).contains(days));
+    let time = clock::duration(&text).filter(|time| !time.is_zero() && *time <= LONGEST);
+    days.map(AnswerDeadline::Workdays).or_else(|| time.map(AnswerDeadline::Time)).unwrap_or_else(|| {
+        section.report_error(INVALID, "within", "`within` is no time", "a time like 2h, or like 5 workdays");
+        usual
+    })
+}
+
+/// Returns the default provider settings for a file without `[provider]`. If its query agreement names a bank in
+/// `bank_codes`, it answers account queries with that bank's format and deadline.
+fn bank_defaults(agreements: &[Agreement], format: Option<String>) -> Option<ProviderSettings> {
+    let asked = agreements.iter().find(|agreement| agreement.dataset == QUERY && agreement.when == DisclosureMode::Requested)?;
+    let (_, code) = asked.filter.iter().find(|(field, _)| field == "provider")?;
+    let bank = CodeLists::embedded().get("bank_codes")?.entries.iter().find(|bank| *code == bank.code.as_str())?;
+    let (usual, within) = match bank.more.get("query_transport_for_demo").map(String::as_str) {
+        Some("xml_https") => ("xml", ON_LINE),
+        Some("sftp_csv") => ("csv", AnswerDeadline::Workdays(WORKDAYS)),
+        Some("sftp_fixed") => ("fixed", AnswerDeadline::Workdays(WORKDAYS)),
+        _ => ("json", ON_LINE),
+    };
+    let kinds = ProviderSettings::ACCOUNTS.map(str::to_owned).to_vec();
+    Some(ProviderSettings { code: bank.code.clone(), kinds, within, format: format.unwrap_or_else(|| usual.to_owned()) })
+}

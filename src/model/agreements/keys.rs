@@ -1,0 +1,142 @@
+//! Derives each partner's hash key and data key from one master key.
+//!
+//! The derivation is `HMAC-SHA256(master, "civilhub/" use "/" slug)`, a one-step KDF with a label and a context (NIST SP
+//! 800-108). Different partners therefore cannot join their hashes.
+
+use std::{env, fmt};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use hmac::{Hmac, KeyInit, Mac, digest::Key};
+use secrecy::{ExposeSecret, SecretBox, SecretString};
+use sha2::Sha256;
+
+use super::pseudonym::{PseudonymKey, Scope};
+use crypto::{
+    cipher::{Cipher, NONCE},
+    fast_hex::hexed,
+};
+
+type Lookup = Box<dyn Fn(&str) -> Option<String> + Send + Sync>;
+
+/// The master key for partner keys, and the resolver of `${NAME}` variables in partner files.
+pub struct AgreementKeys {
+    master: SecretBox<[u8; 32]>,
+    lookup: Lookup,
+}
+
+impl fmt::Debug for AgreementKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("GovernKeys")
+    }
+}
+
+impl AgreementKeys {
+    /// Creates the keys from 32 random bytes. `${NAME}` is read from the environment.
+    pub fn new(master: [u8; 32]) -> Self {
+        Self { master: SecretBox::new(Box::new(master)), lookup: Box::new(|name| env::var(name).ok()) }
+    }
+
+    /// Resolves `${NAME}` with `lookup` instead of the environment.
+    pub fn with_lookup(mut self, lookup: impl Fn(&str) -> Option<String> + Send + Sync + 'static) -> Self {
+        self.lookup = Box::new(lookup);
+        self
+    }
+
+    /// Returns, in base64, the key that the partner needs to decrypt its `encrypted` fields.
+    pub fn data_key(&self, partner: &str) -> SecretString {
+        SecretString::from(STANDARD.encode(self.derive("data", partner)))
+    }
+
+    /// The value of an environment variable named in a partner file.
+    pub(super) fn variable(&self, name: &str) -> Option<SecretString> {
+        (self.lookup)(name).filter(|text| !text.trim().is_empty()).map(SecretString::from)
+    }
+
+    pub(super) fn partner(&self, slug: &str) -> PartnerKeys {
+        PartnerKeys {
+            hash: mac(&self.derive("hash", slug)),
+            nonce: mac(&self.derive("nonce", slug)),
+            cipher: Cipher::new(&self.derive("data", slug)),
+            pseudonym: PseudonymKey::new(&self.derive("pseudonym", slug)),
+        }
+    }
+
+    fn derive(&self, purpose: &str, partner: &str) -> [u8; 32] {
+        let mut mac = mac(self.master.expose_secret());
+        mac.update(b"civilhub/");
+        mac.update(purpose.as_bytes());
+        mac.update(b"/");
+        mac.update(partner.as_bytes());
+        mac.finalize().into_bytes().into()
+    }
+}
+
+/// Creates an HMAC. Pads the key to the SHA-256 block size as HMAC itself does (RFC 2104, section 2), so construction cannot
+/// fail.
+fn mac(key: &[u8; 32]) -> Hmac<Sha256> {
+    let mut block = Key::<Hmac<Sha256>>::default();
+    block[..32].copy_from_slice(key);
+    Hmac::new(&block)
+}
+
+/// The initialised hash, encryption and pseudonym keys of one partner.
+#[derive(Clone)]
+pub(super) struct PartnerKeys {
+    hash: Hmac<Sha256>,
+    nonce: Hmac<Sha256>,
+    cipher: Cipher,
+    pseudonym: PseudonymKey,
+}
+
+impl fmt::Debug for PartnerKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PartnerKeys")
+    }
+}
+
+impl PartnerKeys {
+    /// Returns the HMAC-SHA256 as 64 hex digits. Equal values give equal hashes in every field, so the partner can join on
+    /// them.
+    pub fn hash(&self, text: &str) -> String {
+        let mut mac = self.hash.clone();
+        mac.update(text.as_bytes());
+        hexed(mac.finalize().into_bytes())
+    }
+
+    /// Returns the pseudonym of a key. Falls back to the hash if encryption fails, so the key is never revealed.
+    pub fn pseudonym(&self, scope: Scope<'_>, key: &str) -> String {
+        self.pseudonym.conceal(scope, key).unwrap_or_else(|| self.hash(key))
+    }
+
+    /// The key behind a pseudonym; `None` for any other text.
+    pub fn reveal(&self, scope: Scope<'_>, pseudonym: &str) -> Option<String> {
+        self.pseudonym.reveal(scope, pseudonym)
+    }
+
+    /// Encrypts a field with AES-256-GCM and returns the base64 of nonce, ciphertext and tag. `place` (`<delivery
+    /// id>/<field>`) is the associated data.
+    ///
+    /// The nonce is a MAC of `place` and `text`, so a retried delivery has identical bytes and no nonce is used for two
+    /// plaintexts. Returns `None` if the text exceeds the cipher's 64 GiB limit.
+    pub fn encrypt(&self, place: &str, text: &str) -> Option<String> {
+        let mut mac = self.nonce.clone();
+        mac.update(&(place.len() as u64).to_be_bytes());
+        mac.update(place.as_bytes());
+        mac.update(text.as_bytes());
+        let mut nonce = [0; NONCE];
+        nonce.copy_from_slice(&mac.finalize().into_bytes()[..NONCE]);
+        self.cipher.seal_with_nonce(nonce, place.as_bytes(), text.as_bytes())
+    }
+
+    /// Re-encrypts a value from the associated data `from` to `to`. Returns `None` if it cannot be decrypted.
+    pub fn reencrypt(&self, sealed: &str, from: &str, to: &str) -> Option<String> {
+        self.encrypt(to, &String::from_utf8(self.cipher.open(from.as_bytes(), sealed)?).ok()?)
+    }
+}
+
+/// Decrypts an `encrypted` field as a partner does. `key` is [`AgreementKeys::data_key`] and `place` is `<delivery id>/<field>`.
+/// Returns `None` on any mismatch.
+pub fn decrypt(key: &SecretString, place: &str, sealed: &str) -> Option<String> {
+    let key: [u8; 32] = STANDARD.decode(key.expose_secret()).ok()?.try_into().ok()?;
+    String::from_utf8(Cipher::new(&key).open(place.as_bytes(), sealed)?).ok()
+}

@@ -1,0 +1,151 @@
+//! Loads the directory of partner files, falling back to the last good version of an invalid file.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use super::{Agreements, ValidationContext, file, keys::AgreementKeys, last_known_good::LastKnownGood, partner::Partner};
+use errors::{Code, Fault};
+
+/// The folder of the partners or one of its files cannot be read.
+pub const UNREADABLE: Code = Code::new(5100);
+
+/// The maximum size of a partner file, in bytes.
+const MAX_FILE_BYTES: u64 = 1 << 20;
+
+/// A callback that returns the last valid version of the partner in a file.
+type PreviousVersion<'a> = &'a dyn Fn(&Path) -> Option<Partner>;
+
+impl Agreements {
+    /// Loads every `*.toml` in the directory. Fails with all errors if any file is invalid.
+    pub fn load(dir: &Path, keys: &AgreementKeys) -> Result<Self, Vec<Fault>> {
+        Self::load_checked(
+            dir,
+            keys,
+            &ValidationContext { datasets: Vec::new(), fields: &|_| None, required: Vec::new(), schemas: String::new() },
+        )
+    }
+
+    /// Like [`Agreements::load`], and also checks dataset and field names against `known`.
+    pub fn load_checked(dir: &Path, keys: &AgreementKeys, known: &ValidationContext<'_>) -> Result<Self, Vec<Fault>> {
+        let (agreements, faults) = Self::load_good(dir, keys, known, None).map_err(|fault| vec![fault])?;
+        if faults.is_empty() { Ok(agreements) } else { Err(faults) }
+    }
+
+    /// The slugs of the partners that have a file, good or not. No file is read.
+    ///
+    /// # Errors
+    /// The folder cannot be listed.
+    pub fn slugs_in(dir: &Path) -> Result<Vec<String>, Fault> {
+        Ok(files(dir)?.iter().filter_map(|path| path.file_stem()?.to_str()).map(str::to_owned).collect())
+    }
+
+    /// Loads the valid partner files, using the copies in `kept` for invalid ones. Also returns the errors found.
+    ///
+    /// # Errors
+    /// The directory cannot be listed. This must not be treated as the end of all agreements.
+    pub fn load_good(
+        dir: &Path,
+        keys: &AgreementKeys,
+        known: &ValidationContext<'_>,
+        kept: Option<&LastKnownGood>,
+    ) -> Result<(Self, Vec<Fault>), Fault> {
+        let before = |path: &Path| file::read(path, &file::without_unsupported_forms(&kept?.text_of(path)?), keys, known).ok();
+        Self::load_after(dir, keys, known, kept, &Self::default(), &before)
+    }
+
+    /// Reloads the partner files of a running process. A partner whose file is invalid keeps its in-memory version, because
+    /// its saved copy may be older, missing, or need a secret that is now unreadable. The copy of a removed file stays until
+    /// [`LastKnownGood::forget`].
+    ///
+    /// # Errors
+    /// The directory cannot be listed.
+    pub fn reload(
+        &self,
+        dir: &Path,
+        keys: &AgreementKeys,
+        known: &ValidationContext<'_>,
+        kept: &LastKnownGood,
+    ) -> Result<(Self, Vec<Fault>), Fault> {
+        let before = |path: &Path| self.partner(path.file_stem()?.to_str()?).cloned();
+        Self::load_after(dir, keys, known, Some(kept), self, &before)
+    }
+
+    fn load_after(
+        dir: &Path,
+        keys: &AgreementKeys,
+        known: &ValidationContext<'_>,
+        kept: Option<&LastKnownGood>,
+        running: &Self,
+        before: PreviousVersion<'_>,
+    ) -> Result<(Self, Vec<Fault>), Fault> {
+        let files = files(dir)?;
+        // Each partner, with the text of its file if that is valid.
+        let mut all: Vec<(Partner, Option<String>)> = Vec::new();
+        let mut faults = Vec::new();
+        for path in &files {
+            let good =
+                read(path).map_err(|fault| vec![fault]).and_then(|text| Ok((file::read(path, &text, keys, known)?, Some(text))));
+            all.extend(good.map_err(|found| faults.extend(found)).ok().or_else(|| Some((before(path)?, None))));
+        }
+        // Loop, because a partner that reverts to its previous provider code may collide again.
+        while let Some(at) = find_duplicate_code(&all, before) {
+            let (partner, _) = all.remove(at);
+            faults.push(duplicate_code_error(&partner));
+            if let Some(former) = before(&partner.file.0).filter(|former| code(former) != code(&partner)) {
+                all.insert(at, (former, None));
+            }
+        }
+        if let Some(kept) = kept {
+            kept.forget_all_but(&files, running.partners());
+            for (partner, text) in &all {
+                text.iter().for_each(|text| kept.save_copy(&partner.file.0, text));
+            }
+        }
+        let agreements = Self::new(all.into_iter().map(|(partner, _)| partner).collect(), keys);
+        Ok((agreements.with_schemes(running.schemes().clone()), faults))
+    }
+}
+
+/// Returns the partner's provider code, if it answers queries.
+fn code(partner: &Partner) -> Option<&str> {
+    partner.answers.as_ref().map(|answers| answers.code.as_str())
+}
+
+/// Finds two partners with the same provider code and returns the index of the one to reject: the one that did not have the
+/// code before, or else the later one. A copied file must not displace its original.
+fn find_duplicate_code(all: &[(Partner, Option<String>)], before: PreviousVersion<'_>) -> Option<usize> {
+    let had_it = |partner: &Partner| before(&partner.file.0).is_some_and(|former| code(&former) == code(partner));
+    all.iter().enumerate().find_map(|(later, (partner, _))| {
+        let name = code(partner)?;
+        let earlier = all[..later].iter().position(|(other, _)| code(other) == Some(name))?;
+        Some(if had_it(partner) && !had_it(&all[earlier].0) { earlier } else { later })
+    })
+}
+
+/// Builds the error for a duplicate provider code.
+fn duplicate_code_error(partner: &Partner) -> Fault {
+    Fault::new(file::reader::INVALID, "another partner answers under this name")
+        .in_file(format!("{}.toml", partner.slug))
+        .at_column("code")
+        .expected("a `code` of its own under [provider]")
+}
+
+/// Lists the partner files, sorted by name.
+fn files(dir: &Path) -> Result<Vec<PathBuf>, Fault> {
+    let unreadable = |error: std::io::Error| {
+        let message = format!("the folder of the partners cannot be read: {error}");
+        Fault::new(UNREADABLE, message).in_file(dir.display().to_string()).hint("check `paths.partners` in the configuration")
+    };
+    files::text_file::tomls(dir).map_err(unreadable)
+}
+
+fn read(file: &Path) -> Result<String, Fault> {
+    let fault = |message: String| Fault::new(UNREADABLE, message).in_file(file.display().to_string());
+    let length = fs::metadata(file).map_err(|error| fault(format!("the file cannot be read: {error}")))?.len();
+    if length > MAX_FILE_BYTES {
+        return Err(fault("the file is too long".to_owned()).expected(format!("at most {MAX_FILE_BYTES} bytes")));
+    }
+    files::text_file::read(file).map_err(|error| fault(format!("the file cannot be read: {error}")))
+}

@@ -1,0 +1,160 @@
+//! Partners and data-sharing agreements: which datasets and fields a partner may receive, in which form and for what purpose.
+//!
+//! Each partner has one file, `config/partners/<slug>.toml`. Nothing is delivered without an agreement. The first agreement
+//! in the file that matches an event applies, so an event reaches a partner once, for one purpose.
+//!
+//! The partner's copy is built from the listed fields only (see [`plan`]). Its `contenthash` covers only the copy, because
+//! the hash of the whole record would let a partner brute-force withheld fields.
+
+use rustc_hash::FxHashMap;
+use time::Date;
+
+use crate::event::{Event, SubscriptionId};
+
+pub mod agreement;
+mod composite;
+pub mod example;
+mod explain;
+pub mod file;
+pub mod keys;
+pub mod last_known_good;
+mod load;
+pub mod masking;
+pub mod network;
+mod outgoing;
+pub mod partner;
+pub mod plan;
+pub mod pseudonym;
+pub mod reidentification;
+mod revalidate;
+mod screen;
+pub mod subjects;
+#[cfg(test)]
+mod tests;
+mod withdraw;
+
+pub use explain::Explanation;
+pub use load::UNREADABLE;
+pub use outgoing::Outgoing;
+pub use revalidate::AGREEMENT_ENDED;
+
+use agreement::{Agreement, AgreementVerdict};
+use keys::AgreementKeys;
+use outgoing::{Receiver, project};
+use partner::Partner;
+
+/// The datasets, fields and settings that partner files are validated against. Without them only the syntax is checked.
+pub struct ValidationContext<'a> {
+    /// Names of all datasets; empty if they are not known.
+    pub datasets: Vec<&'a str>,
+    /// Returns the dotted names of a dataset's value fields, including those in lists, or `None` if unknown. For a version
+    /// such as `person/v1`, returns the fields that no later version changes.
+    pub fields: &'a dyn Fn(&str) -> Option<Vec<String>>,
+    /// The partners for which a missing URL or secret is an error. Others are only marked unreachable.
+    pub required: Vec<&'a str>,
+    /// The base URL under which partners fetch schemas.
+    pub schemas: String,
+}
+
+/// All partners and their agreements, compiled.
+#[derive(Debug, Clone, Default)]
+pub struct Agreements {
+    partners: Vec<Partner>,
+    receivers: Vec<Receiver>,
+    /// For each dataset, the indexes of the partners and of their agreements that cover it.
+    by_dataset: FxHashMap<String, Vec<(usize, Vec<usize>)>>,
+    schemes: subjects::Schemes,
+}
+
+impl Agreements {
+    fn new(partners: Vec<Partner>, keys: &AgreementKeys) -> Self {
+        let mut by_dataset: FxHashMap<String, Vec<(usize, Vec<usize>)>> = FxHashMap::default();
+        for (index, partner) in partners.iter().enumerate() {
+            for (number, agreement) in partner.agreements.iter().enumerate() {
+                let entries = by_dataset.entry(agreement.dataset.clone()).or_default();
+                match entries.last_mut() {
+                    Some((last, numbers)) if *last == index => numbers.push(number),
+                    _ => entries.push((index, vec![number])),
+                }
+            }
+        }
+        let receivers = partners
+            .iter()
+            .map(|partner| Receiver { subscription: partner.slug.as_str().into(), keys: keys.partner(&partner.slug) })
+            .collect();
+        Self { partners, receivers, by_dataset, schemes: subjects::Schemes::new() }
+    }
+
+    /// Returns all partners, sorted by file name.
+    pub fn partners(&self) -> &[Partner] {
+        &self.partners
+    }
+
+    /// Returns one subscription id per partner, equal to its slug.
+    pub fn subscriptions(&self) -> Vec<SubscriptionId> {
+        self.receivers.iter().map(|receiver| receiver.subscription.clone()).collect()
+    }
+
+    /// Returns the copies of an event to deliver on that day, at most one per partner. A backfill event goes only to its
+    /// target partner.
+    pub fn outgoing(&self, event: &Event, today: Date) -> Vec<Outgoing> {
+        let mut outgoing = Vec::new();
+        let (dataset, late) = (event.dataset_name(), event.backfill_target());
+        for (index, numbers) in self.by_dataset.get(dataset).into_iter().flatten() {
+            let partner = &self.partners[*index];
+            if late.is_some_and(|(slug, _)| slug != partner.slug) {
+                continue;
+            }
+            let mut agreements = numbers.iter().map(|number| &partner.agreements[*number]);
+            let agreement = agreements.find(|agreement| agreement.evaluate(event, today) == AgreementVerdict::Applies);
+            let wanted = |agreement: &&Agreement| late.is_none_or(|(_, id)| id.is_empty() || id == agreement.id);
+            if let Some(agreement) = agreement.filter(wanted) {
+                outgoing.push(project(event, agreement, &self.receivers[*index], today));
+            }
+        }
+        outgoing
+    }
+
+    /// The partner of this name.
+    pub fn partner(&self, slug: &str) -> Option<&Partner> {
+        self.partners.iter().find(|partner| partner.slug == slug)
+    }
+
+    /// Returns the top-level fields that a delete carries under a partner's agreement.
+    pub fn delete_key_fields(&self, slug: &str, agreement: &str) -> Vec<String> {
+        let agreements = self.partner(slug).into_iter().flat_map(|partner| &partner.agreements);
+        agreements.filter(|one| one.id == agreement).flat_map(|one| one.plan.key().map(str::to_owned)).collect()
+    }
+
+    /// Builds a partner's copy under its first matching on-request agreement, or returns `None` if there is none.
+    ///
+    /// Used for verification queries and service requests. Their subjects are not pseudonymised, because the hub assigns them
+    /// and the partner replies with them.
+    pub fn on_request(&self, slug: &str, event: &Event, today: Date) -> Option<Outgoing> {
+        let (partner, receiver) = self.partners.iter().zip(&self.receivers).find(|(partner, _)| partner.slug == slug)?;
+        let agreement =
+            partner.agreements.iter().find(|agreement| agreement.evaluate(event, today) == AgreementVerdict::OnRequest)?;
+        let mut copy = project(event, agreement, receiver, today);
+        (copy.event.subject, copy.event.partitionkey, copy.is_opaque) =
+            (event.subject.clone(), event.partitionkey.clone(), false);
+        Some(copy)
+    }
+
+    /// Builds a partner's copy under a specific on-request agreement. Returns `None` if that agreement does not match.
+    pub fn copy_under_agreement(&self, slug: &str, agreement: &Agreement, event: &Event, today: Date) -> Option<Outgoing> {
+        let receiver = self.receivers.iter().find(|receiver| receiver.subscription.as_str() == slug)?;
+        (agreement.evaluate(event, today) == AgreementVerdict::OnRequest).then(|| project(event, agreement, receiver, today))
+    }
+
+    /// Returns the copy that a partner would see, pushed or on request, and the verdict of each of its agreements.
+    pub fn preview(&self, slug: &str, event: &Event, today: Date) -> (Option<Outgoing>, Vec<(&Agreement, AgreementVerdict)>) {
+        let Some((partner, receiver)) = self.partners.iter().zip(&self.receivers).find(|(partner, _)| partner.slug == slug)
+        else {
+            return (None, Vec::new());
+        };
+        let judged: Vec<_> = partner.agreements.iter().map(|agreement| (agreement, agreement.evaluate(event, today))).collect();
+        let of = |wanted| judged.iter().find(|(_, verdict)| *verdict == wanted);
+        let chosen = of(AgreementVerdict::Applies).or_else(|| of(AgreementVerdict::OnRequest));
+        (chosen.map(|(agreement, _)| project(event, agreement, receiver, today)), judged)
+    }
+}

@@ -1,0 +1,181 @@
+//! Revalidates a queued copy before delivery, because its agreement may have expired or changed while it waited in a queue or
+//! mailbox.
+//!
+//! A copy records its purpose but not its agreement, and a partner may have several agreements per purpose. So every expired
+//! agreement that could have produced the copy needs a current one that allows as much. Fields that no current agreement
+//! allows are removed.
+
+use serde::Serialize;
+use serde_json::Value;
+use time::Date;
+
+use super::{
+    Agreements,
+    agreement::{Agreement, DisclosureMode, fits},
+    masking::{self, FieldKind, Form},
+    outgoing::truncate_division,
+};
+use crate::{
+    china::division,
+    clock,
+    event::{ContentHash, Event, Op, SubscriptionId},
+};
+use errors::{Code, Fault};
+
+/// The agreement expired or was narrowed while the delivery was waiting.
+pub const AGREEMENT_ENDED: Code = Code::new(5115);
+
+impl Agreements {
+    /// Checks whether a queued copy may still be delivered on that day. Returns `None` to deliver it unchanged, a narrowed
+    /// copy to deliver instead, or an [`AGREEMENT_ENDED`] error.
+    pub fn permit<R: Serialize + Clone>(
+        &self,
+        subscription: &SubscriptionId,
+        copy: &Event<R>,
+        today: Date,
+    ) -> Result<Option<Event>, Fault> {
+        let Some(partner) = self.partner(subscription.as_str()) else { return Ok(None) };
+        revalidate_copy(&partner.agreements, copy, today).ok_or_else(|| {
+            Fault::new(AGREEMENT_ENDED, "the agreement ran out or was narrowed while the delivery waited")
+                .hint("if the partner is to have it, renew or widen an agreement of its purpose, then `civilhub dead replay`; else discard it")
+        })
+    }
+
+    /// Returns whether the partner exists but has no current `asset-query` agreement that covers this division.
+    pub fn excludes_queries(&self, slug: &str, division: &str, today: Date) -> bool {
+        let covers = |one: &Agreement| {
+            one.dataset == "asset-query"
+                && one.is_valid(today)
+                && one.divisions.iter().any(|digits| division.starts_with(digits.as_str()))
+        };
+        self.partner(slug).is_some_and(|partner| !partner.agreements.iter().any(covers))
+    }
+}
+
+/// Revalidates a copy. Returns `None` if it must not be delivered, `Some(None)` if it is unchanged, or the narrowed copy.
+fn revalidate_copy<R: Serialize + Clone>(all: &[Agreement], copy: &Event<R>, today: Date) -> Option<Option<Event>> {
+    let dataset = copy.dataset_name();
+    let own = all.iter().filter(|one| one.dataset == dataset && Some(one.purpose.as_str()) == copy.purpose.as_deref());
+    if !matches!(copy.op(), Some(Op::Upsert | Op::Event)) {
+        // A delete, or a hub event such as a merge, is delivered even if its agreement was removed from the file.
+        let is_gone = own.clone().next().is_none();
+        let in_force: Vec<&Agreement> = own.filter(|one| one.is_valid(today)).collect();
+        return match copy.op() {
+            Some(Op::Delete) if is_gone => {
+                let others = all.iter().filter(|one| one.dataset == dataset && one.is_valid(today)).collect();
+                Some(narrowed(others, copy, record_value(copy)).unwrap_or_else(|| without_fields(copy)))
+            }
+            _ if is_gone => Some(None),
+            Some(Op::Delete) => narrowed(in_force, copy, record_value(copy)),
+            _ => (!in_force.is_empty()).then_some(None),
+        };
+    }
+    let record = record_value(copy);
+    // Permission to look up one case does not cover records that were pushed.
+    let own = own.filter(|one| one.when == DisclosureMode::Recorded || is_on_request(copy));
+    // Trailing zeros can be the result of truncation only as far as one of the agreements truncates the code.
+    let kept = own.clone().map(|one| one.division_digits).min().unwrap_or_default();
+    let may_cover =
+        |digits: &String| copy.division.starts_with(digits.get(..kept).unwrap_or(digits)) && may_be_below(&copy.division, digits);
+    let own = own.filter(|one| one.divisions.iter().any(may_cover));
+    let in_force: Vec<&Agreement> =
+        own.clone().filter(|one| one.is_valid(today) && one.may_want(&record) && one.may_own(&record)).collect();
+    // No copy is made before the day on which its row was read, so earlier agreements are irrelevant.
+    let mut ended = own.filter(|one| one.valid_to < today && clock::iso_date(one.valid_to) >= copy.bookdate);
+    let is_continued = |ended: &Agreement| {
+        !ended.may_have_made(&record) || in_force.iter().any(|next| next.continues(ended, &copy.division, &record))
+    };
+    if ended.all(is_continued) { narrowed(in_force, copy, record) } else { None }
+}
+
+/// Returns whether the copy belongs to an on-request agreement: a verification query or an update of a service request.
+fn is_on_request<R>(copy: &Event<R>) -> bool {
+    copy.dataset_name() == "asset-query" || copy.system_name() == "community-services"
+}
+
+fn record_value<R: Serialize>(copy: &Event<R>) -> Value {
+    serde_json::to_value(&copy.data.record).unwrap_or_default()
+}
+
+/// Returns the delete with an empty record, so that only `subject` identifies it. Returns `None` if it is already empty.
+fn without_fields<R: Serialize + Clone>(copy: &Event<R>) -> Option<Event> {
+    let nothing = Value::Object(serde_json::Map::new());
+    let contenthash = ContentHash::of(&nothing);
+    (record_value(copy) != nothing).then(|| Event { contenthash, ..copy.clone().with_record(nothing) })
+}
+
+/// Narrows a copy to fit one of the agreements `in_force`. The result has the same meaning as that of [`revalidate_copy`].
+fn narrowed<R: Serialize + Clone>(in_force: Vec<&Agreement>, copy: &Event<R>, mut record: Value) -> Option<Option<Event>> {
+    let mut narrowed = Vec::new();
+    for agreement in in_force {
+        let withheld = agreement.plan.narrow(&mut record);
+        if withheld.is_empty() && agreement.tells_all_of(&copy.division) {
+            return Some(None);
+        }
+        narrowed.push((agreement, withheld, std::mem::replace(&mut record, record_value(copy))));
+    }
+    // Assume that the agreement which removes the fewest fields produced the copy.
+    let (agreement, withheld, record) = narrowed.into_iter().min_by_key(|(_, withheld, _)| withheld.len())?;
+    let mut copy = copy.clone().with_record(record);
+    copy.data.quality.retain(|quality| agreement.plan.shows(&quality.field, &withheld));
+    copy.division = truncate_division(&copy.division, agreement.division_digits);
+    copy.contenthash = ContentHash::of(&copy.data.record);
+    Some(Some(copy))
+}
+
+/// Returns whether a possibly truncated division code may lie under the prefix `digits`.
+fn may_be_below(code: &str, digits: &str) -> bool {
+    code.starts_with(digits) || digits.starts_with(division::stem(code))
+}
+
+impl Agreement {
+    fn may_have_made(&self, record: &Value) -> bool {
+        let is_listed = |name: &String| self.fields.keys().any(|path| path.split('.').next() == Some(name));
+        record.as_object().is_none_or(|fields| fields.keys().all(is_listed)) && self.may_want(record)
+    }
+
+    /// Returns whether nothing in the copy contradicts the `where` filter.
+    fn may_want(&self, record: &Value) -> bool {
+        self.filter.iter().all(|wanted| self.shows(record, wanted) != Some(false))
+    }
+
+    /// Returns whether nothing in the copy contradicts the `own` filter. A code may have been removed from the partner.
+    fn may_own(&self, record: &Value) -> bool {
+        let may_hold = |field: &String, code: &str| self.shows(record, &(field.clone(), Value::from(code))) != Some(false);
+        self.own.as_ref().is_none_or(|field| self.codes.iter().any(|code| may_hold(field, code)))
+    }
+
+    fn tells_all_of(&self, division: &str) -> bool {
+        division.bytes().skip(self.division_digits).all(|digit| digit == b'0')
+    }
+
+    /// Returns whether a copy made under this agreement has the given value in a field, or `None` if the copy does not show
+    /// it.
+    fn shows(&self, record: &Value, (field, value): &(String, Value)) -> Option<bool> {
+        // The copy may have been made when the field had another form.
+        let is_disguised = || {
+            let found = field.split('.').try_fold(record, |found, name| found.get(name)).filter(|found| found.is_string());
+            found.is_some_and(|found| {
+                [Form::Masked, Form::Hashed, Form::Encrypted]
+                    .iter()
+                    .any(|form| masking::looks_like(*form, FieldKind::of(field), found))
+            })
+        };
+        fits(record, field, value).filter(|fits| self.fields.get(field) == Some(&Form::Plain) && (*fits || !is_disguised()))
+    }
+
+    /// Returns whether this agreement certainly covers the record that `ended` made this copy of, and discloses at least as
+    /// much of it.
+    fn continues(&self, ended: &Self, code: &str, record: &Value) -> bool {
+        let covers = |known: &str| self.divisions.iter().any(|digits| known.starts_with(digits.as_str()));
+        let mut places = ended.divisions.iter().filter(|digits| may_be_below(code, digits));
+        let is_covered = covers(code.get(..ended.division_digits).unwrap_or(code)) || places.all(|digits| covers(digits));
+        let is_wanted = |wanted| ended.filter.contains(wanted) || ended.shows(record, wanted) == Some(true);
+        let mut shown = ended.fields.iter().filter(|(field, _)| fits(record, field, &Value::Null).is_some());
+        is_covered
+            && self.division_digits >= ended.division_digits
+            && (self.own.is_none() || self.own == ended.own)
+            && self.filter.iter().all(is_wanted)
+            && shown.all(|(field, form)| self.fields.get(field).is_some_and(|own| own == form || *own == Form::Plain))
+    }
+}

@@ -1,0 +1,90 @@
+//! The `screened` form: a source's family, document or visit number is passed through, unless it contains a personal number.
+
+use super::keys::PartnerKeys;
+use crate::china::{phone, resident_id::ResidentId, text::nfkc};
+
+/// Returns the text unchanged, or hashed if it contains a personal number. A reference keeps its prefix, so `child:<hash>`
+/// still joins with `<hash>`.
+pub(super) fn screened(text: &str, keys: &PartnerKeys) -> String {
+    if !contains_personal_number(text) {
+        return text.to_owned();
+    }
+    let (kind, number) = split_prefix(text);
+    format!("{kind}{}", keys.hash(number))
+}
+
+/// Returns whether the text contains an ID or mobile number. Length is not enough, because many registers use 15 or 18
+/// digits.
+pub(super) fn contains_personal_number(text: &str) -> bool {
+    let text = nfkc(text);
+    let (_, number) = split_prefix(&text);
+    let is_hash = number.len() == 64 && number.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let words = || number.split(|c: char| !c.is_ascii_alphanumeric());
+    // Digits in other groupings are more likely a year, a day and a serial number.
+    let is_spelt = number.starts_with("+86") || words().map(str::len).eq([3, 4, 4]);
+    let mut mobiles = words().filter(|word| word.len() == 11).chain(is_spelt.then_some(number));
+    !is_hash && (has_valid_number(number) || mobiles.any(|word| phone::mobile(word).is_ok()))
+}
+
+fn split_prefix(text: &str) -> (&str, &str) {
+    let kind = text.find(|c: char| !c.is_ascii_lowercase()).filter(|end| text[*end..].starts_with(':'));
+    text.split_at(kind.map_or(0, |end| end + 1))
+}
+
+/// Returns whether the text contains a valid ID number, possibly followed by digits such as a household member's serial.
+///
+/// With trailing digits, only birth years 19xx count. Otherwise one in eleven numbers made of county, issue date and serial
+/// would pass the check.
+fn has_valid_number(text: &str) -> bool {
+    text.split(|c: char| !c.is_ascii_digit() && !matches!(c, 'X' | 'x')).any(|run| {
+        let run = run.trim_start_matches(['X', 'x']);
+        let number = if run.len() > 18 && &run[6..8] == "19" { &run[..18] } else { run };
+        matches!(number.len(), 15 | 18) && ResidentId::parse(number).is_ok()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agreements::keys::AgreementKeys;
+
+    const NUMBER: &str = "220171197001010053";
+
+    #[test]
+    fn the_number_of_a_person_is_found_wherever_it_stands() {
+        for text in [NUMBER, "220171700101005", "220171200909090027", "DB220171197001010053", "22017119700101005302"] {
+            assert!(contains_personal_number(text), "{text}");
+            assert!(contains_personal_number(&format!("family:{text}-2")), "{text}");
+        }
+        assert!(["13804310000", "visitor:13804310000-1", "低保220171197001010053号"].into_iter().all(contains_personal_number));
+        let spelt = ["+8613804310000", "visitor:138-0431-0000", "1+13804310000", "２２０１７１１９７００１０１００５３"];
+        assert!(spelt.into_iter().all(contains_personal_number));
+    }
+
+    #[test]
+    fn numbers_of_registers_stay() {
+        let hash = format!("account:a{NUMBER}{}", "b".repeat(45));
+        for text in [
+            "",
+            ":",
+            "x",
+            "party:220171000000101-2",
+            "220171012017070002",
+            "22017120090909002701",
+            "A13804310000",
+            "17-0703-00012",
+            &hash,
+        ] {
+            assert!(!contains_personal_number(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_reference_and_a_number_still_join_but_not_those_of_two_partners() {
+        let [lake, bank] = ["lake", "bank"].map(|slug| AgreementKeys::new([7; 32]).partner(slug));
+        let hidden = screened(NUMBER, &lake);
+        assert_eq!((&hidden, screened(&format!("child:{NUMBER}"), &lake)), (&lake.hash(NUMBER), format!("child:{hidden}")));
+        assert_ne!(screened(NUMBER, &bank), hidden);
+        assert_eq!(screened("family:17", &lake), "family:17");
+    }
+}

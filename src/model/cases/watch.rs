@@ -1,0 +1,264 @@
+//! Checks the status in each record against the previously stored status of the same object.
+
+use serde_json::Value;
+use time::{Date, OffsetDateTime, format_description::well_known::Rfc3339};
+
+use super::{ILLEGAL_STEP, PUBLICITY_SHORT, SKIPPED_STEP, StateMachine, TransitionVerdict, UNKNOWN_STATE, machines};
+use crate::{china::date, clock};
+use errors::Code;
+
+/// A dataset name, its state machine's name, and optionally the record's history array with the field that holds each entry's
+/// state.
+type TrackedDataset = (&'static str, &'static str, Option<(&'static str, &'static str)>);
+
+/// The datasets whose `status` field follows a state machine.
+pub const MACHINES: [TrackedDataset; 7] = [
+    ("assistance-case", "dibao", Some(("history", "step"))),
+    ("asset-query", "verification", None),
+    ("medical-settlement", "settlement", None),
+    ("disaster-report", "disaster", None),
+    ("service-request", "service", Some(("steps", "step"))),
+    ("complaint", "complaint", None),
+    ("assistance-payment", "payment", None),
+];
+
+/// The public notice states. A case must stay in them for the full notice period.
+const PUBLICITIES: [&str; 2] = ["REVIEW_PUBLICITY", "APPROVAL_PUBLICITY"];
+/// The states that an objection may lead to at any time. All other states require a completed notice period.
+const AFTER_OBJECTION: [&str; 3] = ["OBJECTION", "REJECTED", "REVIEW_PUBLICITY"];
+const PUBLICITY_DAYS: i64 = 7;
+/// The terminal states of a case.
+const TERMINAL_STATES: [&str; 4] = ["TERMINATED", "REJECTED", "NOT_ACCEPTED", "WITHDRAWN"];
+
+/// The state of an object and the day on which it entered that state. Stored in one column as `STATE yyyy-mm-dd`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CaseState {
+    pub state: String,
+    pub since: Date,
+}
+
+impl CaseState {
+    /// Parses the stored column. Returns `None` if it is empty or malformed.
+    pub fn read(text: &str) -> Option<Self> {
+        let (state, since) = text.split_once(' ')?;
+        Some(Self { state: state.to_owned(), since: date::cn_date(since).ok()? })
+    }
+
+    /// Formats the value for the database column.
+    pub fn text(&self) -> String {
+        format!("{} {}", self.state, clock::iso_date(self.since))
+    }
+}
+
+/// A rule violation found in a case, such as an illegal transition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Flag {
+    pub code: Code,
+    /// The rule's name, as shown in remarks and alerts.
+    pub rule: &'static str,
+    pub severity: &'static str,
+    /// The record field in which the violation appears.
+    pub field: &'static str,
+    /// The states and counts involved. Contains no personal data.
+    pub evidence: Value,
+}
+
+impl Flag {
+    /// Returns whether an adapter's remark excuses this skipped-step flag because the source cannot represent the
+    /// intermediate states.
+    ///
+    /// For example, `follows-county-review` excuses a skip from `COUNTY_REVIEW`, but not from any other state.
+    pub fn is_excused_by(&self, remark: &str) -> bool {
+        let state = remark.strip_prefix("follows-").filter(|_| self.code == SKIPPED_STEP);
+        state.is_some_and(|state| self.evidence["from"] == state.replace('-', "_").to_ascii_uppercase().as_str())
+    }
+}
+
+/// Checks a record's status against the previous state `known`. Returns the state to store and the violations found.
+///
+/// `day` returns the event's date. It is called only for records that follow a state machine.
+pub fn watch(
+    dataset: &str,
+    record: &Value,
+    day: impl FnOnce() -> Date,
+    known: Option<&CaseState>,
+) -> (Option<CaseState>, Vec<Flag>) {
+    let Some((_, name, list)) = MACHINES.iter().find(|(of, ..)| *of == dataset) else { return (None, Vec::new()) };
+    let (Some(machine), Some(state)) = (machines().get(*name), record["status"].as_str()) else {
+        return (known.cloned(), Vec::new());
+    };
+    let mut flags = Vec::new();
+    if let Some((steps, step)) = list {
+        flags.extend(check_history(machine, &record[*steps], step, steps));
+    }
+    let mut now = CaseState { state: state.to_owned(), since: day() };
+    if let Some(known) = known.filter(|known| !is_new_application(record, known, &now)) {
+        flags.extend(step(machine, known, &now));
+        if known.state == now.state {
+            now.since = known.since;
+        }
+    } else if !machine.has(state) {
+        flags.push(flag(UNKNOWN_STATE, "unknown-state", "medium", serde_json::json!({ "to": state })));
+    }
+    if dataset == "assistance-case" {
+        flags.extend(check_notice_dates(record));
+    }
+    (Some(now), flags)
+}
+
+/// Returns whether the record is a new application that follows a closed case. Sources with one row per household reuse the
+/// row.
+///
+/// An application dated on or after the day of the change counts only in state `SUBMITTED`, because that day is also the
+/// fallback for a missing date.
+fn is_new_application(record: &Value, before: &CaseState, now: &CaseState) -> bool {
+    let Some(applied) = record["apply_date"].as_str().and_then(|text| date::cn_date(text).ok()) else { return false };
+    TERMINAL_STATES.contains(&before.state.as_str())
+        && applied > before.since
+        && (applied < now.since || now.state == "SUBMITTED")
+}
+
+/// Checks one state change and returns its violation, if any.
+fn step(machine: &StateMachine, before: &CaseState, now: &CaseState) -> Option<Flag> {
+    let evidence = serde_json::json!({ "from": before.state, "to": now.state });
+    match machine.classify(&before.state, &now.state) {
+        TransitionVerdict::Legal(_) => check_notice_elapsed(before, now),
+        TransitionVerdict::Same => None,
+        TransitionVerdict::Skipped(_) => {
+            check_notice_elapsed(before, now).or_else(|| Some(flag(SKIPPED_STEP, "step-skipped", "low", evidence)))
+        }
+        TransitionVerdict::Illegal => Some(flag(ILLEGAL_STEP, "illegal-step", "high", evidence)),
+        TransitionVerdict::Unknown => Some(flag(UNKNOWN_STATE, "unknown-state", "medium", evidence)),
+    }
+}
+
+/// Returns a flag if the case left a public notice state before the notice period ended.
+fn check_notice_elapsed(before: &CaseState, now: &CaseState) -> Option<Flag> {
+    let ends = PUBLICITIES.contains(&before.state.as_str()) && !AFTER_OBJECTION.contains(&now.state.as_str());
+    let days = (now.since - before.since).whole_days();
+    let evidence = serde_json::json!({ "from": before.state, "to": now.state, "days": days });
+    (ends && days < PUBLICITY_DAYS).then(|| flag(PUBLICITY_SHORT, "publicity-short", "high", evidence))
+}
+
+/// Checks the history array inside a record for illegal transitions and short notice periods. Skipped steps are not flagged,
+/// because many systems report only the first and the last step.
+fn check_history(machine: &StateMachine, steps: &Value, field: &str, list: &'static str) -> Vec<Flag> {
+    let steps: Vec<CaseState> = steps
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|step| {
+            let since = clock::in_china(OffsetDateTime::parse(step["at"].as_str()?, &Rfc3339).ok()?).date();
+            Some(CaseState { state: step[field].as_str()?.to_owned(), since })
+        })
+        .collect();
+    let judged = steps.windows(2).filter_map(|pair| step(machine, &pair[0], &pair[1]));
+    judged
+        .filter(|flag| flag.code == ILLEGAL_STEP || flag.code == PUBLICITY_SHORT)
+        .map(|flag| Flag { field: list, ..flag })
+        .collect()
+}
+
+/// Returns a flag if the notice period from `publicity_from` to `publicity_to`, both inclusive, is too short.
+fn check_notice_dates(record: &Value) -> Option<Flag> {
+    let day = |field: &str| record[field].as_str().and_then(|text| date::cn_date(text).ok());
+    let days = (day("publicity_to")? - day("publicity_from")?).whole_days() + 1;
+    let evidence = serde_json::json!({ "days": days });
+    (days < PUBLICITY_DAYS).then(|| Flag { field: "publicity_to", ..flag(PUBLICITY_SHORT, "publicity-short", "high", evidence) })
+}
+
+fn flag(code: Code, rule: &'static str, severity: &'static str, evidence: Value) -> Flag {
+    Flag { code, rule, severity, field: "status", evidence }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::cases::steps;
+
+    fn known(state: &str, since: &str) -> CaseState {
+        CaseState { state: state.to_owned(), since: date::cn_date(since).unwrap() }
+    }
+
+    fn rules(dataset: &str, record: &Value, at: &str, before: Option<&CaseState>) -> Vec<&'static str> {
+        watch(dataset, record, || date::cn_date(at).unwrap(), before).1.iter().map(|flag| flag.rule).collect()
+    }
+
+    /// Generated from the file: no legal step is flagged, every other one is.
+    #[test]
+    fn every_step_of_the_table_as_a_record() {
+        let watched: std::collections::BTreeSet<&str> = MACHINES.iter().map(|(_, machine, _)| *machine).collect();
+        assert!(machines().keys().all(|machine| watched.contains(machine.as_str())), "a machine without records");
+        for (dataset, machine, _) in MACHINES {
+            for from in machines()[machine].states() {
+                for to in machines()[machine].states() {
+                    let legal = steps().iter().any(|step| step.machine == machine && step.from == from && step.to == to);
+                    let record = json!({ "status": to });
+                    let flags = rules(dataset, &record, "2017-07-20", Some(&known(from, "2017-07-01")));
+                    assert_eq!(flags.is_empty(), legal || from == to, "{dataset}: {from} -> {to}: {flags:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_publicity_lasts_seven_days() {
+        let record = json!({ "status": "COUNTY_REVIEW" });
+        let before = known("REVIEW_PUBLICITY", "2017-07-01");
+        assert_eq!(rules("assistance-case", &record, "2017-07-07", Some(&before)), ["publicity-short"]);
+        assert!(rules("assistance-case", &record, "2017-07-08", Some(&before)).is_empty());
+        // Steps that were not seen do not hide it; an objection may end it at once.
+        for (status, day, rule) in [
+            ("IN_BENEFIT", "2017-07-03", "publicity-short"),
+            ("IN_BENEFIT", "2017-07-08", "step-skipped"),
+            ("REJECTED", "2017-07-03", "step-skipped"),
+        ] {
+            assert_eq!(rules("assistance-case", &json!({ "status": status }), day, Some(&before)), [rule], "{status} {day}");
+        }
+        let stated = |to: &str| json!({ "status": "APPROVED", "publicity_from": "2017-07-01", "publicity_to": to });
+        assert_eq!(rules("assistance-case", &stated("2017-07-06"), "2017-07-20", None), ["publicity-short"]);
+        assert!(rules("assistance-case", &stated("2017-07-07"), "2017-07-20", None).is_empty());
+        // The day since which it is up is kept while other fields change.
+        let later = || date::cn_date("2017-07-05").unwrap();
+        let (still, _) = watch("assistance-case", &json!({ "status": "REVIEW_PUBLICITY" }), later, Some(&before));
+        assert_eq!(still, Some(before));
+    }
+
+    #[test]
+    fn what_a_record_tells_of_itself() {
+        let case = |history: Value| json!({ "status": "IN_BENEFIT", "history": history });
+        let step = |step: &str, day: &str| json!({ "step": step, "at": format!("2017-{day}T09:00:00+08:00") });
+        let told = |history: Value| rules("assistance-case", &case(history), "2017-07-20", None);
+        assert!(told(json!([step("SUBMITTED", "01-02"), step("IN_BENEFIT", "07-01")])).is_empty());
+        assert_eq!(told(json!([step("TERMINATED", "01-02"), step("IN_BENEFIT", "07-01")])), ["illegal-step"]);
+        assert_eq!(told(json!([step("APPROVAL_PUBLICITY", "06-29"), step("APPROVED", "07-01")])), ["publicity-short"]);
+    }
+
+    /// A household that fell into need again had `illegal-step`.
+    #[test]
+    fn an_application_after_the_end_is_a_new_case() {
+        for (before, status, applied, expected) in [
+            ("TERMINATED", "IN_BENEFIT", "2017-06-10", None),
+            ("TERMINATED", "SUBMITTED", "2017-07-20", None),
+            ("TERMINATED", "IN_BENEFIT", "2016-01-05", Some("illegal-step")),
+            ("TERMINATED", "IN_BENEFIT", "2017-07-20", Some("illegal-step")),
+            ("SUBMITTED", "IN_BENEFIT", "2017-06-10", Some("step-skipped")),
+        ] {
+            let record = json!({ "status": status, "apply_date": applied });
+            let found = rules("assistance-case", &record, "2017-07-20", Some(&known(before, "2017-03-01")));
+            assert_eq!(found.first().copied(), expected, "{before} {status} {applied}");
+        }
+    }
+
+    #[test]
+    fn the_first_sight_of_a_case_is_no_step() {
+        assert!(rules("assistance-case", &json!({ "status": "IN_BENEFIT" }), "2017-07-20", None).is_empty());
+        assert_eq!(rules("assistance-case", &json!({ "status": "WAITING" }), "2017-07-20", None), ["unknown-state"]);
+        assert!(rules("person", &json!({}), "2017-07-20", None).is_empty());
+        let column = known("IN_BENEFIT", "2017-07-01");
+        assert_eq!(CaseState::read(&column.text()), Some(column));
+        assert_eq!(CaseState::read(""), None);
+    }
+}

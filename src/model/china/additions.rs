@@ -1,0 +1,167 @@
+//! Loads administrative divisions and banks that the operator adds in CSV files, so that their records need not wait for a
+//! new release.
+//!
+//! The files can only add entries. Built-in entries never change, because stored records refer to them.
+
+use std::path::Path;
+
+use super::{codes, division, text::half_width};
+use errors::{Code, Fault};
+use files::text_file;
+
+/// A file of added divisions or banks is invalid.
+pub const BAD_ADDITION: Code = Code::new(1048);
+
+/// The maximum number of errors reported per file. A spreadsheet can corrupt a whole column of codes at once.
+const MAX_REPORTED_ERRORS: usize = 20;
+
+/// A row of an additions file. Extra columns are ignored.
+pub(super) struct AddedRow {
+    pub(super) code: String,
+    pub(super) name: String,
+    /// The division's previous code (`since` is the first year of the new code). Empty if the row has none.
+    pub(super) old_code: String,
+    pub(super) since: String,
+    row: u64,
+}
+
+impl AddedRow {
+    pub(super) fn row_error(&self, what: &str, expected: &str) -> Fault {
+        fault(what).at_row(self.row).expected(expected)
+    }
+}
+
+type Add = fn(Vec<AddedRow>) -> Result<(), Vec<Fault>>;
+
+/// Loads `added-divisions.csv` and `added-banks.csv` from `folder`, if they exist. Only the first successful load of each
+/// takes effect in a process.
+///
+/// # Errors
+/// A file is unreadable or has invalid rows.
+pub fn load(folder: &Path) -> Result<(), Vec<Fault>> {
+    let files: [(&str, Add); 2] = [("added-divisions.csv", division::add), ("added-banks.csv", codes::add_banks)];
+    let mut faults = Vec::new();
+    for (name, add) in files {
+        let path = folder.join(name);
+        if text_file::may_be_file(&path) {
+            let wrong = read(&path).and_then(add).err().unwrap_or_default();
+            faults.extend(wrong.into_iter().take(MAX_REPORTED_ERRORS).map(|fault| fault.in_file(path.display().to_string())));
+        }
+    }
+    if faults.is_empty() { Ok(()) } else { Err(faults) }
+}
+
+fn fault(message: impl Into<String>) -> Fault {
+    Fault::new(BAD_ADDITION, message).hint("write `code,name_zh`, and below it a line for each; in a spreadsheet codes are text")
+}
+
+fn read(path: &Path) -> Result<Vec<AddedRow>, Vec<Fault>> {
+    let text = text_file::read(path).map_err(|error| vec![fault(format!("the file cannot be read: {error}"))])?;
+    let text = text.replace("\r\n", "\n");
+    // Parse line by line, so that row numbers match an editor's. Excel on a Mac may end lines with CR alone.
+    let mut rows = (1u64..).zip(text.split(['\n', '\r']));
+    // A title may precede the header.
+    let Some((separator, head)) = rows.find_map(|(_, line)| header(line)) else {
+        return Err(vec![fault("no line names the columns").expected("`code,name_zh`")]);
+    };
+    let (mut lines, mut faults) = (Vec::new(), Vec::new());
+    let rows = rows.map(|(row, line)| (row, fields(line, separator)));
+    // Spreadsheets export empty rows as lines of commas.
+    for (row, cells) in rows.filter(|(_, cells)| cells.iter().any(|cell| !cell.is_empty())) {
+        let cell = |name: &str| cells.get(column(&head, name)?).filter(|cell| !cell.is_empty()).cloned();
+        let figures = |name: &str| cell(name).map(|cell| cell.chars().map(half_width).collect::<String>());
+        let [old_code, since] = ["old_code", "since"].map(|name| figures(name).unwrap_or_default());
+        match figures("code").zip(cell("name_zh")) {
+            // Ignoring a misplaced old code would leave its county without a medical assistance rule.
+            Some((_, name)) if has_code(&name) || cells.iter().skip(head.len()).any(|cell| has_code(cell)) => {
+                faults.push(fault("a code stands under no column").at_row(row).expected("`code,name_zh,old_code,since`"));
+            }
+            Some((code, name)) => lines.push(AddedRow { code, name, old_code, since, row }),
+            None => faults.push(fault("the line lacks a column").at_row(row).expected("a code and a name")),
+        }
+    }
+    if faults.is_empty() { Ok(lines) } else { Err(faults) }
+}
+
+/// Returns the separator and the cells if `line` is the header. Excel's "Unicode text" format uses tabs.
+fn header(line: &str) -> Option<(u8, Vec<String>)> {
+    let mut heads = b",\t;".iter().map(|&separator| (separator, fields(line, separator)));
+    heads.find(|(_, head)| column(head, "code").is_some() && column(head, "name_zh").is_some())
+}
+
+fn column(head: &[String], name: &str) -> Option<usize> {
+    let bare = |name: &str| name.replace([' ', '_', '-'], "");
+    head.iter().position(|cell| bare(cell).eq_ignore_ascii_case(&bare(name)))
+}
+
+fn has_code(text: &str) -> bool {
+    text.split(|c: char| !c.is_numeric()).any(|digits| digits.starts_with("22") && digits.len() >= 6)
+}
+
+fn fields(line: &str, separator: u8) -> Vec<String> {
+    // Building a CSV reader is slow, and every command reads these files.
+    if !line.contains('"') {
+        // A line typed with a Chinese input method has only full-width commas.
+        let between = if line.contains(char::from(separator)) { char::from(separator) } else { '，' };
+        return line.split(between).map(|cell| cell.trim().to_owned()).collect();
+    }
+    let reader = csv::ReaderBuilder::new().has_headers(false).delimiter(separator).from_reader(line.as_bytes());
+    let record = reader.into_records().next().and_then(Result::ok).unwrap_or_default();
+    // After a space, the CSV reader treats quotes as literal text.
+    let bare = |cell: &str| cell.strip_prefix('"').and_then(|cell| cell.strip_suffix('"')).unwrap_or(cell).to_owned();
+    record.iter().map(str::trim).map(bare).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_line_is_named() {
+        for (name, text, row, part) in [
+            ("added-divisions.csv", "220171997,示例镇\n", None, "no line"),
+            ("added-divisions.csv", "code,name_zh\n\n220171997,\n", Some(3), "lacks"),
+            ("added-divisions.csv", "code,name_zh\n2.20172E+11,示例村\n", Some(2), "form"),
+            ("added-divisions.csv", "code,name_zh\n110105,示例区\n", Some(2), "above"),
+            ("added-divisions.csv", "code,name_zh\n220171997001,示例村\n", Some(2), "above"),
+            ("added-divisions.csv", "code,name_zh\n220171000001,示例村\n", Some(2), "above"),
+            ("added-divisions.csv", "code,name_zh\n220171997,示例镇\n220171997000,示例乡\n", Some(3), "twice"),
+            ("added-divisions.csv", "code,name_zh\n220171997,示例镇,220171100,2021\n", Some(2), "no column"),
+            ("added-divisions.csv", "code,name_zh,old_code,since\n220171997,示例镇，220171100，2021\n", Some(2), "no column"),
+            ("added-divisions.csv", "code,name_zh,old code\n220171997,示例镇,220171001\n", Some(2), "no year"),
+            ("added-divisions.csv", "code,name_zh,old_code,since\n220171997,示例镇,220171995,2020\n", Some(2), "not fit"),
+            ("added-divisions.csv", "code,name_zh,old_code,since\n220171997,示例镇,220105,2020\n", Some(2), "not fit"),
+            ("added-divisions.csv", "code,name_zh,old_code,since\n220196,示例区,220381,2021\n", Some(2), "contradicts"),
+            ("added-divisions.csv", "code,name_zh,old_code,since\n220184,示例区,220105,2021\n", Some(2), "contradicts"),
+            ("added-divisions.csv", "code,name_zh,old_code,since\n220381,示例区,220184,2021\n", Some(2), "contradicts"),
+            ("added-banks.csv", "code,name_zh\nsample,样例银行\n", Some(2), "form"),
+            ("added-banks.csv", "code,name_zh\r\n3130,样例银行\r\n", Some(2), "form"),
+            ("added-banks.csv", "code,name_zh\rSAMPLEBANK,样例银行\r", Some(2), "form"),
+            ("added-banks.csv", "code,name_zh\nOTHER,建行\n", Some(2), "another bank"),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            std::fs::write(dir.path().join(name), text).unwrap();
+            let faults = load(dir.path()).unwrap_err();
+            assert_eq!((faults.len(), faults[0].code, faults[0].place.row), (1, BAD_ADDITION, row), "{text}");
+            assert!(faults[0].message.contains(part) && faults[0].to_string().contains(name), "{faults:?}");
+        }
+    }
+
+    #[test]
+    fn a_file_is_read_as_spreadsheets_save_it_and_as_clerks_type_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("added.csv");
+        for text in [
+            "新增,区划\ncode\tname_zh\tnote\n220171998\t示例街道\t甲,乙\n\t\t\n",
+            "sep=;\n\"Code\";\"NAME_ZH\"\n\"220171998\";\"示例街道\"\n",
+            "code，name_zh\n２２０１７１９９８，示例街道\n",
+            "code,name_zh\n220171998，示例街道\n",
+            "code,name_zh,note\n220171998, \"示例街道\",甲，乙\n",
+        ] {
+            std::fs::write(&file, text).unwrap();
+            let found: Vec<String> = read(&file).unwrap().iter().map(|line| format!("{} {}", line.code, line.name)).collect();
+            assert_eq!(found, ["220171998 示例街道"], "{text}");
+        }
+        assert_eq!(fields(r#"1,"示例""新区""""#, b','), ["1", "示例\"新区\""]);
+    }
+}

@@ -1,0 +1,26 @@
+//! Detects XML attributes that give an amount's unit. If `Ccy="USD"` or `unit="万元"` were ignored, the amount would be read as
+//! yuan.
+
+use crate::china::codes::CodeLists;
+
+/// Returns whether an attribute, given by local name and value, declares a unit other than yuan.
+pub fn is_other_than_yuan(attribute: &str, said: &str) -> bool {
+    let is_one_of = |words: &[&str]| said.is_empty() || words.contains(&said.to_lowercase().as_str());
+    match attribute.to_lowercase().as_str() {
+        "unit" | "unitcode" | "单位" if is_organisation(said) => false,
+        "ccy" | "currency" | "currencycode" | "currencyid" | "unit" | "unitcode" | "币种" | "单位" => {
+            let currency = CodeLists::embedded().get("currency").and_then(|list| list.find(said));
+            !is_one_of(&["元", "yuan"]) && currency.is_none_or(|entry| entry.code != "CNY")
+        }
+        "multiplier" | "factor" => !is_one_of(&["1"]),
+        _ => false,
+    }
+}
+
+/// Returns whether a `unit` value names an organisation, since 单位 also means the provider or employer. Only clear cases
+/// count, because a number may be a multiplier or a unit code.
+fn is_organisation(said: &str) -> bool {
+    let find = |list: &str| CodeLists::embedded().get(list).and_then(|list| list.find(said));
+    let is_bank = find("bank").is_some_and(|bank| bank.code == said) && find("currency").is_none();
+    is_bank || (["行", "社", "局", "公司", "中心"].iter().any(|end| said.ends_with(end)) && !said.contains('元'))
+}

@@ -1,0 +1,23 @@
+//! Determines which households a person lives in. Shared by hospital settlement and the supervision rules that check it.
+
+use std::collections::BTreeSet;
+
+/// An undeleted record that refers to a household.
+pub struct HouseholdRecord<'a> {
+    pub household: &'a str,
+    pub dataset: &'a str,
+    /// Whether the record names the person in question.
+    pub own: bool,
+}
+
+/// Returns the households that the person belongs to.
+///
+/// A `household` record is authoritative. A case's applicant counts as a member only if the household has no such record,
+/// because an old case still names people who have left, and a filing may name an official.
+pub fn households_of_person<'a>(words: impl Iterator<Item = HouseholdRecord<'a>> + Clone) -> BTreeSet<&'a str> {
+    let described: BTreeSet<&str> = words.clone().filter(|word| word.dataset == "household").map(|word| word.household).collect();
+    let tells = |word: &HouseholdRecord<'_>| {
+        word.dataset == if described.contains(word.household) { "household" } else { "assistance-case" }
+    };
+    words.filter(|word| word.own && tells(word)).map(|word| word.household).collect()
+}

@@ -1,0 +1,281 @@
+//! Walks an inlined schema to collect its fields and person references.
+
+use serde_json::Value;
+
+use super::{
+    codes::CodeSource,
+    field::{Field, Kind, NO_SENSITIVITY, NO_SUCH_LIST},
+    layers::{Applicability, Layers},
+    person::{NO_SUCH_FIELD, PersonSlot},
+};
+use errors::{Code, Fault};
+
+/// A person reference or field is declared where the hub cannot use it, and is ignored.
+pub const PASSED_OVER: Code = Code::new(4010);
+
+/// Keywords about members that have no name in the schema.
+const UNNAMED: [&str; 4] = ["additionalProperties", "patternProperties", "unevaluatedProperties", "propertyNames"];
+/// Keywords about the items of a list.
+const ITEMS: [&str; 4] = ["items", "prefixItems", "contains", "unevaluatedItems"];
+/// The sensitivity assumed for a field that declares none.
+const MOST_SENSITIVE: u8 = 3;
+
+/// The fields, person references, errors and warnings collected from a schema.
+pub(super) struct SchemaWalk<'a> {
+    codes: &'a dyn CodeSource,
+    pub(super) fields: Vec<Field>,
+    pub(super) structures: Vec<String>,
+    pub(super) objects: Vec<String>,
+    pub(super) persons: Vec<PersonSlot>,
+    pub(super) faults: Vec<Fault>,
+    pub(super) warnings: Vec<Fault>,
+}
+
+impl<'a> SchemaWalk<'a> {
+    pub(super) fn through(schema: &Value, codes: &'a dyn CodeSource) -> Self {
+        let (fields, structures, persons) = (Vec::new(), Vec::new(), Vec::new());
+        let mut walk = Self { codes, fields, structures, objects: Vec::new(), persons, faults: Vec::new(), warnings: Vec::new() };
+        let layers = Layers::of([(Applicability::Direct, schema)]);
+        walk.object("", &layers);
+        walk.unnamed("", layers.below(&UNNAMED));
+        for (_, name) in layers.names().into_iter().filter(|(_, name)| schema["properties"].get(*name).is_none()) {
+            let hint = "name it in the `properties` at the top of the file too, with its `type`";
+            walk.warn_ignored(&inner("", name), "the field gets no column in the lake", hint);
+        }
+        walk
+    }
+
+    fn report_problem(&mut self, standing: Applicability, fault: Fault) {
+        let list = if standing == Applicability::Direct { &mut self.faults } else { &mut self.warnings };
+        if !list.contains(&fault) {
+            list.push(fault);
+        }
+    }
+
+    fn warn_ignored(&mut self, pointer: &str, message: &str, hint: &str) {
+        self.report_problem(Applicability::Maybe, Fault::new(PASSED_OVER, message).at_pointer(pointer).hint(hint));
+    }
+
+    /// Collects an object's person references and properties. Returns their highest sensitivity.
+    fn object(&mut self, pointer: &str, layers: &Layers<'_>) -> u8 {
+        for (standing, stated) in layers.all("x-person") {
+            for slot in PersonSlot::of(pointer, stated) {
+                self.person(standing, slot, layers);
+            }
+        }
+        let mut highest = 0;
+        for (standing, name) in layers.names() {
+            let pointer = inner(pointer, name);
+            if self.fields.iter().all(|field| field.pointer != pointer) {
+                highest = highest.max(self.property(&pointer, standing, &layers.property(name), layers.requires(name)));
+            }
+        }
+        highest
+    }
+
+    fn person(&mut self, standing: Applicability, slot: PersonSlot, layers: &Layers<'_>) {
+        let missing: Vec<&String> = slot.names().filter(|name| !layers.has_property(name)).collect();
+        for name in &missing {
+            let message = format!("`x-person` names the field `{name}`, which the object does not have");
+            let fault = Fault::new(NO_SUCH_FIELD, message).at_pointer(&slot.object);
+            self.report_problem(standing, fault.hint("add the property or correct its name"));
+        }
+        if !missing.is_empty() || standing != Applicability::Direct && self.persons.contains(&slot) {
+            return;
+        }
+        let key = &slot.fields.key;
+        let is_taken = self.persons.iter().any(|other| other.object == slot.object && other.fields.key == *key);
+        match standing {
+            // In another branch, `name` may be a company's name.
+            Applicability::Maybe => {
+                let message = format!("the person of `{key}` is not reconciled: `x-person` holds for some values only");
+                let hint = "move `x-person` out of the branch, and give the person fields that mean nothing else in any branch";
+                self.warn_ignored(&slot.object, &message, hint);
+            }
+            Applicability::Sure if is_taken => {
+                let message = format!("a second `x-person` with the key `{key}` is passed over");
+                self.warn_ignored(
+                    &slot.object,
+                    &message,
+                    "name all fields of a person in one `x-person`, and give each person a key",
+                );
+            }
+            _ => self.persons.push(slot),
+        }
+    }
+
+    fn property(&mut self, pointer: &str, standing: Applicability, layers: &Layers<'_>, required: bool) -> u8 {
+        let place = self.fields.len();
+        self.fields.push(Field {
+            pointer: pointer.to_owned(),
+            name_zh: layers.text("x-name").unwrap_or_default().to_owned(),
+            sensitivity: 0,
+            kind: Kind::of(layers),
+            required,
+            filled_by: layers.text("x-filled-by").map(str::to_owned),
+            leaf: false,
+        });
+        let (object, items) = (layers.as_type("object"), layers.as_type("array").items());
+        self.lists_exist(pointer, layers);
+        self.lists_exist(pointer, &items);
+        let below = self.object(pointer, &object).max(self.object(&format!("{pointer}/*"), &items));
+        if object.names().into_iter().chain(items.names()).any(|(standing, _)| standing == Applicability::Direct) {
+            self.structures.push(pointer.to_owned());
+        }
+        let unnamed = self.unnamed(pointer, [layers.below(&UNNAMED), items.below(&UNNAMED), items.below(&ITEMS)].concat());
+        let mut stated = layers.sensitivity().max(items.sensitivity()).max(unnamed);
+        let leaf = self.fields.len() == place + 1;
+        if !leaf || layers.may_be("object") || Layers::deep(layers.below(&ITEMS)).may_be("object") {
+            self.objects.push(pointer.to_owned());
+        }
+        if leaf && stated.is_none() {
+            let fault = Fault::new(NO_SENSITIVITY, format!("the property `{pointer}` has no `x-sensitivity`"));
+            self.report_problem(
+                standing,
+                fault.at_pointer(pointer).expected("0 public, 1 internal, 2 personal or 3 sensitive personal"),
+            );
+            stated = Some(MOST_SENSITIVE);
+        }
+        let sensitivity = below.max(stated.unwrap_or_default());
+        self.fields[place].leaf = leaf;
+        self.fields[place].sensitivity = sensitivity;
+        sensitivity
+    }
+
+    /// Checks the subschemas that agreements cannot name: map values and nested lists. Returns their highest sensitivity.
+    fn unnamed(&mut self, pointer: &str, schemas: Vec<&Value>) -> Option<u8> {
+        let layers = Layers::deep(schemas);
+        self.lists_exist(pointer, &layers);
+        if !layers.names().is_empty() || !layers.all("x-person").is_empty() {
+            let message = "fields under free names or in a list of lists are not delivered, and their persons not reconciled";
+            self.warn_ignored(pointer, message, "make it one list of objects, with the free name as a field of each");
+        }
+        layers.sensitivity()
+    }
+
+    fn lists_exist(&mut self, pointer: &str, layers: &Layers<'_>) {
+        for (standing, list) in layers.all("x-codes") {
+            let list = list.as_str().unwrap_or_default();
+            if self.codes.has(list, "").is_none() {
+                let fault = Fault::new(NO_SUCH_LIST, format!("there is no code list `{list}`"));
+                self.report_problem(
+                    standing,
+                    fault.at_pointer(pointer).hint("add the list to `config/codes/` or correct its name"),
+                );
+            }
+        }
+    }
+}
+
+fn inner(pointer: &str, name: &str) -> String {
+    format!("{pointer}/{}", name.replace('~', "~0").replace('/', "~1"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn sex_alone(list: &str, _: &str) -> Option<bool> {
+        (list == "sex").then_some(true)
+    }
+
+    fn text(sensitivity: u8) -> Value {
+        json!({"type": "string", "x-sensitivity": sensitivity})
+    }
+
+    /// Of a record with the one field `a`, and without a fault.
+    fn of_field(schema: &Value) -> SchemaWalk<'static> {
+        let walk = SchemaWalk::through(&json!({"properties": {"a": schema}}), &sex_alone);
+        assert_eq!(walk.faults, [], "{schema}");
+        walk
+    }
+
+    fn warned(walk: &SchemaWalk<'_>) -> Vec<(Code, String)> {
+        walk.warnings.iter().map(|fault| (fault.code, fault.place.pointer.clone().unwrap())).collect()
+    }
+
+    fn person() -> Value {
+        json!({"type": "object", "x-person": {"name": "name", "key": "key"}, "properties": {"name": text(3), "key": text(1)}})
+    }
+
+    #[test]
+    fn the_highest_sensitivity_counts_wherever_it_stands() {
+        let (low, high) = (text(1), text(3));
+        for (mut schema, pointer) in [
+            (json!({"allOf": [low, high]}), "/a"),
+            (json!({"anyOf": [high, {"type": "null"}], "default": null}), "/a"),
+            (json!({"oneOf": [low, high]}), "/a"),
+            (json!({"allOf": [{"type": "string", "x-sensitivity": 3.0}]}), "/a"),
+            (json!({"if": {"minLength": 9}, "else": high}), "/a"),
+            (json!({"type": "array", "items": high}), "/a"),
+            (json!({"type": "array", "prefixItems": [low, high]}), "/a"),
+            (json!({"type": "array", "items": {"type": "array", "items": high}}), "/a"),
+            (json!({"type": "object", "additionalProperties": high}), "/a"),
+            (json!({"type": "object", "allOf": [{"properties": {"b": low}}, {"properties": {"b": high}}]}), "/a/b"),
+            (json!({"type": "object", "properties": {"b": low}, "patternProperties": {"^b": high}}), "/a/b"),
+            (json!({"type": "object", "properties": {"b": low}, "allOf": [{"additionalProperties": high}]}), "/a/b"),
+            (json!({"type": "object", "properties": {"b": low}, "dependentSchemas": {"c": {"properties": {"b": high}}}}), "/a/b"),
+        ] {
+            schema["x-sensitivity"] = json!(1);
+            let walk = of_field(&schema);
+            assert_eq!(walk.fields.iter().find(|field| field.pointer == pointer).unwrap().sensitivity, 3, "{schema}");
+            assert_eq!(walk.warnings, [], "{schema}");
+        }
+        let beside = json!({"properties": {"b": low}, "patternProperties": {"^c": high}, "additionalProperties": high});
+        assert_eq!(of_field(&beside).fields[1].sensitivity, 1);
+    }
+
+    #[test]
+    fn a_person_is_reconciled_or_warned_of() {
+        let (person, mut untyped) = (person(), person());
+        untyped.as_object_mut().unwrap().remove("type");
+        for (schema, object) in [
+            (untyped, Some("/a")),
+            (json!({"items": person}), Some("/a/*")),
+            (json!({"anyOf": [person, {"type": "null"}]}), Some("/a")),
+            (json!({"allOf": [person, person]}), Some("/a")),
+            (json!({"anyOf": [person, {"type": "string"}, {"type": "null"}]}), None),
+            (json!({"type": "object", "if": {"required": ["name"]}, "then": person}), None),
+            (json!({"type": "array", "prefixItems": [person]}), None),
+            (json!({"type": "object", "additionalProperties": person}), None),
+            (json!({"type": "array", "items": {"type": "array", "items": person}}), None),
+        ] {
+            let walk = of_field(&schema);
+            assert_eq!(
+                walk.persons.iter().map(|slot| slot.object.as_str()).collect::<Vec<_>>(),
+                Vec::from_iter(object),
+                "{schema}"
+            );
+            let codes: Vec<Code> = walk.warnings.iter().map(|fault| fault.code).collect();
+            assert_eq!(codes, Vec::from_iter(object.is_none().then_some(PASSED_OVER)), "{schema}");
+            assert_eq!(walk.fields[0].sensitivity, 3, "{schema}");
+        }
+    }
+
+    #[test]
+    fn every_member_of_all_of_has_its_person() {
+        let member = |name: &str, key: &str| json!({"x-person": {"name": name, "key": key}});
+        let members =
+            [member("a", "k"), member("b", "l"), member("b", "k"), member("gone", "b"), json!({"properties": {"c": text(1)}})];
+        let schema = json!({"properties": {"a": text(2), "b": text(2), "k": text(1), "l": text(1)}, "allOf": members});
+        let walk = SchemaWalk::through(&schema, &sex_alone);
+        assert_eq!(walk.persons.iter().map(|slot| slot.fields.key.as_str()).collect::<Vec<_>>(), ["k", "l"]);
+        assert_eq!(warned(&walk), [(PASSED_OVER, String::new()), (NO_SUCH_FIELD, String::new()), (PASSED_OVER, "/c".to_owned())]);
+        assert_eq!(walk.faults, []);
+    }
+
+    #[test]
+    fn what_is_wrong_in_a_branch_is_a_warning() {
+        let (card, cash) =
+            (json!({"no": {"type": "integer"}}), json!({"no": false, "desk": {"x-codes": "gone", "x-sensitivity": 1}}));
+        let branches = json!([{"properties": card, "required": ["no"]}, {"properties": cash}]);
+        let walk = of_field(&json!({"oneOf": branches, "x-sensitivity": 0}));
+        assert_eq!(warned(&walk), [(NO_SENSITIVITY, "/a/no".to_owned()), (NO_SUCH_LIST, "/a/desk".to_owned())]);
+        assert_eq!((&walk.fields[0].kind, walk.fields[0].leaf), (&Kind::Object, false));
+        assert!(walk.structures.is_empty() && of_field(&person()).structures == ["/a"], "an agreement may go on naming it");
+        let number = &walk.fields[1];
+        assert_eq!((&number.kind, number.sensitivity, number.required), (&Kind::Integer, 3, false));
+    }
+}

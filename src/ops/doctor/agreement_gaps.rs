@@ -1,0 +1,132 @@
+//! Finds periods in which a partner had no agreement for a dataset. Changes from such a period were never sent to it and left
+//! no dead letter, so nothing looks wrong after the renewal.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::{Category::Agreements, Check, Finding, definitions::AGREEMENT_EXPIRED, history::query_database};
+use db::{Error, Row, Store};
+use model::{
+    agreements::{agreement::DisclosureMode, partner::Partner},
+    clock,
+};
+use runtime::agreement_audit::{CHAIN, REMOVED};
+use settings::Config;
+
+/// How long a gap is reported, in milliseconds. It may have been repaired in a way that the check cannot see.
+const REPORT_FOR_MS: i64 = 90 * clock::DAY_MS;
+/// Tolerance in milliseconds, because the ledger entries of one edit may have different timestamps.
+const EDIT: i64 = 1_000;
+/// Tolerance in milliseconds for a backfill requested right after the edit. Such a request is older than the renewal's ledger
+/// entry and waits for it.
+const AHEAD: i64 = 60_000;
+
+const ROWS: &str = "SELECT body, at FROM ledger WHERE chain = $1 AND kind = 'agreed' ORDER BY seq";
+const FILLED: &str = "SELECT id FROM backfill WHERE partner = $1 AND agreement IN ('', $2) AND since = '' AND state = 'done' \
+                      AND at >= $3 AND asked_at >= $4";
+
+/// A period in which an agreement was in force, as (start, end, agreement ID). The times are Unix milliseconds.
+type Span = (i64, i64, String);
+
+pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
+    let slugs: Vec<String> = partners.iter().map(|partner| partner.slug.clone()).collect();
+    let url = config.store_url();
+    Check::with_database(Agreements, "gaps between agreements", async move {
+        query_database(&url, move |store| inspect(store, slugs, clock::millis())).await
+    })
+}
+
+async fn inspect(store: Store, slugs: Vec<String>, now: i64) -> Result<Vec<Finding>, Error> {
+    let all = spans(&store.read(ROWS, &[CHAIN.into()]).await?);
+    let mut findings = Vec::new();
+    for ((partner, dataset), held) in all {
+        let Some((from, to, id)) = last_gap(held, now) else { continue };
+        if to < now - REPORT_FOR_MS || !slugs.contains(&partner) {
+            continue;
+        }
+        if store.read(FILLED, &[partner.as_str().into(), id.into(), to.into(), (to - AHEAD).into()]).await?.is_empty() {
+            // Show exact times: a briefly missing file also leaves a gap, and only the operator knows whether records arrived
+            // during it.
+            let (from, to) = (clock::rfc3339_of(from), clock::rfc3339_of(to));
+            let message = format!("`{partner}` had no agreement for `{dataset}` from {from} to {to}: it may lack what changed");
+            let hint = format!(
+                "nothing, if no router took such records in that time; else, when all that waited for it has arrived, \
+                 `civilhub partner backfill {partner}`; the manual says when it may then drop what does not come again (agreements, \"Back-fill\")"
+            );
+            findings.push(Finding::warn(Agreements, AGREEMENT_EXPIRED, message, hint));
+        }
+    }
+    Ok(findings)
+}
+
+/// Computes the periods in force by partner and dataset. Terms apply no earlier than their ledger entry and no later than the
+/// agreement's next entry, whatever validity dates they name.
+fn spans(rows: &[Row]) -> BTreeMap<(String, String), Vec<Span>> {
+    let mut all: BTreeMap<(String, String), Vec<Span>> = BTreeMap::new();
+    let mut next: BTreeMap<(String, String), i64> = BTreeMap::new();
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    for row in rows.iter().rev() {
+        let body: Value = serde_json::from_str(row.str(0)).unwrap_or_default();
+        let (partner, id, terms) = (text(&body["partner"]), text(&body["agreement"]), &body["terms"]);
+        let replaced = next.insert((partner.clone(), id.clone()), row.int(1)).unwrap_or(i64::MAX);
+        let day = |name: &str| terms[name].as_str().and_then(clock::beginning_of);
+        let (Some(first), Some(last)) = (day("valid_from"), day("valid_to")) else { continue };
+        let (from, to) = (first.max(row.int(1)), replaced.min(last + clock::DAY_MS));
+        if from < to && body["change"] != REMOVED && terms["when"] == DisclosureMode::Recorded.as_str() {
+            all.entry((partner, text(&terms["dataset"]))).or_default().push((from, to, id));
+        }
+    }
+    all
+}
+
+/// Returns the latest gap between periods, with the ID of the agreement that ended it. Returns `None` unless an agreement is
+/// in force now.
+fn last_gap(mut held: Vec<Span>, now: i64) -> Option<Span> {
+    held.retain(|span| span.0 <= now);
+    held.sort();
+    let (mut until, mut gap) = (held.first()?.1, None);
+    for (from, to, id) in held {
+        if from > until + EDIT {
+            gap = Some((until, from, id));
+        }
+        until = until.max(to);
+    }
+    gap.filter(|_| until > now)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// An agreement was renewed ten days late: its partner kept entitlements that had ended, and all was "in force".
+    #[tokio::test]
+    async fn a_late_renewal_is_told_until_a_back_fill_is_done() {
+        let at = |day: &str| clock::beginning_of(day).unwrap();
+        for (noted, id, valid_from, filled, told) in [
+            ("2018-01-10", "a", "2017-01-01", "2018-01-09", 1),
+            ("2018-01-10", "a", "2017-01-01", "2018-01-10", 0),
+            ("2018-01-10", "a", "2017-01-01", "2018-01-11", 0),
+            ("2017-12-20", "a", "2017-01-01", "2017-07-01", 0),
+            ("2017-12-20", "b", "2018-01-01", "2017-07-01", 0),
+            ("2017-12-20", "b", "2018-01-10", "2017-07-01", 1),
+            ("2017-12-20", "b", "2018-03-01", "2017-07-01", 0),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let store = Store::scratch(dir.path()).await.unwrap();
+            let sql = "INSERT INTO ledger VALUES ('agreements', $1, $1, 'agreed', '', '', '', '', $2, '')";
+            for (day, id, from, to) in [("2017-06-01", "a", "2017-01-01", "2017-12-31"), (noted, id, valid_from, "2018-12-31")] {
+                let terms = json!({ "dataset": "person", "when": "recorded", "valid_from": from, "valid_to": to });
+                let body = json!({ "change": "added", "partner": "bank", "agreement": id, "terms": terms });
+                store.write(sql, &[at(day).into(), body.to_string().into()]).await.unwrap();
+            }
+            let sql = "INSERT INTO backfill VALUES ('x', 'bank', '', '', 'done', 0, 0, 0, 0, 0, $1, $2)";
+            store.write(sql, &[(at(filled) - 2_000).into(), (at(filled) + 2_000).into()]).await.unwrap();
+            let findings = inspect(store, vec!["bank".to_owned()], at("2018-01-20")).await.unwrap();
+            assert_eq!(findings.len(), told, "{noted} {id} {valid_from} {filled}");
+            assert!(findings.iter().all(|finding| finding.message.contains("from 2018-01-01T00:00:00+08:00 to 2018-01-10T")));
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! Checks the message broker: connectivity, credentials, capabilities and declared queues.
+
+use std::time::Duration;
+
+use super::{Category::Broker, Check, CheckOutput, Finding, Status, check_incomplete, probe, reachability};
+use bus::{
+    Queue,
+    rabbit::health::{self, BrokerProblem, BrokerWarnings},
+};
+use errors::Code;
+use settings::{BusKind, Config, origin::without_secrets};
+use urls::multi_host;
+
+/// The broker cannot be reached.
+pub const UNREACHABLE: Code = Code::new(8211);
+/// The broker rejects the credentials.
+pub const CREDENTIALS: Code = Code::new(8212);
+/// The vhost does not exist, or the user has no access to it.
+pub const NO_VHOST: Code = Code::new(8213);
+/// The broker lacks the consistent-hash exchange.
+pub const NO_PLUGIN: Code = Code::new(8214);
+/// Some of the hub's queues are missing.
+pub const NO_QUEUES: Code = Code::new(8215);
+/// The broker blocks publishing because of a memory or disk alarm.
+pub const BLOCKED: Code = Code::new(8216);
+/// The user lacks permission to declare the hub's queues and exchanges.
+pub const NO_PERMISSION: Code = Code::new(8217);
+/// The TLS certificates of the broker and the hub are not mutually accepted.
+pub const NOT_TRUSTED: Code = Code::new(8218);
+/// The broker's maximum message size is too small.
+pub const MESSAGE_LIMIT_TOO_LOW: Code = Code::new(8222);
+/// The broker's connection or queue limit is reached.
+pub const NO_CONNECTION: Code = Code::new(8223);
+
+const LIMIT: Duration = Duration::from_secs(8);
+
+pub(super) fn check(config: &Config, queues: &[Queue], pre: bool) -> Vec<Check> {
+    if config.bus.kind == BusKind::Embedded {
+        return vec![super::embedded::check(config)];
+    }
+    let (url, prefix, queues) = (config.bus.url.clone(), config.bus.prefix.clone(), queues.to_vec());
+    let store = (!pre).then(|| config.store_url());
+    let mut checks = vec![Check::new(Broker, "the broker", 40, async move {
+        let (mut seen, refusing) =
+            tokio::join!(Box::pin(inspect_nodes(&url, &prefix, &queues, pre)), Box::pin(rejecting_queues(store.as_deref())));
+        let is_held_up = refusing.iter().any(|finding| finding.status == Status::Fail);
+        seen.findings.retain(|finding| !is_held_up || finding.status != Status::Ok);
+        seen.findings.extend(refusing);
+        seen
+    })];
+    if !multi_host::has_bare_password(&config.bus.url) {
+        checks.extend(multi_host::split_hosts(&config.bus.url).iter().filter_map(|url| certificate(url)));
+    }
+    checks
+}
+
+/// Checks each broker node separately. A failing node is only a warning as long as another node works.
+async fn inspect_nodes(url: &str, prefix: &str, queues: &[Queue], pre: bool) -> CheckOutput {
+    let nodes = multi_host::split_hosts(url);
+    let looks = futures_util::future::join_all(nodes.iter().map(|node| health::check_broker(node, prefix, queues, LIMIT))).await;
+    let status = if looks.iter().any(Result::is_ok) { Status::Warn } else { Status::Fail };
+    let (mut findings, mut serving) = (Vec::new(), None);
+    for (node, look) in nodes.iter().zip(&looks) {
+        let shown = without_secrets(node);
+        match look {
+            Ok(lacks) => {
+                serving = Some((node, lacks.queues.len()));
+                findings.extend(node_findings(&shown, lacks, pre));
+            }
+            Err(trouble) => {
+                let (code, hint) = advice(trouble);
+                findings.push(Finding::new(Broker, status, code, format!("`{shown}`: {trouble}"), hint));
+            }
+        }
+    }
+    // Check one node only, because the queue limit applies to the whole vhost.
+    if let Some((node, wanted @ 1..)) = serving
+        && let Some(room) = health::queue_capacity(node, prefix, wanted, LIMIT).await
+    {
+        let message = format!("the vhost has room for {room} more queues, and the hub needs {wanted}");
+        findings.retain(|finding| finding.status != Status::Ok);
+        findings.push(Finding::fail(Broker, NO_CONNECTION, message, bus::RAISE_LIMIT));
+    }
+    findings.into()
+}
+
+/// Reports the queues that reject messages, as recorded in the database by the hub's processes. They cannot be probed,
+/// because a test message would reach the receiver.
+async fn rejecting_queues(store: Option<&str>) -> Vec<Finding> {
+    let Some(url) = store else { return Vec::new() };
+    match db::process::refusals(url, LIMIT).await {
+        Ok(told) => told.into_iter().map(|queues| Finding::fault(Broker, &bus::Error::Queue(queues).fault())).collect(),
+        Err(why) => vec![check_incomplete(Broker, "queues that refuse messages", &why)],
+    }
+}
+
+/// Builds the findings for a reachable node. With `pre` (before installation), missing queues are fine.
+fn node_findings(shown: &str, lacks: &BrokerWarnings, pre: bool) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if !pre && !lacks.queues.is_empty() {
+        let message = format!("{} queues are not there: {}", lacks.queues.len(), lacks.queues.join(", "));
+        let hint = "the next start of a role declares them; in a running hub, look who removed them";
+        findings.push(Finding::warn(Broker, NO_QUEUES, message, hint));
+    }
+    // Only a warning: most records are a few kilobytes, so the limit may never be reached.
+    if lacks.small {
+        let message = format!("`{shown}`: it takes no message of 4 MiB: a record above its limit becomes a dead letter");
+        let hint = "set `max_message_size = 16777216` or more in `rabbitmq.conf` of each node";
+        findings.push(Finding::warn(Broker, MESSAGE_LIMIT_TOO_LOW, message, hint));
+    }
+    if findings.is_empty() {
+        findings.push(Finding::ok(Broker, format!("`{shown}` answers and can do what the hub needs")));
+    }
+    findings
+}
+
+fn advice(trouble: &BrokerProblem) -> (Code, &'static str) {
+    match trouble {
+        BrokerProblem::Url => (
+            UNREACHABLE,
+            "write `bus.url` as `amqp://user:password@host:5672/vhost`, several nodes as `host1:5672,host2:5672`; the vhost `/` is `%2f`; percent-encode `#`, `/` and `?` in the password",
+        ),
+        BrokerProblem::File(_) => (NOT_TRUSTED, "give the hub's user a PEM file that it may read"),
+        BrokerProblem::Unusable(_) => (UNREACHABLE, multi_host::CORRECT_ADDRESS),
+        BrokerProblem::Certificate(_) => (
+            NOT_TRUSTED,
+            "name the file of its authority, `amqps://host:5671/vhost?cacertfile=/etc/civilhub/ca.pem`, and the host as its certificate does",
+        ),
+        BrokerProblem::Unreachable => {
+            (UNREACHABLE, "check host and port of `bus.url`, that the broker runs, and that no network policy is between")
+        }
+        BrokerProblem::Credentials => (
+            CREDENTIALS,
+            "check user and password in `bus.url` (CIVILHUB__BUS__URL); `guest` may only come from the broker's own machine",
+        ),
+        BrokerProblem::Vhost => (
+            NO_VHOST,
+            "make the vhost (`rabbitmqctl add_vhost`), give the user access (`rabbitmqctl set_permissions`), or correct its name in `bus.url`",
+        ),
+        BrokerProblem::Limit => (NO_CONNECTION, bus::RAISE_LIMIT),
+        BrokerProblem::Plugin => (NO_PLUGIN, "rabbitmq-plugins enable rabbitmq_consistent_hash_exchange"),
+        BrokerProblem::Permission => (NO_PERMISSION, "rabbitmqctl set_permissions -p VHOST USER '.*' '.*' '.*'"),
+        BrokerProblem::Blocked => {
+            (BLOCKED, "give the broker memory or disk; `rabbitmqctl status` names the alarm. Nothing is lost meanwhile")
+        }
+    }
+}
+
+/// Returns the check of the broker's TLS certificate, if the URL uses `amqps`.
+fn certificate(url: &str) -> Option<Check> {
+    let door = reachability::probe_target(&url::Url::parse(url).ok().filter(|url| url.scheme() == "amqps")?, 5671)?;
+    Some(Check::new(super::Category::Certificate, "the broker's certificate", 20, async move {
+        let addresses = probe::resolve(&door).await.unwrap_or_default();
+        let sight = probe::probe_server(&door, &addresses).await.unwrap_or_default();
+        CheckOutput::from(
+            sight.certificate.map(|validity| crate::pem::check_validity(&validity, "the broker")).into_iter().collect::<Vec<_>>(),
+        )
+    }))
+}

@@ -1,0 +1,65 @@
+//! Checks this machine's clock against the clocks of other servers.
+
+use super::{Category::Clock, Finding, Status};
+use runtime::monitor::restore_detection::WRONG_CLOCK;
+
+/// Clock skew, in seconds, above which the check fails. Signed requests are rejected beyond a few minutes, and record
+/// versions are ordered by time.
+const FAIL_SKEW_SECS: i64 = 120;
+/// Clock skew, in seconds, above which the check warns.
+const WARN_SKEW_SECS: i64 = 30;
+
+/// The offset of this machine's clock from another server's clock.
+#[derive(Debug, Clone)]
+pub struct ClockOffset {
+    /// The name of the other server.
+    pub of: String,
+    /// How far this machine is ahead, in milliseconds. It is negative if this machine is behind.
+    pub ahead: i64,
+    /// Whether the other server belongs to the hub's own infrastructure.
+    pub own: bool,
+}
+
+pub(super) fn judge(readings: &[ClockOffset]) -> Vec<Finding> {
+    if readings.is_empty() {
+        return vec![Finding::ok(Clock, "no other clock is in reach to compare with")];
+    }
+    let agrees = |reading: &ClockOffset| reading.ahead.abs() <= WARN_SKEW_SECS * 1000;
+    let confirmed = readings.iter().any(agrees);
+    readings.iter().map(|reading| assess_offset(reading, confirmed)).collect()
+}
+
+/// Assesses one reading. If another clock agrees with ours (`confirmed`), an external clock that differs is probably wrong
+/// itself and causes only a warning.
+fn assess_offset(reading: &ClockOffset, confirmed: bool) -> Finding {
+    let seconds = (reading.ahead + reading.ahead.signum() * 500) / 1000;
+    let way = if seconds < 0 { "behind" } else { "ahead of" };
+    let message = format!("this machine's clock is {} s {way} that of {}", seconds.abs(), reading.of);
+    let hint = "let NTP set the clock (`timedatectl`, chrony); if only one of several differs, that one is wrong";
+    let status = match seconds.abs() {
+        apart if apart <= WARN_SKEW_SECS => return Finding::ok(Clock, message),
+        apart if apart <= FAIL_SKEW_SECS || (confirmed && !reading.own) => Status::Warn,
+        _ => Status::Fail,
+    };
+    Finding::new(Clock, status, WRONG_CLOCK, message, hint)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reading(seconds: i64, own: bool) -> ClockOffset {
+        ClockOffset { of: "x".to_owned(), ahead: seconds * 1000, own }
+    }
+
+    #[test]
+    fn the_odd_one_out_is_wrong() {
+        let status = |readings: &[ClockOffset]| judge(readings).iter().map(|finding| finding.status).max();
+        assert_eq!(status(&[]), Some(Status::Ok));
+        assert_eq!(status(&[reading(600, false)]), Some(Status::Fail));
+        assert_eq!(status(&[reading(-600, true), reading(0, false)]), Some(Status::Fail));
+        assert_eq!(status(&[reading(0, true), reading(600, false)]), Some(Status::Warn));
+        assert_eq!(status(&[reading(2, true)]), Some(Status::Ok));
+        assert_eq!(status(&[reading(60, true)]), Some(Status::Warn));
+    }
+}

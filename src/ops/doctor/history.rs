@@ -1,0 +1,222 @@
+//! Checks for avoidable growth of the database and the lake, an unavailable ledger archive, and recent reconciliation gaps.
+
+use std::time::Duration;
+
+use super::{
+    Category::{Database, Disk, Sources},
+    Check, Finding,
+};
+use db::{Store, process};
+use errors::Code;
+use ledger::{
+    archive::{ARCHIVE_UNAVAILABLE, check_reachable, close},
+    books::{self, BalanceRow},
+};
+use model::clock;
+use settings::Config;
+
+/// Error code: old ledger rows or old receipts take up space in the database.
+pub const OLD_DATA_GROWS: Code = Code::new(8209);
+
+/// Error code: a lake table gets so many commits that their files cost more than its rows.
+pub const COMMITS: Code = Code::new(8219);
+
+/// Error code: records were published to the bus but never reached a router.
+pub const GAP: Code = Code::new(8277);
+
+const LIMIT: Duration = Duration::from_secs(10);
+/// The default retention of new hubs, in milliseconds. Older data counts as archivable.
+const AGE_MS: i64 = 400 * clock::DAY_MS;
+/// Minimum number of old rows that causes a warning.
+const MANY: i64 = 1_000_000;
+/// Bytes saved per archived ledger row: its size with indexes, less the entry that locates it in the archive.
+const ROW: i64 = 290;
+/// Bytes of a record's row in `arrival` and of one receipt, with their indexes.
+const RECORD: i64 = 390;
+/// Daily number of commits that exceeds what an initial load and the default pacing produce.
+const MANY_COMMITS: i64 = 10_000;
+/// How long a reconciliation gap is reported, in milliseconds. The gap stays in its day's totals until it is written off,
+/// even after the source was read again.
+const GAP_MS: i64 = 7 * clock::DAY_MS;
+
+pub(super) fn check(config: &Config) -> Check {
+    let (url, ledger, keeps_receipts) = (config.store_url(), config.archive_after(), config.retention.receipts.is_none());
+    Check::with_database(Database, "the age of the ledger", async move {
+        query_database(&url, |store| async move { retention_findings(&store, ledger, keeps_receipts).await }).await
+    })
+}
+
+/// Warns about old ledger rows and receipts in the database. `ledger` is the configured age at which ledger rows are
+/// archived.
+async fn retention_findings(store: &Store, ledger: Option<Duration>, keeps_receipts: bool) -> Result<Vec<Finding>, db::Error> {
+    let before = clock::millis() - AGE_MS;
+    let of_ledger = match ledger {
+        Some(age) => close::held_back(store, retention::before(age)).await?.as_deref().map(held_back),
+        None => advice(close::count_older(store, before).await?),
+    };
+    let records = if keeps_receipts { delivered_before(store, before).await? } else { 0 };
+    Ok(of_ledger.into_iter().chain(advice_on_receipts(records)).collect())
+}
+
+fn held_back(day: &str) -> Finding {
+    let message = format!("a record of {day} is still on its way: nothing since then goes to the archive");
+    let hint =
+        format!("`civilhub books --date {day}` names its system; resume the partner that it waits for, or read the system again");
+    Finding::warn(Database, OLD_DATA_GROWS, message, hint)
+}
+
+/// Counts the records delivered on days before `before`, whose receipts are still in the database.
+async fn delivered_before(store: &Store, before: i64) -> Result<i64, db::Error> {
+    let sql = "SELECT COALESCE(CAST(SUM(records) AS BIGINT), 0) FROM tally WHERE what = 'delivered' AND bookdate < $1";
+    Ok(store.read_if_there("tally", sql, &[clock::day_of(before).into()]).await?.first().map_or(0, |row| row.int(0)))
+}
+
+pub(super) fn archive(config: &Config) -> Check {
+    let config = config.clone();
+    Check::with_database(Disk, "the archive of the ledger", async move {
+        // An invalid archive URL is reported by another check.
+        let Ok(files) = runtime::archive(&config) else { return Ok(Vec::new()) };
+        let url = config.store_url();
+        match query_database(&url, |store| async move { check_reachable(&store.with_archive(files)).await }).await {
+            Err(error) if error.fault().code == ARCHIVE_UNAVAILABLE => Ok(vec![Finding::fault(Disk, &error.fault())]),
+            reached => reached.map(|()| Vec::new()),
+        }
+    })
+}
+
+pub(super) fn lake(config: &Config) -> Check {
+    let (url, is_set) = (config.store_url(), config.lake.linger.is_some());
+    Check::with_database(Disk, "the commits of the lake", async move {
+        if !is_set {
+            return Ok(Vec::new());
+        }
+        let busiest =
+            query_database(&url, |store| async move { lake::busiest(&store, clock::millis() - clock::DAY_MS).await }).await;
+        busiest.map(|busiest| busiest.and_then(too_often).into_iter().collect())
+    })
+}
+
+pub(super) fn gaps(config: &Config) -> Check {
+    let url = config.store_url();
+    Check::with_database(Sources, "the books", async move {
+        let lines = query_database(&url, reconciliation_rows).await;
+        let since = clock::day_of(clock::millis() - GAP_MS);
+        lines.map(|lines| lines.iter().filter(|line| line.gap > 0 && line.date >= since).map(gap_finding).collect())
+    })
+}
+
+/// Loads the reconciliation rows. Returns none if the process with the latest heartbeat crashed, because its last published
+/// records are in queues that have not been counted since.
+async fn reconciliation_rows(store: Store) -> Result<Vec<BalanceRow>, db::Error> {
+    let processes = process::list(&store).await.unwrap_or_default();
+    let last = processes.iter().min_by_key(|process| process.silent_ms);
+    if last.is_some_and(|last| !last.ended && !last.is_alive()) {
+        return Ok(Vec::new());
+    }
+    books::confirmed_books(&store, None).await
+}
+
+fn gap_finding(line: &BalanceRow) -> Finding {
+    let BalanceRow { gap, system, date, .. } = line;
+    let message = format!("the books of {date} have a gap: {gap} records of `{system}` were read and are on no queue");
+    let hint = format!(
+        "`civilhub adapter reread {system}` if it has an adapter (docs/books.md has the records without a source), and when all is back `civilhub books write-off`; look for a purged queue, or a policy of the broker with `message-ttl` or `expires`"
+    );
+    Finding::warn(Sources, GAP, message, hint)
+}
+
+fn too_often((dataset, commits): (String, i64)) -> Option<Finding> {
+    let message =
+        format!("table `{dataset}` of the lake had {commits} commits within a day: {} files in a month", commits * 2 * 30);
+    (commits >= MANY_COMMITS)
+        .then(|| Finding::warn(Disk, COMMITS, message, "take `lake.linger` out of the settings, or make it a minute"))
+}
+
+/// Returns whether the database at `url` was ever used by a running hub, even one that received no record. Does not create a
+/// database.
+///
+/// # Errors
+/// The database is unavailable, times out or cannot be read.
+pub async fn has_run(url: &str) -> Result<bool, db::Error> {
+    let sql = "SELECT 1 AS one WHERE EXISTS (SELECT 1 FROM handed_over) OR EXISTS (SELECT 1 FROM queue_depth)";
+    let rows = query_database(url, |store| async move { store.read_if_there("queue_depth", sql, &[]).await }).await?;
+    Ok(!rows.is_empty())
+}
+
+/// Opens the database and runs `question` with a timeout. Returns the default value if the SQLite file does not exist,
+/// without creating it.
+pub(super) async fn query_database<T: Default, F: Future<Output = Result<T, db::Error>>>(
+    url: &str,
+    question: impl FnOnce(Store) -> F,
+) -> Result<T, db::Error> {
+    if settings::sqlite::file(url).is_some_and(|file| !file.is_file()) {
+        return Ok(T::default());
+    }
+    let asked = async {
+        let store = Store::open(url).await?;
+        let answer = question(store.clone()).await;
+        store.close().await;
+        answer
+    };
+    let late = |_| db::Error::Unreachable("it has not answered in time".to_owned());
+    tokio::time::timeout(LIMIT, asked).await.map_err(late)?
+}
+
+fn size(bytes: i64) -> String {
+    if bytes < (10 << 30) { format!("{} MB", bytes >> 20) } else { format!("{} GB", bytes >> 30) }
+}
+
+/// Builds the warning about old receipts. The size assumes one receipt per record, because the counters do not track
+/// receivers.
+fn advice_on_receipts(records: i64) -> Option<Finding> {
+    let size = size(records * RECORD);
+    let message = format!("{records} records were delivered over 400 days ago: with one receipt each, some {size} of the store");
+    let hint =
+        "`retention.receipts = \"400d\"` forgets their receipts once `retention.ledger` has moved their proof to the archive";
+    (records >= MANY).then(|| Finding::warn(Database, OLD_DATA_GROWS, message, hint))
+}
+
+fn advice(rows: i64) -> Option<Finding> {
+    let size = size(rows * ROW);
+    let message = format!("{rows} rows of the ledger are older than 400 days: some {size} of the store");
+    let hint = "set `retention.ledger = \"400d\"`, and on RabbitMQ `retention.archive`, to move them to the archive";
+    (rows >= MANY).then(|| Finding::warn(Database, OLD_DATA_GROWS, message, hint))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_says_what_would_be_saved() {
+        assert!(advice(MANY - 1).is_none());
+        assert!(advice(MANY).unwrap().message.contains("some 276 MB"), "it said 0 GB");
+        assert!(advice(90_000_000).unwrap().message.contains("some 24 GB"));
+    }
+
+    /// The store grew without bound although retention was set, and nobody was told.
+    #[tokio::test]
+    async fn a_record_that_holds_the_archive_back_is_told_by_its_day() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, age) = (Store::scratch(folder.path()).await.unwrap(), Some(Duration::from_hours(400 * 24)));
+        for (day, is_told) in [(clock::iso_date(clock::today()), false), ("2017-07-03".to_owned(), true)] {
+            let sql = "INSERT INTO tally (bookdate, system, what, records) VALUES ($1, 'a', 'open', 1)";
+            store.write(sql, &[day.as_str().into()]).await.unwrap();
+            let told: Vec<bool> =
+                retention_findings(&store, age, false).await.unwrap().iter().map(|it| it.message.contains(&day)).collect();
+            assert_eq!(told, if is_told { vec![true] } else { Vec::new() }, "{day}");
+        }
+    }
+
+    #[tokio::test]
+    async fn receipts_are_told_by_the_counters_of_old_days() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO tally (bookdate, system, what, records) VALUES ('2017-07-03', 'a', 'delivered', 1000000), \
+                   ('2017-07-03', 'a', 'parked', 5), ('2017-07-04', 'a', 'delivered', 7)";
+        store.write(sql, &[]).await.unwrap();
+        let records = delivered_before(&store, clock::beginning_of("2017-07-04").unwrap()).await.unwrap();
+        assert!(advice_on_receipts(records).unwrap().message.contains("some 371 MB"));
+        assert!(advice_on_receipts(records - 1).is_none());
+    }
+}

@@ -1,0 +1,43 @@
+//! Warns about deliveries that recently disappeared from their queue. The hub resends them, but whatever removes them may
+//! still be active.
+
+use super::{Category::Partners, Finding};
+use db::{Error, Store};
+use errors::Code;
+use model::clock;
+
+/// Error code: deliveries left their queue without reaching their receiver.
+pub const DELIVERIES_LOST: Code = Code::new(8269);
+
+/// How far back a redelivery counts as recent, in milliseconds. While deliveries keep disappearing, the hub searches for them
+/// every few minutes.
+const RECENT_MS: i64 = 15 * 60_000;
+
+pub(super) async fn inspect(store: &Store) -> Result<Vec<Finding>, Error> {
+    let sql = "SELECT subscription, sent FROM astray WHERE sent > 0 AND at > $1 ORDER BY subscription";
+    let rows = store.read_if_there("astray", sql, &[(clock::millis() - RECENT_MS).into()]).await?;
+    let hint = "unless the queue was purged or lost, see who else reads it: `rabbitmqctl list_consumers`, and the shovels";
+    let finding = |row: &db::Row| {
+        let message =
+            format!("the queue of partner `{}` lacked deliveries lately; {} were sent again so far", row.str(0), row.int(1));
+        Finding::warn(Partners, DELIVERIES_LOST, message, hint)
+    };
+    Ok(rows.iter().map(finding).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A shovel took every delivery and every repeat of it, and the doctor found nothing.
+    #[tokio::test]
+    async fn a_queue_that_loses_deliveries_is_named_for_a_while() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO astray (subscription, at, sent, past, lost) \
+                   VALUES ('bank', $1, 60, 0, 0), ('looked', $1, 0, 0, 0), ('old', $2, 5, 0, 0)";
+        store.write(sql, &[clock::millis().into(), (clock::millis() - RECENT_MS).into()]).await.unwrap();
+        let findings = inspect(&store).await.unwrap();
+        std::assert_matches!(&findings[..], [one] if one.message.contains("`bank`") && one.message.contains("60"), "{findings:?}");
+    }
+}

@@ -1,0 +1,138 @@
+//! Reports rows that the lake lost after their delivery receipt, as recorded by the lake writer. Reconciliation does not
+//! reveal them.
+
+use super::{Category::Disk, Check, Finding, history::query_database};
+use backfill::BackfillJob;
+use db::{Error, Store};
+use lake::MissingRows;
+use model::{
+    agreements::partner::{Partner, Transport},
+    clock,
+};
+use settings::Config;
+
+pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
+    let partner = partners.iter().find(|partner| matches!(partner.transport, Transport::Lake));
+    let (url, slug) = (config.store_url(), partner.map(|partner| partner.slug.clone()));
+    let root = config.lake_url();
+    Check::with_database(Disk, "the rows of the lake", async move {
+        let Some(slug) = slug else { return Ok(Vec::new()) };
+        query_database(&url, move |store| async move {
+            match lake::check_mounted(&root, &store).await.map_err(|error| error.fault()) {
+                Err(fault) if fault.code == lake::NOT_MOUNTED => Ok(vec![Finding::fault(Disk, &fault)]),
+                // Other checks report an invalid `lake.url` and a failing database.
+                _ => inspect(store, slug).await,
+            }
+        })
+        .await
+    })
+}
+
+async fn inspect(store: Store, slug: String) -> Result<Vec<Finding>, Error> {
+    let missing = lake::missing(&store).await?;
+    let orders = backfill::list(&store, Some(slug.as_str())).await?;
+    let finding = |rows: &MissingRows| {
+        let since = since(rows, &orders);
+        (!orders.iter().any(|order| repairs_loss(order, rows, &since))).then(|| missing_rows_finding(rows, &slug, &since))
+    };
+    Ok(missing.iter().filter_map(finding).collect())
+}
+
+/// Returns the date from which a backfill would restore the missing rows, or an empty string for all data. Backfills select
+/// by the day a record was read, which may be the day before it was written. Rows that came from an earlier backfill go back
+/// as far as that backfill did.
+fn since(rows: &MissingRows, orders: &[BackfillJob]) -> String {
+    let begin = rows.first - clock::DAY_MS;
+    let meanwhile = orders.iter().filter(|order| order.asked_at <= rows.last && order.at >= begin);
+    meanwhile.map(|order| order.since.clone()).fold(clock::day_of(begin), Ord::min)
+}
+
+/// Returns whether a completed backfill covers the missing rows. `perhaps_older` is ignored, because the lake's log
+/// eventually forgets the batches before every loss, even a repaired one.
+fn repairs_loss(order: &BackfillJob, rows: &MissingRows, since: &str) -> bool {
+    order.state == "done" && order.agreement.is_empty() && order.asked_at > rows.last && order.since.as_str() <= since
+}
+
+fn missing_rows_finding(rows: &MissingRows, slug: &str, since: &str) -> Finding {
+    let older = if rows.perhaps_older { ", and perhaps older ones" } else { "" };
+    let message = format!(
+        "table `{}` of the lake lacks {} rows that have a receipt, written from {} to {}{older}",
+        rows.dataset,
+        rows.rows,
+        clock::day_of(rows.first),
+        clock::day_of(rows.last)
+    );
+    let since = if rows.perhaps_older || since.is_empty() { String::new() } else { format!(" --since {since}") };
+    let hint = format!(
+        "stop the hub and put back a copy of the lake that has them; without one, `civilhub partner backfill {slug}{since}`"
+    );
+    Finding::warn(Disk, lake::MISSING, message, hint)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn missing_rows_are_told_until_a_back_fill_has_covered_them() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let at = clock::beginning_of("2017-07-03").unwrap();
+        let sql = "INSERT INTO lake_batch VALUES ($1, 'person', 'a', 1, 'done', -2, 7, 0)";
+        store.write(sql, &[(at << 20).into()]).await.unwrap();
+        let found = inspect(store.clone(), "lake".to_owned()).await.unwrap();
+        assert!(found[0].message.contains("lacks 7 rows") && found[0].hint.ends_with("lake --since 2017-07-02`"), "{found:?}");
+        let sql = "INSERT INTO backfill (id, partner, agreement, since, state, last, pack, slot, seen, sent, asked_at, at) \
+                   VALUES ($1, 'lake', '', $2, $3, 0, 0, 0, 0, 0, $4, 0)";
+        for (id, day, state, asked, left) in [
+            ("before", "", "done", at - 1, 1),
+            ("stopped", "", "stopped", at + 1, 1),
+            ("too-few", "2017-07-04", "done", at + 1, 1),
+            ("as-told", "2017-07-02", "done", at + 1, 0),
+        ] {
+            store.write(sql, &[id.into(), day.into(), state.into(), asked.into()]).await.unwrap();
+            assert_eq!(inspect(store.clone(), "lake".to_owned()).await.unwrap().len(), left, "{id}");
+        }
+    }
+
+    async fn hints(store: &Store) -> Vec<String> {
+        inspect(store.clone(), "lake".to_owned()).await.unwrap().into_iter().map(|finding| finding.hint).collect()
+    }
+
+    /// The back-fill that was named sent nothing, and ended the warning.
+    #[tokio::test]
+    async fn lost_rows_of_a_back_fill_need_one_that_goes_as_far_back() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let at = clock::beginning_of("2017-07-03").unwrap();
+        let sql = "INSERT INTO lake_batch VALUES ($1, 'person', 'a', 1, 'done', -2, 7, 0)";
+        store.write(sql, &[(at << 20).into()]).await.unwrap();
+        let sql = "INSERT INTO backfill (id, partner, agreement, since, state, last, pack, slot, seen, sent, asked_at, at) \
+                   VALUES ($1, 'lake', '', $2, 'done', 0, 0, 0, 7, 7, $3, $3)";
+        for (id, day, asked, end) in [
+            ("long-ago", "", at - 2 * clock::DAY_MS, "lake --since 2017-07-02`"),
+            ("of-a-year", "2016-07-01", at - 2, "lake --since 2016-07-01`"),
+            ("of-all", "", at - 1, "backfill lake`"),
+            ("too-few", "2017-07-02", at + 1, "backfill lake`"),
+        ] {
+            store.write(sql, &[id.into(), day.into(), asked.into()]).await.unwrap();
+            assert!(hints(&store).await[0].ends_with(end), "{id}");
+        }
+        store.write(sql, &["as-told".into(), "".into(), (at + 2).into()]).await.unwrap();
+        assert!(hints(&store).await.is_empty());
+    }
+
+    /// The book knows 90 days, and only their records were to be sent to a table that had lost years.
+    #[tokio::test]
+    async fn a_table_that_lacks_the_oldest_known_batch_needs_all_records() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let at = clock::beginning_of("2017-07-03").unwrap() << 20;
+        let sql = "INSERT INTO lake_batch VALUES ($1, 'person', 'a', 9, 'done', -2, 7, 0)";
+        store.write(sql, &[at.into()]).await.unwrap();
+        assert!(hints(&store).await[0].ends_with("backfill lake`"));
+        let sql = "INSERT INTO lake_batch VALUES ($1, 'person', 'a', 8, 'done', 8, 7, 0)";
+        store.write(sql, &[(at - 1).into()]).await.unwrap();
+        assert!(hints(&store).await[0].ends_with("lake --since 2017-07-02`"));
+    }
+}

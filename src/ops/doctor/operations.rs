@@ -1,0 +1,148 @@
+//! Reports operational state from the database: pauses, held full loads, failing sources, and source records that never
+//! arrived.
+
+use std::sync::Arc;
+
+use super::{
+    Category::{Partners, Sources},
+    Check, Finding,
+    history::query_database,
+    lost_deliveries, unserved,
+};
+use adapter::{
+    again::{audit, order},
+    source_status::LEFT_OUT,
+    spec::AdapterSpec,
+};
+use control::PauseTarget;
+use db::Store;
+use errors::Code;
+use model::agreements::partner::Partner;
+use settings::Config;
+use sources::{
+    BELOW_TOTAL,
+    load::{LOAD_HELD, held},
+};
+
+/// An operator has paused a source system or a partner.
+pub const PAUSED: Code = Code::new(8274);
+/// Records of a source never arrived.
+pub const MISSING: Code = Code::new(8275);
+/// The latest poll of a source failed.
+pub const FAILS: Code = Code::new(8276);
+
+pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Check {
+    let providers: Vec<String> = partners.iter().filter_map(|partner| Some(partner.answers.as_ref()?.code.clone())).collect();
+    let partners: Vec<String> = partners.iter().map(|partner| partner.slug.as_str().to_owned()).collect();
+    let (url, adapters) = (config.store_url(), adapters.to_vec());
+    Check::with_database(Sources, "pauses and audits", async move {
+        query_database(&url, move |store| inspect(store, adapters, partners, providers)).await
+    })
+}
+
+/// Removes operator-typed reasons and source error text from a finding, because they may name a citizen.
+pub fn redact_finding(mut finding: Finding) -> Finding {
+    if [PAUSED, MISSING, FAILS].contains(&finding.code) {
+        finding.message.truncate([" by ", ": "].iter().filter_map(|end| finding.message.find(end)).min().unwrap_or(usize::MAX));
+    }
+    finding
+}
+
+async fn inspect(
+    store: Store,
+    adapters: Vec<Arc<AdapterSpec>>,
+    partners: Vec<String>,
+    providers: Vec<String>,
+) -> Result<Vec<Finding>, db::Error> {
+    let (paused, found) = (control::load_state(&store).await, audit::found(&store).await);
+    let failed = store.read("SELECT system, reason FROM source_turn WHERE reason <> ''", &[]).await;
+    let incomplete = order::incomplete(&store).await;
+    let mut findings = unserved::inspect(&store, &partners).await?;
+    findings.extend(unserved::queries(&store, &providers).await?);
+    findings.extend(lost_deliveries::inspect(&store).await?);
+    let is_read = |system: &str| adapters.iter().any(|spec| spec.slug.as_str() == system);
+    // A source skipped at startup is never polled. The sources check reports why.
+    for row in failed?.iter().filter(|row| is_read(row.str(0)) && row.str(1) != LEFT_OUT) {
+        let message = format!("the last turn of source `{}` failed: {}", row.str(0), row.str(1));
+        findings.push(Finding::warn(
+            Sources,
+            FAILS,
+            message,
+            "see the page of the code that it names; the hub tries again by itself",
+        ));
+    }
+    for ((subject, name), pause) in paused?.paused {
+        let (category, what) = if subject == PauseTarget::Adapter { (Sources, "source") } else { (Partners, "partner") };
+        let why = if pause.why.is_empty() { "without a reason" } else { &pause.why };
+        let message = format!("{what} `{name}` is paused by {}: {why}", pause.who);
+        findings.push(Finding::warn(
+            category,
+            PAUSED,
+            message,
+            format!("`civilhub {} resume {name}` lets it go on", subject.as_str()),
+        ));
+    }
+    findings.extend(found?.iter().filter(|one| is_read(&one.system)).flat_map(audited));
+    for system in adapters.iter().map(|spec| spec.slug.as_str()) {
+        findings.extend(held_loads_warning(system, held::count(&store, system).await?));
+    }
+    // Ignore objects that are no longer configured. They cannot be read again, so the warning would never clear.
+    let is_there =
+        |system: &str, object: &str| adapters.iter().any(|spec| spec.slug.as_str() == system && spec.object(object).is_some());
+    for (system, object) in incomplete? {
+        if is_there(&system, &object) {
+            findings.push(skipped_files_warning(&system, &object));
+        }
+    }
+    Ok(findings)
+}
+
+/// Warns about full loads whose deletions await a decision. Reconciliation still balances meanwhile, and receivers keep
+/// records that the source has deleted.
+fn held_loads_warning(system: &str, loads: u64) -> Option<Finding> {
+    let message = format!("source `{system}` has full loads whose deletions wait for a decision: {loads}");
+    let hint = "`civilhub adapter load list --state held` names them; ask the owner of the system, then `release` or `drop`";
+    (loads > 0).then(|| Finding::warn(Sources, LOAD_HELD, message, hint))
+}
+
+/// Warns that a reread skipped unreadable files. The file names are omitted, because they may be citizens' names.
+fn skipped_files_warning(name: &str, object: &str) -> Finding {
+    let message = format!("a reading of source `{name}`, object `{object}`, has passed over files that it could not read");
+    let hint = format!(
+        "`civilhub adapter reread {name} --status` names them; make them readable, then `civilhub adapter reread {name}`"
+    );
+    Finding::warn(Sources, order::NOT_READ_AGAIN, message, hint)
+}
+
+fn audited(one: &audit::Found) -> Vec<Finding> {
+    let (name, object, mut findings) = (&one.system, &one.object, Vec::new());
+    if one.is_below_total() {
+        let message = format!("the pages of source `{name}`, object `{object}`, have fewer rows than their server counts");
+        let hint = format!("check `first_page`, `page_size` and the parameters; `civilhub adapter audit {name}` looks again");
+        findings.push(Finding::warn(Sources, BELOW_TOTAL, message, hint));
+    } else if !one.reason.is_empty() {
+        let message = format!("source `{name}` could not be held against what arrived: {}", one.reason);
+        findings.push(Finding::warn(Sources, MISSING, message, format!("`civilhub adapter audit {name}` tries it now")));
+    }
+    if one.missing > 0 {
+        let message = format!("{} of {} rows of source `{name}`, object `{object}`, never arrived", one.missing, one.seen);
+        let hint = format!(
+            "`civilhub adapter reread {name}` brings them in; a row whose time went back needs a new time; \
+             this stands until the next audit, which `civilhub adapter audit {name}` makes now"
+        );
+        findings.push(Finding::fail(Sources, MISSING, message, hint));
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It stayed after its cure, and nothing said why.
+    #[test]
+    fn what_never_arrived_says_how_the_finding_ends() {
+        let one = audit::Found { system: "toy".into(), object: "T".into(), at: 0, seen: 2, missing: 1, reason: String::new() };
+        assert!(format!("{:?}", audited(&one)).contains("`civilhub adapter audit toy`"));
+    }
+}

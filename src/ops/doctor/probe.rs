@@ -1,0 +1,177 @@
+//! A connectivity probe: opens a TCP connection, does a TLS handshake if the URL asks for one, and sends `HEAD /` to read the
+//! server's clock.
+//!
+//! The handshake accepts any certificate, because the purpose is to inspect invalid ones. Nothing but that one request is
+//! sent, and it contains no secret.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use time::{OffsetDateTime, format_description::well_known::Rfc2822};
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
+    net::TcpStream,
+    time::timeout,
+};
+use tokio_rustls::{
+    TlsConnector,
+    rustls::{
+        ClientConfig, DigitallySignedStruct, Error, SignatureScheme,
+        client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        crypto::{CryptoProvider, aws_lc_rs},
+        pki_types::{CertificateDer, ServerName, UnixTime},
+    },
+};
+
+use super::ClockOffset;
+use model::clock;
+use server::certificates::Validity;
+
+/// Timeout for each step: connecting, the handshake and the response.
+pub(super) const LIMIT: Duration = Duration::from_secs(5);
+
+/// The host, port and protocol to probe.
+#[derive(Debug, Clone)]
+pub(super) struct ProbeTarget {
+    pub host: String,
+    pub port: u16,
+    pub tls: bool,
+    /// Whether to send an HTTP request after connecting.
+    pub http: bool,
+}
+
+/// The result of a successful probe: the server certificate's validity and the clock offset.
+#[derive(Debug, Default)]
+pub(super) struct ProbeResult {
+    pub certificate: Option<Validity>,
+    pub clock: Option<ClockOffset>,
+}
+
+/// The reason why a probe failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ProbeError {
+    /// The host name could not be resolved.
+    Name,
+    /// The connection was refused, was reset or timed out.
+    Connection,
+    /// The handshake failed.
+    Tls,
+}
+
+impl ProbeError {
+    pub fn why(self) -> &'static str {
+        match self {
+            Self::Name => "its name has no address",
+            Self::Connection => "no connection: refused, or no answer",
+            Self::Tls => "the TLS handshake failed",
+        }
+    }
+}
+
+/// Probes the first of `addresses` that accepts a connection.
+pub(super) async fn probe_server(door: &ProbeTarget, addresses: &[SocketAddr]) -> Result<ProbeResult, ProbeError> {
+    let mut stream = None;
+    for address in addresses {
+        if let Ok(Ok(open)) = timeout(LIMIT, TcpStream::connect(address)).await {
+            stream = Some(open);
+            break;
+        }
+    }
+    let Some(mut stream) = stream else { return Err(ProbeError::Connection) };
+    let mut sight = ProbeResult::default();
+    if door.tls {
+        let name = ServerName::try_from(bare(&door.host)).map_err(|_| ProbeError::Name)?;
+        let mut secured = match timeout(LIMIT, connector()?.connect(name, stream)).await {
+            Ok(Ok(secured)) => secured,
+            _ => return Err(ProbeError::Tls),
+        };
+        let certificates = secured.get_ref().1.peer_certificates().unwrap_or_default();
+        sight.certificate = certificates.first().and_then(|certificate| Validity::of(certificate));
+        if door.http {
+            sight.clock = read_clock_offset(&mut secured, &door.host).await;
+        }
+    } else if door.http {
+        sight.clock = read_clock_offset(&mut stream, &door.host).await;
+    }
+    Ok(sight)
+}
+
+/// Strips the brackets that an IPv6 address has in a URL.
+fn bare(host: &str) -> String {
+    host.trim_start_matches('[').trim_end_matches(']').to_owned()
+}
+
+/// Resolves the target's host name to socket addresses.
+pub(super) async fn resolve(door: &ProbeTarget) -> Result<Vec<SocketAddr>, ProbeError> {
+    match timeout(LIMIT, tokio::net::lookup_host((bare(&door.host), door.port))).await {
+        Ok(Ok(found)) => Ok(found.collect()),
+        _ => Err(ProbeError::Name),
+    }
+}
+
+/// Sends `HEAD /` and computes the clock offset from the `Date` header, which is accurate to one second.
+async fn read_clock_offset(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), host: &str) -> Option<ClockOffset> {
+    let request = format!("HEAD / HTTP/1.1\r\nHost: {host}\r\nUser-Agent: civilhub-doctor\r\nConnection: close\r\n\r\n");
+    timeout(LIMIT, stream.write_all(request.as_bytes())).await.ok()?.ok()?;
+    let (mut answer, mut buffer) = (Vec::new(), [0; 2048]);
+    while answer.len() < 16 << 10 && !answer.windows(4).any(|end| end == b"\r\n\r\n") {
+        match timeout(LIMIT, stream.read(&mut buffer)).await {
+            Ok(Ok(read @ 1..)) => answer.extend_from_slice(&buffer[..read]),
+            _ => break,
+        }
+    }
+    let here = clock::millis();
+    let text = String::from_utf8_lossy(&answer).into_owned();
+    let date = text.lines().find_map(|line| {
+        line.split_once(':').filter(|(name, _)| name.eq_ignore_ascii_case("date")).map(|(_, date)| date.trim().to_owned())
+    })?;
+    let there = OffsetDateTime::parse(&date.replace("GMT", "+0000"), &Rfc2822).ok()?;
+    Some(ClockOffset { of: host.to_owned(), ahead: here - there.unix_timestamp() * 1000, own: false })
+}
+
+fn connector() -> Result<TlsConnector, ProbeError> {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let verifier = Arc::new(AnyCertificate(Arc::clone(&provider)));
+    let builder =
+        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().map_err(|_| ProbeError::Tls)?;
+    let config = builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
+    Ok(TlsConnector::from(Arc::new(config)))
+}
+
+/// A verifier that accepts every certificate, so that the probe can inspect it.
+#[derive(Debug)]
+struct AnyCertificate(Arc<CryptoProvider>);
+
+impl ServerCertVerifier for AnyCertificate {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.signature_verification_algorithms.supported_schemes()
+    }
+}

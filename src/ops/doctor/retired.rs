@@ -1,0 +1,99 @@
+//! Finds leftovers of source systems that are no longer read: records that still grant assistance, and deletions that will
+//! never be carried out.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use super::{Category::Sources, Check, Finding, history::query_database};
+use adapter::spec::AdapterSpec;
+use db::{Error, Store};
+use errors::Code;
+use model::clock;
+use settings::Config;
+
+/// Error code: a disconnected system still has assistance records, or a full load with pending deletions.
+pub const RETIRED: Code = Code::new(8279);
+
+/// SQL for the systems that an adapter has ever read. Partners and internal services are systems too, but have no such rows.
+const KNOWN: &str = "SELECT system FROM source_columns UNION SELECT system FROM position UNION SELECT system FROM full_load";
+/// SQL for recently polled systems. A process with different settings may still be reading one.
+const TURNS: &str = "SELECT system FROM source_turn WHERE at > $1";
+/// SQL that counts assistance records per system. Its condition must match the index `fact_aid`. It scans that whole index,
+/// so it runs only once, and only if a system is disconnected.
+const AID: &str = "SELECT system, COUNT(*) FROM fact \
+     WHERE COALESCE(dataset IN ('assistance-case', 'welfare-entitlement'), FALSE) AND deleted = 0 GROUP BY system ORDER BY system";
+const DELETING: &str = "SELECT DISTINCT system, object FROM full_load WHERE state = 'deleting' ORDER BY system, object";
+
+pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Check {
+    let objects = |spec: &AdapterSpec| -> Vec<String> { spec.objects.iter().map(|object| object.name.clone()).collect() };
+    let read: BTreeMap<String, Vec<String>> =
+        adapters.iter().map(|spec| (spec.slug.as_str().to_owned(), objects(spec))).collect();
+    let url = config.store_url();
+    Check::with_database(Sources, "systems that are not read", async move {
+        query_database(&url, move |store| inspect(store, read)).await
+    })
+}
+
+/// Builds the findings. `read` maps each connected system to its objects.
+async fn inspect(store: Store, read: BTreeMap<String, Vec<String>>) -> Result<Vec<Finding>, Error> {
+    let turns = store.read(TURNS, &[(clock::millis() - clock::DAY_MS).into()]).await?;
+    let is_left = |system: &str| !read.contains_key(system) && !turns.iter().any(|row| row.str(0) == system);
+    let mut findings = Vec::new();
+    let mut left = store.read(KNOWN, &[]).await?;
+    left.retain(|row| is_left(row.str(0)));
+    let aid = if left.is_empty() { Vec::new() } else { store.read(AID, &[]).await? };
+    for row in aid {
+        let (system, records) = (row.str(0), row.int(1));
+        if left.iter().any(|known| known.str(0) == system) {
+            let message = format!(
+                "source `{system}` is not connected, and settlement and supervision still go by {records} of its records of aid"
+            );
+            let hint = "connect it again; to end it, have its records deleted first (manual: install, \"Retire a system\")";
+            findings.push(Finding::warn(Sources, RETIRED, message, hint));
+        }
+    }
+    for row in store.read(DELETING, &[]).await? {
+        let (system, object) = (row.str(0), row.text(1));
+        if is_left(system) || read.get(system).is_some_and(|objects| !objects.contains(&object)) {
+            let message =
+                format!("a full load of source `{system}`, object `{object}`, is still to delete, and nobody reads that object");
+            let hint = "connect the system with that object until `civilhub adapter load list` has the load as `done`";
+            findings.push(Finding::warn(Sources, RETIRED, message, hint));
+        }
+    }
+    Ok(findings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Hospitals settled by the entitlements of a retired system, and its released load stayed `deleting`, both without a word.
+    #[tokio::test]
+    async fn what_nobody_reads_is_told_while_it_gives_aid_or_is_to_delete() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let load = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, \
+                    deleted, at, note) VALUES ($1, 'A', 'x', 'A', '', $2, 0, '', 0, 0, 0, 0, 0, 0, '')";
+        let fact = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+                    VALUES ($1, 'welfare-entitlement', $1, '', '', '', 0, '', 0, 0, $2)";
+        for (system, state, deleted) in [
+            ("read", "deleting", 0_i64),
+            ("elsewhere", "deleting", 0),
+            ("renamed", "deleting", 0),
+            ("retired", "deleting", 0),
+            ("emptied", "done", 1),
+        ] {
+            store.write(load, &[system.into(), state.into()]).await.unwrap();
+            store.write(fact, &[system.into(), deleted.into()]).await.unwrap();
+        }
+        let turns = "INSERT INTO source_turn (system, at, since, reason) VALUES ('elsewhere', $1, 0, ''), ('retired', 1, 0, '')";
+        store.write(turns, &[clock::millis().into()]).await.unwrap();
+        let read = [("read", "A"), ("renamed", "B")].map(|(system, object)| (system.to_owned(), vec![object.to_owned()]));
+        let findings = inspect(store, BTreeMap::from(read)).await.unwrap();
+        let told: Vec<&str> = findings.iter().filter_map(|finding| finding.message.split(',').next()).collect();
+        assert_eq!(
+            told,
+            ["source `retired` is not connected", "a full load of source `renamed`", "a full load of source `retired`"]
+        );
+    }
+}

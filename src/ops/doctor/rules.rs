@@ -1,0 +1,24 @@
+//! Finds open alerts whose rule file was removed. They stay in the work lists even if their cause goes away.
+
+use super::{Category::Configuration, Check, Finding, history::query_database};
+use settings::Config;
+use supervision::{
+    removed::{self, REMOVED},
+    rule,
+};
+
+pub(super) fn check(config: &Config) -> Check {
+    let (url, folder) = (config.store_url(), config.paths.rules.clone());
+    Check::with_database(Configuration, "the rules of open alerts", async move {
+        // Invalid rule files are reported by another check.
+        let Ok(rules) = rule::load(&folder) else { return Ok(Vec::new()) };
+        let left = query_database(&url, move |store| async move { removed::orphaned_alert_counts(&store, &rules).await }).await;
+        left.map(|left| left.into_iter().map(finding).collect())
+    })
+}
+
+fn finding((rule, open): (String, i64)) -> Finding {
+    let message = format!("rule `{rule}` has {open} open alerts and no file: nothing ends them when their cause is gone");
+    let hint = format!("put its file back, or end them: `civilhub supervise retire {rule} --reason TEXT`");
+    Finding::warn(Configuration, REMOVED, message, hint)
+}

@@ -1,0 +1,72 @@
+//! Checks the SFTP servers of sources and partners: host key, login and folder listing.
+
+use std::time::Duration;
+
+use super::{Category, Check, Finding};
+use errors::Fault;
+use exchange::file_transport;
+use model::agreements::partner::{Partner, QueryEndpoint, Transport};
+use sources::file::remote::{SFTP_UNREACHABLE, SftpConnection, SftpTarget};
+
+/// Total timeout for the handshake, login and listings.
+const LIMIT: Duration = Duration::from_secs(15);
+
+/// Returns the checks of the SFTP folders in which partners receive deliveries or queries.
+pub(super) fn checks(partners: &[Partner]) -> Vec<Check> {
+    let mut checks = Vec::new();
+    for partner in partners {
+        if let Transport::Files(files) = &partner.transport {
+            checks.extend(check(format!("the folder of partner `{}`", partner.slug), &files.folder));
+        }
+        if let Some(query) = partner.query.as_ref().filter(|_| partner.answers.is_some()) {
+            checks.extend(check(format!("the folder for queries of `{}`", partner.slug), query));
+        }
+    }
+    checks
+}
+
+fn check(what: String, endpoint: &QueryEndpoint) -> Option<Check> {
+    let endpoint = endpoint.url.starts_with("sftp:").then(|| endpoint.clone())?;
+    Some(Check::new(Category::Partners, what.clone(), LIMIT.as_secs() + 5, async move {
+        match file_transport::server(&endpoint) {
+            Ok(place) => vec![probe_server(Category::Partners, &what, &place, &["out", "in"]).await],
+            Err(faults) => faults.iter().map(|fault| failed(Category::Partners, &what, fault)).collect(),
+        }
+    }))
+}
+
+/// Logs in as the hub would and lists `folders` under the server's base path. No file is downloaded or uploaded.
+pub(super) async fn probe_server(category: Category, what: &str, place: &SftpTarget, folders: &[&str]) -> Finding {
+    let what = format!("{what} at {}:{}", place.host, place.port);
+    match tokio::time::timeout(LIMIT, Box::pin(list(place, folders))).await {
+        Ok(Ok(())) => Finding::ok(category, format!("{what} lets the hub in")),
+        Ok(Err(fault)) => failed(category, &what, &fault),
+        Err(_) => {
+            let message = format!("{what}: the SFTP server has not answered within {} s", LIMIT.as_secs());
+            Finding::fail(category, SFTP_UNREACHABLE, message, "check the address, the network and that it is a server of SSH")
+        }
+    }
+}
+
+async fn list(place: &SftpTarget, folders: &[&str]) -> Result<(), Fault> {
+    let link = SftpConnection::open(place).await.map_err(sources::Error::fault)?;
+    let listed = async {
+        for folder in folders {
+            let path = format!("{}/{folder}", place.path.trim_end_matches('/'));
+            let named = |error: sources::Error| {
+                let fault = error.fault();
+                Fault { message: format!("{} (`{path}`)", fault.message), ..fault }
+            };
+            link.list(&path, |_| false).await.map_err(named)?;
+        }
+        Ok(())
+    };
+    let listed = listed.await;
+    link.close().await;
+    listed
+}
+
+fn failed(category: Category, what: &str, fault: &Fault) -> Finding {
+    let finding = Finding::fault(category, fault);
+    Finding { message: format!("{what}: {}", finding.message), ..finding }
+}

@@ -1,0 +1,214 @@
+//! Finds resources that two partners or adapters share by mistake, as when a file was copied and a variable was not renamed.
+//! These are warnings, because a hub can run with them and a gateway may distribute one folder's files by name.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use secrecy::ExposeSecret;
+
+use adapter::spec::AdapterSpec;
+use crypto::sha::sha256;
+use errors::{Code, Fault};
+use exchange::is_folder;
+use model::agreements::partner::{Partner, Transport};
+use settings::Config;
+use sources::secrets;
+
+/// Error code: two partners share a folder or token, two adapters remove each other's files, or a partner and an adapter
+/// write the same records.
+pub const SHARED: Code = Code::new(8268);
+
+/// Returns a warning for each partner or adapter that shares a resource with an earlier one. Values are never quoted, because
+/// they may be secrets.
+pub fn shared(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Vec<Fault> {
+    let mut found = of_partners(partners, "folder", folders);
+    found.extend(of_partners(partners, "mailbox token", tokens));
+    found.extend(of_adapters(config, adapters));
+    found.extend(partners.iter().filter_map(|partner| same_source_warning(partner, adapters)));
+    found
+}
+
+/// Warns if a partner submits a dataset that an adapter with the same slug also provides, since the slug is used as the
+/// source system. This is intended when a system migrates from files to batches.
+fn same_source_warning(partner: &Partner, adapters: &[Arc<AdapterSpec>]) -> Option<Fault> {
+    let (slug, namesake) = (&partner.slug, adapters.iter().find(|spec| spec.slug.as_str() == partner.slug)?);
+    let mut datasets = namesake.objects.iter().flat_map(|object| &object.datasets);
+    let dataset = datasets.find(|dataset| partner.sends.contains_key(dataset.as_str()))?;
+    let message = format!("partner and adapter `{slug}` both give `{dataset}`: each writes over the records of the other");
+    Some(
+        Fault::new(SHARED, message)
+            .in_file(format!("{slug}.toml"))
+            .hint("unless they are one system, give the partner another slug"),
+    )
+}
+
+fn of_partners(partners: &[Partner], what: &str, values: fn(&Partner) -> Vec<String>) -> Vec<Fault> {
+    let mut owners: BTreeMap<String, &str> = BTreeMap::new();
+    let mut found = Vec::new();
+    for partner in partners {
+        let (slug, own) = (partner.slug.as_str(), values(partner));
+        if let Some(other) = own.iter().find_map(|value| owners.get(value)) {
+            let message = format!("`{other}` and `{slug}` have the same {what}: each can read what is meant for the other");
+            found
+                .push(Fault::new(SHARED, message).in_file(format!("{slug}.toml")).hint(format!("give each a {what} of its own")));
+        }
+        owners.extend(own.into_iter().map(|value| (value, slug)));
+    }
+    found
+}
+
+/// Returns the folders for a partner's queries and deliveries. One partner may use the same folder for both, because the file
+/// names differ.
+fn folders(partner: &Partner) -> Vec<String> {
+    let queries = partner.query.as_ref().filter(|query| partner.answers.is_some() && is_folder(query));
+    let deliveries = match &partner.transport {
+        Transport::Files(files) => Some(&files.folder),
+        _ => None,
+    };
+    queries.into_iter().chain(deliveries).map(|folder| folder.url.trim_end_matches('/').to_owned()).collect()
+}
+
+/// Returns the SHA-256 hashes of a partner's mailbox tokens, since a partner file may give a token in hashed form.
+fn tokens(partner: &Partner) -> Vec<String> {
+    let Transport::Mailbox(mailbox) = &partner.transport else { return Vec::new() };
+    let hash = |token: &str| match token.strip_prefix("sha256:") {
+        Some(hash) => hash.to_ascii_lowercase(),
+        None => hex::encode(sha256(token.as_bytes())),
+    };
+    mailbox.tokens.iter().map(|token| hash(token.expose_secret())).collect()
+}
+
+/// The SFTP folder and file patterns that an adapter downloads.
+struct SftpFetch<'a> {
+    spec: &'a AdapterSpec,
+    folder: String,
+    /// Patterns of files and archives, in lower case.
+    names: Vec<String>,
+    removes: bool,
+}
+
+impl<'a> SftpFetch<'a> {
+    fn of(config: &Config, spec: &'a AdapterSpec) -> Option<Self> {
+        let mut source = spec.source.clone();
+        source.retain(|name, _| name == "sftp");
+        let source = secrets::resolve(&source, &config.env).ok()?;
+        let folder = source.get("sftp")?.as_str()?.trim_end_matches('/').to_owned();
+        let written = spec.objects.iter().filter_map(|one| one.options.get("archive").or_else(|| one.options.get("files")));
+        let each = written.flat_map(|value| match value {
+            toml::Value::Array(list) => list.as_slice(),
+            one => std::slice::from_ref(one),
+        });
+        let names = each.filter_map(toml::Value::as_str).map(str::to_lowercase).collect();
+        Some(Self { spec, folder, names, removes: spec.source.get("sftp_remove").and_then(toml::Value::as_bool) == Some(true) })
+    }
+
+    /// Returns whether two adapters fetch the same files and at least one removes them. If neither removes files, both get
+    /// all of them.
+    fn competes_with(&self, other: &Self) -> bool {
+        (self.removes || other.removes) && self.folder == other.folder && self.names.iter().any(|name| other.names.contains(name))
+    }
+}
+
+fn of_adapters(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Vec<Fault> {
+    // A disconnected adapter, such as a system's predecessor, fetches nothing.
+    let systems = &config.hub.systems;
+    let connected = adapters.iter().filter(|spec| systems.is_empty() || systems.iter().any(|name| name == spec.slug.as_str()));
+    let all: Vec<SftpFetch<'_>> = connected.filter_map(|spec| SftpFetch::of(config, spec)).collect();
+    let mut found = Vec::new();
+    for (at, one) in all.iter().enumerate() {
+        let Some(other) = all[..at].iter().find(|other| one.competes_with(other)) else { continue };
+        let message = format!(
+            "`{}` and `{}` fetch the same files from one SFTP folder: what one removes, the other misses",
+            other.spec.slug, one.spec.slug
+        );
+        let fault = Fault::new(SHARED, message).in_file(one.spec.dir.join("adapter.toml").display().to_string());
+        found.push(fault.hint("give each a folder or `files` of its own, or take `sftp_remove` out of both"));
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, path::Path};
+
+    use super::*;
+    use model::agreements::{Agreements, keys::AgreementKeys};
+
+    const TOKEN: &str = "a-token-that-is-long-enough";
+
+    /// A copied partner file kept its folder or the variable of its token, and `check` said "good".
+    #[test]
+    fn partners_with_one_folder_or_token_are_told() {
+        let (dir, config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
+        fs::write(dir.path().join("token"), TOKEN).unwrap();
+        let folder = |url: &str| format!("kind = 'file'\nurl = '{url}'");
+        let hashed = |token: &str| format!("kind = 'mailbox'\ntoken = 'sha256:{}'", hex::encode(sha256(token.as_bytes())));
+        let asked = |url: &str| format!("{}\n[query]\nurl = '{url}'\n[provider]\nanswers = ['DEPOSIT']", folder("file:///own"));
+        let (plain, none) = ("kind = 'mailbox'\ntoken_file = 'token'".to_owned(), "kind = 'mailbox'".to_owned());
+        for (first, second, is_told) in [
+            (folder("file:///out"), folder("file:///out/"), true),
+            (folder("file:///out"), asked("file:///out"), true),
+            (folder("file:///out"), asked("file:///own"), false),
+            (plain.clone(), hashed(TOKEN), true),
+            (plain, hashed("another"), false),
+            (none.clone(), none, false),
+        ] {
+            for (slug, transport) in [("a", &first), ("b", &second)] {
+                let text = format!(
+                    "slug = '{slug}'\nname = 'P'\n[transport]\n{transport}\n[[agreement]]\nid = 'a'\ndataset = 'asset-query'\n\
+                     purpose = 'p'\nlegal_basis = 'law'\nvalid_from = '2017-01-01'\nvalid_to = '2017-12-31'\ndivisions = ['22']\n\
+                     when = 'requested'\n[agreement.fields]\nquery_no = 'plain'\n"
+                );
+                fs::write(dir.path().join(format!("{slug}.toml")), text).unwrap();
+            }
+            let read = Agreements::load(dir.path(), &AgreementKeys::new([1; 32])).unwrap();
+            let found = shared(&config, &[], read.partners());
+            assert_eq!(found.len(), usize::from(is_told), "{first} {second}");
+            assert!(found.iter().all(|fault| fault.message.starts_with("`a` and `b`")));
+            let said = format!("{found:?}");
+            assert!(!said.contains(TOKEN) && !said.contains(&hex::encode(sha256(TOKEN.as_bytes()))) && !said.contains("file:/"));
+        }
+    }
+
+    /// A donation that a partner handed in took the place of the one with that number in the system of the same name.
+    #[test]
+    fn a_partner_that_hands_in_what_its_namesake_reads_is_told() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
+        let funeral = [Arc::new(AdapterSpec::load(&root.join("adapters/funeral")).unwrap())];
+        let read = Agreements::load(&root.join("config/partners"), &AgreementKeys::new([1; 32]).with_lookup(|_| None)).unwrap();
+        for (slug, dataset, is_told) in
+            [("funeral", "funeral-record", true), ("funeral", "donation", false), ("a-home", "funeral-record", false)]
+        {
+            let mut partner = read.partners()[0].clone();
+            (partner.slug, partner.sends) = (slug.to_owned(), BTreeMap::from([(dataset.to_owned(), "no".to_owned())]));
+            assert_eq!(same_source_warning(&partner, &funeral).is_some(), is_told, "{slug} {dataset}");
+        }
+    }
+
+    /// Of a copied adapter and its original each got the files that it came to first.
+    #[test]
+    fn adapters_that_remove_the_files_of_each_other_are_told() {
+        let mut config = Config::load(None, None).unwrap();
+        config.env.insert("SHARED_SFTP".to_owned(), "sftp://u@a/out/".to_owned());
+        let funeral = AdapterSpec::load(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../adapters/funeral")).unwrap();
+        let adapter = |folder: &str, files: toml::Value, removes: bool| {
+            let mut spec = funeral.clone();
+            spec.source.insert("sftp".to_owned(), folder.into());
+            spec.source.insert("sftp_remove".to_owned(), removes.into());
+            spec.objects[0].options.insert("files".to_owned(), files);
+            Arc::new(spec)
+        };
+        let first = adapter("${SHARED_SFTP}", "HH*.DBF".into(), false);
+        for (folder, files, removes, is_told) in [
+            ("sftp://u@a/out", "hh*.dbf", true, true),
+            ("sftp://u@a/out", "hh*.dbf", false, false),
+            ("sftp://u@a/out", "GH*.DBF", true, false),
+            ("sftp://v@a/out", "hh*.dbf", true, false),
+        ] {
+            let both = [Arc::clone(&first), adapter(folder, vec![files].into(), removes)];
+            assert_eq!(shared(&config, &both, &[]).len(), usize::from(is_told), "{folder} {files} {removes}");
+        }
+        let both = [first, adapter("sftp://u@a/out", "hh*.dbf".into(), true)];
+        config.hub.systems = vec!["marriage".to_owned()];
+        assert!(shared(&config, &both, &[]).is_empty(), "they are not connected");
+    }
+}

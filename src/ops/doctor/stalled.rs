@@ -1,0 +1,72 @@
+//! Finds receivers that accept no deliveries. They may still be reachable, such as a webhook that answers 401.
+
+use super::{Category::Partners, Check, Finding, history::query_database};
+use control::PauseTarget;
+use db::{Error, Store};
+use errors::Code;
+use model::agreements::partner::Partner;
+use settings::Config;
+
+/// Error code: deliveries are queued, and their receiver has accepted none for an hour.
+pub const STALLED: Code = Code::new(8263);
+
+/// The stall threshold in milliseconds. It is longer than any batch linger or lane backoff.
+const HOUR: i64 = 3_600_000;
+
+/// SQL that finds a queue with old messages and no recent receipts. Ages are relative to the last queue sample, so a stopped
+/// hub does not make receivers look stalled. A long queue that is moving has receipts.
+const WAITING: &str = "SELECT messages, at - oldest_at FROM queue_depth q WHERE queue = $1 AND messages > 0 AND oldest_at > 0 \
+     AND at - oldest_at >= $3 AND NOT EXISTS (SELECT 1 FROM receipt r WHERE r.subscription = $2 AND r.at > q.at - $3)";
+
+pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
+    let slugs: Vec<String> = partners.iter().map(|partner| partner.slug.clone()).collect();
+    let url = config.store_url();
+    Check::with_database(Partners, "deliveries that wait", async move {
+        query_database(&url, move |store| inspect(store, slugs)).await
+    })
+}
+
+async fn inspect(store: Store, slugs: Vec<String>) -> Result<Vec<Finding>, Error> {
+    let mut findings = Vec::new();
+    for slug in slugs {
+        let rows = store.read(WAITING, &[format!("deliver.{slug}").into(), slug.as_str().into(), HOUR.into()]).await?;
+        let Some((waiting, hours)) = rows.first().map(|row| (row.int(0), row.int(1) / HOUR)) else { continue };
+        // A paused partner is reported by another check.
+        if !control::is_paused(&store, PauseTarget::Partner, &slug).await? {
+            let message = format!(
+                "partner `{slug}` has taken nothing for an hour or more: {waiting} deliveries wait, the oldest for {hours} h"
+            );
+            let hint =
+                "see the code in the hub's log line \"partner unavailable\"; the deliveries go by themselves once it takes them";
+            findings.push(Finding::warn(Partners, STALLED, message, hint));
+        }
+    }
+    Ok(findings)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A webhook answered 401 for hours, and the doctor said that it opens.
+    #[tokio::test]
+    async fn who_takes_nothing_of_what_has_waited_long_is_told() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        // Messages, and the hours of the oldest and of the last receipt; it is hour 9.
+        let all =
+            [("refuses", 3_i64, 4_i64, 3_i64), ("slow", 3, 4, 9), ("fresh", 3, 9, 3), ("idle", 0, 4, 3), ("paused", 3, 4, 3)];
+        for (slug, messages, oldest, taken) in all {
+            let sql = "INSERT INTO queue_depth (queue, messages, at, oldest_at) VALUES ('deliver.' || $1, $2, $3, $4)";
+            store.write(sql, &[slug.into(), messages.into(), (9 * HOUR).into(), (oldest * HOUR).into()]).await.unwrap();
+            let sql = "INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ($1, $1, $2, '')";
+            store.write(sql, &[slug.into(), (taken * HOUR).into()]).await.unwrap();
+        }
+        let pause =
+            "INSERT INTO control (kind, name, paused, who, why, at, turn_at) VALUES ('partner', 'paused', 1, '', '', 0, 0)";
+        store.write(pause, &[]).await.unwrap();
+        let findings = inspect(store, all.iter().map(|one| one.0.to_owned()).collect()).await.unwrap();
+        let told: Vec<String> = findings.into_iter().map(|finding| finding.message).collect();
+        assert_eq!(told, ["partner `refuses` has taken nothing for an hour or more: 3 deliveries wait, the oldest for 5 h"]);
+    }
+}

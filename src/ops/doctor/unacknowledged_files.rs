@@ -1,0 +1,77 @@
+//! Finds delivery files that a partner rejected or did not acknowledge. Reconciliation counts them as delivered once they are
+//! in the folder.
+
+use super::{Category::Partners, Check, Finding, history::query_database};
+use db::{Error, Store};
+use errors::Code;
+use model::clock;
+use settings::Config;
+
+/// Error code: a partner has not acknowledged delivery files.
+pub const UNANSWERED: Code = Code::new(6916);
+
+/// Milliseconds to wait for an acknowledgement. This spans a weekend and still leaves days in which the file can be resent.
+const ACK_TIMEOUT_MS: i64 = 3 * clock::DAY_MS;
+/// How long a file is reported, in milliseconds. A file whose problem was solved another way is never acknowledged.
+const REPORT_FOR_MS: i64 = 30 * clock::DAY_MS;
+
+/// SQL that counts rejected and unacknowledged files per partner. Missing acknowledgements count only if the partner has ever
+/// sent one. `MADE` with tries means that a resend was requested but has not happened.
+///
+/// The rows of a partner that never acknowledges stay forever. Both time bounds exclude them, and `MAX` replaces `EXISTS`,
+/// for which PostgreSQL would read them all.
+const OPEN: &str = "SELECT partner, COUNT(*), MIN(name), COUNT(CASE WHEN state = 'REFUSED' THEN 1 END) FROM partner_file f \
+     WHERE at BETWEEN $1 AND $2 AND (state = 'REFUSED' OR at < $3 AND (state = 'MADE' AND tries > 0 OR state = 'PUT' \
+     AND (SELECT MAX(a.state) FROM partner_file a WHERE a.partner = f.partner AND a.state = 'ACKED') IS NOT NULL)) \
+     GROUP BY partner ORDER BY partner";
+
+pub(super) fn check(config: &Config) -> Check {
+    let url = config.store_url();
+    Check::with_database(Partners, "files of deliveries", async move { query_database(&url, open).await })
+}
+
+async fn open(store: Store) -> Result<Vec<Finding>, Error> {
+    let now = clock::millis();
+    let rows = store.read(OPEN, &[(now - REPORT_FOR_MS).into(), now.into(), (now - ACK_TIMEOUT_MS).into()]).await?;
+    let findings = rows.iter().map(|row| {
+        let (partner, files, first, refused) = (row.str(0), row.int(1), row.str(2), row.int(3));
+        let message =
+            format!("partner `{partner}` has not acknowledged {files} files, {refused} of them refused; the first is {first}");
+        Finding::warn(
+            Partners,
+            UNANSWERED,
+            message,
+            "ask the partner: it answers by .ACK, or gets the file again by .ERR with CH-6801",
+        )
+    });
+    Ok(findings.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use db::Arg;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn what_is_refused_or_passed_over_is_told() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO partner_file (name, partner, day, seq, state, deliveries, tries, body, at) \
+                   VALUES ($1, $2, '', 1, $3, 1, 1, '', $4)";
+        for (name, partner, state, days) in [
+            ("a1", "a", "REFUSED", 31),
+            ("a2", "a", "ACKED", 9),
+            ("a3", "a", "PUT", 5),
+            ("a4", "a", "MADE", 4),
+            ("a5", "a", "PUT", 2),
+            ("a6", "a", "REFUSED", 0),
+            ("b1", "never answers", "PUT", 5),
+        ] {
+            let args: [Arg; 4] = [name.into(), partner.into(), state.into(), (clock::millis() - days * clock::DAY_MS).into()];
+            store.write(sql, &args).await.unwrap();
+        }
+        let told: Vec<String> = open(store).await.unwrap().into_iter().map(|finding| finding.message).collect();
+        assert_eq!(told, ["partner `a` has not acknowledged 3 files, 1 of them refused; the first is a3"]);
+    }
+}

@@ -1,0 +1,60 @@
+//! Finds records that grant or end assistance but were dead-lettered because no agreement covered them. Settlement and
+//! supervision do not know these records. The warning remains after a renewal, because the replay is easily forgotten.
+
+use super::{Category::Agreements, Check, Finding, history::query_database};
+use db::{Error, Store};
+use errors::Code;
+use router::NO_AGREEMENT;
+use settings::Config;
+
+/// Error code: records that may change an entitlement are dead-lettered for lack of an agreement.
+pub const UNCOVERED: Code = Code::new(8286);
+
+/// SQL that counts these dead letters by dataset. It omits the stage so that an index alone can answer it, and only routers
+/// produce this code anyway.
+const PARKED: &str = "SELECT dataset, COUNT(*) FROM dead WHERE state = 'parked' AND code = $1 \
+     AND dataset IN ('assistance-case', 'household', 'welfare-entitlement', 'funeral-record') GROUP BY dataset ORDER BY dataset";
+
+/// Returns a separate check with its own timeout, because scanning all parked dead letters must not make another check time
+/// out.
+pub(super) fn check(config: &Config) -> Check {
+    let url = config.store_url();
+    Check::with_database(Agreements, "records without an agreement", async move { query_database(&url, parked).await })
+}
+
+async fn parked(store: Store) -> Result<Vec<Finding>, Error> {
+    let rows = store.read(PARKED, &[NO_AGREEMENT.to_string().into()]).await?;
+    let findings = rows.iter().map(|row| {
+        let (dataset, records) = (row.str(0), row.int(1));
+        let message = format!("{records} records of `{dataset}` found no agreement: settlement and supervision do not know them");
+        let hint = format!("add or renew an agreement, then `civilhub dead replay --code {NO_AGREEMENT}`");
+        Finding::warn(Agreements, UNCOVERED, message, hint)
+    });
+    Ok(findings.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_what_waits_for_an_agreement_and_bears_on_entitlements_is_told() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, \
+                   faults, body, at, note, place) VALUES ($1, $2, 'route', '', '', '', '', '', '', $3, $4, '[]', '', 0, '', 1)";
+        for (id, state, dataset, code) in [
+            ("a", "parked", "funeral-record", "CH-5303"),
+            ("b", "parked", "funeral-record", "CH-5303"),
+            ("c", "replayed", "household", "CH-5303"),
+            ("d", "parked", "assistance-payment", "CH-5303"),
+            // It may wait behind any record, such as one that is too large.
+            ("e", "parked", "assistance-case", "CH-5304"),
+        ] {
+            store.write(sql, &[id.into(), state.into(), dataset.into(), code.into()]).await.unwrap();
+        }
+        let findings = parked(store).await.unwrap();
+        assert_eq!(findings.len(), 1);
+        assert!(findings[0].message.starts_with("2 records of `funeral-record`"), "{}", findings[0].message);
+    }
+}

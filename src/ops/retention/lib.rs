@@ -1,0 +1,133 @@
+//! Applies the `[retention]` settings: archives the ledger, and deletes old receipts, dead letters and source files.
+
+pub mod expiry;
+pub mod maintenance;
+pub mod storage_usage;
+
+use std::{io, path::PathBuf, sync::Arc, time::Duration};
+
+use tokio_util::sync::CancellationToken;
+
+use adapter::again::order;
+use db::{Error, Store};
+use lake::LakeTarget;
+use ledger::archive::{close, purge::forget};
+use model::clock;
+use runtime::Hub;
+use sources::file;
+use telemetry::record;
+
+const EVERY: Duration = Duration::from_secs(3_600);
+/// Delay before the first run, to stay out of the way while the process starts its other work.
+const INITIAL_DELAY: Duration = Duration::from_secs(60);
+
+/// Runs hourly until cancelled: archives old ledger rows, deletes expired receipts and settled dead letters, and records
+/// storage usage.
+pub async fn run(hub: Arc<Hub>, lakes: Vec<Arc<LakeTarget>>, cancel: CancellationToken) {
+    clock::pause(INITIAL_DELAY, &cancel).await;
+    while !cancel.is_cancelled() {
+        round(&hub, &lakes, &cancel).await;
+        clock::pause(EVERY, &cancel).await;
+    }
+}
+
+/// Performs one hourly run of [`run`]. Failures are logged.
+pub async fn round(hub: &Hub, lakes: &[Arc<LakeTarget>], cancel: &CancellationToken) {
+    match apply_retention(hub, cancel).await {
+        Ok(0) => {}
+        Ok(rows) => tracing::info!(records = rows, "old rows of the ledger are in the archive"),
+        Err(error) => {
+            tracing::warn!(%error, "what is old stays in the store for another hour");
+            record::upkeep_failed("archive");
+        }
+    }
+    let mut bytes = None;
+    for lake in lakes {
+        bytes = Some(bytes.unwrap_or_default() + lake.bytes().await);
+    }
+    if let Err(error) = storage_usage::record_sizes(&hub.store, bytes).await {
+        tracing::debug!(%error, "how much is held is noted an hour later");
+    }
+}
+
+/// Applies the database retention settings once. Returns the number of ledger rows archived.
+///
+/// # Errors
+/// The database or the archive failed.
+pub async fn apply_retention(hub: &Hub, cancel: &CancellationToken) -> Result<i64, Error> {
+    let (settings, unseen) = (&hub.config.retention, storage_usage::apparent_downtime(&hub.store).await?);
+    let before = |age| before(age) - unseen;
+    order::forget_words(&hub.store, cancel).await?;
+    if let Some(age) = settings.dead_letters {
+        purge_dead_letters(&hub.store, before(age)).await?;
+    }
+    let archived = match hub.config.archive_after() {
+        Some(age) => close::close(&hub.store, &hub.keys, before(age), cancel).await?,
+        None => 0,
+    };
+    if let Some(age) = settings.receipts {
+        forget(&hub.store, before(age), cancel).await?;
+    }
+    Ok(archived)
+}
+
+pub fn before(age: Duration) -> i64 {
+    clock::millis() - i64::try_from(age.as_millis()).unwrap_or(i64::MAX / 2)
+}
+
+/// Deletes dead letters that were settled before `before`, or created before it if no settle time was recorded.
+///
+/// Some rows are kept and only lose their body:
+/// - Discarded source rows, which reconciliation must still count.
+/// - Discarded deliveries, which would otherwise look lost from their queue.
+/// - Both dead letters of a record that was replayed and failed again. Nothing else tells a reread that it arrived and may
+///   have been discarded.
+///
+/// # Errors
+/// The database failed.
+pub async fn purge_dead_letters(store: &Store, before: i64) -> Result<(), Error> {
+    let gone = "DELETE FROM dead WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
+                AND (state = 'replayed' OR state = 'discarded' AND stage NOT IN ('decode', 'map', 'deliver')) \
+                AND NOT EXISTS (SELECT 1 FROM dead o WHERE o.event_id = dead.event_id AND COALESCE(dead.stage = 'route' \
+                AND o.stage = 'route' AND (o.state = 'replayed') <> (dead.state = 'replayed'), FALSE)) LIMIT 1000)";
+    let emptied = "UPDATE dead SET body = '' WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
+                   AND state IN ('discarded', 'replayed') AND body <> '' LIMIT 1000)";
+    for sql in [gone, emptied] {
+        while store.write(sql, &[before.into()]).await? > 0 {}
+    }
+    Ok(())
+}
+
+/// Runs hourly until cancelled: removes files from the drop folders that were read or rejected long ago.
+pub async fn sweep(hub: Arc<Hub>, cancel: CancellationToken) {
+    clock::pause(INITIAL_DELAY, &cancel).await;
+    while !cancel.is_cancelled() {
+        sweep_once(&hub).await;
+        clock::pause(EVERY, &cancel).await;
+    }
+}
+
+/// Performs one hourly run of [`sweep`]. Failures are logged.
+pub async fn sweep_once(hub: &Hub) {
+    let Some(age) = hub.config.retention.files else { return };
+    let swept = async {
+        let unseen = storage_usage::apparent_downtime(&hub.store).await.map_err(io::Error::other)?;
+        purge_source_files(&hub.store, hub.config.inbox(), (clock::system_now() - age).unix_timestamp() - unseen / 1_000).await
+    };
+    match swept.await {
+        Ok(0) => {}
+        Ok(files) => tracing::info!(files, "files that were read long ago are removed"),
+        Err(error) => tracing::warn!(%error, "files that were read long ago could not be removed"),
+    }
+}
+
+/// Removes processed source files older than `before` (Unix seconds). Returns the number removed.
+///
+/// # Errors
+/// The database or a folder failed.
+pub async fn purge_source_files(store: &Store, inbox: PathBuf, before: i64) -> io::Result<usize> {
+    let sql = "SELECT system, MIN(at) FROM dead WHERE state IN ('rejected', 'replaying') AND stage = 'decode' GROUP BY system";
+    let open =
+        store.read(sql, &[]).await.map_err(io::Error::other)?.iter().map(|row| (row.text(0), row.int(1) / 1_000)).collect();
+    tokio::task::spawn_blocking(move || file::purge_expired(&inbox, before, &open)).await?
+}

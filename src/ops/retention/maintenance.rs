@@ -1,0 +1,39 @@
+//! Periodic maintenance: compacts the lake's small files and deletes expired short-lived data.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio_util::sync::CancellationToken;
+
+use crate::{expiry, storage_usage};
+use db::Store;
+use lake::LakeTarget;
+use model::clock;
+use telemetry::record;
+
+const EVERY: Duration = Duration::from_secs(60);
+
+pub async fn run(lakes: Vec<Arc<LakeTarget>>, store: Store, cancel: CancellationToken) {
+    loop {
+        tokio::select! {
+            () = cancel.cancelled() => return,
+            () = tokio::time::sleep(EVERY) => {}
+        }
+        round(&lakes, &store, &cancel).await;
+    }
+}
+
+/// Performs one of the minutely runs of [`run`]. Failures are logged.
+pub async fn round(lakes: &[Arc<LakeTarget>], store: &Store, cancel: &CancellationToken) {
+    for lake in lakes {
+        lake.run_maintenance(|| !cancel.is_cancelled(), log_lake_failure).await;
+    }
+    match storage_usage::apparent_downtime(store).await {
+        Ok(unseen) => expiry::delete_expired(store, clock::millis() - unseen, cancel).await,
+        Err(error) => tracing::warn!(%error, "what was kept for partners for some days is forgotten a minute later"),
+    }
+}
+
+fn log_lake_failure(error: lake::Error) {
+    tracing::warn!(%error, "a part of the upkeep of the lake failed, and is tried again later");
+    record::upkeep_failed("lake");
+}

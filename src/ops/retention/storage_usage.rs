@@ -1,0 +1,112 @@
+//! Storage usage and growth, with one row per day for each of the database, the archive and the lake.
+
+use std::collections::BTreeMap;
+
+use db::{Backend, Error, Store};
+use model::clock;
+use telemetry::record;
+
+/// Number of days over which growth is averaged.
+const DAYS: i64 = 30;
+
+/// The names of the storage areas that are measured.
+pub const ALL: [&str; 3] = ["store", "archive", "lake"];
+
+/// The size and growth of one storage area.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct StorageUsage {
+    pub bytes: i64,
+    /// Average growth in bytes per day over the last 30 days, or since the first measurement.
+    pub growth: i64,
+}
+
+/// Records today's sizes of the database and the archive. `lake` is the lake's size, which only its writers know.
+///
+/// # Errors
+/// The database failed.
+pub async fn record_sizes(store: &Store, lake: Option<i64>) -> Result<(), Error> {
+    let size = match store.backend() {
+        Backend::Sqlite => "SELECT page_count * page_size FROM pragma_page_count(), pragma_page_size()",
+        Backend::Postgres => "SELECT pg_database_size(current_database())",
+    };
+    let day = clock::iso_date(clock::today());
+    let archive = "SELECT COALESCE(CAST(SUM(bytes) AS BIGINT), 0) FROM ledger_part";
+    let mut found = Vec::new();
+    for (what, sql) in [("store", size), ("archive", archive)] {
+        found.extend(store.read(sql, &[]).await?.first().map(|row| (what, row.int(0))));
+    }
+    found.extend(lake.map(|bytes| ("lake", bytes)));
+    for (what, bytes) in found {
+        let sql = "INSERT INTO held (day, what, bytes) VALUES ($1, $2, $3) ON CONFLICT (day, what) DO UPDATE SET bytes = excluded.bytes";
+        store.write(sql, &[day.as_str().into(), what.into(), bytes.into()]).await?;
+        record::storage_bytes(what, bytes);
+    }
+    Ok(())
+}
+
+/// Returns how long the hub appears to have been down since the last two days it ran, in milliseconds of whole days. It is 0
+/// for a hub that runs daily. Retention does not count this time, because the gap may really be a fast clock, and deletions
+/// cannot be undone once the clock is corrected.
+///
+/// # Errors
+/// The database failed.
+pub(crate) async fn apparent_downtime(store: &Store) -> Result<i64, Error> {
+    let today = clock::today();
+    let sql = "SELECT day FROM held WHERE day < $1 AND what = 'store' ORDER BY day DESC LIMIT 2";
+    let days = store.read(sql, &[clock::iso_date(today).into()]).await?;
+    let since = days.last().and_then(|row| clock::beginning_of(row.str(0)));
+    Ok(since.map_or(0, |since| (clock::midnight(today) - since - 2 * clock::DAY_MS).max(0)))
+}
+
+/// Returns the latest recorded size and the growth of each storage area.
+///
+/// # Errors
+/// The database failed.
+pub async fn current_usage(store: &Store) -> Result<BTreeMap<String, StorageUsage>, Error> {
+    let since = clock::day_of(clock::millis() - DAYS * clock::DAY_MS);
+    let sql = "SELECT what, day, bytes FROM held WHERE day >= $1 ORDER BY day";
+    let mut first: BTreeMap<String, (String, i64)> = BTreeMap::new();
+    let mut all = BTreeMap::new();
+    for row in store.read(sql, &[since.into()]).await? {
+        let (what, day, bytes) = (row.text(0), row.text(1), row.int(2));
+        let (begin, before) = first.entry(what.clone()).or_insert_with(|| (day.clone(), bytes));
+        let at = |day: &str| clock::beginning_of(day).unwrap_or_default() / clock::DAY_MS;
+        let growth = (bytes - *before) / (at(&day) - at(begin)).max(1);
+        all.insert(what, StorageUsage { bytes, growth });
+    }
+    Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn growth_is_counted_over_the_days_that_are_known() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let day = |ago: i64| clock::day_of(clock::millis() - ago * clock::DAY_MS);
+        for (ago, bytes) in [(90, 1), (10, 1_000), (4, 1_300)] {
+            let sql = "INSERT INTO held (day, what, bytes) VALUES ($1, 'lake', $2)";
+            store.write(sql, &[day(ago).into(), bytes.into()]).await.unwrap();
+        }
+        record_sizes(&store, Some(3_000)).await.unwrap();
+        let all = current_usage(&store).await.unwrap();
+        assert_eq!(all["lake"], StorageUsage { bytes: 3_000, growth: 200 });
+        assert!(all["store"].bytes > 100_000 && all["store"].growth == 0, "{all:?}");
+        assert_eq!(all["archive"], StorageUsage::default());
+    }
+
+    #[tokio::test]
+    async fn a_leap_of_the_calendar_counts_when_the_hub_has_run_on_two_more_days() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        assert_eq!(apparent_downtime(&store).await.unwrap(), 0);
+        // Each day comes on top of those before. The last is what a clock left that has been put right.
+        for (ago, days) in [(366, 364), (365, 364), (0, 364), (1, 363), (2, 0), (-365, 0)] {
+            let day = clock::day_of(clock::millis() - ago * clock::DAY_MS);
+            store.write("INSERT INTO held (day, what, bytes) VALUES ($1, 'store', 1)", &[day.into()]).await.unwrap();
+            assert_eq!(apparent_downtime(&store).await.unwrap(), days * clock::DAY_MS, "{ago}");
+        }
+    }
+}

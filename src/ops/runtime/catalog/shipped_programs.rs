@@ -1,0 +1,68 @@
+//! Recognizes mapping scripts shipped with the product, which are known to be valid without compiling them.
+
+use std::{collections::BTreeMap, sync::LazyLock};
+
+use mapping::MapContext;
+
+/// The code table names of each shipped adapter.
+static TABLES: LazyLock<BTreeMap<&str, Vec<String>>> = LazyLock::new(|| {
+    let tables = |(name, content): &(&'static str, &[u8])| {
+        let system = name.strip_prefix("adapters/")?.strip_suffix("/adapter.toml")?;
+        let settings: toml::Table = toml::from_slice(content).ok()?;
+        let codes = settings.get("codes").and_then(toml::Value::as_table);
+        Some((system, codes.into_iter().flat_map(toml::Table::keys).cloned().collect()))
+    };
+    assets::FILES.iter().filter_map(tables).collect()
+});
+
+/// Returns whether `program` is identical to a shipped script of its system, and the adapter still has all shipped code
+/// tables. Compilation depends on nothing else, and the test suite compiles all shipped scripts. In a build with a broken
+/// one, the error appears at its first row.
+pub fn is_shipped(program: &str, context: &MapContext) -> bool {
+    let folder = format!("adapters/{}/", context.system);
+    let is_it =
+        |(name, content): &(&str, &[u8])| name.starts_with(&folder) && name.ends_with(".vrl") && *content == program.as_bytes();
+    let has_all = |tables: &Vec<String>| tables.iter().all(|name| context.codes.contains_key(name));
+    assets::FILES.iter().any(is_it) && TABLES.get(context.system.as_str()).is_some_and(has_all)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, path::Path};
+
+    use adapter::spec::{self, CompileMode};
+
+    use super::*;
+
+    /// What a start finds wrong with the funeral adapter after a change of one of its files.
+    fn faults(file: &str, change: fn(String) -> String) -> Vec<String> {
+        let (dir, own) = (tempfile::tempdir().unwrap(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../adapters/funeral"));
+        fs::create_dir(dir.path().join("funeral")).unwrap();
+        for name in ["adapter.toml", "hh.vrl"] {
+            let text = fs::read_to_string(own.join(name)).unwrap();
+            fs::write(dir.path().join("funeral").join(name), if name == file { change(text) } else { text }).unwrap();
+        }
+        let (_, faults) = spec::load_named(dir.path(), &[], CompileMode::Unless(is_shipped));
+        faults.iter().map(|fault| fault.code.to_string()).collect()
+    }
+
+    #[test]
+    fn a_start_still_finds_a_changed_program_and_a_lost_table() {
+        assert_eq!(faults("hh.vrl", |text| text), [""; 0]);
+        assert_eq!(faults("hh.vrl", |text| text + "\n. = ["), ["CH-3001"]);
+        assert_eq!(faults("adapter.toml", |text| text.replace("[codes.swyy", "[codes.causes")), ["CH-3001"]);
+    }
+
+    /// Else a start would take as long as ever, and nothing would tell.
+    #[test]
+    fn every_program_of_the_product_is_known_as_such() {
+        let (specs, faults) = spec::list_all(&assets::embedded_adapters().unwrap());
+        assert_eq!((specs.len(), faults), (TABLES.len(), Vec::new()));
+        for spec in specs {
+            let context = MapContext { system: spec.slug.to_string(), codes: spec.codes, ..MapContext::default() };
+            for object in spec.objects {
+                assert!(is_shipped(&fs::read_to_string(&object.program).unwrap(), &context), "{}", object.program.display());
+            }
+        }
+    }
+}

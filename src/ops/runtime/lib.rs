@@ -1,0 +1,27 @@
+//! Assembles a running hub from its configuration. [`Hub`] opens all its resources, most modules are the background loops of
+//! its roles, and [`doctor`] diagnoses its environment.
+
+pub mod agreement_audit;
+mod archive;
+pub mod bulk;
+pub mod catalog;
+pub mod former_prefix;
+mod hub;
+pub mod monitor;
+mod objects;
+pub mod persons;
+pub mod projections;
+pub mod reload;
+pub mod restart;
+pub mod sandbox;
+mod subjects;
+mod wiring;
+
+pub use crate::catalog::{
+    digest::{KEYS, plans as digests},
+    tables::lake_faults,
+};
+pub use archive::archive;
+pub use catalog::{AT_START, HubDefinitions, SecretsPolicy, agreements, connected, govern_keys, registry, valid_agreements};
+pub use hub::{Hub, load_hub_keys, person_index};
+pub use wiring::depths;

@@ -1,0 +1,45 @@
+//! Computes the reconciliation gap as a single total, because queue depths do not show which system's records are waiting.
+
+use db::{Error, Store};
+use ledger::{books, writeoff::LateArrivals};
+
+/// A snapshot of the records that were ingested but not yet routed.
+pub(super) struct Unrouted {
+    /// Number of records that were ingested but not counted by any router.
+    records: u64,
+    /// Number of records in the queues just before the count.
+    waiting: u64,
+    pub(super) written_off: u64,
+}
+
+impl Unrouted {
+    pub(super) async fn count(store: &Store, recent: &books::RecentBooks, late: &mut LateArrivals) -> Result<Self, Error> {
+        let waiting = books::waiting(store).await?;
+        let lines = recent.all(store).await?;
+        let records = lines.iter().filter_map(|line| u64::try_from(line.gap).ok()).sum();
+        let written_off = lines.iter().filter_map(|line| u64::try_from(line.written_off).ok()).sum();
+        if let Err(error) = late.reverse_write_offs(store, lines).await {
+            tracing::debug!(%error, "what was written off and has arrived could not be taken back");
+        }
+        Ok(Self { records, waiting, written_off })
+    }
+
+    /// Returns the number of unrouted records that were in the queues neither before the count nor at the next sample
+    /// (`waiting`). With a single sample, a growing or shrinking backlog would look like a gap.
+    pub(super) fn gap(&self, waiting: u64) -> u64 {
+        self.records.saturating_sub(self.waiting.max(waiting))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backlog_is_no_gap() {
+        // It stands, grows, shrinks; all was purged; some were, and others wait.
+        for (before, records, after, gap) in [(9, 9, 9, 0), (5, 7, 9, 0), (9, 7, 5, 0), (0, 9, 0, 9), (4, 9, 4, 5)] {
+            assert_eq!(Unrouted { records, waiting: before, written_off: 0 }.gap(after), gap, "{before} {records} {after}");
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Gauges that the monitor updates periodically: source health, agreement expiry, open alerts and dead letters.
+
+use std::collections::BTreeMap;
+
+use time::Date;
+
+use super::super::Hub;
+use adapter::{again::audit, spec::SourceKind};
+use model::{
+    clock,
+    event::{SubscriptionId, System},
+};
+use telemetry::{record, stage::Stage};
+use versions::facts::alert;
+
+/// Sets the source health metrics from a process that reads no sources, since the process that does may be dead.
+pub(super) async fn sources(hub: &Hub) {
+    for spec in hub.adapters.iter().filter(|spec| spec.kind != SourceKind::HttpPush) {
+        record::source_schedule(&spec.slug, spec.every);
+    }
+    sources_read_before(hub).await;
+}
+
+/// Sets the last-read metrics, from the database, of all sources that were ever read. A restart thus does not clear the alert
+/// of a failing or skipped source.
+pub async fn sources_read_before(hub: &Hub) {
+    // A failing source without a position may never have been read successfully.
+    let sql = "SELECT system, at, since, reason FROM source_turn WHERE reason = '' OR system IN (SELECT system FROM position)";
+    let Ok(rows) = hub.store.read(sql, &[]).await else { return };
+    for spec in hub.adapters.iter().filter(|spec| spec.kind != SourceKind::HttpPush) {
+        // A source that was skipped at startup may never have been polled.
+        if let Some(row) = rows.iter().find(|row| row.text(0) == spec.slug.as_str() && row.int(1) > 0) {
+            // For a failing source, the last good read is when the failures began.
+            let last = if row.text(3).is_empty() { row.int(1) } else { row.int(2) };
+            record::source_schedule(&spec.slug, spec.every);
+            record::source_read_at(&System::from(spec.slug.as_str()), last);
+        }
+    }
+}
+
+/// Sets the metric of records that each source's latest audit found missing, whether it ran nightly or by command in another
+/// process.
+pub(super) async fn count_missing(hub: &Hub) {
+    let Ok(found) = audit::found(&hub.store).await else { return };
+    for spec in hub.adapters.iter().filter(|spec| spec.kind != SourceKind::HttpPush) {
+        let missing: i64 = found.iter().filter(|one| one.system == spec.slug.as_str()).map(|one| one.missing).sum();
+        record::records_missing(&spec.slug, u64::try_from(missing).unwrap_or_default());
+    }
+}
+
+/// Sets the metric of full loads that await a decision. An adapter reports its own only when it polls, which a paused one
+/// never does.
+pub(super) async fn count_held(hub: &Hub) {
+    let sql = "SELECT system, COUNT(*) FROM full_load WHERE state = 'held' GROUP BY system";
+    let Ok(rows) = hub.store.read(sql, &[]).await else { return };
+    for spec in hub.adapters.iter().filter(|spec| spec.kind != SourceKind::HttpPush) {
+        let held = rows.iter().find(|row| row.text(0) == spec.slug.as_str()).map_or(0, |row| row.int(1));
+        record::loads_held(&spec.slug, u64::try_from(held).unwrap_or_default());
+    }
+}
+
+/// Sets the metric of days until each partner's agreements expire, and warns once a day about those within thirty days.
+pub(super) fn agreements(hub: &Hub, warned: &mut Option<Date>) {
+    let today = clock::today();
+    let fresh = warned.replace(today) != Some(today);
+    for partner in hub.agreements.partners() {
+        let subscription = SubscriptionId::from(partner.slug.as_str());
+        let days = partner.agreements.iter().map(|agreement| agreement.days_left(today)).filter(|days| *days >= 0).min();
+        record::agreement_days(&subscription, days.unwrap_or(-1));
+        // One log line per partner is enough. `partner list` has the details.
+        if fresh && partner.agreements.iter().any(|agreement| agreement.warning(today).is_some()) {
+            tracing::warn!(%subscription, "an agreement runs out soon: `civilhub partner list` tells which and when");
+        }
+    }
+}
+
+/// Sets the metric of the oldest unfetched entry per mailbox. Such entries count as delivered and are in no queue.
+pub(super) async fn mailboxes(hub: &Hub) {
+    let sql = "SELECT h.partner, COALESCE((SELECT m.at FROM mailbox m WHERE m.partner = h.partner AND m.cursor > h.acknowledged \
+               AND m.size > 0 ORDER BY m.cursor LIMIT 1), 0) FROM mailbox_head h";
+    let Ok(rows) = hub.store.read(sql, &[]).await else { return };
+    for row in rows.iter().filter(|row| hub.agreements.partner(row.str(0)).is_some()) {
+        let age = if row.int(1) == 0 { 0 } else { (clock::millis() - row.int(1)).max(0) / 1000 };
+        record::mailbox_oldest(&SubscriptionId::from(row.str(0)), age);
+    }
+}
+
+pub(super) async fn count_alerts(hub: &Hub) {
+    let Ok(counts) = alert::open_by_rule(&hub.store).await else { return };
+    record::alerts_open(counts.iter().map(|(rule, count)| (rule.as_str(), u64::try_from(*count).unwrap_or_default())));
+}
+
+pub(super) async fn count_dead_letters(hub: &Hub) {
+    let sql = "SELECT stage, state, CAST(SUM(records) AS BIGINT) FROM dead_tally WHERE state IN ('parked', 'rejected') \
+               GROUP BY stage, state HAVING SUM(records) <> 0";
+    let Ok(rows) = hub.store.read(sql, &[]).await else { return };
+    let mut counts = BTreeMap::new();
+    for row in &rows {
+        if let Some(stage) = Stage::parse(&row.text(0)) {
+            let state = if row.text(1) == "parked" { "parked" } else { "rejected" };
+            counts.insert((stage, state), u64::try_from(row.int(2)).unwrap_or_default());
+        }
+    }
+    record::dead_letters_open(&counts);
+}

@@ -1,0 +1,97 @@
+//! Hourly counts of records received and delivered over the last day. Each hour is one small row, a snapshot of existing
+//! counters.
+
+use db::{Error, Store};
+use model::clock;
+
+const HOUR: i64 = 3_600_000;
+/// SQL expressions for the current totals received and delivered. Both are sums over small tables.
+const COUNTERS: &str = "(SELECT COALESCE(CAST(SUM(records + refused) AS BIGINT), 0) FROM handed_over), \
+     (SELECT COALESCE(CAST(SUM(settled) AS BIGINT), 0) FROM queue_depth WHERE queue LIKE 'deliver.%')";
+/// Number of hours shown.
+pub const SHOWN: i64 = 24;
+
+/// The traffic of one hour: its start in Unix milliseconds, the records received, and the deliveries sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HourlyTraffic {
+    pub begins: i64,
+    pub came: i64,
+    pub went: i64,
+}
+
+/// Stores a snapshot of the counters for the current hour. Several processes may call this, since they all read the same
+/// values.
+///
+/// # Errors
+/// The database failed.
+pub async fn record_snapshot(store: &Store) -> Result<(), Error> {
+    record_snapshot_at(store, clock::millis().div_euclid(HOUR)).await
+}
+
+async fn record_snapshot_at(store: &Store, hour: i64) -> Result<(), Error> {
+    let mut tx = store.begin().await?;
+    // Store the very first snapshot under the previous hour, so that earlier traffic is not attributed to this one.
+    let sql = format!(
+        "INSERT INTO hourly (hour, came, went) SELECT CAST($1 AS BIGINT) - CASE WHEN EXISTS (SELECT 1 FROM hourly) THEN 0 ELSE 1 END, \
+         {COUNTERS} WHERE true ON CONFLICT (hour) DO UPDATE SET came = excluded.came, went = excluded.went"
+    );
+    tx.execute(&sql, &[hour.into()]).await?;
+    // Keep the newest row before the first hour shown, as that hour's baseline.
+    let sql = "DELETE FROM hourly WHERE hour < (SELECT MAX(hour) FROM hourly WHERE hour <= $1)";
+    tx.execute(sql, &[(hour - SHOWN).into()]).await?;
+    tx.commit().await
+}
+
+/// Returns the traffic of the last 24 hours, ending with the current, incomplete one.
+///
+/// # Errors
+/// The database failed.
+pub async fn recent_hours(store: &Store) -> Result<Vec<HourlyTraffic>, Error> {
+    recent_hours_at(store, clock::millis().div_euclid(HOUR)).await
+}
+
+async fn recent_hours_at(store: &Store, now: i64) -> Result<Vec<HourlyTraffic>, Error> {
+    let sql =
+        format!("SELECT hour, came, went FROM hourly WHERE hour < $1 UNION ALL SELECT CAST($1 AS BIGINT), {COUNTERS} ORDER BY 1");
+    let rows = store.read(&sql, &[now.into()]).await?;
+    let rows: Vec<(i64, i64, i64)> = rows.iter().map(|row| (row.int(0), row.int(1), row.int(2))).collect();
+    // An hour without a snapshot uses the previous one. Hours before the first snapshot show no traffic.
+    let until =
+        |hour: i64| rows.iter().rev().find(|(at, ..)| *at <= hour).or_else(|| rows.first()).map_or((0, 0), |row| (row.1, row.2));
+    let hour = |hour: i64| {
+        let (before, after) = (until(hour - 1), until(hour));
+        HourlyTraffic { begins: hour * HOUR, came: (after.0 - before.0).max(0), went: (after.1 - before.1).max(0) }
+    };
+    Ok((now - SHOWN + 1..=now).map(hour).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_hour_has_what_came_in_it_and_old_hours_go() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let came = async |records: i64| {
+            let sql = "INSERT INTO handed_over (system, bookdate, records, refused) VALUES ('a', '2017-01-01', $1, 0) \
+                       ON CONFLICT (system, bookdate) DO UPDATE SET records = handed_over.records + $1";
+            store.write(sql, &[records.into()]).await.unwrap();
+        };
+        let shown = async |now: i64| recent_hours_at(&store, now).await.unwrap().iter().map(|hour| hour.came).collect::<Vec<_>>();
+        came(500).await;
+        assert_eq!(shown(1_000).await, vec![0; 24], "nobody has counted yet");
+        record_snapshot_at(&store, 1_000).await.unwrap();
+        assert_eq!(shown(1_000).await, vec![0; 24], "what had been before is of no hour");
+        came(7).await;
+        assert_eq!(shown(1_000).await[23], 7, "the hour that is not over is as it is now");
+        record_snapshot_at(&store, 1_000).await.unwrap();
+        came(5).await;
+        record_snapshot_at(&store, 1_002).await.unwrap();
+        assert_eq!(shown(1_002).await[20..], [0, 7, 0, 5]);
+        record_snapshot_at(&store, 1_050).await.unwrap();
+        came(3).await;
+        assert_eq!(shown(1_050).await[22..], [0, 3]);
+        assert_eq!(store.read("SELECT COUNT(*) FROM hourly", &[]).await.unwrap()[0].int(0), 2, "older hours are gone");
+    }
+}

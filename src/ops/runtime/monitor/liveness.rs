@@ -1,0 +1,95 @@
+//! Liveness of roles: which roles the hub should have, and which live processes run them.
+
+use serde::Serialize;
+
+use db::process::Process;
+use model::clock;
+use settings::{Config, ROLES, keys::Keys};
+
+use crate::catalog::digest;
+
+/// The liveness of one role.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct RoleLiveness {
+    pub role: String,
+    /// Number of live processes that run the role.
+    pub processes: usize,
+    /// Seconds since the role's last heartbeat, or `None` if there never was one.
+    pub silent_seconds: Option<i64>,
+}
+
+impl RoleLiveness {
+    pub fn is_missing(&self) -> bool {
+        self.processes == 0
+    }
+}
+
+/// Returns the liveness of the roles that the configuration expects, and of roles whose last process stopped without a clean
+/// shutdown.
+pub fn roles(processes: &[Process]) -> Vec<RoleLiveness> {
+    // The most recently started process has the newest configuration.
+    let wanted = processes.iter().max_by_key(|process| (process.is_alive(), process.started_at));
+    let wanted = |role: &str| wanted.is_some_and(|process| process.expects.iter().any(|name| name == role));
+    // Only the process with the latest heartbeat counts, so a clean shutdown clears an earlier crash.
+    let last =
+        |role: &str| processes.iter().filter(|process| process.role == role).min_by_key(|one| (!one.is_alive(), one.silent_ms));
+    let missed = |role: &str| last(role).is_some_and(|process| !process.ended);
+    ROLES.into_iter().filter(|role| wanted(role) || missed(role)).map(|role| line(role, processes)).collect()
+}
+
+fn line(role: &str, processes: &[Process]) -> RoleLiveness {
+    let of = || processes.iter().filter(|process| process.covers(role));
+    let living = of().filter(|process| process.is_alive()).count();
+    let last = of().map(|process| process.silent_ms / 1000).min();
+    RoleLiveness { role: role.to_owned(), processes: living, silent_seconds: if living > 0 { Some(0) } else { last } }
+}
+
+/// Builds the heartbeat record that describes this process to others. Its role is filled in later.
+pub fn current_process(config: &Config, keys: &Keys) -> Process {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned();
+    let (pid, started_at) = (std::process::id(), clock::millis());
+    Process {
+        id: format!("{host}-{pid}-{started_at}-{:04x}", rand::random::<u16>()),
+        host,
+        pid: pid.into(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        expects: config.hub.roles.clone(),
+        plans: digest::plans(config, keys),
+        started_at,
+        ..Process::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn process(role: &str, silent_ms: i64, ended: bool) -> Process {
+        let expects = vec!["adapters".to_owned(), "router".to_owned()];
+        Process { role: role.to_owned(), expects, silent_ms, ended, ..Process::default() }
+    }
+
+    fn missing(processes: &[Process]) -> Vec<String> {
+        roles(processes).into_iter().filter(RoleLiveness::is_missing).map(|line| line.role).collect()
+    }
+
+    /// It paged for a day, and `hub.roles` did not name it.
+    #[test]
+    fn a_role_that_is_not_wanted_is_let_go_by_its_last_goodbye() {
+        let mut processes = vec![process("adapters", 0, false), process("router", 0, false), process("api", 900_000, false)];
+        assert_eq!(missing(&processes), ["api"]);
+        processes.push(process("api", 100_000, true));
+        assert!(missing(&processes).is_empty());
+    }
+
+    #[test]
+    fn a_role_is_missed_when_nobody_has_it() {
+        assert_eq!(missing(&[process("all", 500, false)]), [""; 0]);
+        assert_eq!(missing(&[process("adapters", 500, false)]), ["router"]);
+        let gone = [process("adapters", 500, false), process("router", 42_000, true), process("api", 50_000, false)];
+        assert_eq!(missing(&gone), ["router", "api"], "one that was stopped in order and is wanted; one that vanished");
+        assert_eq!(roles(&gone)[1].silent_seconds, Some(42));
+        let replaced = [process("router", 42_000, false), process("router", 500, false), process("adapters", 0, false)];
+        assert_eq!((missing(&replaced), roles(&replaced)[1].processes), (Vec::new(), 1));
+    }
+}

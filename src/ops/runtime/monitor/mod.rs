@@ -1,0 +1,273 @@
+//! The monitor loop. Every second it writes this process's heartbeat and the depth and age of each queue, for reconciliation,
+//! the status page and metrics. It also periodically declares the queues again.
+
+mod depth_filter;
+mod gap;
+mod gauges;
+pub mod hours;
+pub mod liveness;
+pub mod restore_detection;
+pub mod statistics;
+pub mod throughput;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    convert::Infallible,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use serde_json::{Value, json};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+pub use self::gauges::sources_read_before;
+use self::{
+    depth_filter::DepthFilter,
+    gap::Unrouted,
+    gauges::{agreements, count_alerts, count_dead_letters, count_held, count_missing, mailboxes, sources},
+};
+use super::{Hub, wiring::own_depths};
+use bus::{Depth, embedded::copy};
+use db::{
+    Error, Row, Store,
+    process::{self, Process},
+};
+use ledger::{books, root, writeoff::LateArrivals};
+use model::{china::workday, clock};
+use settings::BusKind;
+use telemetry::{
+    age::{DepthSample, QueueAges},
+    record,
+};
+
+const EVERY: Duration = Duration::from_secs(1);
+/// Timeout for bus and database probes, so that an unresponsive dependency does not stop the monitor.
+const LIMIT: Duration = Duration::from_secs(2);
+/// Number of samples between dead letter counts, which cover all open dead letters.
+const DEAD_EVERY: u32 = 15;
+/// Number of samples between queue redeclarations. One partition's binding can vanish without any returned message, because
+/// its keys simply go to the other partitions.
+const DECLARE_EVERY: u32 = 10;
+/// Number of samples between roll-ups of the reconciliation counters.
+const SUM_EVERY: u32 = 60;
+/// Number of samples between purges of long-dead process records.
+const FORGET_EVERY: u32 = 3600;
+
+/// Keeps the database health metric current while the monitor loop is itself waiting for the database. Like `/readyz`, it
+/// costs nothing while writes succeed, and a database that accepts other writes counts as busy and not as unavailable.
+async fn probe_database(store: &Store) -> Infallible {
+    loop {
+        tokio::time::sleep(LIMIT).await;
+        record::dependency("store", timeout(LIMIT, store.check_writable()).await.is_ok_and(|taken| taken.is_ok()));
+    }
+}
+
+/// The monitor loop of one process.
+pub struct Watch {
+    hub: Arc<Hub>,
+    me: Process,
+    ages: QueueAges,
+    doubts: DepthFilter,
+    /// The roles for which a heartbeat age metric is currently exported.
+    roles: BTreeSet<String>,
+    /// Whether observed depths are exact: no other process uses the bus, or this is the final sample.
+    exact: bool,
+}
+
+impl Watch {
+    /// Creates the monitor for a process that runs `role`.
+    pub fn new(hub: &Arc<Hub>, role: &str) -> Self {
+        let mut me = Process { role: role.to_owned(), ..hub.process.clone() };
+        if me.covers("router") {
+            me.room = u64::from(hub.config.bus.prefetch) * (u64::from(hub.config.bus.partitions) + 1);
+        }
+        let exact = hub.config.bus.kind == BusKind::Embedded;
+        Self {
+            hub: Arc::clone(hub),
+            me,
+            ages: QueueAges::default(),
+            doubts: DepthFilter::default(),
+            roles: BTreeSet::new(),
+            exact,
+        }
+    }
+
+    /// Announces to other processes that this one can send to these partners.
+    #[must_use]
+    pub fn sending_to(mut self, partners: &[String]) -> Self {
+        self.me.plans.extend(partners.iter().map(|partner| (process::sends_to(partner), String::new())));
+        self
+    }
+
+    pub async fn run(self, cancel: CancellationToken) {
+        let store = self.hub.store.clone();
+        tokio::select! {
+            () = Box::pin(self.sample_loop(cancel)) => {}
+            never = Box::pin(probe_database(&store)) => match never {},
+        }
+    }
+
+    async fn sample_loop(mut self, cancel: CancellationToken) {
+        let (mut looks, mut warned, mut unrouted) = (0u32, None, None::<Unrouted>);
+        let mut late = LateArrivals::default();
+        while !cancel.is_cancelled() {
+            self.take_sample().await;
+            let hub = &self.hub;
+            if let Some(before) = unrouted.take()
+                && let Ok(waiting) = books::waiting(&hub.store).await
+            {
+                record::books_gap(before.gap(waiting), before.written_off);
+            }
+            if looks.is_multiple_of(DEAD_EVERY) {
+                count_dead_letters(hub).await;
+                count_alerts(hub).await;
+                count_missing(hub).await;
+                count_held(hub).await;
+                mailboxes(hub).await;
+                if self.me.covers("router") && hub.policies.rules.is_err() {
+                    record::upkeep_failed("supervision");
+                }
+                agreements(hub, &mut warned);
+                record::workdays_days(workday::days_left(clock::today()));
+                record::person_index(hub.index.bytes());
+                if !self.me.covers("adapters") {
+                    sources(hub).await;
+                }
+            }
+            if looks.is_multiple_of(SUM_EVERY)
+                && let Err(error) = books::merge_tallies(&hub.store).await
+            {
+                tracing::debug!(%error, "the counts of records could not be summed up");
+            }
+            if looks.is_multiple_of(SUM_EVERY)
+                && let Err(error) = hours::record_snapshot(&hub.store).await
+            {
+                tracing::debug!(%error, "the hour could not be noted");
+            }
+            if looks.is_multiple_of(SUM_EVERY) {
+                unrouted = Unrouted::count(&hub.store, &hub.recent, &mut late).await.ok();
+                self.keep_root().await;
+                let data = hub.config.hub.data.clone();
+                // Run in the background, so that a large copy does not delay the heartbeat.
+                drop(tokio::task::spawn_blocking(move || copy::sweep(&data)));
+            }
+            if looks.is_multiple_of(FORGET_EVERY)
+                && let Err(error) = process::forget(&hub.store).await
+            {
+                tracing::debug!(%error, "old processes could not be forgotten");
+            }
+            looks = looks.wrapping_add(1);
+            if looks.is_multiple_of(DECLARE_EVERY)
+                && let Err(error) = hub.bus.declare(&hub.topology()).await
+            {
+                tracing::debug!(%error, "the queues could not be declared again");
+            }
+            clock::pause(EVERY, &cancel).await;
+        }
+    }
+
+    /// Takes a final sample after all tasks have ended, and marks the process as cleanly stopped so that it is not reported
+    /// missing.
+    pub async fn record_shutdown(mut self) {
+        (self.me.ended, self.exact) = (true, true);
+        // Save the root while the process still counts as running, so that a key rotation cannot finish first. The timeout
+        // avoids waiting twice for an unavailable database.
+        let _ = timeout(LIMIT, self.keep_root()).await;
+        self.take_sample().await;
+    }
+
+    async fn keep_root(&self) {
+        if !self.me.covers("router") {
+            return;
+        }
+        match root::store_if_due(&self.hub.store, &self.hub.keys).await {
+            Ok(faults) => {
+                for fault in faults {
+                    tracing::error!(code = %fault.code, error = %fault, "a chain is left out of the root of the ledger");
+                }
+            }
+            Err(error) => tracing::warn!(%error, "no root of the ledger could be kept; it is tried again in a minute"),
+        }
+    }
+
+    async fn take_sample(&mut self) {
+        let hub = Arc::clone(&self.hub);
+        // Read the departures before the depths. A message that leaves in between is then missed once, and not counted twice.
+        let departures = hub.departures.take();
+        let depths = timeout(LIMIT, own_depths(&hub)).await.unwrap_or_default();
+        let takes = timeout(LIMIT, hub.bus.takes_messages()).await;
+        record::dependency("bus", matches!(takes, Ok(Ok(()))) && depths.len() == hub.queues().len());
+        let refusing = if let Ok(Err(bus::Error::Queue(queues))) = takes { queues } else { String::new() };
+        let noted = self.write_sample(&depths, &departures, &refusing).await;
+        record::dependency("store", noted.is_ok());
+        match noted {
+            Ok(rows) => rows.iter().for_each(|row| self.show(row)),
+            Err(error) => {
+                tracing::debug!(%error, "queue depths could not be noted");
+                departures.iter().for_each(|(queue, messages)| hub.departures.add(queue, *messages));
+            }
+        }
+    }
+
+    /// Writes the heartbeat and the observed queue depths. Returns each queue's totals across all processes.
+    async fn write_sample(
+        &mut self,
+        depths: &BTreeMap<String, Depth>,
+        left: &BTreeMap<String, u64>,
+        refusing: &str,
+    ) -> Result<Vec<Row>, Error> {
+        let held = depths.iter().filter(|(_, depth)| depth.unsettled > 0);
+        self.me.held = held.map(|(queue, depth)| (queue.clone(), depth.unsettled)).collect();
+        let mut tx = self.hub.store.begin().await?;
+        process::write_heartbeat(&mut tx, &self.me).await?;
+        process::report_rejecting_queues(&mut tx, &self.me.id, refusing).await?;
+        let processes = process::list_in(&mut tx).await?;
+        let known = tx.read("SELECT queue, messages FROM queue_depth", &[]).await?;
+        let known = known.iter().map(|row| (row.text(0), u64::try_from(row.int(1)).unwrap_or_default())).collect();
+        let rows = self.rows(depths, left, &processes, &known);
+        let sql = "INSERT INTO queue_depth (queue, messages, at, settled, oldest_at) \
+                   SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE true \
+                   ON CONFLICT (queue) DO UPDATE SET messages = excluded.messages, at = excluded.at, settled = queue_depth.settled + excluded.settled, \
+                   oldest_at = COALESCE(excluded.oldest_at, queue_depth.oldest_at) RETURNING queue, settled, oldest_at, messages";
+        let noted = tx.read(sql, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
+        tx.commit().await?;
+        let lines = liveness::roles(&processes);
+        let shown = std::mem::replace(&mut self.roles, lines.iter().map(|line| line.role.clone()).collect());
+        // Reset roles that are no longer expected, or their gauge would keep its last value.
+        shown.difference(&self.roles).for_each(|role| record::role_silent(role, 0));
+        for line in lines {
+            let silent = line.silent_seconds.unwrap_or_else(|| (clock::millis() - self.me.started_at) / 1000);
+            record::role_silent(&line.role, silent);
+        }
+        Ok(noted)
+    }
+
+    /// Builds one row per queue: name, message count, messages settled by this process, and the time of the oldest message.
+    fn rows(
+        &mut self,
+        depths: &BTreeMap<String, Depth>,
+        left: &BTreeMap<String, u64>,
+        processes: &[Process],
+        known: &BTreeMap<String, u64>,
+    ) -> Vec<Value> {
+        let (now, mut rows) = (clock::millis(), Vec::with_capacity(depths.len()));
+        for (queue, depth) in depths {
+            let others = processes.iter().filter(|process| process.id != self.me.id && process.may_hold_messages());
+            let others: u64 = others.filter_map(|process| process.held.get(queue)).sum();
+            let (seen, left) = (depth.ready + depth.unsettled + others, left.get(queue).copied().unwrap_or_default());
+            let before = known.get(queue).copied().unwrap_or_default();
+            let messages = if self.exact { seen } else { self.doubts.plausible_depth(queue, seen, before, left, Instant::now()) };
+            let oldest = if messages == 0 { Some(now) } else { self.ages.oldest_at(queue) };
+            rows.push(json!([queue, messages, left, oldest]));
+        }
+        rows
+    }
+
+    fn show(&mut self, row: &Row) {
+        let (queue, settled, oldest_at) = (row.text(0), row.int(1), row.int(2));
+        let depth = u64::try_from(row.int(3)).unwrap_or_default();
+        let look = DepthSample { now: clock::millis(), depth, settled, oldest_at: (oldest_at > 0).then_some(oldest_at) };
+        record::queue(&queue, depth, self.ages.record_sample(&queue, look));
+    }
+}

@@ -1,0 +1,222 @@
+//! Detects a database that was restored from a backup without running `civilhub restored`. A backup cannot tell that it is
+//! one, so a file in the data folder records the ledger's length, which only grows. If that file is missing or unreadable,
+//! nothing is detected.
+
+use std::{
+    fs::{self, File},
+    io::{self, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use serde::{Deserialize, Serialize};
+
+use db::{Error, Store, restored};
+use errors::Code;
+use model::clock;
+
+/// Error code: the database was rolled back without the restore being declared.
+pub const ROLLED_BACK: Code = Code::new(8008);
+/// Error code: the clock differs from another server's, or is behind that of the last run.
+pub const WRONG_CLOCK: Code = Code::new(8221);
+/// Error code: the data folder was used with a different database that had more rows.
+const DIFFERENT_DATABASE: Code = Code::new(8009);
+
+const FILE: &str = "store.seen";
+/// Interval between checks in a running process.
+const EVERY: Duration = Duration::from_secs(10);
+/// Timeout for disk operations.
+const DISK: Duration = Duration::from_secs(5);
+
+/// The identity and progress of a database, as stored in the marker file.
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
+struct DatabaseMarker {
+    /// The time of the first migration. It is the same in backups of a database, and different in a new one.
+    made: String,
+    /// The time of the last declared restore, or 0 if there was none.
+    restored: i64,
+    /// Number of rows in all ledger chains, including archived ones.
+    rows: i64,
+}
+
+impl DatabaseMarker {
+    async fn of(store: &Store) -> Result<Self, Error> {
+        let made = store.read("SELECT CAST(installed_on AS TEXT) FROM _sqlx_migrations WHERE version = 1", &[]).await?;
+        let made = made.first().map(|row| row.text(0)).unwrap_or_default();
+        let restored = restored::last(store).await?.unwrap_or_default();
+        let rows = store.read("SELECT CAST(COALESCE(SUM(seq), 0) AS BIGINT) FROM ledger_head", &[]).await?;
+        Ok(Self { made, restored, rows: rows.first().map_or(0, |row| row.int(0)) })
+    }
+
+    fn is_behind(&self, before: &Self) -> bool {
+        self.made == before.made && self.restored <= before.restored && self.rows < before.rows
+    }
+
+    /// Returns whether this is a different database with fewer rows. A migration to PostgreSQL does not count, because it
+    /// copies all rows.
+    fn takes_the_place_of(&self, before: &Self) -> bool {
+        self.made != before.made && self.restored <= before.restored && self.rows < before.rows
+    }
+
+    async fn write(&self, data: &Path) {
+        let (data, text) = (data.to_owned(), serde_json::to_vec(self).unwrap_or_default());
+        on_disk(move || replace(&data, &text).is_ok()).await;
+    }
+}
+
+/// Checks for a rollback before any role starts. If there was one, logs it and does what `civilhub restored` does. This is
+/// safe in several processes at once and next to running ones, because each moves the mailbox cursors only forward and under
+/// their locks.
+///
+/// # Errors
+/// The database failed.
+pub async fn at_start(store: &Store, data: &Path) -> Result<(), Error> {
+    if let Some(hours) = hours_behind(store).await? {
+        tracing::warn!(code = %WRONG_CLOCK, reason = %format!("{hours} h"), "the clock is behind that of the last run: one of the two is wrong");
+    }
+    if was_rolled_back(store, data).await? {
+        // Log first, because no later start would report it once the restore is recorded.
+        tracing::error!(
+            code = %ROLLED_BACK,
+            "the store has gone back and is taken as restored: go through `What to repeat` in docs/backup.md now"
+        );
+        Box::pin(restored::record_restore(store)).await?;
+        Box::pin(DatabaseMarker::of(store)).await?.write(data).await;
+    }
+    Ok(())
+}
+
+/// Returns by how many whole hours the clock is behind the last queue sample, if at least one. On a single server, no other
+/// clock would reveal this.
+async fn hours_behind(store: &Store) -> Result<Option<i64>, Error> {
+    let last = store.read("SELECT COALESCE(MAX(at), 0) FROM queue_depth WHERE queue = 'records.0'", &[]).await?;
+    Ok(last.first().map(|row| (row.int(0) - clock::millis()) / (clock::DAY_MS / 24)).filter(|hours| *hours > 0))
+}
+
+/// Checks for a rollback and updates the marker file forever. It runs periodically because a process may be killed after
+/// months without a clean shutdown.
+pub async fn watch_for_rollback(store: Store, data: PathBuf) {
+    let mut is_told = false;
+    loop {
+        tokio::time::sleep(EVERY).await;
+        // Database failures are reported elsewhere.
+        let Ok(is_back) = was_rolled_back(&store, &data).await else { continue };
+        if is_back && !is_told {
+            tracing::error!(
+                code = %ROLLED_BACK,
+                "the store has gone back under the running hub: stop it, and go on as after a restore (docs/backup.md)"
+            );
+        }
+        is_told = is_back;
+    }
+}
+
+/// Compares the database with the marker file and returns whether it was rolled back. If it was not, updates the marker.
+///
+/// # Errors
+/// The database failed. Disk errors are ignored.
+pub async fn was_rolled_back(store: &Store, data: &Path) -> Result<bool, Error> {
+    // Read the file first. Otherwise another process could update it meanwhile, and it would be ahead of the database
+    // reading.
+    let file = data.join(FILE);
+    let before = on_disk(move || serde_json::from_slice::<DatabaseMarker>(&fs::read(file).ok()?).ok()).await.flatten();
+    let now = Box::pin(DatabaseMarker::of(store)).await?;
+    let is_back = before.as_ref().is_some_and(|before| now.is_behind(before));
+    if before.as_ref().is_some_and(|before| now.takes_the_place_of(before)) {
+        tracing::error!(code = %DIFFERENT_DATABASE, "the store is not the one that this data folder has seen: if that is lost, stop and restore it");
+    }
+    if !is_back && before.as_ref() != Some(&now) {
+        now.write(data).await;
+    }
+    Ok(is_back)
+}
+
+/// Replaces the marker file atomically, with mode 0600 because a pod's data folder is open to all users.
+fn replace(data: &Path, text: &[u8]) -> io::Result<()> {
+    let part = data.join(format!(".{FILE}.part"));
+    let _ = fs::remove_file(&part);
+    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&part)?;
+    file.write_all(text)?;
+    file.sync_all()?;
+    fs::rename(part, data.join(FILE))
+}
+
+async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    tokio::time::timeout(DISK, tokio::task::spawn_blocking(work)).await.ok()?.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a start takes the store as restored once its ledger has so many rows.
+    async fn restores(store: &Store, data: &Path, rows: i64) -> bool {
+        let sql = "INSERT OR REPLACE INTO ledger_head (chain, seq, hash, signature) VALUES ('router.0', $1, '', '')";
+        store.write(sql, &[rows.into()]).await.unwrap();
+        let before = store.read("SELECT at FROM restored", &[]).await.unwrap().len();
+        at_start(store, data).await.unwrap();
+        store.read("SELECT at FROM restored", &[]).await.unwrap().len() > before
+    }
+
+    #[tokio::test]
+    async fn a_store_that_has_gone_back_is_taken_as_restored_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, data) = (Store::scratch(folder.path()).await.unwrap(), folder.path());
+        for (rows, expected) in [(5, false), (9, false), (9, false), (5, true), (5, false), (7, false), (6, true)] {
+            assert_eq!(restores(&store, data, rows).await, expected, "{rows}");
+        }
+        store.write("UPDATE restored SET at = at + 86400000", &[]).await.unwrap();
+        assert!(!restores(&store, data, 5).await, "`civilhub restored` was said, with a clock that was ahead");
+        let ahead = restored::last(&store).await.unwrap();
+        assert!(restores(&store, data, 4).await && !restores(&store, data, 4).await);
+        assert!(restored::last(&store).await.unwrap() > ahead, "no system would be read again");
+        store.write("DELETE FROM restored", &[]).await.unwrap();
+        assert!(restores(&store, data, 3).await, "a copy from before all restores");
+    }
+
+    #[tokio::test]
+    async fn another_store_or_a_damaged_file_is_no_restore() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, data) = (Store::scratch(folder.path()).await.unwrap(), folder.path());
+        assert!(!restores(&store, data, 9).await);
+        store.write("UPDATE _sqlx_migrations SET installed_on = '2017-07-01 00:00:00'", &[]).await.unwrap();
+        assert!(!restores(&store, data, 5).await);
+        fs::write(data.join(FILE), "").unwrap();
+        assert!(!restores(&store, data, 3).await && restores(&store, data, 2).await);
+    }
+
+    /// A hub whose `hub.db` was moved away began anew without a word, and gave out the cursors of its partners again.
+    #[test]
+    fn a_new_store_in_the_place_of_one_with_rows_is_told() {
+        let seen = |made: &str, rows| DatabaseMarker { made: made.to_owned(), restored: 0, rows };
+        let told = [seen("new", 2), seen("new", 9), seen("old", 2)].map(|now| now.takes_the_place_of(&seen("old", 9)));
+        assert_eq!(told, [true, false, false]);
+    }
+
+    /// Under a clock of two years ago a partner had no agreement yet, and missed its records without a word.
+    #[tokio::test]
+    async fn a_clock_that_has_gone_back_is_told() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        assert_eq!(hours_behind(&store).await.unwrap(), None);
+        for (minutes, expected) in [(-600, None), (5, None), (8 * 60 + 1, Some(8))] {
+            let sql = "INSERT OR REPLACE INTO queue_depth (queue, messages, at) VALUES ('records.0', 0, $1)";
+            store.write(sql, &[(clock::millis() + minutes * 60_000).into()]).await.unwrap();
+            assert_eq!(hours_behind(&store).await.unwrap(), expected);
+        }
+    }
+
+    /// With the rights of a folder that the hub cannot close, the doctor would warn of it for good.
+    #[tokio::test]
+    async fn the_file_is_not_open_to_others_and_a_folder_that_takes_none_hinders_no_start() {
+        use std::os::unix::fs::PermissionsExt;
+        let folder = tempfile::tempdir().unwrap();
+        let (store, data) = (Store::scratch(folder.path()).await.unwrap(), folder.path().join("data"));
+        assert!(!restores(&store, &data, 9).await && !restores(&store, &data, 5).await);
+        fs::create_dir(&data).unwrap();
+        fs::set_permissions(&data, fs::Permissions::from_mode(0o777)).unwrap();
+        assert!(!restores(&store, &data, 5).await && data.join(FILE).exists());
+        assert_eq!(files::permissions::open_to_others(&data, &[]), None);
+    }
+}

@@ -1,0 +1,170 @@
+//! Throughput, queue depths and dead letter counts for `civilhub top` and the console. They come from counters that all
+//! processes write to the database, never from the records themselves.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::liveness::{self, RoleLiveness};
+use control::{Pause, PauseTarget};
+use db::{Error, Row, Store, process};
+use model::clock;
+
+/// The statistics of one source system.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct SystemStats {
+    pub system: String,
+    /// Total number of records ingested since the database was created.
+    pub received: i64,
+    /// Records per second since the previous sample.
+    pub rate: f64,
+    /// Number of the system's unresolved dead letters. Failed deliveries count toward their receiver instead.
+    pub dead: i64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paused: Option<Pause>,
+}
+
+/// The statistics of one queue.
+#[derive(Debug, Clone, Serialize)]
+pub struct QueueStats {
+    pub queue: String,
+    pub messages: i64,
+    /// Age of the oldest message.
+    pub oldest_seconds: i64,
+    /// Messages consumed per second since the previous sample.
+    pub rate: f64,
+    /// Messages published per second since the previous sample.
+    pub arriving: f64,
+    /// The pause of the queue's receiver, if it is paused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paused: Option<Pause>,
+}
+
+/// The statistics for display: systems, queues and roles, with rates.
+#[derive(Debug, Clone, Serialize)]
+pub struct ThroughputReport {
+    pub at: String,
+    pub systems: Vec<SystemStats>,
+    pub queues: Vec<QueueStats>,
+    pub roles: Vec<RoleLiveness>,
+    /// Seconds since a running process last sampled the queue depths.
+    pub seen_seconds: Option<i64>,
+    #[serde(skip)]
+    pub letters: DeadLetterCounts,
+}
+
+/// Counts of the dead letters that await a decision.
+#[derive(Debug, Clone, Default)]
+pub struct DeadLetterCounts {
+    at: i64,
+    /// Milliseconds that counting them took.
+    took: i64,
+    /// Rejected and parked records by source system, excluding failed deliveries.
+    pub systems: BTreeMap<String, i64>,
+    /// Failed deliveries by receiver.
+    pub receivers: BTreeMap<String, i64>,
+    /// All dead letters by the record's division.
+    pub divisions: BTreeMap<String, i64>,
+}
+
+/// One sample of the raw counters.
+#[derive(Default)]
+pub struct CounterSample {
+    at: i64,
+    received: BTreeMap<String, i64>,
+    letters: DeadLetterCounts,
+    /// Per queue: (messages, settled total, time of the oldest message, time sampled).
+    queues: BTreeMap<String, (i64, i64, i64, i64)>,
+    roles: Vec<RoleLiveness>,
+    paused: BTreeMap<(PauseTarget, String), Pause>,
+}
+
+/// Takes a sample of the counters. The dead letter counts of `before` are reused while they are fresh.
+///
+/// # Errors
+/// The database failed.
+pub async fn look(store: &Store, before: Option<&CounterSample>) -> Result<CounterSample, Error> {
+    let mut look = CounterSample { at: clock::millis(), ..CounterSample::default() };
+    let received = "SELECT system, CAST(SUM(records + refused) AS BIGINT) FROM handed_over GROUP BY system";
+    look.received = store.read(received, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
+    look.letters = match before.map(|before| &before.letters).filter(|letters| is_fresh(look.at, letters.at, letters.took)) {
+        Some(letters) => letters.clone(),
+        None => count(store).await?,
+    };
+    let queues = "SELECT queue, messages, settled, oldest_at, at FROM queue_depth";
+    let row = |row: &Row| (row.text(0), (row.int(1), row.int(2), row.int(3), row.int(4)));
+    look.queues = store.read(queues, &[]).await?.iter().map(row).collect();
+    // A database that no newer binary has opened yet has no process table.
+    look.roles = liveness::roles(&process::list(store).await.unwrap_or_default());
+    // A database that has not been migrated has no pauses.
+    look.paused = control::load_state(store).await.map(|asked| asked.paused).unwrap_or_default();
+    Ok(look)
+}
+
+/// Returns whether a cached count is still fresh, given when it was made (`at`) and how many milliseconds it `took`. It lasts
+/// 50 times that long and at least five seconds, so counting takes at most 2% of the time. A count from before the clock was
+/// set back is stale.
+pub fn is_fresh(now: i64, at: i64, took: i64) -> bool {
+    (0..(50 * took).max(5_000)).contains(&(now - at))
+}
+
+async fn count(store: &Store) -> Result<DeadLetterCounts, Error> {
+    let mut letters = DeadLetterCounts { at: clock::millis(), ..DeadLetterCounts::default() };
+    let sql = "SELECT system, subscription, division, COUNT(*) FROM dead WHERE state IN ('parked', 'rejected') \
+               GROUP BY system, subscription, division";
+    for row in store.read(sql, &[]).await? {
+        let count = row.int(3);
+        match row.text(1) {
+            none if none.is_empty() => *letters.systems.entry(row.text(0)).or_default() += count,
+            receiver => *letters.receivers.entry(receiver).or_default() += count,
+        }
+        *letters.divisions.entry(row.text(2)).or_default() += count;
+    }
+    letters.took = clock::millis() - letters.at;
+    Ok(letters)
+}
+
+/// Builds the display statistics from the sample `now`, with rates since `before`.
+pub fn compare(before: &CounterSample, now: &CounterSample) -> ThroughputReport {
+    let seconds = ((now.at - before.at).max(1) as f64) / 1000.0;
+    let rate = |now: i64, before: Option<i64>| ((now - before.unwrap_or(now)).max(0) as f64 / seconds * 10.0).round() / 10.0;
+    let mut systems: BTreeMap<&str, SystemStats> = BTreeMap::new();
+    for (system, received) in &now.received {
+        let line = systems.entry(system).or_default();
+        (line.received, line.rate) = (*received, rate(*received, before.received.get(system).copied()));
+    }
+    for (system, letters) in &now.letters.systems {
+        systems.entry(system).or_default().dead = *letters;
+    }
+    for ((_, system), pause) in now.paused.iter().filter(|((subject, _), _)| *subject == PauseTarget::Adapter) {
+        systems.entry(system).or_default().paused = Some(pause.clone());
+    }
+    let paused = |queue: &str| now.paused.get(&(PauseTarget::Partner, queue.strip_prefix("deliver.")?.to_owned())).cloned();
+    let queues = now.queues.iter().map(|(queue, (messages, settled, oldest, _))| QueueStats {
+        queue: queue.clone(),
+        messages: *messages,
+        oldest_seconds: if *messages == 0 || *oldest == 0 { 0 } else { (now.at - oldest).max(0) / 1000 },
+        rate: rate(*settled, before.queues.get(queue).map(|(_, settled, ..)| *settled)),
+        arriving: rate(settled + messages, before.queues.get(queue).map(|(messages, settled, ..)| settled + messages)),
+        paused: paused(queue),
+    });
+    ThroughputReport {
+        at: clock::rfc3339(clock::now()),
+        systems: systems.into_iter().map(|(system, line)| SystemStats { system: system.to_owned(), ..line }).collect(),
+        queues: queues.collect(),
+        roles: now.roles.clone(),
+        letters: now.letters.clone(),
+        seen_seconds: now.queues.values().map(|(.., seen)| (now.at - seen).max(0) / 1000).min(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// After a day ahead and back, new dead letters were not shown for a day.
+    #[test]
+    fn a_count_of_the_future_is_made_again() {
+        assert_eq!([9_999, 10_000, 14_999, 15_000].map(|now| is_fresh(now, 10_000, 1)), [false, true, true, false]);
+    }
+}

@@ -1,0 +1,303 @@
+//! The partner sandbox: fictitious citizens, simulated banks that fail on demand, an adjustable clock, and events that a
+//! partner can trigger.
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use serde_json::{Value, json};
+use time::Date;
+
+use super::Hub;
+use bus::Message;
+use community::{items, partners::WORK};
+use errors::{Code, Fault};
+use model::{
+    agreements::{
+        agreement::{Agreement, DisclosureMode},
+        partner::Partner,
+    },
+    china::codes::CodeLists,
+    clock,
+    event::{ContentHash, Dataset, DeliveryId, Event, EventId, System, delivered_id},
+    schema::SchemaRegistry,
+};
+use verification::{
+    authorisation,
+    request::{self, RequestOutcome},
+};
+
+/// Error code: the sandbox has no such dataset, outcome, bank or bank behaviour.
+pub const NOT_TRIGGERED: Code = Code::new(6901);
+
+/// The number of the fictitious citizens' authorisation.
+const AUTHORISATION_NO: &str = "SQ-SANDBOX-1";
+/// The query kinds that this authorisation allows.
+const ACCOUNTS: [&str; 2] = ["DEPOSIT", "WEALTH"];
+/// The number of their authorisation for all query kinds. It is separate because a stored authorisation cannot change, and a
+/// sandbox may already have the first.
+const ALL_KINDS_AUTHORISATION_NO: &str = "SQ-SANDBOX-2";
+
+/// The dataset of verification queries. Its events are triggered by verifying a citizen.
+const QUERY: &str = "asset-query";
+
+/// The fictitious citizens as (outcome, name, ID number). The simulated banks choose the outcome by the three digits before
+/// the check digit.
+const CITIZENS: [(&str, &str, &str); 10] = [
+    ("found", "王建国", "220171197001010053"),
+    ("none", "李无", "220171197001019015"),
+    ("mismatch", "张错", "220171197001019023"),
+    ("stranger", "赵他", "220171197001019031"),
+    ("foreign", "钱外", "22017119700101904X"),
+    ("away", "孙停", "220171197001019058"),
+    ("slow", "周慢", "220171197001019066"),
+    ("refused", "吴拒", "220171197001019074"),
+    ("late", "郑迟", "220171197001019082"),
+    ("junk", "冯乱", "220171197001019090"),
+];
+
+/// The names of the behaviours that a simulated bank can be set to.
+const BANK_BEHAVIOURS: [&str; 6] = ["good", "down", "slow", "mistaken", "twice", "half"];
+
+/// A callback that sets a simulated bank's behaviour by name.
+pub type BankBehaviourSetter = Box<dyn Fn(&str) + Send + Sync>;
+
+/// The controls of a sandbox's simulated banks, by bank code.
+#[derive(Default)]
+pub struct Sandbox {
+    pub banks: BTreeMap<String, BankBehaviourSetter>,
+}
+
+fn unknown(what: &str, known: &[&str]) -> Fault {
+    Fault::new(NOT_TRIGGERED, format!("the sandbox knows no such {what}")).expected(format!("one of {}", known.join(", ")))
+}
+
+impl Sandbox {
+    /// Sets the behaviour of a simulated bank for all its queries.
+    ///
+    /// # Errors
+    /// The sandbox has no such bank or behaviour.
+    pub fn behave(&self, bank: &str, manner: &str) -> Result<(), Fault> {
+        let known: Vec<&str> = self.banks.keys().map(String::as_str).collect();
+        let found = self.banks.get(bank).ok_or_else(|| unknown("bank", &known))?;
+        if !BANK_BEHAVIOURS.contains(&manner) {
+            return Err(unknown("manner", &BANK_BEHAVIOURS));
+        }
+        found(manner);
+        Ok(())
+    }
+}
+
+/// Stores the fictitious citizens' authorisation and verifies one of them, so that a first query is waiting for the partner.
+///
+/// # Errors
+/// The database failed.
+pub async fn seed_household(hub: &Hub, partner: &str) -> Result<(), Fault> {
+    sign(hub, AUTHORISATION_NO, &ACCOUNTS).await?;
+    ask(hub, "found", Some("HD-SANDBOX-1"), "sandbox", None).await?;
+    if let Some(kinds) = other_kinds(hub, partner) {
+        let list = CodeLists::embedded().get("query_kind");
+        let all: Vec<&str> = list.iter().flat_map(|list| &list.entries).map(|entry| entry.code.as_str()).collect();
+        sign(hub, ALL_KINDS_AUTHORISATION_NO, &all).await?;
+        // Derive the request number from the content, because the partner file may name other kinds at the next start.
+        ask(hub, "found", None, "sandbox", Some(kinds)).await?;
+    }
+    Ok(())
+}
+
+/// Returns the query kinds that a partner answers, if they include no account kinds and a default query would therefore not
+/// reach it.
+fn other_kinds<'a>(hub: &'a Hub, partner: &str) -> Option<&'a [String]> {
+    let kinds = hub.agreements.partner(partner)?.answers.as_ref()?.kinds.as_slice();
+    let has_accounts = kinds.iter().any(|kind| ACCOUNTS.contains(&kind.as_str()));
+    (!has_accounts && !kinds.is_empty()).then_some(kinds)
+}
+
+async fn sign(hub: &Hub, no: &str, scope: &[&str]) -> Result<(), Fault> {
+    let members = CITIZENS.map(|(_, name, number)| json!({ "name": name, "id_number": number, "signed": true }));
+    let paper = json!({ "no": no, "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31",
+        "scope": scope, "image_sha256": "ab".repeat(32), "members": members });
+    let paper = serde_json::from_value(paper).map_err(|_| unknown("authorisation", &[no]))?;
+    authorisation::submit_synthetic(&hub.books(), &paper).await.map_err(|error| error.fault())?
+}
+
+/// Starts a verification of the citizen whose ID number forces `outcome`, including a query to the partner `by` if it is a
+/// provider. Returns the number of queries. Repeating the request creates nothing new.
+///
+/// # Errors
+/// The outcome is unknown, or the database failed.
+pub async fn verify(hub: &Hub, outcome: &str, request_no: &str, by: &str) -> Result<usize, Fault> {
+    ask(hub, outcome, Some(request_no), by, other_kinds(hub, by)).await
+}
+
+/// Starts a verification for the account kinds, through which the simulated banks produce the outcome, plus any extra
+/// `kinds`.
+async fn ask(hub: &Hub, outcome: &str, request_no: Option<&str>, by: &str, kinds: Option<&[String]>) -> Result<usize, Fault> {
+    let Some((_, name, number)) = CITIZENS.iter().find(|(word, ..)| *word == outcome) else {
+        return Err(unknown("outcome", &CITIZENS.map(|(word, ..)| word)));
+    };
+    let mut asked = json!({ "request_no": request_no, "authorisation": AUTHORISATION_NO, "purpose": "UD-NEW", "division": "220102000000",
+        "operator": "sandbox", "as_of": "2017-06-30", "standard_month": "480.00", "members": [{ "name": name, "id_number": number }] });
+    if let Some(kinds) = kinds {
+        let mut all = ACCOUNTS.map(str::to_owned).to_vec();
+        all.extend_from_slice(kinds);
+        asked["authorisation"] = json!(ALL_KINDS_AUTHORISATION_NO);
+        asked["kinds"] = json!(all);
+    }
+    let asked = serde_json::from_value(asked).map_err(|_| unknown("request", request_no.as_slice()))?;
+    match request::begin(&hub.books(), &asked, by).await? {
+        RequestOutcome::Open { queries, .. } => Ok(queries),
+        RequestOutcome::Known { .. } => Ok(0),
+        RequestOutcome::Refused { fault, .. } => Err(fault),
+    }
+}
+
+/// Publishes one example record for each dataset that is pushed to the partner, and a service request if it is a department.
+pub async fn records(hub: &Hub, partner: &str) {
+    let Some(found) = hub.agreements.partner(partner) else { return };
+    for agreement in found.agreements.iter().filter(|agreement| is_pushed(found, agreement)) {
+        publish(hub, found, agreement, &agreement.id).await;
+    }
+}
+
+/// Triggers an event of `dataset` for a partner. `name` distinguishes it from other triggers. Returns the event ID, or the
+/// request number for a verification query.
+///
+/// # Errors
+/// The partner does not receive this dataset, or no example record could be built.
+pub async fn trigger_event(hub: &Hub, partner: &str, dataset: &str, name: &str) -> Result<Value, Fault> {
+    let found = hub.agreements.partner(partner);
+    let agreements = found.map_or(&[][..], |found| &found.agreements);
+    let own = found.and_then(|found| pick_agreement(found, dataset, clock::today()));
+    let Some((found, agreement)) = found.zip(own) else {
+        let known: Vec<&str> = agreements.iter().map(|agreement| agreement.dataset.as_str()).collect();
+        return Err(unknown("dataset of yours", &known));
+    };
+    if dataset == QUERY {
+        let queries = verify(hub, "found", name, partner).await?;
+        return Ok(json!({ "request_no": name, "queries": queries }));
+    }
+    if !is_pushed(found, agreement) {
+        return Err(Fault::new(NOT_TRIGGERED, "this dataset is given on a request only, never by itself"));
+    }
+    let id = publish(hub, found, agreement, name).await;
+    id.map(|id| json!({ "event": id })).ok_or_else(|| Fault::new(NOT_TRIGGERED, "the schema of this dataset has no example"))
+}
+
+/// Selects a partner's agreement on a dataset, preferring one that is in force and delivers automatically.
+fn pick_agreement<'a>(partner: &'a Partner, dataset: &str, today: Date) -> Option<&'a Agreement> {
+    let all = partner.agreements.iter().filter(|agreement| agreement.dataset == dataset);
+    all.min_by_key(|agreement| (!agreement.is_valid(today), !is_pushed(partner, agreement)))
+}
+
+/// Returns whether records reach the partner under this agreement without a request. This includes a department's service
+/// requests, which community services assign to it.
+fn is_pushed(partner: &Partner, agreement: &Agreement) -> bool {
+    agreement.when == DisclosureMode::Recorded || agreement.dataset == "service-request" && partner.may(WORK)
+}
+
+/// Publishes an example record into the pipeline, where it is validated, filtered by the agreement and delivered. Returns the
+/// event ID that the partner will see.
+async fn publish(hub: &Hub, partner: &Partner, agreement: &Agreement, name: &str) -> Option<String> {
+    let record = if agreement.when == DisclosureMode::Recorded {
+        example(hub, agreement, &partner.codes)
+    } else {
+        accepted(&partner.codes, name)
+    };
+    let event = event(hub, agreement, record?, name);
+    hub.bus.publish(vec![Message::record(&event)]).await;
+    if agreement.when != DisclosureMode::Recorded {
+        return Some(event.id.to_string());
+    }
+    let delivery = DeliveryId::derive(&event.occurrence, &partner.slug.as_str().into());
+    Some(delivered_id(event.id.as_str(), &delivery).to_string())
+}
+
+/// Builds an accepted service request that will be assigned to one of `departments`.
+fn accepted(departments: &[String], name: &str) -> Option<Value> {
+    let item = items::items().iter().find(|item| departments.contains(&item.dept))?;
+    let (_, applicant, number) = CITIZENS[0];
+    // The schema allows at most 40 characters.
+    let request_no: String = name.chars().take(40).collect();
+    Some(json!({ "request_no": request_no, "item_code": item.code, "dept": item.dept, "channel": "window",
+        "division_code": "220171001001", "applicant_name": applicant, "applicant_id_number": number,
+        "applicant_mobile": "13800000000", "agent": { "name": "李无", "mobile": "13800000001" }, "status": "ACCEPTED",
+        "steps": [{ "step": "ACCEPTED", "at": "2017-07-03T09:00:00+08:00" }] }))
+}
+
+/// Loads the dataset's first valid example and adjusts it to match the agreement's filters.
+fn example(hub: &Hub, agreement: &Agreement, codes: &[String]) -> Option<Value> {
+    let folder = hub.config.paths.schemas.join(&agreement.dataset).join("examples/valid");
+    let mut files: Vec<PathBuf> = std::fs::read_dir(folder).ok()?.flatten().map(|entry| entry.path()).collect();
+    files.sort();
+    let mut record: Value = serde_json::from_str(&files::text_file::read(files.first()?).ok()?).ok()?;
+    for (field, value) in agreement.filter.iter().filter(|(field, _)| !field.contains('.')) {
+        record[field.as_str()] = value.clone();
+    }
+    if let Some(own) = &agreement.own {
+        record[own.as_str()] = codes.first()?.as_str().into();
+    }
+    Some(record)
+}
+
+/// Returns the lowest schema version that accepts the record, or else the highest. Later versions are used only where an
+/// adapter asks for them.
+fn version(registry: &SchemaRegistry, dataset: &str, record: &Value) -> Option<String> {
+    let versions = registry.versions(&Dataset::from(dataset));
+    let fitting = versions.iter().find(|schema| schema.validate(record).is_empty());
+    fitting.or_else(|| versions.last()).map(|schema| schema.id())
+}
+
+fn event(hub: &Hub, agreement: &Agreement, record: Value, name: &str) -> Event {
+    let schema = version(&hub.registry, &agreement.dataset, &record);
+    let content = ContentHash::of(&record);
+    let id = EventId::derive(&System::from("sandbox"), &agreement.dataset, name, &content, 1);
+    let division = record["division_code"].as_str().filter(|code| code.starts_with("22")).unwrap_or("220102003001").to_owned();
+    // Set `widens` as an adapter would, so that the delivered copy names the same version as in production.
+    let found = schema.as_deref().and_then(|id| hub.registry.get(id));
+    let widens = found.is_some_and(|found| found.major > 1 && hub.registry.breaking_changes(found).is_empty());
+    Event {
+        widens,
+        subject: name.to_owned(),
+        dataschema: schema.unwrap_or_default(),
+        division,
+        ..Event::new("sandbox", id, &agreement.dataset, record)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, path::Path, sync::Arc};
+
+    use super::*;
+
+    /// A partner saw version 2 in the sandbox, and version 1 from the hub.
+    #[test]
+    fn an_example_travels_as_the_lowest_version_that_takes_it() {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../schemas");
+        let registry = SchemaRegistry::load(&folder, Arc::new(|_: &str, _: &str| Some(true))).unwrap();
+        for (name, major) in [("marriage", 1), ("office-of-a-prefecture", 2), ("groom-with-a-passport", 3)] {
+            let text = fs::read(folder.join(format!("marriage-registration/examples/valid/{name}.json"))).unwrap();
+            let found = version(&registry, "marriage-registration", &serde_json::from_slice(&text).unwrap());
+            assert_eq!(found, Some(format!("marriage-registration/v{major}")));
+        }
+    }
+
+    /// The partner heard that the dataset never comes by itself, or got an example that was made for the agreement of last year.
+    #[test]
+    fn an_event_happens_under_the_agreement_that_brings_it() {
+        use model::agreements::{Agreements, keys::AgreementKeys};
+        let folder = tempfile::tempdir().unwrap();
+        let file = include_str!("../../../config/partners/dept-civil-affairs.toml");
+        fs::write(folder.path().join("dept-civil-affairs.toml"), file).unwrap();
+        let mut partner = Agreements::load(folder.path(), &AgreementKeys::new([7; 32])).unwrap().partners()[0].clone();
+        let (model, today) = (partner.agreements[0].clone(), time::macros::date!(2018 - 01 - 02));
+        let all =
+            [(DisclosureMode::Requested, today), (DisclosureMode::Recorded, model.valid_from), (DisclosureMode::Recorded, today)];
+        let agreement = |(when, valid_to): (DisclosureMode, Date)| {
+            let mut one = model.clone();
+            (one.dataset, one.when, one.valid_to) = ("person".to_owned(), when, valid_to);
+            one
+        };
+        partner.agreements = all.map(agreement).into();
+        assert_eq!(pick_agreement(&partner, "person", today).map(|one| (one.when, one.valid_to)), Some(all[2]));
+    }
+}

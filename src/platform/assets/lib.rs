@@ -1,0 +1,248 @@
+//! The default files embedded in the binary: adapters, schemas, example partners, policies, rules and workdays.
+//!
+//! They are only a fallback. An existing folder replaces the whole embedded set, so that a file someone deleted stays
+//! deleted.
+//!
+//! All code that uses these files reads a folder. So they are extracted to a private temporary folder, once per version of
+//! the set.
+
+use std::{
+    fs::{self, DirBuilder},
+    io,
+    os::unix::fs::{DirBuilderExt, MetadataExt},
+    path::{Path, PathBuf},
+};
+
+use errors::{Code, Fault};
+use settings::Config;
+
+/// Error code: the embedded files could not be extracted.
+pub const EXTRACT_FAILED: Code = Code::new(1042);
+
+/// The embedded files, each as its path relative to the repository root and its contents.
+pub const FILES: &[(&str, &[u8])] = &include!(concat!(env!("OUT_DIR"), "/files.rs"));
+/// Hash of all embedded files, which identifies the version of the set.
+const DIGEST: &str = include!(concat!(env!("OUT_DIR"), "/digest.rs"));
+
+/// An empty partners folder, so that a hub delivers nothing until its operator configures a receiver.
+const EMPTY_PARTNERS: &str = "config/nobody";
+
+/// Points each configured folder that has its default path and does not exist to the embedded equivalent. Missing partners
+/// default to an empty folder.
+///
+/// # Errors
+/// The embedded files could not be extracted.
+pub fn use_embedded_defaults(config: &mut Config) -> Result<(), Fault> {
+    let paths = &mut config.paths;
+    let folders = [
+        (&mut paths.adapters, "adapters", "adapters"),
+        (&mut paths.schemas, "schemas", "schemas"),
+        (&mut paths.partners, "config/partners", EMPTY_PARTNERS),
+    ];
+    let is_lacking = |path: &Path, default: &str| path == Path::new(default) && files::text_file::is_missing(path);
+    let lacking: Vec<_> = folders.into_iter().filter(|(path, default, _)| is_lacking(path, default)).collect();
+    if !lacking.is_empty() {
+        // Extract once for all folders, because each call checks every file of the set.
+        let root = extract_to_temp()?;
+        for (path, _, own) in lacking {
+            *path = root.join(own);
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the partners folder is the empty fallback for a missing one.
+pub fn has_no_partners(config: &Config) -> bool {
+    config.paths.partners.ends_with(EMPTY_PARTNERS)
+}
+
+/// Uses the embedded example partners if the hub has none of its own, for a demo or a sandbox.
+///
+/// # Errors
+/// The embedded files could not be extracted.
+pub fn with_examples(config: &mut Config) -> Result<(), Fault> {
+    if has_no_partners(config) {
+        config.paths.partners = examples()?;
+    }
+    Ok(())
+}
+
+/// Returns the folder of the embedded example partners.
+///
+/// # Errors
+/// The embedded files could not be extracted.
+pub fn examples() -> Result<PathBuf, Fault> {
+    Ok(extract_to_temp()?.join("config/partners"))
+}
+
+/// Returns the folder of the embedded adapters.
+///
+/// # Errors
+/// The embedded files could not be extracted.
+pub fn embedded_adapters() -> Result<PathBuf, Fault> {
+    Ok(extract_to_temp()?.join("adapters"))
+}
+
+/// Returns the adapters folder for a command that writes to it.
+///
+/// If `dir` is the embedded one, all embedded adapters are copied to `adapters` in the working directory and that path is
+/// returned. All are needed, because an existing folder replaces the whole set.
+///
+/// # Errors
+/// The embedded files could not be extracted.
+pub fn writable_adapters(dir: PathBuf) -> Result<PathBuf, Fault> {
+    let (own, here) = (extract_to_temp()?, Path::new("adapters"));
+    if !dir.starts_with(&own) {
+        return Ok(dir);
+    }
+    let write = |(name, content): &(&str, &[u8])| {
+        let file = Path::new(name);
+        file.parent().map_or(Ok(()), fs::create_dir_all)?;
+        fs::write(file, content)
+    };
+    let done: io::Result<()> = FILES.iter().filter(|(name, _)| name.starts_with("adapters/")).try_for_each(write);
+    let unwritable = |error: io::Error| {
+        Fault::new(EXTRACT_FAILED, format!("the adapters of the program could not be written out: {error}")).in_file("adapters")
+    };
+    done.map_err(unwritable)?;
+    Ok(here.to_owned())
+}
+
+/// Extracts the embedded files again if the configuration uses them and they are missing. A hub runs for months, and many
+/// systems delete temporary files after ten days.
+///
+/// # Errors
+/// The embedded files could not be extracted.
+pub fn extract_if_missing(config: &Config) -> Result<(), Fault> {
+    let (paths, name) = (&config.paths, name());
+    let mut folders = [&paths.adapters, &paths.schemas, &paths.partners].into_iter().flat_map(|path| path.ancestors());
+    let below = folders.find(|folder| folder.ends_with(&name)).and_then(Path::parent);
+    below.map_or(Ok(()), |below| extract_below(below).map(drop))
+}
+
+/// Returns the name of the extraction folder, which is unique per user and version of the set.
+fn name() -> String {
+    format!("civilhub-{}-{DIGEST}", rustix::process::geteuid().as_raw())
+}
+
+fn extract_to_temp() -> Result<PathBuf, Fault> {
+    extract_below(&std::env::temp_dir())
+}
+
+fn extract_below(folder: &Path) -> Result<PathBuf, Fault> {
+    try_extract(folder).map_err(|error| {
+        Fault::new(EXTRACT_FAILED, format!("the files of the program could not be written out: {error}"))
+            .in_file(folder.display().to_string())
+            .hint("name another folder for temporary files in TMPDIR, or write the files out with `civilhub init --all`")
+    })
+}
+
+/// Returns the extraction folder under `below`, creating it if it is missing or incomplete.
+///
+/// Other users can write to `below`, so an existing folder is used only if we own it and nobody else can write to it.
+fn try_extract(below: &Path) -> io::Result<PathBuf> {
+    let user = rustix::process::geteuid().as_raw();
+    let root = below.join(name());
+    if let Ok(metadata) = fs::symlink_metadata(&root) {
+        if !metadata.is_dir() || metadata.uid() != user || metadata.mode() & 0o022 != 0 {
+            return Err(io::Error::other(format!("`{}` belongs to somebody else", root.display())));
+        }
+        if is_complete(&root) {
+            return Ok(root);
+        }
+        // The folder is incomplete, probably because of a temporary file cleaner.
+        fs::remove_dir_all(&root)?;
+    }
+    let fresh = below.join(format!("{}.{}", name(), std::process::id()));
+    let _ = fs::remove_dir_all(&fresh);
+    DirBuilder::new().mode(0o700).create(&fresh)?;
+    let written = fill(&fresh).and_then(|()| fs::rename(&fresh, &root));
+    let _ = fs::remove_dir_all(&fresh);
+    match written {
+        // Ignore the error if another process completed the folder first.
+        Err(error) if !is_complete(&root) => Err(error),
+        _ => Ok(root),
+    }
+}
+
+fn fill(folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder.join(EMPTY_PARTNERS))?;
+    for (name, content) in FILES {
+        let file = folder.join(name);
+        file.parent().map_or(Ok(()), fs::create_dir_all)?;
+        fs::write(file, content)?;
+    }
+    Ok(())
+}
+
+fn is_complete(root: &Path) -> bool {
+    let there =
+        |(name, content): &(&str, &[u8])| fs::metadata(root.join(name)).is_ok_and(|file| file.len() == content.len() as u64);
+    root.join(EMPTY_PARTNERS).is_dir() && FILES.iter().all(there)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn the_files_are_written_once_and_again_when_some_are_gone() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = try_extract(dir.path()).unwrap();
+        let file = root.join("adapters/funeral/adapter.toml");
+        let made = fs::metadata(&file).unwrap().modified().unwrap();
+        assert_eq!(try_extract(dir.path()).unwrap(), root);
+        assert_eq!(fs::metadata(&file).unwrap().modified().unwrap(), made);
+        fs::remove_file(&file).unwrap();
+        assert!(try_extract(dir.path()).unwrap().join("adapters/funeral/adapter.toml").is_file());
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing half-written is left");
+        fs::set_permissions(&root, fs::Permissions::from_mode(0o777)).unwrap();
+        assert!(try_extract(dir.path()).is_err(), "others may have written into it");
+    }
+
+    /// A running hub took up no change of a partner any more: it found no adapter for its systems.
+    #[test]
+    fn what_was_removed_under_a_running_hub_is_put_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = try_extract(dir.path()).unwrap();
+        fs::remove_dir_all(&root).unwrap();
+        let mut config = Config::load(None, None).unwrap();
+        config.paths.adapters = dir.path().join("adapters");
+        extract_if_missing(&config).unwrap();
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "a folder of the operator stays as it is");
+        config.paths.schemas = root.join("schemas");
+        extract_if_missing(&config).unwrap();
+        assert!(config.paths.schemas.join("common/v1.json").is_file());
+    }
+
+    #[test]
+    fn a_folder_that_is_named_or_there_is_not_replaced() {
+        let mut config = Config::load(None, None).unwrap();
+        config.paths.adapters = "/nowhere/adapters".into();
+        use_embedded_defaults(&mut config).unwrap();
+        assert_eq!(config.paths.adapters, Path::new("/nowhere/adapters"));
+        // Tests of a crate run in its folder, which has no schemas.
+        assert!(config.paths.schemas.join("common/v1.json").is_file());
+        assert_eq!(fs::read_dir(&config.paths.partners).unwrap().count(), 0);
+        with_examples(&mut config).unwrap();
+        assert!(config.paths.partners.join("bank-icbc.toml").is_file());
+    }
+
+    /// Each start on a full disk left one more folder.
+    #[test]
+    fn what_cannot_be_written_out_leaves_nothing() {
+        // Of the 4,096 bytes of a path enough are left for the folder, and too few for its files.
+        const LENGTH: usize = 4_030;
+        let dir = tempfile::tempdir().unwrap();
+        let mut below = dir.path().to_owned();
+        while below.as_os_str().len() < LENGTH {
+            let name = "d".repeat((LENGTH - below.as_os_str().len()).min(200));
+            below.push(name);
+        }
+        fs::create_dir_all(&below).unwrap();
+        assert!(try_extract(&below).is_err());
+        assert_eq!(fs::read_dir(&below).unwrap().count(), 0);
+    }
+}

@@ -1,0 +1,115 @@
+//! Detects that the journal being written is no longer the file that the next start will read. An open file accepts writes
+//! and syncs without an error after it was deleted, moved or replaced.
+
+use std::{
+    fs::{self, Metadata},
+    io::{self, ErrorKind},
+    path::{Path, PathBuf},
+};
+
+use super::{journal, storage::entries};
+use files::durable::{if_exists, is_same_file};
+
+/// The last known identity of the lock file and the current journal of an open bus.
+pub(super) struct JournalGuard {
+    pub(super) dir: PathBuf,
+    /// Metadata of the lock file. It stays open as long as the bus does, so no other file can get its inode.
+    lock: Metadata,
+    path: PathBuf,
+    journal: Metadata,
+}
+
+impl JournalGuard {
+    /// Records the lock file and the newest journal of a folder that has just been opened.
+    pub(super) fn of(dir: &Path) -> io::Result<Self> {
+        let lock = fs::metadata(dir.join("lock"))?;
+        let journals = entries(dir)?.into_iter().filter(|path| journal::is_journal(path));
+        let path = journals.max_by_key(|path| journal::number(path)).ok_or(ErrorKind::NotFound)?;
+        Ok(Self { dir: dir.to_owned(), lock, journal: fs::metadata(&path)?, path })
+    }
+
+    /// Returns whether the journal is still at its path. Costs one `stat`, plus one directory listing per journal rotation.
+    pub(super) fn is_in_place(&mut self) -> io::Result<bool> {
+        let Some(now) = if_exists(fs::metadata(&self.path))? else { return self.follow_rotation() };
+        // An open journal only grows, so a shorter one was truncated or overwritten.
+        let holds = is_same_file(&now, &self.journal) && now.len() >= self.journal.len();
+        self.journal = now;
+        Ok(holds)
+    }
+
+    /// Handles a missing journal. Returns true and tracks the new one if fjall itself rotated the journal in the same folder.
+    fn follow_rotation(&mut self) -> io::Result<bool> {
+        let Some(next) = if_exists(Self::of(&self.dir))? else { return Ok(false) };
+        let follows = is_same_file(&next.lock, &self.lock) && journal::number(&next.path) > journal::number(&self.path);
+        if follows {
+            *self = next;
+        }
+        Ok(follows)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        Bus, Confirm, Error, Message, Queue, Route, Topology,
+        embedded::{EmbeddedBus, copy},
+    };
+
+    async fn publish(bus: &EmbeddedBus) -> Confirm {
+        let message = Message { route: Route::Deliver("bank".into()), id: "a".to_owned(), body: b"{}".as_slice().into() };
+        bus.publish(vec![message]).await.remove(0)
+    }
+
+    /// Messages were confirmed into a journal that no start would read.
+    #[tokio::test]
+    async fn nothing_is_confirmed_once_the_journal_has_left_its_place() {
+        for case in ["removed", "moved", "replaced", "journal removed", "journal emptied"] {
+            let data = tempfile::tempdir().unwrap();
+            let (dir, aside) = (data.path().join("bus"), data.path().join("aside"));
+            let bus = EmbeddedBus::open(&dir).unwrap();
+            bus.declare(&Topology { partitions: 1, subscriptions: vec!["bank".into()] }).await.unwrap();
+            assert_eq!(publish(&bus).await, Confirm::Stored);
+            match case {
+                "removed" => fs::remove_dir_all(&dir).unwrap(),
+                "journal removed" => fs::remove_file(dir.join("0.jnl")).unwrap(),
+                "journal emptied" => fs::write(dir.join("0.jnl"), "").unwrap(),
+                _ => fs::rename(&dir, &aside).unwrap(),
+            }
+            if case == "replaced" {
+                let (copied, _held) = copy::make(&aside, &data.path().join("copy")).unwrap();
+                fs::rename(copied, &dir).unwrap();
+            }
+            assert_eq!(publish(&bus).await, Confirm::Nacked, "{case}");
+            std::assert_matches!(bus.takes_messages().await, Err(Error::Gone(_)), "{case}");
+            bus.close().await;
+            if case == "moved" {
+                fs::rename(&aside, &dir).unwrap();
+                let bus = EmbeddedBus::open(&dir).unwrap();
+                assert!(bus.depth(&Queue::Deliver("bank".into())).await.unwrap().ready > 0, "put back, it has what waited");
+                bus.close().await;
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_later_journal_of_the_same_folder_is_followed() {
+        for (other, is_same_folder, holds) in [("10.jnl", true, true), ("8.jnl", true, false), ("10.jnl", false, false)] {
+            let data = tempfile::tempdir().unwrap();
+            let at = |name: &str| data.path().join(name);
+            fs::write(at("lock"), "").unwrap();
+            fs::write(at("9.jnl"), "").unwrap();
+            let mut anchor = JournalGuard::of(data.path()).unwrap();
+            fs::write(at(other), "").unwrap();
+            assert!(anchor.is_in_place().unwrap());
+            fs::remove_file(at("9.jnl")).unwrap();
+            if !is_same_folder {
+                fs::rename(at("lock"), at("old")).unwrap();
+                fs::write(at("lock"), "").unwrap();
+            }
+            assert_eq!(anchor.is_in_place().unwrap(), holds, "{other}");
+            fs::remove_file(at(other)).unwrap();
+            assert!(!anchor.is_in_place().unwrap());
+        }
+    }
+}

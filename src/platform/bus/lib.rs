@@ -1,0 +1,171 @@
+//! The message bus: durable queues with batched publisher confirms. Two backends (RabbitMQ and embedded) share one trait and
+//! one test suite.
+//!
+//! Publishing is at-least-once. Only [`Confirm::Stored`] is success. After a nack, a returned message, a timeout or a closed
+//! channel, the caller retries. Message IDs are derived from the content, so a duplicate is harmless. Only a
+//! [`Confirm::TooLarge`] message is not retried: the caller dead-letters it.
+//!
+//! There are two kinds of queue:
+//!
+//! - The partitions `records.<n>` are chosen by the hash of the partition key, and each has a single active consumer. The
+//!   extra partition `records.priority` carries records that must not wait behind bulk loads ([`Route::is_priority`]).
+//! - Each receiver has one `deliver.<subscription>` queue, addressed by name.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+
+use self::error::{has_different_arguments, is_limit, is_out_of_files};
+use model::event::SubscriptionId;
+
+pub mod batcher;
+pub mod embedded;
+mod error;
+mod message;
+pub mod metered;
+pub mod rabbit;
+pub mod send;
+
+pub use error::{
+    BLOCKED, DAMAGED, Error, FOREIGN, GONE, QUEUE_REFUSES, RAISE_LIMIT, REFUSED, STORAGE, TOO_LARGE, UNREACHABLE, too_large,
+};
+pub use message::{Confirm, Message, Route};
+
+/// The partition number of `records.priority`, whose records overtake all others.
+pub const PRIORITY: u16 = u16::MAX;
+
+/// One queue of the hub.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Queue {
+    Records(u16),
+    Deliver(SubscriptionId),
+    /// The dead-letter queue, where [`Settle::Dead`] puts messages.
+    Dead,
+}
+
+impl Queue {
+    /// Returns all record queues: the given number of partitions and the priority partition.
+    pub fn records(partitions: u16) -> impl Iterator<Item = Self> {
+        (0..partitions).chain([PRIORITY]).map(Self::Records)
+    }
+
+    /// Returns the queue name: `records.<n>`, `records.priority`, `deliver.<subscription>` or `dead`.
+    pub fn name(&self) -> String {
+        match self {
+            Self::Records(PRIORITY) => "records.priority".to_owned(),
+            Self::Records(partition) => format!("records.{partition}"),
+            Self::Deliver(subscription) => format!("deliver.{subscription}"),
+            Self::Dead => "dead".to_owned(),
+        }
+    }
+
+    /// Parses a queue name as returned by [`Self::name`].
+    pub fn parse(name: &str) -> Option<Self> {
+        if name == "dead" {
+            return Some(Self::Dead);
+        }
+        match name.split_once('.')? {
+            ("records", "priority") => Some(Self::Records(PRIORITY)),
+            ("records", partition) => partition.parse().ok().map(Self::Records),
+            ("deliver", subscription) if !subscription.is_empty() => Some(Self::Deliver(subscription.into())),
+            _ => None,
+        }
+    }
+}
+
+/// The queues that must exist.
+#[derive(Debug, Clone, Default)]
+pub struct Topology {
+    /// Number of `records.<n>` partitions.
+    pub partitions: u16,
+    pub subscriptions: Vec<SubscriptionId>,
+}
+
+/// The number of messages in a queue.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Depth {
+    /// Messages waiting to be delivered.
+    pub ready: u64,
+    /// Messages delivered to a consumer and not yet acknowledged.
+    pub unsettled: u64,
+}
+
+/// The delivery tag that identifies a received message until it is settled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Tag(pub u64);
+
+/// One received message.
+#[derive(Debug, Clone)]
+pub struct Received {
+    pub tag: Tag,
+    pub id: String,
+    pub body: Bytes,
+    /// The message was delivered before and not acknowledged, because a consumer died or requeued it.
+    pub redelivered: bool,
+}
+
+/// A consumer's verdict on a received message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Settle {
+    /// Acknowledge the message, which removes it from the queue.
+    Ack,
+    /// Requeue the message. It is delivered again with the redelivered flag, before newer messages.
+    Requeue,
+    /// Move the message to the dead-letter queue `dead`.
+    Dead,
+}
+
+/// The message bus. It is shared behind an `Arc` and reconnects automatically.
+#[async_trait]
+pub trait Bus: Send + Sync {
+    /// Creates the missing queues. Idempotent.
+    async fn declare(&self, topology: &Topology) -> Result<(), Error>;
+
+    /// Publishes a batch with pipelined confirms. Returns one confirmation per message, in order, within the backend's own
+    /// timeout.
+    async fn publish(&self, batch: Vec<Message>) -> Vec<Confirm>;
+
+    /// Returns whether a queue stores its part of a batch atomically, so that no message can overtake one that is retried.
+    fn is_atomic(&self) -> bool {
+        false
+    }
+
+    /// Starts a consumer with at most `prefetch` unacknowledged messages.
+    ///
+    /// `records.<n>` and `deliver.<subscription>` have a single active consumer. The next one takes over when it is dropped
+    /// or dies.
+    async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, Error>;
+
+    /// Returns the depth of a queue, or zero for an unknown queue.
+    async fn depth(&self, queue: &Queue) -> Result<Depth, Error>;
+
+    /// Checks that a message published now would be stored. Cheap enough to call every second, because it probes only if
+    /// there was no recent publish.
+    async fn takes_messages(&self) -> Result<(), Error> {
+        self.depth(&Queue::Records(0)).await.map(drop)
+    }
+
+    /// Returns the reason for the last [`Confirm::Nacked`].
+    fn refusal(&self) -> Error {
+        Error::Blocked("a message was refused a moment ago".to_owned())
+    }
+
+    /// Flushes buffered acknowledgements and disconnects.
+    async fn close(&self);
+}
+
+/// A running consumer of one queue. Dropping it requeues its unacknowledged messages.
+#[async_trait]
+pub trait Consumer: Send {
+    /// Returns up to `max` messages in queue order. Waits up to `wait` for the first, then takes those already available. The
+    /// result is empty on timeout.
+    ///
+    /// [`Error::Unreachable`] means that the consumer is closed and a new one is needed. Cancellation-safe: a dropped future
+    /// has consumed nothing.
+    async fn next(&mut self, max: usize, wait: Duration) -> Result<Vec<Received>, Error>;
+
+    /// Acknowledges, requeues or dead-letters messages. A contiguous run of acks is sent as one frame. Acks are flushed when
+    /// this returns.
+    async fn settle(&mut self, verdicts: &[(Tag, Settle)]) -> Result<(), Error>;
+}

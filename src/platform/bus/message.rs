@@ -1,0 +1,83 @@
+//! Published messages, their routes and their publisher confirmations.
+
+use bytes::Bytes;
+
+use model::event::{DeliveryId, Event, PartitionKey, SubscriptionId};
+
+/// Topic prefixes of the datasets that use the partition [`crate::PRIORITY`]. All their records go there, which preserves the
+/// order per key.
+const PRIORITY_TOPICS: [&str; 1] = ["disaster-report."];
+
+/// Where a message goes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Route {
+    /// To the partition `records.<n>` of this key; `topic` is the routing key `<dataset>.<county>.<op>`.
+    Records { topic: String, key: PartitionKey },
+    /// To `deliver.<subscription>`.
+    Deliver(SubscriptionId),
+}
+
+impl Route {
+    /// Returns whether the record goes to the priority partition.
+    pub fn is_priority(&self) -> bool {
+        matches!(self, Self::Records { topic, .. } if PRIORITY_TOPICS.iter().any(|dataset| topic.starts_with(dataset)))
+    }
+}
+
+/// One persistent message. `body` is a structured-mode CloudEvent.
+#[derive(Debug, Clone)]
+pub struct Message {
+    pub route: Route,
+    /// The event or delivery ID, used as the message ID. It contains no personal data.
+    pub id: String,
+    pub body: Bytes,
+}
+
+impl Message {
+    /// Builds the message that carries an event to the router.
+    pub fn record(event: &Event) -> Self {
+        let route = Route::Records { topic: event.routing_key(), key: event.partitionkey.clone() };
+        Self { route, id: event.id.as_str().to_owned(), body: event.to_bytes().into() }
+    }
+
+    /// Builds the message that carries a copy of an event to one receiver.
+    pub fn delivery(to: &SubscriptionId, id: &DeliveryId, copy: &Event) -> Self {
+        Self { route: Route::Deliver(to.clone()), id: id.as_str().to_owned(), body: copy.to_bytes().into() }
+    }
+}
+
+/// The outcome of publishing one message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Confirm {
+    /// The broker stored it durably in at least one queue.
+    Stored,
+    /// No queue is bound for it.
+    Returned,
+    /// The broker rejected it with a nack.
+    Nacked,
+    /// No confirmation arrived within the timeout.
+    TimedOut,
+    /// The connection or channel closed before the confirmation arrived.
+    Closed,
+    /// It exceeds the broker's `limit` in bytes. No later message of its batch is stored.
+    TooLarge { limit: usize },
+}
+
+impl Confirm {
+    /// Returns the failure label for metrics, or `None` for [`Self::Stored`].
+    pub fn failure(&self) -> Option<&'static str> {
+        match self {
+            Self::Stored => None,
+            Self::Returned => Some("returned"),
+            Self::Nacked => Some("nacked"),
+            Self::TimedOut => Some("timed_out"),
+            Self::Closed => Some("closed"),
+            Self::TooLarge { .. } => Some("too_large"),
+        }
+    }
+
+    /// Returns the broker's size limit in bytes if the message exceeded it.
+    pub fn limit(&self) -> Option<usize> {
+        if let Self::TooLarge { limit } = self { Some(*limit) } else { None }
+    }
+}

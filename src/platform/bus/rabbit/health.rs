@@ -1,0 +1,249 @@
+//! Broker health check: reachability, login, required features and permissions, and the presence of the queues.
+
+use std::time::Duration;
+
+use lapin::{
+    BasicProperties, ExchangeKind,
+    options::{
+        BasicPublishOptions, ConfirmSelectOptions, ExchangeDeclareOptions, ExchangeDeleteOptions, ExchangeUnbindOptions,
+        QueueDeclareOptions,
+    },
+    types::{AMQPValue, FieldTable},
+};
+
+use super::{
+    dial::{BrokerUrlError, ConnectSettings},
+    live::{LiveConnection, connect, with_timeout},
+    topology::Names,
+};
+use crate::{Error, Queue, is_limit};
+use urls::multi_host;
+
+/// How long to wait after a test message for a blocked broker to report that.
+const BLOCKED_NOTICE_WAIT: Duration = Duration::from_millis(500);
+/// The message size in bytes that the broker should accept. A source row may have 1 MiB and grows as JSON.
+const LARGE: usize = 4 << 20;
+
+/// A problem that makes the broker unusable.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum BrokerProblem {
+    #[error("the URL is not of the form `amqp://user:password@host:port/vhost`")]
+    Url,
+    #[error("the file that `{0}` names cannot be read")]
+    File(&'static str),
+    #[error("its address cannot be used: {0}")]
+    Unusable(&'static str),
+    #[error("its certificate is not accepted: {0}")]
+    Certificate(String),
+    #[error("it cannot be reached")]
+    Unreachable,
+    #[error("it does not let the user in: wrong user or password")]
+    Credentials,
+    #[error("it has no such vhost, or the user has no access to it")]
+    Vhost,
+    #[error("it allows the vhost or the user no more connections")]
+    Limit,
+    #[error("the plugin `rabbitmq_consistent_hash_exchange` is not enabled")]
+    Plugin,
+    #[error("the user may not declare, write and read exchanges and queues in the vhost")]
+    Permission,
+    #[error("it takes no messages: too little memory or disk")]
+    Blocked,
+}
+
+/// Lesser problems of a broker that is otherwise usable.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct BrokerWarnings {
+    /// Names of the missing queues.
+    pub queues: Vec<String>,
+    /// The broker rejects a message of 4 MiB.
+    pub small: bool,
+}
+
+/// Checks the broker. It creates one temporary exchange for the check.
+///
+/// # Errors
+/// The problem that makes the broker unusable.
+pub async fn check_broker(url: &str, prefix: &str, queues: &[Queue], limit: Duration) -> Result<BrokerWarnings, BrokerProblem> {
+    let dial = ConnectSettings::new(url, "civilhub doctor".to_owned(), limit, limit).map_err(|wrong| match wrong {
+        BrokerUrlError::Url | BrokerUrlError::Password => BrokerProblem::Url,
+        BrokerUrlError::File(key) => BrokerProblem::File(key),
+    })?;
+    let (live, _blocked) = connect(&dial, 0, true).await.map_err(|error| classify_connect_error(&error))?;
+    let seen = examine(&live, &Names::new(prefix), queues, limit).await;
+    live.close().await;
+    seen
+}
+
+/// Returns how many more queues the vhost allows, if that is fewer than `wanted`. AMQP does not expose `max-queues`, so it is
+/// probed with exclusive queues that end with the connection.
+pub async fn queue_capacity(url: &str, prefix: &str, wanted: usize, limit: Duration) -> Option<usize> {
+    let dial = ConnectSettings::new(url, "civilhub doctor".to_owned(), limit, limit).ok()?;
+    let (live, _blocked) = connect(&dial, 0, true).await.ok()?;
+    let room = fill(&live, &Names::new(prefix).queue(&Queue::Dead), wanted, limit).await;
+    live.close().await;
+    room
+}
+
+async fn fill(live: &LiveConnection, prefix: &str, wanted: usize, limit: Duration) -> Option<usize> {
+    let channel = live.channel().await.ok()?;
+    for made in 0..wanted {
+        let name = format!("{prefix}.doctor-{}-{made}", std::process::id());
+        let options = QueueDeclareOptions { exclusive: true, ..QueueDeclareOptions::default() };
+        // Override the vhost's default queue type, because only classic queues can be exclusive.
+        let mut arguments = FieldTable::default();
+        arguments.insert("x-queue-type".into(), AMQPValue::LongString("classic".into()));
+        if let Err(error) = with_timeout(limit, channel.queue_declare(name.as_str().into(), options, arguments)).await {
+            return is_limit(&error.to_string()).then_some(made);
+        }
+    }
+    None
+}
+
+/// Classifies a connection error by its text. The broker's messages have not changed in ten years.
+fn classify_connect_error(error: &Error) -> BrokerProblem {
+    let text = error.to_string();
+    if let Some(why) = multi_host::certificate_rejection(&text) {
+        BrokerProblem::Certificate(why.to_owned())
+    } else if let Some(why) = multi_host::explain_tls_error(&text) {
+        BrokerProblem::Unusable(why)
+    } else if is_limit(&text) {
+        BrokerProblem::Limit
+    } else if text.contains("ACCESS_REFUSED") || text.contains("Login was refused") {
+        BrokerProblem::Credentials
+    } else if text.contains("vhost") || text.contains("NOT_ALLOWED") {
+        BrokerProblem::Vhost
+    } else {
+        BrokerProblem::Unreachable
+    }
+}
+
+async fn examine(
+    live: &LiveConnection,
+    names: &Names,
+    queues: &[Queue],
+    limit: Duration,
+) -> Result<BrokerWarnings, BrokerProblem> {
+    let mut missing = Vec::new();
+    for queue in queues {
+        // Use a new channel each time, because a passive declare of a missing queue closes it.
+        let channel = live.channel().await.map_err(|_| BrokerProblem::Unreachable)?;
+        let options = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
+        let name = names.queue(queue);
+        if with_timeout(limit, channel.queue_declare(name.as_str().into(), options, FieldTable::default())).await.is_err() {
+            missing.push(queue.name());
+        }
+    }
+    may_write_and_read(live, &names.queue(&Queue::Dead), limit).await?;
+    for exchange in [names.records(), names.deliver()] {
+        may_publish(live, &exchange, limit).await?;
+    }
+    let small = probe_publishing(live, &names.queue(&Queue::Dead), limit).await?;
+    Ok(BrokerWarnings { queues: missing, small })
+}
+
+/// Checks the read and write permissions by removing a binding that does not exist. This changes nothing, but the broker
+/// first requires write access to the queue and read access to the exchange of the same name.
+async fn may_write_and_read(live: &LiveConnection, dead: &str, limit: Duration) -> Result<(), BrokerProblem> {
+    let channel = live.channel().await.map_err(|_| BrokerProblem::Unreachable)?;
+    is_allowed(&with_timeout(limit, channel.queue_unbind(dead.into(), dead.into(), "doctor".into(), FieldTable::default())).await)
+}
+
+/// Checks the permissions on an exchange that the hub publishes to, by removing a binding that does not exist.
+async fn may_publish(live: &LiveConnection, exchange: &str, limit: Duration) -> Result<(), BrokerProblem> {
+    let channel = live.channel().await.map_err(|_| BrokerProblem::Unreachable)?;
+    let (options, arguments) = (ExchangeUnbindOptions::default(), FieldTable::default());
+    is_allowed(
+        &with_timeout(limit, channel.exchange_unbind(exchange.into(), exchange.into(), "doctor".into(), options, arguments))
+            .await,
+    )
+}
+
+fn is_allowed(answer: &Result<(), Error>) -> Result<(), BrokerProblem> {
+    match answer {
+        Err(Error::Refused(text)) if text.starts_with("ACCESS_REFUSED") => Err(BrokerProblem::Permission),
+        _ => Ok(()),
+    }
+}
+
+/// Declares a consistent-hash exchange, publishes an unroutable test message and checks that the broker is not blocked.
+/// Returns whether a large message is rejected.
+async fn probe_publishing(live: &LiveConnection, prefix: &str, limit: Duration) -> Result<bool, BrokerProblem> {
+    let channel = live.channel().await.map_err(|_| BrokerProblem::Unreachable)?;
+    let name = format!("{prefix}.doctor-{}", std::process::id());
+    let kind = ExchangeKind::Custom("x-consistent-hash".into());
+    let options = ExchangeDeclareOptions { auto_delete: true, ..ExchangeDeclareOptions::default() };
+    let made = with_timeout(limit, channel.exchange_declare(name.as_str().into(), kind, options, FieldTable::default())).await;
+    made.map_err(|error| match error {
+        // RabbitMQ 4 rejects an unknown exchange type. Earlier versions close the connection.
+        Error::Refused(text) | Error::Unreachable(text) if text.contains("exchange type") => BrokerProblem::Plugin,
+        Error::Refused(_) => BrokerProblem::Permission,
+        _ => BrokerProblem::Unreachable,
+    })?;
+    let sent = channel.basic_publish(
+        name.as_str().into(),
+        "".into(),
+        BasicPublishOptions::default(),
+        b"doctor",
+        BasicProperties::default(),
+    );
+    let _ = tokio::time::timeout(limit, sent).await;
+    tokio::time::sleep(BLOCKED_NOTICE_WAIT).await;
+    if live.is_blocked() {
+        return Err(BrokerProblem::Blocked);
+    }
+    let small = refuses_large(live, &name, limit).await;
+    let _ = with_timeout(limit, channel.exchange_delete(name.as_str().into(), ExchangeDeleteOptions::default())).await;
+    Ok(small)
+}
+
+/// Returns whether the broker rejects a large message. AMQP does not expose `max_message_size`, so it is probed on a separate
+/// channel, which the broker may close.
+async fn refuses_large(live: &LiveConnection, exchange: &str, limit: Duration) -> bool {
+    let Ok(channel) = live.channel().await else { return false };
+    let body = vec![0_u8; LARGE];
+    let sent = async {
+        channel.confirm_select(ConfirmSelectOptions::default()).await?;
+        let (options, properties) = (BasicPublishOptions::default(), BasicProperties::default());
+        channel.basic_publish(exchange.into(), "".into(), options, &body, properties).await?.await
+    };
+    let answer = with_timeout(limit, sent).await;
+    matches!(answer, Err(Error::Refused(text)) if text.contains("message size"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The vhost was said not to be there, and permissions were blamed. The words are those of versions 3.10 and 4.2.
+    #[test]
+    fn a_limit_is_no_missing_vhost_or_right() {
+        let refused = |text: &str| Error::Refused(text.to_owned());
+        for text in [
+            "NOT_ALLOWED - access to vhost 'v' refused for user 'hub': connection limit (1) is reached",
+            "NOT_ALLOWED - connection refused for user 'hub': user connection limit (0) is reached",
+        ] {
+            assert_eq!(classify_connect_error(&refused(text)), BrokerProblem::Limit);
+        }
+        assert_eq!(
+            classify_connect_error(&refused("NOT_ALLOWED - access to vhost 'v' refused for user 'hub'")),
+            BrokerProblem::Vhost
+        );
+        let queues = refused("PRECONDITION_FAILED - cannot declare queue 'dead': queue limit in vhost 'v' (3) is reached");
+        assert!(queues.fault().to_string().contains("list_vhost_limits"));
+    }
+
+    /// Host, port and network were to be checked.
+    #[test]
+    fn a_key_that_cannot_be_used_is_no_broker_that_is_away() {
+        for (text, said) in [
+            ("no items found", "encrypted"),
+            ("base64 decode error: InvalidCharacter(45)", "encrypted"),
+            ("keys may not be consistent: KeyMismatch", "does not belong"),
+            ("Too many open files in system (os error 23)", "cannot be reached"),
+        ] {
+            let trouble = classify_connect_error(&Error::Unreachable(format!("IO error: {text}")));
+            assert!(trouble.to_string().contains(said), "{text}: {trouble}");
+        }
+    }
+}

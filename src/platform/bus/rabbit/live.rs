@@ -1,0 +1,183 @@
+//! One broker connection: connecting, its channels, and the timeout on every request.
+
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use lapin::{
+    Connection, ConnectionProperties,
+    options::ConfirmSelectOptions,
+    tcp::AMQPUriTcpExt,
+    uri::{AMQPScheme, AMQPUri},
+};
+use model::opaque::Opaque;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    sync::{Mutex, MutexGuard, Notify, watch},
+    time::timeout,
+};
+use tokio_util::sync::CancellationToken;
+
+use super::dial::ConnectSettings;
+use crate::Error;
+
+/// Minimum share of the connect timeout for each node of a cluster.
+const MIN_NODE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// An AMQP channel. Dropping the last clone closes it.
+pub(super) type Channel = Opaque<lapin::Channel>;
+
+/// A connection that is believed to work.
+pub(super) struct LiveConnection {
+    pub(super) connection: Opaque<Connection>,
+    /// Index of the connected node.
+    pub(super) node: usize,
+    /// True while the broker blocks publishers because memory or disk space is low.
+    pub(super) blocked: watch::Receiver<bool>,
+    /// Notified by a caller who suspects that the connection hangs.
+    pub(super) suspect: Notify,
+    /// Cancelled when the connection is abandoned, so that nobody waits for its replies.
+    pub(super) lost: CancellationToken,
+    pub(super) call_limit: Duration,
+    /// The pool of confirm channels, each used by one batch at a time. They are opened on first use and replaced when in
+    /// doubt. There are as many as the default partition count, so a batch rarely waits.
+    publishing: [Mutex<Option<Channel>>; 8],
+}
+
+impl LiveConnection {
+    /// Opens a new channel. A timeout or connection error marks the connection as suspect.
+    pub(super) async fn channel(&self) -> Result<Channel, Error> {
+        let opened = with_timeout(self.call_limit, self.connection.create_channel()).await;
+        if let Err(Error::Unreachable(_)) = &opened {
+            self.suspect.notify_one();
+        }
+        opened.map(Opaque::new)
+    }
+
+    /// Returns whether the broker currently blocks publishers.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.connection.status().blocked()
+    }
+
+    /// Closes the connection gracefully, with a timeout.
+    pub(super) async fn close(&self) {
+        let _ = timeout(self.call_limit, self.connection.close(200, "bye".into())).await;
+    }
+
+    /// Takes a confirm channel from the pool for one batch. It is released when the returned guard is dropped.
+    pub(super) async fn publishing(&self, turn: usize) -> Result<Publishing<'_>, Error> {
+        let free = self.publishing.iter().find_map(|slot| slot.try_lock().ok());
+        let mut slot = match free {
+            Some(slot) => slot,
+            None => self.publishing[turn % self.publishing.len()].lock().await,
+        };
+        if !slot.as_ref().is_some_and(|channel| channel.status().connected()) {
+            let channel = self.channel().await?;
+            with_timeout(self.call_limit, channel.confirm_select(ConfirmSelectOptions::default())).await?;
+            *slot = Some(channel);
+        }
+        Ok(Publishing(slot))
+    }
+}
+
+/// A publishing channel in use.
+pub(super) struct Publishing<'a>(MutexGuard<'a, Option<Channel>>);
+
+impl Publishing<'_> {
+    pub(super) fn channel(&self) -> Option<&Channel> {
+        self.0.as_ref()
+    }
+
+    /// Discards a channel whose confirms did not arrive. Dropping the last handle closes it.
+    pub(super) fn forget(mut self) {
+        *self.0 = None;
+    }
+}
+
+/// Tries each node, starting at index `from`, until one accepts the connection. If none does, a rejection is reported in
+/// preference to a timeout.
+pub(super) async fn connect(
+    dial: &ConnectSettings,
+    from: usize,
+    greet_first: bool,
+) -> Result<(LiveConnection, watch::Sender<bool>), Error> {
+    let mut reason = Error::Unreachable("no node".to_owned());
+    for turn in 0..dial.nodes.len() {
+        match connect_to(dial, (from + turn) % dial.nodes.len(), greet_first).await {
+            Ok(done) => return Ok(done),
+            Err(error) if matches!(reason, Error::Refused(_)) => drop(error),
+            Err(error) => reason = error,
+        }
+    }
+    Err(reason)
+}
+
+/// Connects to one node. With `greet_first`, used after a failure, a cheap protocol probe comes first, because a suspended
+/// broker would block a lapin thread indefinitely.
+async fn connect_to(
+    dial: &ConnectSettings,
+    node: usize,
+    greet_first: bool,
+) -> Result<(LiveConnection, watch::Sender<bool>), Error> {
+    let uri = &dial.nodes[node];
+    // Split the timeout among the nodes, so that one that is silent or stalls while starting does not keep us from the next.
+    let share = dial.connect_limit / u32::try_from(dial.nodes.len()).unwrap_or(u32::MAX);
+    if greet_first && uri.scheme == AMQPScheme::AMQP {
+        probe_protocol(uri, share).await.map_err(|error| Error::Unreachable(error.to_string()))?;
+    }
+    let properties = ConnectionProperties::default().with_connection_name(dial.name.as_str().into());
+    let runtime = lapin::runtime::default_runtime().map_err(|error| to_bus_error(&error))?;
+    let (limit, tls) = (share.max(MIN_NODE_TIMEOUT).min(dial.connect_limit), dial.tls.clone());
+    let dialled = Connection::connector(
+        uri.clone(),
+        runtime,
+        async move |uri, runtime| {
+            let stream = uri.connect_with_config_async(tls.as_ref(), &runtime);
+            timeout(limit, stream).await.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into())).map_err(lapin::Error::from)
+        },
+        properties,
+    );
+    // The handshake gets a slightly longer timeout than the socket connect inside it.
+    let connection = Opaque::new(with_timeout(limit + limit / 2, dialled).await?);
+    let (changed, blocked) = watch::channel(false);
+    let (suspect, lost, publishing) = Default::default();
+    Ok((LiveConnection { connection, node, blocked, suspect, lost, call_limit: dial.call_limit, publishing }, changed))
+}
+
+/// Sends the protocol header and waits for the first byte of the answer.
+async fn probe_protocol(uri: &AMQPUri, limit: Duration) -> std::io::Result<()> {
+    let greeting = async {
+        let mut socket = tokio::net::TcpStream::connect((uri.authority.host.as_str(), uri.authority.port)).await?;
+        socket.write_all(b"AMQP\x00\x00\x09\x01").await?;
+        socket.read_u8().await
+    };
+    timeout(limit, greeting).await.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into())).map(drop)
+}
+
+/// Runs one broker request with a timeout. Boxed for the same reason as [`Opaque`].
+pub(super) fn with_timeout<'a, T>(
+    limit: Duration,
+    request: impl Future<Output = lapin::Result<T>> + Send + 'a,
+) -> BoxFuture<'a, Result<T, Error>> {
+    Box::pin(async move {
+        match timeout(limit, request).await {
+            Ok(done) => done.map_err(|error| to_bus_error(&error)),
+            Err(_) => Err(Error::Unreachable(format!("no answer within {} s", limit.as_secs()))),
+        }
+    })
+}
+
+/// Converts a lapin error to a bus error. Errors that a retry cannot fix become `Refused`: a missing queue, different
+/// properties or a missing permission.
+pub(super) fn to_bus_error(error: &lapin::Error) -> Error {
+    use lapin::protocol::{AMQPErrorKind, AMQPHardError, AMQPSoftError};
+    let lapin::ErrorKind::ProtocolError(protocol) = error.kind() else {
+        return Error::Unreachable(error.to_string());
+    };
+    match protocol.kind() {
+        AMQPErrorKind::Soft(AMQPSoftError::ACCESSREFUSED | AMQPSoftError::NOTFOUND | AMQPSoftError::PRECONDITIONFAILED)
+        | AMQPErrorKind::Hard(AMQPHardError::NOTALLOWED | AMQPHardError::NOTIMPLEMENTED | AMQPHardError::INVALIDPATH) => {
+            Error::Refused(protocol.get_message().to_string())
+        }
+        _ => Error::Unreachable(protocol.get_message().to_string()),
+    }
+}

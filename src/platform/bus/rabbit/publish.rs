@@ -1,0 +1,135 @@
+//! Publishing with pipelined confirms: all messages of a batch are sent before waiting for the first confirm.
+
+use std::{
+    future::{Future, poll_fn},
+    pin::Pin,
+    task::Poll,
+};
+
+use lapin::{
+    BasicProperties, Confirmation, PublisherConfirm,
+    options::BasicPublishOptions,
+    types::{AMQPValue, FieldTable},
+};
+use rustc_hash::FxHashSet;
+use tokio::time::{Instant, timeout_at};
+
+use super::{
+    live::{Channel, to_bus_error},
+    topology::{NOWHERE_KEY, Names, PARTITION_HEADER, PRIORITY_KEY},
+};
+use crate::{Confirm, Error, Message, Route};
+use model::event::event::MEDIA_TYPE;
+
+/// The AMQP delivery mode for persistent messages, which survive a broker restart.
+const PERSISTENT: u8 = 2;
+
+type PendingPublish<'a> = Pin<Box<dyn Future<Output = lapin::Result<PublisherConfirm>> + Send + 'a>>;
+
+/// Publishes a batch in order and waits for all confirms until `deadline`.
+pub(super) async fn publish(channel: &Channel, names: &Names, batch: &[Message], deadline: Instant) -> Vec<Confirm> {
+    let mut leaving: Vec<PendingPublish<'_>> = Vec::with_capacity(batch.len());
+    for message in batch {
+        let mut future: PendingPublish<'_> = Box::pin(send(channel, names, message));
+        // The first poll enqueues the frames. Polling each future once in turn preserves the order of the batch.
+        let first = poll_fn(|context| Poll::Ready(future.as_mut().poll(context))).await;
+        leaving.push(match first {
+            Poll::Ready(done) => Box::pin(std::future::ready(done)),
+            Poll::Pending => future,
+        });
+    }
+    let mut confirms = Vec::with_capacity(batch.len());
+    let (mut returned, mut refusal) = (FxHashSet::default(), None);
+    for future in leaving {
+        let answer = timeout_at(deadline, async { future.await?.await }).await;
+        if let Ok(Err(error)) = &answer
+            && refusal.is_none()
+        {
+            refusal = Some(to_bus_error(error)).filter(|error| matches!(error, Error::Refused(_)));
+        }
+        confirms.push(answer.map_or(Confirm::TimedOut, |answer| read(answer, &mut returned)));
+    }
+    // A retry does not fix a rejection, and only the broker's text gives the cause, such as an oversized message or a missing
+    // permission.
+    let limit = refusal.as_ref().and_then(size_limit);
+    if let Some(error) = refusal {
+        tracing::warn!(%error, "the broker closed the channel of a batch");
+    }
+    for (confirm, message) in confirms.iter_mut().zip(batch) {
+        if returned.contains(message.id.as_str()) {
+            *confirm = Confirm::Returned;
+        } else if let Some(limit) = limit.filter(|limit| message.body.len() > *limit) {
+            *confirm = Confirm::TooLarge { limit };
+        }
+    }
+    confirms
+}
+
+/// Extracts `max_message_size` from the broker's rejection text. AMQP does not expose it in any other way.
+fn size_limit(error: &Error) -> Option<usize> {
+    let Error::Refused(text) = error else { return None };
+    text.split_once("message size ")?.1.split_once("max size ")?.1.trim().parse().ok()
+}
+
+/// Checks that the broker accepts messages by publishing an unroutable probe.
+pub(super) async fn publish_probe(channel: &Channel, names: &Names, deadline: Instant) -> Result<(), Error> {
+    let (options, properties) = (BasicPublishOptions::default(), BasicProperties::default());
+    let sent = channel.basic_publish(names.deliver().into(), NOWHERE_KEY.into(), options, b"", properties);
+    match timeout_at(deadline, async { sent.await?.await }).await {
+        Ok(Ok(Confirmation::Ack(_))) => Ok(()),
+        Ok(Ok(_)) => Err(Error::Blocked("the broker refuses messages".to_owned())),
+        Ok(Err(error)) => Err(to_bus_error(&error)),
+        Err(_) => Err(Error::Blocked("no answer to a message".to_owned())),
+    }
+}
+
+async fn send(channel: &Channel, names: &Names, message: &Message) -> lapin::Result<PublisherConfirm> {
+    let options = BasicPublishOptions { mandatory: true, ..BasicPublishOptions::default() };
+    let properties = BasicProperties::default()
+        .with_delivery_mode(PERSISTENT)
+        .with_message_id(message.id.as_str().into())
+        .with_content_type(MEDIA_TYPE.into());
+    let (exchange, key, properties) = match &message.route {
+        // Bypass the hash exchange, which would choose an ordinary partition.
+        Route::Records { .. } if message.route.is_priority() => (names.deliver(), PRIORITY_KEY, properties),
+        Route::Records { topic, key } => {
+            let mut headers = FieldTable::default();
+            headers.insert(PARTITION_HEADER.into(), AMQPValue::LongString(key.as_str().into()));
+            (names.records(), topic.as_str(), properties.with_headers(headers))
+        }
+        Route::Deliver(subscription) => (names.deliver(), subscription.as_str(), properties),
+    };
+    channel.basic_publish(exchange.into(), key.into(), options, &message.body, properties).await
+}
+
+/// Converts a publisher confirmation, and adds the ID of any returned message to `returned`.
+///
+/// lapin attaches the oldest returned message to whichever confirm arrives next, so returns must be matched by ID. The
+/// channel must therefore serve one batch at a time, or the ID could show up in another batch.
+fn read(answer: lapin::Result<Confirmation>, returned: &mut FxHashSet<String>) -> Confirm {
+    let (confirm, back) = match answer {
+        Ok(Confirmation::Ack(back)) => (Confirm::Stored, back),
+        Ok(Confirmation::Nack(back)) => (Confirm::Nacked, back),
+        // The channel failed or was not in confirm mode, so the outcome is unknown.
+        Ok(Confirmation::NotRequested) | Err(_) => (Confirm::Closed, None),
+    };
+    let id = back.and_then(|back| back.properties.message_id().as_ref().map(ToString::to_string));
+    returned.extend(id);
+    confirm
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limit_is_read_from_the_refusal() {
+        for (text, limit) in [
+            ("PRECONDITION_FAILED - message size 2000 is larger than configured max size 1500", Some(1500)),
+            ("PRECONDITION_FAILED - message size 536870913 is larger than max size 536870912", Some(512 << 20)),
+            ("ACCESS_REFUSED - access to exchange 'records' in vhost '/' refused for user 'hub'", None),
+        ] {
+            assert_eq!(size_limit(&Error::Refused(text.to_owned())), limit, "{text}");
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Splits a batch into publishing rounds. A round never has two versions of one object, and no message precedes an earlier
+//! one of its key.
+
+use std::hash::{BuildHasher, Hash};
+
+use rustc_hash::{FxBuildHasher, FxHashMap};
+
+use super::Ordered;
+use crate::{Bus, Message};
+use model::event::Event;
+
+/// Assigns the messages of a batch to rounds, so that no round has two versions of one object.
+///
+/// Most batches need one round. A round for each message of a key would cost a round trip per record when keys are coarse.
+#[derive(Debug, Default)]
+pub struct Rounds {
+    /// The bus stores batches atomically, so everything is in round 0 and nothing is tracked.
+    is_atomic: bool,
+    /// The latest round of each key that has gone beyond round 0.
+    keys: FxHashMap<u64, usize>,
+    /// The latest version and round of each object, by hash. A collision only delays a message by one round.
+    objects: FxHashMap<u64, (u64, usize)>,
+}
+
+impl Rounds {
+    /// Creates the tracker for a batch of about `objects` objects on this bus.
+    pub fn on(bus: &dyn Bus, objects: usize) -> Self {
+        let mut rounds = Self { is_atomic: bus.is_atomic(), ..Self::default() };
+        if !rounds.is_atomic {
+            rounds.objects.reserve(objects);
+        }
+        rounds
+    }
+
+    /// Returns the round for the batch's next event and all its copies.
+    pub fn of(&mut self, event: &Event) -> usize {
+        if self.is_atomic {
+            return 0;
+        }
+        let object = FxBuildHasher.hash_one((&event.source, event.dataset_name(), &event.subject));
+        // Include the division. A record that only changes division keeps its ID, but deduplication treats it as a change.
+        self.assign_round(&event.partitionkey, &[object], FxBuildHasher.hash_one((&event.id, &event.division)))
+    }
+
+    /// Assigns the batch's next message to a round. It keeps its order within `key` and counts as a new version of each of
+    /// `objects`.
+    pub fn ordered<const N: usize>(&mut self, message: Message, key: impl Hash, objects: [impl Hash; N]) -> Ordered {
+        let order = FxBuildHasher.hash_one(key);
+        if self.is_atomic {
+            return Ordered { message, order, round: 0 };
+        }
+        let round =
+            self.assign_round(order, &objects.map(|object| FxBuildHasher.hash_one(object)), FxBuildHasher.hash_one(&message.id));
+        Ordered { message, order, round }
+    }
+
+    fn assign_round(&mut self, key: impl Hash, objects: &[u64], version: u64) -> usize {
+        let known = objects.iter().filter_map(|object| self.objects.get(object));
+        let mut round = known.map(|(last, round)| round + usize::from(*last != version)).max().unwrap_or_default();
+        // Keys need no tracking while everything is in round 0.
+        if round > 0 || !self.keys.is_empty() {
+            let key = FxBuildHasher.hash_one(key);
+            round = round.max(self.keys.get(&key).copied().unwrap_or_default());
+            if round > 0 {
+                self.keys.insert(key, round);
+            }
+        }
+        for object in objects {
+            self.objects.insert(*object, (version, round));
+        }
+        round
+    }
+}
+
+/// Splits a batch into its non-empty rounds, in order.
+pub(super) fn split_into_rounds(batch: Vec<Ordered>) -> Vec<Vec<Ordered>> {
+    let Some(last) = batch.iter().map(|one| one.round).max() else { return Vec::new() };
+    if last == 0 {
+        return vec![batch];
+    }
+    let mut rounds: Vec<Vec<Ordered>> = vec![Vec::new(); last + 1];
+    for one in batch {
+        rounds[one.round].push(one);
+    }
+    rounds.retain(|round| !round.is_empty());
+    rounds
+}

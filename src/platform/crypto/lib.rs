@@ -1,0 +1,6 @@
+//! Encryption, hashing and HTTP message signatures.
+
+pub mod cipher;
+pub mod fast_hex;
+pub mod sha;
+pub mod signature;

@@ -1,0 +1,17 @@
+//! The interface to the files that hold archived rows.
+
+use async_trait::async_trait;
+
+/// The storage backend for archive files.
+#[async_trait]
+pub trait ArchiveStorage: Send + Sync {
+    /// Stores a file durably, replacing any existing one.
+    async fn put(&self, name: &str, bytes: Vec<u8>) -> std::io::Result<()>;
+
+    async fn get(&self, name: &str) -> std::io::Result<Vec<u8>>;
+
+    /// Returns whether the first part may be written here.
+    async fn may_begin(&self) -> bool {
+        true
+    }
+}

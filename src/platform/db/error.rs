@@ -1,0 +1,328 @@
+//! Classifies database errors by their error codes. The database's own messages may quote row values and are not passed on.
+
+use sqlx::{error::DatabaseError, migrate::MigrateError, postgres::PgDatabaseError};
+
+use super::setup::MISCONFIGURED;
+use errors::{Code, Fault};
+use urls::multi_host;
+
+/// The database is unreachable or timed out.
+pub const UNREACHABLE: Code = Code::new(8001);
+/// A statement failed: the schema is older than the binary, the disk is full, or the data is damaged.
+pub const FAILED: Code = Code::new(8002);
+/// A write conflicted with a concurrent transaction and was rolled back. Read again and retry.
+pub const WRITE_CONFLICT: Code = Code::new(8003);
+
+/// The database's disk is full or failing. The transaction was rolled back and can be retried once the disk is fixed.
+pub const NO_ROOM: Code = Code::new(8004);
+
+/// A connection pooler gives each transaction a different connection, or rejects the hub's login parameters.
+pub const POOLED: Code = Code::new(8006);
+
+/// The reason why a SQLite database is [unreachable](Error::Unreachable) until the next start.
+pub const GONE: &str = "its file or the `-wal` beside it was removed, moved or replaced while the hub ran";
+
+pub(super) const READ_ONLY: &str = "it only reads, as a standby or a recovery that has paused does (code 25006)";
+const TIME_IS_UP: &str = "the server has cancelled the work, as it does at a time limit of its own";
+const NO_URL: &str = "the URL cannot be read";
+const NO_USE: &str = "its address cannot be used";
+const NO_LOGIN: &str = "it does not let the user in";
+const NO_DATABASE: &str = "the server has no database of that name";
+/// A pool keeps retrying while the server is down or full, and finally reports only a timeout.
+const NO_CONNECTION: &str = "no connection was to be had in time";
+const LACKING: &str = "a table, a column or a right is missing";
+/// Prepared statement names are per connection, so behind a pooler another client's statement may run.
+const STATEMENT_MISMATCH: &str = "the answer is not of the statement that was sent";
+const DAMAGED: &str = "the file of the store is damaged";
+
+/// A database error.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("{UNREACHABLE}: the store is not reachable: {0}")]
+    Unreachable(String),
+    #[error("{FAILED}: a statement failed: {0}")]
+    Failed(String),
+    #[error("{WRITE_CONFLICT}: somebody else was quicker: {0}")]
+    Taken(String),
+    #[error("{FAILED}: the migration failed: {0}")]
+    Migration(String),
+    #[error("{NO_ROOM}: the store cannot write to its disk: {0}")]
+    NoRoom(String),
+    /// The database, its content or the data to be written is incompatible with this hub. The inner error has its own code.
+    #[error("{0}")]
+    Unfit(Box<Fault>),
+}
+
+impl Error {
+    /// Returns whether the error is caused by the database and not by any record, so that a retry succeeds once the database
+    /// is fixed.
+    pub fn is_infrastructure_error(&self) -> bool {
+        match self {
+            Self::Unreachable(_) | Self::NoRoom(_) => true,
+            Self::Failed(why) => why.starts_with(LACKING),
+            Self::Unfit(fault) => [POOLED, MISCONFIGURED].contains(&fault.code),
+            Self::Taken(_) | Self::Migration(_) => false,
+        }
+    }
+
+    pub fn fault(&self) -> Fault {
+        match self {
+            Self::Unreachable(why) => Fault::new(UNREACHABLE, self.to_string()).hint(hint_for(why)),
+            Self::Taken(_) => Fault::new(WRITE_CONFLICT, self.to_string()).hint("try again"),
+            Self::NoRoom(_) => {
+                Fault::new(NO_ROOM, self.to_string()).hint("make room on the disk of the store; the hub goes on by itself")
+            }
+            Self::Unfit(fault) => Fault::clone(fault),
+            Self::Failed(why) if why.starts_with(DAMAGED) => {
+                Fault::new(FAILED, self.to_string()).hint("restore a whole copy of it")
+            }
+            Self::Failed(why) if why.starts_with(STATEMENT_MISMATCH) => Fault::new(FAILED, self.to_string())
+                .hint("behind PgBouncer set `pool_mode = session`; else run `civilhub migrate`"),
+            _ => Fault::new(FAILED, self.to_string()).hint("run `civilhub migrate`; check disk space"),
+        }
+    }
+}
+
+/// Returns the hint for an unreachable database, chosen by the prefix of the reason.
+fn hint_for(why: &str) -> &'static str {
+    let cures = [
+        (multi_host::UNREADABLE, multi_host::READ_THE_LOG),
+        (GONE, "make room, put back a moved store but no `-wal`, then stop the hub (do not kill it) and start it"),
+        (READ_ONLY, "promote it, or name the primary in `store.url`"),
+        (TIME_IS_UP, "see who holds locks; raise `lock_timeout` and `statement_timeout` for the user of the hub"),
+        (NO_URL, "correct `store.url`, where a `%` of the password is written `%25`"),
+        (NO_USE, multi_host::CORRECT_ADDRESS),
+        (NO_LOGIN, "check user and password in `store.url`, where a `%` is written `%25`, and the server's pg_hba.conf"),
+        (NO_DATABASE, "make the database (`createdb`), or correct its name in `store.url`"),
+        (NO_CONNECTION, "check `store.url`, that the server runs, and that it has a connection left (`civilhub doctor`)"),
+    ];
+    let known = cures.into_iter().find(|(reason, _)| why.starts_with(*reason));
+    known.map_or("check `store.url` and that the server runs", |(_, cure)| cure)
+}
+
+/// Returns the reason if PostgreSQL rejected the login or the database name, where retrying would not help.
+pub(super) fn login_rejection(error: &sqlx::Error) -> Option<&'static str> {
+    match error.as_database_error()?.code().as_deref()? {
+        "28000" | "28P01" => Some(NO_LOGIN),
+        "3D000" => Some(NO_DATABASE),
+        _ => None,
+    }
+}
+
+/// Explains an error caused by the URL's TLS settings or certificate files.
+pub(super) fn unusable(error: &sqlx::Error) -> Option<&'static str> {
+    match error {
+        sqlx::Error::Configuration(_) | sqlx::Error::Io(_) | sqlx::Error::Tls(_) => {
+            multi_host::explain_tls_error(&error.to_string())
+        }
+        _ => None,
+    }
+}
+
+impl From<sqlx::Error> for Error {
+    fn from(error: sqlx::Error) -> Self {
+        if let Some(why) = unusable(&error) {
+            return Self::Unreachable(format!("{NO_USE}: {why}"));
+        }
+        match &error {
+            sqlx::Error::Configuration(cause) => Self::Unreachable(format!("{NO_URL}: {cause}")),
+            sqlx::Error::PoolTimedOut => Self::Unreachable(NO_CONNECTION.to_owned()),
+            sqlx::Error::Io(_) | sqlx::Error::Tls(_) | sqlx::Error::PoolClosed | sqlx::Error::WorkerCrashed => {
+                Self::Unreachable(error.to_string())
+            }
+            sqlx::Error::Protocol(text) if multi_host::is_unreadable(text) => {
+                Self::Unreachable(multi_host::UNREADABLE.to_owned())
+            }
+            // A database error's detail may quote row values, so only its code and constraint leave this module.
+            sqlx::Error::Database(database) => {
+                if let Some(hindrance) = ServerMisconfiguration::of(&**database) {
+                    return Self::Unfit(Box::new(hindrance.fault()));
+                }
+                let code = database.code().unwrap_or_default();
+                if let Some(why) = login_rejection(&error) {
+                    return Self::Unreachable(format!("{why} (code {code})"));
+                }
+                let text = format!("code {code}, constraint {}", database.constraint().unwrap_or("none"));
+                match &*code {
+                    "25006" => Self::Unreachable(READ_ONLY.to_owned()),
+                    code if is_timeout(code) => Self::Unreachable(format!("{TIME_IS_UP} (code {code})")),
+                    code if is_unavailable(code) => Self::Unreachable(text),
+                    code if is_conflict(code) || database.is_unique_violation() => Self::Taken(text),
+                    code if is_no_room(code) => Self::NoRoom(text),
+                    code if is_missing_object(code, database.message()) => Self::Failed(format!("{LACKING} ({text})")),
+                    code if is_damaged(code) => Self::Failed(format!("{DAMAGED} ({text})")),
+                    "22P03" => Self::Failed(format!("{STATEMENT_MISMATCH} ({text})")),
+                    _ => Self::Failed(text),
+                }
+            }
+            sqlx::Error::Decode(_) | sqlx::Error::ColumnDecode { .. } => Self::Failed(format!("{STATEMENT_MISMATCH} ({error})")),
+            _ => Self::Failed(error.to_string()),
+        }
+    }
+}
+
+/// Connection and disk errors during a migration keep their own codes.
+impl From<MigrateError> for Error {
+    fn from(error: MigrateError) -> Self {
+        let text = error.to_string();
+        let (MigrateError::Execute(cause) | MigrateError::ExecuteMigration(cause, _)) = error else {
+            return Self::Migration(text);
+        };
+        match Self::from(cause) {
+            Self::Failed(why) if why.starts_with(DAMAGED) || why.starts_with(STATEMENT_MISMATCH) => Self::Failed(why),
+            Self::Failed(_) | Self::Taken(_) => Self::Migration(text),
+            own => own,
+        }
+    }
+}
+
+/// Returns whether the code is a write conflict: PostgreSQL's serialization failure or deadlock, or SQLite's busy database or
+/// stale snapshot.
+fn is_conflict(code: &str) -> bool {
+    matches!(code, "40001" | "40P01" | "5" | "517")
+}
+
+/// Returns whether a table, column or permission is missing, which no record can cause. SQLite uses one code for this and
+/// much else, so its English-only message is matched.
+fn is_missing_object(code: &str, words: &str) -> bool {
+    match code {
+        "1" => words.starts_with("no such ") || words.starts_with("table ") && words.contains(" has no column named "),
+        _ => matches!(code, "42P01" | "42703" | "42501"),
+    }
+}
+
+/// Returns whether the code means a full, failing or read-only disk. For SQLite these are 8, 10 and 13 in the low byte (778
+/// is 10 + 3 × 256). For PostgreSQL they are 53100 and the I/O class 58.
+fn is_no_room(code: &str) -> bool {
+    match code.len() {
+        5 => code == "53100" || code.starts_with("58"),
+        _ => code.parse::<u32>().is_ok_and(|code| matches!(code & 0xff, 8 | 10 | 13)),
+    }
+}
+
+/// Returns whether the code is SQLite's 11 or 26: a corrupt page or file. PostgreSQL's codes have five characters.
+fn is_damaged(code: &str) -> bool {
+    code.len() < 5 && code.parse::<u32>().is_ok_and(|code| matches!(code & 0xff, 11 | 26))
+}
+
+/// A setting that prevents the hub from using a running PostgreSQL server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum ServerMisconfiguration {
+    #[error("a connection pooler between the hub and PostgreSQL gives each transaction another connection")]
+    Pooler,
+    #[error("a connection pooler between the hub and PostgreSQL refuses the parameter `extra_float_digits`")]
+    Parameter,
+    #[error("the user has no right to connect to the database")]
+    NoRight,
+}
+
+impl ServerMisconfiguration {
+    pub(super) fn of(error: &dyn DatabaseError) -> Option<Self> {
+        match error.code().as_deref()? {
+            // A prepared statement already exists or has disappeared. Each connection has its own.
+            "42P05" | "26000" => Some(Self::Pooler),
+            // The statement is another client's, with different parameters or columns.
+            "08P01" if matches!(routine(error), Some("exec_bind_message" | "PortalSetResultFormat")) => Some(Self::Pooler),
+            // PgBouncer uses one code for all rejections.
+            "08P01" if error.message().contains("extra_float_digits") => Some(Self::Parameter),
+            "42501" if routine(error) == Some("CheckMyDatabase") => Some(Self::NoRight),
+            _ => None,
+        }
+    }
+
+    /// Converts the problem to a user-facing error with a hint.
+    pub fn fault(self) -> Fault {
+        let (code, cure) = match self {
+            Self::Pooler => (
+                POOLED,
+                "set `pool_mode = session` in PgBouncer for the hub's database, or name the server itself in `store.url`",
+            ),
+            Self::Parameter => (
+                POOLED,
+                "set `ignore_startup_parameters = extra_float_digits` in PgBouncer, or name the server itself in `store.url`",
+            ),
+            Self::NoRight => (MISCONFIGURED, "as its owner: `GRANT CONNECT ON DATABASE … TO …`"),
+        };
+        Fault::new(code, self.to_string()).hint(cure)
+    }
+}
+
+/// Returns the PostgreSQL routine that raised an error. Unlike the message, it does not depend on the language.
+pub(super) fn routine(error: &dyn DatabaseError) -> Option<&str> {
+    error.try_downcast_ref::<PgDatabaseError>()?.routine()
+}
+
+/// Returns whether the code means that the database is unavailable: SQLite's 14 (cannot open the file), or these SQLSTATE
+/// classes: connection (08), authentication (28), no such database (3D), too many connections or no memory (53), and server
+/// stopping or starting (57P).
+fn is_unavailable(code: &str) -> bool {
+    code == "14" || code.len() == 5 && ["08", "28", "3D", "57P", "53300", "53200"].iter().any(|class| code.starts_with(class))
+}
+
+/// Returns whether the code is one of PostgreSQL's timeouts (statement, lock, idle transaction or transaction), which are
+/// treated like the hub's own.
+fn is_timeout(code: &str) -> bool {
+    matches!(code, "57014" | "55P03" | "25P03" | "25P04")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_that_only_reads_is_not_said_to_be_down() {
+        assert!(Error::Unreachable(READ_ONLY.to_owned()).fault().to_string().contains("promote it"));
+    }
+
+    #[test]
+    fn a_server_at_its_time_limit_is_not_said_to_be_down() {
+        assert_eq!(["57014", "55P03", "57P01", "23505"].map(is_timeout), [true, true, false, false]);
+        assert!(Error::Unreachable(format!("{TIME_IS_UP} (code 57014)")).fault().to_string().contains("`statement_timeout`"));
+    }
+
+    /// It was told to check its disk.
+    #[test]
+    fn an_answer_of_another_form_names_the_pooler() {
+        assert!(Error::from(sqlx::Error::Decode("16 bytes".into())).fault().to_string().contains("`pool_mode = session`"));
+    }
+
+    /// The file opens, since its first pages are whole. The cure was `civilhub migrate`.
+    #[tokio::test]
+    async fn a_damaged_page_is_cured_by_a_copy() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("hub.db");
+        let url = settings::sqlite::url(&file);
+        let store = crate::Store::open(&url).await.unwrap();
+        store.write("CREATE TABLE one (n BIGINT)", &[]).await.unwrap();
+        store.read("PRAGMA wal_checkpoint(TRUNCATE)", &[]).await.unwrap();
+        store.close().await;
+        let mut bytes = std::fs::read(&file).unwrap();
+        bytes[4096..8192].fill(0xff);
+        std::fs::write(&file, bytes).unwrap();
+        let store = crate::Store::open(&url).await.unwrap();
+        let told = store.read("SELECT n FROM one", &[]).await.err().unwrap().fault().to_string();
+        assert!(told.contains("restore a whole copy") && !told.contains("migrate"), "{told}");
+        assert_eq!(["779", "26", "13", "22027"].map(is_damaged), [true, true, false, false]);
+    }
+
+    #[test]
+    fn a_server_that_gives_no_connection_may_be_full() {
+        assert!(Error::from(sqlx::Error::PoolTimedOut).fault().to_string().contains("a connection left"));
+    }
+
+    #[test]
+    fn codes_of_the_connection_mean_unreachable() {
+        for code in ["14", "08006", "28P01", "3D000", "57P01", "53300"] {
+            assert!(is_unavailable(code), "{code}");
+        }
+        // SQLite has numbers; 53 alone would also be a full disk, which no retry mends.
+        for code in ["23505", "22P05", "53100", "5", "787", ""] {
+            assert!(!is_unavailable(code), "{code}");
+        }
+        // 778: SQLite could not write (10); 787 is a foreign key.
+        for (code, expected) in [("13", true), ("778", true), ("53100", true), ("58030", true), ("787", false), ("23505", false)]
+        {
+            assert_eq!(is_no_room(code), expected, "{code}");
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! Detects that SQLite's database file or write-ahead log (`-wal`) was removed, moved or replaced. SQLite would keep
+//! committing to the old file without an error, and the next start would miss those writes.
+//!
+//! The files are only stat'ed, never opened, because closing one would release SQLite's locks on it for this process.
+
+use std::{
+    fs::{self, Metadata},
+    mem,
+    sync::atomic::{AtomicBool, Ordering},
+};
+
+use sqlx::{AnyConnection, AnyPool, Connection, Row as _};
+use tokio::sync::Mutex;
+
+use super::{Error, GONE, UNREACHABLE, with_timeout};
+use errors::Fault;
+use files::durable::{if_exists, is_same_file};
+use settings::sqlite;
+
+/// Returns the database path with symlinks resolved, or an empty string in memory. Reading a table opens the WAL and takes
+/// the lock.
+const FILE: &str = "SELECT file, (SELECT COUNT(*) FROM sqlite_master) FROM pragma_database_list WHERE name = 'main'";
+
+/// Rejects a database whose WAL exists without its main file. SQLite would create an empty file and delete the WAL, losing
+/// the latest changes even if the file is put back.
+///
+/// # Errors
+/// The database file is missing.
+pub fn reject_orphaned_wal(url: &str) -> Result<(), Error> {
+    let Some(file) = sqlite::file(url) else { return Ok(()) };
+    // The order matters: another process may be creating both files.
+    let has_log = fs::metadata(format!("{}-wal", file.display())).is_ok_and(|log| log.len() > 0);
+    if has_log && matches!(if_exists(fs::metadata(&file)), Ok(None)) {
+        let text = format!("the store `{}` is missing, but its `-wal` with the latest changes is there", file.display());
+        let hint = "put the store back; if it is lost, restore a copy; to begin with an empty one, remove the `-wal`";
+        return Err(Error::Unfit(Box::new(Fault::new(UNREACHABLE, text).hint(hint))));
+    }
+    Ok(())
+}
+
+/// Watches a SQLite database's files from its first transaction on. Only the holder of the write lock runs the checks.
+#[derive(Default)]
+pub(super) struct FileGuard {
+    held: Mutex<Option<GuardedFiles>>,
+    is_lost: AtomicBool,
+}
+
+struct GuardedFiles {
+    /// A dedicated connection outside the pools. While it is open, no SQLite process removes the WAL and both inodes stay the
+    /// same, so any change is external.
+    connection: AnyConnection,
+    /// The database file and its WAL. `None` for an in-memory database.
+    files: Option<(FileIdentity, FileIdentity)>,
+    /// Whether the files were checked at the end of the last transaction.
+    is_seen: bool,
+}
+
+struct FileIdentity {
+    path: String,
+    first: Metadata,
+}
+
+impl FileGuard {
+    /// Fails permanently once a file has gone missing. Reads fail too, because a new connection would create an empty file or
+    /// WAL and ruin the recovery.
+    pub(super) fn ensure_intact(&self) -> Result<(), Error> {
+        if self.is_lost.load(Ordering::Acquire) { Err(Error::Unreachable(GONE.to_owned())) } else { Ok(()) }
+    }
+
+    /// Runs before a transaction. Checks the files if the last transaction failed before its check, as on a full disk,
+    /// because the pool may now open a new connection.
+    pub(super) async fn before(&self, readers: &AnyPool) -> Result<(), Error> {
+        self.ensure_intact()?;
+        let mut held = self.held.lock().await;
+        let Some(known) = held.as_mut() else {
+            *held = Some(with_timeout(GuardedFiles::of(readers)).await?);
+            return Ok(());
+        };
+        if mem::take(&mut known.is_seen) { Ok(()) } else { self.check_files(known).await }
+    }
+
+    /// Checks after a commit that it went to the right files.
+    pub(super) async fn after(&self) -> Result<(), Error> {
+        let mut held = self.held.lock().await;
+        let Some(known) = held.as_mut() else { return Ok(()) };
+        known.is_seen = true;
+        self.check_files(known).await
+    }
+
+    async fn check_files(&self, held: &mut GuardedFiles) -> Result<(), Error> {
+        let Some((file, log)) = &held.files else { return Ok(()) };
+        let is_log_gone = log.is_gone();
+        if !is_log_gone && !file.is_gone() {
+            return Ok(());
+        }
+        self.is_lost.store(true, Ordering::Release);
+        let fault = Error::Unreachable(GONE.to_owned()).fault();
+        tracing::error!(code = %fault.code, error = %fault, "the store takes nothing until the hub is started again");
+        // If the WAL is gone, checkpoint it, or its content is lost when this process exits. A WAL that is still in place is
+        // kept, because the database file may be the one that was lost.
+        if is_log_gone {
+            // This fails on a full disk. Closing the connection retries it.
+            let _ = with_timeout(sqlx::query("PRAGMA wal_checkpoint(TRUNCATE)").execute(&mut held.connection)).await;
+        }
+        self.ensure_intact()
+    }
+
+    /// Closes the dedicated connection. Call it after all others, because the last connection checkpoints the WAL and this
+    /// one has the right WAL open.
+    pub(super) async fn close(&self) {
+        let held = self.held.lock().await.take();
+        if let Some(held) = held {
+            let _ = held.connection.close().await;
+        }
+    }
+}
+
+impl GuardedFiles {
+    async fn of(readers: &AnyPool) -> Result<Self, sqlx::Error> {
+        let mut connection = readers.acquire().await?.detach();
+        let rows = sqlx::query(FILE).fetch_all(&mut connection).await?;
+        let file = rows.first().and_then(|row| row.try_get::<String, _>(0).ok()).unwrap_or_default();
+        let log = FileIdentity::at(format!("{file}-wal"));
+        Ok(Self { connection, files: FileIdentity::at(file).zip(log), is_seen: false })
+    }
+}
+
+impl FileIdentity {
+    fn at(path: String) -> Option<Self> {
+        Some(Self { first: fs::metadata(&path).ok()?, path })
+    }
+
+    fn is_gone(&self) -> bool {
+        if_exists(fs::metadata(&self.path)).is_ok_and(|now| now.is_none_or(|now| !is_same_file(&now, &self.first)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::Store;
+
+    const ROW: &str = "INSERT INTO one VALUES (1)";
+
+    async fn open(file: &Path) -> Store {
+        Store::open(&sqlite::url(file)).await.unwrap()
+    }
+
+    async fn with_a_row(file: &Path) -> Store {
+        let store = open(file).await;
+        store.write("CREATE TABLE one (n BIGINT)", &[]).await.unwrap();
+        store.write(ROW, &[]).await.unwrap();
+        store
+    }
+
+    async fn rows(file: &Path) -> i64 {
+        open(file).await.read("SELECT COUNT(*) FROM one", &[]).await.unwrap()[0].int(0)
+    }
+
+    fn is_told<T>(done: Result<T, Error>) -> bool {
+        done.is_err_and(|error| error.is_infrastructure_error() && error.fault().to_string().contains("do not kill"))
+    }
+
+    /// Commits into files that no start would read counted as done, and the hub stayed ready.
+    #[tokio::test]
+    async fn no_commit_counts_once_a_file_has_left_its_place() {
+        for (name, is_replaced) in [("hub.db", false), ("hub.db", true), ("hub.db-wal", false), ("hub.db-wal", true)] {
+            let dir = tempfile::tempdir().unwrap();
+            let (file, taken, aside) = (dir.path().join("hub.db"), dir.path().join(name), dir.path().join("aside"));
+            let store = with_a_row(&file).await;
+            fs::rename(&taken, &aside).unwrap();
+            if is_replaced {
+                fs::write(&taken, "").unwrap();
+            }
+            assert!(is_told(store.write(ROW, &[]).await), "{name}");
+            assert!(is_told(store.check_writable().await) && is_told(store.read("SELECT 1", &[]).await), "{name}");
+            if taken == file {
+                fs::rename(&aside, &file).unwrap();
+            }
+            store.close().await;
+            assert!(rows(&file).await > 0, "{name}: the cure keeps what had counted");
+        }
+    }
+
+    /// A start, or `civilhub migrate`, made an empty store and deleted the log.
+    #[tokio::test]
+    async fn no_store_is_made_beside_the_log_of_another() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, aside) = (dir.path().join("hub.db"), dir.path().join("aside"));
+        let store = with_a_row(&file).await;
+        fs::rename(&file, &aside).unwrap();
+        store.close().await;
+        let said = Store::open(&sqlite::url(&file)).await.err().unwrap().to_string();
+        assert!(said.contains("put the store back") && !file.exists(), "{said}");
+        fs::rename(&aside, &file).unwrap();
+        assert_eq!(rows(&file).await, 1);
+    }
+
+    /// As on a full disk, where transactions fail before somebody removes the log.
+    #[tokio::test]
+    async fn what_was_in_a_removed_log_outlives_a_kill() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, left) = (dir.path().join("hub.db"), dir.path().join("left.db"));
+        let store = with_a_row(&file).await;
+        drop(store.begin().await.unwrap());
+        fs::remove_file(dir.path().join("hub.db-wal")).unwrap();
+        assert!(is_told(store.begin().await));
+        fs::copy(&file, &left).unwrap();
+        assert_eq!(rows(&left).await, 1);
+    }
+
+    #[tokio::test]
+    async fn what_sqlite_does_itself_is_no_loss() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, link) = (dir.path().join("hub.db"), dir.path().join("link.db"));
+        fs::write(&file, "").unwrap();
+        std::os::unix::fs::symlink(&file, &link).unwrap();
+        let store = with_a_row(&link).await;
+        // As when they have been idle for long.
+        for pool in [&store.pool, &store.writers] {
+            while pool.size() > 0 {
+                pool.acquire().await.unwrap().close().await.unwrap();
+            }
+        }
+        let other = open(&file).await;
+        other.read("VACUUM", &[]).await.unwrap();
+        other.read("PRAGMA wal_checkpoint(TRUNCATE)", &[]).await.unwrap();
+        other.close().await;
+        store.write(ROW, &[]).await.unwrap();
+        fs::remove_file(dir.path().join("hub.db-wal")).unwrap();
+        assert!(is_told(store.write(ROW, &[]).await), "the log lies beside the file, not beside the link");
+    }
+}

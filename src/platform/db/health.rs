@@ -1,0 +1,234 @@
+//! Read-only diagnosis of a database: reachability, login, migration status and clock skew. Works without any tables.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use sqlx::{AnyConnection, Connection, Row as _};
+
+use super::{migrations, privileges::UserPrivileges, setup::ServerSetup};
+use model::clock;
+
+pub use super::{
+    direct_connect::{ConnectError, connect},
+    incompatible::Incompatibility,
+};
+
+/// The estimated migration speed on two shared cores, in rows per second.
+const ROWS_A_SECOND: u64 = 200_000;
+
+/// The largest SQLite file that gets an integrity check, in bytes. The check takes seconds, cannot be cancelled, and blocks
+/// WAL truncation in a running hub.
+const MAX_CHECKED_BYTES: i64 = 256 << 20;
+
+/// The status of a migration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum MigrationState {
+    Applied,
+    Pending,
+    /// Started but not completed.
+    Broken,
+    /// The applied migration's checksum differs from the binary's.
+    Changed,
+    /// Applied in the database but unknown to this binary.
+    Newer,
+}
+
+/// A migration and its status in the database.
+#[derive(Debug, Clone, serde::Serialize)]
+pub struct MigrationInfo {
+    pub version: i64,
+    pub description: String,
+    pub state: MigrationState,
+    /// The SQL of a pending migration.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sql: Option<String>,
+}
+
+/// The result of inspecting a database.
+#[derive(Debug, Clone, Default)]
+pub struct HealthReport {
+    /// How far the local clock is ahead of the database's, in milliseconds. `None` for SQLite.
+    pub ahead: Option<i64>,
+    pub steps: Vec<MigrationInfo>,
+    /// The server settings. PostgreSQL only.
+    pub setup: Option<ServerSetup>,
+    /// The user's permissions. PostgreSQL only.
+    pub rights: Option<UserPrivileges>,
+}
+
+/// Connects to the database and reports its clock skew, migrations, settings and permissions.
+///
+/// # Errors
+/// The database cannot be used.
+pub async fn inspect(url: &str, limit: Duration) -> Result<HealthReport, ConnectError> {
+    let postgres = url.starts_with("postgres");
+    let mut connection = connect(url, limit).await?;
+    let seen = async {
+        let ahead = if postgres { ahead(&mut connection).await? } else { None };
+        let applied = applied(&mut connection, postgres).await?;
+        let setup =
+            if postgres { Some(ServerSetup::of(&mut connection).await?.with_standbys(&mut connection).await) } else { None };
+        let rights =
+            if postgres { Some(UserPrivileges::of(&mut connection).await?.with_limits(&mut connection).await) } else { None };
+        Ok(HealthReport { ahead, steps: compare(applied, setup.as_ref()), setup, rights })
+    };
+    let seen = tokio::time::timeout(limit, seen).await.unwrap_or(Err(ConnectError::Unreachable));
+    let _ = tokio::time::timeout(limit, connection.close()).await;
+    seen
+}
+
+/// Runs a query on a new connection with a timeout. Returns no rows if a table is missing.
+pub(super) async fn ask(url: &str, sql: String, limit: Duration) -> Result<Vec<sqlx::any::AnyRow>, ConnectError> {
+    let mut connection = connect(url, limit).await?;
+    let asked = tokio::time::timeout(limit, sqlx::query(sqlx::AssertSqlSafe(sql)).fetch_all(&mut connection)).await;
+    let _ = tokio::time::timeout(limit, connection.close()).await;
+    match asked {
+        Err(_) => Err(ConnectError::Unreachable),
+        Ok(Err(sqlx::Error::Database(error))) if matches!(error.code().as_deref(), Some("42P01" | "1")) => Ok(Vec::new()),
+        Ok(rows) => Ok(rows?),
+    }
+}
+
+/// Estimates the duration of the pending migrations from the row estimates of the tables that they scan.
+///
+/// # Errors
+/// The database cannot be used.
+pub async fn estimate_duration(url: &str, steps: &[MigrationInfo], limit: Duration) -> Result<Duration, ConnectError> {
+    let mut rows = 0;
+    for table in steps.iter().filter_map(|step| step.sql.as_deref()).flat_map(migrations::scanned_tables) {
+        let sql = match url.starts_with("postgres") {
+            true => format!("SELECT CAST(reltuples AS BIGINT) FROM pg_class WHERE oid = to_regclass('{table}')"),
+            false => format!("SELECT MAX(rowid) - (SELECT MIN(rowid) FROM {table}) FROM {table}"),
+        };
+        let found = ask(url, sql, limit).await?;
+        rows += found.first().and_then(|row| u64::try_from(row.try_get::<i64, _>(0).ok()?).ok()).unwrap_or_default();
+    }
+    Ok(Duration::from_secs(rows / ROWS_A_SECOND))
+}
+
+/// Runs SQLite's `quick_check` and returns whether it passed, or `None` if the file is too large to check.
+///
+/// # Errors
+/// The database cannot be used.
+pub async fn passes_integrity_check(url: &str, limit: Duration) -> Result<Option<bool>, ConnectError> {
+    let size = ask(url, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size".to_owned(), limit).await?;
+    if size.first().and_then(|row| row.try_get::<i64, _>(0).ok()).is_none_or(|bytes| bytes > MAX_CHECKED_BYTES) {
+        return Ok(None);
+    }
+    // Pass no error limit: in this form SQLite would read the number as a table name.
+    match ask(url, "SELECT COUNT(*) FROM pragma_quick_check WHERE quick_check = 'ok'".to_owned(), limit).await {
+        // Some corruption aborts the check itself with SQLITE_CORRUPT.
+        Err(ConnectError::Refused(code)) if code == "11" => Ok(Some(false)),
+        rows => Ok(rows?.first().and_then(|row| row.try_get::<i64, _>(0).ok()).map(|good| good == 1)),
+    }
+}
+
+/// Returns all migrations as pending, for a database that does not exist yet.
+pub fn fresh() -> Vec<MigrationInfo> {
+    compare(BTreeMap::new(), None)
+}
+
+/// Measures how far the local clock is ahead, in milliseconds. Times only this query, because the login may take a second.
+async fn ahead(connection: &mut AnyConnection) -> Result<Option<i64>, ConnectError> {
+    let sql = "SELECT CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT)";
+    let before = clock::millis();
+    let row = sqlx::query(sql).fetch_one(connection).await?;
+    Ok(row.try_get::<i64, _>(0).ok().map(|there| before.midpoint(clock::millis()) - there))
+}
+
+/// The migrations recorded in the database: version to description, success and checksum.
+type Applied = BTreeMap<i64, (String, bool, String)>;
+
+async fn applied(connection: &mut AnyConnection, postgres: bool) -> Result<Applied, sqlx::Error> {
+    let (exists, checksum) = if postgres {
+        (
+            "SELECT CAST(COUNT(*) AS BIGINT) FROM information_schema.tables WHERE table_name = '_sqlx_migrations' AND table_schema = current_schema()",
+            "encode(checksum, 'hex')",
+        )
+    } else {
+        ("SELECT COUNT(*) FROM sqlite_master WHERE name = '_sqlx_migrations'", "lower(hex(checksum))")
+    };
+    let count: i64 = sqlx::query(exists).fetch_one(&mut *connection).await?.try_get(0).unwrap_or_default();
+    if count == 0 {
+        return Ok(Applied::new());
+    }
+    let sql = format!(
+        "SELECT version, description, CAST(CASE WHEN success THEN 1 ELSE 0 END AS BIGINT), {checksum} FROM _sqlx_migrations"
+    );
+    let rows = sqlx::query(sqlx::AssertSqlSafe(sql)).fetch_all(connection).await?;
+    let row = |row: &sqlx::any::AnyRow| {
+        let text = |column: usize| row.try_get::<String, _>(column).unwrap_or_default();
+        (row.try_get(0).unwrap_or_default(), (text(1), row.try_get::<i64, _>(2).is_ok_and(|good| good == 1), text(3)))
+    };
+    Ok(rows.iter().map(row).collect())
+}
+
+/// Returns whether a PostgreSQL database has exactly this binary's migrations.
+pub(super) async fn is_up_to_date(connection: &mut AnyConnection, setup: &ServerSetup) -> Result<bool, sqlx::Error> {
+    let applied = applied(connection, true).await?;
+    Ok(compare(applied, Some(setup)).iter().all(|step| step.state == MigrationState::Applied))
+}
+
+fn compare(mut applied: Applied, postgres: Option<&ServerSetup>) -> Vec<MigrationInfo> {
+    let mut steps = Vec::new();
+    for step in migrations::of(postgres).iter() {
+        let state = match applied.remove(&step.version) {
+            None => MigrationState::Pending,
+            Some((_, false, _)) => MigrationState::Broken,
+            Some((_, _, checksum)) if checksum != hex::encode(&*step.checksum) => MigrationState::Changed,
+            Some(_) => MigrationState::Applied,
+        };
+        let sql = (state == MigrationState::Pending).then(|| step.sql.as_str().to_owned());
+        steps.push(MigrationInfo { version: step.version, description: step.description.to_string(), state, sql });
+    }
+    let newer = applied.into_iter().map(|(version, (description, ..))| MigrationInfo {
+        version,
+        description,
+        state: MigrationState::Newer,
+        sql: None,
+    });
+    steps.extend(newer);
+    steps
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_damaged_page_is_found_in_a_table_that_no_look_reads() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, limit) = (dir.path().join("hub.db"), Duration::from_secs(30));
+        let url = settings::sqlite::url(&file);
+        std::fs::write(&file, "").unwrap();
+        ask(&url, "CREATE TABLE one (a TEXT)".to_owned(), limit).await.unwrap();
+        assert_eq!(passes_integrity_check(&url, limit).await, Ok(Some(true)));
+        // The second of two pages is that of the table.
+        let mut bytes = std::fs::read(&file).unwrap();
+        let half = bytes.len() / 2;
+        bytes[half..].fill(0xff);
+        std::fs::write(&file, bytes).unwrap();
+        assert!(inspect(&url, limit).await.is_ok());
+        assert_eq!(passes_integrity_check(&url, limit).await, Ok(Some(false)));
+    }
+
+    #[tokio::test]
+    async fn a_file_is_looked_at_and_not_made() {
+        let dir = tempfile::tempdir().unwrap();
+        let url = format!("sqlite://{}", dir.path().join("hub.db").display());
+        let limit = Duration::from_secs(5);
+        assert_eq!(inspect(&url, limit).await.map(|_| ()).unwrap_err(), ConnectError::NoFile);
+        let store = super::super::Store::open(&url).await.unwrap();
+        let states = async || inspect(&url, limit).await.unwrap().steps.iter().map(|step| step.state).collect::<Vec<_>>();
+        assert!(states().await.iter().all(|state| *state == MigrationState::Pending));
+        store.migrate().await.unwrap();
+        assert!(states().await.iter().all(|state| *state == MigrationState::Applied));
+        store.write("UPDATE _sqlx_migrations SET checksum = x'00' WHERE version = 1", &[]).await.unwrap();
+        store.write("UPDATE _sqlx_migrations SET version = 9999 WHERE version = 2", &[]).await.unwrap();
+        let states = states().await;
+        assert_eq!(
+            (states[0], states[1], states.last()),
+            (MigrationState::Changed, MigrationState::Pending, Some(&MigrationState::Newer))
+        );
+    }
+}

@@ -1,0 +1,122 @@
+//! Finds indexes and keys that the migrations created but the database has lost, after a manual drop or an incomplete
+//! restore. Their absence causes no errors, only slow queries or duplicate rows.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use sqlx::Row as _;
+
+use super::{
+    health::{self, ConnectError},
+    migrations,
+};
+
+/// Name, and whether it is valid.
+const OF_SQLITE: &str = "SELECT name, 1 FROM sqlite_master WHERE type = 'index'";
+/// Lists PostgreSQL's indexes. A primary key is reported as `<table>_pkey`, whatever its real name.
+const OF_POSTGRES: &str = "SELECT CASE WHEN x.indisprimary THEN CAST(r.relname AS TEXT) || '_pkey' ELSE CAST(i.relname AS TEXT) END, \
+     CAST(CASE WHEN x.indisvalid THEN 1 ELSE 0 END AS BIGINT) \
+     FROM pg_index x JOIN pg_class i ON i.oid = x.indexrelid JOIN pg_class r ON r.oid = x.indrelid \
+     JOIN pg_namespace n ON n.oid = r.relnamespace WHERE n.nspname = current_schema()";
+
+/// An index that the database should have.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Index {
+    pub name: String,
+    pub table: String,
+    /// Whether it keeps a row from being there twice.
+    pub is_unique: bool,
+    /// The index exists, but PostgreSQL has not finished building it.
+    pub is_invalid: bool,
+    /// The statement that creates or repairs the index.
+    pub cure: String,
+}
+
+/// Returns the missing and invalid indexes of a fully migrated database.
+///
+/// # Errors
+/// The database cannot be used.
+pub async fn find_missing(url: &str, limit: Duration) -> Result<Vec<Index>, ConnectError> {
+    let postgres = url.starts_with("postgres");
+    let rows = health::ask(url, if postgres { OF_POSTGRES } else { OF_SQLITE }.to_owned(), limit).await?;
+    let mut there = BTreeMap::new();
+    for row in &rows {
+        there.insert(row.try_get::<String, _>(0)?, row.try_get::<i64, _>(1)? == 1);
+    }
+    let lacks = |index: Index| match there.get(&index.name) {
+        None => Some(index),
+        Some(false) => Some(Index { is_invalid: true, cure: format!("REINDEX INDEX CONCURRENTLY {}", index.name), ..index }),
+        Some(true) => None,
+    };
+    Ok(expected(postgres).into_iter().filter_map(lacks).collect())
+}
+
+fn expected(postgres: bool) -> Vec<Index> {
+    let mut all: Vec<Index> = Vec::new();
+    for statement in migrations::statements(if postgres { "postgres" } else { "sqlite" }) {
+        let words: Vec<&str> = statement.split(' ').collect();
+        match words[..] {
+            ["CREATE", "INDEX", name, "ON", table, ..] | ["CREATE", "UNIQUE", "INDEX", name, "ON", table, ..] => {
+                // Build concurrently, because the hub keeps writing.
+                let cure = statement.replacen("INDEX ", if postgres { "INDEX CONCURRENTLY " } else { "INDEX " }, 1);
+                let is_unique = words[1] == "UNIQUE";
+                all.push(Index { name: name.to_owned(), table: table.to_owned(), is_unique, is_invalid: false, cure });
+            }
+            // SQLite cannot lose a table's keys without losing the table.
+            ["CREATE", "TABLE", table, ..] if postgres => all.extend(keys(table, &statement)),
+            ["DROP", "INDEX", name] => all.retain(|index| index.name != name),
+            ["DROP", "TABLE", table] => all.retain(|index| index.table != table),
+            _ => {}
+        }
+    }
+    all
+}
+
+/// Extracts the primary key and unique columns from a `CREATE TABLE` statement.
+fn keys(table: &str, statement: &str) -> Vec<Index> {
+    let key = |name: &str, kind: &str, columns: &str| Index {
+        name: format!("{table}_{name}"),
+        table: table.to_owned(),
+        is_unique: true,
+        is_invalid: false,
+        cure: format!("ALTER TABLE {table} ADD {kind} ({columns})"),
+    };
+    let mut keys = Vec::new();
+    if let Some((columns, _)) = statement.split_once("PRIMARY KEY (").and_then(|(_, rest)| rest.split_once(')')) {
+        keys.push(key("pkey", "PRIMARY KEY", columns));
+    }
+    for (column, rest) in statement.split(['(', ',']).filter_map(|part| part.trim().split_once(' ')) {
+        if rest.contains(" PRIMARY KEY") {
+            keys.push(key("pkey", "PRIMARY KEY", column));
+        } else if rest.contains(" UNIQUE") {
+            keys.push(key(&format!("{column}_key"), "UNIQUE", column));
+        }
+    }
+    keys
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Also tells of a new step that makes or drops an index in words that are not understood here.
+    #[tokio::test]
+    async fn every_index_is_missed_and_its_cure_makes_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = crate::Store::scratch(dir.path()).await.unwrap();
+        let url = settings::sqlite::url(&dir.path().join("hub.db"));
+        let lacks = async || find_missing(&url, Duration::from_secs(30)).await.unwrap();
+        assert_eq!(lacks().await, []);
+        let made = store.read("SELECT name FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL", &[]).await.unwrap();
+        for row in &made {
+            store.write(&format!("DROP INDEX {}", row.str(0)), &[]).await.unwrap();
+        }
+        let lost = lacks().await;
+        assert_eq!(lost.len(), made.len());
+        let is_unique = |name: &str| lost.iter().find(|index| index.name == name).unwrap().is_unique;
+        assert!(is_unique("settlement_idem") && !is_unique("settlement_day"));
+        for index in &lost {
+            store.write(&index.cure, &[]).await.unwrap();
+        }
+        assert_eq!(lacks().await, []);
+    }
+}

@@ -1,0 +1,117 @@
+//! The database migrations, embedded from `migrations`. Both backends share the statements, except those after a `--
+//! [sqlite]` or `-- [postgres]` line.
+
+use std::{
+    pin::pin,
+    time::{Duration, Instant},
+};
+
+use sqlx::{
+    AssertSqlSafe, SqlSafeStr,
+    migrate::{Migration, MigrationType, Migrator},
+};
+
+use super::setup::{ServerSetup, TextCollation};
+
+/// The version, description and SQL of each migration.
+const STEPS: &[(i64, &str, &str)] = &include!(concat!(env!("OUT_DIR"), "/migrations.rs"));
+
+/// The interval between progress messages.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Builds the migrator for a PostgreSQL server with this setup, or for SQLite if it is `None`.
+pub(super) fn of(postgres: Option<&ServerSetup>) -> Migrator {
+    let (database, order) = postgres.map_or(("sqlite", TextCollation::OfTheDatabase), |setup| ("postgres", setup.order()));
+    let step = |&(version, name, sql): &(i64, &'static str, &'static str)| {
+        let sql = for_backend(sql, database);
+        let text = |sql: String| AssertSqlSafe(sql).into_sql_str();
+        let step = Migration::new(version, name.into(), MigrationType::Simple, text(sql.clone()), false);
+        match order {
+            // The checksum is the same for either collation.
+            TextCollation::Bytes => Migration { sql: text(with_c_collation(&sql)), ..step },
+            TextCollation::OfTheDatabase => step,
+        }
+    };
+    Migrator::with_migrations(STEPS.iter().map(step).collect())
+}
+
+/// Returns the names of all tables that the migrations create.
+pub fn tables() -> Vec<&'static str> {
+    let lines = STEPS.iter().flat_map(|step| step.2.lines());
+    lines.filter_map(|line| line.strip_prefix("CREATE TABLE ")?.split(' ').next()).collect()
+}
+
+/// Returns all migration statements of one backend, each on one line without comments. Trigger bodies are split at their
+/// semicolons.
+pub(super) fn statements(database: &str) -> Vec<String> {
+    let all: String = STEPS.iter().map(|step| for_backend(step.2, database) + "\n").collect();
+    let words: Vec<&str> = all.lines().flat_map(|line| line.split("--").next().unwrap_or_default().split_whitespace()).collect();
+    words.join(" ").split(';').map(|statement| statement.trim().to_owned()).collect()
+}
+
+/// Awaits the migrations and logs progress periodically, so that a long start does not look hung.
+pub(super) async fn with_progress_log<T>(steps: impl Future<Output = T>) -> T {
+    let (began, mut steps) = (Instant::now(), pin!(steps));
+    loop {
+        if let Ok(done) = tokio::time::timeout(PROGRESS_INTERVAL, &mut steps).await {
+            return done;
+        }
+        let duration_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        tracing::info!(duration_ms, "the tables are being brought up to date: `civilhub migrate plan` says how long that takes");
+    }
+}
+
+/// Adds `COLLATE "C"` to text columns. Function signatures cannot have a collation.
+fn with_c_collation(sql: &str) -> String {
+    let has_columns = |line: &str| !line.starts_with("CREATE FUNCTION") && !line.starts_with("--");
+    let line = |line: &str| if has_columns(line) { line.replace(" TEXT", " TEXT COLLATE \"C\"") } else { line.to_owned() };
+    sql.split_inclusive('\n').map(line).collect()
+}
+
+/// Returns the shared part of a migration plus this backend's sections.
+fn for_backend(sql: &str, database: &str) -> String {
+    let mut parts = sql.split("\n-- [");
+    let shared = parts.next().unwrap_or_default();
+    let own = parts.filter_map(|part| part.strip_prefix(database)?.strip_prefix(']'));
+    own.fold(shared.to_owned(), |sql, part| sql + part)
+}
+
+/// Returns the tables that a migration scans fully, once per scan: to index, count, search or update their rows.
+pub(super) fn scanned_tables(sql: &str) -> impl Iterator<Item = &str> {
+    /// Statement prefixes, each with the word before the table name. Statements in triggers are indented and do not match.
+    const BEFORE: [(&str, &str); 5] = [
+        ("CREATE INDEX", " ON "),
+        ("CREATE UNIQUE INDEX", " ON "),
+        ("INSERT", " FROM "),
+        ("UPDATE", "UPDATE "),
+        ("UPDATE", " FROM "),
+    ];
+    sql.lines().flat_map(|line| {
+        let words = BEFORE.into_iter().filter(move |(start, _)| line.starts_with(*start));
+        words.filter_map(move |(_, word)| line.split_once(word)?.1.split([' ', ';']).next())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The facts that step 390 searches did not count for its time.
+    #[test]
+    fn a_step_goes_through_what_it_changes_and_what_it_searches_for_that() {
+        let tables = |version: i64| {
+            let sql = for_backend(STEPS.iter().find(|step| step.0 == version).unwrap().2, "postgres");
+            scanned_tables(&sql).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(tables(390), "household_source fact");
+        assert_eq!(tables(810), "file_seen public_notice aid_sale aid_sale");
+    }
+
+    #[test]
+    fn each_database_gets_its_part() {
+        let sql = "CREATE TABLE a;\n\n-- [sqlite]\nb;\n\n-- [postgres]\nc;\n";
+        assert_eq!(for_backend(sql, "sqlite"), "CREATE TABLE a;\n\nb;\n");
+        assert_eq!(for_backend(sql, "postgres"), "CREATE TABLE a;\n\nc;\n");
+        assert_eq!(for_backend("a;\n-- remark\n", "sqlite"), "a;\n-- remark\n");
+    }
+}

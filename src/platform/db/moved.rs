@@ -1,0 +1,33 @@
+//! The marker file of a SQLite database that has been transferred to PostgreSQL.
+
+use std::path::PathBuf;
+
+use crate::Error;
+use errors::{Code, Fault};
+use settings::sqlite;
+
+/// The database could not be moved and nothing was changed, or it has already been moved.
+pub const NOT_MOVED: Code = Code::new(8005);
+
+/// Returns the path of the `.moved` marker file of a SQLite database.
+pub fn mark(url: &str) -> Option<PathBuf> {
+    let file = sqlite::file(url)?;
+    // The marker must be found even if the database file is gone.
+    let mut name = file.canonicalize().unwrap_or(file).into_os_string();
+    name.push(".moved");
+    Some(name.into())
+}
+
+/// Rejects a database that [`mark_moved`] has marked.
+///
+/// # Errors
+/// The database has been moved.
+pub fn ensure_not_moved(url: &str) -> Result<(), Error> {
+    let Some(mark) = mark(url).filter(|mark| mark.exists()) else { return Ok(()) };
+    let hint = format!("set `store.url` to the new database; to go back to the old store, remove `{}`", mark.display());
+    Err(unfit("this store has moved to PostgreSQL", &hint))
+}
+
+pub fn unfit(text: &str, hint: &str) -> Error {
+    Error::Unfit(Box::new(Fault::new(NOT_MOVED, text).hint(hint)))
+}

@@ -1,0 +1,133 @@
+//! Connection pools. A connection that is returned inside a transaction, because its commit or rollback failed, is closed and
+//! replaced. It would reject every later transaction.
+
+use std::{future::poll_fn, task::Poll, time::Duration};
+
+use sqlx::{
+    AnyConnection, AnyPool, AssertSqlSafe, Connection,
+    any::{AnyConnectOptions, AnyPoolOptions},
+    error::DatabaseError,
+};
+
+use super::{Error, FAILED, TIME_LIMIT, setup};
+use errors::Fault;
+
+/// The default number of PostgreSQL connections.
+pub(super) const CONNECTIONS: u16 = 24;
+
+/// The WAL size at which SQLite checkpoints, in pages (256 MiB). Most pages change many times by then and are written only
+/// once. With 32 MiB, a record in a large database cost 50 % more.
+const LOG_PAGES: u32 = 65_536;
+
+/// The number of SQLite read connections. Writes use one separate connection.
+const READERS: u32 = 3;
+
+/// The idle time after which a connection is pinged before use. Pinging every time would double the round trips.
+const PING_AFTER_IDLE: Duration = Duration::from_secs(1);
+/// The ping timeout. A connection that exceeds it is replaced, instead of using up its caller's timeout.
+const PING_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long opening a SQLite file may take before the cause is diagnosed.
+const SLOW: Duration = Duration::from_secs(1);
+
+/// The number of times that a login is polled in a row, which takes a few milliseconds.
+const STEPS: usize = 64;
+
+/// Polls a future that may log in to the database many times in a row, without waiting for wake-ups.
+///
+/// sqlx hashes a password in about 800 steps and yields to all other tasks after each. In a busy process a login would exceed
+/// its caller's timeout, just when another connection is needed. Neither `unconstrained` nor a separate task prevents that.
+pub fn poll_eagerly<F: Future>(login: F) -> impl Future<Output = F::Output> {
+    let mut login = Box::pin(login);
+    poll_fn(move |context| {
+        for _ in 0..STEPS {
+            if let Poll::Ready(done) = login.as_mut().poll(context) {
+                return Poll::Ready(done);
+            }
+        }
+        Poll::Pending
+    })
+}
+
+fn options(connections: u32) -> AnyPoolOptions {
+    let options = AnyPoolOptions::new().max_connections(connections).acquire_timeout(TIME_LIMIT);
+    options.test_before_acquire(false).before_acquire(|connection, meta| {
+        let free = !connection.is_in_transaction();
+        Box::pin(async move {
+            if free && meta.idle_for > PING_AFTER_IDLE {
+                let answer = tokio::time::timeout(PING_TIMEOUT, connection.ping()).await;
+                answer.map_err(|_| sqlx::Error::PoolTimedOut)??;
+            }
+            Ok(free)
+        })
+    })
+}
+
+/// Makes connections shrink their buffers on release. They would otherwise keep the memory of their largest batch.
+pub(super) fn with_buffer_shrinking(options: AnyPoolOptions) -> AnyPoolOptions {
+    options.after_release(|connection, _| {
+        connection.shrink_buffers();
+        Box::pin(async { Ok(true) })
+    })
+}
+
+/// Splits the PostgreSQL connections into a general pool and one for [high-priority](super::Store::hurried) work, which then
+/// never waits for a bulk load. One of each is enough, because a transaction never needs a second connection.
+pub(super) fn split_connections(connections: u16) -> [u32; 2] {
+    let hurried = (connections / 3).max(1);
+    [connections.saturating_sub(hurried).max(1), hurried].map(u32::from)
+}
+
+/// Opens the general and the high-priority PostgreSQL pools.
+pub(super) async fn postgres(server: AnyConnectOptions, [common, hurried]: [u32; 2]) -> Result<[AnyPool; 2], sqlx::Error> {
+    let options = |connections| {
+        with_buffer_shrinking(options(connections)).after_connect(|connection, _| Box::pin(setup::session(connection)))
+    };
+    let pool = options(common).connect_with(server.clone()).await?;
+    Ok([pool, options(hurried).connect_lazy_with(server)])
+}
+
+/// Opens the reader and writer pools of a SQLite file. Readers get a small cache, because any write invalidates it.
+pub(super) async fn sqlite(file: &AnyConnectOptions) -> Result<[AnyPool; 2], Error> {
+    let mut readers = Box::pin(cached(READERS, 2).connect_with(file.clone()));
+    let readers = if let Ok(readers) = tokio::time::timeout(SLOW, &mut readers).await {
+        readers?
+    } else {
+        Box::pin(is_usable(file)).await?;
+        readers.await?
+    };
+    // Connect the writer lazily: each connection reads the whole schema, and most commands never write.
+    Ok([readers, cached(1, 32).connect_lazy_with(file.clone())])
+}
+
+/// Diagnoses a SQLite file that is slow to open, because a pool retries every failure and reports only a timeout. A busy file
+/// is not an error.
+async fn is_usable(file: &AnyConnectOptions) -> Result<(), Error> {
+    let mut connection = AnyConnection::connect_with(file).await?;
+    let tried = sqlx::query("PRAGMA journal_mode = WAL").execute(&mut connection).await;
+    let _ = connection.close().await;
+    let Err(error) = tried else { return Ok(()) };
+    if matches!(error.as_database_error().and_then(DatabaseError::code).as_deref(), Some("11" | "26")) {
+        let fault = Fault::new(FAILED, "the file of the store is damaged, cut short or no database");
+        return Err(Error::Unfit(Box::new(fault.hint("restore a whole copy of it"))));
+    }
+    match Error::from(error) {
+        error @ Error::NoRoom(_) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Returns SQLite pool options with a page cache of `cache_mib` per connection.
+fn cached(connections: u32, cache_mib: u32) -> AnyPoolOptions {
+    options(connections).after_connect(move |connection, _| {
+        Box::pin(async move {
+            let setup = format!(
+                "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA busy_timeout = 20000; \
+                     PRAGMA cache_size = -{}; PRAGMA temp_store = MEMORY; PRAGMA wal_autocheckpoint = {LOG_PAGES}",
+                cache_mib * 1024
+            );
+            sqlx::raw_sql(AssertSqlSafe(setup)).execute(connection).await?;
+            Ok(())
+        })
+    })
+}

@@ -1,0 +1,229 @@
+//! PostgreSQL failover: points the pools at the primary and follows promotions.
+//!
+//! Every server is probed once a second, and the primary with the newest timeline is chosen. Each promotion starts a new
+//! timeline, so a former primary that comes back by mistake is recognised. The pools never return to an older timeline,
+//! because it lacks later commits.
+
+use std::{
+    str::FromStr,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use sqlx::{
+    AnyConnection, AnyPool, Connection, Row as _,
+    any::{AnyConnectOptions, AnyPoolOptions},
+};
+
+use super::{
+    error::{login_rejection, unusable},
+    pool, setup,
+};
+use urls::multi_host::{certificate_rejection, for_client};
+
+/// The probe interval. `PROBE_TIMEOUT` is the probe timeout.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout for acquiring a connection. It is shorter than usual, because the server may be gone.
+const ACQUIRE: Duration = Duration::from_secs(10);
+/// How long to wait for a primary at startup, when a promotion may be in progress.
+const START: Duration = Duration::from_secs(20);
+
+/// Returns the server's timeline, or an empty string on a standby.
+const TIMELINE: &str =
+    "SELECT CASE WHEN pg_is_in_recovery() THEN '' ELSE substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8) END";
+
+/// The currently chosen primary.
+struct CurrentPrimary {
+    /// Its index in the server list.
+    chosen: usize,
+    /// Eight hexadecimal digits.
+    timeline: String,
+    /// When the primary last changed. Older connections lead to another server.
+    since: Instant,
+}
+
+type Shared = Arc<Mutex<CurrentPrimary>>;
+
+/// Opens two pools of these sizes that always connect to the current primary.
+pub(super) async fn pools(urls: &[String], connections: [u32; 2]) -> Result<[AnyPool; 2], sqlx::Error> {
+    let server = |url: &String| AnyConnectOptions::from_str(&for_client(url));
+    let servers: Vec<AnyConnectOptions> = urls.iter().map(server).collect::<Result<_, _>>()?;
+    let mut eyes: Vec<ServerProbe> = servers.iter().cloned().map(ServerProbe::new).collect();
+    let (chosen, timeline) = first(&mut eyes).await?;
+    let known = Arc::new(Mutex::new(CurrentPrimary { chosen, timeline, since: Instant::now() }));
+    let pools = connections.map(|connections| pool(connections, servers[chosen].clone(), &known));
+    drop(pools[0].acquire().await?);
+    tokio::spawn(follow(pools.clone(), servers, eyes, known));
+    Ok(pools)
+}
+
+/// Returns the index of the server that a starting hub would choose, if any.
+pub(super) async fn find_primary(urls: &[String]) -> Option<usize> {
+    sqlx::any::install_default_drivers();
+    let eye = |url: &String| AnyConnectOptions::from_str(&for_client(url)).ok().map(ServerProbe::new);
+    let mut eyes: Vec<ServerProbe> = urls.iter().map(eye).collect::<Option<_>>()?;
+    newest(&look(&mut eyes).await, 0).map(|(place, _)| place)
+}
+
+/// Creates a lazy pool that accepts connections only to the primary.
+fn pool(connections: u32, server: AnyConnectOptions, known: &Shared) -> AnyPool {
+    let (fresh, used) = (Arc::clone(known), Arc::clone(known));
+    pool::with_buffer_shrinking(AnyPoolOptions::new())
+        .max_connections(connections)
+        .acquire_timeout(ACQUIRE)
+        .after_connect(move |connection, _| {
+            let known = Arc::clone(&fresh);
+            Box::pin(async move { admit(connection, &known).await })
+        })
+        // Replaces the pool's own health check, which has no timeout.
+        .test_before_acquire(false)
+        .before_acquire(move |connection, meta| {
+            let (turned, free) = (lock(&used).since, !connection.is_in_transaction());
+            Box::pin(async move {
+                if !free {
+                    return Ok(false);
+                }
+                if meta.age > turned.elapsed() {
+                    return Err(sqlx::Error::Protocol("the connection leads to a former primary".to_owned()));
+                }
+                within(connection.ping()).await.map(|()| true)
+            })
+        })
+        .connect_lazy_with(server)
+}
+
+/// Waits for a primary at startup, and returns its index and timeline.
+async fn first(eyes: &mut [ServerProbe]) -> Result<(usize, String), sqlx::Error> {
+    let began = Instant::now();
+    loop {
+        if let Some(found) = newest(&look(eyes).await, 0) {
+            return Ok(found);
+        }
+        if began.elapsed() > START || eyes.iter().all(|eye| eye.refused.as_ref().is_some_and(is_permanent)) {
+            let refused = eyes.iter_mut().filter_map(|eye| eye.refused.take()).min_by_key(|error| !is_permanent(error));
+            return Err(refused.unwrap_or_else(|| io_error("no server of `store.url` takes writes")));
+        }
+        tokio::time::sleep(PROBE_INTERVAL).await;
+    }
+}
+
+/// Redirects the pools whenever another server becomes the primary. Ends when the pools close.
+async fn follow(pools: [AnyPool; 2], servers: Vec<AnyConnectOptions>, mut eyes: Vec<ServerProbe>, known: Shared) {
+    let mut closed = std::pin::pin!(pools[0].close_event());
+    loop {
+        tokio::select! {
+            () = &mut closed => return,
+            () = tokio::time::sleep(PROBE_INTERVAL) => {}
+        }
+        let seen = look(&mut eyes).await;
+        let mut known = lock(&known);
+        let Some((chosen, timeline)) = newest(&seen, known.chosen).filter(|(_, timeline)| *timeline >= known.timeline) else {
+            continue;
+        };
+        if chosen != known.chosen {
+            tracing::warn!(place = chosen + 1, "another server of `store.url` is the primary now");
+            for pool in &pools {
+                pool.set_connect_options(servers[chosen].clone());
+            }
+            known.since = Instant::now();
+        }
+        (known.chosen, known.timeline) = (chosen, timeline);
+    }
+}
+
+/// Accepts a new connection only if its server is a primary on the newest known timeline.
+async fn admit(connection: &mut AnyConnection, known: &Shared) -> Result<(), sqlx::Error> {
+    let timeline = within(timeline(connection)).await?;
+    if timeline.is_empty() {
+        return Err(io_error("the server is a standby"));
+    }
+    if timeline < lock(known).timeline {
+        return Err(io_error("the server is a former primary"));
+    }
+    within(setup::session(connection)).await
+}
+
+/// A probe of one server, with a persistent connection.
+struct ServerProbe {
+    options: AnyConnectOptions,
+    connection: Option<AnyConnection>,
+    /// The error with which the server rejected the last probe, if any.
+    refused: Option<sqlx::Error>,
+}
+
+impl ServerProbe {
+    fn new(options: AnyConnectOptions) -> Self {
+        Self { options, connection: None, refused: None }
+    }
+
+    /// Returns the server's timeline: empty for a standby, `None` if it does not respond.
+    async fn look(&mut self) -> Option<String> {
+        let asked = within(async {
+            // Take the connection out during the probe, so that one that timed out is not reused.
+            let mut connection = match self.connection.take() {
+                Some(connection) => connection,
+                None => pool::poll_eagerly(AnyConnection::connect_with(&self.options)).await?,
+            };
+            let timeline = timeline(&mut connection).await?;
+            self.connection = Some(connection);
+            Ok(timeline)
+        });
+        let answer: Result<String, sqlx::Error> = asked.await;
+        let timeline = answer.as_ref().ok().cloned();
+        self.refused = answer.err().filter(|error| is_permanent(error) || error.as_database_error().is_some());
+        timeline
+    }
+}
+
+/// Returns whether a connection error is permanent, so that retrying would not help.
+fn is_permanent(error: &sqlx::Error) -> bool {
+    login_rejection(error).is_some() || unusable(error).is_some() || certificate_rejection(&error.to_string()).is_some()
+}
+
+/// Probes all servers concurrently.
+async fn look(eyes: &mut [ServerProbe]) -> Vec<Option<String>> {
+    futures_util::future::join_all(eyes.iter_mut().map(ServerProbe::look)).await
+}
+
+/// Returns the primary with the newest timeline, preferring the current server on a tie.
+fn newest(seen: &[Option<String>], chosen: usize) -> Option<(usize, String)> {
+    let primaries = seen.iter().enumerate().filter_map(|(place, timeline)| Some((place, timeline.as_ref()?)));
+    let primaries = primaries.filter(|(_, timeline)| !timeline.is_empty());
+    let best = primaries.max_by_key(|(place, timeline)| (*timeline, *place == chosen, std::cmp::Reverse(*place)));
+    best.map(|(place, timeline)| (place, timeline.clone()))
+}
+
+async fn timeline(connection: &mut AnyConnection) -> Result<String, sqlx::Error> {
+    sqlx::query(TIMELINE).fetch_one(connection).await?.try_get(0)
+}
+
+async fn within<T>(work: impl Future<Output = Result<T, sqlx::Error>>) -> Result<T, sqlx::Error> {
+    tokio::time::timeout(PROBE_TIMEOUT, work)
+        .await
+        .unwrap_or_else(|_| Err(std::io::Error::from(std::io::ErrorKind::TimedOut).into()))
+}
+
+fn io_error(what: &str) -> sqlx::Error {
+    std::io::Error::other(what).into()
+}
+
+fn lock(known: &Shared) -> std::sync::MutexGuard<'_, CurrentPrimary> {
+    known.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_newest_timeline_wins() {
+        let seen = |texts: &[Option<&str>]| texts.iter().map(|text| text.map(str::to_owned)).collect::<Vec<_>>();
+        let found = |texts: &[Option<&str>], chosen| newest(&seen(texts), chosen).map(|(place, _)| place);
+        assert_eq!(found(&[Some("00000001"), Some("")], 1), Some(0), "a standby is no choice");
+        assert_eq!(found(&[Some("00000001"), Some("00000002")], 0), Some(1), "a former primary that came back");
+        assert_eq!(found(&[Some("00000001"), Some("00000001")], 1), Some(1), "no change without a reason");
+        assert_eq!(found(&[Some("00000001"), Some("00000001")], 2), Some(0));
+        assert_eq!(found(&[None, Some("")], 0), None);
+    }
+}

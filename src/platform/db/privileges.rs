@@ -1,0 +1,79 @@
+//! Checks the permissions of the hub's PostgreSQL user. Another user may own the tables and run the migrations.
+
+use sqlx::{AnyConnection, Row as _};
+
+use super::{migrations, setup::MISCONFIGURED};
+use errors::Fault;
+
+/// Queries whether the session can write, whether it can create tables, and the first inaccessible table among the hub's
+/// (`$1`).
+///
+/// Without a usable schema, there is no current schema. The ledger may be append-only, because only archiving deletes its
+/// rows.
+const ASK: &str = "SELECT current_setting('transaction_read_only') = 'off', \
+     COALESCE(has_schema_privilege(current_schema(), 'CREATE'), false), \
+     (SELECT MIN(CAST(c.relname AS TEXT)) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
+      WHERE n.nspname = current_schema() AND c.relkind = 'r' AND CAST(c.relname AS TEXT) = ANY (string_to_array($1, ',')) \
+      AND NOT (has_table_privilege(c.oid, 'SELECT') AND has_table_privilege(c.oid, 'INSERT') \
+      AND (c.relname = 'ledger' OR has_table_privilege(c.oid, 'UPDATE') AND has_table_privilege(c.oid, 'DELETE'))))";
+/// Queries the user's effective connection limit. Some servers hide these catalogs. `reserved_connections` and its role exist
+/// from PostgreSQL 16 on.
+const LIMITS: &str = "SELECT CAST(LEAST(CAST(current_setting('max_connections') AS INTEGER), CASE WHEN NOT r.rolsuper THEN \
+      LEAST(NULLIF(r.rolconnlimit, -1), NULLIF(d.datconnlimit, -1), CAST(current_setting('max_connections') AS INTEGER) \
+      - CAST(current_setting('superuser_reserved_connections') AS INTEGER) \
+      - CASE WHEN EXISTS (SELECT 1 FROM pg_roles g WHERE g.rolname = 'pg_use_reserved_connections' AND pg_has_role(r.oid, g.oid, 'USAGE')) \
+      THEN 0 ELSE COALESCE(CAST(current_setting('reserved_connections', true) AS INTEGER), 0) END) END) AS BIGINT) \
+      FROM pg_roles r, pg_database d WHERE r.rolname = session_user AND d.datname = current_database()";
+
+/// The permissions and connection limit of the database user.
+#[derive(Debug, Clone)]
+pub struct UserPrivileges {
+    writes: bool,
+    pub(super) makes_tables: bool,
+    /// A table that the user cannot read and modify, if any.
+    closed: Option<String>,
+    /// The connection limit from server, database and role, if it is known.
+    connections: Option<i64>,
+}
+
+impl UserPrivileges {
+    pub(super) async fn of(connection: &mut AnyConnection) -> Result<Self, sqlx::Error> {
+        let tables = migrations::tables().join(",");
+        let row = sqlx::query(ASK).bind(tables).fetch_one(connection).await?;
+        Ok(Self { writes: row.try_get(0)?, makes_tables: row.try_get(1)?, closed: row.try_get(2)?, connections: None })
+    }
+
+    /// Adds the connection limit if the user may read it. The hub also runs without it.
+    pub(super) async fn with_limits(self, connection: &mut AnyConnection) -> Self {
+        let row = sqlx::query(LIMITS).fetch_one(connection).await.ok();
+        Self { connections: row.and_then(|row| row.try_get::<i64, _>(0).ok()), ..self }
+    }
+
+    /// Returns an error if `processes` pools of `each` connections exceed the limit. A task whose connection is refused waits
+    /// until its timeout, even if pooled connections become free.
+    pub fn too_few_connections(&self, processes: usize, each: u32) -> Option<Fault> {
+        let (allowed, needed) = (self.connections?, i64::try_from(processes).ok()? * i64::from(each));
+        let who = if processes == 1 { "one process opens".to_owned() } else { format!("{processes} processes open") };
+        let message = format!("the user may have {allowed} connections, and {who} up to {needed}: under load the hub stalls");
+        let cure = "lower `store.connections`, or raise `max_connections` or the `CONNECTION LIMIT` of role and database";
+        (allowed < needed).then(|| Fault::new(MISCONFIGURED, message).hint(cure))
+    }
+
+    /// Returns the missing permission that prevents a hub from working, if any. Creating tables is required only if
+    /// migrations are pending (`steps_to_do`).
+    pub fn missing_permission(&self, steps_to_do: bool) -> Option<Fault> {
+        if !self.writes {
+            let cure = "name the primary in `store.url`, or turn `default_transaction_read_only` off";
+            return Some(
+                Fault::new(MISCONFIGURED, "the database takes no writes: it is a standby, or set to be read only").hint(cure),
+            );
+        }
+        if let Some(table) = &self.closed {
+            let cure = "as its owner: `GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA … TO …`";
+            return Some(Fault::new(MISCONFIGURED, format!("the user may not read and change the table `{table}`")).hint(cure));
+        }
+        let message = "the tables are not up to date, and the user has no schema in which it may make tables";
+        let cure = "`GRANT USAGE, CREATE ON SCHEMA … TO …`, or run `civilhub migrate` as the owner of the schema";
+        (steps_to_do && !self.makes_tables).then(|| Fault::new(MISCONFIGURED, message).hint(cure))
+    }
+}

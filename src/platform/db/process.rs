@@ -1,0 +1,287 @@
+//! The process registry: each hub process's role, last heartbeat, unacknowledged messages and loaded configuration.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use serde_json::json;
+
+use crate::{
+    Backend, Error, Row, Store, Tx,
+    health::{self, ConnectError},
+};
+use model::{china::keyed_hash::KeyedHash, clock};
+use settings::{BusKind, keys::Keys};
+
+/// The key in [`Process::plans`] for the digest of the encryption and signing keys.
+pub const KEYS: &str = "keys";
+
+/// The key in [`Process::plans`] for the time at which partner files were reloaded.
+pub const RENEWED: &str = "partners.since";
+
+/// Returns the key in [`Process::plans`] that is present if the process can deliver to this partner.
+pub fn sends_to(partner: &str) -> String {
+    format!("sends.{partner}")
+}
+
+/// The time without a heartbeat after which a process counts as dead, in milliseconds. Heartbeats are sent every second.
+pub const SILENT_MS: i64 = 10_000;
+/// How long the broker may keep messages assigned to a silent process before redelivering them, in milliseconds.
+const REDELIVERY_AFTER_MS: i64 = 60_000;
+/// The heartbeat age beyond which a process may hold more messages than it has reported, in milliseconds.
+const LATE_MS: i64 = 3_000;
+/// How far the clock may be set back without processes counting as dead, in milliseconds.
+const AHEAD_MS: i64 = 900_000;
+/// The time without a heartbeat after which a process is deleted: one day.
+const FORGOTTEN_MS: i64 = clock::DAY_MS;
+
+const COLUMNS: &str = "id, role, host, pid, version, expects, plans, held, room, started_at, ended";
+
+/// A hub process, as of its last heartbeat.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Process {
+    pub id: String,
+    /// The role from the command line. `all` means every role.
+    pub role: String,
+    pub host: String,
+    pub pid: i64,
+    pub version: String,
+    /// The roles that its configuration requires some process to run.
+    pub expects: Vec<String>,
+    /// Digests of the configuration that it loaded, by part.
+    pub plans: BTreeMap<String, String>,
+    /// The number of unacknowledged messages that it holds, by queue.
+    pub held: BTreeMap<String, u64>,
+    /// Its prefetch limit: the most records that the bus gives it at a time.
+    pub room: u64,
+    /// Milliseconds since 1970.
+    pub started_at: i64,
+    /// Whether it shut down cleanly.
+    pub ended: bool,
+    /// Milliseconds since its last heartbeat.
+    pub silent_ms: i64,
+}
+
+impl Process {
+    pub fn is_alive(&self) -> bool {
+        !self.ended && self.silent_ms < SILENT_MS
+    }
+
+    pub fn covers(&self, role: &str) -> bool {
+        self.role == role || self.role == "all"
+    }
+
+    /// Returns whether the broker may still have messages assigned to this process.
+    pub fn may_hold_messages(&self) -> bool {
+        !self.ended && self.silent_ms < REDELIVERY_AFTER_MS
+    }
+
+    /// Returns whether the process may still route records with its reported configuration. A busy router sends heartbeats
+    /// late but keeps working.
+    fn may_route(&self) -> bool {
+        self.covers("router") && self.may_hold_messages()
+    }
+
+    /// Returns how many records the process may have received since its last heartbeat. A hung process does not report them.
+    pub fn unreported_records(&self) -> u64 {
+        let records: u64 = self.held.iter().filter(|(queue, _)| queue.starts_with("records.")).map(|(_, held)| held).sum();
+        if self.may_hold_messages() && self.silent_ms > LATE_MS { self.room.saturating_sub(records) } else { 0 }
+    }
+}
+
+/// Returns the processes that may still route records with their reported configuration. An embedded bus has one process at a
+/// time, so only the latest counts there.
+pub fn routers(mut processes: Vec<Process>, bus: BusKind) -> Vec<Process> {
+    processes.retain(|process| process.covers("router"));
+    if bus == BusKind::Embedded {
+        processes.sort_by_key(|process| process.silent_ms);
+        processes.truncate(1);
+    }
+    processes.retain(Process::may_route);
+    processes
+}
+
+/// Returns the digest that a process with these keys reports under [`KEYS`].
+pub fn digest_of(keys: &Keys) -> String {
+    digest(&hash_of_plans(keys), &format!("{:?}", keys.ledger.verifying_key()))
+}
+
+/// Returns the hasher for configuration digests. It is keyed, so the digests reveal nothing to readers of the database.
+pub fn hash_of_plans(keys: &Keys) -> KeyedHash {
+    KeyedHash::new(&keys.derive("digests of plans"))
+}
+
+/// Computes a digest for [`Process::plans`] with the hasher from [`hash_of_plans`].
+pub fn digest(hash: &KeyedHash, text: &str) -> String {
+    let mut digest = hash.hex(text);
+    digest.truncate(16);
+    digest
+}
+
+/// Returns whether a value that cannot be decrypted is damaged, and not just encrypted with newer keys. That holds if all
+/// processes of the last day had the keys of `digest`, and its writer must have sent a heartbeat since `sealed_at`.
+pub fn is_damaged(processes: &[Process], digest: &str, sealed_at: i64) -> bool {
+    let known: Vec<&String> = processes.iter().filter_map(|process| process.plans.get(KEYS)).collect();
+    !known.is_empty() && known.iter().all(|known| *known == digest) && sealed_at < clock::millis() - REDELIVERY_AFTER_MS
+}
+
+/// Returns whether a key rotation is in progress: a possibly running process has different keys from the newest process.
+pub fn keys_differ(processes: &[Process]) -> bool {
+    let known = processes.iter().filter_map(|process| Some((process, process.plans.get(KEYS)?)));
+    let last = known.clone().max_by_key(|(process, _)| process.started_at).map(|(_, keys)| keys);
+    known.filter(|(process, _)| process.may_hold_messages()).any(|(_, keys)| Some(keys) != last)
+}
+
+/// Returns the SQL expression for the database's clock, in Unix milliseconds.
+fn now(backend: Backend) -> &'static str {
+    match backend {
+        Backend::Sqlite => "CAST((julianday('now') - 2440587.5) * 86400000 AS BIGINT)",
+        Backend::Postgres => "CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT)",
+    }
+}
+
+/// Writes a process's heartbeat, or its clean shutdown.
+pub async fn write_heartbeat(tx: &mut Tx, process: &Process) -> Result<(), Error> {
+    let now = now(tx.backend());
+    let sql = format!(
+        "INSERT INTO process ({COLUMNS}, seen_at) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, {now}) ON CONFLICT (id) DO UPDATE SET \
+         held = excluded.held, plans = excluded.plans, ended = excluded.ended, seen_at = excluded.seen_at"
+    );
+    let args = [
+        process.id.as_str().into(),
+        process.role.as_str().into(),
+        process.host.as_str().into(),
+        process.pid.into(),
+        process.version.as_str().into(),
+        json!(process.expects).to_string().into(),
+        json!(process.plans).to_string().into(),
+        json!(process.held).to_string().into(),
+        i64::try_from(process.room).unwrap_or(i64::MAX).into(),
+        process.started_at.into(),
+        i64::from(process.ended).into(),
+    ];
+    tx.execute(&sql, &args).await.map(drop)
+}
+
+/// Records which queues reject a process's messages, or an empty string if none do. The broker reports this only to the
+/// publisher.
+pub async fn report_rejecting_queues(tx: &mut Tx, id: &str, queues: &str) -> Result<(), Error> {
+    tx.execute("UPDATE process SET refused_by = $2 WHERE id = $1 AND refused_by <> $2", &[id.into(), queues.into()])
+        .await
+        .map(drop)
+}
+
+/// Returns the rejecting queues that live processes have reported, over a separate connection as in [`list_from_url`].
+///
+/// # Errors
+/// The database cannot be used.
+pub async fn refusals(url: &str, limit: Duration) -> Result<Vec<String>, ConnectError> {
+    let lives = format!("ended = 0 AND {} - seen_at BETWEEN -{AHEAD_MS} AND {SILENT_MS}", now(backend_of(url)));
+    let sql = format!("SELECT DISTINCT refused_by FROM process WHERE refused_by <> '' AND {lives}");
+    Ok(health::ask(url, sql, limit).await?.into_iter().map(|row| Row(row).text(0)).collect())
+}
+
+fn backend_of(url: &str) -> Backend {
+    if url.starts_with("postgres") { Backend::Postgres } else { Backend::Sqlite }
+}
+
+/// Deletes processes that have sent no heartbeat for a day.
+pub async fn forget(store: &Store) -> Result<u64, Error> {
+    let sql = format!("DELETE FROM process WHERE seen_at - {} NOT BETWEEN $1 AND $2", now(store.backend()));
+    store.write(&sql, &[(-FORGOTTEN_MS).into(), AHEAD_MS.into()]).await
+}
+
+fn query(backend: Backend) -> String {
+    format!("SELECT {COLUMNS}, {} - seen_at FROM process ORDER BY role, started_at, id", now(backend))
+}
+
+/// Normalises a heartbeat's age. One far in the future predates a clock change, so the process is dead, or it would have sent
+/// another.
+fn silence(millis: i64) -> i64 {
+    if millis < -AHEAD_MS { FORGOTTEN_MS } else { millis.max(0) }
+}
+
+fn read(row: &Row) -> Process {
+    Process {
+        id: row.text(0),
+        role: row.text(1),
+        host: row.text(2),
+        pid: row.int(3),
+        version: row.text(4),
+        expects: serde_json::from_str(&row.text(5)).unwrap_or_default(),
+        plans: serde_json::from_str(&row.text(6)).unwrap_or_default(),
+        held: serde_json::from_str(&row.text(7)).unwrap_or_default(),
+        room: u64::try_from(row.int(8)).unwrap_or_default(),
+        started_at: row.int(9),
+        ended: row.int(10) != 0,
+        silent_ms: silence(row.int(11)),
+    }
+}
+
+/// Lists all processes with a heartbeat in the last day.
+pub async fn list(store: &Store) -> Result<Vec<Process>, Error> {
+    Ok(store.read(&query(store.backend()), &[]).await?.iter().map(read).collect())
+}
+
+/// Like [`list`], inside a transaction.
+pub async fn list_in(tx: &mut Tx) -> Result<Vec<Process>, Error> {
+    let sql = query(tx.backend());
+    Ok(tx.read(&sql, &[]).await?.iter().map(read).collect())
+}
+
+/// Like [`list`], over a separate read-only connection. Returns nothing if the table does not exist.
+///
+/// # Errors
+/// The database cannot be used.
+pub async fn list_from_url(url: &str, limit: Duration) -> Result<Vec<Process>, ConnectError> {
+    let rows = health::ask(url, query(backend_of(url)), limit).await?;
+    Ok(rows.into_iter().map(|row| read(&Row(row))).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_silent_process_may_hold_is_unknown_for_a_while() {
+        let held = BTreeMap::from([("records.0".to_owned(), 40), ("deliver.bank".to_owned(), 7)]);
+        let process = |silent_ms, ended| Process { held: held.clone(), room: 100, silent_ms, ended, ..Process::default() };
+        assert_eq!(process(1_000, false).unreported_records(), 0);
+        assert_eq!(process(5_000, false).unreported_records(), 60);
+        assert_eq!(process(5_000, true).unreported_records(), 0);
+        assert_eq!(process(70_000, false).unreported_records(), 0, "the broker has given it to others");
+        assert!(process(5_000, false).is_alive() && !process(15_000, false).is_alive());
+    }
+
+    /// Killed while the clock was eight hours ahead, it hid a gap and held up merges and back-fills for as long.
+    #[tokio::test]
+    async fn who_was_last_heard_in_the_future_is_gone() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        for id in ["ahead", "here"] {
+            let mut tx = store.begin().await.unwrap();
+            write_heartbeat(&mut tx, &Process { id: id.to_owned(), ..Process::default() }).await.unwrap();
+            tx.commit().await.unwrap();
+        }
+        store.write("UPDATE process SET seen_at = seen_at + 8 * 3600000 WHERE id = 'ahead'", &[]).await.unwrap();
+        let keeping = async || list(&store).await.unwrap().iter().map(Process::may_hold_messages).collect::<Vec<_>>();
+        assert_eq!(keeping().await, [false, true]);
+        assert_eq!((forget(&store).await.unwrap(), keeping().await), (1, vec![true]));
+    }
+
+    /// After a kill, back-fills and replays waited a minute for the process that had held the same bus.
+    #[test]
+    fn an_embedded_bus_has_one_router() {
+        let process = |role: &str, silent_ms| Process { role: role.to_owned(), silent_ms, ..Process::default() };
+        let all = vec![process("all", 6_000), process("api", 0), process("all", 500)];
+        let heard = |bus| routers(all.clone(), bus).iter().map(|process| process.silent_ms).collect::<Vec<_>>();
+        assert_eq!([heard(BusKind::Embedded), heard(BusKind::Rabbitmq)], [vec![500], vec![6_000, 500]]);
+    }
+
+    /// A replay did not wait for a router that was heard late, and that parked the records again by its old agreements.
+    #[test]
+    fn a_router_that_is_heard_late_may_still_route() {
+        let may =
+            |role: &str, silent_ms, ended| Process { role: role.to_owned(), silent_ms, ended, ..Process::default() }.may_route();
+        assert!(may("router", 15_000, false) && may("all", 15_000, false));
+        assert!(!may("router", 70_000, false) && !may("router", 0, true) && !may("api", 0, false));
+    }
+}

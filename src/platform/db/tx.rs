@@ -1,0 +1,211 @@
+//! [`Tx`]: a write transaction.
+
+use std::{borrow::BorrowMut, time::Instant};
+
+use super::{
+    Arg, Backend, Error, Pending, Row, Store, arg::bind, error::READ_ONLY, pooled_connection::PooledConnection, with_timeout,
+    write_lock::WriteGuard,
+};
+use telemetry::record;
+
+/// A write transaction.
+pub struct Tx {
+    store: Store,
+    /// `None` until the transaction begins. A trait object, for the same reason as [opaque](model::opaque) values.
+    running: Box<dyn BorrowMut<Option<ActiveTransaction>> + Send>,
+    waiting: Vec<Statement>,
+    /// Whether it wrote anything. Only then does its commit prove write health, because PostgreSQL commits an empty
+    /// transaction without its standby.
+    pub(super) wrote: bool,
+}
+
+struct ActiveTransaction {
+    inner: BackendTransaction,
+    began: Instant,
+    writer: Option<WriteGuard>,
+}
+
+enum BackendTransaction {
+    Sqlite(sqlx::Transaction<'static, sqlx::Any>),
+    Postgres(PooledConnection),
+}
+
+/// A statement buffered until the transaction begins.
+struct Statement {
+    sql: String,
+    args: Vec<Arg>,
+    /// If set, the statement must affect exactly one row, and this is the conflict message otherwise.
+    one: Option<String>,
+}
+
+impl Tx {
+    pub(super) fn draft(store: Store) -> Self {
+        Self { store, running: Box::new(None), waiting: Vec::new(), wrote: false }
+    }
+
+    fn running(&mut self) -> &mut Option<ActiveTransaction> {
+        (*self.running).borrow_mut()
+    }
+
+    /// Begins the transaction if it has not begun: takes SQLite's write lock and runs the buffered statements.
+    pub(super) async fn begin(&mut self) -> Result<(), Error> {
+        if self.running().is_some() { Ok(()) } else { self.start().await }
+    }
+
+    fn start(&mut self) -> Pending<'_, ()> {
+        Box::pin(async move {
+            #[cfg(feature = "faults")]
+            inject_delay().await;
+            let began = Instant::now();
+            let writer = match self.store.backend {
+                Backend::Sqlite => Some(self.store.writer.take(self.store.hurried).await),
+                Backend::Postgres => None,
+            };
+            let inner = match self.store.backend {
+                Backend::Sqlite => {
+                    let anchored = self.store.anchor.before(&self.store.pool).await;
+                    self.store.track_write_health(anchored)?;
+                    with_timeout(self.store.writers.begin_with("BEGIN IMMEDIATE")).await.map(BackendTransaction::Sqlite)
+                }
+                Backend::Postgres => {
+                    with_timeout(PooledConnection::begin(&self.store.writers)).await.map(BackendTransaction::Postgres)
+                }
+            };
+            *self.running() = Some(ActiveTransaction { inner: self.store.track_write_health(inner)?, began, writer });
+            for statement in std::mem::take(&mut self.waiting) {
+                self.run(&statement).await?;
+            }
+            Ok(())
+        })
+    }
+
+    async fn run(&mut self, statement: &Statement) -> Result<(), Error> {
+        let touched = self.execute(&statement.sql, &statement.args).await?;
+        match &statement.one {
+            Some(other) if touched != 1 => Err(Error::Taken(other.clone())),
+            _ => Ok(()),
+        }
+    }
+
+    /// Runs a statement whose result is not needed, or buffers it if the transaction has not begun.
+    ///
+    /// # Errors
+    /// The database failed, if the transaction has already begun.
+    pub async fn put(&mut self, sql: impl Into<String>, args: impl Into<Vec<Arg>>) -> Result<(), Error> {
+        self.add(Statement { sql: sql.into(), args: args.into(), one: None }).await
+    }
+
+    /// Like [`Tx::put`], for a statement that must affect exactly one row. Otherwise the transaction fails with a conflict
+    /// whose message is `other`.
+    ///
+    /// # Errors
+    /// As for [`Tx::put`].
+    pub async fn put_one(&mut self, sql: &str, args: impl Into<Vec<Arg>>, other: String) -> Result<(), Error> {
+        self.add(Statement { sql: sql.to_owned(), args: args.into(), one: Some(other) }).await
+    }
+
+    async fn add(&mut self, statement: Statement) -> Result<(), Error> {
+        if self.running().is_some() {
+            return self.run(&statement).await;
+        }
+        self.waiting.push(statement);
+        Ok(())
+    }
+
+    /// Runs a statement and returns the number of affected rows.
+    pub fn execute<'a>(&'a mut self, sql: &'a str, args: &'a [Arg]) -> Pending<'a, u64> {
+        Box::pin(async move {
+            let query = bind(&self.store, sql, args);
+            let done = with_timeout(query.execute(self.connection().await?)).await;
+            let touched = self.track_failure(done)?.rows_affected();
+            self.wrote |= touched > 0;
+            Ok(touched)
+        })
+    }
+
+    /// Reads inside the transaction; also for `… RETURNING`.
+    pub fn read<'a>(&'a mut self, sql: &'a str, args: &'a [Arg]) -> Pending<'a, Vec<Row>> {
+        Box::pin(async move {
+            let query = bind(&self.store, sql, args);
+            let rows = with_timeout(query.fetch_all(self.connection().await?)).await;
+            Ok(self.track_failure(rows)?.into_iter().map(Row).collect())
+        })
+    }
+
+    /// Records a failure in the write health. Closes a read-only session, which would stay read-only after the database
+    /// becomes writable or its address moves to the primary.
+    pub(super) fn track_failure<T>(&mut self, done: Result<T, Error>) -> Result<T, Error> {
+        if matches!(&done, Err(Error::Unreachable(why)) if why == READ_ONLY)
+            && let Some(ActiveTransaction { inner: BackendTransaction::Postgres(lent), .. }) = self.running()
+        {
+            lent.close();
+        }
+        self.store.track_write_health(done)
+    }
+
+    /// Takes a named lock until the end of the transaction (an advisory lock on PostgreSQL). Call it before locking any row.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn lock_named(&mut self, name: &str) -> Result<(), Error> {
+        match self.store.backend {
+            // SQLite has only one writer anyway.
+            Backend::Sqlite => self.begin().await,
+            Backend::Postgres => {
+                self.read("SELECT CAST(1 AS BIGINT) FROM pg_advisory_xact_lock(hashtext($1))", &[name.into()]).await.map(drop)
+            }
+        }
+    }
+
+    async fn connection(&mut self) -> Result<&mut sqlx::AnyConnection, Error> {
+        self.begin().await?;
+        match self.running().as_mut().map(|running| &mut running.inner) {
+            Some(BackendTransaction::Sqlite(transaction)) => Ok(&mut **transaction),
+            Some(BackendTransaction::Postgres(lent)) => Ok(lent.connection()?),
+            None => Err(Error::Failed("the transaction has not begun".to_owned())),
+        }
+    }
+
+    pub fn commit(self) -> Pending<'static, ()> {
+        Box::pin(self.end())
+    }
+
+    async fn end(mut self) -> Result<(), Error> {
+        self.begin().await?;
+        let Some(ActiveTransaction { inner, began, writer }) = self.running().take() else { return Ok(()) };
+        let committed = match inner {
+            BackendTransaction::Sqlite(transaction) => match with_timeout(transaction.commit()).await {
+                Ok(()) => self.store.anchor.after().await,
+                failed => failed,
+            },
+            BackendTransaction::Postgres(lent) => with_timeout(lent.commit()).await,
+        };
+        let committed = self.store.track_write_health(committed);
+        if committed.is_ok() && self.wrote {
+            self.store.writes.worked();
+        }
+        record::transaction(began);
+        if let Some(turn) = writer {
+            // Yield, because the next lock holder and the connection's return are scheduled on this thread only. A caller
+            // that computes now would block every writer.
+            drop(turn);
+            tokio::task::yield_now().await;
+        }
+        committed
+    }
+
+    pub fn backend(&self) -> Backend {
+        self.store.backend
+    }
+}
+
+/// Delays one write in four by `LATE_WRITES` milliseconds, for `make races`. The variable has no `CIVILHUB` prefix, because
+/// tests withhold such variables from the binary.
+#[cfg(feature = "faults")]
+async fn inject_delay() {
+    use std::hash::{BuildHasher, RandomState};
+    static LATE: std::sync::LazyLock<Option<u64>> = std::sync::LazyLock::new(|| std::env::var("LATE_WRITES").ok()?.parse().ok());
+    if let Some(millis) = LATE.filter(|_| RandomState::new().hash_one(()).is_multiple_of(4)) {
+        tokio::time::sleep(std::time::Duration::from_millis(millis)).await;
+    }
+}

@@ -1,0 +1,156 @@
+//! Parses the arrays and objects of strict JSON with an explicit stack, and tracks their memory use.
+
+use serde_json::{Map, Value};
+
+use super::{DEPTH, DUPLICATE_KEY, Frame, Parser, Stop, TOO_LARGE, TRAILING};
+use errors::Fault;
+
+/// Memory estimates: bytes per value, bytes per map node, and members per map node.
+const VALUE_BYTES: usize = size_of::<Value>();
+const NODE_BYTES: usize = 640;
+const NODE_MEMBERS: usize = 8;
+
+impl Parser<'_> {
+    pub(super) fn document(&mut self) -> Result<Value, Stop> {
+        loop {
+            // A value begins here. An opened array or object that is not empty goes on to its first value.
+            let Some(mut value) = self.begin()? else { continue };
+            // A value has ended: it goes into its parent, which may end with it.
+            loop {
+                match self.stack.pop() {
+                    None => return self.end(value),
+                    Some(Frame::Array(mut items)) => {
+                        items.push(value);
+                        if self.more(b']')? {
+                            self.stack.push(Frame::Array(items));
+                            break;
+                        }
+                        value = Value::Array(items);
+                    }
+                    Some(Frame::Object(mut members, name)) => {
+                        members.insert(name, value);
+                        if self.more(b'}')? {
+                            self.stack.push(Frame::Object(members, String::new()));
+                            self.name()?;
+                            break;
+                        }
+                        value = Value::Object(members);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Reads a scalar or an empty container whole; `None` after opening a container with content.
+    fn begin(&mut self) -> Result<Option<Value>, Stop> {
+        self.space();
+        self.charge_memory(VALUE_BYTES)?;
+        let value = match self.peek() {
+            Some(b'{') => return self.open(b'}'),
+            Some(b'[') => return self.open(b']'),
+            Some(b'"') => Value::String(self.string()?),
+            Some(b't') => self.word("true", Value::Bool(true))?,
+            Some(b'f') => self.word("false", Value::Bool(false))?,
+            Some(b'n') => self.word("null", Value::Null)?,
+            Some(b'-' | b'0'..=b'9') => self.number()?,
+            _ => return Err(self.syntax("a value")),
+        };
+        Ok(Some(value))
+    }
+
+    fn open(&mut self, close: u8) -> Result<Option<Value>, Stop> {
+        if self.stack.len() >= self.limits.depth {
+            let fault = Fault::new(DEPTH, format!("arrays and objects nest deeper than {}", self.limits.depth))
+                .hint("send a flat record; the hub reads no deeper");
+            return Err(self.stop(fault));
+        }
+        self.at += 1;
+        self.space();
+        let empty = self.peek() == Some(close);
+        let frame = if close == b'}' { Frame::Object(Map::new(), String::new()) } else { Frame::Array(Vec::new()) };
+        if empty {
+            self.at += 1;
+            return Ok(Some(if close == b'}' { Value::Object(Map::new()) } else { Value::Array(Vec::new()) }));
+        }
+        self.stack.push(frame);
+        if close == b'}' {
+            self.name()?;
+        }
+        Ok(None)
+    }
+
+    /// After a value inside a container: true at a comma, false at the closing bracket.
+    fn more(&mut self, close: u8) -> Result<bool, Stop> {
+        self.space();
+        match self.peek() {
+            Some(b',') => self.at += 1,
+            Some(byte) if byte == close => {
+                self.at += 1;
+                return Ok(false);
+            }
+            _ => return Err(self.syntax(if close == b'}' { "`,` or `}`" } else { "`,` or `]`" })),
+        }
+        Ok(true)
+    }
+
+    /// Reads `"name":` of the object on top of the stack.
+    fn name(&mut self) -> Result<(), Stop> {
+        self.space();
+        if self.peek() != Some(b'"') {
+            return Err(self.syntax("a member name in double quotes"));
+        }
+        let start = self.at;
+        let read = self.string()?;
+        self.space();
+        if self.peek() != Some(b':') {
+            return Err(self.syntax("`:`"));
+        }
+        self.at += 1;
+        self.charge_memory(read.len())?;
+        let Some(Frame::Object(members, name)) = self.stack.last_mut() else { return Ok(()) };
+        let node = members.len() % NODE_MEMBERS == 0;
+        // Members usually arrive sorted, so a name greater than the last one needs no lookup.
+        let twice = members.keys().next_back().is_some_and(|last| *last >= read) && members.contains_key(&read);
+        *name = read;
+        if twice {
+            let fault = Fault::new(DUPLICATE_KEY, "an object names this member twice").hint("send each member once");
+            self.record_error(fault, start)?;
+        }
+        if node { self.charge_memory(NODE_BYTES) } else { Ok(()) }
+    }
+
+    /// Accounts for memory about to be allocated, and fails if the limit is exceeded.
+    fn charge_memory(&mut self, bytes: usize) -> Result<(), Stop> {
+        self.memory += bytes;
+        if self.memory <= self.limits.memory {
+            return Ok(());
+        }
+        let fault =
+            Fault::new(TOO_LARGE, "the JSON text unfolds to more values than the hub holds").hint("send fewer rows at a time");
+        Err(self.stop(fault))
+    }
+
+    fn end(&mut self, value: Value) -> Result<Value, Stop> {
+        self.space();
+        if self.at < self.bytes.len() {
+            let fault =
+                Fault::new(TRAILING, "something follows the end of the JSON value").expected("one JSON value and no more");
+            return Err(self.stop(fault));
+        }
+        Ok(value)
+    }
+
+    fn word(&mut self, word: &str, value: Value) -> Result<Value, Stop> {
+        if !self.bytes[self.at..].starts_with(word.as_bytes()) {
+            return Err(self.syntax("a value"));
+        }
+        self.at += word.len();
+        Ok(value)
+    }
+
+    fn space(&mut self) {
+        while let Some(b' ' | b'\n' | b'\r' | b'\t') = self.peek() {
+            self.at += 1;
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! The hub's secret keys: the HMAC key, the key for encryption at rest, and the ledger signing key.
+
+use std::sync::Arc;
+
+use ed25519_dalek::{SigningKey, VerifyingKey};
+use rand::{TryRng, rngs::SysRng};
+
+use crypto::cipher::Cipher;
+use errors::{Code, Fault};
+use model::{china::keyed_hash::KeyedHash, event::IdScheme};
+
+mod file;
+
+/// The key file cannot be read, written or understood.
+pub const BAD_KEYS: Code = Code::new(1002);
+
+/// The secret keys of a hub. Does not implement `Debug`, so that it is never printed.
+#[derive(Clone)]
+pub struct Keys {
+    /// The HMAC-SHA256 key for lookup hashes and for event subjects that are ID numbers.
+    pub hmac: [u8; 32],
+    /// The AES-256-GCM key that encrypts ID numbers and names at rest.
+    pub aes: [u8; 32],
+    /// The key that signs the heads of ledger chains.
+    pub ledger: Arc<SigningKey>,
+    /// The previous keys during a key rotation, kept until everything is re-encrypted and re-signed.
+    pub before: Option<PreviousKeys>,
+    /// Public keys that signed the ledger in the past. Valid for ledger roots kept outside the hub, but not for signatures in
+    /// the database.
+    pub retired: Arc<[VerifyingKey]>,
+    /// The record id scheme. Ids depend on the keys, so the scheme is fixed for the lifetime of the keys.
+    pub ids: IdScheme,
+}
+
+/// The keys being replaced by a rotation. They can still decrypt data and verify signatures.
+#[derive(Clone)]
+pub struct PreviousKeys {
+    pub aes: [u8; 32],
+    /// The previous ledger key. Only the public half is kept, because it no longer signs.
+    pub ledger: VerifyingKey,
+}
+
+impl Keys {
+    /// Fixed keys for dry runs that leave nothing behind, such as `civilhub adapter run`.
+    pub fn dry_run() -> Self {
+        Self {
+            hmac: [7; 32],
+            aes: [7; 32],
+            ledger: Arc::new(SigningKey::from_bytes(&[7; 32])),
+            before: None,
+            retired: Arc::default(),
+            ids: IdScheme::Placed,
+        }
+    }
+
+    /// Returns whether large batches are stored in packed form. This is false for a database created by the released version,
+    /// whose processes may still run during an upgrade and cannot read packs.
+    pub fn packs(&self) -> bool {
+        self.ids == IdScheme::Placed
+    }
+
+    /// Derives a key for another purpose, as the HMAC-SHA256 of `label` under the hub's HMAC key.
+    pub fn derive(&self, label: &str) -> [u8; 32] {
+        let mut key = [0; 32];
+        // The hash has 64 hex digits, which always decode to 32 bytes.
+        let _ = hex::decode_to_slice(KeyedHash::new(&self.hmac).hex(label), &mut key);
+        key
+    }
+
+    /// Encrypts personal data for storage with AES-256-GCM. Returns base64 with a random nonce in front.
+    pub fn seal(&self, plain: &[u8]) -> String {
+        Cipher::new(&self.aes).seal(b"", plain).unwrap_or_default()
+    }
+
+    /// Decrypts the output of [`Self::seal`] with the current or the previous key. Returns `None` if it was modified or
+    /// encrypted with another key.
+    pub fn open(&self, sealed: &str) -> Option<Vec<u8>> {
+        let with = |key| Cipher::new(key).open(b"", sealed);
+        with(&self.aes).or_else(|| with(&self.before.as_ref()?.aes))
+    }
+
+    /// Re-encrypts a value from the previous key to the current key, trying each of `purposes` and the empty purpose. Returns
+    /// `None` if the previous key cannot decrypt it.
+    pub fn reseal(&self, sealed: &str, purposes: &[&str]) -> Option<String> {
+        // Nonce and tag alone are 28 bytes.
+        let before = Cipher::new(&self.before.as_ref().filter(|_| sealed.len() >= 40)?.aes);
+        let mut purposes = purposes.iter().chain([&""]).map(|purpose| purpose.as_bytes());
+        purposes.find_map(|purpose| {
+            let plain = before.open(purpose, sealed)?;
+            Cipher::new(&self.aes).seal(purpose, &plain)
+        })
+    }
+
+    /// Returns the public keys whose ledger signatures are accepted: the current key and, during a rotation, the previous
+    /// key.
+    pub fn signers(&self) -> Vec<VerifyingKey> {
+        [self.ledger.verifying_key()].into_iter().chain(self.before.as_ref().map(|before| before.ledger)).collect()
+    }
+
+    fn fresh() -> Result<Self, String> {
+        let mut bytes = [[0_u8; 32]; 3];
+        for key in &mut bytes {
+            SysRng.try_fill_bytes(key).map_err(|error| error.to_string())?;
+        }
+        let [hmac, aes, ledger] = bytes;
+        Ok(Self {
+            hmac,
+            aes,
+            ledger: Arc::new(SigningKey::from_bytes(&ledger)),
+            before: None,
+            retired: Arc::default(),
+            ids: IdScheme::Placed,
+        })
+    }
+
+    /// Starts a key rotation: generates new encryption and signing keys, and keeps the current keys as the previous ones. The
+    /// HMAC key is unchanged, because person matching depends on it.
+    ///
+    /// # Errors
+    /// The system's random number generator failed.
+    pub fn next(&self) -> Result<Self, Fault> {
+        let fresh = Self::fresh().map_err(|text| Fault::new(BAD_KEYS, text))?;
+        let before = Some(PreviousKeys { aes: self.aes, ledger: self.ledger.verifying_key() });
+        let retired = self.retired.iter().copied().chain([self.ledger.verifying_key()]).collect();
+        Ok(Self { hmac: self.hmac, ids: self.ids, before, retired, ..fresh })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::{Engine, engine::general_purpose::STANDARD};
+
+    use super::*;
+
+    #[test]
+    fn what_the_keys_before_sealed_is_read_and_sealed_anew_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("keys.toml");
+        let old = Keys::load_or_create(&path).unwrap();
+        let sealed = old.seal("张伟".as_bytes());
+        old.next().unwrap().replace(&path).unwrap();
+        let new = Keys::load(&path).unwrap();
+        assert!(new.hmac == old.hmac && new.aes != old.aes && new.signers().len() == 2);
+        assert_eq!(new.open(&sealed).as_deref(), Some("张伟".as_bytes()));
+        let anew = new.reseal(&sealed, &["said"]).unwrap();
+        assert_eq!((new.reseal(&anew, &["said"]), old.open(&anew)), (None, None));
+        for text in ["", "short", &"x".repeat(80), "220171197001010053220171197001010053220171197001"] {
+            assert_eq!(new.reseal(text, &[]), None);
+        }
+        Keys { before: None, ..new.clone() }.replace(&path).unwrap();
+        let alone = Keys::load(&path).unwrap();
+        assert_eq!((alone.open(&anew).is_some(), alone.open(&sealed)), (true, None));
+        assert_eq!((&alone.retired[..], alone.signers().len()), (&[old.ledger.verifying_key()][..], 1));
+    }
+
+    #[test]
+    fn what_is_sealed_opens_with_the_same_key_and_unchanged_only() {
+        let keys = Keys::dry_run();
+        let sealed = keys.seal("张伟".as_bytes());
+        assert_eq!(keys.open(&sealed).as_deref(), Some("张伟".as_bytes()));
+        assert_ne!(sealed, keys.seal("张伟".as_bytes()), "a fresh nonce every time");
+        let other = Keys { aes: [8; 32], ..keys.clone() };
+        assert_eq!(other.open(&sealed), None);
+        let mut bytes = STANDARD.decode(&sealed).unwrap();
+        *bytes.last_mut().unwrap() ^= 1;
+        for text in [STANDARD.encode(bytes), String::new(), "###".to_owned(), STANDARD.encode([0; 12])] {
+            assert_eq!(keys.open(&text), None, "{text}");
+        }
+    }
+}

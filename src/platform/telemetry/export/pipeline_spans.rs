@@ -1,0 +1,141 @@
+//! Creates the trace spans of the pipeline stages.
+
+use super::{Attribute, Span, SpanKind, SpanTiming, is_on, is_sampled, send};
+use crate::{
+    label::LabelValue,
+    trace::{Context, derive},
+};
+use errors::Code;
+use model::event::{DeliveryId, Event, SubscriptionId, System, is_derived};
+
+/// Exports the `read` and `map` spans of a batch, and one `publish` span per record.
+pub fn mapped(system: &System, rows: usize, events: &[Event], read: SpanTiming, map: SpanTiming, publish: SpanTiming) {
+    let Some(first) = events.first().filter(|_| is_on()).and_then(Context::of) else { return };
+    let trace = first.trace_id().to_owned();
+    if !is_sampled(&trace) {
+        return;
+    }
+    let system = ("civilhub.system", Attribute::Text(LabelValue::system(system).text));
+    let span = |name: &'static str, id: String, parent: String, kind, lap, attributes| Span {
+        trace: trace.clone(),
+        id,
+        parent,
+        name,
+        kind,
+        lap,
+        attributes,
+        fault: None,
+    };
+    let count = |number: usize| Attribute::Number(i64::try_from(number).unwrap_or(i64::MAX));
+    let (read_id, map_id) = (derive("read", &trace, 8), derive("map", &trace, 8));
+    send(span(
+        "read",
+        read_id.clone(),
+        String::new(),
+        SpanKind::Internal,
+        read,
+        vec![system.clone(), ("civilhub.rows", count(rows))],
+    ));
+    send(span(
+        "map",
+        map_id.clone(),
+        read_id,
+        SpanKind::Internal,
+        map,
+        vec![system.clone(), ("civilhub.records", count(events.len()))],
+    ));
+    for event in events {
+        if let Some(context) = Context::of(event) {
+            let attributes = [vec![system.clone()], of(event)].concat();
+            send(span("publish", context.span_id().to_owned(), map_id.clone(), SpanKind::Producer, publish, attributes));
+        }
+    }
+}
+
+/// Exports the `route` span of a record with its outcome.
+pub fn routed(event: &Event, outcome: &'static str, fault: Option<Code>, lap: SpanTiming) {
+    let Some(context) = wanted(event) else { return };
+    let mut attributes = of(event);
+    attributes.push(("civilhub.system", Attribute::Text(LabelValue::system(&event.system()).text)));
+    attributes.push(("civilhub.outcome", Attribute::Text(outcome.to_owned())));
+    send(Span {
+        trace: context.trace_id().to_owned(),
+        id: derive("route", event.occurrence.as_str(), 8),
+        parent: context.span_id().to_owned(),
+        name: "route",
+        kind: SpanKind::Consumer,
+        lap,
+        attributes,
+        fault,
+    });
+}
+
+/// Exports the `deliver` span of an accepted or rejected delivery. Its id is the one in the `traceparent` sent to the
+/// receiver.
+pub fn delivered<R>(
+    subscription: &SubscriptionId,
+    event: &Event<R>,
+    delivery: &DeliveryId,
+    fault: Option<Code>,
+    lap: SpanTiming,
+) {
+    let Some(context) = wanted(event) else { return };
+    send(Span {
+        trace: context.trace_id().to_owned(),
+        id: context.at_delivery(delivery).span_id().to_owned(),
+        parent: derive("route", event.occurrence.as_str(), 8),
+        name: "deliver",
+        kind: SpanKind::Client,
+        lap,
+        attributes: for_receiver(subscription, event, delivery),
+        fault,
+    });
+}
+
+/// Exports a `receipt` span for each delivery whose receipt is in the database and the ledger.
+pub fn receipts<'a, R: 'a>(
+    subscription: &SubscriptionId,
+    proven: impl Iterator<Item = (&'a Event<R>, &'a DeliveryId)>,
+    lap: SpanTiming,
+) {
+    if !is_on() {
+        return;
+    }
+    for (event, delivery) in proven {
+        let Some(context) = wanted(event) else { continue };
+        send(Span {
+            trace: context.trace_id().to_owned(),
+            id: derive("receipt", delivery.as_str(), 8),
+            parent: context.at_delivery(delivery).span_id().to_owned(),
+            name: "receipt",
+            kind: SpanKind::Internal,
+            lap,
+            attributes: for_receiver(subscription, event, delivery),
+            fault: None,
+        });
+    }
+}
+
+fn wanted<R>(event: &Event<R>) -> Option<Context> {
+    if !is_on() {
+        return None;
+    }
+    Context::of(event).filter(|context| is_sampled(context.trace_id()))
+}
+
+fn for_receiver<R>(subscription: &SubscriptionId, event: &Event<R>, delivery: &DeliveryId) -> Vec<(&'static str, Attribute)> {
+    let mut attributes = of(event);
+    attributes.push(("civilhub.subscription", Attribute::Text(LabelValue::subscription(subscription).text)));
+    attributes.extend(id("civilhub.delivery_id", delivery.as_str()));
+    attributes
+}
+
+/// Returns the span attributes of an event: only its id. The format is checked, because an event from the bus may contain
+/// anything.
+fn of<R>(event: &Event<R>) -> Vec<(&'static str, Attribute)> {
+    id("civilhub.event_id", event.id.as_str()).into_iter().collect()
+}
+
+fn id(name: &'static str, text: &str) -> Option<(&'static str, Attribute)> {
+    is_derived(text).then(|| (name, Attribute::Text(text.to_owned())))
+}

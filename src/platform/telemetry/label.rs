@@ -1,0 +1,160 @@
+//! Metric labels. Values come only from closed sets: constants and configured slugs.
+//!
+//! An event's source comes from the bus and may contain anything. A slug without an adapter or partner file is reported as
+//! `other`, which keeps out personal data and bounds cardinality.
+
+use std::{
+    collections::BTreeMap,
+    sync::{PoisonError, RwLock},
+};
+
+use errors::Code;
+use model::event::{SubscriptionId, System};
+
+/// The name of a metric label.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Label {
+    System,
+    Subscription,
+    /// `records.<n>` or `deliver.<subscription>`.
+    Queue,
+    Stage,
+    Outcome,
+    /// `CH-nnnn`.
+    Code,
+    /// The state of a dead letter: parked or rejected.
+    State,
+    /// A component of the hub: `store`, `archive`, `lake` or `supervision`.
+    Part,
+    /// The id of a supervision rule.
+    Rule,
+    /// `store` or `bus`.
+    Dependency,
+    /// The role of a process: adapters, router, deliver, exchange or api.
+    Role,
+    /// The version of the binary.
+    Version,
+}
+
+impl Label {
+    /// As shown on `/metrics`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::System => "system",
+            Self::Subscription => "subscription",
+            Self::Queue => "queue",
+            Self::Stage => "stage",
+            Self::Outcome => "outcome",
+            Self::Code => "code",
+            Self::State => "state",
+            Self::Part => "part",
+            Self::Rule => "rule",
+            Self::Dependency => "dependency",
+            Self::Role => "role",
+            Self::Version => "version",
+        }
+    }
+}
+
+/// Shown for a slug that the configuration does not name.
+pub const OTHER: &str = "other";
+
+/// The slugs allowed as label values, with the labels that each is valid for. A system may also be a partner.
+static KNOWN: RwLock<BTreeMap<String, Vec<Label>>> = RwLock::new(BTreeMap::new());
+
+/// Registers configured slugs as allowed label values. Called when a hub starts.
+pub fn register_slugs(slugs: impl IntoIterator<Item = (Label, String)>) {
+    let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
+    for (label, slug) in slugs {
+        let labels = known.entry(slug).or_default();
+        if !labels.contains(&label) {
+            labels.push(label);
+        }
+    }
+}
+
+/// Unregisters slugs that were removed from the configuration, whose gauges will not be updated again.
+pub fn forget(slugs: impl IntoIterator<Item = (Label, String)>) {
+    let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
+    for (label, slug) in slugs {
+        if let Some(labels) = known.get_mut(&slug) {
+            labels.retain(|one| *one != label);
+        }
+    }
+    known.retain(|_, labels| !labels.is_empty());
+}
+
+/// Returns whether the label `name` has a slug value that is no longer registered.
+pub(super) fn is_forgotten(name: &str, text: &str) -> bool {
+    let is_named = |labels: &[Label]| labels.iter().any(|label| label.name() == name);
+    is_named(&[Label::System, Label::Subscription, Label::Queue])
+        && text != OTHER
+        && !KNOWN.read().unwrap_or_else(PoisonError::into_inner).get(text).is_some_and(|labels| is_named(labels))
+}
+
+/// A label with its value. Built from constants or registered slugs, never from data.
+#[derive(Debug, Clone)]
+pub(super) struct LabelValue {
+    pub label: Label,
+    pub text: String,
+}
+
+impl LabelValue {
+    /// Creates a label with a constant value.
+    pub fn constant(label: Label, word: &'static str) -> Self {
+        Self { label, text: word.to_owned() }
+    }
+
+    /// The label of a system.
+    pub fn system(system: &System) -> Self {
+        Self::slug(Label::System, system.as_str())
+    }
+
+    /// The label of a receiver.
+    pub fn subscription(subscription: &SubscriptionId) -> Self {
+        Self::slug(Label::Subscription, subscription.as_str())
+    }
+
+    /// The label of a queue, by its name.
+    pub fn queue(name: &str) -> Self {
+        Self::slug(Label::Queue, name)
+    }
+
+    /// The label of an error.
+    pub fn code(code: Code) -> Self {
+        Self { label: Label::Code, text: code.to_string() }
+    }
+
+    /// The label of a rule: its id comes from the rule's file, never from data.
+    pub fn rule(id: &str) -> Self {
+        Self { label: Label::Rule, text: id.to_owned() }
+    }
+
+    fn slug(label: Label, slug: &str) -> Self {
+        let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner).contains_key(slug);
+        Self { label, text: if known { slug } else { OTHER }.to_owned() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_known_slugs_are_shown() {
+        register_slugs([(Label::System, "label-test".to_owned())]);
+        assert_eq!(LabelValue::system(&System::from("label-test")).text, "label-test");
+        assert_eq!(LabelValue::system(&System::from("220171197001010053")).text, OTHER);
+        assert_eq!(LabelValue::queue("deliver.nobody").text, OTHER);
+    }
+
+    /// `econ-verify` is both: when its partner file was gone, its gauges stayed, and their alerts.
+    #[test]
+    fn a_partner_is_forgotten_though_a_system_has_its_slug() {
+        let both = |label: Label| (label, "both-test".to_owned());
+        register_slugs([Label::System, Label::Subscription].map(both));
+        forget([both(Label::Subscription)]);
+        assert!(is_forgotten("subscription", "both-test"));
+        assert!(!is_forgotten("system", "both-test"));
+    }
+}

@@ -1,0 +1,125 @@
+//! Redacts personal numbers in free text, such as a library's message or a reason typed by an officer.
+
+use model::china::resident_id::ResidentId;
+
+/// The grouped formats of ID, card and mobile numbers. `#` is a digit, and `?` is a digit or X.
+const GROUPED: [&str; 6] = [
+    "###### ######## ###?",
+    "###### #### #### ###?",
+    "6### #### #### #### ###",
+    "6### #### #### ####",
+    "1## #### ####",
+    "1##-####-####",
+];
+
+/// Replaces personal numbers with `***`: runs of 15 or more digits with an optional final X (ID and card numbers), and mobile
+/// numbers. Full-width digits count. The hub's hex ids are kept even if they contain such a run.
+pub fn redact_numbers(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    let mut rest = text;
+    while !rest.is_empty() {
+        let word = rest.find(|c: char| !c.is_alphanumeric()).unwrap_or(rest.len());
+        let gap = rest[word..].find(char::is_alphanumeric).map_or(rest.len(), |start| word + start);
+        if is_id(&rest[..word], &out) {
+            out.push_str(&rest[..word])
+        } else {
+            blank_word(&rest[..word], &mut out)
+        }
+        out.push_str(&rest[word..gap]);
+        rest = &rest[gap..];
+    }
+    blank_groups(&out)
+}
+
+/// Returns whether a word is a hub id, or the end of a UUID that starts in `before`. All of them contain lower-case hex with
+/// at least one letter.
+fn is_id(word: &str, before: &str) -> bool {
+    match word.len() {
+        // A derived id or a hash.
+        32 | 64 => is_lettered(word),
+        // The id of an alert, a dispute or a query.
+        24 => is_short_hash(word),
+        26 => is_settlement(word),
+        12 => is_lettered(word) && ends_with_four_groups(before),
+        _ => false,
+    }
+}
+
+fn is_hex(byte: u8) -> bool {
+    matches!(byte, b'0'..=b'9' | b'a'..=b'f')
+}
+
+fn is_lettered(word: &str) -> bool {
+    word.bytes().all(is_hex) && word.bytes().any(|byte| byte.is_ascii_lowercase())
+}
+
+/// Returns whether a word is hex as the hub generates it: with a letter, and never 15 digits in a row.
+fn is_short_hash(word: &str) -> bool {
+    is_lettered(word) && word.split(|c: char| !c.is_ascii_digit()).all(|run| run.len() < 15)
+}
+
+/// Returns whether a word is a settlement number: `JS`, a date and a hash. The digits of the date and the hash may form one
+/// long run.
+fn is_settlement(word: &str) -> bool {
+    let Some((day, hash)) = word.strip_prefix("JS20").and_then(|rest| rest.split_at_checked(6)) else { return false };
+    let holds = |length: usize| (2..10).filter_map(|at| word.get(at..at + length)).any(|run| ResidentId::parse(run).is_ok());
+    day.bytes().all(|byte| byte.is_ascii_digit()) && is_short_hash(hash) && !holds(18) && !holds(15)
+}
+
+/// Returns whether the text ends with the first four groups of a UUID. Only the last group is long enough to look like a
+/// mobile number.
+fn ends_with_four_groups(text: &str) -> bool {
+    let fits = |(at, byte): (usize, &u8)| if matches!(at, 8 | 13 | 18 | 23) { *byte == b'-' } else { is_hex(*byte) };
+    text.as_bytes().last_chunk::<24>().is_some_and(|groups| groups.iter().enumerate().all(fits))
+}
+
+fn blank_word(word: &str, out: &mut String) {
+    let mut run = String::new();
+    for c in word.chars().map(narrow).chain(std::iter::once('\n')) {
+        if c.is_ascii_digit() || (matches!(c, 'x' | 'X') && run.len() == 17) {
+            run.push(c);
+            continue;
+        }
+        let inland = run.strip_prefix("86").unwrap_or(&run);
+        let mobile = inland.len() == 11 && inland.starts_with('1') && inland.as_bytes()[1] >= b'3';
+        out.push_str(if run.len() >= 15 || mobile { "***" } else { &run });
+        run.clear();
+        out.push(c);
+    }
+    out.pop();
+}
+
+/// Full-width digits and X as plain ones.
+fn narrow(c: char) -> char {
+    match c {
+        '０'..='９' | 'Ｘ' | 'ｘ' => char::from_u32(c as u32 - 0xFEE0).unwrap_or(c),
+        _ => c,
+    }
+}
+
+/// If the text starts with a number in one of the grouped formats, returns the rest.
+fn after_groups(text: &str) -> Option<&str> {
+    GROUPED.iter().find_map(|shape| {
+        let mut chars = text.chars();
+        let fits = shape.chars().all(|wanted| match (wanted, chars.next().map(narrow)) {
+            ('#' | '?', Some('0'..='9')) | ('?', Some('X' | 'x')) => true,
+            ('#' | '?', _) => false,
+            (_, found) => found == Some(wanted),
+        });
+        Some(chars.as_str()).filter(|rest| fits && !rest.starts_with(|c| narrow(c).is_ascii_digit()))
+    })
+}
+
+fn blank_groups(mut rest: &str) -> String {
+    let mut out = String::with_capacity(rest.len());
+    while let Some(start) = rest.find(|c| narrow(c).is_ascii_digit()) {
+        let (before, from) = rest.split_at(start);
+        let digits = from.split_at(from.find(|c| !narrow(c).is_ascii_digit()).unwrap_or(from.len()));
+        // Digits after a Latin character are part of a name or a UUID.
+        let is_alone = !before.ends_with(|c: char| c.is_ascii_alphabetic());
+        let (shown, after) = after_groups(from).filter(|_| is_alone).map_or(digits, |after| ("***", after));
+        out.extend([before, shown]);
+        rest = after;
+    }
+    out + rest
+}

@@ -1,0 +1,143 @@
+//! Drains the broker's dead-letter queue into the hub's dead letter table, where operators can see and replay the messages.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio_util::sync::CancellationToken;
+
+use crate::{DeadLetter, State, file};
+use bus::{Bus, Queue, Received, Settle, batcher::Batcher};
+use db::{Error, Store};
+use errors::{Code, Fault};
+use ledger::{arrival, outstanding};
+use model::event::{
+    Event,
+    event::{attributes_of, placeholder_event},
+};
+use settings::keys::Keys;
+
+/// The broker dead-lettered the message because of its delivery limit, its TTL or a full queue.
+pub const BROKER_DEAD_LETTERED: Code = Code::new(5305);
+
+const BATCH: Batcher = Batcher { max: 100, enough: 100, wait: Duration::from_secs(2), linger: Duration::ZERO };
+const PAUSE: Duration = Duration::from_secs(5);
+
+/// Consumes the broker's dead-letter queue until cancelled.
+pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) {
+    while !cancel.is_cancelled() {
+        if let Err(reason) = session(bus.as_ref(), &store, &keys, &cancel).await {
+            tracing::debug!(reason, "the dead-letter queue is looked at again later");
+            model::clock::pause(PAUSE, &cancel).await;
+        }
+    }
+}
+
+async fn session(bus: &dyn Bus, store: &Store, keys: &Keys, cancel: &CancellationToken) -> Result<(), String> {
+    let mut consumer = bus.consume(&Queue::Dead, 200).await.map_err(|error| error.to_string())?;
+    while !cancel.is_cancelled() {
+        let batch = BATCH.next(consumer.as_mut(), cancel).await.map_err(|error| error.to_string())?;
+        if batch.is_empty() {
+            continue;
+        }
+        // Keep the consumer during a database outage. Closing it counts as a delivery of each message, and RabbitMQ 4 drops
+        // messages from this queue after twenty deliveries.
+        let filed = store_dead_letters(store, keys, &batch).await;
+        let verdict = if filed.is_ok() { Settle::Ack } else { Settle::Requeue };
+        let verdicts: Vec<_> = batch.iter().map(|received| (received.tag, verdict)).collect();
+        consumer.settle(&verdicts).await.map_err(|error| error.to_string())?;
+        if let Err(error) = filed {
+            tracing::warn!(records = batch.len(), %error, "what the broker gave up is filed later");
+            model::clock::pause(PAUSE, cancel).await;
+        }
+    }
+    Ok(())
+}
+
+/// Stores the messages as parked dead letters. It is idempotent: a message stored before a crash is not stored or counted
+/// again.
+async fn store_dead_letters(store: &Store, keys: &Keys, batch: &[Received]) -> Result<(), Error> {
+    let mut given_up: Vec<(Event, DeadLetter)> = Vec::with_capacity(batch.len());
+    for received in batch {
+        let event = attributes_of(&received.body).unwrap_or_else(|| placeholder_event(&received.body));
+        let subscription = event.subscription.as_ref().map_or("", |subscription| subscription.as_str()).to_owned();
+        let stage = if subscription.is_empty() { "route" } else { "deliver" };
+        let message = "the broker gave the message up: too many deliveries without an answer, or a limit of its queue";
+        let hint = "take `message-ttl`, `max-length` and `delivery-limit` out of the broker's policies, or see the log; \
+                    then `civilhub dead replay`";
+        let fault = Fault::new(BROKER_DEAD_LETTERED, message).hint(hint);
+        let letter = DeadLetter::of_event(&event, stage, &subscription, State::Parked, vec![fault], &received.body);
+        given_up.push((event, letter));
+    }
+    let letters: Vec<DeadLetter> = given_up.iter().map(|(_, letter)| letter.clone()).collect();
+    let mut tx = store.begin().await?;
+    let filed = file(&mut tx, keys, &letters).await?;
+    // A record that was never routed must be counted as open here. A delivery has been counted as open since its dispatch.
+    let open = |letter: &DeadLetter| i64::from(letter.stage == "route");
+    let fresh: Vec<&(Event, DeadLetter)> = given_up.iter().filter(|(_, letter)| filed.ids.contains(&letter.id)).collect();
+    let ended = fresh.iter().filter(|(_, letter)| letter.stage == "deliver");
+    outstanding::add(&mut tx, &ended.map(|(_, letter)| (letter.subscription.as_str(), -1)).collect::<Vec<_>>()).await?;
+    let changes: Vec<arrival::Change<'_>> = fresh.iter().map(|(event, letter)| (event, (open(letter), 1))).collect();
+    arrival::add(&mut tx, &changes).await?;
+    tx.commit().await
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use async_trait::async_trait;
+    use bus::{Confirm, Consumer, Depth, Message, Tag, Topology};
+
+    use super::*;
+
+    /// A queue with one message; the first verdict about it stops the task.
+    #[derive(Clone, Default)]
+    struct One {
+        verdicts: Arc<Mutex<Vec<(Tag, Settle)>>>,
+        cancel: CancellationToken,
+    }
+
+    #[async_trait]
+    impl Bus for One {
+        async fn declare(&self, _: &Topology) -> Result<(), bus::Error> {
+            Ok(())
+        }
+
+        async fn publish(&self, _: Vec<Message>) -> Vec<Confirm> {
+            Vec::new()
+        }
+
+        async fn consume(&self, _: &Queue, _: u16) -> Result<Box<dyn Consumer>, bus::Error> {
+            Ok(Box::new(self.clone()))
+        }
+
+        async fn depth(&self, _: &Queue) -> Result<Depth, bus::Error> {
+            Ok(Depth::default())
+        }
+
+        async fn close(&self) {}
+    }
+
+    #[async_trait]
+    impl Consumer for One {
+        async fn next(&mut self, _: usize, _: Duration) -> Result<Vec<Received>, bus::Error> {
+            Ok(vec![Received { tag: Tag(1), id: "a".to_owned(), body: b"{}".as_slice().into(), redelivered: false }])
+        }
+
+        async fn settle(&mut self, verdicts: &[(Tag, Settle)]) -> Result<(), bus::Error> {
+            self.verdicts.lock().unwrap().extend_from_slice(verdicts);
+            self.cancel.cancel();
+            Ok(())
+        }
+    }
+
+    /// The consumer went away every five seconds: after two minutes RabbitMQ 4 had thrown away all that it had held.
+    #[tokio::test]
+    async fn a_store_that_fails_costs_no_delivery() {
+        let dir = tempfile::tempdir().unwrap();
+        // It has no tables.
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        let one = One::default();
+        assert_eq!(session(&one, &store, &Keys::dry_run(), &one.cancel).await, Ok(()));
+        assert_eq!(*one.verdicts.lock().unwrap(), [(Tag(1), Settle::Requeue)]);
+    }
+}

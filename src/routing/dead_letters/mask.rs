@@ -1,0 +1,152 @@
+//! Masks the body of a dead letter for display, showing its structure but no content.
+
+use serde_json::{Value, json};
+
+use db::{Error, Store};
+use settings::keys::Keys;
+use telemetry::log::redact_numbers;
+
+/// The event members that are shown. Any others are masked, because a publisher can add anything.
+const ATTRIBUTES: [&str; 23] = [
+    "specversion",
+    "id",
+    "source",
+    "type",
+    "subject",
+    "time",
+    "dataschema",
+    "widens",
+    "datacontenttype",
+    "division",
+    "sequence",
+    "partitionkey",
+    "occurrence",
+    "bookdate",
+    "purpose",
+    "authorization",
+    "traceparent",
+    "deliveryid",
+    "subscription",
+    "dueat",
+    "backfill",
+    "uniqueid",
+    "data",
+];
+
+/// Loads a dead letter's body with all record values masked. Member names that may be data are masked too, except those in
+/// `stated`, which the adapter declares for a rejected row.
+pub async fn masked_body(store: &Store, keys: &Keys, id: &str, stated: &[String]) -> Result<Value, Error> {
+    let rows = store.read("SELECT body, code, stage FROM dead WHERE id = $1", &[id.into()]).await?;
+    let Some(bytes) = rows.first().and_then(|row| keys.open(&row.text(0))) else { return Ok(Value::Null) };
+    Ok(masked(&bytes, rows.first().is_some_and(|row| is_event(row.str(1), row.str(2))), stated))
+}
+
+/// Returns whether a dead letter with this code and stage is an event with trustworthy attributes. A row that an adapter
+/// rejected may only look like one.
+pub fn is_event(code: &str, stage: &str) -> bool {
+    code != model::event::NOT_AN_EVENT.to_string() && matches!(stage, "route" | "deliver")
+}
+
+/// Masks a message for display, as described in [`masked_body`].
+pub fn masked(bytes: &[u8], is_event: bool, stated: &[String]) -> Value {
+    let Ok(mut body) = serde_json::from_slice::<Value>(bytes) else {
+        return json!(format!("{} bytes that are not JSON", bytes.len()));
+    };
+    if is_event && body.pointer("/data/record").is_some() {
+        mask_but(&mut body, &ATTRIBUTES);
+        mask_but(&mut body["data"], &["quality"]);
+    } else {
+        mask(&mut body, stated);
+    }
+    // The hash is unkeyed, so it would confirm a guess of the masked values.
+    if let Some(hash) = body.get_mut("contenthash") {
+        *hash = json!("***");
+    }
+    // Some source keys are long enough to hold an ID number, and shifted columns can put a name there.
+    for name in ["subject", "partitionkey"] {
+        if let Some(Value::String(key)) = body.get_mut(name) {
+            *key = redact_numbers(model::china::key::for_display(key));
+        }
+    }
+    body
+}
+
+/// Masks all members of an object except `shown`.
+fn mask_but(value: &mut Value, shown: &[&str]) {
+    let kept: Vec<(String, Value)> = shown.iter().filter_map(|name| value.as_object_mut()?.remove_entry(*name)).collect();
+    mask(value, &[]);
+    if let Value::Object(fields) = value {
+        fields.extend(kept);
+    }
+}
+
+/// Returns whether a string looks like an enum value, such as `abandoned` or `true`, which its length would reveal.
+pub fn is_choice(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_ascii_lowercase() || matches!(c, '-' | '_'))
+}
+
+/// Masks all values, keeping only the structure and the lengths of strings.
+fn mask(value: &mut Value, stated: &[String]) {
+    match value {
+        Value::String(text) if is_choice(text) => *text = "***".to_owned(),
+        Value::String(text) => *text = format!("*** ({} characters)", text.chars().count()),
+        Value::Number(_) => *value = json!("*** (number)"),
+        Value::Bool(_) => *value = json!("***"),
+        Value::Array(items) => items.iter_mut().for_each(|item| mask(item, stated)),
+        Value::Object(fields) => {
+            for (at, (name, mut field)) in std::mem::take(fields).into_iter().enumerate() {
+                mask(&mut field, stated);
+                let plain =
+                    name.len() <= 64 && name.bytes().all(|c| c.is_ascii_alphanumeric() || matches!(c, b'_' | b'-' | b'.'));
+                let digits = name.bytes().filter(u8::is_ascii_digit).count();
+                // A name that does not look like an identifier may be data.
+                let is_shown = plain && digits < 8 || stated.contains(&name);
+                fields.insert(if is_shown { name } else { format!("*** (name {})", at + 1) }, field);
+            }
+        }
+        Value::Null => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Only `data.record` was masked: what a publisher had put beside it stood in plain.
+    #[test]
+    fn of_an_event_only_the_attributes_of_the_hub_are_shown() {
+        let number = "220171197001010053";
+        let event = json!({
+            "type": "donation.upsert", "partitionkey": number, "operator": "王建国",
+            "data": { "record": { "name": "王建国" }, "raw": { "id": number }, "quality": [{ "rule": "trimmed" }] }
+        });
+        let expected = json!({
+            "type": "donation.upsert", "partitionkey": "***", "operator": "*** (3 characters)",
+            "data": {
+                "record": { "name": "*** (3 characters)" }, "raw": { "id": "*** (18 characters)" }, "quality": [{ "rule": "trimmed" }]
+            }
+        });
+        assert_eq!(masked(event.to_string().as_bytes(), true, &[]), expected);
+    }
+
+    /// Every Chinese name was hidden, so the body told nothing of a row of a workbook.
+    #[test]
+    fn of_a_row_the_names_that_its_adapter_states_are_shown() {
+        let row = json!({ "姓名": "姓名", "成员": [{ "王建国": 1 }] });
+        let expected = json!({ "姓名": "*** (2 characters)", "成员": [{ "*** (name 1)": "*** (number)" }] });
+        assert_eq!(masked(row.to_string().as_bytes(), false, &["姓名", "成员"].map(str::to_owned)), expected);
+    }
+
+    /// The body on the page of a record told what the table below it hid.
+    #[test]
+    fn a_choice_is_not_given_away() {
+        let row = json!({ "source": "abandoned", "cancelled": true, "note": "" });
+        let expected = json!({ "source": "***", "cancelled": "***", "note": "*** (0 characters)" });
+        assert_eq!(masked(row.to_string().as_bytes(), false, &[]), expected);
+    }
+
+    #[test]
+    fn a_refused_row_is_no_event() {
+        assert!(is_event("CH-4101", "route") && !is_event("CH-3003", "map") && !is_event("CH-5301", "route"));
+    }
+}

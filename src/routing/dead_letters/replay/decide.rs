@@ -1,0 +1,177 @@
+//! Operator decisions about dead letters: replay, discard, undo a discard, and stop a replay.
+//!
+//! An agreement that expires during a bulk load can leave hundreds of thousands of dead letters. They are therefore processed
+//! in chunks, each in one transaction with its ledger entries. This avoids statement timeouts and lets the hub write in
+//! between. An interrupted operation keeps its progress.
+
+use std::sync::Arc;
+
+use ed25519_dalek::SigningKey;
+use serde_json::json;
+
+use super::{CHAIN, RETURNING, add_parked, entry, per_occurrence, release_all_followers, revert_replay};
+use crate::Filter;
+use db::{Arg, Error, Row, Store, Tx};
+use ledger::{Entry, Kind, actor::Actor, chain};
+use model::clock;
+use telemetry::log::redact_numbers;
+
+/// Number of dead letters per transaction.
+const STEP: usize = 2_048;
+/// SQL condition for dead letters that await a decision.
+const OPEN: &str = "state IN ('parked', 'rejected')";
+/// SQL condition for replayable dead letters: those from the router or a lane. Rows that could not be decoded or mapped must
+/// be reread from the source instead. Messages that are not events are excluded, because they carry the names of a
+/// [stand-in](model::event::event::stand_in) and the router would not recognise them again.
+pub const REPLAYABLE: &str =
+    "state IN ('parked', 'rejected') AND stage IN ('route', 'deliver') AND (system <> 'unknown' OR dataset <> 'unknown')";
+/// SQL condition for discards that can be undone: router dead letters whose body is still stored. Reconciliation counts them
+/// as rejected, and the version check compares them with later versions.
+///
+/// Deliveries are excluded, because nothing would stop one from overwriting a later delivery. Discards by the released
+/// version are excluded too. It recorded neither `settled_at` nor ordering, so they could overwrite a correction with the
+/// same sequence.
+const RECALLABLE: &str = "state = 'discarded' AND stage = 'route' AND body <> '' AND settled_at > 0 \
+                        AND (system <> 'unknown' OR dataset <> 'unknown')";
+/// SQL condition for the dead letters of the current chunk.
+const IN_CHUNK: &str = "id IN (SELECT value ->> 0 FROM {rows})";
+
+/// Returns the ids of the matching replayable dead letters, oldest first. A confirmed decision applies to exactly these, not
+/// to later ones.
+pub async fn replayable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
+    oldest_first(store, &format!("{} AND {REPLAYABLE}", filter.condition()), &filter.args()).await
+}
+
+/// Returns the ids of the matching dead letters that can be discarded, oldest first.
+pub async fn discardable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
+    oldest_first(store, &format!("{} AND {OPEN}", filter.condition()), &filter.args()).await
+}
+
+/// Returns the ids of the matching discarded dead letters that can still be replayed, oldest first.
+pub async fn recallable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
+    oldest_first(store, &format!("{} AND {RECALLABLE}", filter.condition()), &filter.args()).await
+}
+
+/// Undoes a discard: marks [`recallable`] dead letters for replay and records the reason in the ledger. Returns how many were
+/// still discarded. It is separate from [`request`], which must not undo discards made after the dead letters were counted.
+pub async fn undo_discard(store: &Store, key: Arc<SigningKey>, letters: &[String], reason: &str) -> Result<u64, Error> {
+    let reason = &redact_numbers(reason);
+    let mut count = 0;
+    for step in letters.chunks(STEP) {
+        let mut tx = store.begin().await?;
+        let rows = mark(&mut tx, step, RECALLABLE, "replaying", reason).await?;
+        let entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Replayed, reason)).collect();
+        chain::append_shared(&key, &mut tx, CHAIN, &entries).await?;
+        tx.commit().await?;
+        count += rows.len() as u64;
+    }
+    Ok(count)
+}
+
+/// Marks [`replayable`] dead letters for replay and records the reason in the ledger. Returns how many were still awaiting a
+/// decision.
+pub async fn request(store: &Store, key: Arc<SigningKey>, mut letters: &[String], reason: &str) -> Result<u64, Error> {
+    let mut count = 0;
+    while !letters.is_empty() {
+        let mut tx = store.begin().await?;
+        let (marked, rest) = request_first(&mut tx, &key, letters, reason).await?;
+        tx.commit().await?;
+        (count, letters) = (count + marked, rest);
+    }
+    Ok(count)
+}
+
+/// Runs the first chunk of a [`request`] in the transaction of the caller that approves it. Returns the number marked and the
+/// remaining ids.
+pub async fn request_first<'a>(
+    tx: &mut Tx,
+    key: &Arc<SigningKey>,
+    letters: &'a [String],
+    reason: &str,
+) -> Result<(u64, &'a [String]), Error> {
+    let reason = &redact_numbers(reason);
+    let (step, rest) = letters.split_at(letters.len().min(STEP));
+    let rows = mark(tx, step, OPEN, "replaying", reason).await?;
+    add_parked(tx, rows.iter().filter(|row| row.str(5) == "deliver"), -1).await?;
+    let entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Replayed, reason)).collect();
+    chain::append_shared(key, tx, CHAIN, &entries).await?;
+    Ok((rows.len() as u64, rest))
+}
+
+/// Discards [`discardable`] dead letters and records the reason. Reconciliation counts their records as rejected, and dead
+/// letters waiting behind them are replayed.
+///
+/// The newest are discarded first. Otherwise, discarding an older one would release a newer one that should also be
+/// discarded.
+pub async fn discard(store: &Store, key: Arc<SigningKey>, letters: &[String], reason: &str) -> Result<u64, Error> {
+    let reason = &redact_numbers(reason);
+    let arrivals = "UPDATE arrival SET state = 'rejected', \
+                    open = CASE WHEN parked > 0 THEN open - CAST(value ->> 1 AS BIGINT) ELSE open END, \
+                    parked = CASE WHEN parked > 0 THEN parked - CAST(value ->> 1 AS BIGINT) ELSE 0 END \
+                    FROM {rows} WHERE occurrence = value ->> 0";
+    let mut count = 0;
+    for step in letters.rchunks(STEP) {
+        let mut tx = store.begin().await?;
+        super::orphans::lock_dead_letters(&mut tx).await?;
+        let rows = mark(&mut tx, step, OPEN, "discarded", reason).await?;
+        tx.execute(arrivals, &[per_occurrence(rows.iter())]).await?;
+        let mut entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Discarded, reason)).collect();
+        entries.extend(release_all_followers(&mut tx, rows.iter()).await?);
+        chain::append_shared(&key, &mut tx, CHAIN, &entries).await?;
+        tx.commit().await?;
+        count += rows.len() as u64;
+    }
+    Ok(count)
+}
+
+/// Stops a replay by reverting the dead letters that are not yet published, and returns their number. It starts with the
+/// newest, because the hub is publishing the oldest meanwhile.
+pub async fn stop(store: &Store, by: Actor<'_>) -> Result<u64, Error> {
+    let which = format!("WHERE {IN_CHUNK} AND state = 'replaying'");
+    let mut count = 0;
+    for step in oldest_first(store, "state = 'replaying'", &[]).await?.rchunks(STEP) {
+        let mut tx = store.begin().await?;
+        let records = revert_replay(&mut tx, by.keys, &which, Arg::rows(step)).await?;
+        if records > 0 {
+            by.record_decision(&mut tx, "", json!({ "decision": "replay-stop", "records": records })).await?;
+        }
+        tx.commit().await?;
+        count += records as u64;
+    }
+    Ok(count)
+}
+
+/// Selects dead letter ids, oldest first. The ids are selected once, so a dead letter that is parked again meanwhile is not
+/// processed twice.
+async fn oldest_first(store: &Store, condition: &str, args: &[Arg]) -> Result<Vec<String>, Error> {
+    let rows = store.read(&format!("SELECT id FROM dead WHERE {condition} ORDER BY place, id"), args).await?;
+    Ok(rows.into_iter().map(|row| row.text(0)).collect())
+}
+
+async fn mark(tx: &mut Tx, ids: &[String], from: &str, state: &str, reason: &str) -> Result<Vec<Row>, Error> {
+    let sql = format!("UPDATE dead SET state = $2, note = $3, settled_at = $4 WHERE {IN_CHUNK} AND {from} {RETURNING}");
+    tx.read(&sql, &[Arg::rows(ids), state.into(), reason.into(), clock::millis().into()]).await
+}
+
+#[cfg(test)]
+mod tests {
+    use errors::Fault;
+    use model::event::{Event, NOT_AN_EVENT};
+    use settings::keys::Keys;
+
+    use super::*;
+
+    /// Its letter stayed `underway` for good, beside a second one.
+    #[tokio::test]
+    async fn what_is_no_event_can_only_be_given_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
+        store.migrate().await.unwrap();
+        let event = Event::new("funeral", "e1".into(), "person", serde_json::json!({}));
+        let bytes = event.to_bytes();
+        let bodies = [bytes.as_slice(), b"{}".as_slice()].map(|body| (body, Fault::new(NOT_AN_EVENT, "refused")));
+        crate::unsent::reject(&store, &Keys::dry_run(), bodies.into()).await.unwrap();
+        assert_eq!(replayable(&store, &Filter::default()).await.unwrap(), [crate::letter_id(&event, "route", "")]);
+        assert_eq!(discardable(&store, &Filter::default()).await.unwrap().len(), 2);
+    }
+}

@@ -1,0 +1,50 @@
+//! Dead-letters records that the bus will never accept. The reconciliation, the ledger and `dead replay` treat them like
+//! records that the router rejected. They do not block their keys.
+
+use rustc_hash::FxHashSet;
+use serde_json::json;
+
+use super::{DeadLetter, State};
+use db::{Arg, Error, Store};
+use errors::Fault;
+use ledger::{Entry, Kind, chain};
+use model::event::{
+    Event,
+    event::{attributes_of, placeholder_event},
+    in_groups,
+};
+use settings::keys::Keys;
+
+/// Rejects the events with these bodies in a new transaction. An event that has already been counted is left unchanged.
+pub async fn reject(store: &Store, keys: &Keys, records: Vec<(&[u8], Fault)>) -> Result<(), Error> {
+    let events: Vec<Event> =
+        records.iter().map(|(body, _)| attributes_of(body).unwrap_or_else(|| placeholder_event(body))).collect();
+    let mut rows: Vec<_> = events.iter().map(|event| (&event.occurrence, event.account(), &event.bookdate)).collect();
+    // Sort in the order that [`ledger::arrival`] requires.
+    rows.sort_unstable();
+    let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
+               SELECT value ->> 0, value ->> 1, value ->> 2, 'rejected', 0, 0 FROM {rows} WHERE true ON CONFLICT DO NOTHING RETURNING occurrence";
+    let mut tx = store.begin().await?;
+    let mut fresh: FxHashSet<String> = tx.read(sql, &[Arg::rows(rows)]).await?.iter().map(|row| row.text(0)).collect();
+    let (mut letters, mut entries) = (Vec::new(), Vec::new());
+    for (event, (body, fault)) in events.iter().zip(records) {
+        if fresh.remove(event.occurrence.as_str()) {
+            entries.extend(rejection_entries(event, &fault));
+            letters.push(DeadLetter::of_event(event, "route", "", State::Rejected, vec![fault], body));
+        }
+    }
+    super::file(&mut tx, keys, &letters).await?;
+    chain::append_shared(&keys.ledger, &mut tx, "unsent", &entries).await?;
+    tx.commit().await
+}
+
+fn rejection_entries(event: &Event, fault: &Fault) -> [Entry; 2] {
+    let (occurrence, subject) = (event.occurrence.as_str(), in_groups(&event.subject));
+    let mut received =
+        json!({ "division": event.division, "occurrence": occurrence, "persons": [], "subject": subject, "to": [] });
+    if let Some(backfill) = &event.backfill {
+        received["backfill"] = backfill.as_str().into();
+    }
+    let rejected = json!({ "codes": [fault.code.to_string()], "occurrence": occurrence });
+    [Entry::of(Kind::Received, event, received), Entry::of(Kind::Rejected, event, rejected)]
+}

@@ -1,0 +1,288 @@
+//! Archives old ledger rows. Each part is written to a file, and its rows are deleted from the database once the file has
+//! been read back.
+
+use ed25519_dalek::SigningKey;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    Part,
+    file::Writer,
+    index::{self, PartIndex},
+    widened,
+};
+use crate::{
+    chain::{GENESIS, sign},
+    pack_index::PackIndex,
+    page::{self, at, first_since},
+    walk::{ChainChecker, SignedPositions, TrustAnchors},
+};
+use crypto::sha::sha256;
+use db::{Error, Store};
+use model::clock;
+use settings::keys::Keys;
+
+/// The maximum number of rows per part.
+const MAX_PART_ROWS: i64 = 100_000;
+/// How long a part that is not full waits for more rows.
+const MONTH: i64 = 30 * clock::DAY_MS;
+/// The file extension of a part.
+const ENDING: &str = ".ndjson.zst";
+
+/// Selects the router and delivery chains, which hold nearly all rows. Chains of user decisions and views stay in the
+/// database.
+const CHAINS: &str = "SELECT chain FROM ledger_head WHERE chain LIKE 'router.%' OR chain LIKE 'deliver.%' ORDER BY chain";
+
+/// Archives the rows written before `before` and returns their number. Stops at the first day that has an undelivered record,
+/// which may have to be sent again.
+///
+/// # Errors
+/// The database or the archive failed. Rows already moved stay archived, and the rest is moved next time.
+pub async fn close(store: &Store, keys: &Keys, before: i64, cancel: &CancellationToken) -> Result<i64, Error> {
+    super::check_reachable(store).await?;
+    let (mut moved, mut before) = (0, before);
+    if let Some(day) = held_back(store, before).await? {
+        tracing::warn!("an old record is still on its way, and what came since stays in the store: see `civilhub doctor`");
+        before = held_since(&day);
+    }
+    let trusted = TrustAnchors::of(store, keys.signers()).await?;
+    for row in store.read(CHAINS, &[]).await? {
+        let chain = row.text(0);
+        while !cancel.is_cancelled() {
+            let end = end(store, &chain).await?;
+            forget(store, &chain, end.last, cancel).await?;
+            let Some(last) = last_of_next(store, &chain, end.last, before).await? else { break };
+            match next(store, &keys.ledger, &trusted, &chain, &end, last).await? {
+                Some(rows) => moved += rows,
+                None => break,
+            }
+        }
+    }
+    Ok(moved)
+}
+
+/// Counts the archivable rows in the database that were written before `before`.
+///
+/// # Errors
+/// The database failed.
+pub async fn count_older(store: &Store, before: i64) -> Result<i64, Error> {
+    let mut rows = 0;
+    for row in store.read(CHAINS, &[]).await? {
+        let chain = row.text(0);
+        rows += first_since(store, &chain, before).await? - first_since(store, &chain, i64::MIN).await?;
+    }
+    Ok(rows)
+}
+
+/// Returns the first reconciliation day with a delivery in flight, if that day began before `before`.
+///
+/// # Errors
+/// The database failed.
+pub async fn held_back(store: &Store, before: i64) -> Result<Option<String>, Error> {
+    // A record parked for one receiver may still be in flight to another.
+    let sql = "SELECT MIN(bookdate) FROM (SELECT bookdate FROM tally WHERE what = 'open' GROUP BY bookdate HAVING SUM(records) > 0 \
+               UNION ALL SELECT bookdate FROM arrival WHERE parked > 0 AND open > parked \
+               AND occurrence IN (SELECT occurrence FROM dead WHERE state IN ('parked', 'replaying', 'underway'))) AS days";
+    let rows = store.read_if_there("tally", sql, &[]).await?;
+    Ok(rows.first().and_then(|row| row.optional_text(0)).filter(|day| held_since(day) < before))
+}
+
+/// Returns the start of a reconciliation day. A direct publisher may send an invalid date, such as with day and month
+/// swapped, for which the start of its year is used.
+fn held_since(day: &str) -> i64 {
+    let new_year = || clock::beginning_of(&format!("{}-01-01", day.get(..4)?));
+    clock::beginning_of(day).or_else(new_year).unwrap_or(0)
+}
+
+/// The sequence number and hash of the last archived row of a chain.
+struct ArchiveEnd {
+    last: i64,
+    hash: String,
+}
+
+async fn end(store: &Store, chain: &str) -> Result<ArchiveEnd, Error> {
+    let sql = "SELECT last, hash FROM ledger_part WHERE chain = $1 ORDER BY first DESC LIMIT 1";
+    let rows = store.read(sql, &[chain.into()]).await?;
+    Ok(rows.first().map_or_else(
+        || ArchiveEnd { last: 0, hash: GENESIS.to_owned() },
+        |row| ArchiveEnd { last: row.int(0), hash: row.text(1) },
+    ))
+}
+
+/// Returns the last row of the next part, which never splits a pack, or `None` if there are too few rows yet.
+async fn last_of_next(store: &Store, chain: &str, end: i64, before: i64) -> Result<Option<i64>, Error> {
+    let is_full = at(store, chain, end + MAX_PART_ROWS).await?.is_some_and(|at| at < before);
+    if !is_full && !has_older(store, chain, end, before - MONTH).await? {
+        return Ok(None);
+    }
+    let sql = "SELECT MAX(seq) FROM ledger WHERE chain = $1 AND seq > $2 AND seq <= $3 AND at < $4";
+    let rows = store.read(sql, &[chain.into(), end.into(), (end + MAX_PART_ROWS).into(), before.into()]).await?;
+    // If the rows are all missing, writing the part reports it.
+    Ok(rows.first().map(|row| row.int(0).max(end + 1)))
+}
+
+/// Returns whether the next part has a row older than `moment`. The first row decides, unless its timestamp is in the future.
+async fn has_older(store: &Store, chain: &str, end: i64, moment: i64) -> Result<bool, Error> {
+    match at(store, chain, end + 1).await? {
+        Some(first) if first > clock::millis() => {
+            let sql = "SELECT seq FROM ledger WHERE chain = $1 AND seq > $2 AND seq <= $3 AND at < $4 LIMIT 1";
+            Ok(!store.read(sql, &[chain.into(), end.into(), (end + MAX_PART_ROWS).into(), moment.into()]).await?.is_empty())
+        }
+        first => Ok(first.is_some_and(|first| first < moment)),
+    }
+}
+
+/// Writes and registers the next part of a chain, and returns its row count. Returns `None` if the chain is broken or does
+/// not match a signed head. Its rows then stay as evidence.
+async fn next(
+    store: &Store,
+    key: &SigningKey,
+    trusted: &TrustAnchors,
+    chain: &str,
+    end: &ArchiveEnd,
+    last: i64,
+) -> Result<Option<i64>, Error> {
+    let failed = |error: std::io::Error| Error::Failed(format!("a part of the ledger cannot be written: {}", error.kind()));
+    let (mut file, mut index) = (Writer::begin().map_err(failed)?, PartIndex::default());
+    let Some(marks) = SignedPositions::around(store, trusted, chain, end.last, last).await? else {
+        return broken(store, chain, end).await;
+    };
+    let (mut walk, mut hash, mut times) = (ChainChecker::starting_after(chain, &marks, end.last, &end.hash), String::new(), None);
+    while walk.seq < marks.end() {
+        let mut page = page::entries_after(store, chain, walk.seq, page::LINES).await?;
+        page.retain(|line| line.seq <= marks.end());
+        if page.is_empty() || !page.iter().all(|line| walk.passes(line)) {
+            return broken(store, chain, end).await;
+        }
+        for line in page.into_iter().filter(|line| line.seq <= last) {
+            let signature = (line.seq == last).then(|| sign(key, chain, line.seq, &line.hash));
+            file.add(&line, signature.as_deref()).map_err(failed)?;
+            index.add(&line);
+            times = Some(widened(times, line.at));
+            hash = line.hash;
+        }
+    }
+    let Some((since, until)) = times else { return Ok(None) };
+    let bytes = file.end().map_err(failed)?;
+    let mut part = Part {
+        chain: chain.to_owned(),
+        first: end.last + 1,
+        last,
+        before: end.hash.clone(),
+        hash,
+        since,
+        until,
+        file: format!("{chain}/{:012}-{last:012}{ENDING}", end.last + 1),
+        bytes: i64::try_from(bytes.len()).unwrap_or(i64::MAX),
+        digest: hex::encode(sha256(&bytes)),
+        mark_rows: index::mark_rows(last - end.last),
+    };
+    put(store, &mut part, bytes).await?;
+    index.write(store, &part).await?;
+    register_part(store, &part).await?;
+    Ok(Some(part.rows()))
+}
+
+/// Logs a broken chain, unless the rows are missing because another process has just archived them.
+async fn broken(store: &Store, chain: &str, known: &ArchiveEnd) -> Result<Option<i64>, Error> {
+    if end(store, chain).await?.last > known.last {
+        return Err(concurrent_archive_error(chain));
+    }
+    tracing::error!(place = chain, "a chain of the ledger is broken and stays in the store: see `civilhub ledger verify`");
+    Ok(None)
+}
+
+fn concurrent_archive_error(chain: &str) -> Error {
+    Error::Taken(format!("another process archives the chain `{chain}`"))
+}
+
+/// Writes a part's file and reads it back, checking that the archive is still mounted. Fails on any mismatch, so that no rows
+/// are deleted.
+async fn put(store: &Store, part: &mut Part, bytes: Vec<u8>) -> Result<(), Error> {
+    // A share can be unmounted at any time, leaving a writable mount point. A file left there could later pass for the
+    // newest.
+    super::check_reachable(store).await?;
+    let files = store.archive.as_ref().ok_or_else(|| part.unreadable_error("this program was not told where the archive is"))?;
+    let is_taken = match files.get(&part.file).await {
+        Ok(there) => there != bytes,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
+        Err(error) => return Err(super::storage_error(&part.file, &error)),
+    };
+    // A restored database reuses sequence numbers. Keep the existing file, which proves what was sent then.
+    if is_taken {
+        let mark = part.digest.get(..16).unwrap_or_default();
+        part.file = format!("{}.{mark}{ENDING}", part.file.trim_end_matches(ENDING));
+    }
+    let refused = |error: std::io::Error| super::storage_error(&part.file, &error);
+    files.put(&part.file, bytes.clone()).await.map_err(refused)?;
+    super::check_reachable(store).await?;
+    if files.get(&part.file).await.map_err(refused)? == bytes { Ok(()) } else { Err(part.changed()) }
+}
+
+async fn register_part(store: &Store, part: &Part) -> Result<(), Error> {
+    let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes, digest, mark_rows) \
+               VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11) ON CONFLICT DO NOTHING";
+    let args = [
+        part.chain.as_str().into(),
+        part.first.into(),
+        part.last.into(),
+        part.before.as_str().into(),
+        part.hash.as_str().into(),
+        part.since.into(),
+        part.until.into(),
+        part.file.as_str().into(),
+        part.bytes.into(),
+        part.digest.as_str().into(),
+        part.mark_rows.into(),
+    ];
+    if store.write(sql, &args).await? != 1 {
+        return Err(concurrent_archive_error(&part.chain));
+    }
+    Ok(())
+}
+
+/// Takes rows that the archive has out of the store, a page at a time.
+async fn forget(store: &Store, chain: &str, last: i64, cancel: &CancellationToken) -> Result<(), Error> {
+    while last > 0 && !cancel.is_cancelled() {
+        let mut rows = page::rows(store, chain, 0, page::LINES).await?;
+        rows.retain(|row| row.seq <= last);
+        let Some(to) = rows.last().map(|row| row.seq) else { break };
+        let mut tx = store.draft();
+        PackIndex::unpack(rows).1.remove(&mut tx, chain).await?;
+        tx.put("DELETE FROM ledger WHERE chain = $1 AND seq <= $2", [chain.into(), to.into()]).await?;
+        tx.commit().await?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Nothing at all was archived while its record was on its way.
+    #[test]
+    fn a_day_that_no_calendar_has_holds_back_no_earlier_year() {
+        for (day, since) in [("2026-03-25", "2026-03-25"), ("2026-13-45", "2026-01-01"), ("2026-00-00", "2026-01-01")] {
+            assert_eq!(clock::day_of(held_since(day)), since);
+        }
+    }
+
+    /// One start with a clock of 2022 ended a part there, and the bills of its other days were empty.
+    #[test]
+    fn the_times_of_a_part_hold_all_its_rows() {
+        assert_eq!([7, 9, 2, 8].into_iter().fold(None, |times, at| Some(widened(times, at))), Some((2, 9)));
+    }
+
+    /// The log said that the chain was broken.
+    #[tokio::test]
+    async fn rows_that_another_process_has_archived_are_not_missed() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let (key, known) = (SigningKey::from_bytes(&[7; 32]), end(&store, "router.0").await.unwrap());
+        let trusted = TrustAnchors::of(&store, vec![key.verifying_key()]).await.unwrap();
+        assert_eq!(next(&store, &key, &trusted, "router.0", &known, 9).await.unwrap(), None);
+        let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes, digest, mark_rows) \
+                   VALUES ('router.0', 1, 9, '', '', 0, 0, '', 0, '', 0)";
+        store.write(sql, &[]).await.unwrap();
+        std::assert_matches!(next(&store, &key, &trusted, "router.0", &known, 9).await, Err(Error::Taken(_)));
+    }
+}

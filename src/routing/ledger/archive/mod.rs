@@ -1,0 +1,260 @@
+//! The ledger archive: old rows moved from the database to files.
+//!
+//! A part is a compressed file with a range of rows of one chain. The database keeps each part's location, last hash and an
+//! index of its ids, so ledger queries cover both the database and the archive.
+
+pub mod close;
+mod file;
+mod folder;
+pub(super) mod index;
+pub mod purge;
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use db::ArchiveStorage;
+use serde::Serialize;
+
+pub use folder::{Folder, Share};
+
+use super::{
+    damage::{self, CheckedRow},
+    line::LedgerRow,
+};
+use crypto::sha::sha256;
+use db::{Arg, Error, Store};
+use errors::{Code, Fault};
+
+/// A part of the archive is not there, or cannot be read.
+pub const ARCHIVE_UNAVAILABLE: Code = Code::new(8105);
+
+/// The marker file with which an operator declares a directory to be the archive.
+const MARKER_FILE: &str = ".civilhub";
+
+/// An archived range of one chain's rows, stored as one file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Part {
+    pub chain: String,
+    pub first: i64,
+    pub last: i64,
+    /// The hash that precedes the first row.
+    #[serde(skip)]
+    pub before: String,
+    /// The hash of the last row.
+    pub hash: String,
+    /// The earliest and the latest time of its rows, in milliseconds since 1970.
+    pub since: i64,
+    pub until: i64,
+    pub file: String,
+    pub bytes: i64,
+    /// The SHA-256 of the file, or empty if it was not recorded.
+    #[serde(skip)]
+    pub digest: String,
+    /// The number of mark rows in the [`index`], or 0 if none were written.
+    #[serde(skip)]
+    pub mark_rows: i64,
+}
+
+/// Extends a time range to include `at`. Rows are not ordered by time, because a clock may have been wrong.
+pub(super) fn widened(times: Option<(i64, i64)>, at: i64) -> (i64, i64) {
+    times.map_or((at, at), |(since, until)| (since.min(at), until.max(at)))
+}
+
+const COLUMNS: &str = "p.chain, p.first, p.last, p.before, p.hash, p.since, p.until, p.file, p.bytes, p.digest, p.mark_rows";
+
+impl Part {
+    fn of(row: &CheckedRow) -> Self {
+        Self {
+            chain: row.text(0),
+            first: row.int(1),
+            last: row.int(2),
+            before: row.text(3),
+            hash: row.text(4),
+            since: row.int(5),
+            until: row.int(6),
+            file: row.text(7),
+            bytes: row.int(8),
+            digest: row.text(9),
+            mark_rows: row.int(10),
+        }
+    }
+
+    pub fn rows(&self) -> i64 {
+        self.last - self.first + 1
+    }
+
+    fn unreadable_error(&self, why: &str) -> Error {
+        Error::Unfit(Box::new(lost(&self.file, why)))
+    }
+
+    /// Reads all rows of the part, in order.
+    ///
+    /// # Errors
+    /// [`ARCHIVE_UNAVAILABLE`].
+    pub async fn lines(&self, store: &Store) -> Result<Vec<LedgerRow>, Error> {
+        self.pick(store, |_| true).await
+    }
+
+    /// Reads the rows after `seq`, and returns whether the file was modified. Rows are skipped by position, because their
+    /// numbers may have been tampered with.
+    pub(super) async fn lines_after(&self, store: &Store, seq: i64) -> Result<(Vec<LedgerRow>, bool), Error> {
+        let known = usize::try_from(seq.saturating_sub(self.first - 1)).unwrap_or_default();
+        let bytes = self.fetch(store).await?;
+        let is_changed = self.is_changed(&bytes);
+        Ok((self.read(bytes, |_| true).await?.into_iter().skip(known).collect(), is_changed))
+    }
+
+    /// Reads the rows that match `wanted`. Fails if the file was modified, because the result would be wrong.
+    async fn pick(
+        &self,
+        store: &Store,
+        wanted: impl Fn(&file::LinePreview<'_>) -> bool + Send + 'static,
+    ) -> Result<Vec<LedgerRow>, Error> {
+        let bytes = self.fetch(store).await?;
+        if self.is_changed(&bytes) {
+            return Err(self.changed());
+        }
+        self.read(bytes, wanted).await
+    }
+
+    pub(super) fn changed(&self) -> Error {
+        self.unreadable_error("it is not what was written")
+    }
+
+    fn is_changed(&self, bytes: &[u8]) -> bool {
+        !self.digest.is_empty() && self.digest != hex::encode(sha256(bytes))
+    }
+
+    async fn fetch(&self, store: &Store) -> Result<Vec<u8>, Error> {
+        let files =
+            store.archive.as_ref().ok_or_else(|| self.unreadable_error("this program was not told where the archive is"))?;
+        files.get(&self.file).await.map_err(|error| storage_error(&self.file, &error))
+    }
+
+    async fn read(
+        &self,
+        bytes: Vec<u8>,
+        wanted: impl Fn(&file::LinePreview<'_>) -> bool + Send + 'static,
+    ) -> Result<Vec<LedgerRow>, Error> {
+        let read = tokio::task::spawn_blocking(move || file::read(&bytes, wanted)).await;
+        match read {
+            Ok(Ok(lines)) => Ok(lines),
+            Ok(Err(error)) => Err(self.unreadable_error(&error.to_string())),
+            Err(_) => Err(self.unreadable_error("it was not read to its end")),
+        }
+    }
+}
+
+fn lost(file: &str, why: &str) -> Fault {
+    let fault = Fault::new(ARCHIVE_UNAVAILABLE, format!("a part of the archive cannot be read: {why}")).in_file(file);
+    fault.hint("put the file back from a backup, or see `retention.archive`")
+}
+
+/// Converts an I/O error from [`ArchiveStorage`]. A backend can give a more precise cause by wrapping a [`Fault`] in the error.
+pub fn storage_error(file: &str, error: &std::io::Error) -> Error {
+    let fault = match error.get_ref().and_then(|inner| inner.downcast_ref::<Fault>()) {
+        Some(fault) => fault.clone(),
+        None if error.kind() == std::io::ErrorKind::NotFound => lost(file, &error.kind().to_string()),
+        None => Fault::new(ARCHIVE_UNAVAILABLE, format!("the folder of the archive cannot be used: {}", error.kind()))
+            .in_file(file)
+            .hint("check that `retention.archive` is mounted, has room, and belongs to the user of the hub"),
+    };
+    Error::Unfit(Box::new(fault))
+}
+
+/// Serializes a ledger row as a line of an archive file.
+pub(super) fn text(line: &LedgerRow) -> std::io::Result<String> {
+    file::text(line, None)
+}
+
+/// Lists all parts, ordered by chain and first row.
+///
+/// # Errors
+/// The database failed, or a part's row in it is damaged.
+pub async fn parts(store: &Store) -> Result<Vec<Part>, Error> {
+    let (parts, faults) = parts_with_errors(store).await?;
+    faults.into_iter().next().map_or(Ok(parts), |fault| Err(Error::Unfit(Box::new(fault))))
+}
+
+/// Like [`parts`], but returns an error for each damaged row next to the intact parts.
+///
+/// # Errors
+/// The database failed.
+pub async fn parts_with_errors(store: &Store) -> Result<(Vec<Part>, Vec<Fault>), Error> {
+    let sql = format!("SELECT {COLUMNS} FROM ledger_part p ORDER BY p.chain, p.first");
+    let (whole, damaged): (Vec<_>, Vec<_>) = read_part_rows(store, &sql, &[]).await?.into_iter().partition(|row| row.is_whole);
+    Ok((whole.iter().map(Part::of).collect(), damaged.iter().map(|row| row.fault("ledger_part")).collect()))
+}
+
+/// Checks that this process can access the archive, by reading its newest file. An unmounted share looks empty, and files
+/// written there would be lost with the machine.
+///
+/// # Errors
+/// [`ARCHIVE_UNAVAILABLE`], or the database failed.
+pub async fn check_reachable(store: &Store) -> Result<(), Error> {
+    if let Some(newest) = parts(store).await?.into_iter().max_by_key(|part| part.until) {
+        return newest.fetch(store).await.map(drop);
+    }
+    if let Some(files) = &store.archive
+        && !files.may_begin().await
+    {
+        let fault = Fault::new(
+            ARCHIVE_UNAVAILABLE,
+            format!("the folder `retention.archive` has no file `{MARKER_FILE}`, and may not be mounted"),
+        );
+        return Err(Error::Unfit(Box::new(fault.hint(format!("mount it, and make an empty file `{MARKER_FILE}` in it once")))));
+    }
+    Ok(())
+}
+
+/// Returns the first part of a chain with rows after `seq`. Skips parts with damaged metadata, which [`parts_with_errors`] reports.
+pub(super) async fn part_after(store: &Store, chain: &str, seq: i64) -> Result<Option<Part>, Error> {
+    let sql = format!("SELECT {COLUMNS} FROM ledger_part p WHERE p.chain = $1 AND p.last > $2 ORDER BY p.first");
+    let args = [chain.into(), seq.into()];
+    // This runs once per part of a chain, so read further rows only after a damaged one.
+    let mut rows = read_part_rows(store, &format!("{sql} LIMIT 1"), &args).await?;
+    if rows.iter().any(|row| !row.is_whole) {
+        rows = read_part_rows(store, &sql, &args).await?;
+    }
+    Ok(rows.iter().find(|row| row.is_whole).map(Part::of))
+}
+
+/// Returns the parts of a chain that have rows in the time range `[from, to)`.
+pub(super) async fn during(store: &Store, chain: &str, from: i64, to: i64) -> Result<Vec<Part>, Error> {
+    let sql =
+        format!("SELECT {COLUMNS} FROM ledger_part p WHERE p.chain = $1 AND p.until >= $2 AND p.since < $3 ORDER BY p.first");
+    found(store, &sql, &[chain.into(), from.into(), to.into()]).await
+}
+
+async fn found(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<Part>, Error> {
+    Ok(damage::require_intact("ledger_part", read_part_rows(store, sql, args).await?)?.iter().map(Part::of).collect())
+}
+
+/// Runs a query that selects [`COLUMNS`], tolerating damaged rows.
+async fn read_part_rows(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<CheckedRow>, Error> {
+    damage::read_if_there(store, "ledger_part", "tnnttnntntn", sql, args).await
+}
+
+/// Returns the archived rows of these events.
+pub(super) async fn of_events(store: &Store, events: BTreeSet<String>) -> Result<Vec<LedgerRow>, Error> {
+    let (mut lines, events) = (Vec::new(), Arc::new(events));
+    for part in index::parts_for_events(store, events.iter().map(String::as_str)).await? {
+        let events = Arc::clone(&events);
+        lines.extend(part.pick(store, move |row| events.contains(row.event_id.as_ref())).await?);
+    }
+    Ok(lines)
+}
+
+/// Resolves an event, occurrence or delivery id to its event id, using the archive.
+pub(super) async fn event_of(store: &Store, id: &str) -> Result<Option<String>, Error> {
+    if !of_events(store, [id.to_owned()].into()).await?.is_empty() {
+        return Ok(Some(id.to_owned()));
+    }
+    for part in index::parts_by_prefix(store, id).await? {
+        let quoted = format!("\"{id}\"");
+        let found = part.pick(store, move |row| row.body.get().contains(&quoted)).await?;
+        if let Some(line) = found.into_iter().next() {
+            return Ok(Some(line.event_id));
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,157 @@
+//! Reconciliation (`civilhub books`). Per source and day, received = delivered + rejected + parked + superseded + duplicate +
+//! in flight + lost.
+//!
+//! The two sides are counted independently. Sources count *received* in the transaction that stores their position. The
+//! router and the lanes count the outcome of every occurrence. A record that vanished in between shows up as a gap.
+
+mod close;
+mod counts;
+mod recent;
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use serde::Serialize;
+
+use close::close_all;
+use db::{
+    Error, Store,
+    process::{self, Process},
+};
+
+pub use counts::TALLIES;
+pub use counts::{merge_tallies, systems};
+pub use recent::{DAYS, RecentBooks};
+
+/// The number of samples that must confirm a gap. They are `PAUSE` apart, and none starts after `MAX_SAMPLING_TIME`.
+const GAP_SAMPLES: usize = 4;
+const PAUSE: Duration = Duration::from_millis(1_100);
+const MAX_SAMPLING_TIME: Duration = Duration::from_secs(5);
+
+/// The reconciliation of one system and day. All numbers count records.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct BalanceRow {
+    pub date: String,
+    pub system: String,
+    pub received: i64,
+    pub delivered: i64,
+    pub rejected: i64,
+    pub parked: i64,
+    pub superseded: i64,
+    pub duplicate: i64,
+    pub in_flight: i64,
+    /// Received records that are not accounted for. 0 when the two sides balance.
+    pub gap: i64,
+    /// Records that never reached a router and that an operator has written off.
+    pub lost: i64,
+    /// The number written off, including records that have arrived since.
+    #[serde(skip)]
+    pub written_off: i64,
+    /// Occurrences that the router has counted.
+    #[serde(skip)]
+    arrived: i64,
+    /// Records that the source reports as published. `refused` counts the rows that it rejected.
+    #[serde(skip)]
+    handed_over: i64,
+    #[serde(skip)]
+    refused: i64,
+}
+
+impl BalanceRow {
+    /// The columns of the books, in the order in which they are shown.
+    pub fn numbers(&self) -> [i64; 9] {
+        [
+            self.received,
+            self.delivered,
+            self.rejected,
+            self.parked,
+            self.superseded,
+            self.duplicate,
+            self.in_flight,
+            self.gap,
+            self.lost,
+        ]
+    }
+
+    /// Returns the part of the gap that consists of records which no router received.
+    pub(super) fn missing(&self) -> i64 {
+        self.gap.min(self.handed_over - self.arrived - self.lost)
+    }
+
+    /// Records that the source has counted on this day and no router has.
+    pub(super) fn unrouted(&self) -> i64 {
+        (self.handed_over - self.arrived).max(0)
+    }
+}
+
+type BalanceRows = BTreeMap<(String, String), BalanceRow>;
+
+/// Reconciles one day or all days. `waiting` is the number of records on the bus that no router has counted yet.
+pub async fn books(store: &Store, date: Option<&str>, waiting: u64) -> Result<Vec<BalanceRow>, Error> {
+    // Balance all days before filtering, so that a day's result does not depend on the filter.
+    let mut lines = closed(counts::since(store, "").await?, waiting);
+    lines.retain(|line| date.is_none_or(|date| date == line.date));
+    Ok(lines)
+}
+
+fn closed(mut lines: BalanceRows, waiting: u64) -> Vec<BalanceRow> {
+    close_all(&mut lines, i64::try_from(waiting).unwrap_or(i64::MAX));
+    lines.into_values().collect()
+}
+
+/// Reconciles from outside the hub. Queue depths are sampled once a second while records flow, so next to a running hub a gap
+/// counts only if every sample shows it.
+pub async fn confirmed_books(store: &Store, date: Option<&str>) -> Result<Vec<BalanceRow>, Error> {
+    let began = Instant::now();
+    let mut lines = books(store, date, waiting(store).await?).await?;
+    for _ in 1..GAP_SAMPLES {
+        let doubtful = lines.iter().any(|line| line.gap != 0) && began.elapsed() < MAX_SAMPLING_TIME;
+        if !doubtful || !process::list(store).await?.iter().any(Process::is_alive) {
+            break;
+        }
+        tokio::time::sleep(PAUSE).await;
+        let again = books(store, date, waiting(store).await?).await?;
+        lines = again.into_iter().map(|line| confirmed(line, &lines)).collect();
+    }
+    Ok(lines)
+}
+
+/// Keeps only the part of a gap that the previous sample also showed, and counts the rest as in flight. `before` must be
+/// sorted by day and system.
+fn confirmed(mut line: BalanceRow, before: &[BalanceRow]) -> BalanceRow {
+    let earlier = before.binary_search_by_key(&(&line.date, &line.system), |other| (&other.date, &other.system));
+    let seen = earlier.map_or(line.gap, |at| before[at].gap);
+    let sure = if line.gap > 0 { line.gap.min(seen.max(0)) } else { line.gap.max(seen.min(0)) };
+    line.in_flight += line.gap - sure;
+    line.gap = sure;
+    line
+}
+
+/// Returns the number of records on the bus that no router has counted, as last sampled by a running hub. Includes those that
+/// a silent router may hold until the bus redelivers them.
+pub async fn waiting(store: &Store) -> Result<u64, Error> {
+    let rows = store
+        .read("SELECT COALESCE(CAST(SUM(messages) AS BIGINT), 0) FROM queue_depth WHERE queue LIKE 'records.%'", &[])
+        .await?;
+    let seen = rows.first().map_or(0, |row| u64::try_from(row.int(0)).unwrap_or(0));
+    // A database that has not been migrated yet lacks this table.
+    let unheard: u64 = process::list(store).await.unwrap_or_default().iter().map(Process::unreported_records).sum();
+    Ok(seen + unheard)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gap_is_what_every_look_has_seen() {
+        let gap = |gap| BalanceRow { received: 10, delivered: 10 - gap, gap, ..BalanceRow::default() };
+        for (before, now, expected) in [(0, 5, 0), (5, 3, 3), (2, 5, 2), (5, 0, 0), (-1, 2, 0), (-2, -1, -1)] {
+            let line = confirmed(gap(now), &[gap(before)]);
+            assert_eq!((line.gap, line.in_flight), (expected, now - expected), "{before} then {now}");
+        }
+        assert_eq!(confirmed(gap(4), &[]).gap, 4, "a line that was not there before waits for the next look");
+    }
+}

@@ -1,0 +1,138 @@
+//! A reconciliation cache for web pages ([`RecentBooks`]), whose cost must not grow with the years.
+//!
+//! A day cannot be balanced alone, because another day may offset it. Balanced days only matter as elapsed time, so a process
+//! periodically reads everything and caches the few relevant old rows. A page then reads only the last days.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use super::{BalanceRow, BalanceRows, books, close::GRACE, closed, counts};
+use db::{Error, Store};
+use model::clock;
+
+/// The number of most recent days with records that are read on every request.
+pub const DAYS: usize = 7;
+
+/// A shared cache of the relevant older reconciliation rows. Until [`Self::all`] has run, every request reads all days.
+#[derive(Clone, Default)]
+pub struct RecentBooks(Arc<Mutex<CachedDays>>);
+
+#[derive(Clone, Default)]
+struct CachedDays {
+    /// The first day that is read each time.
+    until: String,
+    /// The cached rows, without computed gaps.
+    lines: BalanceRows,
+}
+
+impl RecentBooks {
+    /// Reconciles all days as if no records were waiting for a router, and refreshes the cache.
+    pub async fn all(&self, store: &Store) -> Result<Vec<BalanceRow>, Error> {
+        let lines = counts::since(store, "").await?;
+        let telling = relevant_rows(&lines);
+        let all = closed(lines, 0);
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = CachedDays::of(telling, &all);
+        Ok(all)
+    }
+
+    /// Reconciles the last days from current data, plus the cached older rows, which include all unsettled ones.
+    pub async fn last(&self, store: &Store, waiting: u64) -> Result<Vec<BalanceRow>, Error> {
+        self.earlier().and_since(store, waiting).await
+    }
+
+    /// Reconciles one day.
+    pub async fn day(&self, store: &Store, date: &str, waiting: u64) -> Result<Vec<BalanceRow>, Error> {
+        let earlier = self.earlier();
+        if date < earlier.until.as_str() {
+            return books(store, Some(date), waiting).await;
+        }
+        Ok(earlier.and_since(store, waiting).await?.into_iter().filter(|line| line.date == date).collect())
+    }
+
+    fn earlier(&self) -> CachedDays {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+impl CachedDays {
+    /// Builds the cache. A day with a gap is never cached, however old, because its records may still be on the bus and would
+    /// later appear missing.
+    fn of(mut lines: BalanceRows, all: &[BalanceRow]) -> Self {
+        let days: BTreeSet<&str> = all.iter().map(|line| line.date.as_str()).collect();
+        // A publisher without an adapter may name any day, including a future one.
+        let today = clock::iso_date(clock::today());
+        let last = days.into_iter().nth_back(DAYS - 1).unwrap_or_default().min(&today);
+        let until = all.iter().find(|line| line.gap != 0).map_or(last, |line| last.min(&line.date)).to_owned();
+        lines.retain(|(date, _), _| *date < until);
+        Self { until, lines }
+    }
+
+    async fn and_since(mut self, store: &Store, waiting: u64) -> Result<Vec<BalanceRow>, Error> {
+        self.lines.extend(counts::since(store, &self.until).await?);
+        Ok(closed(self.lines, waiting))
+    }
+}
+
+/// Selects the rows worth caching: unbalanced ones, those with open records, and enough balanced days after an unbalanced one
+/// for its credit to expire.
+fn relevant_rows(lines: &BalanceRows) -> BalanceRows {
+    let mut passed: BTreeMap<&str, u8> = BTreeMap::new();
+    let mut kept = BalanceRows::new();
+    for (key, line) in lines {
+        let days = passed.entry(&line.system).or_default();
+        let is_uneven = line.handed_over != line.arrived;
+        if is_uneven || *days < GRACE || line.parked != 0 || line.in_flight != 0 {
+            kept.insert(key.clone(), line.clone());
+        }
+        *days = if is_uneven { 0 } else { days.saturating_add(u8::from(line.handed_over > 0)) };
+    }
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{collection::vec, prelude::*};
+
+    use super::*;
+
+    /// Days of two systems in turns: handed over, arrived, written off.
+    fn lines(days: &[(i64, i64, i64)]) -> BalanceRows {
+        let line = |(at, &(handed_over, arrived, lost)): (usize, &(i64, i64, i64))| {
+            let (date, system) = (format!("{:04}", at / 2), (at % 2).to_string());
+            let key = (date.clone(), system.clone());
+            (key, BalanceRow { date, system, handed_over, arrived, delivered: arrived, lost, ..BalanceRow::default() })
+        };
+        days.iter().enumerate().map(line).collect()
+    }
+
+    fn earlier(lines: &BalanceRows) -> CachedDays {
+        CachedDays::of(relevant_rows(lines), &closed(lines.clone(), 0))
+    }
+
+    proptest! {
+        #[test]
+        fn what_is_left_out_changes_no_other_line(
+            before in vec(prop_oneof![12 => Just((1, 1, 0)), 2 => Just((0, 0, 0)), 2 => (0..4_i64, 0..4_i64, 2..4_i64)], 14..120),
+            changed in vec((0..4_i64, 0..4_i64, 0..2_i64), 14..20),
+            waiting in 0..4_u64,
+        ) {
+            let CachedDays { until, lines: mut kept } = earlier(&lines(&before));
+            let now = lines(&[&before[..before.len() - 13], &changed].concat());
+            kept.extend(now.clone().into_iter().filter(|((date, _), _)| *date >= until));
+            let mut whole = closed(now, waiting);
+            whole.retain(|line| line.gap != 0 || kept.contains_key(&(line.date.clone(), line.system.clone())));
+            prop_assert_eq!(closed(kept, waiting), whole);
+        }
+    }
+
+    #[test]
+    fn of_five_balanced_years_a_week_is_kept_and_a_week_is_read() {
+        let mut days = vec![(1, 1, 0); 2 * 1825];
+        let kept = earlier(&lines(&days));
+        assert_eq!((kept.lines.len(), kept.until.as_str()), (14, "1818"));
+        days[2 * 1000] = (2, 1, 0);
+        assert_eq!(earlier(&lines(&days)).until, "1000");
+    }
+}

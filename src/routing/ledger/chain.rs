@@ -1,0 +1,231 @@
+//! Appends to a hash chain of the ledger, in the transaction of the work that it records.
+
+use std::sync::Arc;
+
+use ed25519_dalek::{Signer, SigningKey};
+use serde::Serialize;
+
+use super::{Entry, pack_index::PackIndex, packed, unverified_head};
+use crypto::sha::{framed, sha256};
+use db::{Row, Rows, Store, Tx, pack::Pack};
+use model::{clock, event::unlike_numbers};
+
+/// Rows between two checkpoints of a chain.
+const CHECKPOINT_EVERY: i64 = 1000;
+
+/// Hash before the first row.
+pub const GENESIS: &str = "0000000000000000000000000000000000000000000000000000000000000000";
+
+/// The writer of one ledger chain. A concurrent second writer makes this one's commit fail instead of forking the chain.
+pub struct Chain {
+    name: String,
+    key: Arc<SigningKey>,
+    /// The sequence number of the committed head.
+    seq: i64,
+    hash: String,
+    /// Whether the head was not signed by this writer's key.
+    is_foreign: bool,
+    /// The head after the appends of the current, uncommitted transaction.
+    pending: Option<(i64, String)>,
+    checkpointed: i64,
+    written: i64,
+    packs: bool,
+}
+
+impl Chain {
+    pub async fn open(store: &Store, name: &str, key: Arc<SigningKey>) -> Result<Self, db::Error> {
+        let mut chain = Self::empty(name, key);
+        chain.reload(store).await?;
+        Ok(chain)
+    }
+
+    fn empty(name: &str, key: Arc<SigningKey>) -> Self {
+        Self {
+            name: name.to_owned(),
+            key,
+            seq: 0,
+            hash: GENESIS.to_owned(),
+            is_foreign: false,
+            pending: None,
+            checkpointed: 0,
+            written: 0,
+            packs: false,
+        }
+    }
+
+    /// Sets whether large batches are stored in packs. Used for routers and lanes, whose chains SQL queries never inspect.
+    #[must_use]
+    pub fn packing(self, packs: bool) -> Self {
+        Self { packs, ..self }
+    }
+
+    /// Reloads the chain's head after a failed transaction.
+    pub async fn reload(&mut self, store: &Store) -> Result<(), db::Error> {
+        // Reset first. The read may fail too, and without a head row nothing would reject an uncommitted head.
+        self.rolled_back();
+        let sql = "SELECT seq, hash, signature FROM ledger_head WHERE chain = $1";
+        let rows = store.read(sql, &[self.name.as_str().into()]).await?;
+        self.continue_from(rows.first());
+        Ok(())
+    }
+
+    /// Continues from a head row of `(seq, hash, signature)`, if there is one.
+    fn continue_from(&mut self, head: Option<&Row>) {
+        if let Some(head) = head {
+            (self.seq, self.hash) = (head.int(0), head.text(1));
+            self.is_foreign = unverified_head::is_foreign(&self.key, &self.name, head);
+        }
+        self.rolled_back();
+    }
+
+    /// Discards the pending appends so that the work can be retried. Does not reload the head, because another writer may
+    /// have done the same work.
+    pub fn rolled_back(&mut self) {
+        self.checkpointed = self.seq - self.seq % CHECKPOINT_EVERY;
+        self.pending = None;
+    }
+
+    /// Appends rows; call [`Self::committed`] after the transaction has committed, or [`Self::reload`] if it failed.
+    pub async fn append<B: Serialize + Sync>(&mut self, tx: &mut Tx, entries: &[Entry<B>]) -> Result<(), db::Error> {
+        if entries.is_empty() {
+            return Ok(());
+        }
+        let at = clock::millis();
+        let (old, hash) = self.pending.clone().unwrap_or_else(|| (self.seq, self.hash.clone()));
+        let mut appended =
+            PendingRows { chain: &self.name, at, seq: old, hash, rows: Rows::default(), near: PackIndex::default() };
+        let is_foreign = self.is_foreign && self.pending.is_none();
+        if is_foreign {
+            appended.each(&[unverified_head::entry()]);
+        }
+        for entries in entries.chunks(packed::MAX_ENTRIES) {
+            if self.packs && entries.len() >= packed::MIN_ENTRIES {
+                appended.together(entries)?;
+            } else {
+                appended.each(entries);
+            }
+        }
+        let PendingRows { seq, hash, rows, near, .. } = appended;
+        tx.put(
+            "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
+             SELECT $2, CAST(value ->> 0 AS BIGINT), $3, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7 \
+             FROM {rows}",
+            [rows.into(), self.name.as_str().into(), at.into()],
+        )
+        .await?;
+        near.write(tx, &self.name).await?;
+        if is_foreign {
+            Box::pin(unverified_head::save_checkpoint(tx, &self.name, old, at)).await?;
+        }
+        self.move_head(tx, old, seq, &hash, at).await?;
+        (self.pending, self.written) = (Some((seq, hash)), at);
+        Ok(())
+    }
+
+    /// Returns the timestamp of the last appended rows, in Unix milliseconds.
+    pub fn written(&self) -> i64 {
+        self.written
+    }
+
+    async fn move_head(&mut self, tx: &mut Tx, old: i64, seq: i64, hash: &str, at: i64) -> Result<(), db::Error> {
+        let signature = unverified_head::signature(&self.key, &self.name, seq, hash);
+        let args = [self.name.as_str().into(), seq.into(), hash.into(), signature.as_str().into(), old.into()];
+        let sql = "INSERT INTO ledger_head (chain, seq, hash, signature) VALUES ($1, $2, $3, $4) \
+                   ON CONFLICT (chain) DO UPDATE SET seq = excluded.seq, hash = excluded.hash, signature = excluded.signature \
+                   WHERE ledger_head.seq = $5";
+        tx.put_one(sql, args, format!("ledger chain `{}` has another writer", self.name)).await?;
+        if seq - self.checkpointed >= CHECKPOINT_EVERY {
+            self.checkpointed = seq;
+            let args = [self.name.as_str().into(), seq.into(), hash.into(), at.into(), signature.into()];
+            tx.put("INSERT INTO ledger_checkpoint (chain, seq, hash, at, signature) VALUES ($1, $2, $3, $4, $5)", args).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes the pending appends the new head. Call it after the transaction has committed.
+    pub fn committed(&mut self) {
+        if let Some((seq, hash)) = self.pending.take() {
+            (self.seq, self.hash, self.is_foreign) = (seq, hash, false);
+        }
+    }
+}
+
+/// The table rows being built for one append.
+struct PendingRows<'c> {
+    chain: &'c str,
+    at: i64,
+    seq: i64,
+    hash: String,
+    rows: Rows,
+    near: PackIndex,
+}
+
+impl PendingRows<'_> {
+    /// Advances the hash chain by one entry and returns its columns. The body is serialized into `text`.
+    fn next<'e, B: Serialize>(&mut self, entry: &'e Entry<B>, text: &'e mut Vec<u8>) -> [&'e str; 6] {
+        text.clear();
+        let body =
+            serde_json::to_writer(&mut *text, &entry.body).ok().and_then(|()| str::from_utf8(text).ok()).unwrap_or_default();
+        let columns = [entry.kind.as_str(), &entry.event_id, &entry.system, &entry.bookdate, &entry.dataset, body];
+        self.seq += 1;
+        self.hash = row_hash(&self.hash, self.chain, (self.seq, self.at), columns);
+        columns
+    }
+
+    fn row(&mut self, columns: [&str; 6]) {
+        self.rows.push((self.seq, <(_, _, _, _, _, _)>::from(columns), &self.hash));
+    }
+
+    fn each<B: Serialize>(&mut self, entries: &[Entry<B>]) {
+        let mut text = Vec::new();
+        for entry in entries {
+            let columns = self.next(entry, &mut text);
+            self.row(columns);
+        }
+    }
+
+    fn together<B: Serialize>(&mut self, entries: &[Entry<B>]) -> Result<(), db::Error> {
+        let (before, mut lines, mut text) = (self.hash.clone(), Pack::default(), Vec::new());
+        for entry in entries {
+            self.next(entry, &mut text).iter().try_for_each(|column| lines.push(column.as_bytes()))?;
+        }
+        self.row([packed::KIND, "", "", "", "", &packed::body(&before, &lines)?]);
+        self.near.add(self.seq, entries.iter().map(|entry| entry.event_id.as_str()));
+        Ok(())
+    }
+}
+
+/// Signs a chain's head.
+pub(super) fn sign(key: &SigningKey, chain: &str, seq: i64, hash: &str) -> String {
+    hex::encode(key.sign(head_text(chain, seq, hash).as_bytes()).to_bytes())
+}
+
+/// Appends to a chain that several processes share, in the caller's transaction. Writers wait for a lock instead of failing
+/// at commit. Uses no second connection, because waiting writers may hold all others.
+///
+/// # Errors
+/// The database failed.
+pub async fn append_shared(key: &Arc<SigningKey>, tx: &mut Tx, name: &str, entries: &[Entry]) -> Result<(), db::Error> {
+    if entries.is_empty() {
+        return Ok(());
+    }
+    // Lock the head row, creating it if needed. The same transaction replaces this placeholder.
+    let sql = "INSERT INTO ledger_head (chain, seq, hash, signature) VALUES ($1, 0, $2, '') \
+               ON CONFLICT (chain) DO UPDATE SET seq = ledger_head.seq RETURNING seq, hash, signature";
+    let rows = tx.read(sql, &[name.into(), GENESIS.into()]).await?;
+    let mut chain = Chain::empty(name, Arc::clone(key));
+    chain.continue_from(rows.first());
+    chain.append(tx, entries).await
+}
+
+/// Returns the text that a head's signature covers.
+pub fn head_text(chain: &str, seq: i64, hash: &str) -> String {
+    format!("civilhub ledger head\n{chain}\n{seq}\n{hash}")
+}
+
+/// Hashes a row: SHA-256 over the previous hash, the sequence number, the time and each length-prefixed column. The result is
+/// encoded so that it never looks like an ID number.
+pub fn row_hash(before: &str, chain: &str, (seq, at): (i64, i64), columns: [&str; 6]) -> String {
+    let beginning = [before.as_bytes(), &seq.to_be_bytes(), &at.to_be_bytes()].concat();
+    unlike_numbers(&sha256(&framed(&beginning, std::iter::once(chain).chain(columns))))
+}

@@ -1,0 +1,210 @@
+//! Reads rows that may be damaged.
+//!
+//! SQLite allows any value in any column. [`Row`] panics on a wrong type, and one invalid UTF-8 string fails the whole
+//! statement. Here such a row is returned with the others and flagged.
+//!
+//! `kinds` has one character per column: `t` for text and `n` for a number.
+
+use super::verify::BROKEN;
+use db::{Arg, Backend, Error, Row, Store};
+use errors::Fault;
+
+/// The largest plausible magnitude of a ledger number. Sums of smaller values cannot overflow.
+pub(super) const MAX_NUMBER: i64 = 1 << 50;
+
+/// A result row that may be damaged. A damaged row's values are best-effort, to help locate it.
+pub(super) struct CheckedRow {
+    row: Row,
+    kinds: &'static str,
+    pub is_whole: bool,
+}
+
+impl CheckedRow {
+    /// Checks a row of the original query.
+    fn plain(row: Row, kinds: &'static str) -> Self {
+        let is_whole = kinds.char_indices().all(|(column, kind)| match kind {
+            't' => row.checked::<Option<&str>>(column).is_some(),
+            _ => is_number(&row, column),
+        });
+        Self { row, kinds, is_whole }
+    }
+
+    /// Checks a row of the [`as_bytes`] query.
+    fn of_bytes(row: Row, kinds: &'static str) -> Self {
+        let is_whole = row.int(kinds.len()) == 1
+            && kinds.char_indices().all(|(column, kind)| match kind {
+                't' => str::from_utf8(row.checked::<&[u8]>(column).unwrap_or_default()).is_ok(),
+                _ => is_number(&row, column),
+            });
+        Self { row, kinds, is_whole }
+    }
+
+    /// Empty when NULL.
+    pub fn text(&self, column: usize) -> String {
+        let of_bytes = || String::from_utf8_lossy(self.row.checked::<&[u8]>(column).unwrap_or_default()).into_owned();
+        self.row.checked::<String>(column).unwrap_or_else(of_bytes)
+    }
+
+    /// 0 when NULL.
+    pub fn int(&self, column: usize) -> i64 {
+        self.row.checked::<i64>(column).unwrap_or_default().clamp(-MAX_NUMBER, MAX_NUMBER)
+    }
+
+    /// Builds the error for a damaged row. Its location is the first column, and the second if that is a number.
+    pub fn fault(&self, table: &str) -> Fault {
+        let fault = Fault::new(BROKEN, format!("a row of `{table}` has a damaged value"));
+        let fault = fault.in_file(self.text(0)).hint("compare with a backup of the store");
+        if self.kinds.starts_with("tn") { fault.at_row(self.int(1).unsigned_abs()) } else { fault }
+    }
+}
+
+fn is_number(row: &Row, column: usize) -> bool {
+    row.checked::<Option<i64>>(column).is_some_and(|number| (-MAX_NUMBER..=MAX_NUMBER).contains(&number.unwrap_or_default()))
+}
+
+/// Like [`Store::read`], but flags damaged rows instead of failing.
+pub(super) async fn read(store: &Store, kinds: &'static str, sql: &str, args: &[Arg]) -> Result<Vec<CheckedRow>, Error> {
+    let answer = Box::pin(store.read(sql, args)).await;
+    Box::pin(check_rows(answer, store, kinds, sql, args)).await
+}
+
+/// Like [`Store::read_if_there`], but flags damaged rows instead of failing.
+pub(super) async fn read_if_there(
+    store: &Store,
+    table: &str,
+    kinds: &'static str,
+    sql: &str,
+    args: &[Arg],
+) -> Result<Vec<CheckedRow>, Error> {
+    let answer = Box::pin(store.read_if_there(table, sql, args)).await;
+    Box::pin(check_rows(answer, store, kinds, sql, args)).await
+}
+
+/// Returns all rows, or the error of the first damaged one. For results that would be wrong without one of them.
+pub(super) fn require_intact(table: &str, rows: Vec<CheckedRow>) -> Result<Vec<CheckedRow>, Error> {
+    let fault = rows.iter().find(|row| !row.is_whole).map(|row| Error::Unfit(Box::new(row.fault(table))));
+    fault.map_or(Ok(rows), Err)
+}
+
+/// Builds a skip-scan query over the distinct values of an index's leading column. `columns` refers to each value as `one`.
+pub(super) fn distinct_values_sql(table: &str, column: &str, columns: &str) -> String {
+    format!(
+        "WITH RECURSIVE seen(one) AS (SELECT MIN({column}) FROM {table} \
+         UNION ALL SELECT (SELECT MIN({column}) FROM {table} WHERE {column} > one) FROM seen WHERE one IS NOT NULL) \
+         SELECT {columns} FROM seen WHERE one IS NOT NULL"
+    )
+}
+
+async fn check_rows(
+    answer: Result<Vec<Row>, Error>,
+    store: &Store,
+    kinds: &'static str,
+    sql: &str,
+    args: &[Arg],
+) -> Result<Vec<CheckedRow>, Error> {
+    let is_sqlite = store.backend() == Backend::Sqlite;
+    match answer {
+        Ok(rows) => {
+            let rows: Vec<CheckedRow> = rows.into_iter().map(|row| CheckedRow::plain(row, kinds)).collect();
+            if !is_sqlite || rows.iter().all(|row| row.is_whole) {
+                return Ok(rows);
+            }
+        }
+        Err(Error::Failed(_)) if is_sqlite => {}
+        Err(error) => return Err(error),
+    }
+    // Fall back to the slower byte query. Only a row's content marks it as damaged, never a failure: this query either fails
+    // too or returns intact rows unchanged.
+    let rows = store.read(&as_bytes(kinds, sql), args).await?;
+    Ok(rows.into_iter().map(|row| CheckedRow::of_bytes(row, kinds)).collect())
+}
+
+/// Wraps a SQLite query to return text as bytes, plus a last column that says whether all values have the right type. Correct
+/// bytes with a wrong type are damage too, because no search finds them.
+fn as_bytes(kinds: &str, sql: &str) -> String {
+    let (mut names, mut values, mut fit) = (Vec::new(), Vec::new(), Vec::new());
+    for (column, kind) in kinds.char_indices() {
+        let (cast, own) = if kind == 't' { ("BLOB", "text") } else { ("INTEGER", "integer") };
+        names.push(format!("c{column}"));
+        values.push(format!("CAST(c{column} AS {cast})"));
+        fit.push(format!("typeof(c{column}) IN ('{own}', 'null')"));
+    }
+    format!("WITH answer({}) AS ({sql}) SELECT {}, {} FROM answer", names.join(", "), values.join(", "), fit.join(" AND "))
+}
+
+#[cfg(test)]
+mod tests {
+    use settings::keys::Keys;
+
+    use super::*;
+    use crate::{actor::Actor, full_chain, root, trace, verify::verify_by};
+
+    /// A chain `operator` of three rows with a root, and rows of other tables that speak of an event `e` and a delivery.
+    async fn filled(dir: &std::path::Path, keys: &Keys) -> Store {
+        let store = Store::scratch(dir).await.unwrap();
+        let mut tx = store.begin().await.unwrap();
+        for _ in 0..3 {
+            Actor::new("li", keys).record_decision(&mut tx, "", serde_json::json!({})).await.unwrap();
+        }
+        tx.commit().await.unwrap();
+        root::store_if_due(&store, keys).await.unwrap();
+        for sql in [
+            "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
+             VALUES ('deliver.bank', 2, 1, 'delivered', 'e', '', '', '', '{}', '')",
+            "INSERT INTO ledger_checkpoint (chain, seq, hash, at, signature) VALUES ('deliver.bank', 2, '', 0, '')",
+            "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes) \
+             VALUES ('deliver.bank', 1, 1, '', '', 0, 0, 'f', 0)",
+            "INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ('457fda45d9f3f8809f761ca367b10e32', 'bank', 1, '')",
+        ] {
+            store.write(sql, &[]).await.unwrap();
+        }
+        store
+    }
+
+    /// Most of these ended a command with a panic, or with "run `civilhub migrate`" and no place.
+    #[tokio::test]
+    async fn a_damaged_value_is_a_fault_with_its_place_and_the_other_chains_are_verified() {
+        let values = ["x'61fd'", "CAST(x'61fd' AS TEXT)", "2.5", "9223372036854775807"];
+        for (table, column, values, told) in [
+            ("ledger_root", "root", &values[..2], "ledger_root:1:"),
+            ("ledger_root", "seq", &values[..], "ledger_root:"),
+            ("receipt", "subscription", &values[..2], "a\u{fffd}: a row of `receipt`"),
+            ("ledger_head", "hash", &values[..2], "operator:3: a signed end or checkpoint cannot be read"),
+            ("ledger_checkpoint", "chain", &values[..2], "a\u{fffd}:2: a signed end or checkpoint cannot be read"),
+            ("ledger_checkpoint", "seq", &values[..], "a signed end or checkpoint cannot be read"),
+            ("ledger_part", "last", &values[..], "deliver.bank:1: a row of `ledger_part`"),
+            ("ledger_part", "file", &values[..2], "deliver.bank:1: a row of `ledger_part`"),
+            ("ledger", "chain", &values[..2], "a\u{fffd}:2: this is the first row whose `chain` is no text"),
+            ("ledger", "seq", &values[..], "deliver.bank: the store has a row whose `seq` is no whole number"),
+        ] {
+            for value in values {
+                let (dir, keys) = (tempfile::tempdir().unwrap(), Keys::dry_run());
+                let store = Box::pin(filled(dir.path(), &keys)).await;
+                let which = if table == "ledger" { "event_id = 'e'" } else { "true" };
+                let change = format!("UPDATE {table} SET {column} = {value} WHERE {which}");
+                store.write(&change, &[]).await.unwrap();
+                let report = Box::pin(verify_by(&store, &keys.signers())).await.unwrap();
+                assert!(report.faults.iter().any(|fault| fault.to_string().contains(told)), "{change}: {report:?}");
+                // The last row does not fit a head with another hash.
+                assert_eq!(report.rows, if table == "ledger_head" { 2 } else { 3 }, "{change}");
+                root::store_if_due(&store, &keys).await.unwrap();
+                assert!(full_chain::chains(&store).await.unwrap().contains("operator"), "{change}");
+            }
+        }
+    }
+
+    /// It panicked.
+    #[tokio::test]
+    async fn a_trace_names_the_damaged_row_that_it_needs() {
+        for (change, id, told) in [
+            ("ledger SET at = 'x' WHERE event_id = 'e'", "e", "deliver.bank:2: a row of `ledger`"),
+            ("receipt SET at = 'x'", "457fda45d9f3f8809f761ca367b10e32", "10e32: a row of `receipt`"),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let store = Box::pin(filled(dir.path(), &Keys::dry_run())).await;
+            store.write(&format!("UPDATE {change}"), &[]).await.unwrap();
+            let fault = Box::pin(trace::trace(&store, id)).await.unwrap_err().fault();
+            assert!(fault.code == BROKEN && fault.to_string().contains(told), "{change}: {fault}");
+        }
+    }
+}

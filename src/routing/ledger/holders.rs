@@ -1,0 +1,153 @@
+//! Determines from the ledger which receivers hold an object: those that were sent a version and no withdrawal since.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::{
+    Kind,
+    archive::ARCHIVE_UNAVAILABLE,
+    line::{self, LedgerRow},
+    objects::{self, versions},
+    verify::BROKEN,
+};
+use db::{Error, Store};
+use errors::Fault;
+use model::event::EventId;
+
+/// The last version that a receiver was sent.
+#[derive(Debug)]
+pub struct Holder {
+    pub event: String,
+    pub division: String,
+    /// The id of the agreement under which it was sent.
+    pub agreement: String,
+    pub purpose: String,
+    /// Whether it went under a pseudonym instead of the source's key.
+    pub is_opaque: bool,
+}
+
+/// The receivers that hold one object, with the version that each has.
+pub type Holders = BTreeMap<String, Holder>;
+
+/// Returns the holders of each object. The inner error means that the ledger is damaged or its archive unavailable, and a
+/// retry will not help.
+///
+/// # Errors
+/// The database failed.
+pub async fn of(store: &Store, objects: &[String]) -> Result<Result<BTreeMap<String, Holders>, Fault>, Error> {
+    let versions = versions(store, objects).await?;
+    let events: Vec<String> = versions.keys().cloned().collect();
+    let lines = match line::received(store, events).await {
+        Err(Error::Unfit(fault)) if [ARCHIVE_UNAVAILABLE, BROKEN].contains(&fault.code) => return Ok(Err(*fault)),
+        lines => lines?,
+    };
+    let mut found: BTreeMap<String, Holders> = BTreeMap::new();
+    for line in &in_order(lines) {
+        if let Some(object) = versions.get(&line.event_id) {
+            apply_received(found.entry(object.clone()).or_default(), &line.event_id, &line.body_json());
+        }
+    }
+    Ok(Ok(found))
+}
+
+/// Returns, by object and receiver, whether the last thing sent was a withdrawal. Does not read the archive.
+///
+/// # Errors
+/// The database failed.
+pub async fn gone(store: &Store, objects: &[String]) -> Result<BTreeMap<(String, String), bool>, Error> {
+    let versions = versions(store, objects).await?;
+    let events: BTreeSet<String> = versions.keys().cloned().collect();
+    let lines = in_order(line::stored(store, &events, line::may_contain_received).await?);
+    let mut gone = BTreeMap::new();
+    for line in lines.iter().filter(|line| line.is(Kind::Received)) {
+        let Some(object) = versions.get(&line.event_id) else { continue };
+        let said = line.body_json();
+        for to in said["to"].as_array().into_iter().flatten().filter_map(|to| to[0].as_str()) {
+            gone.insert((object.clone(), to.to_owned()), false);
+        }
+        for (to, _) in said["withdrawn"].as_object().into_iter().flatten() {
+            gone.insert((object.clone(), to.clone()), true);
+        }
+    }
+    Ok(gone)
+}
+
+/// Returns the receipts of the withdrawals of the versions in `lines`. They are found by object, because a withdrawal names
+/// no person and its cause may name another.
+///
+/// # Errors
+/// The database failed, or a relevant part of the archive cannot be read.
+pub async fn withdrawals(store: &Store, lines: &[LedgerRow]) -> Result<Vec<LedgerRow>, Error> {
+    let objects: BTreeSet<String> = objects::of(store, lines).await?.into_values().collect();
+    let versions = versions(store, &Vec::from_iter(objects)).await?;
+    let meant: BTreeSet<&str> = lines.iter().map(|line| line.event_id.as_str()).collect();
+    let all: Vec<String> = versions.keys().cloned().collect();
+    let mut found: BTreeMap<&str, Holders> = BTreeMap::new();
+    let (mut events, mut deliveries) = (Vec::new(), BTreeSet::new());
+    for line in in_order(line::received(store, all).await?) {
+        let Some(object) = versions.get(&line.event_id) else { continue };
+        let (holders, said) = (found.entry(object.as_str()).or_default(), line.body_json());
+        for (to, delivery) in said["withdrawn"].as_object().into_iter().flatten() {
+            if holders.get(to).is_some_and(|holder| meant.contains(holder.event.as_str())) {
+                // The source's own delete may have served as the withdrawal.
+                let cause = EventId::new(line.event_id.as_str());
+                events.push(cause.withdrawal(said["occurrence"].as_str().unwrap_or_default(), to).to_string());
+                events.push(line.event_id.clone());
+                deliveries.extend(delivery.as_str().map(str::to_owned));
+            }
+        }
+        apply_received(holders, &line.event_id, &said);
+    }
+    let mut receipts = line::of(store, events).await?;
+    receipts.retain(|line| {
+        line.is(Kind::Delivered) && line.body_json()["delivery"].as_str().is_some_and(|id| deliveries.contains(id))
+    });
+    Ok(receipts)
+}
+
+/// Sorts rows in write order. The clock may have been set back, so timestamps only order rows of different chains.
+fn in_order(mut lines: Vec<LedgerRow>) -> Vec<LedgerRow> {
+    lines.sort_by(|one, other| (&one.chain, one.seq).cmp(&(&other.chain, other.seq)));
+    for chain in lines.chunk_by_mut(|one, other| one.chain == other.chain) {
+        let mut latest = 0;
+        for line in chain {
+            latest = line.at.max(latest);
+            line.at = latest;
+        }
+    }
+    lines.sort_by_key(|line| line.at);
+    lines
+}
+
+/// Whether the body of a `received` row says that a receiver was sent the record under a pseudonym.
+pub fn is_opaque(body: &Value, receiver: &str) -> bool {
+    body["opaque"].as_array().is_some_and(|receivers| receivers.iter().any(|slug| slug == receiver))
+}
+
+fn apply_received(holders: &mut Holders, event: &str, said: &Value) {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    for to in said["to"].as_array().into_iter().flatten() {
+        let (agreement, purpose) = (text(&to[1]), text(&to[2]));
+        let (receiver, division) = (text(&to[0]), text(&said["division"]));
+        let is_opaque = is_opaque(said, &receiver);
+        holders.insert(receiver, Holder { event: event.to_owned(), division, agreement, purpose, is_opaque });
+    }
+    holders.retain(|receiver, _| said["withdrawn"].get(receiver).is_none());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_that_was_set_back_does_not_change_what_came_last() {
+        let line = |(chain, seq, at): (&str, i64, i64)| {
+            let [kind, event_id, system, bookdate, dataset, body, hash]: [String; 7] = Default::default();
+            LedgerRow { chain: chain.to_owned(), seq, at, kind, event_id, system, bookdate, dataset, body, hash }
+        };
+        let by_time = [("b", 1, 5), ("a", 3, 10), ("a", 1, 20), ("a", 2, 30), ("b", 2, 40)];
+        let places: Vec<String> = in_order(by_time.map(line).into()).iter().map(LedgerRow::proof).collect();
+        assert_eq!(places, ["b#1", "a#1", "a#2", "a#3", "b#2"]);
+    }
+}

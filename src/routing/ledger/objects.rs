@@ -1,0 +1,104 @@
+//! Resolves ledger rows to source object ids. A row has the system, dataset and subject, but not the dataset version.
+//!
+//! Objects written by adapters are identified by version 1. A later version from another publisher has separate objects.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Kind, line::LedgerRow};
+use db::{Arg, Error, Store};
+use model::event::{object_of, without_groups};
+
+const VERSIONS: &str = "SELECT event_id, object_id FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0 \
+     UNION ALL SELECT event_id, object_id FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0";
+
+/// The highest dataset version tried when the caller has no schemas.
+const MAX_SCHEMA_VERSION: u32 = 32;
+
+/// An event's id, system, dataset and subject.
+pub type EventIdentity<'a> = [&'a str; 4];
+
+/// Returns the object id of each event that has a `received` row in `lines`.
+///
+/// # Errors
+/// The database failed.
+pub async fn of(store: &Store, lines: &[LedgerRow]) -> Result<BTreeMap<String, String>, Error> {
+    let received: Vec<(&LedgerRow, String)> = lines.iter().filter(|line| line.is(Kind::Received)).map(with_subject).collect();
+    let mut events = Vec::new();
+    for (line, subject) in &received {
+        events.push([line.event_id.as_str(), line.system.as_str(), line.dataset.as_str(), subject.as_str()]);
+    }
+    let later: Vec<u32> = (2..=MAX_SCHEMA_VERSION).collect();
+    let named = schemas(store, &events, &later).await?;
+    Ok(events.into_iter().zip(named).map(|(event, schema)| (event[0].to_owned(), object(event, &schema))).collect())
+}
+
+/// Returns, for each event, the schema that identifies its object: version 1, unless the database knows the event under one
+/// of the `later` versions.
+///
+/// # Errors
+/// The database failed.
+pub async fn schemas(store: &Store, events: &[EventIdentity<'_>], later: &[u32]) -> Result<Vec<String>, Error> {
+    let mut named: Vec<String> = events.iter().map(|[_, _, dataset, _]| format!("{dataset}/v1")).collect();
+    if later.is_empty() {
+        return Ok(named);
+    }
+    let first: BTreeSet<String> = events.iter().zip(&named).map(|(event, schema)| object(*event, schema)).collect();
+    let known = versions(store, &Vec::from_iter(first)).await?;
+    let mut maybe = Vec::new();
+    for (place, event) in events.iter().enumerate().filter(|(_, event)| !known.contains_key(event[0])) {
+        for major in later {
+            let schema = format!("{}/v{major}", event[2]);
+            maybe.push((place, object(*event, &schema), schema));
+        }
+    }
+    let asked: BTreeSet<String> = maybe.iter().map(|(_, name, _)| name.clone()).collect();
+    let known = versions(store, &Vec::from_iter(asked)).await?;
+    for (place, name, schema) in maybe {
+        if known.get(events[place][0]) == Some(&name) {
+            named[place] = schema;
+        }
+    }
+    Ok(named)
+}
+
+/// Maps every current and past event id of these objects to its object id.
+pub(super) async fn versions(store: &Store, objects: &[String]) -> Result<BTreeMap<String, String>, Error> {
+    if objects.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let rows = store.read(VERSIONS, &[Arg::rows(objects)]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
+}
+
+fn with_subject(line: &LedgerRow) -> (&LedgerRow, String) {
+    (line, without_groups(line.body_json()["subject"].as_str().unwrap_or_default()))
+}
+
+fn object([event, system, _, subject]: EventIdentity<'_>, schema: &str) -> String {
+    object_of(event, &format!("/systems/{system}"), schema, subject)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A citizen's view looked for withdrawals among the objects of version 1 alone.
+    #[tokio::test]
+    async fn a_row_speaks_of_the_object_under_which_its_event_is_known() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let name = |schema: &str| object_of("", "/systems/hall", schema, "k1");
+        for (event, schema) in [("e1", "person/v1"), ("e2", "person/v2")] {
+            let sql = "INSERT INTO object_past (object_id, event_id, sequence) VALUES ($1, $2, 1)";
+            store.write(sql, &[name(schema).into(), event.into()]).await.unwrap();
+        }
+        let line = |event: &str| {
+            let texts = ["", "received", event, "hall", "", "person", r#"{"subject":"k1"}"#, ""];
+            let [chain, kind, event_id, system, bookdate, dataset, body, hash] = texts.map(str::to_owned);
+            LedgerRow { chain, seq: 0, at: 0, kind, event_id, system, bookdate, dataset, body, hash }
+        };
+        let lines = ["e1", "e2", "e3"].map(line);
+        let found: Vec<String> = of(&store, &lines).await.unwrap().into_values().collect();
+        assert_eq!(found, ["person/v1", "person/v2", "person/v1"].map(name));
+    }
+}

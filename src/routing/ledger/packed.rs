@@ -1,0 +1,67 @@
+//! Packs the ledger entries of a large batch into one table row.
+//!
+//! The row has the sequence number, time and hash of its last entry. The other hashes are recomputed from the entries.
+//! Packing therefore changes neither the chain nor any proof, export or archive part.
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use serde::{Deserialize, Serialize};
+
+use super::line::LedgerRow;
+use db::{Error, pack::Pack};
+
+/// The `kind` of a pack row.
+pub(super) const KIND: &str = "pack";
+/// The maximum number of entries per pack. Reading one entry reads and hashes all of them.
+pub(super) const MAX_ENTRIES: usize = 128;
+/// The minimum number of entries per pack. Smaller batches get one row each.
+pub(super) const MIN_ENTRIES: usize = 32;
+
+#[derive(Serialize, Deserialize)]
+struct Body<'a> {
+    /// The hash that precedes the first entry.
+    before: &'a str,
+    /// The kind, event, system, day, dataset and body of each entry, compressed and in base64.
+    lines: &'a str,
+}
+
+/// Builds the `body` column of a pack row.
+pub(super) fn body(before: &str, lines: &Pack) -> Result<String, Error> {
+    let lines = STANDARD.encode(lines.compressed()?);
+    serde_json::to_string(&Body { before, lines: &lines }).map_err(|error| Error::Failed(error.to_string()))
+}
+
+/// Unpacks a pack row. Returns `None` if it is not a pack, if the entries do not produce its hash, or if its other columns,
+/// which no hash covers, are not empty.
+pub(super) fn lines(row: &LedgerRow) -> Option<Vec<LedgerRow>> {
+    let is_pack =
+        row.kind == KIND && [&row.event_id, &row.system, &row.bookdate, &row.dataset].iter().all(|text| text.is_empty());
+    let body: Body<'_> = is_pack.then(|| serde_json::from_str(&row.body))?.ok()?;
+    let pack = Pack::open(&STANDARD.decode(body.lines).ok()?)?;
+    let texts: Vec<&str> = pack.texts()?.into_iter().map(str::from_utf8).collect::<Result<_, _>>().ok()?;
+    let (all, []) = texts.as_chunks::<6>() else { return None };
+    let (first, mut lines) =
+        (row.seq.checked_sub(i64::try_from(all.len()).ok()? - 1)?, Vec::<LedgerRow>::with_capacity(all.len()));
+    for (columns, seq) in all.iter().zip(first..=row.seq) {
+        let before = lines.last().map_or(body.before, |line| &line.hash);
+        let hash = super::chain::row_hash(before, &row.chain, (seq, row.at), *columns);
+        let [kind, event_id, system, bookdate, dataset, body] = columns.map(str::to_owned);
+        lines.push(LedgerRow {
+            chain: row.chain.clone(),
+            seq,
+            at: row.at,
+            kind,
+            event_id,
+            system,
+            bookdate,
+            dataset,
+            body,
+            hash,
+        });
+    }
+    (lines.last()?.hash == row.hash).then_some(lines)
+}
+
+/// Returns the entries of a pack, or the row itself. A modified pack is returned as is, so that it visibly breaks its chain.
+pub(super) fn unpacked(row: LedgerRow) -> Vec<LedgerRow> {
+    lines(&row).unwrap_or_else(|| vec![row])
+}

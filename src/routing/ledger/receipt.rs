@@ -1,0 +1,201 @@
+//! Delivery receipts. The database keeps them for `retention.receipts`, and the archive keeps them forever.
+
+use std::{collections::BTreeSet, ops::Range};
+
+use super::{Kind, archive, damage, line, page};
+use db::{Arg, Error, Slices, Store};
+
+/// The number of archived deliveries looked up in the database per query.
+const LOOKUP_BATCH: usize = 5_000;
+
+/// The receipt of one delivery.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Receipt {
+    /// Milliseconds since 1970.
+    pub at: i64,
+    pub delivery: String,
+    /// The receiver's acknowledgement, such as an HTTP status.
+    pub word: String,
+}
+
+/// Formats a lake receipt, with which any Delta reader can find the transaction in the table.
+pub fn of_lake(app_id: &str, transaction: i64) -> String {
+    format!("delta:{app_id}@{transaction}")
+}
+
+/// Reads a receiver's receipts in a time range, oldest first, in slices, because an initial load has millions.
+///
+/// A slice ends on a whole millisecond. It is sorted here, because the database's collation may depend on the language.
+pub struct Receipts {
+    store: Store,
+    subscription: String,
+    time: Range<i64>,
+    /// Where the next slice begins.
+    from: i64,
+    /// The archive parts, each with the time range of its receipts. After a clock was set back, this differs from its first
+    /// and last rows' times.
+    parts: Vec<(archive::Part, Range<i64>)>,
+}
+
+impl Receipts {
+    /// Starts reading the receipts in `[from, to)`.
+    ///
+    /// # Errors
+    /// The database failed, or a relevant part of the archive cannot be read.
+    pub async fn between(store: &Store, subscription: &str, from: i64, to: i64) -> Result<Self, Error> {
+        let mut all =
+            Self { store: store.clone(), subscription: subscription.to_owned(), time: from..to, from, parts: Vec::new() };
+        all.find_parts().await?;
+        Ok(all)
+    }
+
+    /// Returns the next slice, which may be empty, or `None` at the end.
+    ///
+    /// # Errors
+    /// The database failed, or a relevant part of the archive cannot be read.
+    pub async fn read(&mut self) -> Result<Option<Vec<Receipt>>, Error> {
+        if self.from >= self.time.end {
+            return Ok(None);
+        }
+        let slice = self.from..self.end_of_slice().await?;
+        let sql = "SELECT at, delivery_id, receipt FROM receipt WHERE subscription = $1 AND at >= $2 AND at < $3";
+        let rows = self.store.read(sql, &[self.subscription.as_str().into(), slice.start.into(), slice.end.into()]).await?;
+        let mut receipts: Vec<Receipt> =
+            rows.into_iter().map(|row| Receipt { at: row.int(0), delivery: row.text(1), word: row.text(2) }).collect();
+        // Receipts purged from the database meanwhile are now in the archive.
+        self.find_parts().await?;
+        self.add_forgotten(&mut receipts, &slice).await?;
+        receipts.sort();
+        self.from = slice.end;
+        Ok(Some(receipts))
+    }
+
+    /// Returns the end of the next slice: after a few thousand receipts, or at the end of an archive part, because each part
+    /// is read whole.
+    async fn end_of_slice(&self) -> Result<i64, Error> {
+        let sql = "SELECT CAST(MAX(at) AS TEXT) FROM (SELECT at FROM receipt WHERE subscription = $1 AND at < $2 \
+                   AND at > CAST($3 AS BIGINT) ORDER BY at LIMIT $4) AS slice";
+        let args: [Arg; 2] = [self.subscription.as_str().into(), self.time.end.into()];
+        let mut slices = Slices::new(&self.store, sql, &args).starting_after(&self.from.saturating_sub(1).to_string());
+        let last = slices.read().await?.and_then(|row| row.str(0).parse::<i64>().ok());
+        let slice = self.from..last.map_or(self.time.end, |at| at + 1);
+        let ends = self.parts.iter().filter(|(_, time)| overlaps(time, &slice)).map(|(_, time)| time.end);
+        Ok(ends.min().unwrap_or(slice.end))
+    }
+
+    async fn find_parts(&mut self) -> Result<(), Error> {
+        let chain = format!("deliver.{}", self.subscription);
+        for part in archive::during(&self.store, &chain, self.time.start, self.time.end).await? {
+            if self.parts.iter().all(|(known, _)| known.first != part.first) {
+                let lines = part.lines(&self.store).await?;
+                let times: BTreeSet<i64> = lines.iter().map(|line| line.at).filter(|at| self.time.contains(at)).collect();
+                self.parts.push((part, times.first().zip(times.last()).map_or(0..0, |(first, last)| *first..*last + 1)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the slice's receipts that exist only in the archive.
+    async fn add_forgotten(&self, receipts: &mut Vec<Receipt>, slice: &Range<i64>) -> Result<(), Error> {
+        let mut proven = Vec::new();
+        for (part, time) in &self.parts {
+            if overlaps(time, slice) {
+                let lines = part.lines(&self.store).await?;
+                proven.extend(
+                    lines.iter().filter(|line| line.is(Kind::Delivered) && slice.contains(&line.at)).filter_map(from_ledger_row),
+                );
+            }
+        }
+        if proven.is_empty() {
+            return Ok(());
+        }
+        let mut known: BTreeSet<String> = receipts.iter().map(|receipt| receipt.delivery.clone()).collect();
+        proven.retain(|receipt| known.insert(receipt.delivery.clone()));
+        // The released version gave a receipt its own timestamp, so it may belong to another slice.
+        let sql = "SELECT delivery_id, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
+        let mut elsewhere = BTreeSet::new();
+        for some in proven.chunks(LOOKUP_BATCH) {
+            let asked = Arg::rows(some.iter().map(|receipt| &receipt.delivery));
+            let rows = self.store.read(sql, &[asked]).await?;
+            elsewhere.extend(rows.iter().filter(|row| self.time.contains(&row.int(1))).map(|row| row.text(0)));
+        }
+        receipts.extend(proven.into_iter().filter(|receipt| !elsewhere.contains(&receipt.delivery)));
+        Ok(())
+    }
+}
+
+fn overlaps(one: &Range<i64>, other: &Range<i64>) -> bool {
+    one.start.max(other.start) < one.end.min(other.end)
+}
+
+/// Extracts the receipt from a `delivered` ledger row.
+pub fn from_ledger_row(line: &line::LedgerRow) -> Option<Receipt> {
+    let said = line.body_json();
+    Some(Receipt { at: line.at, delivery: said["delivery"].as_str()?.to_owned(), word: said["receipt"].as_str()?.to_owned() })
+}
+
+/// Returns whether a receiver may have had a delivery in `[from, to)`. Archive files are not opened, so a part counts for its
+/// whole time range.
+///
+/// # Errors
+/// The database failed.
+pub async fn any(store: &Store, subscription: &str, from: i64, to: i64) -> Result<bool, Error> {
+    if from >= to {
+        return Ok(false);
+    }
+    let sql = "SELECT at FROM receipt WHERE subscription = $1 AND at >= $2 AND at < $3 ORDER BY at LIMIT 1";
+    if !store.read(sql, &[subscription.into(), from.into(), to.into()]).await?.is_empty() {
+        return Ok(true);
+    }
+    Ok(!archive::during(store, &format!("deliver.{subscription}"), from, to).await?.is_empty())
+}
+
+/// Returns the receipts of these events from the ledger, including those purged from the `receipt` table.
+///
+/// # Errors
+/// The database failed, or a relevant part of the archive cannot be read.
+pub async fn proven(store: &Store, events: Vec<String>) -> Result<Vec<Receipt>, Error> {
+    let lines = line::of(store, events).await?;
+    Ok(lines.iter().filter(|line| line.is(Kind::Delivered)).filter_map(from_ledger_row).collect())
+}
+
+/// Returns the event id of any of these deliveries that has a receipt. There is no index from a delivery to its ledger row,
+/// so the search starts from the receipt's chain and time.
+///
+/// # Errors
+/// The database failed.
+pub async fn event_of(store: &Store, deliveries: &[String]) -> Result<Option<String>, Error> {
+    let sql = "SELECT delivery_id, subscription, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) LIMIT 1";
+    let rows = damage::require_intact("receipt", damage::read(store, "ttn", sql, &[Arg::rows(deliveries)]).await?)?;
+    let Some(receipt) = rows.first() else { return Ok(None) };
+    let (delivery, chain) = (receipt.text(0), format!("deliver.{}", receipt.text(1)));
+    let behind = page::first_since(store, &chain, receipt.int(2) + 1).await?;
+    // If the clock was set back, the row can be anywhere in the chain.
+    for below in [behind, i64::MAX] {
+        if let Some(line) = page::find(store, &chain, below, |line| line.body.contains(&delivery)).await? {
+            return Ok(Some(line.event_id));
+        }
+    }
+    Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One statement read the whole day.
+    #[tokio::test]
+    async fn a_long_day_comes_in_slices_that_part_no_moment() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let fill = "WITH RECURSIVE n(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM n WHERE n < 6999) \
+                    INSERT INTO receipt (delivery_id, subscription, at, receipt) SELECT printf('%04d', 6999 - n), 'bank', n / 300, '' FROM n";
+        store.write(fill, &[]).await.unwrap();
+        let (mut receipts, mut slices) = (Receipts::between(&store, "bank", 1, 23).await.unwrap(), Vec::new());
+        while let Some(slice) = receipts.read().await.unwrap() {
+            slices.push(slice);
+        }
+        assert_eq!(slices.iter().map(Vec::len).collect::<Vec<_>>(), [5_100, 1_500]);
+        assert!(slices.concat().is_sorted_by(|one, next| one < next));
+    }
+}

@@ -1,0 +1,216 @@
+//! Ledger roots: the heads of all chains at one moment, under one signature. A root reveals that a whole chain, or its tail
+//! with all later signatures, was removed.
+//!
+//! Roots are stored in the database, so they are shared by all machines and roll back with a restore. Detecting the removal
+//! of roots too requires a copy kept elsewhere with a trusted timestamp.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ed25519_dalek::{Signature, Signer, SigningKey, Verifier, VerifyingKey};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    archive,
+    damage::{self, CheckedRow},
+    page,
+    verify::{BROKEN, FORGED, TRUNCATED, check_signature, read_head},
+};
+use db::{Error, Store};
+use errors::Fault;
+use model::clock;
+use settings::keys::Keys;
+
+/// A chain, and the number of a row in it.
+type RowRef<'a> = (&'a str, i64);
+
+/// The head of a chain: its last sequence number and hash.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChainHead {
+    pub chain: String,
+    pub seq: i64,
+    pub hash: String,
+}
+
+/// A signed snapshot of the heads of all chains.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Root {
+    /// RFC 3339.
+    pub at: String,
+    pub chains: Vec<ChainHead>,
+    /// Ed25519 over [`Root::text`], in hex digits.
+    pub signature: String,
+    /// The signing public key in hex, for verifying this root or an archive file without the hub. The hub itself trusts only
+    /// its key file.
+    #[serde(default)]
+    pub key: String,
+}
+
+impl Root {
+    /// Creates a root from the current heads. A head that the hub did not sign is left out and reported as an error.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn take(store: &Store, keys: &Keys) -> Result<(Self, Vec<Fault>), Error> {
+        let sql = "SELECT chain, seq, hash, signature FROM ledger_head WHERE seq > 0 ORDER BY chain";
+        let rows = damage::read(store, "tntt", sql, &[]).await?;
+        let (signers, mut chains, mut faults) = (keys.signers(), Vec::new(), Vec::new());
+        for row in &rows {
+            match check_signature(row, &signers) {
+                Some(fault) => faults.push(fault),
+                None => chains.push(read_head(row)),
+            }
+        }
+        let root = Self { at: clock::rfc3339(clock::now()), chains, signature: String::new(), key: String::new() };
+        Ok((root.signed(&keys.ledger), faults))
+    }
+
+    fn signed(self, key: &SigningKey) -> Self {
+        let signature = hex::encode(key.sign(self.text().as_bytes()).to_bytes());
+        Self { signature, key: hex::encode(key.verifying_key().as_bytes()), ..self }
+    }
+
+    fn is_signed(&self, keys: &[VerifyingKey]) -> bool {
+        let bytes = hex::decode(&self.signature).unwrap_or_default();
+        Signature::from_slice(&bytes)
+            .is_ok_and(|signature| keys.iter().any(|key| key.verify(self.text().as_bytes(), &signature).is_ok()))
+    }
+
+    /// Returns whether this root should be stored after `last`: it has a new chain, or more rows on a different day.
+    fn is_due(&self, last: &Self) -> bool {
+        let is_new = |end: &ChainHead| last.chains.iter().all(|known| known.chain != end.chain);
+        self.chains.iter().any(is_new) || (self.chains != last.chains && self.at.get(..10) != last.at.get(..10))
+    }
+
+    fn line(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default()
+    }
+
+    /// Returns the signed text, with one line per chain.
+    pub fn text(&self) -> String {
+        let line = |end: &ChainHead| format!("{} {} {}\n", end.chain, end.seq, end.hash);
+        format!("civilhub ledger root\n{}\n{}", self.at, self.chains.iter().map(line).collect::<String>())
+    }
+}
+
+/// Compares the ledger with these roots, and returns errors for invalid signatures and for missing or changed rows.
+///
+/// # Errors
+/// The database failed.
+pub async fn compare(roots: &[Root], store: &Store, keys: &[VerifyingKey]) -> Result<Vec<Fault>, Error> {
+    let (signed, forged): (Vec<&Root>, Vec<&Root>) = roots.iter().partition(|root| root.is_signed(keys));
+    let forgery = |root: &Root| {
+        let fault = Fault::new(FORGED, format!("the signature of the root of {} does not match", root.at));
+        fault.hint("the root was changed, or `keys.toml` is not the one of this store")
+    };
+    let mut faults: Vec<Fault> = forged.into_iter().map(forgery).collect();
+    let ends = || signed.iter().flat_map(|root| root.chains.iter().map(move |end| (&root.at, end)));
+    let hashes = hashes(store, ends().map(|(_, end)| (end.chain.as_str(), end.seq)).collect()).await?;
+    for (at, end) in ends() {
+        let fault = match hashes.get(&(end.chain.as_str(), end.seq)) {
+            Some(Some(hash)) if *hash != end.hash => {
+                Fault::new(BROKEN, format!("the row is not the one that stood here at {at}"))
+            }
+            Some(None) => Fault::new(TRUNCATED, format!("the chain had this row at {at} and has it no more")),
+            _ => continue,
+        };
+        let hint = "compare with a backup of that time; keep the store as evidence";
+        faults.push(fault.in_file(&end.chain).at_row(end.seq.unsigned_abs()).hint(hint));
+    }
+    Ok(faults)
+}
+
+/// Stores a new root if one is due, and returns the errors of [`Root::take`] in any case. Of concurrent callers, one
+/// succeeds. Earlier roots are never replaced, because they may prove a removed chain.
+///
+/// # Errors
+/// The database failed.
+pub async fn store_if_due(store: &Store, keys: &Keys) -> Result<Vec<Fault>, Error> {
+    let (seq, last) = newest(store).await?;
+    let (root, faults) = Root::take(store, keys).await?;
+    if !root.chains.is_empty() && last.is_none_or(|last| root.is_due(&last)) {
+        let sql = "INSERT INTO ledger_root (seq, root) VALUES ($1, $2) ON CONFLICT DO NOTHING";
+        store.write(sql, &[seq.saturating_add(1).into(), root.line().into()]).await?;
+    }
+    Ok(faults)
+}
+
+/// Returns the last stored root and its number. Ignores damaged numbers, after which no further root could be stored.
+async fn newest(store: &Store) -> Result<(i64, Option<Root>), Error> {
+    let sql = "SELECT seq, root FROM ledger_root WHERE seq < $1 ORDER BY seq DESC LIMIT 1";
+    let rows = damage::read(store, "nt", sql, &[damage::MAX_NUMBER.into()]).await?;
+    Ok(rows.first().map_or((0, None), |row| (row.int(0), of_row(row))))
+}
+
+/// Parses the root in a `(seq, root)` row.
+fn of_row(row: &CheckedRow) -> Option<Root> {
+    serde_json::from_str(&row.text(1)).ok().filter(|_| row.is_whole)
+}
+
+/// Returns the write time, in Unix milliseconds, of the oldest row that `now` covers and the last stored root does not.
+///
+/// # Errors
+/// The database failed.
+pub async fn uncovered_since(store: &Store, now: &Root) -> Result<Option<i64>, Error> {
+    let kept = newest(store).await?.1.map(|root| root.chains).unwrap_or_default();
+    let mut times = Vec::new();
+    for end in &now.chains {
+        let covered = kept.iter().find(|known| known.chain == end.chain).map_or(0, |known| known.seq);
+        if covered < end.seq {
+            let sql = "SELECT at FROM ledger WHERE chain = $1 AND seq > $2 ORDER BY seq LIMIT 1";
+            let rows = damage::read(store, "n", sql, &[end.chain.as_str().into(), covered.into()]).await?;
+            times.extend(rows.first().map(|row| row.int(0)));
+        }
+    }
+    Ok(times.into_iter().min())
+}
+
+/// Returns the stored roots with their numbers. A root that these keys did not sign is `None`.
+pub(super) async fn stored_roots(store: &Store, keys: &[VerifyingKey]) -> Result<Vec<(i64, Option<Root>)>, Error> {
+    let rows = damage::read_if_there(store, "ledger_root", "nt", "SELECT seq, root FROM ledger_root ORDER BY seq", &[]).await?;
+    Ok(rows.iter().map(|row| (row.int(0), of_row(row).filter(|root| root.is_signed(keys)))).collect())
+}
+
+/// Re-signs the stored roots that the previous key signed, and returns their number.
+pub async fn resign_roots(store: &Store, before: &VerifyingKey, key: &SigningKey) -> Result<u64, Error> {
+    let mut count = 0;
+    for (seq, root) in stored_roots(store, std::slice::from_ref(before)).await? {
+        let Some(root) = root else { continue };
+        let sql = "UPDATE ledger_root SET root = $2 WHERE seq = $1";
+        count += store.write(sql, &[seq.into(), root.signed(key).line().into()]).await?;
+    }
+    Ok(count)
+}
+
+/// Looks up row hashes in the database and the archive, reading each file once. A missing row gives `None`. An unreadable row
+/// is omitted, because its chain's verification reports it and must not be aborted.
+async fn hashes<'a>(store: &Store, rows: BTreeSet<RowRef<'a>>) -> Result<BTreeMap<RowRef<'a>, Option<String>>, Error> {
+    let mut hashes = BTreeMap::new();
+    for (chain, seq) in rows {
+        let Some(lines) = readable(page::entries_after(store, chain, seq - 1, 1).await)? else { continue };
+        hashes.insert((chain, seq), lines.into_iter().find(|line| line.seq == seq).map(|line| line.hash));
+    }
+    // Read the archive last, because rows may have been archived meanwhile.
+    for part in archive::parts_with_errors(store).await?.0 {
+        let is_in_part = |(chain, seq): &RowRef<'_>| *chain == part.chain && (part.first..=part.last).contains(seq);
+        let wanted: Vec<RowRef<'a>> =
+            hashes.iter().filter(|(place, hash)| hash.is_none() && is_in_part(place)).map(|(place, _)| *place).collect();
+        if wanted.is_empty() {
+            continue;
+        }
+        let lines = readable(part.lines(store).await)?;
+        for place in wanted {
+            match &lines {
+                Some(lines) => hashes.insert(place, lines.iter().find(|line| line.seq == place.1).map(|line| line.hash.clone())),
+                None => hashes.remove(&place),
+            };
+        }
+    }
+    Ok(hashes)
+}
+
+fn readable<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
+    match read {
+        Err(Error::Unfit(_)) => Ok(None),
+        read => read.map(Some),
+    }
+}

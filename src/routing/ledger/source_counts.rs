@@ -1,0 +1,104 @@
+//! The source's side of the reconciliation: how many records a system published. Counted in the transaction that marks the
+//! source as read.
+
+use std::collections::BTreeMap;
+
+use db::{Error, Rows, Store, Tx};
+use model::{clock, event::Event};
+use settings::keys::Keys;
+
+/// The number of messages per statement.
+const PAGE: usize = 512;
+const KEEP: &str = "INSERT INTO unrouted (occurrence, place, at, sealed) \
+                    SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, value ->> 2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
+
+/// Adds published records and rejected rows to a system's reconciliation day.
+pub async fn add(tx: &mut Tx, system: &str, day: &str, (records, refused): (i64, i64)) -> Result<(), Error> {
+    if (records, refused) == (0, 0) {
+        return Ok(());
+    }
+    let sql = "INSERT INTO handed_over (system, bookdate, records, refused) VALUES ($1, $2, $3, $4) \
+               ON CONFLICT (system, bookdate) DO UPDATE SET records = handed_over.records + excluded.records, refused = handed_over.refused + excluded.refused";
+    tx.put(sql, [system.into(), day.into(), records.into(), refused.into()]).await
+}
+
+/// Counts confirmed records that no source could send again, and saves their messages in an outbox. The `router` role deletes
+/// them once they are routed, or republishes them.
+///
+/// # Errors
+/// The database failed.
+pub async fn count_and_save(tx: &mut Tx, keys: &Keys, events: &[Event]) -> Result<(), Error> {
+    let now = clock::millis();
+    for rows in pages(keys, events, now) {
+        tx.execute(KEEP, &[rows.into(), now.into()]).await?;
+    }
+    let mut days: BTreeMap<(&str, &str), i64> = BTreeMap::new();
+    for event in events {
+        *days.entry((event.system_name(), event.bookdate.as_str())).or_default() += 1;
+    }
+    for ((system, day), records) in days {
+        add(tx, system, day, (records, 0)).await?;
+    }
+    Ok(())
+}
+
+/// Saves the messages of a file received at `taken` in the outbox, one page per transaction. The caller then counts them with
+/// [`add`].
+///
+/// A file has tens of thousands of rows, and on SQLite one long transaction would block hospitals. Every retry gives a row
+/// the same ordinal.
+///
+/// # Errors
+/// The database failed.
+pub async fn save_in_pages(store: &Store, keys: &Keys, events: &[Event], taken: i64) -> Result<(), Error> {
+    for rows in pages(keys, events, taken) {
+        store.write(KEEP, &[rows.into(), clock::millis().into()]).await?;
+    }
+    Ok(())
+}
+
+/// Yields the rows for [`KEEP`] page by page, encrypting lazily. Their ordinals are based on the time `at`.
+fn pages(keys: &Keys, events: &[Event], at: i64) -> impl Iterator<Item = Rows> {
+    let mut place = at.saturating_mul(1_000_000);
+    events.chunks(PAGE).map(move |page| {
+        let mut rows = Rows::default();
+        for event in page {
+            place = place.saturating_add(1);
+            rows.push((&event.occurrence, place, keys.seal(&event.to_bytes())));
+        }
+        rows
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use model::event::{ContentHash, EventId};
+    use serde_json::json;
+
+    use super::*;
+
+    /// All rows of a file were kept in one transaction, for which settlements waited for seconds.
+    #[tokio::test]
+    async fn a_batch_is_kept_page_by_page_and_a_second_try_adds_the_rest_in_order() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let event = |number: i64| {
+            let record = json!({ "number": number });
+            let id = EventId::derive(&"hall".into(), "person", "P1", &ContentHash::of(&record), number);
+            Event::new("hall", id, "person", record)
+        };
+        let events: Vec<Event> = (0..600).map(event).collect();
+        let kept = async || -> Vec<Vec<u8>> {
+            let rows = store.read("SELECT sealed FROM unrouted ORDER BY place", &[]).await.unwrap();
+            rows.iter().map(|row| keys.open(row.str(0)).unwrap()).collect()
+        };
+        let refusal =
+            "CREATE TRIGGER refusal BEFORE INSERT ON unrouted WHEN new.place = 1000600 BEGIN SELECT RAISE(ABORT, 'no'); END";
+        store.write(refusal, &[]).await.unwrap();
+        assert!(save_in_pages(&store, &keys, &events, 1).await.is_err());
+        assert_eq!(kept().await.len(), PAGE);
+        store.write("DROP TRIGGER refusal", &[]).await.unwrap();
+        save_in_pages(&store, &keys, &events, 1).await.unwrap();
+        assert_eq!(kept().await, events.iter().map(Event::to_bytes).collect::<Vec<_>>());
+    }
+}

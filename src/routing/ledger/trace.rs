@@ -1,0 +1,161 @@
+//! Builds the history of one record from the ledger, the receipts and the dead letters.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::{archive, damage, line, page, receipt};
+use db::{Error, Store};
+use model::{
+    clock,
+    event::{DeliveryId, is_derived, stored_id},
+};
+
+/// How long after the start of its reconciliation day a record is searched for in the router chains, in milliseconds.
+const ROUTED_WITHIN: i64 = 3 * clock::DAY_MS;
+
+/// One step in a record's history.
+#[derive(Debug, Clone, Serialize)]
+pub struct TraceStep {
+    /// Milliseconds since 1970.
+    pub at: i64,
+    pub what: String,
+    /// The evidence for the step: `<chain>#<seq>` or a dead letter id.
+    pub proof: String,
+    pub system: String,
+    pub dataset: String,
+    pub detail: Value,
+}
+
+/// Returns the history of a record, oldest first, or nothing if the id is unknown. `id` is a stored or delivered event id, or
+/// a delivery, occurrence or dead letter id.
+pub async fn trace(store: &Store, id: &str) -> Result<Vec<TraceStep>, Error> {
+    let event = event_of(store, stored_id(id)).await?;
+    steps(store, &event).await
+}
+
+/// The steps of an event, oldest first.
+pub async fn steps(store: &Store, event: &str) -> Result<Vec<TraceStep>, Error> {
+    let mut steps = Vec::new();
+    for line in line::of(store, [event]).await? {
+        let (proof, detail) = (line.proof(), line.body_json());
+        steps.push(TraceStep { at: line.at, what: line.kind, proof, system: line.system, dataset: line.dataset, detail });
+    }
+    let sql = "SELECT id, state, at, stage, subscription, system, dataset, faults FROM dead WHERE event_id = $1 ORDER BY at, id";
+    let rows = damage::read(store, "ttnttttt", sql, &[event.into()]).await?;
+    for row in damage::require_intact("dead", rows)? {
+        let faults: Value = serde_json::from_str(&row.text(7)).unwrap_or(Value::Null);
+        steps.push(TraceStep {
+            at: row.int(2),
+            what: format!("dead letter, {}", row.text(1)),
+            proof: format!("dead {}", row.text(0)),
+            system: row.text(5),
+            dataset: row.text(6),
+            detail: json!({ "stage": row.text(3), "subscription": row.text(4), "faults": faults }),
+        });
+    }
+    Ok(in_order(steps))
+}
+
+/// Sorts steps by time, with `received` first for each occurrence. A receiver may get a record before the router has
+/// committed its count.
+fn in_order(mut steps: Vec<TraceStep>) -> Vec<TraceStep> {
+    let occurrence = |step: &TraceStep| step.detail["occurrence"].as_str().unwrap_or_default().to_owned();
+    let mut first: BTreeMap<String, i64> = BTreeMap::new();
+    for step in &steps {
+        first.entry(occurrence(step)).and_modify(|at| *at = step.at.min(*at)).or_insert(step.at);
+    }
+    steps.sort_by_key(|step| match step.what.as_str() {
+        "received" => (first[&occurrence(step)], 0),
+        _ => (step.at, 1),
+    });
+    steps
+}
+
+/// Resolves an event, occurrence or dead letter id to its event id, using only indexed lookups.
+pub async fn by_index(store: &Store, id: &str) -> Result<Option<String>, Error> {
+    if !line::stored(store, &[id.to_owned()].into(), |_| true).await?.is_empty() {
+        return Ok(Some(id.to_owned()));
+    }
+    let sql = "SELECT event_id FROM dead WHERE id = $1 UNION SELECT event_id FROM dead WHERE occurrence = $1 LIMIT 1";
+    let rows = damage::read(store, "t", sql, &[id.into()]).await?;
+    match damage::require_intact("dead", rows)?.first() {
+        Some(row) => Ok(Some(row.text(0))),
+        None => archive::event_of(store, id).await,
+    }
+}
+
+/// Resolves any kind of id to its event id. Returns the id itself if it is not found.
+async fn event_of(store: &Store, id: &str) -> Result<String, Error> {
+    if let Some(event) = by_index(store, id).await? {
+        return Ok(event);
+    }
+    let found = if is_derived(id) { by_delivery(store, id).await? } else { None };
+    Ok(found.unwrap_or_else(|| id.to_owned()))
+}
+
+/// Resolves a delivery id, or the occurrence it is derived from, to its event id. Both appear only in row bodies, and the
+/// router and lane chains are too long to scan.
+async fn by_delivery(store: &Store, id: &str) -> Result<Option<String>, Error> {
+    let heads = damage::read(store, "t", "SELECT chain FROM ledger_head", &[]).await?;
+    let chains: Vec<String> = heads.iter().map(|row| row.text(0)).collect();
+    let derived = |occurrence: &str, to: &str| DeliveryId::derive(&occurrence.into(), &to.into()).to_string();
+    let lanes = chains.iter().filter_map(|chain| chain.strip_prefix("deliver."));
+    let deliveries: Vec<String> = lanes.map(|to| derived(id, to)).chain([id.to_owned()]).collect();
+    if let Some(event) = receipt::event_of(store, &deliveries).await? {
+        return Ok(Some(event));
+    }
+    let letters =
+        damage::read(store, "ttt", "SELECT event_id, occurrence, subscription FROM dead WHERE stage = 'deliver'", &[]).await?;
+    if let Some(letter) = letters.iter().find(|row| derived(&row.text(1), &row.text(2)) == id) {
+        return Ok(Some(letter.text(0)));
+    }
+    let sql =
+        "SELECT event_id FROM ledger WHERE chain = $1 AND kind IN ('delivered', 'parked') AND body LIKE '%' || $2 || '%' LIMIT 1";
+    for chain in chains.iter().filter(|chain| !["router.", "deliver.", "adapter."].iter().any(|road| chain.starts_with(road))) {
+        if let Some(row) = damage::read(store, "t", sql, &[chain.as_str().into(), id.into()]).await?.first() {
+            return Ok(Some(row.text(0)));
+        }
+    }
+    by_arrival(store, id, chains.iter().filter(|chain| chain.starts_with("router.")).collect()).await
+}
+
+/// Resolves an occurrence without a receipt (duplicate, stale or in flight) by scanning the router chains from its
+/// reconciliation day.
+async fn by_arrival(store: &Store, id: &str, chains: Vec<&String>) -> Result<Option<String>, Error> {
+    let day = damage::read(store, "t", "SELECT bookdate FROM arrival WHERE occurrence = $1", &[id.into()]).await?;
+    let Some(since) = day.first().and_then(|row| clock::beginning_of(&row.text(0))) else { return Ok(None) };
+    for chain in chains {
+        let mut seq = page::first_since(store, chain, since).await? - 1;
+        loop {
+            let lines = page::entries_after(store, chain, seq, page::LINES).await?;
+            if let Some(line) = lines.iter().find(|line| line.body.contains(id)) {
+                return Ok(Some(line.event_id.clone()));
+            }
+            let Some(last) = lines.last().filter(|last| last.at < since + ROUTED_WITHIN) else { break };
+            seq = last.seq;
+        }
+    }
+    Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_life_begins_with_the_arrival_however_quick_a_receiver_is() {
+        let step = |at, what: &str, occurrence: &str| TraceStep {
+            at,
+            what: what.to_owned(),
+            proof: String::new(),
+            system: String::new(),
+            dataset: String::new(),
+            detail: json!({ "occurrence": occurrence }),
+        };
+        let steps = [step(2, "delivered", "a"), step(5, "received", "a"), step(7, "delivered", "a"), step(9, "received", "b")];
+        let told: Vec<(i64, String)> = in_order(steps.to_vec()).into_iter().map(|step| (step.at, step.what)).collect();
+        assert_eq!(told.iter().map(|(at, _)| *at).collect::<Vec<_>>(), [5, 2, 7, 9], "{told:?}");
+    }
+}

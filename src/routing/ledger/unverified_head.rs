@@ -1,0 +1,60 @@
+//! Handles a chain head that the next writer's key did not sign: a forgery, or the work of another process during a key
+//! rotation.
+//!
+//! The writer cannot tell which and must not stop, but its own signature would vouch for all earlier rows. So it saves that
+//! head as a checkpoint, which verification checks and a key rotation re-signs. Its first row then refers to this checkpoint.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, PoisonError},
+};
+
+use ed25519_dalek::SigningKey;
+use serde_json::json;
+
+use super::{Entry, Kind, chain::sign};
+use db::{Error, Row, Tx};
+use model::clock;
+
+/// A signed head: public key, sequence number and hash.
+type SignedHead = ([u8; 32], i64, String);
+
+/// The last head that this process signed for each chain, with its signature.
+static LAST: Mutex<BTreeMap<String, (SignedHead, String)>> = Mutex::new(BTreeMap::new());
+
+/// Signs a chain head, reusing the cached signature if the head is unchanged.
+pub(super) fn signature(key: &SigningKey, chain: &str, seq: i64, hash: &str) -> String {
+    let end = (key.verifying_key().to_bytes(), seq, hash.to_owned());
+    let last = LAST.lock().unwrap_or_else(PoisonError::into_inner).get(chain).cloned();
+    if let Some((_, signature)) = last.filter(|(known, _)| *known == end) {
+        return signature;
+    }
+    let signature = sign(key, chain, seq, hash);
+    LAST.lock().unwrap_or_else(PoisonError::into_inner).insert(chain.to_owned(), (end, signature.clone()));
+    signature
+}
+
+/// Returns whether a `(seq, hash, signature)` head was not signed by this key. Ed25519 is deterministic, so signing again and
+/// comparing is enough.
+pub(super) fn is_foreign(key: &SigningKey, chain: &str, head: &Row) -> bool {
+    head.int(0) != 0 && signature(key, chain, head.int(0), head.str(1)) != head.str(2)
+}
+
+/// Builds the `continued` entry that follows an unverified head.
+pub(super) fn entry() -> Entry {
+    let (event_id, system, dataset) = (String::new(), String::new(), String::new());
+    Entry { kind: Kind::Continued, event_id, system, bookdate: clock::iso_date(clock::today()), dataset, body: json!({}) }
+}
+
+/// Saves the current head as a checkpoint before it is advanced.
+pub(super) async fn save_checkpoint(tx: &mut Tx, chain: &str, seq: i64, at: i64) -> Result<(), Error> {
+    tracing::warn!(
+        place = chain,
+        "a chain of the ledger goes on from an end that these keys have not signed: unless keys are changed, see `civilhub ledger verify`"
+    );
+    // Lock the head, so that a key rotation has either re-signed it already or waits and then finds the checkpoint.
+    tx.put("UPDATE ledger_head SET seq = seq WHERE chain = $1", [chain.into()]).await?;
+    let sql = "INSERT INTO ledger_checkpoint (chain, seq, hash, at, signature) \
+               SELECT chain, seq, hash, CAST($3 AS BIGINT), signature FROM ledger_head WHERE chain = $1 AND seq = $2 ON CONFLICT DO NOTHING";
+    tx.put(sql, [chain.into(), seq.into(), at.into()]).await
+}

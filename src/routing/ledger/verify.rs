@@ -1,0 +1,285 @@
+//! `civilhub ledger verify`: recomputes every chain and reports every break.
+//!
+//! Stored roots and receipts show which chains must exist. A chain or tail that was removed with all references to it, as in
+//! an older backup, is only detected with a [`super::root`] kept elsewhere. Anyone with the signing key can forge anything.
+//!
+//! The hub may keep writing and archiving. Each chain is verified up to its signed head at the start.
+
+use std::collections::BTreeMap;
+
+use ed25519_dalek::{Signature, Verifier, VerifyingKey};
+use serde::Serialize;
+
+use super::{
+    archive::{Part, index::PartIndex, parts_with_errors, widened},
+    chain::{GENESIS, head_text},
+    damage::{self, CheckedRow},
+    full_chain::{self, ChainSegment},
+    line::LedgerRow,
+    pack_index::PackIndex,
+    page, root,
+    walk::{ChainChecker, SignedPositions},
+};
+use db::{Error, Store};
+use errors::{Code, Fault};
+
+/// A row of the ledger was changed, removed or inserted.
+pub const BROKEN: Code = Code::new(8101);
+/// Rows at the end of a chain are missing: its signed end, a checkpoint or a root lies beyond what is there.
+pub const TRUNCATED: Code = Code::new(8102);
+/// The signature of a chain's head, a checkpoint or a root is not the hub's.
+pub const FORGED: Code = Code::new(8103);
+
+/// The result of a verification: the numbers of chains and valid rows, and the errors.
+#[derive(Debug, Default, Serialize)]
+pub struct Report {
+    pub chains: usize,
+    pub rows: i64,
+    pub faults: Vec<Fault>,
+}
+
+/// Verifies all chains in the database and the archive. Holds at most one archive part in memory.
+pub async fn verify(store: &Store, key: &VerifyingKey) -> Result<Report, Error> {
+    verify_by(store, std::slice::from_ref(key)).await
+}
+
+/// Like [`verify`], but accepts signatures from any of `keys`, as during a key rotation.
+pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, Error> {
+    let mut report = Report::default();
+    let mut ends: BTreeMap<String, SignedPositions> = BTreeMap::new();
+    // Read receipts before the heads, because a receipt is committed with its chain's head.
+    let (receivers, damaged): (Vec<_>, Vec<_>) = receivers(store).await?.into_iter().partition(|row| row.is_whole);
+    report.faults.extend(damaged.iter().map(|row| row.fault("receipt")));
+    // Read roots first too, because a newer root would refer to rows beyond the checkpoints read.
+    let roots = root::stored_roots(store, keys).await?;
+    let sql =
+        "SELECT chain, seq, hash, signature FROM ledger_head UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint";
+    for row in damage::read(store, "tntt", sql, &[]).await? {
+        report.faults.extend(check_signature(&row, keys));
+        let end = read_head(&row);
+        ends.entry(end.chain).or_default().mark(end.seq, end.hash);
+    }
+    for (seq, root) in roots {
+        let Some(root) = root else {
+            let fault = Fault::new(FORGED, "the signature of a root does not match").in_file("ledger_root");
+            report.faults.push(fault.at_row(seq.unsigned_abs()).hint("compare with a backup of the store"));
+            continue;
+        };
+        for end in root.chains {
+            ends.entry(end.chain).or_default().mark(end.seq, end.hash);
+        }
+    }
+    for chain in full_chain::chains(store).await? {
+        ends.entry(chain).or_default();
+    }
+    for chain in receivers.iter().map(|row| format!("deliver.{}", row.text(0))).filter(|chain| !ends.contains_key(chain)) {
+        let fault = Fault::new(TRUNCATED, "the receiver has receipts, and there is nothing of its chain").in_file(chain);
+        report.faults.push(fault.hint("the chain was removed with its signed end"));
+    }
+    for (chain, marks) in &ends {
+        report.chains += 1;
+        verify_chain(store, chain, marks, &mut report).await?;
+    }
+    report.faults.extend(full_chain::unreachable_errors(store).await?);
+    report.faults.extend(overlapping(&parts_with_errors(store).await?.0));
+    Ok(report)
+}
+
+/// Returns errors for overlapping archive parts. The chain walk skips the duplicate rows, but searches would return them.
+fn overlapping(parts: &[Part]) -> Vec<Fault> {
+    let (mut faults, mut reached) = (Vec::new(), BTreeMap::new());
+    for part in parts {
+        let reached = reached.entry(&part.chain).or_insert(0);
+        if part.first <= *reached {
+            let fault = Fault::new(BROKEN, "the archive has two parts with this row").in_file(&part.chain);
+            faults.push(fault.at_row(part.first.unsigned_abs()).hint("a row of `ledger_part` was inserted or changed"));
+        }
+        *reached = part.last.max(*reached);
+    }
+    faults
+}
+
+/// Lists the receivers that have receipts. An unmigrated database lacks the index for this, so a sample is used there.
+async fn receivers(store: &Store) -> Result<Vec<CheckedRow>, Error> {
+    if store.read_if_there("ledger_root", "SELECT COUNT(*) FROM ledger_root", &[]).await?.is_empty() {
+        let sql = "SELECT DISTINCT subscription FROM (SELECT subscription FROM receipt LIMIT 1000000) AS sample";
+        return damage::read(store, "t", sql, &[]).await;
+    }
+    damage::read(store, "t", &damage::distinct_values_sql("receipt", "subscription", "one"), &[]).await
+}
+
+/// Reads the chain, sequence number and hash of a head or checkpoint row, even if it is damaged.
+pub(super) fn read_head(row: &CheckedRow) -> root::ChainHead {
+    root::ChainHead { chain: row.text(0), seq: row.int(1), hash: row.text(2) }
+}
+
+/// Returns an error if none of these keys signed the `(chain, seq, hash, signature)` row.
+pub(super) fn check_signature(row: &CheckedRow, keys: &[VerifyingKey]) -> Option<Fault> {
+    let root::ChainHead { chain, seq, hash } = read_head(row);
+    let (text, bytes) = (head_text(&chain, seq, &hash), hex::decode(row.text(3)).unwrap_or_default());
+    let is_ours = |signature: Signature| keys.iter().any(|key| key.verify(text.as_bytes(), &signature).is_ok());
+    if row.is_whole && Signature::from_slice(&bytes).is_ok_and(is_ours) {
+        return None;
+    }
+    let why = if row.is_whole { "the signature does not match" } else { "a signed end or checkpoint cannot be read" };
+    let fault = Fault::new(FORGED, why).in_file(chain).at_row(seq.unsigned_abs());
+    Some(fault.hint("compare with a backup of the store"))
+}
+
+impl ChainChecker<'_> {
+    /// Verifies an archived part. If it is unreadable, continues from the last hash that the database recorded for it.
+    async fn archived(&mut self, store: &Store, part: &Part, report: &mut Report) -> Result<(), Error> {
+        match part.lines_after(store, self.seq).await {
+            Ok((lines, is_changed)) => {
+                let (from, before) = (self.seq, report.rows);
+                lines.iter().for_each(|line| self.step(line, report));
+                if report.rows - before == part.last - from && !is_changed {
+                    report.faults.extend(check_part_metadata(store, part, &lines).await?);
+                } else if usize::try_from(report.rows - before) == Ok(lines.len()) {
+                    // All of its rows are valid, so report the file itself.
+                    report.faults.push(part.changed().fault());
+                }
+            }
+            Err(Error::Unfit(fault)) => report.faults.push(*fault),
+            Err(error) => return Err(error),
+        }
+        if self.seq != part.last {
+            self.skip_to(part.last, &part.hash);
+        }
+        Ok(())
+    }
+}
+
+/// Checks the database against a valid archive part: its index, its metadata, and any copies of its rows that are not deleted
+/// yet.
+async fn check_part_metadata(store: &Store, part: &Part, lines: &[LedgerRow]) -> Result<Vec<Fault>, Error> {
+    let (mut faults, mut index) = (Vec::new(), PartIndex::default());
+    lines.iter().for_each(|line| index.add(line));
+    // For a part that was archived a moment ago, only the last rows were read.
+    let first = lines.first().filter(|line| line.seq == part.first);
+    if first.is_some() && !index.is_stored(store, part).await? {
+        faults.push(unindexed_error(&part.chain, part.last, "`ledger_shelf` or `ledger_mark`"));
+    }
+    // Receipt reports and searches select parts by time, and the next part continues from the hash.
+    let noted = Some((part.since, part.until));
+    let times = lines.iter().fold(noted.filter(|_| first.is_none()), |times, line| Some(widened(times, line.at)));
+    let begins_before = lines.first().is_some_and(|line| line.seq < part.first);
+    if times != noted || begins_before || lines.last().is_some_and(|line| line.hash != part.hash) {
+        faults.push(unindexed_error(&part.chain, part.last, "`ledger_part`"));
+    }
+    let mut seq = lines.first().map_or(part.last, |line| line.seq - 1);
+    while seq < part.last {
+        let mut copies = page::entries_after(store, &part.chain, seq, page::LINES).await?;
+        copies.retain(|copy| copy.seq <= part.last);
+        seq = copies.last().map_or(part.last, |copy| copy.seq);
+        let is_whole =
+            |copy: &&LedgerRow| lines.binary_search_by_key(&copy.seq, |line| line.seq).is_ok_and(|at| lines[at] == **copy);
+        faults.extend(copies.iter().find(|copy| !is_whole(copy)).map(|copy| stray_row_error(&part.chain, copy.seq)));
+    }
+    Ok(faults)
+}
+
+/// Builds the error for a row that is not part of its chain but that readers would show.
+fn stray_row_error(chain: &str, seq: i64) -> Fault {
+    Fault::new(BROKEN, format!("the store has a row {seq} that is none of the chain"))
+        .in_file(chain)
+        .hint("it was inserted or changed")
+}
+
+async fn verify_chain(store: &Store, chain: &str, marks: &SignedPositions, report: &mut Report) -> Result<(), Error> {
+    let (end, mut walk) = (marks.end(), ChainChecker::starting_after(chain, marks, 0, GENESIS));
+    let first = page::rows(store, chain, i64::MIN, 1).await?;
+    report.faults.extend(first.first().filter(|row| row.seq < 1).map(|row| stray_row_error(chain, row.seq)));
+    loop {
+        let (mut lines, near) = match full_chain::piece(store, chain, walk.seq).await? {
+            ChainSegment::Stored(rows) => PackIndex::unpack(rows),
+            ChainSegment::Archived(part) => {
+                walk.archived(store, &part, report).await?;
+                continue;
+            }
+        };
+        lines.retain(|line| line.seq <= end);
+        if lines.last().is_none_or(|last| last.seq <= walk.seq) {
+            break;
+        }
+        lines.iter().for_each(|line| walk.step(line, report));
+        report.faults.extend(
+            near.unindexed_packs(store, chain).await?.into_iter().map(|seq| unindexed_error(chain, seq, "`ledger_near`")),
+        );
+    }
+    report.faults.extend(walk.end_of_break());
+    if walk.seq != end {
+        let fault = Fault::new(TRUNCATED, format!("the chain ends at row {}, its signed end is row {end}", walk.seq))
+            .in_file(chain)
+            .at_row(walk.seq.unsigned_abs());
+        report.faults.push(fault.hint("rows were removed from the end"));
+        return Ok(());
+    }
+    unsigned(store, chain, end, report).await
+}
+
+/// Builds the error for a pack or part that searches by event or day would miss.
+fn unindexed_error(chain: &str, seq: i64, table: &str) -> Fault {
+    let fault = Fault::new(BROKEN, "the rows that end here are whole, but not all of them are found by their events and days");
+    fault
+        .in_file(chain)
+        .at_row(seq.unsigned_abs())
+        .hint(format!("rows of {table} were changed or removed: take them from a backup"))
+}
+
+/// Reports rows beyond the signed head. Rows up to `end` exist, possibly only in the archive. Rows and head are committed
+/// together, so one query sees both or neither.
+async fn unsigned(store: &Store, chain: &str, end: i64, report: &mut Report) -> Result<(), Error> {
+    let sql = "SELECT (SELECT MAX(seq) FROM ledger WHERE chain = $1), (SELECT MAX(seq) FROM ledger_head WHERE chain = $1)";
+    let rows = damage::read(store, "nn", sql, &[chain.into()]).await?;
+    let Some(row) = rows.first() else { return Ok(()) };
+    // A value of the wrong type is reported separately.
+    let [last, head] = [0, 1].map(|column| row.int(column));
+    let last = last.max(end);
+    if last > head {
+        let fault = Fault::new(TRUNCATED, format!("the signed end of the chain is row {head}, but it has row {last}"));
+        report.faults.push(
+            fault
+                .in_file(chain)
+                .at_row(head.unsigned_abs() + 1)
+                .hint("its head was removed or put back, or rows were appended without a signature"),
+        );
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use settings::keys::Keys;
+
+    use super::*;
+    use crate::actor::Actor;
+
+    /// Each of these ended the verification with a panic, and those of a head `ledger root` too.
+    #[tokio::test]
+    async fn a_value_of_another_type_in_a_key_or_a_head_is_a_fault_with_its_place() {
+        for (change, code, place, is_of_head) in [
+            ("ledger SET seq = 'x' WHERE seq = 2", BROKEN, "operator:2:", false),
+            ("ledger SET seq = 2.5 WHERE seq = 2", BROKEN, "operator:2:", false),
+            ("ledger SET seq = 3.5 WHERE seq = 3", BROKEN, "operator:3:", false),
+            ("ledger SET chain = CAST(chain AS BLOB) WHERE seq = 3", BROKEN, "operator:3:", false),
+            ("ledger SET chain = CAST(chain AS BLOB)", BROKEN, "operator:1:", false),
+            ("ledger_head SET seq = 'x'", FORGED, "operator:", true),
+            ("ledger_head SET hash = CAST(hash AS BLOB)", FORGED, "operator:", true),
+            ("ledger_head SET signature = CAST(signature AS BLOB)", FORGED, "operator:3:", true),
+            ("ledger_head SET chain = CAST(chain AS BLOB)", FORGED, "operator:3:", true),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+            let mut tx = store.begin().await.unwrap();
+            for _ in 0..3 {
+                Actor::new("li", &keys).record_decision(&mut tx, "", serde_json::json!({})).await.unwrap();
+            }
+            tx.commit().await.unwrap();
+            store.write(&format!("UPDATE {change}"), &[]).await.unwrap();
+            let faults = Box::pin(verify_by(&store, &keys.signers())).await.unwrap().faults;
+            assert!(faults.iter().any(|fault| fault.code == code && fault.to_string().contains(place)), "{change}: {faults:?}");
+            assert_eq!(root::Root::take(&store, &keys).await.unwrap().1.len(), usize::from(is_of_head), "{change}");
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Checks a chain row by row against its signed positions. Used by verification, and by the archiver before it signs a part.
+
+use std::collections::BTreeMap;
+
+use ed25519_dalek::VerifyingKey;
+
+use super::{
+    Kind, damage,
+    line::LedgerRow,
+    root,
+    verify::{BROKEN, FORGED, Report, check_signature, read_head},
+};
+use db::{Error, Store};
+use errors::Fault;
+
+/// Selects the head, and the checkpoints from `$2` up to the first at or after `$3`. One statement, because a writer updates
+/// both.
+const AROUND: &str = "SELECT chain, seq, hash, signature FROM ledger_head WHERE chain = $1 AND seq >= $2 \
+     UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint WHERE chain = $1 AND seq >= $2 \
+     AND seq <= COALESCE((SELECT MIN(seq) FROM ledger_checkpoint WHERE chain = $1 AND seq >= $3), $3)";
+
+/// The trusted public keys and the chain heads from the stored roots. Loaded once, because there is a root for every day.
+pub(super) struct TrustAnchors {
+    keys: Vec<VerifyingKey>,
+    ends: Vec<root::ChainHead>,
+}
+
+impl TrustAnchors {
+    pub async fn of(store: &Store, keys: Vec<VerifyingKey>) -> Result<Self, Error> {
+        let roots = root::stored_roots(store, &keys).await?;
+        Ok(Self { keys, ends: roots.into_iter().filter_map(|(_, root)| root).flat_map(|root| root.chains).collect() })
+    }
+}
+
+/// The signed positions of one chain: sequence number to hash.
+#[derive(Default)]
+pub(super) struct SignedPositions(BTreeMap<i64, String>);
+
+impl SignedPositions {
+    /// Loads the signed positions that cover the rows in `(after, last]`, up to the next signed position, because hashes
+    /// alone can be forged. Returns `None` if there is no such position, or if one has an invalid signature.
+    pub async fn around(
+        store: &Store,
+        trusted: &TrustAnchors,
+        chain: &str,
+        after: i64,
+        last: i64,
+    ) -> Result<Option<Self>, Error> {
+        let rows = damage::read(store, "tntt", AROUND, &[chain.into(), after.into(), last.into()]).await?;
+        let ends: Vec<root::ChainHead> = rows.iter().map(read_head).collect();
+        let Some(until) = ends.iter().map(|end| end.seq).filter(|seq| *seq >= last).min() else { return Ok(None) };
+        let mut marks = Self::default();
+        for (row, end) in rows.iter().zip(ends).filter(|(_, end)| end.seq <= until) {
+            if check_signature(row, &trusted.keys).is_some() {
+                return Ok(None);
+            }
+            marks.mark(end.seq, end.hash);
+        }
+        for end in trusted.ends.iter().filter(|end| (after..=until).contains(&end.seq) && end.chain == chain) {
+            marks.mark(end.seq, end.hash.clone());
+        }
+        Ok(Some(marks))
+    }
+
+    /// Returns the last signed sequence number.
+    pub fn end(&self) -> i64 {
+        self.0.last_key_value().map_or(0, |(end, _)| *end)
+    }
+
+    /// Adds a signed position. With conflicting hashes no row matches, so that a root cannot override a validly signed head.
+    pub fn mark(&mut self, seq: i64, hash: String) {
+        let agrees = self.0.get(&seq).is_none_or(|known| *known == hash);
+        self.0.insert(seq, if agrees { hash } else { String::new() });
+    }
+}
+
+/// A run of consecutive invalid rows, reported as one error.
+struct BrokenRange {
+    from: i64,
+    to: i64,
+}
+
+impl BrokenRange {
+    fn fault(&self, chain: &str) -> Fault {
+        let text = match self.to - self.from {
+            0 => "the row does not follow from the row before it".to_owned(),
+            _ => format!("no row from here to row {} follows from the row before it", self.to),
+        };
+        let hint = "the first of them, or the row before it, was changed, removed or inserted";
+        Fault::new(BROKEN, text).in_file(chain).at_row(self.from.unsigned_abs()).hint(hint)
+    }
+}
+
+/// The state of a row-by-row check of one chain.
+pub(super) struct ChainChecker<'a> {
+    chain: &'a str,
+    marks: &'a SignedPositions,
+    pub seq: i64,
+    /// The accepted previous hashes. After an invalid row, both its stored and its recomputed hash.
+    before: Vec<String>,
+    broken: Option<BrokenRange>,
+}
+
+impl<'a> ChainChecker<'a> {
+    /// Starts after the row with this sequence number and hash.
+    pub fn starting_after(chain: &'a str, marks: &'a SignedPositions, seq: i64, hash: &str) -> Self {
+        Self { chain, marks, seq, before: vec![hash.to_owned()], broken: None }
+    }
+
+    /// Skips ahead to the row with this sequence number and hash.
+    pub fn skip_to(&mut self, seq: i64, hash: &str) {
+        (self.seq, self.before) = (seq, vec![hash.to_owned()]);
+    }
+
+    /// Ends the current run of invalid rows, if any, and returns its error.
+    pub fn end_of_break(&mut self) -> Option<Fault> {
+        self.broken.take().map(|broken| broken.fault(self.chain))
+    }
+
+    /// Checks the next row and returns whether it is valid.
+    pub fn passes(&mut self, line: &LedgerRow) -> bool {
+        let mut report = Report::default();
+        self.step(line, &mut report);
+        report.rows == 1 && report.faults.is_empty()
+    }
+
+    pub fn step(&mut self, line: &LedgerRow, report: &mut Report) {
+        if line.is(Kind::Continued) && !self.marks.0.contains_key(&self.seq) {
+            let fault = Fault::new(FORGED, "the chain went on from here, and the signature of that end was removed");
+            report
+                .faults
+                .push(fault.in_file(self.chain).at_row(self.seq.unsigned_abs()).hint("compare with a backup of the store"));
+        }
+        let expected = self.seq + 1;
+        let mut hashes: Vec<String> = self.before.iter().map(|hash| line.hash_after(hash, expected)).collect();
+        self.seq = line.seq;
+        let marked = self.marks.0.get(&line.seq).is_none_or(|mark| *mark == line.hash);
+        if line.chain == self.chain && line.seq == expected && marked && hashes.contains(&line.hash) {
+            report.rows += 1;
+            report.faults.extend(self.end_of_break());
+            self.before = vec![line.hash.clone()];
+        } else {
+            self.broken.get_or_insert(BrokenRange { from: expected, to: line.seq }).to = line.seq;
+            hashes.truncate(1);
+            self.before = [vec![line.hash.clone()], hashes].concat();
+        }
+    }
+}

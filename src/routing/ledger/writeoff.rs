@@ -1,0 +1,100 @@
+//! Writes off a reconciliation gap.
+//!
+//! Records that are read again are counted as new, so those lost to a restore or a queue purge never arrive. Only an operator
+//! can know that everything recoverable is back. The write-off balances the reconciliation and is recorded in the ledger.
+
+use std::sync::Arc;
+
+use ed25519_dalek::SigningKey;
+use serde_json::json;
+
+use super::{
+    Entry, Kind,
+    books::{self, BalanceRow},
+    chain::append_shared,
+};
+use db::{
+    Error, Store,
+    process::{self, Process},
+};
+use errors::{Code, Fault};
+use telemetry::log::redact_numbers;
+
+/// There is no gap, or it is not certain yet.
+pub const NOT_WRITTEN_OFF: Code = Code::new(8107);
+
+/// Writes off a system's gap on one day as lost, and returns the number of records.
+///
+/// # Errors
+/// [`NOT_WRITTEN_OFF`], or the database failed.
+pub async fn write_off(
+    store: &Store,
+    key: &Arc<SigningKey>,
+    (system, date): (&str, &str),
+    (who, why): (&str, &str),
+) -> Result<i64, Error> {
+    ensure_gap_is_certain(store, system).await?;
+    let lines = books::confirmed_books(store, Some(date)).await?;
+    let Some(line) = lines.iter().find(|line| line.system == system && line.missing() > 0) else {
+        return Err(refused(format!("no records of `{}` are missing on {date}", system.escape_debug()), "see `civilhub books`"));
+    };
+    ensure_gap_is_certain(store, system).await?;
+    let records = line.missing();
+    let mut tx = store.begin().await?;
+    let sql = "INSERT INTO written_off (system, bookdate, records) VALUES ($1, $2, $3) \
+               ON CONFLICT (system, bookdate) DO UPDATE SET records = excluded.records";
+    tx.execute(sql, &[system.into(), date.into(), (line.lost + records).into()]).await?;
+    let entry = Entry {
+        kind: Kind::WrittenOff,
+        event_id: String::new(),
+        system: system.to_owned(),
+        bookdate: date.to_owned(),
+        dataset: String::new(),
+        body: json!({ "records": records, "who": who, "reason": redact_numbers(why) }),
+    };
+    append_shared(key, &mut tx, "operator", &[entry]).await?;
+    tx.commit().await.map(|()| records)
+}
+
+/// The reconciliation rows with written-off records that arrived after all. Unless reversed, the write-off would hide that
+/// day's next loss.
+#[derive(Default)]
+pub struct LateArrivals(Vec<BalanceRow>);
+
+impl LateArrivals {
+    /// Reduces the write-off of rows that are unchanged since the previous call. Two samples are needed, because routers
+    /// count a batch just before its source does.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn reverse_write_offs(&mut self, store: &Store, mut lines: Vec<BalanceRow>) -> Result<(), Error> {
+        lines.retain(|line| line.unrouted() < line.written_off);
+        let before = std::mem::replace(&mut self.0, lines);
+        for line in self.0.iter().filter(|line| before.contains(line)) {
+            let sql = "UPDATE written_off SET records = $1 WHERE system = $2 AND bookdate = $3 AND records = $4";
+            let args = [line.unrouted().into(), line.system.as_str().into(), line.date.as_str().into(), line.written_off.into()];
+            store.write(sql, &args).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Fails unless the gap is certain: a hub is running to count the queues, no reread is open, and no records are waiting.
+/// Queues do not show whose records they hold.
+async fn ensure_gap_is_certain(store: &Store, system: &str) -> Result<(), Error> {
+    if !process::list(store).await?.iter().any(Process::is_alive) {
+        return Err(refused("no hub runs that would count the queues".to_owned(), "start it first"));
+    }
+    if !store.read("SELECT 1 FROM reread WHERE system = $1 AND state = 'open' LIMIT 1", &[system.into()]).await?.is_empty() {
+        let hint = format!("try again when that is done, or end it with `civilhub adapter reread {system} --stop`");
+        return Err(refused(format!("`{system}` is still being read again"), &hint));
+    }
+    if books::waiting(store).await? > 0 {
+        return Err(refused("records may still wait for a router".to_owned(), "try again in a minute"));
+    }
+    Ok(())
+}
+
+fn refused(why: String, hint: &str) -> Error {
+    Error::Unfit(Box::new(Fault::new(NOT_WRITTEN_OFF, why).hint(hint)))
+}

@@ -1,0 +1,252 @@
+//! Poison message detection: finds and parks the message that crashes the process.
+//!
+//! Attempts are counted in the database, because brokers count differently. Only redelivered messages are counted, so normal
+//! traffic costs nothing. From its third attempt, a message is first tried in a child process. If the child dies, that
+//! message is parked and the other messages in flight continue.
+//!
+//! Crashes that the child cannot reproduce are isolated by handling ever smaller parts of the batch, down to single messages
+//! whose attempts are counted separately. Each successful part is settled, and the next may be twice as large. A hub that is
+//! repeatedly killed from outside therefore blames no message and soon regains its throughput.
+
+pub mod probe;
+#[cfg(test)]
+mod tests;
+pub mod work;
+
+use std::ops::Range;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+use serde_json::json;
+
+use bus::Received;
+use db::{Error, Store, process, sealed::UNDECRYPTABLE};
+use errors::{Code, Fault};
+use identity::index::keys::WRONG_KEY;
+use telemetry::{record, stage::Stage};
+
+/// The record crashed the process or the probe child, and was parked.
+pub const CRASHES: Code = Code::new(5302);
+
+/// The attempt number from which a message is first tried in a child process.
+const PROBE_FROM_ATTEMPT: i64 = 3;
+/// Pairs of attempt count and maximum size of the first part. From the first threshold on, the child process is skipped and
+/// the batch is split instead.
+const SPLIT_THRESHOLDS: [(i64, usize); 3] = [(6, 64), (9, 8), (12, 1)];
+/// Number of crashes during the handling of a message on its own, after which it is parked.
+const MAX_ISOLATED_CRASHES: i64 = 10;
+
+/// A consumer's record of known poison messages.
+///
+/// After a crash, adapters and routers republish unconfirmed messages, so the same message may arrive both as new and as a
+/// redelivery. Known poison messages therefore stay suspect whether or not they are marked as redelivered.
+pub struct PoisonTracker {
+    store: Store,
+    stage: &'static str,
+    child: Option<probe::ProbeCommand>,
+    convicted: FxHashSet<String>,
+    /// The id of a message that was being handled alone during an unrelated database failure, and whose attempt count could
+    /// not be decremented.
+    excused: Option<String>,
+}
+
+impl PoisonTracker {
+    /// Loads the ids of the poison messages already identified at this stage.
+    pub async fn open(store: &Store, stage: &'static str, child: Option<&probe::ProbeCommand>) -> Result<Self, Error> {
+        let rows = store.read("SELECT message_id FROM attempt WHERE stage = $1", &[poison_stage(stage).into()]).await?;
+        let convicted = rows.iter().map(|row| row.text(0)).collect();
+        Ok(Self { store: store.clone(), stage, child: child.cloned(), convicted, excused: None })
+    }
+
+    /// Returns whether an error is unrelated to the current record. A decryption error normally means damaged data and counts
+    /// against the record. During a key rotation, however, the data may use newer keys, and the record waits until this
+    /// process restarts.
+    async fn is_unrelated_error(&self, error: &Error) -> bool {
+        if matches!(error, Error::Unfit(fault) if [UNDECRYPTABLE, WRONG_KEY].contains(&fault.code)) {
+            return process::list(&self.store).await.ok().is_none_or(|all| process::keys_differ(&all));
+        }
+        error.is_infrastructure_error()
+    }
+
+    /// Counts another attempt for every redelivered message. Returns the batch index and attempt count of each suspect.
+    async fn suspects(&self, batch: &[Received]) -> Result<Vec<(usize, i64)>, Error> {
+        let again: Vec<&str> =
+            batch.iter().filter(|received| received.redelivered).map(|received| received.id.as_str()).collect();
+        let mut counted = FxHashMap::default();
+        if !again.is_empty() {
+            if let Some(stage) = Stage::parse(self.stage) {
+                record::redelivered(stage, again.len());
+            }
+            counted = count(&self.store, self.stage, &again, 2).await?;
+        }
+        let attempts = |received: &Received| {
+            let before = self.convicted.contains(&received.id).then_some(PROBE_FROM_ATTEMPT);
+            counted.get(&received.id).copied().max(before).filter(|attempts| *attempts >= PROBE_FROM_ATTEMPT)
+        };
+        Ok(batch.iter().enumerate().filter_map(|(index, received)| Some((index, attempts(received)?))).collect())
+    }
+}
+
+/// The suspects and confirmed poison messages of one batch.
+pub struct BatchTriage<'a> {
+    watch: &'a mut PoisonTracker,
+    culprits: FxHashMap<usize, Fault>,
+    /// The attempt count of each suspect, by batch index.
+    suspects: FxHashMap<usize, i64>,
+}
+
+impl<'a> BatchTriage<'a> {
+    /// Counts another attempt for every redelivered message, and probes the suspects in a child process.
+    pub async fn of(watch: &'a mut PoisonTracker, batch: &[Received]) -> Result<Self, Error> {
+        let suspects = watch.suspects(batch).await?;
+        // Always probe known poison messages before handling them, however far database failures have raised their attempt
+        // count.
+        let is_tried = |index: usize, attempts| attempts < SPLIT_THRESHOLDS[0].0 || watch.convicted.contains(&batch[index].id);
+        let to_try: Vec<(usize, i64)> =
+            suspects.iter().copied().filter(|(index, attempts)| is_tried(*index, *attempts)).collect();
+        let bodies: Vec<&[u8]> = to_try.iter().map(|(index, _)| batch[*index].body.as_ref()).collect();
+        let fatal = match &watch.child {
+            Some(child) => child.try_all(&bodies).await,
+            None => Vec::new(),
+        };
+        let mut trial = Self { watch, culprits: FxHashMap::default(), suspects: suspects.into_iter().collect() };
+        for (index, attempts) in fatal.into_iter().map(|fatal| to_try[fatal]) {
+            trial.mark_as_poison(batch, index, attempts);
+        }
+        trial.remember(batch).await?;
+        Ok(trial)
+    }
+
+    async fn remember(&mut self, batch: &[Received]) -> Result<(), Error> {
+        let ids: Vec<&str> = self.culprits.keys().map(|index| batch[*index].id.as_str()).collect();
+        if !ids.is_empty() {
+            count(&self.watch.store, &poison_stage(self.watch.stage), &ids, 1).await?;
+            self.watch.convicted.extend(ids.into_iter().map(str::to_owned));
+        }
+        Ok(())
+    }
+
+    /// Splits a batch into parts that are handled and settled in sequence. A part with suspects may hold one message more
+    /// than the number of suspects that succeeded before it. Each crash thus halves the messages ahead of the poison message,
+    /// until it is first and alone.
+    pub fn parts(&self, length: usize) -> Vec<Range<usize>> {
+        let mut parts = Vec::new();
+        let (mut start, mut through) = (0, 0);
+        while start < length {
+            let allowed = |index: usize| self.max_part_size(index).max(through + 1);
+            let (mut end, mut most) = (start, length);
+            while end < length && end - start < most.min(allowed(end)) {
+                most = most.min(allowed(end));
+                end += 1;
+            }
+            through += (start..end).filter(|index| self.max_part_size(*index) < usize::MAX).count();
+            parts.push(start..end);
+            start = end;
+        }
+        parts
+    }
+
+    /// Returns the maximum size of a part that contains this message, as long as no suspect has succeeded.
+    fn max_part_size(&self, index: usize) -> usize {
+        let attempts = self.suspects.get(&index).copied().unwrap_or_default();
+        SPLIT_THRESHOLDS.iter().rev().find(|(from, _)| attempts >= *from).map_or(usize::MAX, |(_, most)| *most)
+    }
+
+    /// Counts an attempt if the part is a single isolated suspect, and marks it as poison after too many crashes. Call this
+    /// before handling a part.
+    pub async fn begin_part(&mut self, batch: &[Received], part: &Range<usize>) -> Result<(), Error> {
+        if !self.is_alone(part) || self.watch.excused.take_if(|id| *id == batch[part.start].id).is_some() {
+            return Ok(());
+        }
+        let counted = count(&self.watch.store, &isolated_stage(self.watch.stage), &[batch[part.start].id.as_str()], 1).await?;
+        let deaths = counted.values().next().map_or(0, |times| times - 1);
+        if deaths >= MAX_ISOLATED_CRASHES {
+            self.mark_as_poison(batch, part.start, self.suspects.get(&part.start).copied().unwrap_or(deaths));
+        }
+        Ok(())
+    }
+
+    /// Takes back an isolated message's attempt if the database error was unrelated to it. Call this when a part fails.
+    ///
+    /// Outages, full disks, missing tables or permissions, and key changes never count against a record, however long they
+    /// last. Any other failure may be caused by the record, and counts like a crash.
+    pub async fn failed(&mut self, batch: &[Received], part: &Range<usize>, error: &Error) {
+        if !self.is_alone(part) || self.culprit(part.start).is_some() || !self.watch.is_unrelated_error(error).await {
+            return;
+        }
+        // Prefer to record this in the database. The in-memory state ends with the consumer, which the broker cancels every
+        // half hour during such a wait.
+        let id = &batch[part.start].id;
+        let sql = "UPDATE attempt SET attempts = attempts - 1 WHERE message_id = $1 AND stage = $2";
+        if self.watch.store.write(sql, &[id.as_str().into(), isolated_stage(self.watch.stage).into()]).await.is_err() {
+            self.watch.excused = Some(id.clone());
+        }
+    }
+
+    fn is_alone(&self, part: &Range<usize>) -> bool {
+        part.len() == 1 && self.max_part_size(part.start) == 1
+    }
+
+    fn mark_as_poison(&mut self, batch: &[Received], index: usize, attempts: i64) {
+        let fault = fault(attempts);
+        tracing::error!(code = %fault.code, place = self.watch.stage, event_id = %batch[index].id, attempts, "a record makes the process die and is set aside");
+        self.culprits.insert(index, fault);
+    }
+
+    /// Returns the error with which the message at this batch index must be parked, if it is a poison message.
+    pub fn culprit(&self, index: usize) -> Option<&Fault> {
+        self.culprits.get(&index)
+    }
+
+    /// Deletes the attempt counts of a handled part. A message that was parked as poison keeps that mark, so that it is
+    /// probed first when it is replayed after a fix.
+    pub async fn clear_attempts(&self, batch: &[Received], part: &Range<usize>) -> Result<(), Error> {
+        let watch = &*self.watch;
+        let (mut counted, mut cleared) = (Vec::new(), Vec::new());
+        for index in part.clone() {
+            let received = &batch[index];
+            if received.redelivered {
+                counted.push(json!([received.id]));
+            }
+            if watch.convicted.contains(&received.id) && !self.culprits.contains_key(&index) {
+                cleared.push(json!([received.id]));
+            }
+        }
+        delete(&watch.store, counted, [watch.stage, &isolated_stage(watch.stage)]).await?;
+        delete(&watch.store, cleared, [poison_stage(watch.stage).as_str(); 2]).await
+    }
+}
+
+async fn delete(store: &Store, ids: Vec<serde_json::Value>, stages: [&str; 2]) -> Result<(), Error> {
+    if ids.is_empty() {
+        return Ok(());
+    }
+    let sql = "DELETE FROM attempt WHERE stage IN ($2, $3) AND message_id IN (SELECT value ->> 0 FROM {rows})";
+    store.write(sql, &[serde_json::Value::Array(ids).to_string().into(), stages[0].into(), stages[1].into()]).await?;
+    Ok(())
+}
+
+/// Returns the stage name under which attempts of isolated messages are counted.
+fn isolated_stage(stage: &str) -> String {
+    format!("{stage}, alone")
+}
+
+/// Returns the stage name under which known poison messages are stored.
+fn poison_stage(stage: &str) -> String {
+    format!("{stage}, convicted")
+}
+
+/// Increments the attempt count of each message, starting at `first` for a new one. Returns the new counts.
+async fn count(store: &Store, stage: &str, ids: &[&str], first: i64) -> Result<FxHashMap<String, i64>, Error> {
+    let mut tx = store.begin().await?;
+    let sql = "INSERT INTO attempt (message_id, stage, attempts) SELECT DISTINCT value ->> 0, $2, CAST($3 AS BIGINT) FROM {rows} WHERE true \
+               ON CONFLICT (message_id, stage) DO UPDATE SET attempts = attempt.attempts + 1 RETURNING message_id, attempts";
+    let ids: serde_json::Value = ids.iter().map(|id| json!([id])).collect();
+    let rows = tx.read(sql, &[(&ids).into(), stage.into(), first.into()]).await?;
+    tx.commit().await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+fn fault(attempts: i64) -> Fault {
+    Fault::new(CRASHES, format!("the record made the process die, or the store refused it; parked at attempt {attempts}"))
+        .hint("report it with the event id; `civilhub dead replay` sends it again after the program is mended")
+}

@@ -1,0 +1,147 @@
+//! The batch processing loop shared by routers and delivery lanes. Each part of a batch is settled before the next begins.
+
+use std::{ops::Range, time::Duration};
+
+use async_trait::async_trait;
+use tokio_util::sync::CancellationToken;
+
+use super::{BatchTriage, PoisonTracker};
+use bus::{Consumer, Received, Settle, Tag};
+use db::Error;
+use model::clock;
+
+/// Delay before retrying a broken consumer or a failed batch.
+pub const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// The message processing of a consumer. It returns verdicts and never acknowledges messages itself.
+#[async_trait]
+pub trait Handler: Send {
+    /// Processes a part of a batch, commits the result, and returns the verdict for each message.
+    async fn handle(
+        &mut self,
+        batch: &[Received],
+        part: Range<usize>,
+        trial: &BatchTriage<'_>,
+    ) -> Result<Vec<(Tag, Settle)>, Error>;
+
+    /// Reports to the log and metrics that `records` messages will be retried because of `error`.
+    fn repeats(&self, records: usize, error: &Error);
+}
+
+/// Handles and settles a batch, and returns whether the handler requeued a message. To preserve order, all later messages are
+/// then requeued too. The same happens to the remaining messages when the database fails.
+pub async fn work(
+    handler: &mut dyn Handler,
+    watch: &mut PoisonTracker,
+    consumer: &mut dyn Consumer,
+    batch: &[Received],
+    cancel: &CancellationToken,
+) -> Result<bool, bus::Error> {
+    let (left, error) = 'failed: {
+        let mut trial = match BatchTriage::of(watch, batch).await {
+            Ok(trial) => trial,
+            Err(error) => break 'failed (batch, error),
+        };
+        for part in trial.parts(batch.len()) {
+            let verdicts = match decide(handler, &mut trial, batch, &part).await {
+                Ok(verdicts) => verdicts,
+                Err(error) => break 'failed (&batch[part.start..], error),
+            };
+            consumer.settle(&verdicts).await?;
+            if verdicts.iter().any(|(_, verdict)| *verdict == Settle::Requeue) {
+                return requeue_all(consumer, &batch[part.end..]).await.map(|()| true);
+            }
+        }
+        return Ok(false);
+    };
+    handler.repeats(left.len(), &error);
+    clock::pause(RETRY_DELAY, cancel).await;
+    requeue_all(consumer, left).await.map(|()| false)
+}
+
+async fn decide(
+    handler: &mut dyn Handler,
+    trial: &mut BatchTriage<'_>,
+    batch: &[Received],
+    part: &Range<usize>,
+) -> Result<Vec<(Tag, Settle)>, Error> {
+    trial.begin_part(batch, part).await?;
+    let decided = handler.handle(batch, part.clone(), trial).await;
+    if let Err(error) = &decided {
+        trial.failed(batch, part, error).await;
+    }
+    decided
+}
+
+async fn requeue_all(consumer: &mut dyn Consumer, messages: &[Received]) -> Result<(), bus::Error> {
+    let verdicts: Vec<(Tag, Settle)> = messages.iter().map(|received| (received.tag, Settle::Requeue)).collect();
+    consumer.settle(&verdicts).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use db::Store;
+
+    /// Gives one message back, or fails at its part.
+    struct Stops {
+        at: Tag,
+        fails: bool,
+    }
+
+    #[async_trait]
+    impl Handler for Stops {
+        async fn handle(
+            &mut self,
+            batch: &[Received],
+            part: Range<usize>,
+            _: &BatchTriage<'_>,
+        ) -> Result<Vec<(Tag, Settle)>, Error> {
+            let tags = batch[part].iter().map(|received| received.tag);
+            if self.fails && tags.clone().any(|tag| tag == self.at) {
+                return Err(Error::Unreachable("away".to_owned()));
+            }
+            Ok(tags.map(|tag| (tag, if tag == self.at { Settle::Requeue } else { Settle::Ack })).collect())
+        }
+
+        fn repeats(&self, _: usize, _: &Error) {}
+    }
+
+    #[derive(Default)]
+    struct Settled(Vec<(Tag, Settle)>);
+
+    #[async_trait]
+    impl Consumer for Settled {
+        async fn next(&mut self, _: usize, _: Duration) -> Result<Vec<Received>, bus::Error> {
+            Ok(Vec::new())
+        }
+
+        async fn settle(&mut self, verdicts: &[(Tag, Settle)]) -> Result<(), bus::Error> {
+            self.0.extend_from_slice(verdicts);
+            Ok(())
+        }
+    }
+
+    /// A later version of a record would overtake the one that comes again.
+    #[tokio::test]
+    async fn no_part_is_handled_behind_one_that_goes_back() {
+        use Settle::{Ack, Requeue};
+        let message = |n| Received { tag: Tag(n), id: format!("m{n}"), body: bytes::Bytes::new(), redelivered: true };
+        let batch: Vec<Received> = (0..5).map(message).collect();
+        let cancel = CancellationToken::new();
+        cancel.cancel();
+        for (fails, expected) in
+            [(false, [Ack, Ack, Requeue, Requeue, Requeue]), (true, [Ack, Requeue, Requeue, Requeue, Requeue])]
+        {
+            let folder = tempfile::tempdir().unwrap();
+            let mut watch = PoisonTracker::open(&Store::scratch(folder.path()).await.unwrap(), "route", None).await.unwrap();
+            // After so many attempts the parts have one, two and two messages.
+            for _ in 0..12 {
+                watch.suspects(&batch).await.unwrap();
+            }
+            let (mut handler, mut settled) = (Stops { at: Tag(2), fails }, Settled::default());
+            assert_eq!(work(&mut handler, &mut watch, &mut settled, &batch, &cancel).await.unwrap(), !fails);
+            assert_eq!(settled.0, (0..).map(Tag).zip(expected).collect::<Vec<_>>());
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Commits a routed batch in one short transaction: counters, deduplication state, dead letters and ledger entries.
+
+use std::collections::BTreeMap;
+
+use super::{Item, RouteOutcome, Router, ledger_entries, supervise, versions};
+use ::versions::latest::Packer;
+use db::{Arg, Error, Tx};
+use dead_letters::{
+    DeadLetter,
+    replay::{self, orphans},
+};
+use identity::index::reassign::{self, late};
+use ledger::{Entry, chain::Chain, outstanding, source_counts};
+use model::{clock, event::Event};
+
+/// Commits the outcomes of a batch. `asked` marks when its persons were resolved. No message is acknowledged before this
+/// returns.
+pub(crate) async fn commit(
+    router: &Router,
+    chain: &mut Chain,
+    packer: &mut Packer,
+    (items, asked): (&mut [Item], late::Asked),
+) -> Result<(), Error> {
+    let mut result = try_commit(router, chain, packer, (items, asked)).await;
+    if matches!(result, Err(Error::Taken(_))) {
+        // Another partition may have stored a version of an object that looked new. Retry as an update with the same
+        // outcomes, because the copies are already published.
+        items.iter_mut().for_each(Item::treat_as_update);
+        chain.rolled_back();
+        result = try_commit(router, chain, packer, (items, asked)).await;
+    }
+    match result {
+        Ok(()) => chain.committed(),
+        Err(_) => chain.reload(&router.store).await?,
+    }
+    result
+}
+
+async fn try_commit(
+    router: &Router,
+    chain: &mut Chain,
+    packer: &mut Packer,
+    (items, asked): (&[Item], late::Asked),
+) -> Result<(), Error> {
+    let decided: Vec<&Item> = items.iter().filter(|item| !matches!(item.fate, RouteOutcome::Open | RouteOutcome::Seen)).collect();
+    if decided.is_empty() {
+        return Ok(());
+    }
+    let Router { store, keys, registers, .. } = router;
+    let letters: Vec<DeadLetter> = decided.iter().filter_map(|item| letter(item)).collect();
+    let mut tx = store.draft();
+    orphans::lock_if_followers(&mut tx, &letters).await?;
+    // Hash and pack before a read of earlier versions starts the transaction. On SQLite, all other writers wait from then on.
+    let entries: Vec<_> = decided.iter().flat_map(|item| ledger_entries::entries(item)).collect();
+    chain.append(&mut tx, &entries).await?;
+    let sent: Vec<(&str, i64)> =
+        decided.iter().flat_map(|item| item.copies()).map(|copy| (copy.subscription.as_str(), 1)).collect();
+    outstanding::add(&mut tx, &sent).await?;
+    // Backfilled records are already stored, and withdrawals are not versions of their object.
+    let news: Vec<&Item> =
+        decided.iter().copied().filter(|item| item.event.backfill.is_none() && item.withdraws.is_none()).collect();
+    versions::store_latest(&mut tx, keys, packer, &news).await?;
+    let news = versions::retain_current(&mut tx, news).await?;
+    supervise::store_findings(&mut tx, keys, &news).await?;
+    // Write this after the facts, to use the same lock order as a person split.
+    link_events_to_persons(&mut tx, &decided).await?;
+    let passed = news.iter().filter(|item| matches!(item.fate, RouteOutcome::Dispatched(_)));
+    let passed: Vec<&Event> = passed.map(|item| &item.event).collect();
+    for register in registers.iter() {
+        let followed: Vec<&Event> = passed.iter().copied().filter(|event| register.follows(event.dataset_name())).collect();
+        register.note(&mut tx, keys, &followed).await?;
+    }
+    dead_letters::file(&mut tx, keys, &letters).await?;
+    // Do this late, because lanes that already have a copy wait on these rows until the transaction ends.
+    count(&mut tx, &decided).await?;
+    let mut followers = close_dead_letters(&mut tx, &decided).await?;
+    followers.extend(orphans::release_orphans(&mut tx, &letters).await?);
+    chain.append(&mut tx, &followers).await?;
+    late::note_again(&mut tx, &redelivered_persons(&decided), asked).await?;
+    late::note(&mut tx, decided.iter().flat_map(|item| &item.persons).map(String::as_str).collect(), asked).await?;
+    count_withdrawals(&mut tx, &decided).await?;
+    tx.commit().await
+}
+
+/// Adds withdrawals to the source-side reconciliation counts, because no source counted them.
+async fn count_withdrawals(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
+    let mut days: BTreeMap<(&str, &str), i64> = BTreeMap::new();
+    for item in decided.iter().filter(|item| item.withdraws.is_some()) {
+        *days.entry((item.event.system_name(), item.event.bookdate.as_str())).or_default() += 1;
+    }
+    for ((system, day), records) in days {
+        source_counts::add(tx, system, day, (records, 0)).await?;
+    }
+    Ok(())
+}
+
+/// Closes the replayed dead letters, which now count under their new occurrence, and releases those waiting behind them.
+async fn close_dead_letters(tx: &mut Tx, decided: &[&Item]) -> Result<Vec<Entry>, Error> {
+    let letters: Vec<_> = decided.iter().filter_map(|item| Some((item, item.letter.as_ref()?))).collect();
+    if letters.is_empty() {
+        return Ok(Vec::new());
+    }
+    replay::close_replayed(tx, letters.iter().map(|(_, letter)| letter.id.as_str())).await?;
+    let occurrences = dead_letters::json_ids(letters.iter().map(|(_, letter)| letter.occurrence.as_str()));
+    tx.execute("DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows})", &[occurrences.into()]).await?;
+    replay::release_followers(tx, "route", "", letters.iter().map(|(item, _)| item.event.partitionkey.as_str())).await
+}
+
+async fn count(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
+    let mut rows: Vec<_> = decided
+        .iter()
+        .map(|item| {
+            let (state, open, parked) = match &item.fate {
+                RouteOutcome::Dispatched(copies) => ("dispatched", copies.len(), 0_usize),
+                RouteOutcome::Parked(_) => ("dispatched", 1, 1),
+                RouteOutcome::Rejected(_) => ("rejected", 0, 0),
+                RouteOutcome::Superseded => ("superseded", 0, 0),
+                _ => ("duplicate", 0, 0),
+            };
+            let event = &item.event;
+            (&event.occurrence, event.account(), &event.bookdate, state, open, parked)
+        })
+        .collect();
+    // Sort in the lock order that [`ledger::arrival`] requires.
+    rows.sort_unstable();
+    // Add to the counts instead of setting them, because a lane may already have counted its delivery.
+    tx.put(
+        "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
+         SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, CAST(value ->> 4 AS BIGINT), CAST(value ->> 5 AS BIGINT) FROM {rows} WHERE true \
+         ON CONFLICT (occurrence) DO UPDATE SET state = excluded.state, open = arrival.open + excluded.open, parked = arrival.parked + excluded.parked",
+        [Arg::rows(rows)],
+    )
+    .await
+}
+
+/// Records which persons each dispatched event refers to, using the keys that its receivers get.
+async fn link_events_to_persons(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
+    let dispatched = decided.iter().filter(|item| matches!(item.fate, RouteOutcome::Dispatched(_)));
+    let named = dispatched.flat_map(|item| {
+        item.persons.iter().zip(&item.marks).map(|(person, mark)| (person.as_str(), item.event.id.as_str(), *mark))
+    });
+    reassign::record_mentions(tx, named.collect()).await
+}
+
+/// Returns the person references of redelivered records, which may have been dispatched before.
+fn redelivered_persons<'a>(decided: &[&'a Item]) -> Vec<late::Again<'a>> {
+    let mut again = Vec::new();
+    for item in decided.iter().filter(|item| item.came_again && !item.copies().is_empty()) {
+        let (event, since) = (item.event.id.as_str(), clock::beginning_of(&item.event.bookdate).unwrap_or_default());
+        again.extend(item.persons.iter().zip(&item.marks).map(|(person, record)| late::Again {
+            person,
+            event,
+            record: *record,
+            since,
+        }));
+    }
+    again
+}
+
+fn letter(item: &Item) -> Option<DeadLetter> {
+    let (state, faults) = match &item.fate {
+        RouteOutcome::Rejected(faults) => (dead_letters::State::Rejected, faults.clone()),
+        RouteOutcome::Parked(fault) => (dead_letters::State::Parked, vec![fault.clone()]),
+        _ => return None,
+    };
+    // A record that is dead-lettered again keeps its position in its key's order.
+    Some(DeadLetter { place: item.turn, ..DeadLetter::of_event(&item.event, "route", "", state, faults, &item.body) })
+}

@@ -1,0 +1,138 @@
+//! A bank's answer to a line of a payroll follows that line, whatever their days say: the line may bear the planned payday, or the
+//! day on which its file was written again.
+
+use super::Known;
+use crate::Item;
+use db::{Arg, Error, Store};
+use model::{
+    clock,
+    event::{Event, Quality, event::QualityLevel},
+};
+
+/// The remark of an answer that is dated before what it answers.
+const ANSWERED_EARLY: &str = "dated-before-sending";
+
+impl Known {
+    /// Asks what came before the last words that answers are dated before.
+    pub(super) async fn look_up_pasts(&mut self, store: &Store, items: &[Item]) -> Result<(), Error> {
+        let early = items.iter().filter(|item| item.event.is_bank_answer()).filter_map(|item| {
+            let last = self.said.get(&item.object).filter(|last| last.sequence > item.event.sequence)?;
+            Some((&item.object, last.sequence))
+        });
+        let early: Vec<_> = early.collect();
+        if !early.is_empty() {
+            let sql = "SELECT object_id, MAX(sequence) FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0 \
+                       AND sequence < CAST(value ->> 1 AS BIGINT) GROUP BY object_id";
+            self.earlier.extend(store.read(sql, &[Arg::rows(early)]).await?.iter().map(|row| (row.text(0), row.int(1))));
+        }
+        Ok(())
+    }
+
+    /// Gives such an answer the sequence that it needs, for receivers go by that too. True if it did.
+    pub(super) fn put_behind_its_line(&mut self, Item { event, object, .. }: &mut Item) -> bool {
+        let last = self.said.get(object).filter(|_| event.dataset_name() == "assistance-payment");
+        let Some(last) = last.map(|last| last.sequence) else { return false };
+        let is_early = last > event.sequence && self.follows(event, object, last);
+        if is_early {
+            event.sequence = last.saturating_add(1);
+            let (rule, field) = (ANSWERED_EARLY.to_owned(), "status".to_owned());
+            event.data.quality.push(Quality { rule, level: QualityLevel::Fix, field });
+        }
+        if last < event.sequence {
+            self.earlier.insert(object.clone(), last);
+        }
+        is_early
+    }
+
+    /// Whether a record is an answer that follows the `last` word. Behind a line that was sent anew it may be the answer to the first.
+    /// Behind an answer that was put right behind its line, the days of the two count.
+    fn follows(&self, event: &Event, object: &str, last: i64) -> bool {
+        let earlier = self.earlier.get(object).copied();
+        self.states.get(object).filter(|_| event.is_bank_answer()).is_some_and(|known| match known.state.as_str() {
+            "SENT" => earlier.is_none(),
+            state => {
+                let is_later = clock::iso_date(known.since) <= event.day();
+                earlier == last.checked_sub(1) && is_later && event.data.record["status"] != state
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::{
+        RouteOutcome,
+        fence::{fence, tests::item},
+    };
+
+    /// Words of one payment, each with its day of July.
+    fn payments(said: &[(i64, &Value)]) -> Vec<Item> {
+        let payment = |(place, (day, record)): (u8, &(i64, &Value))| {
+            let mut item = item(place.into(), (0, midnight(*day), place, false));
+            "assistance-payment.upsert".clone_into(&mut item.event.kind);
+            (item.event.time, item.event.data.record) = (clock::rfc3339_of(midnight(*day)), (*record).clone());
+            item
+        };
+        (0..).zip(said).map(payment).collect()
+    }
+
+    fn midnight(day: i64) -> i64 {
+        clock::beginning_of("2017-06-30").unwrap() + day * clock::DAY_MS
+    }
+
+    fn are_news(mut items: Vec<Item>) -> Vec<bool> {
+        fence(&mut items, &mut Known::default());
+        items.iter().map(|item| matches!(item.fate, RouteOutcome::Open)).collect()
+    }
+
+    fn words() -> [Value; 3] {
+        let answer = |status, code| json!({ "status": status, "return_code": code });
+        [json!({ "status": "SENT" }), answer("PAID", "0000"), answer("RETURNED", "1001")]
+    }
+
+    /// It was dropped as old news, and money that had come back stayed `SENT`.
+    #[test]
+    fn an_answer_that_is_dated_before_its_line_holds() {
+        let [sent, paid, returned] = &words();
+        let mut items = payments(&[(10, sent), (6, returned)]);
+        fence(&mut items, &mut Known::default());
+        let kept: Event = serde_json::from_slice(items[1].remarked.as_ref().unwrap()).unwrap();
+        assert_eq!((kept.sequence, kept.data.quality[0].rule.as_str()), (midnight(10) + 1, ANSWERED_EARLY));
+        let all = [(10, sent), (6, paid), (5, returned), (10, sent), (8, returned), (6, paid)];
+        assert_eq!(are_news(payments(&all)), [true, true, false, false, true, false]);
+        assert_eq!(are_news(payments(&[(5, sent), (6, paid), (8, paid), (7, returned)])), [true, true, true, false]);
+        // `reread --deliver` has said the line once more.
+        assert_eq!(are_news(payments(&[(10, sent), (10, sent), (6, returned)])), [true; 3]);
+    }
+
+    /// Somebody would have been paid a third time.
+    #[tokio::test]
+    async fn the_answer_to_a_line_does_not_answer_that_line_sent_anew() {
+        let [sent, _, returned] = &words();
+        assert_eq!(are_news(payments(&[(5, sent), (6, returned), (15, sent), (6, returned)])), [true, true, true, false]);
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let (mut items, mut known) = (payments(&[(15, sent), (6, returned)]), Known::default());
+        fence(&mut items[..1], &mut known);
+        let past = "INSERT INTO object_past (object_id, event_id, sequence) VALUES ($1, 'e', 0)";
+        store.write(past, &[items[0].object.as_str().into()]).await.unwrap();
+        known.look_up_pasts(&store, &items[1..]).await.unwrap();
+        fence(&mut items[1..], &mut known);
+        std::assert_matches!(items[1].fate, RouteOutcome::Superseded);
+    }
+
+    #[test]
+    fn an_earlier_state_of_the_payer_s_own_row_is_old_news() {
+        let [sent, ..] = &words();
+        for record in [json!({ "status": "PAID" }), json!({ "status": "RETURNED", "return_code": "1001", "sent_at": "2017" })] {
+            assert_eq!(are_news(payments(&[(10, sent), (6, &record)])), [true, false]);
+        }
+        let mut items = payments(&[(10, sent), (6, &json!({ "status": "RETURNED", "return_code": "9999" }))]);
+        let (rule, field) = ("return-code-not-recorded".to_owned(), "return_code".to_owned());
+        items[1].event.data.quality.push(Quality { rule, level: QualityLevel::Fix, field });
+        assert_eq!(are_news(items), [true, false]);
+    }
+}

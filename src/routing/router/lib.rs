@@ -1,0 +1,214 @@
+//! The router: validates and deduplicates records, resolves persons, applies agreements and dispatches copies. It works in
+//! batches, with one task per partition.
+//!
+//! The guarantees depend on the order of the steps:
+//!
+//! 1. Commit the person keys.
+//! 2. Publish the deliveries and await their confirms.
+//! 3. Commit the deduplication state, counters and ledger in one transaction.
+//! 4. Acknowledge the messages.
+//!
+//! A crash between any two steps repeats work but not effects, because ids are deterministic and every effect is idempotent.
+
+pub mod check;
+mod commit;
+mod dispatch;
+mod fence;
+mod households;
+mod ledger_entries;
+mod metrics;
+mod partition;
+mod previous_versions;
+mod removed_id_numbers;
+mod resolve_persons;
+mod reused_keys;
+mod supervise;
+mod unmatched_id_alert;
+mod versions;
+mod withdraw;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use tokio_util::sync::CancellationToken;
+
+use ::versions::facts::Fact;
+use bus::Bus;
+use db::{RecordProjection, Store};
+use dead_letters::hold::KeyedDeadLetter;
+use errors::{Code, Fault};
+use identity::index::{PersonIndex, reassign::RecordMark};
+use model::{
+    agreements::Agreements,
+    cases,
+    china::keyed_hash::KeyedHash,
+    event::{DeliveryId, Disposition, Event},
+    schema::SchemaRegistry,
+};
+use poison::probe::ProbeCommand;
+use settings::keys::Keys;
+
+/// No agreement in force covers the record. It is parked as a dead letter.
+pub const NO_AGREEMENT: Code = Code::new(5303);
+/// The record waits behind an earlier dead letter with the same key.
+pub const BLOCKED_BY_EARLIER: Code = Code::new(5304);
+
+/// The router's dependencies and settings, shared by all its partitions.
+pub struct Router {
+    pub bus: Arc<dyn Bus>,
+    pub store: Store,
+    pub registry: Arc<SchemaRegistry>,
+    pub agreements: Arc<Agreements>,
+    pub index: Arc<dyn PersonIndex>,
+    pub keys: Keys,
+    /// The keyed hash for ID numbers, which allows joins without the number itself.
+    pub hash: KeyedHash,
+    /// Projections that are updated in the batch's commit transaction.
+    pub registers: Arc<[Box<dyn RecordProjection>]>,
+    pub child: Option<ProbeCommand>,
+    pub batch: usize,
+    pub linger: std::time::Duration,
+    pub prefetch: u16,
+}
+
+impl Router {
+    /// Consumes `records.<n>` until cancelled, and recreates the consumer after a failure.
+    pub async fn run(self: Arc<Self>, partition: u16, cancel: CancellationToken) {
+        partition::run(self, partition, cancel).await;
+    }
+
+    /// Fills the current person keys into previously routed records. Returns each record with the keys of the persons that it
+    /// is about.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn with_persons(&self, events: Vec<Event>) -> Result<Vec<(Event, Vec<String>)>, db::Error> {
+        let nothing = bytes::Bytes::new();
+        let mut items: Vec<Item> = events.into_iter().map(|event| Item::new(event, &nothing, RouteOutcome::Open)).collect();
+        resolve_persons::reconcile(
+            (&mut items, resolve_persons::ResolveMode::Known),
+            &self.registry,
+            self.index.as_ref(),
+            &self.hash,
+        )
+        .await?;
+        let subjects: Vec<_> = items.iter().map(|item| item.subjects().cloned().collect()).collect();
+        Ok(items.into_iter().map(|item| item.event).zip(subjects).collect())
+    }
+}
+
+/// The routing outcome of one record.
+#[derive(Debug, Clone)]
+pub(crate) enum RouteOutcome {
+    /// Not decided yet.
+    Open,
+    /// This occurrence was already counted. The bus redelivered it, or a publisher missed the confirm and resent it.
+    Seen,
+    /// The content equals the object's latest version. `later` is true if the sequence is higher.
+    Duplicate {
+        later: bool,
+    },
+    Superseded,
+    Dispatched(Vec<dispatch::ReceiverCopy>),
+    Rejected(Vec<Fault>),
+    Parked(Fault),
+}
+
+/// A record and its routing state while its batch is processed.
+pub(crate) struct Item {
+    /// The parsed event. After dispatch, its record is cleared unless a register needs it.
+    pub event: Event,
+    /// The id of the object that this record is a version of.
+    pub object: String,
+    /// The original message body, for dead letters.
+    pub body: bytes::Bytes,
+    /// The body with any quality remarks from the version check and case monitoring. If set, it is stored as the latest
+    /// version.
+    pub remarked: Option<Vec<u8>>,
+    /// Whether the bus redelivered the message, so that copies may already be published.
+    pub came_again: bool,
+    pub fate: RouteOutcome,
+    pub persons: Vec<String>,
+    /// The person index's source record for each entry of `persons`.
+    pub marks: Vec<RecordMark>,
+    /// The indexes in `persons` of those who only act on behalf of someone else.
+    proxies: Vec<usize>,
+    /// The record's dead letter, if this is a replay.
+    pub letter: Option<KeyedDeadLetter>,
+    /// The record's ordinal among the dead letters with its key, if there are any.
+    pub turn: Option<i64>,
+    /// The current state of the record's case.
+    pub state: Option<String>,
+    /// Whether the object already had a version before this one.
+    pub renews: bool,
+    /// Whether the hub stores only a hash of that previous version.
+    pub was_bare: bool,
+    /// Findings for supervision: case anomalies, an ID number that does not identify its person, or a reused key.
+    pub flags: Vec<cases::Flag>,
+    /// The keys of the persons who cannot be found by the ID number that the record gives.
+    unfound: Vec<String>,
+    /// The facts that supervision rules can query, set at dispatch.
+    pub fact: Option<Fact>,
+    /// The partners that are told that this object is gone, each with the id of that delivery.
+    pub withdrawn: BTreeMap<String, DeliveryId>,
+    /// For a withdrawal generated by the hub, the id of the event that it withdraws.
+    pub withdraws: Option<String>,
+    /// Whether this withdrawal deletes the old subject of a record that moves to a pseudonym.
+    pub is_rekey: bool,
+}
+
+impl Item {
+    fn new(event: Event, body: &bytes::Bytes, fate: RouteOutcome) -> Self {
+        let object = event.object_id();
+        let (persons, marks, proxies, flags, unfound) = Default::default();
+        Self {
+            event,
+            object,
+            body: body.clone(),
+            remarked: None,
+            came_again: false,
+            fate,
+            persons,
+            marks,
+            proxies,
+            letter: None,
+            turn: None,
+            state: None,
+            renews: false,
+            was_bare: false,
+            flags,
+            unfound,
+            fact: None,
+            withdrawn: BTreeMap::new(),
+            withdraws: None,
+            is_rekey: false,
+        }
+    }
+
+    /// Returns the keys of the persons that the record is about, excluding proxies.
+    fn subjects(&self) -> impl Iterator<Item = &String> {
+        self.persons.iter().enumerate().filter(|(place, _)| !self.proxies.contains(place)).map(|(_, person)| person)
+    }
+
+    /// Treats the record as an update, because another version may have been stored since the lookup.
+    fn treat_as_update(&mut self) {
+        self.renews = true;
+        if let Some(fact) = &mut self.fact {
+            fact.is_first = false;
+        }
+    }
+
+    fn copies(&self) -> &[dispatch::ReceiverCopy] {
+        if let RouteOutcome::Dispatched(copies) = &self.fate { copies } else { &[] }
+    }
+}
+
+impl RouteOutcome {
+    pub fn disposition(&self) -> Disposition {
+        match self {
+            Self::Open => Disposition::Retry,
+            Self::Seen | Self::Duplicate { .. } | Self::Superseded | Self::Dispatched(_) => Disposition::Accept,
+            Self::Rejected(faults) => Disposition::Reject(faults.clone()),
+            Self::Parked(fault) => Disposition::Park(fault.clone()),
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! Metrics and traces for routed batches.
+
+use super::{Item, RouteOutcome};
+use telemetry::{
+    export::{self, SpanTiming},
+    record,
+};
+
+/// Counts the outcomes of a batch. It is called after the commit, so that a retried batch counts once.
+pub(super) fn record_outcomes(items: &[Item]) {
+    record::routed(items.iter().map(|item| (item.event.system(), outcome_label(&item.fate))));
+}
+
+/// Exports a trace span for each routed record.
+pub(super) fn export_spans(items: &[Item], lap: SpanTiming) {
+    for item in items {
+        let fault = match &item.fate {
+            RouteOutcome::Rejected(faults) => faults.first().map(|fault| fault.code),
+            RouteOutcome::Parked(fault) => Some(fault.code),
+            _ => None,
+        };
+        export::routed(&item.event, outcome_label(&item.fate), fault, lap);
+    }
+}
+
+fn outcome_label(fate: &RouteOutcome) -> &'static str {
+    match fate {
+        RouteOutcome::Open => "open",
+        RouteOutcome::Seen => "seen",
+        RouteOutcome::Duplicate { .. } => "duplicate",
+        RouteOutcome::Superseded => "superseded",
+        RouteOutcome::Dispatched(_) => "dispatched",
+        RouteOutcome::Rejected(_) => "rejected",
+        RouteOutcome::Parked(_) => "parked",
+    }
+}

@@ -1,0 +1,158 @@
+//! The router's consume loop for one partition.
+
+use std::{ops::Range, panic::AssertUnwindSafe, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use futures_util::FutureExt;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    Item, RouteOutcome, Router, check::check, commit::commit, dispatch, fence, metrics, removed_id_numbers, resolve_persons,
+    reused_keys, withdraw,
+};
+use bus::{Queue, Received, Settle, Tag, batcher::Batcher};
+use db::Error;
+use errors::Fault;
+use identity::index::reassign::late;
+use ledger::chain::Chain;
+use model::{
+    clock,
+    event::{
+        Disposition,
+        event::{attributes_of, placeholder_event},
+    },
+};
+use poison::{
+    BatchTriage, PoisonTracker,
+    work::{Handler, RETRY_DELAY, work},
+};
+use telemetry::{
+    export::SpanTiming,
+    record,
+    stage::{self, Stage, StageSpan},
+};
+use versions::latest::Packer;
+
+/// Timeout for the first record of a batch.
+const WAIT: Duration = Duration::from_millis(500);
+
+pub(super) async fn run(router: Arc<Router>, partition: u16, cancel: CancellationToken) {
+    while !cancel.is_cancelled() {
+        // Treat a panic like any failure. Messages in flight are redelivered, and attempt counting finds a poison message.
+        let ended = AssertUnwindSafe(session(&router, partition, &cancel)).catch_unwind().await;
+        if let Err(reason) = ended.unwrap_or_else(|_| Err("a record made it panic".to_owned())) {
+            tracing::warn!(partition, reason, "the router partition starts again");
+            record::batch_repeated(Stage::Route);
+            clock::pause(RETRY_DELAY, &cancel).await;
+        }
+    }
+}
+
+/// Consumes until cancelled or until the consumer fails.
+async fn session(router: &Router, partition: u16, cancel: &CancellationToken) -> Result<(), String> {
+    let text = |error: &dyn std::error::Error| error.to_string();
+    let chain = Chain::open(&router.store, &format!("router.{partition}"), Arc::clone(&router.keys.ledger))
+        .await
+        .map_err(|error| text(&error))?;
+    let mut watch = PoisonTracker::open(&router.store, "route", router.child.as_ref()).await.map_err(|error| text(&error))?;
+    let mut session = Session { router, chain: chain.packing(router.keys.packs()), packer: Packer::new(partition), cancel };
+    let mut consumer = router.bus.consume(&Queue::Records(partition), router.prefetch).await.map_err(|error| text(&error))?;
+    while !cancel.is_cancelled() {
+        let max = router.store.batch(router.batch);
+        let gather = Batcher { max, enough: max / 2, wait: WAIT, linger: router.linger };
+        let batch = gather.next(consumer.as_mut(), cancel).await.map_err(|error| text(&error))?;
+        work(&mut session, &mut watch, consumer.as_mut(), &batch, cancel).await.map_err(|error| text(&error))?;
+    }
+    Ok(())
+}
+
+/// A partition's state for one consumer connection: its ledger chain and its packer for latest versions.
+struct Session<'a> {
+    router: &'a Router,
+    chain: Chain,
+    packer: Packer,
+    cancel: &'a CancellationToken,
+}
+
+#[async_trait]
+impl Handler for Session<'_> {
+    async fn handle(
+        &mut self,
+        batch: &[Received],
+        part: Range<usize>,
+        trial: &BatchTriage<'_>,
+    ) -> Result<Vec<(Tag, Settle)>, Error> {
+        let step = StageSpan::new(Stage::Route).records(part.len());
+        let items = step.run(route(self, batch, part.clone(), trial)).await?;
+        Ok(settle(&batch[part], &items))
+    }
+
+    fn repeats(&self, records: usize, error: &Error) {
+        tracing::warn!(records, error = %error, "the batch is tried again");
+        record::batch_repeated(Stage::Route);
+    }
+}
+
+/// Routes part of a batch: validates, deduplicates, resolves persons, publishes the copies and commits the outcomes.
+async fn route(
+    session: &mut Session<'_>,
+    batch: &[Received],
+    part: Range<usize>,
+    trial: &BatchTriage<'_>,
+) -> Result<Vec<Item>, Error> {
+    let (router, cancel) = (session.router, session.cancel);
+    let lap = SpanTiming::begin();
+    let mut items: Vec<Item> = Vec::with_capacity(part.len());
+    for index in part.clone() {
+        let item = match trial.culprit(index) {
+            Some(fault) => parked_poison_item(&batch[index], fault),
+            None => check(&batch[index].body, &router.registry),
+        };
+        items.push(Item { came_again: batch[index].redelivered, ..item });
+    }
+    stage::record_trace_id(items.first().map(|item| &item.event));
+    let mut known = fence::look_up(&router.store, &items).await?;
+    fence::fence(&mut items, &mut known);
+    known.warn_of_clocks(&items);
+    drop(known);
+    let asked = late::Asked::now(&router.store).await?;
+    resolve_persons::reconcile(
+        (&mut items, resolve_persons::ResolveMode::News),
+        &router.registry,
+        router.index.as_ref(),
+        &router.hash,
+    )
+    .await?;
+    removed_id_numbers::report_removed(router, &items).await?;
+    reused_keys::flag(router, &mut items).await?;
+    let today = clock::today();
+    let mut holdings = withdraw::load_holdings(router, &items, today).await?;
+    let messages = dispatch::dispatch(&mut items, router, &mut holdings, today);
+    if !dispatch::publish(router.bus.as_ref(), (&mut items, &mut holdings.made), messages, cancel).await {
+        return Err(Error::Unreachable("stopped before the bus confirmed the deliveries".to_owned()));
+    }
+    // Withdrawals are committed and counted like records, but have no bus message to acknowledge.
+    items.append(&mut holdings.made);
+    commit(router, &mut session.chain, &mut session.packer, (&mut items, asked)).await?;
+    items.truncate(part.len());
+    metrics::record_outcomes(&items);
+    metrics::export_spans(&items, lap.end());
+    trial.clear_attempts(batch, &part).await?;
+    Ok(items)
+}
+
+/// Parks a poison message without fully parsing it, because parsing may be what crashes.
+fn parked_poison_item(received: &Received, fault: &Fault) -> Item {
+    let event = attributes_of(&received.body).unwrap_or_else(|| placeholder_event(&received.body));
+    Item::new(event, &received.body, RouteOutcome::Parked(fault.clone()))
+}
+
+/// Converts outcomes into acks or requeues. This is the only place that does so. Parked and rejected records are already
+/// stored by now.
+fn settle(batch: &[Received], items: &[Item]) -> Vec<(Tag, Settle)> {
+    let verdict = |item: &Item| match item.fate.disposition() {
+        Disposition::Accept | Disposition::Park(_) | Disposition::Reject(_) => Settle::Ack,
+        Disposition::Retry => Settle::Requeue,
+    };
+    batch.iter().zip(items).map(|(received, item)| (received.tag, verdict(item))).collect()
+}

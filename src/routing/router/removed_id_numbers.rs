@@ -1,0 +1,51 @@
+//! Detects records that no longer contain an ID number that their previous version had.
+
+use super::{
+    Item, RouteOutcome, Router,
+    previous_versions::{person_references, versions},
+    unmatched_id_alert::ENTITLING,
+};
+use db::Error;
+use identity::index::ClearedNumber;
+use model::{event::Event, schema::SchemaRegistry};
+
+/// Reports removed ID numbers to the person index. Call it after the records' persons are resolved.
+pub(super) async fn report_removed(router: &Router, items: &[Item]) -> Result<(), Error> {
+    let registry = &router.registry;
+    let is_news = |item: &Item| matches!(item.fate, RouteOutcome::Open) && !item.event.is_deletion();
+    let lacks_one = |item: &Item| {
+        is_news(item) && affects_entitlement(&item.event) && !persons_without_number(item, registry, &[]).is_empty()
+    };
+    let mut emptied = Vec::new();
+    for (place, mut lost) in versions(router, items, lacks_one, |before| numbers(before, registry)).await? {
+        let now = numbers(&items[place].event, registry);
+        lost.retain(|number| !now.contains(number));
+        if !lost.is_empty() {
+            emptied.extend(persons_without_number(&items[place], registry, &lost));
+        }
+    }
+    if emptied.is_empty() { Ok(()) } else { router.index.emptied(&emptied).await }
+}
+
+/// Returns whether the record is a person or affects entitlement. Persons count because cases and households may refer to
+/// them only by a register's reference.
+fn affects_entitlement(event: &Event) -> bool {
+    event.dataset_name() == "person" || ENTITLING.contains(&event.dataset_name())
+}
+
+fn numbers(event: &Event, registry: &SchemaRegistry) -> Vec<String> {
+    person_references(event, registry).into_iter().filter_map(|query| query.number).collect()
+}
+
+fn persons_without_number(item: &Item, registry: &SchemaRegistry, lost: &[String]) -> Vec<ClearedNumber> {
+    let answered = person_references(&item.event, registry).into_iter().zip(item.persons.iter().zip(&item.marks));
+    answered
+        .filter(|(query, _)| query.number.is_none())
+        .map(|(query, (person, record))| ClearedNumber {
+            query,
+            person: person.as_str().into(),
+            record: *record,
+            lost: lost.to_vec(),
+        })
+        .collect()
+}

@@ -1,0 +1,136 @@
+//! Person resolution: fills every person reference in a batch with its key from the master person index, in one call.
+
+use serde_json::{Map, Value};
+
+use super::{Item, RouteOutcome, households, unmatched_id_alert};
+use db::Error;
+use identity::index::{PersonIndex, PersonQuery};
+use model::{
+    china::keyed_hash::KeyedHash,
+    event::{Event, PersonKey, Quality},
+    schema::{DatasetSchema, PersonSlot, SchemaRegistry},
+};
+
+/// The key fields of persons who act or sign for someone else. They are recognised by name instead of by a schema keyword, so
+/// that this also works with users' existing schemas.
+const PROXIES: [&str; 3] = ["agent_key", "guardian_key", "signer_key"];
+/// The field for a passport or permit number, used for persons without a resident ID number. It is recognised by name too,
+/// because a compatible schema version cannot change `x-person`.
+const DOCUMENT: &str = "document_id_number";
+
+/// Whether records are new to the person index, or only need their keys looked up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ResolveMode {
+    News,
+    /// The records were routed before, so the index is only queried.
+    Known,
+}
+
+/// Fills the person keys into all open records. The keys are committed when this returns.
+pub(crate) async fn reconcile(
+    (items, records): (&mut [Item], ResolveMode),
+    registry: &SchemaRegistry,
+    index: &dyn PersonIndex,
+    hash: &KeyedHash,
+) -> Result<(), Error> {
+    // A backfilled record must not update the index, because its source may have corrected the person since.
+    let is_news = |item: &Item| records == ResolveMode::News && item.event.backfill.is_none();
+    let (mut news, mut known): (Vec<&mut Item>, Vec<&mut Item>) =
+        items.iter_mut().filter(|item| matches!(item.fate, RouteOutcome::Open)).partition(|item| is_news(item));
+    persons((&mut news, ResolveMode::News), registry, index, hash).await?;
+    persons((&mut known, ResolveMode::Known), registry, index, hash).await?;
+    news.into_iter().chain(known).for_each(unmatched_id_alert::check_cremation);
+    households::fill(items, records, index).await
+}
+
+async fn persons(
+    (items, records): (&mut [&mut Item], ResolveMode),
+    registry: &SchemaRegistry,
+    index: &dyn PersonIndex,
+    hash: &KeyedHash,
+) -> Result<(), Error> {
+    let mut queries = Vec::new();
+    let mut places: Vec<(usize, &PersonSlot, String)> = Vec::new();
+    for (number, item) in items.iter().enumerate() {
+        let Some(schema) = registry.get(&item.event.dataschema) else { continue };
+        for (slot, pointer, query) in person_queries(&item.event, schema) {
+            queries.push(query);
+            places.push((number, slot, pointer));
+        }
+    }
+    let answers = match records {
+        _ if queries.is_empty() => Vec::new(),
+        ResolveMode::News => index.resolve(&queries).await?,
+        ResolveMode::Known => index.recall(&queries).await?,
+    };
+    for (((number, slot, pointer), answer), query) in places.into_iter().zip(answers).zip(&queries) {
+        let item = &mut *items[number];
+        unmatched_id_alert::check_person(item, query, &answer);
+        item.event.data.quality.extend(answer.remarks.into_iter().map(|remark| with_record_field(remark, slot, &pointer)));
+        item.proxies.extend(PROXIES.contains(&slot.fields.key.as_str()).then_some(item.persons.len()));
+        item.persons.push(answer.key.as_str().to_owned());
+        item.marks.push(answer.record);
+        fill(&mut item.event, slot, &pointer, &answer.key, hash);
+    }
+    Ok(())
+}
+
+/// Builds a person query for each location in the record that describes a person.
+pub(super) fn person_queries<'s>(event: &Event, schema: &'s DatasetSchema) -> Vec<(&'s PersonSlot, String, PersonQuery)> {
+    let mut questions = Vec::new();
+    for slot in &schema.persons {
+        for (pointer, object) in slot.each(&event.data.record) {
+            if let Some(query) = person_query(event, slot, &pointer, object) {
+                questions.push((slot, pointer, query));
+            }
+        }
+    }
+    questions
+}
+
+fn person_query(event: &Event, slot: &PersonSlot, pointer: &str, object: &Map<String, Value>) -> Option<PersonQuery> {
+    let stated = slot.stated(object);
+    if !stated.is_present() {
+        return None;
+    }
+    // If the system gives no reference of its own, identify the person by their location in the source object.
+    let place = || format!("{}:{}#{pointer}/{}", event.dataset_name(), event.subject, slot.fields.key);
+    let owned = |text: Option<&str>| text.map(str::to_owned);
+    Some(PersonQuery {
+        system: event.system(),
+        reference: stated.reference.map_or_else(place, str::to_owned),
+        name: owned(stated.name),
+        number: owned(stated.number.or_else(|| object.get(DOCUMENT)?.as_str())),
+        birth_date: owned(stated.birth_date),
+        sex: owned(stated.sex),
+        address: owned(stated.address),
+        phone: owned(stated.phone),
+        event: event.id.clone(),
+    })
+}
+
+/// Renames a quality remark's field from the index's `number` or `name` to the record's own dotted path, without array
+/// indexes.
+fn with_record_field(remark: Quality, slot: &PersonSlot, pointer: &str) -> Quality {
+    let own = match remark.field.as_str() {
+        "number" => slot.fields.number.as_deref(),
+        "name" => slot.fields.name.as_deref(),
+        _ => None,
+    };
+    let parts = pointer.split('/').filter(|part| !part.is_empty() && part.parse::<usize>().is_err());
+    let field: Vec<&str> = parts.chain([own.unwrap_or(&remark.field)]).collect();
+    Quality { field: field.join("."), ..remark }
+}
+
+fn fill(event: &mut Event, slot: &PersonSlot, pointer: &str, key: &PersonKey, hash: &KeyedHash) {
+    slot.set_key(&mut event.data.record, pointer, key);
+    if !pointer.is_empty() || event.dataset_name() != "person" {
+        return;
+    }
+    if let Some(record) = event.data.record.as_object_mut()
+        && let Some(number) = slot.stated(record).number.map(|number| hash.hex(number))
+    {
+        record.insert("id_number_hash".to_owned(), Value::String(number));
+    }
+    event.complete_person();
+}

@@ -1,0 +1,123 @@
+//! Stores partners' deliveries in the database, encrypted. Those of a large batch are compressed together into packs.
+//!
+//! Each delivery has a row. The last row of a pack holds the data, and the others refer to it. Rows are cleared in order or
+//! all at once, so a pack outlives all references to it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::de::IgnoredAny;
+
+use db::{
+    Arg, Error, Row, Store,
+    pack::{Pack, pack_chunks},
+    process,
+};
+use settings::keys::Keys;
+
+/// The maximum number of deliveries per pack. `MIN_PER_PACK` is the minimum.
+const MAX_PER_PACK: usize = 64;
+const MIN_PER_PACK: usize = 16;
+/// The number of packs read per query.
+const STEP: usize = 32;
+/// The prefix of a reference to the row that holds the pack. Neither base64 nor JSON starts with it.
+const PACK_REFERENCE_PREFIX: char = '@';
+
+/// The table in which deliveries are stored.
+#[derive(Debug, Clone, Copy)]
+pub enum DeliveryTable {
+    /// The mailbox, which keeps deliveries until the partner acknowledges them.
+    Mailbox,
+    /// The sent history, which keeps deliveries for some days.
+    Sent,
+}
+
+/// Encrypts, and for large batches packs, `(id, body)` deliveries. Returns the `body` column of each row.
+///
+/// # Errors
+/// Compression ran out of memory.
+pub fn encrypt_bodies(keys: &Keys, deliveries: &[(&str, &[u8])]) -> Result<Vec<String>, Error> {
+    let mut bodies = Vec::with_capacity(deliveries.len());
+    for together in pack_chunks(deliveries, MAX_PER_PACK, |(_, body)| body.len()) {
+        match together {
+            [others @ .., (last, _)] if together.len() >= MIN_PER_PACK && keys.packs() => {
+                let pack = Pack::of(together.iter().flat_map(|(id, body)| [id.as_bytes(), body]))?;
+                bodies.extend(std::iter::repeat_n(format!("{PACK_REFERENCE_PREFIX}{last}"), others.len()));
+                bodies.push(keys.seal(&pack.compressed()?));
+            }
+            _ => bodies.extend(together.iter().map(|(_, body)| keys.seal(body))),
+        }
+    }
+    Ok(bodies)
+}
+
+impl DeliveryTable {
+    /// Reads and decrypts the deliveries with these ids, omitting missing and damaged ones.
+    ///
+    /// # Errors
+    /// The database failed, or a delivery may have been encrypted with other keys.
+    pub async fn read(self, store: &Store, keys: &Keys, ids: &[&str]) -> Result<BTreeMap<String, Vec<u8>>, Error> {
+        let mut opening =
+            DeliveryDecryptor { keys, wanted: ids.iter().copied().collect(), found: BTreeMap::new(), shut_at: None };
+        let rows = self.rows(store, ids).await?;
+        for row in &rows {
+            opening.take(row);
+        }
+        let left = rows.iter().filter(|row| !opening.found.contains_key(row.str(0)));
+        let holders: BTreeSet<&str> = left.filter_map(|row| row.str(1).strip_prefix(PACK_REFERENCE_PREFIX)).collect();
+        for holders in Vec::from_iter(holders).chunks(STEP) {
+            for row in self.rows(store, holders).await? {
+                opening.take(&row);
+            }
+        }
+        if let Some(at) = opening.shut_at {
+            if !process::is_damaged(&process::list(store).await?, &process::digest_of(keys), at) {
+                return Err(db::sealed::decryption_error());
+            }
+            tracing::warn!(code = %db::sealed::UNDECRYPTABLE, "a damaged copy of a delivery is left out");
+        }
+        // A pack still contains deliveries whose rows have been cleared, so filter by the rows.
+        Ok(rows.iter().filter_map(|row| opening.found.remove_entry(row.str(0))).collect())
+    }
+
+    async fn rows(self, store: &Store, ids: &[&str]) -> Result<Vec<Row>, Error> {
+        let sql = match self {
+            Self::Mailbox => {
+                "SELECT delivery_id, body, at FROM mailbox WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) AND body <> ''"
+            }
+            Self::Sent => "SELECT delivery_id, body, at FROM partner_sent WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})",
+        };
+        if ids.is_empty() { Ok(Vec::new()) } else { store.read(sql, &[Arg::rows(ids)]).await }
+    }
+}
+
+struct DeliveryDecryptor<'a> {
+    keys: &'a Keys,
+    wanted: BTreeSet<&'a str>,
+    found: BTreeMap<String, Vec<u8>>,
+    /// The write time of the newest row that could not be decrypted.
+    shut_at: Option<i64>,
+}
+
+impl DeliveryDecryptor<'_> {
+    /// Decrypts an `(id, body, at)` row and collects the wanted deliveries from it.
+    fn take(&mut self, row: &Row) {
+        let opened = match row.str(1) {
+            body if body.starts_with(PACK_REFERENCE_PREFIX) => return,
+            // A legacy row with an unencrypted body.
+            body if body.starts_with('{') => serde_json::from_str::<IgnoredAny>(body).is_ok().then(|| body.as_bytes().to_vec()),
+            body => self.keys.open(body),
+        };
+        let Some(opened) = opened else {
+            self.shut_at = self.shut_at.max(Some(row.int(2)));
+            return;
+        };
+        let Some(pack) = Pack::open(&opened) else {
+            self.found.insert(row.text(0), opened);
+            return;
+        };
+        for [id, body] in pack.texts().unwrap_or_default().as_chunks().0 {
+            let id = str::from_utf8(id).ok().filter(|id| self.wanted.contains(id));
+            self.found.extend(id.map(|id| (id.to_owned(), body.to_vec())));
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Carries history over from the previous version of a fact.
+//!
+//! A source has one row per case, allowance or contract and overwrites it, but the hub is asked about earlier dates. A delete
+//! discards the history, except for the accounts that an allowance was paid to.
+
+mod carry_over;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use serde_json::Value;
+
+use super::Fact;
+pub use carry_over::{ContractTerm, earlier_cases, former_accounts, terms, without_history};
+use db::{Arg, Error, Tx, sealed};
+use model::clock;
+use settings::keys::Keys;
+
+const SELECT_VERSIONS: &str =
+    "SELECT object_id, body, division, at, deleted FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
+/// Selects the current links of objects, resolving persons to their current keys.
+const LINKS: &str = "SELECT l.object_id, l.kind, COALESCE(r.new_key, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g \
+     CROSS JOIN fact_link l LEFT JOIN person_redirect r ON r.old_key = l.value WHERE l.object_id = g.id AND l.gone = 0";
+
+/// The kinds of links that matter here.
+const PERSON: &str = "person";
+const ACCOUNT: &str = "account";
+
+/// The latest version of an object's fact.
+#[derive(Default)]
+struct FactVersion<'a> {
+    body: Cow<'a, [u8]>,
+    division: Cow<'a, str>,
+    links: Cow<'a, [(&'static str, String)]>,
+    /// The day on which it was stored. `None` for a version in the current batch.
+    stored_on: Option<String>,
+    /// Whether a delete followed this version.
+    is_deleted: bool,
+}
+
+/// Returns whether history is kept for the facts of a dataset.
+pub(super) fn is_kept(dataset: &str) -> bool {
+    carry_over::of(dataset).is_some()
+}
+
+/// Returns, by object, the batch's last non-delete version with the history of earlier versions merged into its body.
+pub(super) async fn carried(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result<BTreeMap<String, Fact>, Error> {
+    let (mut last, mut carried) = (stored(tx, keys, facts).await?, BTreeMap::new());
+    for &fact in facts {
+        let Some(take) = carry_over::of(&fact.dataset) else { continue };
+        if fact.deleted {
+            last.entry(fact.object_id.clone()).and_modify(|word| word.is_deleted = true);
+            continue;
+        }
+        let mut word = FactVersion::of(fact);
+        if let Some(before) = last.remove(&fact.object_id) {
+            let mut fields = word.fields();
+            take(&before, fact, &mut fields);
+            word.body = fields.to_string().into_bytes().into();
+            carried.insert(fact.object_id.clone(), Fact { body: word.body.to_vec(), ..fact.clone() });
+        }
+        last.insert(fact.object_id.clone(), word);
+    }
+    Ok(carried)
+}
+
+/// Loads the stored versions of the batch's objects. A body that cannot be decrypted counts as empty, so that it does not
+/// block its replacement.
+async fn stored<'a>(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result<BTreeMap<String, FactVersion<'a>>, Error> {
+    let objects: BTreeSet<&String> =
+        facts.iter().filter(|fact| !fact.is_first && is_kept(&fact.dataset)).map(|fact| &fact.object_id).collect();
+    let mut words = BTreeMap::new();
+    if objects.is_empty() {
+        return Ok(words);
+    }
+    let objects = [Arg::rows(objects)];
+    for row in tx.read(SELECT_VERSIONS, &objects).await? {
+        let body = sealed::open(keys, row.str(1)).unwrap_or_default().into();
+        let (stored_on, is_deleted) = (Some(clock::day_of(row.int(3))), row.int(4) != 0);
+        let word = FactVersion { body, division: row.text(2).into(), stored_on, is_deleted, ..FactVersion::default() };
+        words.insert(row.text(0), word);
+    }
+    for row in tx.read(LINKS, &objects).await? {
+        let kind = [PERSON, ACCOUNT].into_iter().find(|kind| *kind == row.str(1));
+        if let Some((word, kind)) = words.get_mut(row.str(0)).zip(kind) {
+            word.links.to_mut().push((kind, row.text(2)));
+        }
+    }
+    Ok(words)
+}
+
+impl<'a> FactVersion<'a> {
+    fn of(fact: &'a Fact) -> Self {
+        Self { body: (&fact.body).into(), division: (&fact.division).into(), links: (&fact.links).into(), ..Self::default() }
+    }
+
+    fn fields(&self) -> Value {
+        serde_json::from_slice(&self.body).unwrap_or_default()
+    }
+
+    fn linked(&self, kind: &'static str) -> impl Iterator<Item = &String> {
+        self.links.iter().filter(move |link| link.0 == kind).map(|link| &link.1)
+    }
+
+    /// Returns whether both versions share a person. If not, the row was corrected or reassigned, and the history does not
+    /// apply.
+    fn shares_person(&self, fact: &Fact) -> bool {
+        self.linked(PERSON).any(|person| fact.links.iter().any(|link| link.1 == *person))
+    }
+}

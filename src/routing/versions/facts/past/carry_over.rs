@@ -1,0 +1,207 @@
+//! The per-dataset rules for carrying history into a new fact version, and accessors for that history.
+
+use std::cmp::Ordering;
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::{ACCOUNT, FactVersion};
+use crate::facts::{
+    Fact,
+    field::{ENDED_ON, KNOWN_FROM},
+};
+use model::{cases::is_granted, clock};
+
+/// The names of the history fields in a fact's body.
+const CASES: &str = "earlier_cases";
+const ACCOUNTS: &str = "earlier_accounts";
+const TERMS: &str = "earlier_terms";
+const CARED_FROM: &str = "cared_from";
+const GRANTED: &str = "granted";
+const GAVE_UNTIL: &str = "gave_until";
+
+/// The days within which an application is decided, including after an objection.
+const DAYS_TO_DECIDE: i64 = 90;
+
+/// A function that adds history from the previous version to a new fact's fields.
+type CarryOverFn = fn(&FactVersion, &Fact, &mut Value);
+
+/// The first and last day of a contract. An open-ended contract has an empty last day.
+pub type ContractTerm = [String; 2];
+
+pub(super) fn of(dataset: &str) -> Option<CarryOverFn> {
+    match dataset {
+        "assistance-case" => Some(case),
+        "welfare-entitlement" => Some(allowance),
+        "institution" => Some(contract),
+        _ => None,
+    }
+}
+
+/// Removes and returns the earlier cases that ended under the same key, each with its `division`. They count as separate
+/// records.
+pub fn earlier_cases(case: &mut Value) -> Vec<Value> {
+    take_out(case, CASES)
+}
+
+/// Removes and returns an allowance's former accounts, each with the last month in which it was used.
+pub fn former_accounts(allowance: &mut Value) -> Vec<[String; 2]> {
+    take_out(allowance, ACCOUNTS)
+}
+
+/// Returns all contract terms of an institution, with the current one last.
+pub fn terms(institution: &Value) -> Vec<ContractTerm> {
+    let mut terms: Vec<ContractTerm> = serde_json::from_value(institution[TERMS].clone()).unwrap_or_default();
+    let present = ["contract_from", "contract_to"].map(|field| text(institution, field).to_owned());
+    terms.extend(Some(present).filter(|[from, _]| !from.is_empty()));
+    terms
+}
+
+/// Removes the history from a fact's body for display, because it may belong to another county.
+pub fn without_history(mut body: Value) -> Value {
+    for field in [CASES, ACCOUNTS, TERMS] {
+        take_out::<Value>(&mut body, field);
+    }
+    body
+}
+
+/// Carries over the history of an assistance case. A case without a start date is known from its first record, and a new
+/// application keeps the ended cases.
+fn case(before: &FactVersion, fact: &Fact, new: &mut Value) {
+    if before.is_deleted {
+        return;
+    }
+    let mut old = before.fields();
+    if let Some(day) = cared_from(&old, fact).filter(|_| is_cared_for(new)) {
+        new[CARED_FROM] = day.into();
+    }
+    if was_refused(&old, new, &fact.day) {
+        new[GRANTED] = false.into();
+    }
+    if let Some(day) = gave_until(&old, new, &fact.day).filter(|_| before.shares_person(fact)) {
+        new[GAVE_UNTIL] = day.into();
+    }
+    // If the body lacks the field, as those of earlier releases do, use the day on which it was stored.
+    let since = old[KNOWN_FROM].as_str().or(before.stored_on.as_deref());
+    if let Some(since) = since.filter(|since| *since < text(new, KNOWN_FROM)) {
+        new[KNOWN_FROM] = since.into();
+    }
+    let mut earlier = earlier_cases(&mut old);
+    // A family keeps its case when its head changes. Extreme-poverty support (TK) is personal, and most such cases share one
+    // application date.
+    let is_of_the_same = before.shares_person(fact) || old["apply_date"] == new["apply_date"] && new["category"] != "TK";
+    if old["status"] == "TERMINATED" && !is_corrected(&old, new) || is_reapplication(&old, new) {
+        old["status"] = "TERMINATED".into();
+        old["division"] = before.division.as_ref().into();
+        earlier.push(old);
+    }
+    // An earlier application date supersedes all cases that began later. For one application, the latest termination wins.
+    earlier.retain(|case| match text(case, "apply_date").cmp(text(new, "apply_date")) {
+        Ordering::Equal => new["status"] != "TERMINATED",
+        order => order.is_lt(),
+    });
+    if !earlier.is_empty() && is_of_the_same {
+        new[CASES] = earlier.into();
+    }
+}
+
+fn is_over(case: &Value) -> bool {
+    matches!(text(case, "status"), "SUSPENDED" | "TERMINATED")
+}
+
+/// Returns whether a termination really is a refusal, for sources that have no refused state. A late closure does not count,
+/// because the case may have been granted unobserved or reviewed twice.
+fn was_refused(old: &Value, new: &Value, day: &str) -> bool {
+    let tells = new["history"].as_array().into_iter().flatten().any(|step| is_granted(text(step, "step")));
+    if new["status"] != "TERMINATED" || tells || new["begin_month"].is_string() || old["apply_date"] != new["apply_date"] {
+        return false;
+    }
+    let days =
+        clock::parse_day(day).zip(clock::parse_day(text(new, "apply_date"))).map(|(end, applied)| (end - applied).whole_days());
+    old[GRANTED] == false || !is_over(old) && !is_granted(text(old, "status")) && days.is_some_and(|days| days <= DAYS_TO_DECIDE)
+}
+
+/// Returns the day of the first version that stopped a granted case. A source without an application date gives the date of
+/// the last change.
+fn gave_until<'a>(old: &'a Value, new: &Value, day: &'a str) -> Option<&'a str> {
+    if is_granted(text(old, "status")) { Some(day) } else { old[GAVE_UNTIL].as_str() }.filter(|_| is_over(new))
+}
+
+/// Returns whether the person needs care, which entitles them to a care fee.
+fn is_cared_for(case: &Value) -> bool {
+    matches!(text(case, "self_care"), "2" | "3")
+}
+
+/// Returns the day from which a person has needed care, if the hub observed the change.
+fn cared_from<'a>(old: &'a Value, fact: &'a Fact) -> Option<&'a str> {
+    if text(old, "self_care") == "1" { Some(&fact.day) } else { old[CARED_FROM].as_str() }
+}
+
+/// Returns whether the next version of an ended case says that it was never granted, or only corrects its application date. A
+/// new application may predate the end, which is only the day of the row's last change.
+fn is_corrected(ended: &Value, next: &Value) -> bool {
+    match text(next, "status") {
+        "REJECTED" | "NOT_ACCEPTED" | "WITHDRAWN" => ended["apply_date"] == next["apply_date"],
+        "TERMINATED" => last_changed(ended).is_none_or(|end| text(next, "apply_date") < end),
+        _ => false,
+    }
+}
+
+/// Returns whether a new application follows a suspended case. The application ends that case without waiting for it to be
+/// closed.
+fn is_reapplication(old: &Value, new: &Value) -> bool {
+    let applied = text(new, "apply_date");
+    let is_later = text(old, "apply_date") < applied && last_changed(old).is_some_and(|suspended| suspended <= applied);
+    old["status"] == "SUSPENDED" && is_later && !is_over(new)
+}
+
+fn last_changed(case: &Value) -> Option<&str> {
+    text(case["history"].as_array()?.last()?, "at").get(..10)
+}
+
+/// Carries over an allowance's end date and former accounts, which most sources do not report but the hub has observed.
+fn allowance(before: &FactVersion, fact: &Fact, new: &mut Value) {
+    if !before.shares_person(fact) {
+        return;
+    }
+    let mut old = before.fields();
+    let ended_on = if old["status"] == "active" { Some(fact.day.as_str()) } else { old[ENDED_ON].as_str() };
+    if let Some(day) = ended_on.filter(|_| new["status"] != "active" && !before.is_deleted) {
+        new[ENDED_ON] = day.into();
+    }
+    let month = fact.day.get(..7).unwrap_or_default().replace('-', "");
+    let mut accounts = former_accounts(&mut old);
+    accounts.extend(before.linked(ACCOUNT).map(|account| [account.clone(), month.clone()]));
+    accounts.retain(|[account, _]| fact.links.iter().all(|link| link.1 != *account));
+    if !accounts.is_empty() {
+        new[ACCOUNTS] = json!(accounts);
+    }
+}
+
+/// Carries over earlier contract terms, because December's bills arrive in January. A version that starts within a term
+/// corrects it, and a deleted contract leaves no history.
+fn contract(before: &FactVersion, fact: &Fact, new: &mut Value) {
+    if before.is_deleted {
+        return;
+    }
+    let (mut old, begins) = (before.fields(), text(new, "contract_from"));
+    let was_open = old["designated"] == true && old["status"] == "open";
+    let mut earlier = if was_open { terms(&old) } else { take_out(&mut old, TERMS) };
+    // An open-ended term lasts until the start of a term that has an end or was entered in advance.
+    if !text(new, "contract_to").is_empty() || fact.day.as_str() < begins {
+        earlier.iter_mut().filter(|[_, to]| to.is_empty()).for_each(|[_, to]| begins.clone_into(to));
+    }
+    earlier.retain(|[from, to]| from.as_str() < begins && !to.is_empty() && to.as_str() <= begins);
+    if !earlier.is_empty() {
+        new[TERMS] = json!(earlier);
+    }
+}
+
+fn text<'v>(body: &'v Value, field: &str) -> &'v str {
+    body[field].as_str().unwrap_or_default()
+}
+
+fn take_out<T: DeserializeOwned>(body: &mut Value, field: &str) -> Vec<T> {
+    let list = body.as_object_mut().and_then(|fields| fields.remove(field));
+    list.and_then(|list| serde_json::from_value(list).ok()).unwrap_or_default()
+}

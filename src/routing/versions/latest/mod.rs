@@ -1,0 +1,283 @@
+//! Stores the latest version of every record as it came from its source, for lookups and backfills.
+//!
+//! Records are stored in compressed, encrypted packs, so a batch appends a few long rows instead of writing at random
+//! positions. The deduplication table `fence`, which is updated anyway, points to each object's latest version. Superseded
+//! versions stay until their pack is compacted ([`CompactionRound`]), for a month at most.
+
+use db::{
+    Arg, Error, Tx,
+    pack::{Pack, pack_chunks},
+    process::{self, Process},
+};
+use model::{clock, event::Event};
+use settings::keys::Keys;
+
+mod compact;
+mod damaged;
+mod read;
+
+pub use compact::{CompactionRound, lock_packs};
+pub use damaged::{DamagedPackSweep, WITHOUT_BODY, mark_damaged};
+pub use read::{Slots, count_hash_only, kept, last, next, of, quiet_for, readable};
+
+/// The maximum number of records per pack. Reading one record decrypts its whole pack.
+const RECORDS_PER_PACK: usize = 256;
+/// The number of packs read or rewritten at once.
+const STEP: usize = 32;
+
+/// The datasets that are not stored here. Financial data must be destroyed when its retention ends, so it is kept in only one
+/// place.
+const EXCLUDED_DATASETS: [&str; 2] = ["asset-query", "asset-report"];
+
+/// Whether the latest version of such a record is kept.
+pub fn keeps(event: &Event) -> bool {
+    !event.is_deletion() && keeps_dataset(event.dataset_name())
+}
+
+/// Whether the latest versions of a dataset's records are kept.
+pub fn keeps_dataset(dataset: &str) -> bool {
+    !EXCLUDED_DATASETS.contains(&dataset)
+}
+
+/// A suffix on a version's content key in `fence`. It makes the router treat a duplicate as a change and deliver it again.
+/// The duplicate may never arrive, so the key itself stays readable.
+pub const REDELIVERY_MARKER: &str = " once more";
+
+/// Returns the content key stored in `fence` without the [`REDELIVERY_MARKER`] suffix.
+pub fn strip_redelivery_marker(in_fence: &str) -> &str {
+    in_fence.strip_suffix(REDELIVERY_MARKER).unwrap_or(in_fence)
+}
+
+/// The location of a record's latest version: a pack and a slot in it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PackLocation {
+    /// The pack number, or 0 if the version is not stored.
+    pub pack: i64,
+    pub slot: i64,
+}
+
+/// The location of a deleted record, or of one whose dataset is not stored here.
+pub const NOWHERE: PackLocation = PackLocation { pack: 0, slot: -1 };
+
+/// Writes packs. Each writer has its own lane id, so that pack numbers are unique.
+#[derive(Debug)]
+pub struct Packer {
+    lane: u8,
+    last: i64,
+}
+
+impl Packer {
+    pub fn new(lane: u16) -> Self {
+        Self { lane: lane.to_le_bytes()[0], last: 0 }
+    }
+
+    /// Returns the next pack number. It increases with time, so packs are appended in order.
+    fn number(&mut self) -> i64 {
+        self.last = micros().max(self.last + 1);
+        (self.last << 8) | i64::from(self.lane)
+    }
+
+    /// Stores raw records in new packs and returns the location of each.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn keep(&mut self, tx: &mut Tx, keys: &Keys, records: &[&[u8]]) -> Result<Vec<PackLocation>, Error> {
+        let mut places = Vec::with_capacity(records.len());
+        for now in pack_chunks(records, RECORDS_PER_PACK, |record| record.len()) {
+            let pack = self.number();
+            let args = [pack.into(), number(now.len()).into(), sealed(keys, now)?.into()];
+            tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, $2, $3)", args).await?;
+            places.extend((0..now.len()).map(|slot| PackLocation { pack, slot: number(slot) }));
+        }
+        Ok(places)
+    }
+}
+
+fn micros() -> i64 {
+    i64::try_from(clock::system_now().unix_timestamp_nanos() / 1_000).unwrap_or_default()
+}
+
+fn number(count: usize) -> i64 {
+    i64::try_from(count).unwrap_or(i64::MAX)
+}
+
+fn sealed(keys: &Keys, records: &[&[u8]]) -> Result<String, Error> {
+    Ok(keys.seal(&Pack::of(records.iter().copied())?.compressed()?))
+}
+
+/// Decrypts a pack and returns its records in order.
+fn open_pack(keys: &Keys, body: &str) -> Result<Vec<Vec<u8>>, Error> {
+    let records = |pack: Vec<u8>| Some(Pack::open(&pack)?.texts()?.into_iter().map(Vec::from).collect());
+    keys.open(body).and_then(records).ok_or_else(db::sealed::decryption_error)
+}
+
+/// Logs a pack that cannot be decrypted, so that the caller can skip it. Returns the error instead if the pack may be
+/// encrypted with newer keys.
+fn skip_damaged(processes: &[Process], keys: &Keys, pack: i64, error: Error) -> Result<(), Error> {
+    if !process::is_damaged(processes, &process::digest_of(keys), (pack >> 8) / 1_000) {
+        return Err(error);
+    }
+    tracing::error!(code = %db::sealed::UNDECRYPTABLE, "a damaged pack of records is left out");
+    Ok(())
+}
+
+/// Counts these objects' current versions as superseded, for compaction. The first column of `objects` is the object id.
+///
+/// # Errors
+/// The database failed.
+pub async fn mark_superseded(tx: &mut Tx, objects: Arg) -> Result<(), Error> {
+    let sql = "INSERT INTO latest_past (pack, records) SELECT fence.pack, COUNT(*) FROM {rows} JOIN fence ON fence.object_id = value ->> 0 \
+               WHERE fence.pack > 0 GROUP BY fence.pack";
+    tx.put(sql, [objects]).await
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use db::Store;
+
+    async fn store(dir: &std::path::Path) -> Store {
+        Store::scratch(dir).await.unwrap()
+    }
+
+    fn event(object: usize, version: usize) -> Event {
+        let record = json!({ "name": format!("{object} in version {version}"), "more": "x".repeat(object % 50) });
+        let event = Event::new("tekun", format!("e{object}{version}").into(), "person", record);
+        Event { subject: format!("k{object}"), ..event }
+    }
+
+    /// As the router does it: what was the latest version is past, then the fence names the new place.
+    async fn say(store: &Store, keys: &Keys, packer: &mut Packer, events: &[Event]) {
+        let mut tx = store.begin().await.unwrap();
+        let bodies: Vec<Vec<u8>> = events.iter().map(Event::to_bytes).collect();
+        let places = packer.keep(&mut tx, keys, &bodies.iter().map(Vec::as_slice).collect::<Vec<_>>()).await.unwrap();
+        let rows: Value =
+            events.iter().zip(places).map(|(event, place)| json!([event.object_id(), place.pack, place.slot])).collect();
+        mark_superseded(&mut tx, (&rows).into()).await.unwrap();
+        let sql = "INSERT INTO fence (object_id, sequence, said, event_id, pack, slot) SELECT value ->> 0, 1, 'upsert:x', 'e', \
+                   CAST(value ->> 1 AS BIGINT), CAST(value ->> 2 AS BIGINT) FROM {rows} WHERE true \
+                   ON CONFLICT (object_id) DO UPDATE SET pack = excluded.pack, slot = excluded.slot";
+        tx.execute(sql, &[(&rows).into()]).await.unwrap();
+        tx.commit().await.unwrap();
+    }
+
+    async fn tidy(store: &Store, keys: &Keys) -> Result<usize, Error> {
+        CompactionRound::begin(store).await?.step(store, keys).await
+    }
+
+    async fn all(store: &Store, keys: &Keys) -> Vec<String> {
+        let (mut found, mut after) = (Vec::new(), 0);
+        let last = last(store).await.unwrap();
+        while let Some((pack, events)) = next(store, keys, after, last).await.unwrap() {
+            found.extend(events.into_iter().flatten().map(|(_, event)| event.data.record["name"].as_str().unwrap().to_owned()));
+            after = pack;
+        }
+        found.sort();
+        found
+    }
+
+    #[tokio::test]
+    async fn each_object_is_there_once_in_its_latest_version_before_and_after_tidying() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys, mut packer) = (store(dir.path()).await, Keys::dry_run(), Packer::new(0));
+        let first: Vec<Event> = (0..600).map(|object| event(object, 1)).collect();
+        say(&store, &keys, &mut packer, &first).await;
+        // Single changes, as they come in the course of a day.
+        for object in 0..200 {
+            say(&store, &keys, &mut packer, &[event(object, 2)]).await;
+        }
+        let mut expected: Vec<String> =
+            (0..600).map(|object| format!("{object} in version {}", if object < 200 { 2 } else { 1 })).collect();
+        expected.sort();
+        assert_eq!(all(&store, &keys).await, expected);
+        let packs =
+            async || store.read("SELECT COUNT(*), CAST(SUM(records) AS BIGINT) FROM latest", &[]).await.unwrap()[0].int(1);
+        assert_eq!(packs().await, 800);
+        store.write("INSERT INTO backfill VALUES ('b', 'p', '', '', 'open', 0, 0, 0, 0, 0, 0, 0)", &[]).await.unwrap();
+        assert_eq!(tidy(&store, &keys).await.unwrap(), 0, "somebody reads them in their order");
+        store.write("DELETE FROM backfill WHERE id = 'b'", &[]).await.unwrap();
+        while tidy(&store, &keys).await.unwrap() > 0 {}
+        assert_eq!((packs().await, all(&store, &keys).await), (600, expected), "what is past is gone");
+        let asked = [event(3, 1).object_id(), event(300, 1).object_id(), "unknown".to_owned()];
+        let mut found: Vec<Event> = of(&store, &keys, &asked).await.unwrap();
+        found.sort_by_key(|event| event.subject.clone());
+        assert_eq!(found, [event(3, 2), event(300, 1)].map(|event| Event { time: found_time(&found, &event), ..event }));
+        let other = Keys { aes: [8; 32], ..keys };
+        // As a failed statement it counted against the record in hand, which was parked while keys were changed.
+        assert_eq!(of(&store, &other, &asked).await.unwrap_err().fault().code, db::sealed::UNDECRYPTABLE);
+    }
+
+    /// Each step took out and put back the notes of all packs, so that a large change cost its square.
+    #[tokio::test]
+    async fn a_round_touches_only_the_notes_of_what_it_writes_anew() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys, mut packer) = (store(dir.path()).await, Keys::dry_run(), Packer::new(0));
+        let (packs, each) = (3 * STEP, 40);
+        let objects = |pack: usize, count: usize| (pack * each..).take(count);
+        for pack in 0..packs {
+            say(&store, &keys, &mut packer, &objects(pack, each).map(|object| event(object, 1)).collect::<Vec<_>>()).await;
+        }
+        // Two thirds of the packs lose half of their records, in two batches; the others lose one.
+        let changed = |pack: usize| objects(pack, if pack < 2 * STEP { each / 2 } else { 1 });
+        for half in 0..2 {
+            let batch = (0..packs).flat_map(changed).filter(|object| object % 2 == half).map(|object| event(object, 2));
+            say(&store, &keys, &mut packer, &batch.collect::<Vec<_>>()).await;
+        }
+        let before = all(&store, &keys).await;
+        store.write("INSERT INTO latest_past (pack, records) VALUES (9000000000000000000, 1)", &[]).await.unwrap();
+        let mut round = CompactionRound::begin(&store).await.unwrap();
+        let count = async |table: &str| store.read(&format!("SELECT COUNT(*) FROM {table}"), &[]).await.unwrap()[0].int(0);
+        assert_eq!(count("latest_past").await, number(packs + 1), "one note a pack, and one of a pack that is gone");
+        store.write("CREATE TABLE touched (pack BIGINT)", &[]).await.unwrap();
+        let watch = "CREATE TRIGGER touch AFTER DELETE ON latest_past BEGIN INSERT INTO touched VALUES (old.pack); END";
+        store.write(watch, &[]).await.unwrap();
+        for taken in [STEP, STEP, 1, 0] {
+            assert_eq!(round.step(&store, &keys).await.unwrap(), taken);
+        }
+        assert_eq!(tidy(&store, &keys).await.unwrap(), 0);
+        assert_eq!([count("touched").await, count("latest_past").await], [2 * STEP + 1, STEP].map(number));
+        assert_eq!(all(&store, &keys).await, before);
+    }
+
+    /// No lost delivery was sent again, and no past version removed, once it was met.
+    #[tokio::test]
+    async fn a_damaged_pack_keeps_only_its_own_records() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (store(dir.path()).await, Keys::dry_run());
+        say(&store, &keys, &mut Packer::new(0), &[event(0, 1), event(1, 1)]).await;
+        store.write("UPDATE latest SET pack = 5, body = 'damaged'", &[]).await.unwrap();
+        store.write("UPDATE fence SET pack = 5", &[]).await.unwrap();
+        say(&store, &keys, &mut Packer::new(1), &[event(1, 2)]).await;
+        let asked = [event(0, 1).object_id(), event(1, 1).object_id()];
+        assert!(readable(&store, &keys, &asked).await.is_err() && tidy(&store, &keys).await.is_err(), "other keys may open it");
+
+        let plans = [(process::KEYS.to_owned(), process::digest_of(&keys))].into();
+        let mut tx = store.begin().await.unwrap();
+        process::write_heartbeat(&mut tx, &Process { plans, ..Process::default() }).await.unwrap();
+        tx.commit().await.unwrap();
+        assert_eq!([tidy(&store, &keys).await.unwrap(), tidy(&store, &keys).await.unwrap()], [1, 0]);
+        assert_eq!(all(&store, &keys).await, ["1 in version 2"]);
+        assert_eq!(readable(&store, &keys, &asked).await.unwrap().len(), 1);
+        assert!(of(&store, &keys, &asked).await.is_err(), "it is no record that was never kept");
+
+        // It stayed for ever, and no back-fill was complete again.
+        let is_left = async || {
+            assert!(DamagedPackSweep::default().remove(&store).await.unwrap());
+            !store.read("SELECT pack FROM latest WHERE records = 0", &[]).await.unwrap().is_empty()
+        };
+        assert!(is_left().await, "one of its records has not come again");
+        say(&store, &keys, &mut Packer::new(2), &[event(0, 1)]).await;
+        store.write("INSERT INTO backfill VALUES ('b', 'p', '', '', 'open', 5, 0, 0, 0, 0, 0, 0)", &[]).await.unwrap();
+        assert!(is_left().await, "this one ends before the new pack");
+        store.write("UPDATE backfill SET last = 0", &[]).await.unwrap();
+        assert!(!is_left().await);
+        assert_eq!(all(&store, &keys).await, ["0 in version 1", "1 in version 2"]);
+    }
+
+    /// Events are made anew for the comparison, a moment later.
+    fn found_time(found: &[Event], event: &Event) -> String {
+        found.iter().find(|one| one.subject == event.subject).map(|one| one.time.clone()).unwrap_or_default()
+    }
+}

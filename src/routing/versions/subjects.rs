@@ -1,0 +1,56 @@
+//! The table `subject_scheme`: whether each partner receives the source's keys or pseudonyms for a dataset.
+
+use model::agreements::subjects::{Scheme, Schemes};
+
+use db::{Arg, Error, Row, Store, Tx};
+
+/// All stored schemes. A database that has not been migrated yet has none.
+///
+/// # Errors
+/// The database failed, or holds a scheme that this version does not know.
+pub async fn all(store: &Store) -> Result<Schemes, Error> {
+    let entry = |row: &Row| {
+        let scheme = Scheme::parse(row.str(2)).ok_or_else(|| Error::Failed("a subject scheme is unknown".to_owned()))?;
+        Ok(((row.text(0), row.text(1)), scheme))
+    };
+    store
+        .read_if_there("subject_scheme", "SELECT partner, dataset, scheme FROM subject_scheme", &[])
+        .await?
+        .iter()
+        .map(entry)
+        .collect()
+}
+
+/// Stores the schemes that have no row yet. The default rows of the partners in `resolved` are removed in the same transaction.
+///
+/// # Errors
+/// The database failed.
+pub async fn add(store: &Store, schemes: &Schemes, resolved: &[&str]) -> Result<(), Error> {
+    let rows = Arg::rows(schemes.iter().map(|((partner, dataset), scheme)| (partner, dataset, scheme.as_str())));
+    let mut tx = store.begin().await?;
+    let sql = "INSERT INTO subject_scheme (partner, dataset, scheme, backfill) \
+               SELECT value ->> 0, value ->> 1, value ->> 2, '' FROM {rows} WHERE true ON CONFLICT DO NOTHING";
+    tx.execute(sql, &[rows]).await?;
+    let sql = "DELETE FROM subject_scheme WHERE dataset = '' AND partner IN (SELECT value ->> 0 FROM {rows})";
+    tx.execute(sql, &[Arg::rows(resolved)]).await?;
+    tx.commit().await
+}
+
+/// Switches a dataset of a partner to pseudonyms. The move is complete when `backfill` is; with an empty id it stays open.
+///
+/// # Errors
+/// The database failed.
+pub async fn start_move(tx: &mut Tx, partner: &str, dataset: &str, backfill: &str) -> Result<(), Error> {
+    let sql = "INSERT INTO subject_scheme (partner, dataset, scheme, backfill) VALUES ($1, $2, 'moving', $3) \
+               ON CONFLICT (partner, dataset) DO UPDATE SET scheme = excluded.scheme, backfill = excluded.backfill";
+    tx.execute(sql, &[partner.into(), dataset.into(), backfill.into()]).await.map(drop)
+}
+
+/// Records that a backfill has moved every record of its datasets.
+///
+/// # Errors
+/// The database failed.
+pub async fn finish_move(store: &Store, backfill: &str) -> Result<(), Error> {
+    let sql = "UPDATE subject_scheme SET scheme = 'opaque', backfill = '' WHERE scheme = 'moving' AND backfill = $1";
+    store.write(sql, &[backfill.into()]).await.map(drop)
+}

@@ -1,0 +1,80 @@
+//! Accumulates applicant and application data across the versions of a request. A platform sends each field only once, with
+//! the step at which it learned it.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value};
+
+use db::{Arg, Error, Tx};
+use model::event::Event;
+use settings::keys::Keys;
+
+/// Fields that carry over until a later version replaces them.
+const CARRIED_OVER_FIELDS: [&str; 6] =
+    ["applicant_name", "applicant_id_number", "applicant_mobile", "agent", "form", "materials"];
+
+/// The accumulated record of each request, kept for its department, with the sequence of its latest version.
+pub(super) struct Applicants(BTreeMap<String, (i64, Map<String, Value>)>);
+
+impl Applicants {
+    /// Loads the stored records. A record that cannot be decrypted is treated as empty, so that it does not fail the router's
+    /// batch.
+    pub async fn read<'a>(tx: &mut Tx, keys: &Keys, objects: impl Iterator<Item = &'a String>) -> Result<Self, Error> {
+        let sql =
+            "SELECT r.object_id, r.sequence, r.record FROM {rows} CROSS JOIN service_request r WHERE r.object_id = value ->> 0";
+        let rows = tx.read(sql, &[Arg::rows(objects)]).await?;
+        let record = |sealed: &str| db::sealed::json(keys, sealed).unwrap_or_default();
+        Ok(Self(rows.iter().map(|row| (row.text(0), (row.int(1), record(row.str(2))))).collect()))
+    }
+
+    /// Merges a new version into the request's record and returns the record to store. Stale versions are ignored.
+    pub fn apply_version(&mut self, object: &str, event: &Event) -> Value {
+        let (sequence, kept) = self.0.entry(object.to_owned()).or_insert_with(|| (i64::MIN, Map::new()));
+        if event.sequence >= *sequence {
+            let said = event.data.record.as_object().cloned().unwrap_or_default();
+            (*sequence, *kept) = (event.sequence, merge_applicant_fields(std::mem::take(kept), said));
+        }
+        Value::Object(kept.clone())
+    }
+}
+
+/// Merges two versions of a record. Nothing carries over if they are about different citizens. A version without a name does
+/// not replace a version with a name.
+fn merge_applicant_fields(mut before: Map<String, Value>, mut now: Map<String, Value>) -> Map<String, Value> {
+    let agrees = |field: &str| before.get(field).zip(now.get(field)).map(|(one, other)| one == other);
+    let [key, number, name] = ["applicant_key", "applicant_id_number", "applicant_name"].map(agrees);
+    let is_another = ![key, number].contains(&Some(true)) && [key, number, name].contains(&Some(false));
+    if before.contains_key("applicant_name") && !now.contains_key("applicant_name") {
+        before.extend(CARRIED_OVER_FIELDS.iter().filter(|_| !is_another).filter_map(|field| now.remove_entry(*field)));
+        return before;
+    }
+    for (field, value) in CARRIED_OVER_FIELDS.iter().filter(|_| !is_another).filter_map(|field| before.remove_entry(*field)) {
+        now.entry(field).or_insert(value);
+    }
+    now
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn kept(before: &Value, now: &Value) -> Value {
+        Value::Object(merge_applicant_fields(before.as_object().cloned().unwrap(), now.as_object().cloned().unwrap()))
+    }
+
+    /// The department got the first paper alone, or the applicant without the number.
+    #[test]
+    fn what_one_version_says_lasts_for_the_same_citizen() {
+        let first = json!({ "applicant_key": "p1", "applicant_name": "王建国", "applicant_id_number": "1", "materials": ["a"] });
+        let more = kept(&first, &json!({ "applicant_key": "p1", "materials": ["a", "b"] }));
+        assert_eq!((&more["applicant_name"], &more["materials"]), (&json!("王建国"), &json!(["a", "b"])));
+        assert_eq!(kept(&first, &json!({ "applicant_key": "p1", "applicant_name": "王建国" })), first);
+        assert_eq!(kept(&first, &json!({ "applicant_key": "p1", "applicant_name": "王建囯" }))["materials"], json!(["a"]));
+        for other in [json!({ "applicant_name": "李桂芝" }), json!({ "applicant_key": "p2", "applicant_name": "王建国" })] {
+            assert_eq!(kept(&first, &other), other);
+        }
+        assert_eq!(kept(&first, &json!({ "applicant_key": "p2", "materials": ["c"] })), first);
+    }
+}

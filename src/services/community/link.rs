@@ -1,0 +1,285 @@
+//! Links each request to a matter. A link is stated (one request names another's number), derived (same citizen, item and
+//! time) or manual.
+//!
+//! A matter has one request per platform, because applying twice on one platform means two applications. Until work begins, a
+//! derived link can change when a later version identifies the citizen. Manual links never change automatically.
+
+mod manual;
+
+use sha2::{Digest, Sha256};
+
+use super::{
+    deadlines,
+    matter::{JOINED, Matter},
+    request::PlatformRequest,
+    state_sync,
+    unit_of_work::UnitOfWork,
+    unlink,
+};
+use db::Error;
+use errors::Fault;
+use model::{clock, event::unlike_numbers};
+
+pub use manual::{move_request, separate};
+
+pub(super) const FIRST: &str = "first";
+pub(super) const STATED: &str = "stated";
+pub(super) const DERIVED: &str = "derived";
+pub(super) const MANUAL: &str = "hand";
+/// Maximum number of times that one request is forwarded to the same platform. It can be more than once if it went to the
+/// wrong community.
+const MAX_HAND_OVERS: usize = 3;
+/// Maximum milliseconds between two requests of one matter, unless its due date allows more.
+const LINK_WINDOW_MS: i64 = 30 * clock::DAY_MS;
+
+/// Replays the new versions of these requests in time order, as if each had been processed on arrival. Departments and
+/// platforms are notified only of the final result.
+pub(super) fn link_versions(work: &mut UnitOfWork<'_>, ids: &[String]) {
+    let mut turns: Vec<(i64, PlatformRequest)> = Vec::new();
+    for last in ids.iter().filter_map(|id| work.requests.get(id)) {
+        // For a request that has a matter, the first version was already processed. Each request keeps its own version order,
+        // whatever its times say.
+        let mut at = i64::MIN;
+        for version in last.earlier().into_iter().skip(usize::from(!last.matter.is_empty())).chain([last.clone()]) {
+            at = at.max(version.said_at);
+            turns.push((at, version));
+        }
+    }
+    turns.sort_by_key(|turn| turn.0);
+    // Rewind each request to its last processed version, including requests that wait for a later page.
+    let ahead: Vec<PlatformRequest> =
+        work.requests.values().filter(|one| !one.earlier_status_log().is_empty()).cloned().collect();
+    for heard in ahead.iter().filter_map(|one| one.earlier().into_iter().next()) {
+        work.set_request_version(heard);
+    }
+    for (_, version) in turns {
+        let id = version.object_id.clone();
+        work.set_request_version(version);
+        link_request(work, &id);
+    }
+    for last in ahead {
+        work.set_request_version(last);
+    }
+}
+
+/// Finds or opens the matter of a request, and applies the request's status to it.
+fn link_request(work: &mut UnitOfWork<'_>, id: &str) {
+    unlink::restart_if_needed(work, id);
+    unlink::break_derived_links(work, id);
+    unlink::break_stated_links(work, id);
+    let Some(request) = work.requests.get(id).cloned() else { return };
+    let by = work.platform(&request);
+    match find_stated_matter(work, &request)
+        .map(|matter| (matter, STATED))
+        .or_else(|| Some((find_derived_matter(work, &request)?, DERIVED)))
+    {
+        Some((matter, link)) if request.matter.is_empty() => work.add_to_matter(id, &matter, link, &by),
+        Some((matter, link)) => merge_matters(work, &request.matter, &matter, link, &by),
+        None if request.matter.is_empty() => open(work, &request, &by),
+        None => {}
+    }
+    let Some(request) = work.requests.get(id).cloned() else { return };
+    if request.link == FIRST {
+        update_citizen(work, &request);
+        relocate(work, &request);
+    }
+    sync_from_request(work, &request);
+}
+
+/// Applies a request's status to its matter.
+pub(super) fn sync_from_request(work: &mut UnitOfWork<'_>, request: &PlatformRequest) {
+    let by = work.platform(request);
+    let others: Vec<PlatformRequest> = work.requests_of(&request.matter).into_iter().cloned().collect();
+    if let Some(matter) = work.matters.get_mut(&request.matter) {
+        state_sync::apply_request_version(matter, request, &others.iter().collect::<Vec<_>>(), &by);
+    }
+}
+
+/// Applies previously ignored withdrawals once all of the matter's requests are withdrawn or declined.
+pub(super) fn sync_withdrawals(work: &mut UnitOfWork<'_>, matter: &str) {
+    let requests: Vec<PlatformRequest> = work.requests_of(matter).into_iter().cloned().collect();
+    if requests.iter().all(|one| state_sync::is_given_up(&one.status)) {
+        for request in &requests {
+            sync_from_request(work, request);
+        }
+    }
+}
+
+/// Updates the matter's citizen when a later version supplies or corrects it.
+fn update_citizen(work: &mut UnitOfWork<'_>, request: &PlatformRequest) {
+    let Some(mut matter) = work.matters.get(&request.matter).filter(|one| one.person != request.person).cloned() else { return };
+    request.person.clone_into(&mut matter.person);
+    if !matter.claim.is_empty() {
+        // The citizen's matters were loaded only for the request's item, so free claims for another item are unknown.
+        matter.claim = if matter.item == request.item { next_free_claim(work, &matter) } else { String::new() };
+    }
+    work.matters.insert(matter.id.clone(), matter);
+}
+
+/// Updates the matter's division when a later version corrects it, so that it is dispatched again. Does nothing once work has
+/// begun.
+fn relocate(work: &mut UnitOfWork<'_>, request: &PlatformRequest) {
+    let is_elsewhere = |one: &&mut Matter| one.is_open() && !one.is_begun() && one.division != request.division;
+    let Some(matter) = work.matters.get_mut(&request.matter).filter(is_elsewhere) else { return };
+    request.division.clone_into(&mut matter.division);
+    matter.partner.clear();
+}
+
+/// Finds the matter of a request that this request names as its origin, or that names this request.
+fn find_stated_matter(work: &UnitOfWork<'_>, request: &PlatformRequest) -> Option<String> {
+    // A platform may withdraw its own request after forwarding it. The forwarded request must not end with it.
+    let is_over = |one: &PlatformRequest| work.matters.get(&one.matter).is_some_and(state_sync::was_given_up);
+    // The same applies to the other requests that a merge would move.
+    let is_wanted = |one: &PlatformRequest| {
+        let stands = |any: &PlatformRequest| !state_sync::is_given_up(&any.status);
+        stands(one) || !one.matter.is_empty() && work.requests_of(&one.matter).into_iter().any(stands)
+    };
+    let swallows = |matter_of: &PlatformRequest, one: &PlatformRequest| is_over(matter_of) && is_wanted(one);
+    let own = if request.matter.is_empty() { Vec::new() } else { work.requests_of(&request.matter) };
+    let is_taken = |one: &PlatformRequest| match one.origin_no == request.request_no {
+        true => exceeds_hand_overs(work, one, &own),
+        false => exceeds_hand_overs(work, request, &work.requests_of(&one.matter)),
+    };
+    let fits = |one: &&PlatformRequest| !one.matter.is_empty() && are_stated(request, one) && !is_taken(one);
+    let other = work.requests.values().filter(fits).find(|one| !swallows(one, request) && !swallows(request, one))?;
+    let decided = request.link == MANUAL || other.link == MANUAL || other.matter == request.matter;
+    (!decided).then(|| other.matter.clone())
+}
+
+/// Returns whether too many requests from this platform already name the same origin. The number is then a placeholder that
+/// would join unrelated citizens in one matter. `matter` has the requests of the named matter.
+fn exceeds_hand_overs(work: &UnitOfWork<'_>, naming: &PlatformRequest, matter: &[&PlatformRequest]) -> bool {
+    let is_rival = |one: &PlatformRequest| one.origin_no == naming.origin_no && work.platform(one) == work.platform(naming);
+    matter.iter().all(|one| one.object_id != naming.object_id)
+        && matter.iter().filter(|one| is_rival(one)).count() >= MAX_HAND_OVERS
+}
+
+/// Returns whether one request names the other as its origin. A match to another citizen with a different item or county is
+/// ignored, because the number is mistyped or used by two platforms.
+pub(super) fn are_stated(one: &PlatformRequest, other: &PlatformRequest) -> bool {
+    let are_two = !one.person.is_empty() && !other.person.is_empty() && one.person != other.person;
+    let is_mistaken = || are_two && (one.item != other.item || one.division.get(..6) != other.division.get(..6));
+    one.object_id != other.object_id && one_names_other(one, other) && !is_mistaken()
+}
+
+/// Whether either has the number of the other as its origin.
+pub(super) fn one_names_other(one: &PlatformRequest, other: &PlatformRequest) -> bool {
+    let names = |from: &PlatformRequest, to: &PlatformRequest| !from.origin_no.is_empty() && from.origin_no == to.request_no;
+    names(one, other) || names(other, one)
+}
+
+/// Finds the oldest matter of the same citizen and item that was open when the request was made and has no request from this
+/// platform.
+fn find_derived_matter(work: &UnitOfWork<'_>, request: &PlatformRequest) -> Option<String> {
+    if request.person.is_empty() || request.link == MANUAL || work.crowds.has(&request.person, &request.item) {
+        return None;
+    }
+    let had = work.matters.get(&request.matter);
+    if had.is_some_and(|had| had.apart == 1 || had.item != request.item || state_sync::is_given_up(&had.state)) {
+        return None;
+    }
+    let platform = work.platform(request);
+    let own: Vec<String> = work.requests_of(&request.matter).into_iter().map(|one| work.platform(one)).collect();
+    let fits = |matter: &&Matter| {
+        let same = matter.person == request.person && matter.item == request.item && matter.id != request.matter;
+        let done = matches!(matter.state.as_str(), "COMPLETED" | "REJECTED" | "EVALUATED");
+        let then = (matter.is_open() || done && matter.ended_at >= request.first_at) && is_near(matter, request);
+        // A decision cannot answer a request that was made after it.
+        let is_later = || had.is_some_and(|had| !had.is_open() && had.ended_at < work.asked_at(matter));
+        let is_asked_anew =
+            || work.requests_of(&matter.id).into_iter().any(|one| one.link == FIRST && request.is_answered_before(one));
+        let apart = matter.apart == 1 || matter.state == JOINED;
+        let others = || work.requests_of(&matter.id).into_iter().map(|one| work.platform(one)).collect::<Vec<_>>();
+        same && then
+            && !apart
+            && !is_later()
+            && !is_asked_anew()
+            && !others().iter().any(|one| *one == platform || !request.matter.is_empty() && own.contains(one))
+    };
+    let found = work.matters.values().filter(fits).min_by_key(|matter| (matter.opened_at, matter.id.clone()))?;
+    Some(found.id.clone())
+}
+
+/// Returns whether the request was made before the matter's due date or close to its opening. A matter that nobody closed
+/// must not absorb requests made a year later.
+fn is_near(matter: &Matter, request: &PlatformRequest) -> bool {
+    let promised = !matter.due_on.is_empty() && clock::iso_date(deadlines::day(request.first_at)) <= matter.due_on;
+    promised && request.first_at >= matter.opened_at || (request.first_at - matter.opened_at).abs() <= LINK_WINDOW_MS
+}
+
+/// Merges two matters. A matter that is begun or ended survives. Otherwise the older survives, unless it [`gives_way`]. If
+/// both are begun or ended, nothing changes and an officer must decide.
+fn merge_matters(work: &mut UnitOfWork<'_>, own: &str, other: &str, link: &str, by: &str) {
+    let (Some(a), Some(b)) = (work.matters.get(own), work.matters.get(other)) else { return };
+    let (older, younger) = if (a.opened_at, &a.id) < (b.opened_at, &b.id) { (a, b) } else { (b, a) };
+    let stays = |one: &Matter| one.is_begun() || !one.is_open();
+    let (from, into) = match (stays(older), stays(younger)) {
+        (true, true) => return,
+        (false, true) => (older, younger),
+        (false, false) if gives_way(work, older, younger) => (older, younger),
+        _ => (younger, older),
+    };
+    let (from, into) = (from.clone(), into.id.clone());
+    work.join(&from.id, &into, link, by);
+    let Some(matter) = work.matters.get_mut(&into) else { return };
+    matter.opened_at = matter.opened_at.min(from.opened_at);
+    // Carry over the acceptance, or no department would get the matter until the accepting platform reports again.
+    if matter.is_open() && matter.accepted_at == 0 && from.accepted_at > 0 {
+        matter.enter("follow", "ACCEPTED", by, from.accepted_at, String::new());
+    }
+}
+
+/// Returns whether the younger, accepted matter should survive a merge, because the older is not accepted or was resubmitted
+/// since. Both must have the same citizen and item, by which cases are matched.
+fn gives_way(work: &UnitOfWork<'_>, older: &Matter, younger: &Matter) -> bool {
+    // The matter may not have its corrected citizen yet, so use its first request.
+    let citizen = |matter: &Matter| {
+        let first = work.requests_of(&matter.id).into_iter().find(|one| one.link == FIRST);
+        first.map_or(&matter.person, |one| &one.person).clone()
+    };
+    let person = citizen(older);
+    let is_same = older.item == younger.item && (person.is_empty() || person == citizen(younger));
+    // Test acceptance, not state or partner, because dispatch only happens at the end of the batch.
+    is_same && younger.accepted_at > 0 && (older.accepted_at == 0 || work.asked_at(younger) < work.asked_at(older))
+}
+
+/// Opens a matter for a request.
+fn open(work: &mut UnitOfWork<'_>, request: &PlatformRequest, by: &str) {
+    let id = id_of(&request.object_id, "");
+    let mut matter = Matter::new(id, &request.request_no, &request.item, (&request.division, &request.person), request.first_at);
+    matter.claim = next_free_claim(work, &matter);
+    matter.record_step("open", by, request.first_at, String::new());
+    assign_request(work, &request.object_id, &matter.id, FIRST);
+    work.matters.insert(matter.id.clone(), matter);
+}
+
+pub(super) fn assign_request(work: &mut UnitOfWork<'_>, request: &str, matter: &str, link: &str) {
+    let Some(found) = work.requests.get_mut(request) else { return };
+    // Its platform was already notified if it was in this matter before.
+    if found.matter != matter {
+        work.brought.insert(request.to_owned());
+    }
+    (found.matter, found.link) = (matter.to_owned(), link.to_owned());
+    work.touched.insert(request.to_owned());
+}
+
+/// Returns the first free claim `<person>/<item>/<n>`. Two processes that concurrently open a matter pick the same claim, and
+/// so conflict.
+fn next_free_claim(work: &UnitOfWork<'_>, matter: &Matter) -> String {
+    if matter.person.is_empty() || work.crowds.has(&matter.person, &matter.item) {
+        return String::new();
+    }
+    let beginning = format!("{}/{}/", matter.person, matter.item);
+    let taken = work.claims(&beginning);
+    (1..).map(|number: u32| format!("{beginning}{number}")).find(|claim| !taken.contains(claim.as_str())).unwrap_or_default()
+}
+
+/// Derives the ID of the matter that a request opens. `salt` distinguishes later matters of the same request.
+pub(super) fn id_of(object: &str, salt: &str) -> String {
+    let digest = Sha256::new().chain_update("matter\n").chain_update(object).chain_update(salt).finalize();
+    format!("sm_{}", unlike_numbers(&digest[..12]))
+}
+
+pub(super) fn busy() -> Fault {
+    Error::Taken("the matter is changed by others all the time".to_owned()).fault()
+}

@@ -1,0 +1,120 @@
+//! Manual linking: an officer moves a request into a matter, or separates it from one.
+
+use super::{MANUAL, busy, sync_from_request, sync_withdrawals};
+use crate::{
+    CommunityServices, NO_LINK, NO_MATTER, NO_REQUEST, TRIES,
+    actions::validate_text,
+    list,
+    matter::Matter,
+    request::{self, PlatformRequest},
+    unit_of_work::UnitOfWork,
+    unlink,
+};
+use db::Error;
+use errors::Fault;
+use model::clock;
+use versions::latest;
+
+/// Finds a request by number, or by `SYSTEM/NUMBER` if several systems use the number.
+async fn request_of(desk: &CommunityServices, name: &str) -> Result<PlatformRequest, Fault> {
+    let mut found = request::named(&desk.store, name).await.map_err(|error| error.fault())?;
+    let fault = |message: &'static str| Fault::new(NO_REQUEST, message);
+    match found.len() {
+        1 => Ok(found.remove(0)),
+        0 => Err(fault("there is no request of this number").hint("`civilhub service list` shows the numbers")),
+        _ => Err(fault("several systems have a request of this number").expected("SYSTEM/NUMBER")),
+    }
+}
+
+/// Returns the current version of the request. Fails if it has moved to another matter since it was found.
+fn ensure_unmoved(work: &UnitOfWork<'_>, found: &PlatformRequest) -> Result<PlatformRequest, Fault> {
+    let now = work.requests.get(&found.object_id).filter(|now| now.matter == found.matter);
+    now.cloned().ok_or_else(|| Error::Taken("the request is in another matter now".to_owned()).fault())
+}
+
+/// Moves a request into the matter `into` and returns that matter. The department is not sent a second request.
+///
+/// # Errors
+/// The request or matter is unknown, the request is already there, the matter has ended, the reason is missing, or the
+/// database failed.
+pub async fn move_request(desk: &CommunityServices, number: &str, into: &str, by: &str, reason: &str) -> Result<Matter, Fault> {
+    validate_text(reason, "--reason")?;
+    validate_text(by, "--by")?;
+    let request = request_of(desk, number).await?;
+    for _ in 0..TRIES {
+        let mut work = UnitOfWork::of(desk, &[&request.matter, into]).await.map_err(|error| error.fault())?;
+        let target = work.matters.get(into).ok_or_else(|| Fault::new(NO_MATTER, "there is no such matter"))?;
+        if request.matter == into || !target.is_open() || request.matter.is_empty() {
+            let fault = Fault::new(NO_LINK, "the request cannot be handed over to this matter");
+            return Err(fault.expected("an open matter in which it is not yet"));
+        }
+        let now = ensure_unmoved(&work, &request)?;
+        // Only an acceptance carries over. An ending that the platform reported belongs to the old matter.
+        let accepts = target.accepted_at == 0
+            && matches!(now.status.as_str(), "ACCEPTED" | "DISPATCHED" | "PROCESSING" | "SUSPENDED")
+            && work.matters.get(&request.matter).is_some_and(Matter::is_open);
+        let note = desk.keys.seal(reason.as_bytes());
+        if work.requests_of(&request.matter).len() == 1 {
+            work.join(&request.matter, into, MANUAL, by);
+        } else {
+            // Also update the old matter. Otherwise two officers could each remove one of its last two requests.
+            if let Some(old) = work.matters.get_mut(&request.matter) {
+                old.record_step("separate", by, clock::millis(), note.clone());
+            }
+            work.add_to_matter(&request.object_id, into, MANUAL, by);
+            sync_withdrawals(&mut work, &request.matter);
+        }
+        if accepts {
+            sync_from_request(&mut work, &PlatformRequest { matter: into.to_owned(), ..now });
+        }
+        let Some(matter) = work.matters.get_mut(into) else { continue };
+        matter.record_step("hand-over", by, clock::millis(), note);
+        work.decided = Some(("service-hand-over", into.to_owned()));
+        match work.save().await {
+            Ok(()) => return list::find_matter(&desk.store, into).await,
+            Err(Error::Taken(_)) => {}
+            Err(error) => return Err(error.fault()),
+        }
+    }
+    Err(busy())
+}
+
+/// Restores a request's applicant data from its latest version, if that has a name. The data is erased when a matter ends,
+/// but the new matter's department needs it.
+async fn restore_applicant(work: &mut UnitOfWork<'_>, id: &str) -> Result<(), Error> {
+    let desk = work.desk;
+    let Some(request) = work.requests.get_mut(id).filter(|one| one.record.is_empty()) else { return Ok(()) };
+    let last = latest::readable(&desk.store, &desk.keys, std::slice::from_ref(&request.object_id)).await?.pop();
+    if let Some(event) = last.filter(|event| event.data.record["applicant_name"].is_string()) {
+        request.record = desk.keys.seal(event.data.record.to_string().as_bytes());
+        work.recalled.insert(id.to_owned());
+    }
+    Ok(())
+}
+
+/// Moves a wrongly linked request into a new matter and returns that matter.
+///
+/// # Errors
+/// The request is unknown or is its matter's only request, the reason is missing, or the database failed.
+pub async fn separate(desk: &CommunityServices, number: &str, by: &str, reason: &str) -> Result<Matter, Fault> {
+    validate_text(reason, "--reason")?;
+    validate_text(by, "--by")?;
+    let request = request_of(desk, number).await?;
+    for _ in 0..TRIES {
+        let mut work = UnitOfWork::of(desk, &[&request.matter]).await.map_err(|error| error.fault())?;
+        if work.requests_of(&request.matter).len() < 2 {
+            let fault = Fault::new(NO_LINK, "the request is the only one of its matter");
+            return Err(fault.hint("`civilhub service show` lists the requests of a matter"));
+        }
+        restore_applicant(&mut work, &request.object_id).await.map_err(|error| error.fault())?;
+        let (now, note) = (ensure_unmoved(&work, &request)?, desk.keys.seal(reason.as_bytes()));
+        let id = unlink::move_to_new_matter(&mut work, &now, MANUAL, by, note);
+        work.decided = Some(("service-separate", id.clone()));
+        match work.save().await {
+            Ok(()) => return list::find_matter(&desk.store, &id).await,
+            Err(Error::Taken(_)) => {}
+            Err(error) => return Err(error.fault()),
+        }
+    }
+    Err(busy())
+}

@@ -1,0 +1,255 @@
+//! [`Matter`]: one citizen's service request to one department, with its history. It combines the requests that platforms
+//! report for the same application.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use time::Date;
+
+use super::{deadlines, items, state_sync};
+use model::clock;
+
+/// The state of a matter that was merged into another. No platform uses this state.
+pub const JOINED: &str = "JOINED";
+/// Maximum number of steps in a history, so that a platform that repeats itself cannot fill the database.
+pub const MAX_HISTORY_STEPS: usize = 400;
+/// SQL `LIKE` pattern for stored matters that only their platform reports as in progress. `worker` has no column of its own.
+pub(super) const BY_PLATFORM: &str = r#"%"worker":"platform"%"#;
+
+/// One step in a matter's history.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Step {
+    /// An event of `config/transitions.csv`, or `open`, `link`, `progress`, `follow`, `escalate`, `join`.
+    pub act: String,
+    /// The matter's state after the step.
+    pub state: String,
+    pub dept: String,
+    /// The actor: a partner, a system, an office or `clock`.
+    pub by: String,
+    pub at: i64,
+    /// Encrypted free-text note.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub note: String,
+}
+
+/// One citizen's service request to one department, across all platforms. Its only personal data is the person key and
+/// encrypted text.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Matter {
+    pub id: String,
+    /// The number that the citizen knows, taken from the request that opened the matter.
+    pub number: String,
+    /// Version for optimistic locking. Increases with every change.
+    pub version: i64,
+    pub item: String,
+    /// Number of the responsible department. Empty while it is unknown.
+    pub dept: String,
+    pub division: String,
+    pub person: String,
+    /// While the matter is open, a keyed hash of the applicant's name and ID number, used to detect corrections.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub applicant: String,
+    /// The source system in which the matter becomes a case.
+    pub system: String,
+    pub state: String,
+    /// Slug of the department's partner, set once the matter is dispatched.
+    pub partner: String,
+    /// The source of progress reports: `platform`, `case` or `department`, in increasing order of trust.
+    pub worker: String,
+    pub claim: String,
+    pub opened_at: i64,
+    pub accepted_at: i64,
+    pub suspended_at: i64,
+    /// When the work ended, or 0 while open. An evaluation does not change it.
+    pub ended_at: i64,
+    pub yellow_on: String,
+    pub due_on: String,
+    /// When the matter was escalated to the subdistrict as overdue, or 0.
+    pub escalated_at: i64,
+    /// Departments that handed the matter back as not theirs.
+    pub returned: Vec<String>,
+    pub score: i64,
+    /// 1 if the score is the default, because the citizen did not evaluate in time.
+    pub auto: i64,
+    /// The encrypted decision and document number.
+    pub result: String,
+    /// 1 if an officer separated this matter from another. Derived links then never add requests to it.
+    pub apart: i64,
+    /// ID of the matter that this matter was merged into.
+    pub joined: String,
+    pub course: Vec<Step>,
+}
+
+impl Matter {
+    /// Creates a matter in the state `SUBMITTED` for a service item.
+    pub fn new(id: String, number: &str, item: &str, (division, person): (&str, &str), at: i64) -> Self {
+        let known = items::item(item).filter(|_| state_sync::becomes_case(item));
+        Self {
+            id,
+            number: number.to_owned(),
+            item: item.to_owned(),
+            dept: item.get(..2).unwrap_or_default().to_owned(),
+            division: division.to_owned(),
+            person: person.to_owned(),
+            system: known.map(|item| item.hub_system.clone()).unwrap_or_default(),
+            state: "SUBMITTED".to_owned(),
+            opened_at: at,
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether the citizen is still waiting for a result.
+    pub fn is_open(&self) -> bool {
+        self.ended_at == 0
+    }
+
+    /// Returns whether the department or a case has reported progress.
+    pub fn is_begun(&self) -> bool {
+        matches!(self.worker.as_str(), "department" | "case")
+    }
+
+    /// Returns today's deadline status.
+    pub fn light(&self) -> deadlines::DeadlineStatus {
+        // A suspension that begins after the deadline does not undo the delay.
+        if !self.is_open() || self.state == "SUSPENDED" && self.escalated_at == 0 {
+            return deadlines::DeadlineStatus::Green;
+        }
+        deadlines::light(&self.yellow_on, &self.due_on, clock::today())
+    }
+
+    /// Returns the division code of the subdistrict to which the matter is escalated when overdue.
+    pub fn subdistrict(&self) -> String {
+        format!("{:0<12}", self.division.get(..9).unwrap_or(&self.division))
+    }
+
+    /// Moves the matter to a state, updates its deadlines and records the step.
+    pub fn enter(&mut self, act: &str, state: &str, by: &str, at: i64, note: String) {
+        let early = matches!(state, "SUBMITTED" | "SUPPLEMENT" | "NOT_ACCEPTED" | "WITHDRAWN" | JOINED);
+        if self.accepted_at == 0 && !early {
+            self.accept(at);
+        }
+        if self.state == "SUSPENDED" && state != "SUSPENDED" {
+            // Do not count days before acceptance, or any day twice. The platform and the department may report the same
+            // suspension.
+            let from = deadlines::day(self.suspended_at.max(self.accepted_at));
+            let still = deadlines::suspended_workdays_excluding(from, deadlines::day(at), &self.pauses());
+            (self.yellow_on, self.due_on) =
+                (deadlines::extend_deadline(&self.yellow_on, from, still), deadlines::extend_deadline(&self.due_on, from, still));
+            self.suspended_at = 0;
+        } else if state == "SUSPENDED" && self.state != "SUSPENDED" {
+            self.suspended_at = at;
+            // A suspension that began in time but is reported late means that the matter was never overdue.
+            if deadlines::day(at) <= deadlines::day_of(&self.due_on) {
+                self.escalated_at = 0;
+            }
+        }
+        let ends = matches!(state, "COMPLETED" | "REJECTED" | "EVALUATED" | "NOT_ACCEPTED" | "WITHDRAWN" | JOINED);
+        if ends && self.ended_at == 0 {
+            self.ended_at = at.max(1);
+            self.claim.clear();
+            self.applicant.clear();
+        }
+        state.clone_into(&mut self.state);
+        self.record_step(act, by, at, note);
+        // Escalate here, because the deadline check skips suspended matters and may not have run since the deadline.
+        if state == "SUSPENDED" && self.escalated_at == 0 && deadlines::day(self.suspended_at) > deadlines::day_of(&self.due_on) {
+            self.escalate(at);
+        }
+    }
+
+    /// Returns the start and end dates of finished suspensions.
+    fn pauses(&self) -> Vec<[Date; 2]> {
+        let is_still = |step: &Step| step.state == "SUSPENDED";
+        let stretches: Vec<&[Step]> = self.course.chunk_by(|one, next| is_still(one) == is_still(next)).collect();
+        let over = stretches.windows(2).filter(|pair| is_still(&pair[0][0]));
+        over.map(|pair| [pair[0][0].at, pair[1][0].at].map(deadlines::day)).collect()
+    }
+
+    /// Escalates an overdue matter to the subdistrict.
+    pub(super) fn escalate(&mut self, at: i64) {
+        self.escalated_at = at;
+        let subdistrict = self.subdistrict();
+        self.record_step("escalate", &subdistrict, at, String::new());
+    }
+
+    /// Returns the matter to the citizen for missing documents. Dispatch and deadline start again on the next acceptance.
+    pub(super) fn send_back(&mut self, by: &str, at: i64) {
+        self.enter("follow", "SUPPLEMENT", by, at, String::new());
+        (self.accepted_at, self.escalated_at) = (0, 0);
+        for text in [&mut self.yellow_on, &mut self.due_on, &mut self.partner, &mut self.worker] {
+            text.clear();
+        }
+    }
+
+    /// Reopens a matter that was wrongly reported as completed. It is dispatched again with its original deadline.
+    pub(super) fn reopen(&mut self, by: &str, at: i64) {
+        self.ended_at = 0;
+        self.worker.clear();
+        self.enter("follow", "ACCEPTED", by, at, String::new());
+    }
+
+    /// Returns when the matter was last returned to the citizen, or 0 if never.
+    pub(super) fn sent_back_at(&self) -> i64 {
+        let mut steps = self.course.iter().rev();
+        steps.find(|step| step.state == "SUPPLEMENT" && step.act == "follow").map_or(0, |step| step.at)
+    }
+
+    /// Returns whether the platform or system `by` ended the work as `end` (`COMPLETED` or `REJECTED`). After an evaluation,
+    /// the state no longer shows this.
+    pub(super) fn is_ended_by(&self, end: &str, by: &str) -> bool {
+        let is_end = |step: &&Step| step.act == "follow" && matches!(step.state.as_str(), "COMPLETED" | "REJECTED");
+        self.state != JOINED && self.course.iter().rfind(is_end).is_some_and(|step| step.state == end && step.by == by)
+    }
+
+    /// Records the acceptance and computes the deadlines from it.
+    fn accept(&mut self, at: i64) {
+        self.accepted_at = at;
+        let promised = items::item(&self.item).map_or(0, |item| item.promised_workdays);
+        let (yellow, due) = deadlines::warning_and_due_dates(deadlines::day(at), promised);
+        (self.yellow_on, self.due_on) = (clock::iso_date(yellow), clock::iso_date(due));
+    }
+
+    /// Appends a step to the history without changing the state.
+    pub fn record_step(&mut self, act: &str, by: &str, at: i64, note: String) {
+        // Drop from the middle, because the first and last steps matter most.
+        if self.course.len() >= MAX_HISTORY_STEPS {
+            self.course.remove(MAX_HISTORY_STEPS / 2);
+        }
+        let (state, dept) = (self.state.clone(), self.dept.clone());
+        self.course.push(Step { act: act.to_owned(), state, dept, by: by.to_owned(), at, note });
+    }
+
+    /// Returns the state changes and progress steps in the format of records.
+    pub fn steps(&self) -> Value {
+        let mut last = "";
+        let news = self.course.iter().filter(|step| {
+            let fresh = step.state != last || step.act == "progress";
+            last = &step.state;
+            fresh && step.state != JOINED
+        });
+        let one = |step: &Step| {
+            let mut line = json!({ "step": step.state, "at": clock::rfc3339_of(step.at) });
+            if !step.dept.is_empty() {
+                line["dept"] = json!(step.dept);
+            }
+            line
+        };
+        news.map(one).collect()
+    }
+
+    /// Returns the non-confidential status fields in the format of records.
+    pub fn status(&self) -> Value {
+        let mut record = json!({ "item_code": self.item, "dept": self.dept, "division_code": self.division, "status": self.state,
+            "steps": self.steps() });
+        if self.accepted_at > 0 {
+            record["accepted_at"] = json!(clock::rfc3339_of(self.accepted_at));
+            record["due_at"] = json!(deadlines::end_of(&self.due_on));
+        }
+        if self.ended_at > 0 && matches!(self.state.as_str(), "COMPLETED" | "EVALUATED") {
+            record["completed_at"] = json!(clock::rfc3339_of(self.ended_at));
+        }
+        if self.score > 0 {
+            record["score"] = json!(self.score);
+        }
+        record
+    }
+}

@@ -1,0 +1,34 @@
+//! Processes one page of [`db::Pages`], so that a bad row does not block the others.
+
+use db::Error;
+
+/// Rows per page.
+pub(super) const PAGE: i64 = 200;
+
+/// Processes a page as a batch, falling back to one row at a time. Returns the number of rows that succeeded, or the error if
+/// none did.
+pub(super) async fn process_page<'a, T, F>(page: &'a [T], work: impl Fn(&'a [T]) -> F) -> Result<usize, Error>
+where
+    F: Future<Output = Result<(), Error>>,
+{
+    if page.is_empty() {
+        return Ok(0);
+    }
+    let error = match work(page).await {
+        Err(error @ (Error::Taken(_) | Error::Failed(_) | Error::Unfit(_))) if page.len() > 1 => error,
+        answer => return answer.map(|()| page.len()),
+    };
+    let mut done = 0;
+    for one in page.chunks(1) {
+        done += usize::from(work(one).await.is_ok());
+    }
+    if done == 0 { Err(error) } else { Ok(done) }
+}
+
+/// Adds up the counts of three steps. An error makes the caller pause, so a row's error is returned only if no other work was
+/// done. Unavailability and lack of space are always returned.
+pub(super) fn combine_results(parts: [Result<usize, Error>; 3]) -> Result<usize, Error> {
+    let done = parts.iter().flatten().sum();
+    let counts = |error: &Error| done == 0 || matches!(error, Error::Unreachable(_) | Error::NoRoom(_));
+    parts.into_iter().filter_map(Result::err).find(counts).map_or(Ok(done), Err)
+}

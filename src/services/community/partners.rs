@@ -1,0 +1,182 @@
+//! Maps departments and platforms to partners, using `may` and `codes` in the partner files.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use time::Date;
+
+use model::{
+    agreements::{Agreements, agreement::DisclosureMode, partner::Partner},
+    clock,
+    event::Event,
+};
+
+/// The `may` permission of a department that handles service items. Its `codes` are department numbers.
+pub const WORK: &str = "service-work";
+/// The `may` permission of a platform on which citizens apply. Its `codes` are source systems. If several platforms share a
+/// system, a code also has a request number prefix, as in `smart-community/DZ-`.
+pub const PLATFORM: &str = "service-platform";
+
+/// The request fields that every status update of a matter contains.
+const MATTER_FIELDS: [&str; 4] = ["item_code", "dept", "division_code", "status"];
+
+/// Finds the partner that handles department `no` in a division. The most specific division wins, so a county office takes
+/// precedence over the province.
+pub fn department<'a>(agreements: &'a Agreements, no: &str, division: &str, today: Date) -> Option<&'a Partner> {
+    let offices = department_coverage(agreements, today).filter(|(_, own, stem)| *own == no && division.starts_with(stem));
+    offices.min_by_key(|(_, _, stem)| Reverse(stem.len())).map(|(partner, ..)| partner)
+}
+
+/// Lists each combination of partner, department number and division prefix that an active agreement covers.
+pub(super) fn department_coverage(agreements: &Agreements, today: Date) -> impl Iterator<Item = (&Partner, &str, &str)> {
+    agreements.partners().iter().filter(|one| one.may(WORK)).flat_map(move |partner| {
+        let agreed = partner.agreements.iter().filter(move |one| one.dataset == "service-request" && one.is_valid(today));
+        let stems = agreed.flat_map(|one| &one.divisions);
+        stems.flat_map(move |stem| partner.codes.iter().map(move |no| (partner, no.as_str(), stem.as_str())))
+    })
+}
+
+/// Lists the departments and platforms that have a partner file but no active `service-request` agreement.
+pub fn lapsed(agreements: &Agreements, today: Date) -> impl Iterator<Item = &str> {
+    let partners = agreements.partners().iter().filter(|one| one.may(WORK) || one.may(PLATFORM));
+    partners.filter(move |one| is_lapsed(one, today)).map(|one| one.slug.as_str())
+}
+
+fn is_lapsed(partner: &Partner, today: Date) -> bool {
+    !partner.agreements.iter().any(|one| one.dataset == "service-request" && one.is_valid(today))
+}
+
+/// Returns whether `partner` is a platform and the event is a request that it does not own. A platform's agreement only
+/// covers its own requests.
+pub fn is_other_platforms_request(agreements: &Agreements, partner: &str, event: &Event) -> bool {
+    let number = event.data.record["request_no"].as_str().unwrap_or_default();
+    event.dataset_name() == "service-request"
+        && agreements.partner(partner).is_some_and(|one| one.may(PLATFORM))
+        && platform(agreements, event.system_name(), number).is_none_or(|own| own.slug != partner)
+}
+
+/// Finds the platform partner that owns a request number of a system. The longest matching code wins, and then a partner with
+/// an active agreement.
+pub fn platform<'a>(agreements: &'a Agreements, system: &str, number: &str) -> Option<&'a Partner> {
+    let is_own = |code: &str| match code.split_once('/') {
+        Some((of, begin)) => of == system && number.starts_with(begin),
+        None => code == system,
+    };
+    let platforms = agreements.partners().iter().filter(|one| one.may(PLATFORM));
+    let codes = platforms.flat_map(|one| one.codes.iter().map(move |code| (one, code.as_str())));
+    let today = clock::today();
+    let own = codes.filter(|(_, code)| is_own(code));
+    own.min_by_key(|(one, code)| (Reverse(code.len()), is_lapsed(one, today))).map(|(one, _)| one)
+}
+
+/// Returns warnings about partners with identical responsibilities, between which only the file name would decide.
+pub fn ambiguous_assignment_warnings(agreements: &Agreements, today: Date) -> Vec<String> {
+    let mut claims: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
+    for (partner, no, stem) in department_coverage(agreements, today) {
+        claims.entry(format!("the matters of department `{no}` in `{stem}`")).or_default().insert(partner.slug.as_str());
+    }
+    for partner in agreements.partners().iter().filter(|one| one.may(PLATFORM) && !is_lapsed(one, today)) {
+        for code in &partner.codes {
+            claims.entry(format!("the requests of `{code}`")).or_default().insert(partner.slug.as_str());
+        }
+    }
+    let told = |(what, slugs): (String, BTreeSet<&str>)| {
+        format!(
+            "`{}` claim {what}, and only one gets them: tell them apart by `codes` or `divisions`",
+            Vec::from_iter(slugs).join("` and `")
+        )
+    };
+    claims.into_iter().filter(|(_, slugs)| slugs.len() > 1).map(told).collect()
+}
+
+/// Returns warnings about agreements whose `where` or `own` uses a field that matters do not have.
+///
+/// Notifications and read access are evaluated without the request's fields. With such an agreement, a platform would get no
+/// updates, and a department would be assigned matters that are never sent to it.
+pub fn unsupported_filter_warnings(agreements: &Agreements) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for partner in agreements.partners().iter().filter(|one| one.may(WORK) || one.may(PLATFORM)) {
+        for one in
+            partner.agreements.iter().filter(|one| one.dataset == "service-request" && one.when == DisclosureMode::Requested)
+        {
+            let asked = one.filter.iter().map(|(field, _)| field).chain(&one.own);
+            warnings.extend(asked.filter(|field| !MATTER_FIELDS.contains(&field.as_str())).map(|field| {
+                format!("`{}`: agreement `{}` chooses by `{field}`, which a matter does not have: choose by `item_code`, `dept` or `divisions`", partner.slug, one.id)
+            }));
+        }
+    }
+    warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::agreements::keys::AgreementKeys;
+
+    const OFFICE: &str = include_str!("../../../config/partners/dept-civil-affairs.toml");
+    const DONGZHAN: &str = include_str!("../../../config/partners/platform-dongzhan.toml");
+
+    /// The first file had everything: one platform heard of the other's requests, and the county's office of no matter.
+    #[test]
+    fn the_narrower_of_two_has_its_own_whatever_the_files_are_called() {
+        for (wide, narrow) in [("aa", "bb"), ("bb", "aa")] {
+            let folder = tempfile::tempdir().unwrap();
+            for (slug, division, code) in [(wide, "22", "smart-community"), (narrow, "220105", "smart-community/DZ-")] {
+                let office = OFFICE.replace("civil-affairs", slug).replace(r#"["22"]"#, &format!("[{division:?}]"));
+                let platform = DONGZHAN.replace("dongzhan", slug).replace("smart-community/DZ-", code);
+                std::fs::write(folder.path().join(format!("dept-{slug}.toml")), office).unwrap();
+                std::fs::write(folder.path().join(format!("platform-{slug}.toml")), platform).unwrap();
+            }
+            let agreements = Agreements::load(folder.path(), &AgreementKeys::new([7; 32])).unwrap();
+            let day = time::macros::date!(2018 - 01 - 02);
+            assert!(ambiguous_assignment_warnings(&agreements, day).is_empty());
+            for (slug, division, number) in [(wide, "220171001001", "CY-1"), (narrow, "220105004001", "DZ-1")] {
+                assert_eq!(department(&agreements, "01", division, day).unwrap().slug, format!("dept-{slug}"));
+                assert_eq!(platform(&agreements, "smart-community", number).unwrap().slug, format!("platform-{slug}"));
+            }
+        }
+    }
+
+    /// The old file stays for a while, and had all requests if it came first.
+    #[test]
+    fn a_platform_follows_one_whose_agreement_has_ended() {
+        for (old, new) in [("aa", "bb"), ("bb", "aa")] {
+            let folder = tempfile::tempdir().unwrap();
+            for (slug, until) in [(old, "2017-12-31"), (new, "2099-12-31")] {
+                let platform = DONGZHAN.replace("dongzhan", slug).replace("valid_to = ", &format!("valid_to = \"{until}\" # "));
+                std::fs::write(folder.path().join(format!("platform-{slug}.toml")), platform).unwrap();
+            }
+            let agreements = Agreements::load(folder.path(), &AgreementKeys::new([7; 32])).unwrap();
+            assert_eq!(platform(&agreements, "smart-community", "DZ-1").unwrap().slug, format!("platform-{new}"));
+            assert_eq!(Vec::from_iter(lapsed(&agreements, clock::today())), [format!("platform-{old}")]);
+            assert!(ambiguous_assignment_warnings(&agreements, clock::today()).is_empty());
+        }
+    }
+
+    /// `check` said good, and the platform heard of none of its requests.
+    #[test]
+    fn a_choice_by_what_only_the_request_says_is_told() {
+        let folder = tempfile::tempdir().unwrap();
+        for (choice, warnings) in [("channel = 'web'", 1), ("item_code = '0101'", 0)] {
+            let file = DONGZHAN.replacen("when = ", &format!("where = {{ {choice} }}\nwhen = "), 1);
+            std::fs::write(folder.path().join("platform-dongzhan.toml"), file).unwrap();
+            let agreements = Agreements::load(folder.path(), &AgreementKeys::new([7; 32])).unwrap();
+            assert_eq!(unsupported_filter_warnings(&agreements).len(), warnings, "{choice}");
+        }
+    }
+
+    #[test]
+    fn two_that_claim_the_same_are_named() {
+        let folder = tempfile::tempdir().unwrap();
+        for slug in ["aa", "bb"] {
+            std::fs::write(folder.path().join(format!("dept-{slug}.toml")), OFFICE.replace("civil-affairs", slug)).unwrap();
+            std::fs::write(folder.path().join(format!("platform-{slug}.toml")), DONGZHAN.replace("dongzhan", slug)).unwrap();
+        }
+        let agreements = Agreements::load(folder.path(), &AgreementKeys::new([7; 32])).unwrap();
+        let told = ambiguous_assignment_warnings(&agreements, time::macros::date!(2018 - 01 - 02));
+        let who: Vec<_> = told.iter().filter_map(|warning| warning.split(" claim ").next()).collect();
+        assert_eq!(who, ["`dept-aa` and `dept-bb`", "`platform-aa` and `platform-bb`"]);
+    }
+}

@@ -1,0 +1,181 @@
+//! Publishes outbox notifications to departments and platforms, each on its own queue and under its own agreement.
+//!
+//! [`super::outbox`] writes the outbox. This module publishes its rows in order, then updates their state, the
+//! reconciliation counts and the ledger in one transaction. Delivery is at-least-once: after a crash, a row is republished
+//! with the same delivery ID.
+//!
+//! Notifications are held while a partner has no active agreement, because renewals are often late and a backfill cannot
+//! recreate them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use serde_json::json;
+
+use super::{
+    CommunityServices, SYSTEM,
+    outbox::{NotificationPayload, event},
+    partners,
+};
+use bus::{
+    Bus, Confirm, Message,
+    send::{self, Ordered, Rounds},
+};
+use db::{Arg, Error, Pages, Row};
+use ledger::{
+    Entry, Kind,
+    chain::Chain,
+    internal_events::{self, InternalEvent},
+};
+use model::{agreements::Outgoing, clock};
+
+/// Maximum notifications per partner in one pass.
+const PAGE: u16 = 100;
+/// Selects the oldest notifications of each partner, so that one blocked queue does not delay other partners.
+const DUE: &str = "SELECT id, partner, body, matter, at FROM (SELECT id, partner, body, matter, at, ROW_NUMBER() OVER (PARTITION BY partner ORDER BY at, id) AS place \
+     FROM service_telling WHERE state = 'due') AS due WHERE place <= $1 ORDER BY at, id";
+/// Selects the next page of one partner's notifications.
+const NEXT_PAGE: &str = "SELECT id, partner, body, matter, at FROM service_telling WHERE state = 'due' AND partner = $1 \
+     AND at >= $2 AND (at > $2 OR id > $3) ORDER BY at, id LIMIT $4";
+
+/// An outbox notification prepared for publishing.
+struct PendingNotification {
+    id: String,
+    partner: String,
+    matter: String,
+    person: String,
+    /// The event filtered by the partner's agreement, or `None` if no agreement allows it.
+    copy: Option<Outgoing>,
+    /// True if the partner has no active agreement at all, so that the notification must be held.
+    is_held: bool,
+}
+
+/// Publishes the oldest due notifications and records the results. Returns how many were handled.
+pub(super) async fn publish_due(bus: &dyn Bus, desk: &CommunityServices) -> Result<usize, Error> {
+    let mut pages: BTreeMap<String, Vec<Row>> = BTreeMap::new();
+    for row in desk.store.read(DUE, &[i64::from(PAGE).into()]).await? {
+        pages.entry(row.text(1)).or_default().push(row);
+    }
+    if pages.is_empty() {
+        return Ok(0);
+    }
+    let mut due: Vec<PendingNotification> = Vec::new();
+    for (partner, rows) in pages {
+        due.extend(decrypt_page(desk, &partner, rows).await?);
+    }
+    if due.is_empty() {
+        return Err(db::sealed::decryption_error());
+    }
+    let batch = deliveries(bus, &due);
+    // Messages that follow an unconfirmed message to the same partner are also resent with the same IDs, to preserve order.
+    let left = send::try_once(bus, batch, &[Confirm::Stored]).await;
+    let left: BTreeSet<String> = left.into_iter().map(|one| one.message.id).collect();
+    due.retain(|one| one.copy.as_ref().is_none_or(|copy| !left.contains(copy.delivery.as_str())));
+    if !due.is_empty() {
+        record_results(desk, &due).await?;
+    }
+    if !left.is_empty() {
+        return Err(Error::Unreachable("the bus has not confirmed all that partners are told".to_owned()));
+    }
+    Ok(due.len())
+}
+
+/// Builds the batch so that a matter's next update is published only after its previous update is confirmed. A broker may
+/// reject one message and store the next.
+fn deliveries(bus: &dyn Bus, due: &[PendingNotification]) -> Vec<Ordered> {
+    let (mut rounds, mut batch) = (Rounds::on(bus, due.len()), Vec::new());
+    for one in due {
+        let Some(copy) = &one.copy else { continue };
+        let message = Message::delivery(&copy.subscription, &copy.delivery, &copy.event);
+        batch.push(rounds.ordered(message, &one.partner, [(&one.partner, &one.matter)]));
+    }
+    batch
+}
+
+/// Decrypts one page of a partner's notifications, oldest first. A notification that cannot be decrypted is skipped, together
+/// with later notifications about the same matter.
+async fn decrypt_page(desk: &CommunityServices, partner: &str, rows: Vec<Row>) -> Result<Vec<PendingNotification>, Error> {
+    let (args, mut shut) = ([Arg::from(partner)], BTreeSet::<String>::new());
+    let pages = Pages::new(&desk.store, NEXT_PAGE, &args, vec![(4, Arg::Int(i64::MIN)), (0, "".into())], i64::from(PAGE));
+    let open = |row: Row| {
+        if shut.contains(row.str(3)) {
+            return Err(db::sealed::decryption_error());
+        }
+        prepare_notification(desk, row.text(0), partner, row.str(2)).inspect_err(|_| shut.extend([row.text(3)]))
+    };
+    Ok(pages.beginning_with(rows).open(open).await?.0)
+}
+
+fn prepare_notification(desk: &CommunityServices, id: String, partner: &str, sealed: &str) -> Result<PendingNotification, Error> {
+    let said = serde_json::from_slice::<NotificationPayload>(&db::sealed::open(&desk.keys, sealed)?);
+    let Ok(said) = said else {
+        return Ok(PendingNotification {
+            id,
+            partner: partner.to_owned(),
+            matter: String::new(),
+            person: String::new(),
+            copy: None,
+            is_held: false,
+        });
+    };
+    let (event, today) = (event(&id, &said), clock::today());
+    let copy = desk.agreements.on_request(partner, &event, today);
+    let is_held = copy.is_none() && partners::lapsed(&desk.agreements, today).any(|slug| slug == partner);
+    Ok(PendingNotification { id, partner: partner.to_owned(), matter: said.matter, person: said.person, copy, is_held })
+}
+
+/// Makes held notifications due again, except for partners that still lack an agreement. If the partner's file is gone, the
+/// next pass voids them.
+pub(super) async fn release_held(desk: &CommunityServices) -> Result<(), Error> {
+    let lapsed: BTreeSet<&str> = partners::lapsed(&desk.agreements, clock::today()).collect();
+    let held = desk.store.read("SELECT DISTINCT partner FROM service_telling WHERE state = 'held'", &[]).await?;
+    for partner in held.iter().map(|row| row.str(0)).filter(|partner| !lapsed.contains(partner)) {
+        let sql = "UPDATE service_telling SET state = 'due' WHERE state = 'held' AND partner = $1";
+        desk.store.write(sql, &[partner.into()]).await?;
+    }
+    Ok(())
+}
+
+const SENT: &str = "UPDATE service_telling SET state = value ->> 1, body = CASE value ->> 1 WHEN 'held' THEN body ELSE '' END \
+     FROM {rows} WHERE service_telling.id = value ->> 0 AND COALESCE(state = 'due', FALSE)";
+
+/// Updates the notifications' states, the reconciliation counts and the ledger in one transaction.
+async fn record_results(desk: &CommunityServices, due: &[PendingNotification]) -> Result<(), Error> {
+    let mut chain = Chain::open(&desk.store, SYSTEM, Arc::clone(&desk.keys.ledger)).await?;
+    let mut tx = desk.store.begin().await?;
+    let state = |one: &PendingNotification| match one.copy {
+        Some(_) => "sent",
+        None if one.is_held => "held",
+        None => "void",
+    };
+    let states = Arg::rows(due.iter().map(|one| (&one.id, state(one))));
+    if tx.execute(SENT, &[states]).await? != due.len() as u64 {
+        return Err(Error::Taken("another process has told it".to_owned()));
+    }
+    // Deduplicate by occurrence, as reconciliation does.
+    let sent: BTreeMap<&str, (&Outgoing, &str)> = due
+        .iter()
+        .filter_map(|one| one.copy.as_ref().map(|copy| (copy.event.occurrence.as_str(), (copy, one.person.as_str()))))
+        .collect();
+    let told: Vec<InternalEvent<'_>> = sent
+        .values()
+        .map(|(copy, person)| InternalEvent {
+            event: &copy.event,
+            receivers: vec![copy.subscription.as_str()],
+            persons: vec![*person],
+        })
+        .collect();
+    internal_events::count(&mut tx, &told).await?;
+    let entries: Vec<Entry> = sent.values().map(|(copy, person)| entry(copy, person)).collect();
+    chain.append(&mut tx, &entries).await?;
+    tx.commit().await
+}
+
+fn entry(copy: &Outgoing, person: &str) -> Entry {
+    let event = &copy.event;
+    let body = json!({ "occurrence": event.occurrence, "to": [[copy.subscription, copy.agreement, copy.purpose]], "persons": [person],
+        "division": event.division });
+    Entry::of(Kind::Received, event, body)
+}

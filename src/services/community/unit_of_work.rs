@@ -1,0 +1,160 @@
+//! [`UnitOfWork`]: a unit of work. It changes matters and their requests in memory, then saves them with all side effects in one
+//! transaction.
+
+mod save;
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use super::{
+    CommunityServices,
+    link::MANUAL,
+    matter::{JOINED, Matter},
+    partners,
+    placeholder_applicants::PlaceholderApplicants,
+    request::{self, PlatformRequest},
+};
+use db::{Arg, Error, Row, Store};
+use model::clock;
+
+/// Selects the matters that a request may belong to:
+/// - Its current matter.
+/// - Matters of the same person and item that are open or ended after the request was made.
+/// - Matters of requests that name it as their origin, or that it names.
+const CANDIDATE_MATTERS: &str = "SELECT m.body FROM {rows} JOIN service_matter m ON m.id = value ->> 0 \
+     UNION SELECT m.body FROM {rows} JOIN service_matter m ON m.person = value ->> 1 AND m.item = value ->> 2 \
+     AND (m.ended_at = 0 OR m.ended_at >= CAST(value ->> 3 AS BIGINT)) AND value ->> 1 <> '' \
+     UNION SELECT m.body FROM {rows} JOIN service_request r ON r.request_no = value ->> 4 AND r.request_no <> '' \
+     JOIN service_matter m ON m.id = r.matter \
+     UNION SELECT m.body FROM {rows} JOIN service_request r ON r.origin_no = value ->> 5 AND r.origin_no <> '' \
+     JOIN service_matter m ON m.id = r.matter";
+
+pub(super) struct UnitOfWork<'a> {
+    pub desk: &'a CommunityServices,
+    pub matters: BTreeMap<String, Matter>,
+    before: BTreeMap<String, Matter>,
+    pub requests: BTreeMap<String, PlatformRequest>,
+    /// Placeholder applicants, whose other matters were not loaded.
+    pub crowds: PlaceholderApplicants,
+    /// The changed requests being processed, each with the matter that it was in when loaded.
+    heard: BTreeMap<String, String>,
+    /// Requests whose matter or link type has changed.
+    pub touched: BTreeSet<String>,
+    /// Requests that moved into another matter. Their platforms are sent its status.
+    pub brought: BTreeSet<String>,
+    /// Requests whose erased applicant data has been restored.
+    pub recalled: BTreeSet<String>,
+    /// True if a step came without a time. The work may then have ended long before it was reported.
+    pub is_undated: bool,
+    /// The manual action and its matter ID, for the ledger entry that is written if an officer is acting.
+    pub decided: Option<(&'static str, String)>,
+}
+
+pub(super) fn matter(row: &Row) -> Option<Matter> {
+    serde_json::from_str(row.str(0)).ok()
+}
+
+/// Loads matters by ID, skipping unknown IDs.
+pub(super) async fn find(store: &Store, ids: &[&str]) -> Result<Vec<Matter>, Error> {
+    let rows = Arg::rows(ids);
+    let sql = "SELECT m.body FROM {rows} JOIN service_matter m ON m.id = value ->> 0";
+    Ok(store.read(sql, &[rows]).await?.iter().filter_map(matter).collect())
+}
+
+impl<'a> UnitOfWork<'a> {
+    /// Loads these matters with their requests.
+    pub async fn of(desk: &'a CommunityServices, ids: &[&str]) -> Result<Self, Error> {
+        Self::with(desk, find(&desk.store, ids).await?, Vec::new()).await
+    }
+
+    /// Loads every matter that these changed requests may belong to.
+    pub async fn load_for_requests(desk: &'a CommunityServices, requests: Vec<PlatformRequest>) -> Result<Self, Error> {
+        let crowds = PlaceholderApplicants::among(&desk.store, &requests).await?;
+        let rows = Arg::rows(requests.iter().map(|one| {
+            let person = if crowds.has(&one.person, &one.item) { "" } else { &one.person };
+            (&one.matter, person, &one.item, one.first_at, &one.origin_no, &one.request_no)
+        }));
+        let matters = desk.store.read(CANDIDATE_MATTERS, &[rows]).await?.iter().filter_map(matter).collect();
+        Ok(Self { crowds, ..Self::with(desk, matters, requests).await? })
+    }
+
+    async fn with(desk: &'a CommunityServices, matters: Vec<Matter>, fresh: Vec<PlatformRequest>) -> Result<Self, Error> {
+        let ids: Vec<&str> = matters.iter().map(|matter| matter.id.as_str()).collect();
+        let mut requests: BTreeMap<String, PlatformRequest> =
+            request::of_matters(&desk.store, &ids).await?.into_iter().map(|one| (one.object_id.clone(), one)).collect();
+        let heard = fresh.iter().map(|one| (one.object_id.clone(), one.matter.clone())).collect();
+        requests.extend(fresh.into_iter().map(|one| (one.object_id.clone(), one)));
+        let matters: BTreeMap<String, Matter> = matters.into_iter().map(|one| (one.id.clone(), one)).collect();
+        let (crowds, touched, brought, recalled) = Default::default();
+        Ok(Self {
+            desk,
+            before: matters.clone(),
+            matters,
+            requests,
+            crowds,
+            heard,
+            touched,
+            brought,
+            recalled,
+            is_undated: false,
+            decided: None,
+        })
+    }
+
+    /// Returns the requests of one matter, oldest first.
+    pub fn requests_of(&self, matter: &str) -> Vec<&PlatformRequest> {
+        let mut of: Vec<&PlatformRequest> = self.requests.values().filter(|one| one.matter == matter).collect();
+        of.sort_by_key(|one| (one.first_at, &one.object_id));
+        of
+    }
+
+    /// Returns when a matter's oldest request was made. This is later than `opened_at` if it was resubmitted.
+    pub fn asked_at(&self, matter: &Matter) -> i64 {
+        self.requests_of(&matter.id).first().map_or(matter.opened_at, |one| one.first_at)
+    }
+
+    /// Returns the claims in use that have this prefix. A claim released in this unit of work still counts, because the
+    /// database checks uniqueness row by row.
+    pub fn claims(&self, beginning: &str) -> HashSet<&str> {
+        let all = self.matters.values().chain(self.before.values()).map(|one| one.claim.as_str());
+        all.filter(|claim| claim.starts_with(beginning)).collect()
+    }
+
+    /// Returns the partner slug of a request's platform, or the source system if it has no partner file.
+    pub fn platform(&self, request: &PlatformRequest) -> String {
+        let partner = partners::platform(&self.desk.agreements, &request.system, &request.request_no);
+        partner.map_or_else(|| request.system.clone(), |partner| partner.slug.clone())
+    }
+
+    /// Merges the matter `from` into `into`: moves its requests and marks it as `JOINED`.
+    pub fn join(&mut self, from: &str, into: &str, link: &str, by: &str) {
+        let moved: Vec<_> = self.requests_of(from).iter().map(|one| (one.object_id.clone(), one.link == MANUAL)).collect();
+        for (id, is_decided) in moved {
+            self.add_to_matter(&id, into, if is_decided { MANUAL } else { link }, by);
+        }
+        if let Some(matter) = self.matters.get_mut(from) {
+            into.clone_into(&mut matter.joined);
+            matter.partner.clear();
+            matter.enter("join", JOINED, by, clock::millis(), String::new());
+        }
+    }
+
+    /// Replaces a request with one of its versions, keeping its current matter, link type and application time.
+    pub fn set_request_version(&mut self, version: PlatformRequest) {
+        let Some(request) = self.requests.get_mut(&version.object_id) else { return };
+        *request =
+            PlatformRequest { matter: request.matter.clone(), link: request.link.clone(), first_at: request.first_at, ..version };
+    }
+
+    /// Links a request to the matter `into`.
+    pub fn add_to_matter(&mut self, request: &str, into: &str, link: &str, by: &str) {
+        let Some(request) = self.requests.get_mut(request) else { return };
+        (request.matter, request.link) = (into.to_owned(), link.to_owned());
+        let at = request.first_at;
+        self.touched.insert(request.object_id.clone());
+        self.brought.insert(request.object_id.clone());
+        if let Some(matter) = self.matters.get_mut(into) {
+            matter.opened_at = matter.opened_at.min(at);
+            matter.record_step("link", by, clock::millis(), String::new());
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Moves requests that no longer belong to their matter into a new matter.
+
+use super::{
+    SYSTEM,
+    link::{DERIVED, FIRST, MANUAL, STATED, are_stated, assign_request, id_of, one_names_other, sync_from_request},
+    matter::Matter,
+    request::PlatformRequest,
+    state_sync,
+    unit_of_work::UnitOfWork,
+};
+use model::clock;
+
+/// Moves a request to a new matter if its service item was corrected, or if it is active again after all platforms had
+/// withdrawn or declined the matter.
+pub(super) fn restart_if_needed(work: &mut UnitOfWork<'_>, id: &str) {
+    let Some(request) = work.requests.get(id).filter(|one| !state_sync::is_given_up(&one.status)).cloned() else { return };
+    let Some(matter) = work.matters.get(&request.matter) else { return };
+    let others: Vec<&PlatformRequest> = work.requests_of(&matter.id).into_iter().filter(|one| one.object_id != id).collect();
+    let is_tied = others.iter().any(|other| are_stated(&request, other));
+    let may_go = match request.link.as_str() {
+        FIRST => !matter.is_begun() && others.iter().all(|one| one.link != MANUAL),
+        link => link == DERIVED,
+    };
+    let is_corrected = matter.is_open() && matter.item != request.item && may_go && !is_tied;
+    if !is_corrected && !state_sync::was_given_up(matter) {
+        return;
+    }
+    let heir = others.first().copied().cloned();
+    // For a request that has returned before, only its matter has the original date, unless the matter took that date from
+    // another request.
+    let was_shared = matter.course.iter().any(|step| step.act == "link");
+    let first_day = if was_shared { request.first_at } else { request.first_at.min(matter.opened_at) };
+    let request = if is_corrected { request } else { PlatformRequest { first_at: asked_at(&request, matter), ..request } };
+    work.requests.insert(id.to_owned(), request.clone());
+    let new = move_to_new_matter(work, &request, FIRST, SYSTEM, String::new());
+    // Keep the original date, which its case may have. The request may just have been missing from a list, or a clerk may
+    // have chosen the wrong state.
+    work.matters.entry(new.clone()).and_modify(|one| one.opened_at = first_day);
+    match heir {
+        None if is_corrected => work.join(&request.matter, &new, FIRST, SYSTEM),
+        Some(heir) if request.link == FIRST => {
+            assign_request(work, &heir.object_id, &request.matter, FIRST);
+            work.matters.entry(request.matter).and_modify(|old| old.number = heir.request_no);
+        }
+        _ => {}
+    }
+}
+
+/// Returns the application time of a returning request: the new time, unless it only repeats what it reported before its
+/// matter ended. With the original date, a decision made elsewhere in between would count as its own.
+fn asked_at(request: &PlatformRequest, given_up: &Matter) -> i64 {
+    let at = if matches!(request.status.as_str(), "SUBMITTED" | "SUPPLEMENT") { request.said_at } else { request.accepted_at };
+    if at > given_up.ended_at { at.max(request.first_at) } else { request.first_at }
+}
+
+/// Breaks derived links when the requests turn out to be from different citizens. Otherwise one citizen would get the other's
+/// result and no result of their own.
+///
+/// Also breaks a link if the linked request was decided before the first request was made, as when history is loaded late.
+pub(super) fn break_derived_links(work: &mut UnitOfWork<'_>, id: &str) {
+    let matter = work.requests.get(id).and_then(|request| work.matters.get(&request.matter));
+    let Some(matter) = matter.filter(|matter| matter.is_open()) else { return };
+    let all = work.requests_of(&matter.id);
+    // Wait until the matter has its corrected citizen, or it would link the requests again.
+    let is_heard = |first: &PlatformRequest| !first.person.is_empty() && (first.object_id == id || first.person == matter.person);
+    let Some(first) = all.iter().find(|one| one.link == FIRST && is_heard(one)) else { return };
+    let is_apart = |one: &&PlatformRequest| {
+        one.link == DERIVED && (!one.person.is_empty() && one.person != first.person || one.is_answered_before(first))
+    };
+    let loose = all.iter().copied().filter(is_apart).filter(|one| !all.iter().any(|other| are_stated(one, other)));
+    for request in loose.cloned().collect::<Vec<_>>() {
+        move_to_new_matter(work, &request, FIRST, SYSTEM, String::new());
+        // Reset the opening date. With the date of the departed request, the next version would merge the two matters again.
+        if let Some(at) = work.requests_of(&request.matter).first().map(|left| left.first_at) {
+            work.matters.entry(request.matter).and_modify(|old| old.opened_at = at);
+        }
+    }
+}
+
+/// Breaks stated links whose origin number has been corrected. Otherwise the corrected number would join two citizens'
+/// requests in one matter.
+pub(super) fn break_stated_links(work: &mut UnitOfWork<'_>, id: &str) {
+    let matter = work.requests.get(id).and_then(|request| work.matters.get(&request.matter));
+    let Some(matter) = matter.filter(|matter| matter.is_open()) else { return };
+    let all = work.requests_of(&matter.id);
+    if all.iter().all(|one| one.link != FIRST) {
+        return;
+    }
+    // Requests moved by a merge are also marked as stated. They stay if citizen and item match.
+    let is_held = |one: &PlatformRequest, other: &PlatformRequest| {
+        let is_same = !one.person.is_empty() && one.person == other.person && one.item == other.item;
+        one.object_id != other.object_id && (is_same || one_names_other(one, other))
+    };
+    let loose = all.iter().copied().filter(|one| one.link == STATED && !all.iter().any(|other| is_held(one, other)));
+    for request in loose.cloned().collect::<Vec<_>>() {
+        move_to_new_matter(work, &request, FIRST, SYSTEM, String::new());
+    }
+}
+
+/// Moves a request into a new matter and returns the new matter's ID.
+pub(super) fn move_to_new_matter(
+    work: &mut UnitOfWork<'_>,
+    request: &PlatformRequest,
+    link: &str,
+    by: &str,
+    note: String,
+) -> String {
+    let version = work.matters.get(&request.matter).map_or(0, |old| old.version);
+    if let Some(old) = work.matters.get_mut(&request.matter) {
+        old.record_step("separate", by, clock::millis(), note.clone());
+    }
+    let id = id_of(&request.object_id, &format!("{}/{version}", request.matter));
+    let mut matter =
+        Matter::new(id.clone(), &request.request_no, &request.item, (&request.division, &request.person), request.first_at);
+    matter.apart = i64::from(link == MANUAL);
+    matter.record_step("open", by, clock::millis(), note);
+    state_sync::apply_request_version(&mut matter, request, &[request], &work.platform(request));
+    work.matters.insert(id.clone(), matter);
+    assign_request(work, &request.object_id, &id, link);
+    // The moved request may have been the old matter's last active request.
+    if let Some(left) = work.requests_of(&request.matter).first().copied().cloned() {
+        sync_from_request(work, &left);
+    }
+    id
+}

@@ -1,0 +1,160 @@
+//! Disaster figures published by other agencies, shown next to the hub's own. Their timing and scope differ, so they are
+//! never averaged and none is preferred.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rust_decimal::Decimal;
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+use super::{BAD_FIGURES, report, report_actions};
+use db::{Error, Store};
+use errors::Fault;
+use ledger::actor::Actor;
+use model::clock;
+
+/// Maps the field names that agencies use to indicator codes.
+const NAMES: [(&str, &str); 10] = [
+    ("townships", "A01"),
+    ("affected_population", "A02"),
+    ("deaths", "A03"),
+    ("missing", "A04"),
+    ("relocated", "A06"),
+    ("collapsed_households", "B01"),
+    ("collapsed_rooms", "B02"),
+    ("crop_affected_ha", "C01"),
+    ("crop_lost_ha", "C03"),
+    ("direct_loss_wan", "D01"),
+];
+
+/// The figures that one agency published for one point in time.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct AgencyFigures {
+    pub source: String,
+    pub as_of: String,
+    /// Values by indicator code. A field without an indicator keeps its own name.
+    pub figures: BTreeMap<String, Value>,
+}
+
+/// Parses a file of published figures: `{"event": …, "reports": [{"source", "as_of", figures…}]}`. If `event_no` is not
+/// given, it is derived from the event's hazard, start date and first division.
+///
+/// # Errors
+/// The file is invalid.
+pub fn read(text: &str, event_no: Option<&str>) -> Result<(String, Vec<AgencyFigures>), Fault> {
+    let wrong = |message: &'static str, pointer: &str| Fault::new(BAD_FIGURES, message).at_pointer(pointer.to_owned());
+    let file: Value = serde_json::from_str(text)
+        .map_err(|error| files::text_file::at_json(Fault::new(BAD_FIGURES, "the file is not JSON"), text, &error))?;
+    let event_no = match event_no {
+        Some(number) => number.to_owned(),
+        None => number_of(&file["event"]).ok_or_else(|| {
+            wrong("the event cannot be numbered", "/event")
+                .expected("hazard, start and core_divisions")
+                .hint("or give the number")
+        })?,
+    };
+    let reports = file["reports"].as_array().filter(|reports| !reports.is_empty());
+    let reports = reports.ok_or_else(|| wrong("there are no reports", "/reports"))?;
+    let published = reports.iter().enumerate().map(|(place, report)| {
+        let one = report.as_object().and_then(published);
+        one.ok_or_else(|| {
+            wrong("a report has no source or no time", &format!("/reports/{place}")).expected("source, and as_of with a zone")
+        })
+    });
+    Ok((event_no, published.collect::<Result<_, _>>()?))
+}
+
+fn number_of(event: &Value) -> Option<String> {
+    let hazard = event["hazard"].as_str()?;
+    let day = event["start"].as_str()?.get(..10)?.replace('-', "");
+    let division = event["core_divisions"][0].as_str()?;
+    Some(format!("{hazard}{day}{division}01"))
+        .filter(|number| number.len() == 22 && number.bytes().all(|digit| digit.is_ascii_digit()))
+}
+
+fn published(report: &Map<String, Value>) -> Option<AgencyFigures> {
+    let source = report.get("source")?.as_str()?.to_owned();
+    let as_of = report::millis(report.get("as_of")?.as_str()?);
+    let known = |name: &str| NAMES.iter().find(|(own, _)| *own == name).map_or(name, |(_, code)| code).to_owned();
+    let figures = report.iter().filter(|(name, _)| *name != "source" && *name != "as_of");
+    let figures = figures.map(|(name, value)| (known(name), value.clone())).collect();
+    (as_of > 0).then(|| AgencyFigures { source, as_of: clock::rfc3339_of(as_of), figures })
+}
+
+/// Stores published figures, replacing any with the same source and time.
+///
+/// # Errors
+/// The database failed.
+pub async fn save_figures(store: &Store, event_no: &str, all: &[AgencyFigures], by: Actor<'_>) -> Result<(), Error> {
+    let sql = "INSERT INTO disaster_figure (event_no, source, as_of, figures, at) VALUES ($1, $2, $3, $4, $5) \
+               ON CONFLICT (event_no, source, as_of) DO UPDATE SET figures = excluded.figures, at = excluded.at";
+    let mut tx = store.begin().await?;
+    for one in all {
+        let figures = serde_json::to_string(&one.figures).unwrap_or_default();
+        let args = [
+            event_no.into(),
+            one.source.as_str().into(),
+            report::millis(&one.as_of).into(),
+            figures.into(),
+            clock::millis().into(),
+        ];
+        tx.execute(sql, &args).await?;
+    }
+    report_actions::audit_decision(&mut tx, by, "disaster-figures", &[event_no]).await?;
+    tx.commit().await
+}
+
+/// Deletes the event's stored figures for the sources and times in `all`, and returns how many entries were deleted.
+///
+/// # Errors
+/// None of them is stored, or the database failed.
+pub async fn remove(store: &Store, event_no: &str, all: &[AgencyFigures], by: Actor<'_>) -> Result<u64, Fault> {
+    let sql = "DELETE FROM disaster_figure WHERE event_no = $1 AND source = $2 AND as_of = $3";
+    let mut tx = store.begin().await.map_err(|error| error.fault())?;
+    let mut removed = 0;
+    for one in all {
+        let args = [event_no.into(), one.source.as_str().into(), report::millis(&one.as_of).into()];
+        removed += tx.execute(sql, &args).await.map_err(|error| error.fault())?;
+    }
+    if removed == 0 {
+        let fault = Fault::new(BAD_FIGURES, "no figures of these sources and times are kept for the event");
+        return Err(fault.hint("give the number and the file with which they were entered"));
+    }
+    report_actions::audit_decision(&mut tx, by, "disaster-figures-remove", &[event_no]).await.map_err(|error| error.fault())?;
+    tx.commit().await.map_err(|error| error.fault())?;
+    Ok(removed)
+}
+
+/// Loads the figures published up to `at` for an event and the events merged into it, ordered by time and source.
+///
+/// # Errors
+/// The database failed.
+pub async fn load_figures(store: &Store, event_no: &str, at: i64) -> Result<Vec<AgencyFigures>, Error> {
+    let sql = "SELECT source, as_of, figures FROM disaster_figure WHERE as_of <= $2 AND event_no IN \
+               (SELECT CAST($1 AS TEXT) UNION SELECT event_no FROM disaster_merge WHERE into_event = $1) ORDER BY as_of, source, event_no";
+    let rows = store.read(sql, &[event_no.into(), at.into()]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| AgencyFigures {
+            source: row.text(0),
+            as_of: clock::rfc3339_of(row.int(1)),
+            figures: serde_json::from_str(&row.text(2)).unwrap_or_default(),
+        })
+        .collect())
+}
+
+/// Returns the indicators on which two agencies, or an agency and the hub, disagree. Only each agency's latest value counts,
+/// so `published` must be sorted oldest first, as [`load_figures`] returns it.
+pub fn conflicts(own: &BTreeMap<String, Value>, published: &[AgencyFigures]) -> Vec<String> {
+    let number = |value: &Value| value.to_string().trim_matches('"').parse::<Decimal>().ok();
+    let all = published.iter().map(|one| (Some(&one.source), &one.figures)).chain([(None, own)]);
+    let mut last: BTreeMap<(&String, Option<&String>), Decimal> = BTreeMap::new();
+    for (source, figures) in all {
+        last.extend(figures.iter().filter_map(|(code, value)| Some(((code, source), number(value)?))));
+    }
+    let mut said: BTreeMap<&String, BTreeSet<Decimal>> = BTreeMap::new();
+    for ((code, _), number) in last {
+        said.entry(code).or_default().insert(number.normalize());
+    }
+    said.into_iter().filter(|(_, values)| values.len() > 1).map(|(code, _)| code.clone()).collect()
+}

@@ -1,0 +1,173 @@
+//! Stores routed disaster reports as part of the router's batch transaction.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value, json};
+
+use super::{person_lists, population, report::millis};
+use db::{Error, Tx, rounds};
+use model::{clock, event::Event, schema::integer};
+use settings::keys::Keys;
+
+/// Stores the disaster reports and population figures among the routed events, in the router's transaction.
+///
+/// # Errors
+/// The database failed.
+pub async fn store_reports<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<Item = &'a Event>) -> Result<(), Error> {
+    let (reports, others): (Vec<&Event>, Vec<&Event>) = events.partition(|event| event.dataset_name() == "disaster-report");
+    population::store_populations(tx, &others).await?;
+    if reports.is_empty() {
+        return Ok(());
+    }
+    // Person lists and figures may be stored under different keys.
+    person_lists::store_lists(tx, keys, &latest_by_subject(&reports)).await?;
+    for round in rounds(versions_by_report(&reports)) {
+        store(tx, round).await?;
+    }
+    Ok(())
+}
+
+/// Groups the events by report, dropping stale versions. All other versions are kept, because resubmitting a report resets
+/// its approvals.
+fn versions_by_report<'a>(reports: &[&'a Event]) -> Vec<Vec<&'a Event>> {
+    let mut words = BTreeMap::<&str, Vec<&Event>>::new();
+    for &event in reports {
+        let words = words.entry(key_of(event)).or_default();
+        words.extend(words.last().is_none_or(|known| known.sequence <= event.sequence).then_some(event));
+    }
+    words.into_values().collect()
+}
+
+async fn store(tx: &mut Tx, words: Vec<&Event>) -> Result<(), Error> {
+    let (gone, kept): (Vec<&Event>, Vec<&Event>) = words.into_iter().partition(|event| event.is_deletion());
+    if !kept.is_empty() {
+        let rows: Vec<Value> = kept.into_iter().map(row).collect();
+        tx.execute(UPSERT, &[Value::Array(rows).to_string().into()]).await?;
+    }
+    if !gone.is_empty() {
+        let rows: Vec<Value> = gone.into_iter().map(|event| json!([key_of(event)])).collect();
+        let sql = "DELETE FROM disaster_report WHERE report_key IN (SELECT value ->> 0 FROM {rows})";
+        tx.execute(sql, &[Value::Array(rows).to_string().into()]).await?;
+    }
+    Ok(())
+}
+
+/// Returns the batch's latest event for each subject.
+fn latest_by_subject<'a>(reports: &[&'a Event]) -> Vec<&'a Event> {
+    let mut last: BTreeMap<&str, &Event> = BTreeMap::new();
+    for &event in reports {
+        if last.get(event.subject.as_str()).is_none_or(|known| known.sequence <= event.sequence) {
+            last.insert(&event.subject, event);
+        }
+    }
+    last.into_values().collect()
+}
+
+/// Returns the report key, falling back to the subject. A source may use its own row keys, and a deletion may carry only the
+/// subject.
+fn key_of(event: &Event) -> &str {
+    event.data.record["report_key"].as_str().unwrap_or(&event.subject)
+}
+
+/// Inserts or updates reports. Changed figures count as a new revision even with the same sequence, because an officer
+/// decides on the revision that they saw. The `revision` column still holds only the sequence, because older routers compare
+/// the next event with it.
+const UPSERT: &str = "INSERT INTO disaster_report (report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, \
+     submitted_at, revision, status, indicators, event_id, stored_at, explained, county_at, pref_at, prov_at, reason) \
+     SELECT value ->> 0, value ->> 1, value ->> 2, CAST(value ->> 3 AS BIGINT), value ->> 4, value ->> 5, \
+     CAST(value ->> 6 AS BIGINT), CAST(value ->> 7 AS BIGINT), CAST(value ->> 8 AS BIGINT), CAST(value ->> 9 AS BIGINT), \
+     value ->> 10, value ->> 11, value ->> 12, CAST(value ->> 13 AS BIGINT), CAST(value ->> 14 AS BIGINT), 0, 0, 0, '' FROM {rows} WHERE true \
+     ON CONFLICT (report_key) DO UPDATE SET event_no = excluded.event_no, division = excluded.division, seq = excluded.seq, \
+     sent = CASE disaster_report.status WHEN 'REPORTED' THEN disaster_report.indicators ELSE disaster_report.sent END, \
+     report_type = excluded.report_type, hazard = excluded.hazard, \
+     occurred_at = excluded.occurred_at, as_of = excluded.as_of, submitted_at = excluded.submitted_at, \
+     again = disaster_report.again + CASE WHEN excluded.revision = disaster_report.revision THEN 1 ELSE 0 END, \
+     revision = excluded.revision, status = excluded.status, indicators = excluded.indicators, event_id = excluded.event_id, \
+     stored_at = excluded.stored_at, explained = excluded.explained, county_at = 0, pref_at = 0, prov_at = 0, reason = '' \
+     WHERE excluded.revision >= disaster_report.revision AND excluded.event_id <> disaster_report.event_id";
+
+fn row(event: &Event) -> Value {
+    let record = &event.data.record;
+    let text = |field: &str| record[field].as_str().unwrap_or_default();
+    let indicators = record.get("indicators").cloned().unwrap_or_else(|| Value::Object(Map::new()));
+    json!([
+        text("report_key"),
+        text("event_no"),
+        text("division_code"),
+        integer(&record["seq"]).unwrap_or(0),
+        text("report_type"),
+        text("hazard"),
+        millis(text("occurred_at")),
+        millis(text("as_of")),
+        millis(text("submitted_at")),
+        event.sequence,
+        text("status"),
+        indicators.to_string(),
+        event.id.as_str(),
+        clock::millis(),
+        i64::from(!text("narrative").trim().is_empty())
+    ])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{ministry_report, report};
+    use db::Store;
+
+    /// The workbook for the ministry said that nothing had been reported, and a corrected place stayed where it was.
+    #[tokio::test]
+    async fn a_report_that_is_entered_again_has_its_new_place_and_what_was_sent_of_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        for (sequence, (status, dead)) in (1..).zip([("REPORTED", 12), ("ENTERED", 13), ("PROV_CHECKED", 14)]) {
+            let record = json!({ "report_key": "r", "event_no": "e", "division_code": format!("22022110{sequence}000"), "seq": 1,
+                "report_type": "INITIAL", "status": status, "indicators": { "A03": dead } });
+            let event = Event { sequence, ..Event::new("toy", format!("e{sequence}").into(), "disaster-report", record) };
+            let mut tx = store.begin().await.unwrap();
+            store_reports(&mut tx, &keys, [event].iter()).await.unwrap();
+            tx.commit().await.unwrap();
+        }
+        let reports = report::load(&store, "e", "220221103").await.unwrap();
+        let told = ministry_report::ministry_overview("e", &reports, "220000000000", clock::millis());
+        assert_eq!((&told.verified.totals["A03"], &told.reported.totals["A03"]), (&json!(14), &json!(12)));
+    }
+
+    /// Report `1.0` became report 0, which never counts, and the people of a village were not known.
+    #[tokio::test]
+    async fn an_integer_with_a_point_is_that_integer() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let events = [
+            ("disaster-report", json!({ "report_key": "r", "seq": 1.0 })),
+            ("grassroots-unit", json!({ "unit_code": "220171001001", "population": 700.0, "households": 100 })),
+            ("grassroots-unit", json!({ "unit_code": "220171001002", "households": 10.0 })),
+        ]
+        .map(|(dataset, record)| Event::new("toy", "e1".into(), dataset, record));
+        let mut tx = store.begin().await.unwrap();
+        store_reports(&mut tx, &keys, events.iter()).await.unwrap();
+        tx.commit().await.unwrap();
+        let sql = "SELECT (SELECT seq FROM disaster_report), (SELECT CAST(SUM(population) AS BIGINT) FROM unit_population)";
+        let rows = store.read(sql, &[]).await.unwrap();
+        assert_eq!((rows[0].int(0), rows[0].int(1)), (1, 730));
+    }
+
+    /// It stayed returned, and its dead were in no sum.
+    #[tokio::test]
+    async fn a_report_that_is_changed_and_back_within_a_batch_is_entered_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let word = |dead: u8| {
+            let record = json!({ "report_key": "r", "status": "ENTERED", "indicators": { "A03": dead } });
+            Event::new("toy", format!("e{dead}").into(), "disaster-report", record)
+        };
+        for batch in [vec![word(3)], vec![word(4), word(3)]] {
+            store.write("UPDATE disaster_report SET status = 'RETURNED'", &[]).await.unwrap();
+            let mut tx = store.begin().await.unwrap();
+            store_reports(&mut tx, &keys, batch.iter()).await.unwrap();
+            tx.commit().await.unwrap();
+        }
+        let row = store.read("SELECT status, event_id FROM disaster_report", &[]).await.unwrap().remove(0);
+        assert_eq!((row.str(0), row.str(1)), ("ENTERED", "e3"));
+    }
+}

@@ -1,0 +1,142 @@
+//! Reporting to the ministry: an office's verified figures, compared with the figures already submitted. Normally the
+//! province reports. A county reports directly once it has ten dead and missing.
+
+use std::collections::BTreeSet;
+
+use super::{
+    Report, level,
+    report_actions::{self, ReportAction},
+    stem,
+    view::{View, roll_up},
+};
+use db::{Error, Row, Store};
+
+/// The report states that count as verified by a county (and, in `BY_PROVINCE`, by the province).
+const BY_COUNTY: [&str; 4] = ["COUNTY_CHECKED", "PREF_CHECKED", "PROV_CHECKED", "REPORTED"];
+const BY_PROVINCE: [&str; 2] = ["PROV_CHECKED", "REPORTED"];
+
+/// An office's overview of what it has submitted and can submit to the ministry for one disaster.
+pub struct MinistryOverview<'a> {
+    /// The verified figures, which the ministry will have after the next submission.
+    pub verified: View,
+    /// The figures that the ministry has now.
+    pub reported: View,
+    /// Reports that can be sent now.
+    pub ready: Vec<&'a Report>,
+    /// Areas that the verified figures do not fully cover, each with its newest report if it has one.
+    pub left_out: Vec<(String, Option<&'a Report>)>,
+    /// Keys of reports that would not count even if approved, because they are excluded or future-dated.
+    pub uncounted: BTreeSet<&'a str>,
+    /// Whether this office reports to the ministry at all.
+    pub may: bool,
+}
+
+/// Builds the overview of what `office` can submit to the ministry at time `at`.
+pub fn ministry_overview<'a>(event_no: &str, reports: &'a [Report], office: &str, at: i64) -> MinistryOverview<'a> {
+    let province = level(office) == 1;
+    let states = if province { &BY_PROVINCE[..] } else { &BY_COUNTY[..] };
+    let all = roll_up(event_no, reports, office, at);
+    // Decide exclusion over all reports. A report is out of order whether or not its predecessor is verified.
+    let refused: BTreeSet<&str> = all.places.refused.iter().map(|refused| refused.report.as_str()).collect();
+    let counts = |report: &Report| report.as_of <= at && !refused.contains(report.key.as_str());
+    let is_verified = |report: &Report| states.contains(&report.status.as_str()) && counts(report);
+    let may = province || all.direct.iter().any(|county| county.county == office);
+    let sendable = |report: &&Report| counts(report) && report_actions::may_act(report, ReportAction::Report, office);
+    let waits = |report: &&Report| report.division.starts_with(stem(office)) && !is_verified(report);
+    let mut left_out: Vec<(String, Option<&Report>)> =
+        newest(reports, is_verified).into_iter().filter(waits).map(|report| (report.division.clone(), Some(report))).collect();
+    left_out.extend(all.places.silent.iter().map(|place| (place.clone(), None)));
+    // A township whose only report does not count is also silent. List it once, with that report.
+    let mut named = BTreeSet::new();
+    left_out.retain(|(place, _)| named.insert(place.clone()));
+    // List first the areas that have a report that the office can act on.
+    left_out.sort_by(|one, other| (one.1.is_none(), &one.0).cmp(&(other.1.is_none(), &other.0)));
+    MinistryOverview {
+        ready: if may { reports.iter().filter(sendable).collect() } else { Vec::new() },
+        reported: roll_up(event_no, &as_sent(reports), office, at),
+        verified: roll_up(event_no, &exclude_others(reports, is_verified), office, at),
+        uncounted: reports.iter().filter(|report| !counts(report)).map(|report| report.key.as_str()).collect(),
+        left_out,
+        may,
+    }
+}
+
+/// Marks the reports that fail `counts` as returned, so that they keep their sequence numbers but add no figures.
+fn exclude_others(reports: &[Report], counts: impl Fn(&Report) -> bool) -> Vec<Report> {
+    let one = |report: &Report| {
+        let status = if counts(report) { report.status.as_str() } else { "RETURNED" };
+        Report { status: status.to_owned(), ..report.clone() }
+    };
+    reports.iter().map(one).collect()
+}
+
+/// Returns the reports as the ministry has them: only submitted reports count, with their figures at submission.
+fn as_sent(reports: &[Report]) -> Vec<Report> {
+    let mut all = exclude_others(reports, |report| report.status == "REPORTED");
+    for report in all.iter_mut().filter(|report| report.status != "REPORTED") {
+        if let Some(sent) = report.sent.take() {
+            (report.status, report.indicators) = ("REPORTED".to_owned(), sent);
+        }
+    }
+    all
+}
+
+/// Returns the last report of each division, from reports sorted by division and sequence. A "no change" report does not hide
+/// earlier unverified figures.
+fn newest(reports: &[Report], is_verified: impl Fn(&Report) -> bool) -> Vec<&Report> {
+    let mut last: Vec<&Report> = Vec::new();
+    for report in reports {
+        match last.last_mut() {
+            Some(known) if known.division == report.division => {
+                let waits = known.report_type != "ZERO" && !is_verified(known);
+                let is_later = known.event_no == report.event_no || known.as_of <= report.as_of;
+                if is_later && !(waits && report.report_type == "ZERO") {
+                    *known = report;
+                }
+            }
+            _ => last.push(report),
+        }
+    }
+    last
+}
+
+/// One submission of reports to the ministry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MinistrySubmission {
+    pub at: i64,
+    pub office: String,
+    /// Empty if the submission came from a command that wrote no ledger entry.
+    pub officer: String,
+    pub reason: String,
+    pub reports: i64,
+    /// Number of these reports that have been revised since and must be submitted again.
+    pub corrected: i64,
+    /// The largest delay past the office's deadline, in seconds.
+    pub late: i64,
+}
+
+/// Lists the submissions for an event and the events merged into it, newest first.
+///
+/// # Errors
+/// The database failed.
+pub async fn sent(store: &Store, event_no: &str, stem: &str) -> Result<Vec<MinistrySubmission>, Error> {
+    let sql = "SELECT a.at, a.office, a.officer, a.reason, COUNT(*), \
+               CAST(SUM(CASE WHEN r.revision + r.again <> a.revision THEN 1 ELSE 0 END) AS BIGINT), MAX(a.late) \
+               FROM disaster_report r JOIN disaster_act a ON a.report_key = r.report_key \
+               WHERE a.act = 'report' AND substr(r.division, 1, length($2)) = $2 AND r.event_no IN \
+               (SELECT CAST($1 AS TEXT) UNION SELECT event_no FROM disaster_merge WHERE into_event = $1) \
+               GROUP BY a.at, a.office, a.officer, a.reason ORDER BY a.at DESC, a.office, a.officer, a.reason";
+    let sent = |row: &Row| {
+        let [office, officer, reason] = [1, 2, 3].map(|column| row.text(column));
+        MinistrySubmission {
+            at: row.int(0),
+            office,
+            officer,
+            reason,
+            reports: row.int(4),
+            corrected: row.int(5),
+            late: row.int(6),
+        }
+    };
+    Ok(store.read(sql, &[event_no.into(), stem.into()]).await?.iter().map(sent).collect())
+}

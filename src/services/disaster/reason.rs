@@ -1,0 +1,41 @@
+//! Redacts an office's reason before it is stored, because everyone who may see the figures can read it.
+
+use model::china::codes::CodeLists;
+use telemetry::log::redact_numbers;
+
+/// Blanks out personal numbers in a reason. Disaster event numbers are similarly long but are kept, because they identify the
+/// event or report.
+pub(super) fn redact_reason(reason: &str) -> String {
+    let (mut out, mut rest) = (String::new(), reason.trim());
+    while let Some(number) = rest.split(|c: char| !c.is_ascii_digit()).find(|digits| is_event_no(digits))
+        && let Some((before, after)) = rest.split_once(number)
+    {
+        out.push_str(&redact_numbers(before));
+        out.push_str(number);
+        rest = after;
+    }
+    out.push_str(&redact_numbers(rest));
+    out
+}
+
+/// Returns whether the digits form an event number: hazard, date, division and serial. No ID or card number starts with a
+/// hazard code.
+fn is_event_no(digits: &str) -> bool {
+    digits.len() == 22
+        && matches!(&digits[6..8], "19" | "20")
+        && CodeLists::embedded().get("hazard_codes").is_some_and(|list| list.find(&digits[..6]).is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A report that was returned as a double did not say of which.
+    #[test]
+    fn a_reason_keeps_the_number_of_a_disaster_and_none_of_a_person() {
+        let whole = "与0102002017071322017101-220171002000-6重复，见0102002017071322017102，2017-07-13 损失 1,234,567.00 元";
+        assert_eq!(redact_reason(whole), whole);
+        let mixed = " 220171197001010053 in 0102002017071322017101, 13800001111, 2201711970010100531234 ";
+        assert_eq!(redact_reason(mixed), "*** in 0102002017071322017101, ***, ***");
+    }
+}

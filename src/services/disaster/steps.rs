@@ -1,0 +1,139 @@
+//! The approval workflow for disaster reports: allowed steps, their preconditions and their lateness.
+
+use super::{
+    BELOW_THRESHOLD, DIRECT_REPORT_THRESHOLD, ILLEGAL_ACT, NOT_ABOVE, OPEN_QUESTIONS, Report,
+    deadlines::{self, Level},
+    level, plausibility, report,
+    reporting_status::ReportingStatus,
+    selection, stem,
+    view::roll_up,
+};
+use db::Store;
+use errors::Fault;
+use model::{cases, clock};
+
+/// Tolerated clock skew between senders and offices, in milliseconds.
+const SKEW: i64 = 300_000;
+
+/// An action that an office can take on a report.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReportAction {
+    /// Approve the report and forward it one level up.
+    Check,
+    /// Return the report to the division that entered it.
+    Return,
+    /// Submit the report to the ministry. A county may do so only at or above the casualty threshold.
+    Report,
+}
+
+impl ReportAction {
+    pub(super) fn word(self) -> &'static str {
+        match self {
+            Self::Check => "check",
+            Self::Return => "return",
+            Self::Report => "report",
+        }
+    }
+}
+
+/// Returns whether this office may take the action in the report's current state.
+pub fn may_act(report: &Report, act: ReportAction, office: &str) -> bool {
+    next_status(report, act, office).is_ok()
+}
+
+/// Returns the report's state after the action, if the office is responsible and the state machine allows the transition.
+pub(super) fn next_status(report: &Report, act: ReportAction, office: &str) -> Result<&'static str, Fault> {
+    let above = report.division.starts_with(stem(office)) && level(office) < 4;
+    let to = match (act, level(office)) {
+        (ReportAction::Check, 3) => "COUNTY_CHECKED",
+        (ReportAction::Check, 2) => "PREF_CHECKED",
+        (ReportAction::Check, 1) => "PROV_CHECKED",
+        (ReportAction::Return, _) => "RETURNED",
+        _ => "REPORTED",
+    };
+    // A report is held by the level above the level that last approved it.
+    let holder = match report.status.as_str() {
+        "ENTERED" => 3,
+        "COUNTY_CHECKED" => 2,
+        _ => 1,
+    };
+    // The province submits to the ministry, and a county may do so directly. A prefecture only forwards.
+    let lies = match (act, level(office)) {
+        (ReportAction::Report, 2) => false,
+        (ReportAction::Report, 3) if report.status == "COUNTY_CHECKED" => true,
+        (_, own) => own == holder,
+    };
+    if !above || !lies {
+        let fault = Fault::new(NOT_ABOVE, "the report does not lie with this office");
+        return Err(fault.expected("the office above the level that checked it last, of the report's own area"));
+    }
+    let legal = cases::machines().get("disaster").map(|machine| machine.classify(&report.status, to));
+    if matches!(legal, Some(cases::TransitionVerdict::Legal(_))) {
+        return Ok(to);
+    }
+    Err(Fault::new(ILLEGAL_ACT, format!("a report in the state {} cannot become {to}", report.status))
+        .hint("docs/disaster.md has the steps"))
+}
+
+/// Checks that a step's time is between the report's figures and now. That time determines this office's lateness and the
+/// next office's deadline.
+///
+/// Earlier steps are not a lower bound, because they may have been done on paper and recorded with the time of data entry.
+pub(super) fn validate_step_time(report: &Report, at: i64, now: i64) -> Result<(), Fault> {
+    let first = report.as_of.min(report.submitted_at).min(now);
+    if (first - SKEW..=now + SKEW).contains(&at) {
+        return Ok(());
+    }
+    let fault = Fault::new(ILLEGAL_ACT, "the step cannot have been taken at that time");
+    Err(fault.expected(format!("a time from {}, that of the report's figures, until now", clock::rfc3339_of(first))))
+}
+
+/// Fails if the report has open plausibility questions. The county must then return it or approve it with a reason.
+pub(super) async fn ensure_no_questions(store: &Store, report: &Report) -> Result<(), Fault> {
+    let event = report::merge_target(store, &report.event_no).await.map_err(|error| error.fault())?;
+    let reports = report::load(store, &event, stem(&report.division)).await.map_err(|error| error.fault())?;
+    let questions = plausibility::questions(&reports);
+    let Some(first) = questions.get(report.key.as_str()).and_then(|questions| questions.first()) else { return Ok(()) };
+    let fault =
+        Fault::new(OPEN_QUESTIONS, format!("there are questions about the report, first {}: {}", first.code, first.message));
+    let expected = first.expected.clone().unwrap_or_default();
+    Err(fault.expected(expected).hint("return it, or say with --reason why its figures are right"))
+}
+
+/// Fails if the report is excluded from the totals. Such a report does not reach the ministry, and marking it as submitted
+/// would prevent sending it once it counts.
+pub(super) async fn ensure_counted(store: &Store, report: &Report) -> Result<(), Fault> {
+    let reports = report::load(store, &report.event_no, stem(&report.division)).await.map_err(|error| error.fault())?;
+    let (now, mut places) = (clock::millis(), ReportingStatus::default());
+    selection::newest(&reports.iter().collect::<Vec<_>>(), now, &mut places);
+    let refused = places.refused.iter().find(|refused| refused.report == report.key).map(|refused| refused.why);
+    let Some(why) = refused.or_else(|| (report.as_of > now).then_some("its figures are of a later time")) else { return Ok(()) };
+    Err(Fault::new(ILLEGAL_ACT, format!("the report does not count: {why}")).hint("report it when it counts"))
+}
+
+pub(super) async fn above_threshold(store: &Store, report: &Report, office: &str) -> Result<(), Fault> {
+    let event = report::merge_target(store, &report.event_no).await.map_err(|error| error.fault())?;
+    let reports = report::load(store, &event, stem(office)).await.map_err(|error| error.fault())?;
+    // Check the newest figures of all townships, since each has its own time. Also check the current roll-up, so that a
+    // mistyped year in one report cannot hide the casualties of others.
+    let newest = reports.iter().map(|report| report.as_of).max().unwrap_or(report.as_of);
+    let is_above = |at: i64| roll_up(&event, &reports, office, at).direct.iter().any(|county| county.county == office);
+    if is_above(clock::millis()) || is_above(newest) {
+        return Ok(());
+    }
+    let fault = Fault::new(BELOW_THRESHOLD, "the county has fewer dead and missing than a direct report takes");
+    Err(fault.expected(format!("{DIRECT_REPORT_THRESHOLD} or more")).hint("the prefecture checks it"))
+}
+
+pub(super) fn lateness(report: &Report, act: ReportAction, office: &str, at: i64) -> i64 {
+    // A report entered by a county or prefecture has no approval from below, so the next level received it on submission.
+    let received = |checked: i64| if checked > 0 { checked } else { report.submitted_at };
+    let (level, since) = match (act, level(office)) {
+        (ReportAction::Return, _) => return 0,
+        (_, 3) if report.report_type == "FINAL" => (Level::County, report.as_of),
+        (_, 3) => (Level::County, report.occurred_at),
+        (_, 2) => (Level::Prefecture, received(report.county_at)),
+        _ => (Level::Province, received(report.pref_at)),
+    };
+    deadlines::seconds_late(deadlines::due(&report.report_type, level, report.as_of, since), at)
+}

@@ -1,0 +1,168 @@
+//! Manual decisions on disputes: the owning system's office upholds or rejects a dispute, and an officer waives a receiver.
+
+use serde::Serialize;
+use serde_json::json;
+
+use super::{
+    ANSWERED, DisputeStore,
+    list::{self, Dispute},
+    newer_version,
+    open::validate_text,
+    storage::{TRIES, entry, failed},
+};
+use db::Error;
+use errors::Fault;
+use ledger::Kind;
+use model::{agreements::Agreements, clock};
+
+/// The decision of the office that owns the disputed record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Answer {
+    /// The value is wrong. A corrected record has arrived or will follow.
+    Upheld,
+    /// The value is right.
+    Rejected,
+}
+
+/// The state of a dispute after the owner's decision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum AnswerOutcome {
+    /// The dispute is answered, by an existing newer record or by a rejection.
+    Answered,
+    /// The owner upheld the dispute, and the corrected record has not arrived yet.
+    Awaited,
+    /// The owner upheld the dispute, but the newer record that has arrived still has the disputed value.
+    Unchanged,
+}
+
+/// Upholds or rejects a dispute on behalf of the office `by`.
+///
+/// # Errors
+/// The dispute is unknown or already answered, a rejection has no reason, or the database failed.
+pub async fn answer(
+    books: &DisputeStore,
+    agreements: &Agreements,
+    id: &str,
+    answer: Answer,
+    by: &str,
+    reason: &str,
+) -> Result<AnswerOutcome, Fault> {
+    answer_loaded(books, agreements, &list::find(&books.store, id).await?, answer, by, reason).await
+}
+
+/// Like [`answer`], for a dispute that the caller has already loaded. It never overrides an answer given since then.
+///
+/// # Errors
+/// As [`answer`].
+pub async fn answer_loaded(
+    books: &DisputeStore,
+    agreements: &Agreements,
+    dispute: &Dispute,
+    answer: Answer,
+    by: &str,
+    reason: &str,
+) -> Result<AnswerOutcome, Fault> {
+    validate_text(by, "--by")?;
+    if answer == Answer::Rejected {
+        validate_text(reason, "--reason")?;
+    }
+    if matches!(dispute.state.as_str(), "answered" | "closed") {
+        return Err(answered());
+    }
+    let mut tries = 1;
+    loop {
+        let done = match answer {
+            Answer::Rejected => reject(books, dispute, by, reason).await,
+            Answer::Upheld => uphold(books, agreements, dispute, by, reason).await,
+        };
+        match done {
+            Ok(Some(done)) => return Ok(done),
+            Ok(None) => return Err(answered()),
+            Err(error) if tries == TRIES => return Err(error.fault()),
+            Err(_) => tries += 1,
+        }
+    }
+}
+
+fn answered() -> Fault {
+    Fault::new(ANSWERED, "the dispute is answered already")
+        .hint("`civilhub dispute show ID` has the answer; what is wrong with the new record is another dispute")
+}
+
+/// Rejects the dispute. Returns `None` if someone else answered it first.
+async fn reject(books: &DisputeStore, dispute: &Dispute, by: &str, reason: &str) -> Result<Option<AnswerOutcome>, Error> {
+    let mut tx = books.store.begin().await?;
+    let sql = "UPDATE dispute SET state = 'answered', outcome = 'rejected', reason = $2, answered_at = $3, answered_by = $4 \
+               WHERE id = $1 AND state IN ('opened', 'sent') AND promised_at = $5";
+    let sealed = books.seal(&json!({ "reason": reason }));
+    let args = [dispute.id.as_str().into(), sealed.into(), clock::millis().into(), by.into(), dispute.promised_at.into()];
+    if tx.execute(sql, &args).await? == 0 {
+        return Ok(None);
+    }
+    let body = json!({ "dispute": dispute.id, "outcome": "rejected", "by": by });
+    books.append_to_ledger(&mut tx, &[entry(Kind::Answered, dispute.about(), body)]).await?;
+    books.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "dispute-reject", "").await?;
+    tx.commit().await?;
+    Ok(Some(AnswerOutcome::Answered))
+}
+
+async fn uphold(
+    books: &DisputeStore,
+    agreements: &Agreements,
+    dispute: &Dispute,
+    by: &str,
+    why: &str,
+) -> Result<Option<AnswerOutcome>, Error> {
+    match newer_version::check_for_correction(books, agreements, dispute).await? {
+        newer_version::NewerVersionCheck::Changed(news) | newer_version::NewerVersionCheck::Unknown(news) => {
+            Ok(newer_version::mark_corrected(books, agreements, dispute, &news, by, why)
+                .await?
+                .then_some(AnswerOutcome::Answered))
+        }
+        look => {
+            let mut tx = books.store.begin().await?;
+            let sql = "UPDATE dispute SET promised_at = $2 WHERE id = $1 AND promised_at = 0 AND state IN ('opened', 'sent')";
+            let fresh = tx.execute(sql, &[dispute.id.as_str().into(), clock::millis().into()]).await?;
+            if fresh > 0 {
+                let body = json!({ "dispute": dispute.id, "outcome": "upheld", "by": by });
+                books.append_to_ledger(&mut tx, &[entry(Kind::Answered, dispute.about(), body)]).await?;
+                books.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "dispute-uphold", why).await?;
+                tx.commit().await?;
+            } else {
+                // Either it was already upheld, which is a no-op, or it was answered concurrently.
+                let sql = "SELECT id FROM dispute WHERE id = $1 AND state IN ('opened', 'sent')";
+                if tx.read(sql, &[dispute.id.as_str().into()]).await?.is_empty() {
+                    return Ok(None);
+                }
+            }
+            Ok(Some(if matches!(look, newer_version::NewerVersionCheck::Unchanged(_)) {
+                AnswerOutcome::Unchanged
+            } else {
+                AnswerOutcome::Awaited
+            }))
+        }
+    }
+}
+
+/// Stops waiting for an unreachable receiver, so that the dispute can close without its receipt.
+///
+/// # Errors
+/// The dispute or receiver is unknown, the receiver already has the correct value, the reason is missing, or the database
+/// failed.
+pub async fn waive(books: &DisputeStore, id: &str, receiver: &str, reason: &str) -> Result<(), Fault> {
+    validate_text(reason, "--reason")?;
+    let dispute = list::find(&books.store, id).await?;
+    let mut tx = books.store.begin().await.map_err(failed)?;
+    let sql = "UPDATE dispute_receiver SET state = 'waived', at = $3, reason = $4 \
+               WHERE dispute_id = $1 AND subscription = $2 AND state IN ('due', 'sent')";
+    let sealed = books.seal(&json!({ "reason": reason }));
+    if tx.execute(sql, &[id.into(), receiver.into(), clock::millis().into(), sealed.into()]).await.map_err(failed)? == 0 {
+        let fault = Fault::new(ANSWERED, "this receiver of the dispute is not waited for");
+        return Err(fault.hint("`civilhub dispute show ID` lists the receivers"));
+    }
+    let body = json!({ "dispute": id, "decision": "waived", "subscription": receiver });
+    books.append_to_ledger(&mut tx, &[entry(Kind::Decided, dispute.about(), body)]).await.map_err(failed)?;
+    books.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "waived", "").await.map_err(failed)?;
+    tx.commit().await.map_err(failed)
+}

@@ -1,0 +1,249 @@
+//! Decides whether another version of a record has a different value in the disputed field.
+//!
+//! The comparison uses keyed hashes of the field in the copies sent to receivers. Plain values can be compared across
+//! receivers. Other forms can only be compared between copies sent to the same receiver:
+//! - Different hashed or masked values prove a change.
+//! - Equal hashed values prove that nothing changed, but equal masked values prove nothing.
+//! - Coarse values (such as an age band) vary by date and encrypted values vary by delivery, so they prove nothing either
+//!   way.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{
+    DisputeStore, dotted,
+    versions::{self, Recipient, Version},
+};
+use db::Error;
+use model::{
+    agreements::{
+        Agreements,
+        agreement::{Agreement, DisclosureMode},
+        masking::{Form, may_be_made_in},
+    },
+    event::Event,
+};
+
+/// Keyed hashes of the disputed value as each receiver got it, plus the context needed to compare and withdraw it later.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct DisputedValue {
+    /// Hash of the plain value, if any receiver got it in plain form.
+    pub plain: Option<String>,
+    /// The disclosure form and the value's hash, by receiver.
+    pub by: BTreeMap<String, (String, String)>,
+    /// Lengths of the arrays that enclose the field. If a length changes, the disputed index may refer to a different
+    /// element.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lists: Vec<usize>,
+    /// Number of array elements that have the disputed value. If the count has not dropped, the elements may only have been
+    /// reordered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub times: Option<usize>,
+    /// Partition key of the disputed version, if it was the latest when the dispute was opened. It is encrypted because
+    /// disputes are kept forever and only keys made by an adapter are hashes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition: Option<String>,
+    /// The `id` under which the disputed event was delivered, if the dispute was opened by that id or by a delivery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delivered_id: Option<String>,
+}
+
+/// The result of comparing a version with the disputed value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// The value changed or was removed. Holds the new value's keyed hash, if known.
+    Changed(String),
+    Unchanged,
+    /// No available copy can decide the comparison.
+    Unknown,
+    /// A copy that can decide the comparison is still being delivered.
+    Pending,
+}
+
+/// The disputed field: a dispute ID and a JSON pointer into the record.
+pub(super) struct Field<'a> {
+    pub dispute: &'a str,
+    pub pointer: &'a str,
+}
+
+impl Field<'_> {
+    fn hash(&self, books: &DisputeStore, copy: &Event) -> String {
+        books.hash(self.dispute, self.value(copy))
+    }
+
+    fn value<'a>(&self, copy: &'a Event) -> &'a Value {
+        copy.data.record.pointer(self.pointer).unwrap_or(&Value::Null)
+    }
+
+    fn lists(&self, copy: &Event) -> Vec<usize> {
+        let around = self.pointer.match_indices('/').filter_map(|(at, _)| copy.data.record.pointer(&self.pointer[..at]));
+        around.filter_map(Value::as_array).map(Vec::len).collect()
+    }
+
+    /// Counts the elements of the enclosing arrays whose value in this field has the given hash.
+    fn count_matches(&self, books: &DisputeStore, copy: &Event, hash: &str) -> usize {
+        let mut values = vec![&copy.data.record];
+        for name in self.pointer.split('/').skip(1) {
+            for value in std::mem::take(&mut values) {
+                match value {
+                    Value::Array(members) => values.extend(members),
+                    other => values.extend(other.pointer(&format!("/{name}"))),
+                }
+            }
+        }
+        values.into_iter().filter(|value| books.hash(self.dispute, value) == hash).count()
+    }
+
+    /// Returns whether a copy can be used for comparison. Since the copy was made, its agreement may have changed the field's
+    /// form, or gained a field that this copy lacks and other copies have.
+    fn is_usable_copy(&self, form: Form, copy: &Event, copies: &BTreeMap<String, Event>) -> bool {
+        let is_added = self.value(copy).is_null() && copies.values().any(|other| !self.value(other).is_null());
+        may_be_made_in(form, &dotted(self.pointer), self.value(copy)) && !is_added
+    }
+
+    /// Returns whether a different array element may now be at the disputed index.
+    fn may_have_moved(&self, books: &DisputeStore, said: &DisputedValue, copy: &Event, known: Option<&String>) -> bool {
+        let is_still_there = said.times.zip(known).is_some_and(|(times, known)| self.count_matches(books, copy, known) >= times);
+        !said.lists.is_empty() && (self.lists(copy) != said.lists || is_still_there)
+    }
+}
+
+/// Returns the form in which a receiver gets a field, or `None` if its agreement does not list the field.
+pub(super) fn form(agreements: &Agreements, to: &Recipient, pointer: &str) -> Option<Form> {
+    let partner = agreements.partner(&to.subscription)?;
+    partner.agreements.iter().find(|agreement| agreement.id == to.agreement)?.fields.get(&dotted(pointer)).copied()
+}
+
+/// Returns the agreement under which a record was sent to a partner.
+///
+/// If that ID no longer exists, for example after a renewal, returns the agreements with the same dataset and purpose
+/// instead. Agreements for single-case lookups are excluded, because they may disclose more.
+pub(super) fn applicable_agreements<'a>(
+    agreements: &'a Agreements,
+    slug: &str,
+    id: &str,
+    dataset: &str,
+    purpose: &str,
+) -> Vec<&'a Agreement> {
+    let Some(partner) = agreements.partner(slug) else { return Vec::new() };
+    if let Some(own) = partner.agreements.iter().find(|one| one.id == id) {
+        return vec![own];
+    }
+    let recorded = partner.agreements.iter().filter(|one| one.when == DisclosureMode::Recorded);
+    recorded.filter(|one| one.dataset == dataset && one.purpose == purpose).collect()
+}
+
+/// Returns whether a receiver got the field, judging by its copy or else by its agreement. If neither exists, assumes that it
+/// did.
+pub(super) fn receiver_has_field(agreements: &Agreements, to: &Recipient, pointer: &str, copy: Option<&Event>) -> bool {
+    if let Some(copy) = copy {
+        return copy.data.record.pointer(pointer).is_some();
+    }
+    let known = agreements.partner(&to.subscription).is_some_and(|one| one.agreements.iter().any(|one| one.id == to.agreement));
+    !known || form(agreements, to, pointer).is_some()
+}
+
+/// Hashes the disputed field in each copy of `version` that was sent to a receiver.
+pub(super) async fn said(
+    books: &DisputeStore,
+    agreements: &Agreements,
+    field: &Field<'_>,
+    version: &Version,
+) -> Result<DisputedValue, Error> {
+    let deliveries: Vec<String> = version.to.iter().map(Recipient::delivery).collect();
+    let copies = versions::copies(books, &deliveries).await?;
+    let mut said = DisputedValue::default();
+    for to in &version.to {
+        let Some((form, copy)) = form(agreements, to, field.pointer).zip(copies.get(&to.delivery())) else { continue };
+        if !field.is_usable_copy(form, copy, &copies) {
+            continue;
+        }
+        let hash = field.hash(books, copy);
+        said.lists = field.lists(copy);
+        if matches!(form, Form::Plain | Form::Screened | Form::Hashed) && !said.lists.is_empty() {
+            said.times = Some(field.count_matches(books, copy, &hash)).filter(|times| *times > 0);
+        }
+        if form == Form::Plain {
+            said.plain = Some(hash.clone());
+        }
+        said.by.insert(to.subscription.clone(), (form.as_str().to_owned(), hash));
+    }
+    Ok(said)
+}
+
+/// Compares the field in `version` with the disputed value.
+pub(super) async fn compare_version(
+    books: &DisputeStore,
+    agreements: &Agreements,
+    field: &Field<'_>,
+    said: &DisputedValue,
+    version: &Version,
+) -> Result<Verdict, Error> {
+    if version.deleted {
+        return Ok(Verdict::Changed(String::new()));
+    }
+    let deliveries: Vec<String> = version.to.iter().map(Recipient::delivery).collect();
+    let copies = versions::copies(books, &deliveries).await?;
+    let receipts = versions::receipts(&books.store, &deliveries).await?;
+    let sql = "SELECT subscription FROM dead WHERE event_id = $1 AND COALESCE(stage = 'deliver' AND state = 'discarded', FALSE)";
+    let given_up: Vec<String> =
+        books.store.read(sql, &[version.event_id.as_str().into()]).await?.iter().map(|row| row.text(0)).collect();
+    let (mut same, mut pending) = (false, false);
+    for to in &version.to {
+        let Some(form) = form(agreements, to, field.pointer) else { continue };
+        let delivery = to.delivery();
+        let Some(copy) = copies.get(&delivery) else {
+            pending |= comparable(said, form, to)
+                && !to.is_proven
+                && !receipts.contains_key(&delivery)
+                && !given_up.contains(&to.subscription);
+            continue;
+        };
+        let is_deleted = copy.is_deletion();
+        if !is_deleted && !field.is_usable_copy(form, copy, &copies) {
+            continue;
+        }
+        let known = said.plain.as_ref().filter(|_| form == Form::Plain).or_else(|| Some(&said.by.get(&to.subscription)?.1));
+        match copy_differs(said, form, to, is_deleted, &field.hash(books, copy)) {
+            Some(true) if !is_deleted && field.may_have_moved(books, said, copy, known) => {}
+            Some(true) => return Ok(Verdict::Changed(if form == Form::Plain { field.hash(books, copy) } else { String::new() })),
+            Some(false) => same = true,
+            None => {}
+        }
+    }
+    Ok(if same {
+        Verdict::Unchanged
+    } else if pending {
+        Verdict::Pending
+    } else {
+        Verdict::Unknown
+    })
+}
+
+/// Returns whether a copy sent to this receiver could be compared with the disputed value.
+fn comparable(said: &DisputedValue, form: Form, to: &Recipient) -> bool {
+    form == Form::Plain && said.plain.is_some()
+        || matches!(form, Form::Plain | Form::Screened | Form::Masked | Form::Hashed)
+            && said.by.get(&to.subscription).is_some_and(|(known, _)| known == form.as_str())
+}
+
+/// Returns whether a copy shows a different value, or `None` if the copy is inconclusive.
+fn copy_differs(said: &DisputedValue, form: Form, to: &Recipient, deleted: bool, hash: &str) -> Option<bool> {
+    if deleted {
+        return Some(true);
+    }
+    if form == Form::Plain
+        && let Some(plain) = &said.plain
+    {
+        return Some(plain != hash);
+    }
+    let (_, known) = said.by.get(&to.subscription).filter(|(known, _)| known == form.as_str())?;
+    match form {
+        Form::Encrypted | Form::Coarse => None,
+        _ if known != hash => Some(true),
+        Form::Plain | Form::Screened | Form::Hashed => Some(false),
+        Form::Masked => None,
+    }
+}

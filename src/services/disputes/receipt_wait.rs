@@ -1,0 +1,124 @@
+//! Handles the race in which a partner disputes a delivery before the hub has recorded it.
+//!
+//! A partner can hold a delivery before the lane writes the receipt, or even before the router records the event. Rejecting
+//! the dispute as "not delivered" would be wrong, and the partner would not retry.
+
+use std::time::{Duration, Instant};
+
+use super::{DisputeStore, DisputeTarget, NOT_RECEIVED, RECEIPT_PENDING, storage::failed, versions};
+use db::{Arg, Error, Pages};
+use errors::Fault;
+use model::{
+    clock,
+    event::{DeliveryId, Occurrence, SubscriptionId, object_of},
+};
+
+/// How long to wait for a receipt. A webhook that opens a dispute before it responds blocks its own receipt, so it must be
+/// told to retry before its call times out.
+const RECEIPT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Delay before the second lookup. Until the router commits, the database has no trace of a webhook call and no link from an
+/// event to its delivery.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+const PAUSE: Duration = Duration::from_millis(50);
+/// Age in milliseconds after which a mailbox row without a receipt is assumed to have an expired receipt, not a pending
+/// receipt.
+const MAILBOX_RECEIPT_WINDOW_MS: i64 = 3_600_000;
+/// Page size for reading arrivals. One ID prefix can have many more, because all versions of a record share it, as do all
+/// keys without digits.
+pub(super) const ARRIVALS: i64 = 1_000;
+
+/// Runs the lookup `look` once the disputed delivery has been recorded. Retries once if the lookup reports `NOT_RECEIVED`.
+pub(super) async fn after_receipt_recorded<T, F: Future<Output = Result<T, Fault>>>(
+    books: &DisputeStore,
+    partner: &str,
+    what: &DisputeTarget,
+    look: impl Fn() -> F,
+) -> Result<T, Fault> {
+    wait(books, partner, what).await?;
+    match look().await {
+        Err(fault) if fault.code == NOT_RECEIVED => tokio::time::sleep(RETRY_DELAY).await,
+        found => return found,
+    }
+    wait(books, partner, what).await?;
+    look().await
+}
+
+/// Waits until the disputed delivery has been recorded, for at most `RECEIPT_TIMEOUT`. Returns immediately if nothing is pending.
+async fn wait(books: &DisputeStore, partner: &str, what: &DisputeTarget) -> Result<(), Fault> {
+    let Some(named) = resolve_delivery(books, partner, what).await.map_err(failed)? else { return Ok(()) };
+    if !is_receipt_pending(books, partner, &named).await.map_err(failed)? || is_query(books, &named).await.map_err(failed)? {
+        return Ok(());
+    }
+    let began = Instant::now();
+    while is_receipt_pending(books, partner, &named).await.map_err(failed)? {
+        if began.elapsed() > RECEIPT_TIMEOUT {
+            return Err(
+                Fault::new(RECEIPT_PENDING, "the delivery is not in the books yet").hint("send the same again in some seconds")
+            );
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(())
+}
+
+/// A delivery ID with the prefix of its occurrence ID. The prefix is unknown if the delivery ID is only a hash.
+struct DeliveryRef {
+    delivery: String,
+    begins: Option<String>,
+}
+
+async fn resolve_delivery(books: &DisputeStore, partner: &str, what: &DisputeTarget) -> Result<Option<DeliveryRef>, Error> {
+    match what {
+        DisputeTarget::Delivery(id) => {
+            Ok(Some(DeliveryRef { delivery: id.clone(), begins: DeliveryId::from(id.as_str()).place().map(str::to_owned) }))
+        }
+        DisputeTarget::Record { event: None, .. } => Ok(None),
+        DisputeTarget::Record { source, dataschema, subject, event: Some(event) } => {
+            let schema = versions::resolve_schema(&books.store, (source, dataschema, subject), Some(event.as_str())).await?;
+            let words = versions::load_delivered(&books.store, &object_of(event, source, &schema, subject), None).await?;
+            let to = words.iter().find(|word| word.event_id == *event).and_then(|word| word.to(partner));
+            Ok(to.map(|to| DeliveryRef { delivery: to.delivery(), begins: Some(to.occurrence.clone()) }))
+        }
+    }
+}
+
+async fn is_receipt_pending(books: &DisputeStore, partner: &str, named: &DeliveryRef) -> Result<bool, Error> {
+    let (store, delivery) = (&books.store, named.delivery.as_str());
+    let sql = "SELECT at FROM receipt WHERE delivery_id = $1 AND subscription = $2";
+    if !store.read(sql, &[delivery.into(), partner.into()]).await?.is_empty() {
+        let Some(copy) = versions::copies(books, &[delivery.to_owned()]).await?.remove(delivery) else { return Ok(false) };
+        let sql = "SELECT open FROM arrival WHERE occurrence = $1 AND state = 'early'";
+        return Ok(!store.read(sql, &[copy.occurrence.as_str().into()]).await?.is_empty());
+    }
+    let sql = "SELECT at FROM mailbox WHERE delivery_id = $1 AND partner = $2 AND at > $3";
+    let args = [delivery.into(), partner.into(), (clock::millis() - MAILBOX_RECEIPT_WINDOW_MS).into()];
+    Ok(!store.read(sql, &args).await?.is_empty() || is_open(books, partner, named).await?)
+}
+
+/// Returns whether the delivery is a verification query, which also goes to a mailbox but never gets a receipt. The search
+/// uses the indexed send time, which is recorded just before the query enters the mailbox.
+async fn is_query(books: &DisputeStore, named: &DeliveryRef) -> Result<bool, Error> {
+    let sql = "SELECT query_no FROM verification_query WHERE sent_at > $2 AND delivery_id = $1 LIMIT 1";
+    Ok(!books
+        .store
+        .read(sql, &[named.delivery.as_str().into(), (clock::millis() - 2 * MAILBOX_RECEIPT_WINDOW_MS).into()])
+        .await?
+        .is_empty())
+}
+
+/// Returns whether the delivery is still queued for the partner's lane or in flight.
+async fn is_open(books: &DisputeStore, partner: &str, named: &DeliveryRef) -> Result<bool, Error> {
+    let Some(place) = named.begins.as_deref() else { return Ok(false) };
+    let sql = "SELECT occurrence FROM arrival WHERE occurrence > $3 AND occurrence < $1 AND open > 0 \
+               AND NOT EXISTS (SELECT 1 FROM dead WHERE dead.occurrence = arrival.occurrence AND dead.subscription = $2) \
+               ORDER BY occurrence LIMIT $4";
+    let args = [Arg::from(format!("{place}z")), Arg::from(partner)];
+    let mut pages = Pages::new(&books.store, sql, &args, vec![(0, Arg::from(place))], ARRIVALS);
+    let partner = SubscriptionId::from(partner);
+    while let Some(rows) = pages.read().await? {
+        if rows.iter().any(|row| DeliveryId::derive(&Occurrence::from(row.str(0)), &partner).as_str() == named.delivery) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

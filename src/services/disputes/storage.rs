@@ -1,0 +1,74 @@
+//! Storage helpers for disputes: ledger entries, encrypted free text and keyed hashes of field values.
+
+use serde_json::{Value, json};
+
+use db::{Error, Store, Tx};
+use errors::Fault;
+use ledger::{Entry, Kind, chain};
+use model::{china::keyed_hash::KeyedHash, clock, event::unlike_numbers};
+use settings::keys::Keys;
+use telemetry::log::redact_numbers;
+
+/// Name of the ledger chain that records all disputes.
+pub const CHAIN: &str = "correction";
+/// Name of the ledger chain that audits officers' decisions.
+const AUDIT: &str = "console";
+/// Maximum attempts for a transaction that conflicts with another.
+pub(super) const TRIES: u32 = 5;
+
+/// The database, keys and acting user that dispute operations need.
+#[derive(Clone)]
+pub struct DisputeStore {
+    pub store: Store,
+    pub keys: Keys,
+    /// The console account or CLI user to name in the audit log. The dispute's own rows only name offices.
+    pub officer: Option<String>,
+}
+
+impl DisputeStore {
+    /// Appends ledger entries in the same transaction as the change that they record.
+    pub(super) async fn append_to_ledger(&self, tx: &mut Tx, rows: &[Entry]) -> Result<(), Error> {
+        chain::append_shared(&self.keys.ledger, tx, CHAIN, rows).await
+    }
+
+    /// Audits an officer's decision in the same transaction as the decision. Callers pass an empty `why` when the reason is
+    /// stored encrypted with the dispute, because it may contain personal data and the ledger is permanent.
+    pub(super) async fn audit(&self, tx: &mut Tx, about: (&str, &str, &str), decision: &str, why: &str) -> Result<(), Error> {
+        let Some(by) = &self.officer else { return Ok(()) };
+        let body = json!({ "decision": decision, "by": by, "reason": redact_numbers(why) });
+        chain::append_shared(&self.keys.ledger, tx, AUDIT, &[entry(Kind::Decided, about, body)]).await
+    }
+
+    /// Encrypts user-entered text for storage.
+    pub(super) fn seal(&self, value: &Value) -> String {
+        self.keys.seal(value.to_string().as_bytes())
+    }
+
+    /// Decrypts the output of [`Self::seal`]. Returns null if nothing was stored.
+    pub(super) fn open(&self, sealed: &str) -> Result<Value, Error> {
+        db::sealed::json(&self.keys, sealed)
+    }
+
+    /// Returns a keyed hash of a value. The same value hashes differently in each dispute.
+    pub(super) fn hash(&self, dispute: &str, value: &Value) -> String {
+        let hash = KeyedHash::new(&self.keys.derive("correction")).hex(&format!("{dispute}\n{value}"));
+        let bytes = hex::decode(hash).unwrap_or_default();
+        unlike_numbers(&bytes[..bytes.len().min(16)])
+    }
+}
+
+/// Builds a ledger entry for a dispute, filed under the event that it concerns.
+pub(super) fn entry(kind: Kind, (event, system, dataset): (&str, &str, &str), body: Value) -> Entry {
+    Entry {
+        kind,
+        event_id: event.to_owned(),
+        system: system.to_owned(),
+        bookdate: clock::iso_date(clock::today()),
+        dataset: dataset.to_owned(),
+        body,
+    }
+}
+
+pub(super) fn failed(error: Error) -> Fault {
+    error.fault()
+}

@@ -1,0 +1,474 @@
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use async_trait::async_trait;
+use serde_json::json;
+
+use super::{
+    compare::{DisputedValue, Field, Verdict, compare_version},
+    list,
+    newer_version::{NewerVersionCheck, check_for_correction},
+    open,
+    versions::{self, Recipient},
+    *,
+};
+use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology};
+use db::Store;
+use model::{
+    agreements::{Agreements, keys::AgreementKeys},
+    china::workday,
+    clock,
+    event::{DeliveryId, Event, EventId, IdPrefix, Occurrence, SubscriptionId, event::placeholder_event, object_of},
+};
+use settings::keys::Keys;
+
+mod doubts;
+mod withdrawals;
+
+struct World {
+    _dir: tempfile::TempDir,
+    books: DisputeStore,
+    agreements: Agreements,
+}
+
+const FORMS: [(&str, &str); 5] = [("p", "plain"), ("m", "masked"), ("h", "hashed"), ("c", "coarse"), ("e", "encrypted")];
+
+impl World {
+    async fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        let keys = Keys::dry_run();
+        for (slug, form) in FORMS {
+            let text = format!(
+                "slug = \"{slug}\"\nname = \"x\"\n[transport]\nkind = \"mailbox\"\n[[agreement]]\nid = \"a\"\ndataset = \"person\"\n\
+                 purpose = \"test\"\nlegal_basis = \"x\"\nvalid_from = \"2017-07-01\"\nvalid_to = \"2099-12-31\"\ndivisions = [\"22\"]\n\
+                 [agreement.fields]\nname = \"{form}\"\n\"source_refs.key\" = \"plain\"\n"
+            );
+            std::fs::write(dir.path().join(format!("{slug}.toml")), text).unwrap();
+        }
+        let agreements = Agreements::load(dir.path(), &AgreementKeys::new(keys.derive("govern"))).unwrap();
+        Self { books: DisputeStore { store, keys, officer: None }, agreements, _dir: dir }
+    }
+
+    /// A word that was passed on to some, and of which some have a copy, with what stands in it.
+    async fn word(&self, event: &str, sequence: i64, to: &[&str], copies: &[(&str, &str)]) {
+        let store = &self.books.store;
+        let object = object_of("", "/systems/tekun", "person/v1", "k1");
+        let sql = "INSERT INTO object_past (object_id, event_id, sequence) SELECT object_id, event_id, sequence FROM fence WHERE object_id = $1";
+        store.write(sql, &[object.as_str().into()]).await.unwrap();
+        store.write("DELETE FROM fence", &[]).await.unwrap();
+        let sql = "INSERT INTO fence (object_id, sequence, said, event_id) VALUES ($1, $2, 'upsert:x', $3)";
+        store.write(sql, &[object.as_str().into(), sequence.into(), event.into()]).await.unwrap();
+        let to: Vec<_> = to.iter().map(|slug| json!([slug, "a", "test"])).collect();
+        let body = json!({ "occurrence": format!("o-{event}"), "to": to, "persons": ["key-1"] });
+        let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
+                   VALUES ('r', $1, $1, 'received', $2, 'tekun', '', 'person', $3, '')";
+        store.write(sql, &[sequence.into(), event.into(), body.to_string().into()]).await.unwrap();
+        for (slug, name) in copies {
+            let mut copy = placeholder_event(b"");
+            (copy.id, copy.sequence, copy.source) = (event.into(), sequence, "/systems/tekun".to_owned());
+            (copy.kind, copy.dataschema, copy.subject) = ("person.upsert".to_owned(), "person/v1".to_owned(), "k1".to_owned());
+            copy.subscription = Some((*slug).into());
+            copy.data.record = json!({ "name": name });
+            self.deliver(event, slug, &copy).await;
+        }
+    }
+
+    async fn deliver(&self, event: &str, slug: &str, copy: &Event) {
+        let id = delivery(event, slug);
+        let sql = "INSERT INTO partner_sent (delivery_id, partner, dataset, at, body) VALUES ($1, $2, 'person', 1, $3)";
+        let body = self.books.keys.seal(&copy.to_bytes());
+        self.books.store.write(sql, &[id.as_str().into(), slug.into(), body.into()]).await.unwrap();
+        let sql = "INSERT INTO receipt (delivery_id, subscription, at, receipt) VALUES ($1, $2, 1, 'r')";
+        self.books.store.write(sql, &[id.into(), slug.into()]).await.unwrap();
+    }
+
+    async fn open(&self, slug: &str) -> String {
+        let what = DisputeTarget::Delivery(delivery("e1", slug));
+        let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
+        let who = Disputant::Partner(slug.to_owned());
+        open::open(&self.books, &self.agreements, &who, &what, &claim, 10).await.unwrap().id
+    }
+
+    async fn verdict(&self, id: &str) -> &'static str {
+        let dispute = list::find(&self.books.store, id).await.unwrap();
+        match check_for_correction(&self.books, &self.agreements, &dispute).await.unwrap() {
+            NewerVersionCheck::Nothing(_) => "nothing",
+            NewerVersionCheck::Changed(_) => "changed",
+            NewerVersionCheck::Unchanged(_) => "unchanged",
+            NewerVersionCheck::Unknown(_) => "unknown",
+            NewerVersionCheck::Pending => "pending",
+        }
+    }
+}
+
+fn delivery(event: &str, slug: &str) -> String {
+    let occurrence = Occurrence::from(format!("o-{event}"));
+    DeliveryId::derive(&occurrence, &SubscriptionId::from(slug)).as_str().to_owned()
+}
+
+#[test]
+fn pointers_as_agreements_write_fields() {
+    for (pointer, field) in [("/amount", "amount"), ("/members/0/name", "members.name"), ("/a~1b/c", "a/b.c")] {
+        assert_eq!(dotted(pointer), field);
+    }
+}
+
+#[tokio::test]
+async fn what_a_newer_word_says_in_each_form() {
+    let (one, other) = ("ab".repeat(32), "cd".repeat(32));
+    // Who disputes, what it had and has now, and what that proves.
+    for (slug, before, now, expected) in [
+        ("p", "张伟", "张玮", "changed"),
+        ("p", "张伟", "张伟", "unchanged"),
+        ("m", "张*", "李*", "changed"),
+        ("m", "张*", "张*", "unknown"),
+        ("h", &one, &other, "changed"),
+        ("h", &one, &one, "unchanged"),
+        // Its agreement had another form when the first copy was made.
+        ("p", "张*", "张伟", "unknown"),
+        ("m", "张伟", "张*", "unknown"),
+        ("c", "60-69", "70-79", "unknown"),
+        ("e", "AAAA", "BBBB", "unknown"),
+    ] {
+        let world = World::new().await;
+        world.word("e1", 1, &[slug], &[(slug, before)]).await;
+        let id = world.open(slug).await;
+        assert_eq!(world.verdict(&id).await, "nothing");
+        world.word("e2", 2, &[slug], &[(slug, now)]).await;
+        assert_eq!(world.verdict(&id).await, expected, "{slug} {before} {now}");
+    }
+}
+
+#[tokio::test]
+async fn a_plain_copy_of_anybody_tells_and_one_on_its_way_is_waited_for() {
+    let world = World::new().await;
+    world.word("e1", 1, &["m", "p"], &[("m", "张*"), ("p", "张伟")]).await;
+    let id = world.open("m").await;
+    world.word("e2", 2, &["m", "p"], &[("m", "张*")]).await;
+    assert_eq!(world.verdict(&id).await, "pending");
+    let mut copy = placeholder_event(b"");
+    copy.data.record = json!({ "name": "张玮" });
+    world.deliver("e2", "p", &copy).await;
+    assert_eq!(world.verdict(&id).await, "changed");
+}
+
+#[tokio::test]
+async fn a_copy_that_was_discarded_is_not_waited_for() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    let id = world.open("p").await;
+    world.word("e2", 2, &["p"], &[]).await;
+    let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, faults, body, at, note, place) \
+               VALUES ('l', 'discarded', 'deliver', 'p', 'k', 'e2', 'o-e2', 's', 'd', 'd', '', '[]', '', 0, '', 1)";
+    world.books.store.write(sql, &[]).await.unwrap();
+    assert_eq!(world.verdict(&id).await, "unknown");
+}
+
+/// A member died, the next took the place, and her name counted as corrected.
+#[tokio::test]
+async fn another_member_in_the_disputed_place_is_no_correction() {
+    let world = World::new().await;
+    let field = Field { dispute: "d", pointer: "/name/1" };
+    let mut said = None;
+    let words = [json!(["甲", "乙", "丙"]), json!(["乙", "丙"]), json!(["甲", "丁", "丙"])];
+    for ((sequence, names), is_changed) in (1..).zip(words).zip([false, false, true]) {
+        let (event, mut copy) = (format!("e{sequence}"), placeholder_event(b""));
+        world.word(&event, sequence, &["p"], &[]).await;
+        copy.data.record = json!({ "name": names });
+        world.deliver(&event, "p", &copy).await;
+        let object = object_of("", "/systems/tekun", "person/v1", "k1");
+        let word = versions::load_delivered(&world.books.store, &object, None).await.unwrap().pop().unwrap();
+        if said.is_none() {
+            said = Some(super::compare::said(&world.books, &world.agreements, &field, &word).await.unwrap());
+        }
+        let verdict = compare_version(&world.books, &world.agreements, &field, said.as_ref().unwrap(), &word).await.unwrap();
+        assert_eq!(matches!(verdict, Verdict::Changed(_)), is_changed, "{sequence}: {verdict:?}");
+    }
+}
+
+#[tokio::test]
+async fn words_are_in_order_and_a_repetition_that_went_to_nobody_is_none() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    world.word("e2", 2, &["p", "m"], &[]).await;
+    world.word("e3", 3, &[], &[]).await;
+    // The source says the first once more: that took its persons away, and its withdrawal named nobody.
+    let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
+               VALUES ('r', 4, 4, 'received', 'e1', 'tekun', '', 'person', $1, '')";
+    let repeat = json!({ "occurrence": "again", "to": [], "persons": [] });
+    world.books.store.write(sql, &[repeat.to_string().into()]).await.unwrap();
+    let object = object_of("", "/systems/tekun", "person/v1", "k1");
+    let words = versions::load_delivered(&world.books.store, &object, None).await.unwrap();
+    assert_eq!(words.iter().map(|word| word.event_id.as_str()).collect::<Vec<_>>(), ["e1", "e2"]);
+    assert_eq!(words[1].to("m").map(Recipient::delivery), Some(delivery("e2", "m")));
+    assert_eq!(words[0].persons, ["key-1"]);
+}
+
+#[tokio::test]
+async fn a_copy_that_is_gone_is_told_apart_and_the_event_can_be_named() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    world.books.store.write("DELETE FROM partner_sent", &[]).await.unwrap();
+    let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
+    let ask = async |who: &str, what: DisputeTarget, claim: &Claim| {
+        open::open(&world.books, &world.agreements, &Disputant::Partner(who.to_owned()), &what, claim, 10).await
+    };
+    let gone = DisputeTarget::Delivery(delivery("e1", "p"));
+    assert_eq!(ask("p", gone.clone(), &claim).await.unwrap_err().code, NO_COPY);
+    assert_eq!(ask("m", gone, &claim).await.unwrap_err().code, NOT_RECEIVED, "somebody else's");
+    let forgotten = ask("p", DisputeTarget::Delivery(delivery("e0", "p")), &claim).await.unwrap_err();
+    assert!(forgotten.hint.is_some_and(|hint| hint.contains("name the record")), "no receipt is left of an old delivery");
+    let named = DisputeTarget::Record {
+        source: "/systems/tekun".to_owned(),
+        dataschema: "person/v1".to_owned(),
+        subject: "k1".to_owned(),
+        event: Some("e1".to_owned()),
+    };
+    let other = Claim { pointer: "/phone".to_owned(), ..claim.clone() };
+    assert_eq!(ask("p", named.clone(), &other).await.unwrap_err().code, NO_FIELD);
+    assert!(ask("p", named, &claim).await.unwrap().fresh);
+}
+
+#[tokio::test]
+async fn a_receipt_that_the_store_has_forgotten_is_proven_by_the_ledger() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p", "m"], &[]).await;
+    let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
+               VALUES ('deliver.p', 1, 2, 'delivered', 'e1', 'tekun', '', 'person', $1, '')";
+    world.books.store.write(sql, &[(&json!({ "delivery": delivery("e1", "p") })).into()]).await.unwrap();
+    let (source, dataschema) = ("/systems/tekun".to_owned(), "person/v1".to_owned());
+    let named = DisputeTarget::Record { source, dataschema, subject: "k1".to_owned(), event: Some("e1".to_owned()) };
+    let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
+    let ask = async |who: &str| {
+        open::open(&world.books, &world.agreements, &Disputant::Partner(who.to_owned()), &named, &claim, 10).await
+    };
+    assert!(ask("p").await.unwrap().fresh);
+    assert_eq!(ask("m").await.unwrap_err().code, NOT_RECEIVED, "it was sent, and has not arrived");
+}
+
+/// The row came in a transaction of its own: a death lost it, and a form that was sent twice wrote two.
+#[tokio::test]
+async fn each_step_of_an_officer_is_in_the_audit_log_once() {
+    let mut world = World::new().await;
+    world.books.officer = Some("li.wei".to_owned());
+    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    let id = world.open("p").await;
+    world.open("p").await;
+    for said in [answer::Answer::Upheld, answer::Answer::Upheld, answer::Answer::Rejected] {
+        answer::answer(&world.books, &world.agreements, &id, said, "li.wei", "x").await.unwrap();
+    }
+    let rows = world.books.store.read("SELECT event_id FROM ledger WHERE chain = 'console'", &[]).await.unwrap();
+    assert_eq!(rows.iter().map(|row| row.str(0)).collect::<Vec<_>>(), [id.as_str(); 3]);
+}
+
+#[tokio::test]
+async fn a_later_version_names_its_own_object_or_that_of_the_first() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
+    let (source, dataschema) = ("/systems/tekun".to_owned(), "person/v2".to_owned());
+    let named = DisputeTarget::Record { source, dataschema, subject: "k1".to_owned(), event: Some("e1".to_owned()) };
+    for schema in ["person/v1", "person/v2"] {
+        let object = object_of("", "/systems/tekun", schema, "k1");
+        world.books.store.write("UPDATE fence SET object_id = $1", &[object.as_str().into()]).await.unwrap();
+        let opened = open::open(&world.books, &world.agreements, &Disputant::Office, &named, &claim, 10).await.unwrap();
+        let dispute = list::find(&world.books.store, &opened.id).await.unwrap();
+        assert_eq!((dispute.object_id, dispute.dataschema.as_str()), (object, schema));
+    }
+}
+
+/// A mailbox shows a delivery, and a webhook is called, before the lane writes the receipt; the router may be later still.
+#[tokio::test]
+async fn a_partner_that_is_quicker_than_the_books_waits_for_them() {
+    let occurrence = Occurrence::at(&IdPrefix::of_row("file#1").unwrap(), &"e1".into(), "file#1");
+    let placed = DeliveryId::derive(&occurrence, &"p".into()).to_string();
+    let arrival =
+        "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'tekun', 'd', 'routed', 1, 0)";
+    let mailbox = "INSERT INTO mailbox (partner, cursor, delivery_id, at, size, body) VALUES ('p', 1, $1, $2, 1, '')";
+    let (world, id) = (World::new().await, delivery("e1", "p"));
+    let store = &world.books.store;
+    // Behind a thousand others of its place it was not seen.
+    let others = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
+                  SELECT value ->> 0, 'tekun', 'd', 'routed', 1, 0 FROM {rows}";
+    let place = IdPrefix::of_row("file#1").unwrap();
+    let before = (0..super::receipt_wait::ARRIVALS).map(|one| format!("{}-0{one}", place.as_str()));
+    store.write(others, &[db::Arg::rows(before)]).await.unwrap();
+    store.write(arrival, &[occurrence.as_str().into()]).await.unwrap();
+    store.write(mailbox, &[id.as_str().into(), clock::millis().into()]).await.unwrap();
+    let claim = Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None };
+    let ask = async |who: &str, id: &str| {
+        let (who, what) = (Disputant::Partner(who.to_owned()), DisputeTarget::Delivery(id.to_owned()));
+        open::open(&world.books, &world.agreements, &who, &what, &claim, 10)
+            .await
+            .map(|opened| opened.fresh)
+            .map_err(|fault| fault.code)
+    };
+    assert_eq!([ask("m", &id).await, ask("m", &placed).await], [Err(NOT_RECEIVED); 2], "somebody else's");
+    assert_eq!(tokio::join!(ask("p", &id), ask("p", &placed)), (Err(RECEIPT_PENDING), Err(RECEIPT_PENDING)));
+    // For the receipt of a query it waited an hour.
+    let query = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, next_at, \
+                 attempts, sent_at, answered_at, delivery_id) VALUES ('Q', 'HD1', 0, 'P', 'ACKED', '', '', '', 0, 0, 1, $2, 0, $1)";
+    store.write(query, &[id.as_str().into(), clock::millis().into()]).await.unwrap();
+    assert_eq!(ask("p", &id).await, Err(NOT_RECEIVED));
+    store.write("DELETE FROM verification_query", &[]).await.unwrap();
+    let late = async {
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    };
+    assert_eq!(tokio::join!(ask("p", &id), late).0, Ok(true));
+}
+
+#[tokio::test]
+async fn an_event_that_the_router_has_not_noted_yet_is_looked_for_again() {
+    let world = World::new().await;
+    let (source, dataschema) = ("/systems/tekun".to_owned(), "person/v1".to_owned());
+    let named = DisputeTarget::Record { source, dataschema, subject: "k1".to_owned(), event: Some("e1".to_owned()) };
+    let (who, claim) =
+        (Disputant::Partner("p".to_owned()), Claim { pointer: "/name".to_owned(), problem: "x".to_owned(), proposed: None });
+    // The word comes at the end of the first look, however slow the machine is.
+    let looks = AtomicUsize::new(0);
+    let look = || async {
+        let found = versions::load_delivered(&world.books.store, &object_of("", "/systems/tekun", "person/v1", "k1"), None)
+            .await
+            .unwrap();
+        if looks.fetch_add(1, Ordering::Relaxed) == 0 {
+            world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+        }
+        found.into_iter().find(|word| word.event_id == "e1").ok_or_else(|| errors::Fault::new(NOT_RECEIVED, ""))
+    };
+    assert!(receipt_wait::after_receipt_recorded(&world.books, "p", &named, look).await.is_ok());
+    assert!(open::open(&world.books, &world.agreements, &who, &named, &claim, 10).await.unwrap().fresh);
+}
+
+#[tokio::test]
+async fn the_value_is_kept_as_a_hash_of_this_dispute_only() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p", "h"], &[("p", "张伟"), ("h", "张伟")]).await;
+    let (one, other) = (world.open("p").await, world.open("h").await);
+    let (one, other) =
+        (list::find(&world.books.store, &one).await.unwrap(), list::find(&world.books.store, &other).await.unwrap());
+    assert!(one.said.plain.is_some() && one.said.plain != other.said.plain);
+    let empty = DisputedValue::default();
+    let object = object_of("", "/systems/tekun", "person/v1", "k1");
+    let words = versions::load_delivered(&world.books.store, &object, None).await.unwrap();
+    let field = Field { dispute: &one.id, pointer: "/name" };
+    let verdict = compare_version(&world.books, &world.agreements, &field, &empty, &words[0]).await.unwrap();
+    assert_eq!(verdict, Verdict::Unknown, "nothing to compare with");
+}
+
+#[tokio::test]
+async fn workdays_until_the_deadline() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p"], &[("p", "张伟")]).await;
+    let id = world.open("p").await;
+    let dispute = list::find(&world.books.store, &id).await.unwrap();
+    assert_eq!(dispute.due_on, clock::iso_date(workday::add_workdays(clock::today(), 10)));
+    assert_eq!((dispute.workdays_left(), dispute.is_overdue()), (10, false));
+    let late = list::Dispute { due_on: "2017-07-03".to_owned(), ..dispute.clone() };
+    assert!(late.is_overdue() && late.workdays_left() < 0);
+    assert!(!list::Dispute { state: "closed".to_owned(), ..late }.is_overdue());
+}
+
+/// Counts what is published, and answers always the same.
+struct Broker(AtomicUsize, Confirm);
+
+#[async_trait]
+impl Bus for Broker {
+    async fn publish(&self, batch: Vec<Message>) -> Vec<Confirm> {
+        self.0.fetch_add(batch.len(), Ordering::SeqCst);
+        batch.iter().map(|_| self.1.clone()).collect()
+    }
+
+    async fn declare(&self, _: &Topology) -> Result<(), bus::Error> {
+        Ok(())
+    }
+
+    async fn consume(&self, _: &Queue, _: u16) -> Result<Box<dyn Consumer>, bus::Error> {
+        Err(bus::Error::Unreachable(String::new()))
+    }
+
+    async fn depth(&self, _: &Queue) -> Result<Depth, bus::Error> {
+        Err(bus::Error::Unreachable(String::new()))
+    }
+
+    async fn close(&self) {}
+}
+
+/// It became a dead letter, the receiver kept the wrong value, and the dispute stayed open.
+#[tokio::test]
+async fn a_lost_withdrawal_goes_again_until_its_receiver_has_a_right_record() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
+    let id = world.open("p").await;
+    world.word("e2", 2, &["p"], &[("p", "张玮")]).await;
+    answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+    let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
+    worker::step(&broker, &world.books, &world.agreements).await.unwrap();
+    let first = list::receivers(&world.books.store, &id).await.unwrap().remove(0);
+    let again = withdraw::rebuild_withdrawal(&world.books, &world.agreements, &id, "m").await.unwrap().unwrap();
+    let copy: Event = serde_json::from_slice(&again.body).unwrap();
+    assert_eq!((again.id, copy.kind.as_str(), copy.subject.as_str()), (first.delivery_id, "person.delete", "k1"));
+    // A back-fill brings the corrected record itself, whose sequence is that of the withdrawal.
+    let sql = "UPDATE ledger SET body = $1 WHERE event_id = 'e2' AND kind = 'received'";
+    let body = json!({ "occurrence": "o-e2", "to": [["p", "a", "test"], ["m", "a", "test"]] });
+    world.books.store.write(sql, &[body.to_string().into()]).await.unwrap();
+    world.deliver("e2", "m", &copy).await;
+    assert!(withdraw::rebuild_withdrawal(&world.books, &world.agreements, &id, "m").await.unwrap().is_none());
+    assert_eq!(worker::step(&broker, &world.books, &world.agreements).await.unwrap(), 1);
+}
+
+/// It stood in the view of the namesake with whom its person had been merged.
+#[tokio::test]
+async fn a_withdrawal_is_filed_where_a_split_has_taken_the_wrong_record() {
+    let world = World::new().await;
+    let store = &world.books.store;
+    world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
+    let id = world.open("p").await;
+    let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
+               VALUES ('s', 'person.split', 'key-1', 'key-2', '', 1, 1)";
+    store.write(sql, &[]).await.unwrap();
+    store.write("INSERT INTO person_event VALUES ('key-1', 'e1', ''), ('key-2', 'e1', 'mark')", &[]).await.unwrap();
+    world.word("e2", 2, &["p"], &[("p", "张玮")]).await;
+    answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+    worker::step(&Broker(AtomicUsize::new(0), Confirm::Stored), &world.books, &world.agreements).await.unwrap();
+    let filed = store.read("SELECT person_key, records FROM person_event WHERE event_id <> 'e1'", &[]).await.unwrap();
+    assert_eq!(filed.iter().map(|row| (row.str(0), row.str(1))).collect::<Vec<_>>(), [("key-2", "mark")]);
+}
+
+#[tokio::test]
+async fn what_the_router_has_withdrawn_is_not_withdrawn_again() {
+    let world = World::new().await;
+    world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
+    let id = world.open("p").await;
+    world.word("e2", 2, &["p"], &[("p", "张玮")]).await;
+    let sql = "UPDATE ledger SET body = json_set(body, '$.withdrawn.m', 'd1') WHERE event_id = 'e2'";
+    world.books.store.write("DELETE FROM receipt", &[]).await.unwrap();
+    world.books.store.write(sql, &[]).await.unwrap();
+    answer::answer(&world.books, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+    let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
+    worker::step(&broker, &world.books, &world.agreements).await.unwrap();
+    let told = list::receivers(&world.books.store, &id).await.unwrap().remove(0);
+    assert_eq!((told.kind.as_str(), told.delivery_id.as_str(), broker.0.load(Ordering::SeqCst)), ("withdrawal", "d1", 0));
+    // The store had forgotten both receipts before the answer came: the dispute stayed open for ever.
+    let sql =
+        "INSERT INTO ledger VALUES ('d', $1, 3, 'delivered', $2, '', '', '', json_object('delivery', $3, 'receipt', 'r'), '')";
+    let gone = EventId::new("e2").withdrawal("o-e2", "m").to_string();
+    for (seq, event, id) in [(1_i64, "e2".to_owned(), delivery("e2", "p")), (2, gone, "d1".to_owned())] {
+        world.books.store.write(sql, &[seq.into(), event.into(), id.into()]).await.unwrap();
+    }
+    assert_eq!(worker::step(&broker, &world.books, &world.agreements).await.unwrap(), 1);
+}
+
+/// One officer upheld and another rejected at the same moment, and both were told that it was done.
+#[tokio::test]
+async fn of_two_answers_at_once_the_second_is_refused() {
+    use answer::Answer::{Rejected, Upheld};
+    let world = World::new().await;
+    world.word("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
+    for (slug, first, second) in [("p", Upheld, Rejected), ("m", Rejected, Upheld)] {
+        let seen = list::find(&world.books.store, &world.open(slug).await).await.unwrap();
+        answer::answer_loaded(&world.books, &world.agreements, &seen, first, "li", "x").await.unwrap();
+        let late = answer::answer_loaded(&world.books, &world.agreements, &seen, second, "wang", "x").await;
+        assert_eq!(late.unwrap_err().code, ANSWERED, "{second:?}");
+    }
+}

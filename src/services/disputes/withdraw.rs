@@ -1,0 +1,305 @@
+//! Withdraws a wrong record from receivers whose agreements do not cover the corrected record. They get a deletion that
+//! contains only the key that they already know.
+
+use serde_json::{Map, Value, json};
+
+use super::{
+    DisputeStore, NO_DISPUTE, compare,
+    list::{self, COLUMNS, Dispute, Receiver},
+    storage::entry,
+    versions::{self, Recipient, Version},
+};
+use bus::{Bus, Confirm, Message};
+use db::{Arg, Error};
+use errors::Fault;
+use identity::index::reassign::current_keys;
+use ledger::{
+    Kind,
+    internal_events::{self, InternalEvent},
+};
+use model::{
+    agreements::Agreements,
+    clock,
+    event::{ContentHash, DeliveryId, Event, EventId, Occurrence, PartitionKey, SubscriptionId, event::PROVINCE},
+};
+use settings::keys::Keys;
+
+/// Links a withdrawal to its persons through the same source records as the wrong event, so that splitting a person moves
+/// both events together.
+const SAME_RECORDS: &str = "UPDATE person_event SET records = COALESCE((SELECT w.records FROM person_event w \
+     WHERE w.person_key = person_event.person_key AND w.event_id = $3), records) \
+     WHERE event_id = $2 AND person_key IN (SELECT value ->> 0 FROM {rows})";
+
+/// Publishes a dispute's pending withdrawals, then marks them as sent. After a crash in between, they are published again
+/// with the same IDs.
+pub(super) async fn publish_due(
+    bus: &dyn Bus,
+    books: &DisputeStore,
+    agreements: &Agreements,
+    dispute: &Dispute,
+) -> Result<(), Error> {
+    let mut due = list::receivers(&books.store, &dispute.id).await?;
+    // A partner whose file was removed has no queue. Its withdrawal stays due until it is waived.
+    due.retain(|one| one.state == "due" && agreements.partner(&one.subscription).is_some());
+    if due.is_empty() {
+        return Ok(());
+    }
+    let words = versions::with_withdrawals(&books.store, &dispute.object_id, None).await?;
+    let wrong: Vec<String> = due.iter().map(|one| one.wrong_delivery.clone()).collect();
+    let copies = versions::copies(books, &wrong).await?;
+    for one in &due {
+        // If the partner has since been sent a newer version, a deletion would remove the correct value. The exception is a
+        // withdrawal that may already be on the bus: it must be counted, and its sequence is older than that version's.
+        if let Some(to) = newer(&words, dispute, one).filter(|_| one.delivery_id.is_empty()) {
+            await_newer_delivery(books, dispute, one, &to.delivery()).await?;
+            continue;
+        }
+        let copy = withdrawal(&books.keys, agreements, dispute, one, copies.get(&one.wrong_delivery));
+        let Some(delivery) = copy.deliveryid.clone() else { continue };
+        if !record_attempt(books, dispute, one, delivery.as_str()).await? {
+            continue;
+        }
+        let message = Message::delivery(&SubscriptionId::from(one.subscription.as_str()), &delivery, &copy);
+        match bus.publish(vec![message]).await.first() {
+            Some(Confirm::Stored) => record_sent(books, dispute, one, &copy, &words).await?,
+            Some(Confirm::Returned) => {}
+            _ => return Err(Error::Unreachable("the bus has not confirmed a withdrawal".to_owned())),
+        }
+    }
+    Ok(())
+}
+
+/// Rebuilds, with the same IDs, a withdrawal that was lost with its queue. Returns `None` if the receiver has since been sent
+/// a newer version.
+///
+/// # Errors
+/// The database failed, the dispute or receiver is unknown, or part of the archive or the wrong copy cannot be read.
+pub async fn rebuild_withdrawal(
+    books: &DisputeStore,
+    agreements: &Agreements,
+    id: &str,
+    subscription: &str,
+) -> Result<Option<Message>, Error> {
+    let found = books.store.read(&format!("{COLUMNS} WHERE id = $1"), &[id.into()]).await?.first().map(Dispute::of);
+    let receivers = list::receivers(&books.store, id).await?;
+    let Some((dispute, one)) = found.zip(receivers.into_iter().find(|one| one.subscription == subscription)) else {
+        return Err(Error::Unfit(Box::new(Fault::new(NO_DISPUTE, "there is no such dispute"))));
+    };
+    let words = versions::with_withdrawals(&books.store, &dispute.object_id, None).await?;
+    if let Some(to) = newer(&words, &dispute, &one) {
+        await_newer_delivery(books, &dispute, &one, &to.delivery()).await?;
+        return Ok(None);
+    }
+    let copies = versions::copies(books, std::slice::from_ref(&one.wrong_delivery)).await?;
+    let copy = withdrawal(&books.keys, agreements, &dispute, &one, copies.get(&one.wrong_delivery));
+    Ok(copy.deliveryid.as_ref().map(|delivery| Message::delivery(&SubscriptionId::from(subscription), delivery, &copy)))
+}
+
+/// Returns the latest delivery to a receiver of the corrected version or a later one. A backfill may have delivered the
+/// corrected version itself.
+fn newer<'a>(words: &'a [Version], dispute: &Dispute, to: &Receiver) -> Option<&'a Recipient> {
+    let since = words.iter().position(|word| word.event_id == dispute.fix_event)?;
+    words[since..].iter().rev().find_map(|word| word.to(&to.subscription))
+}
+
+/// Records that the withdrawal may be on the bus from now on. Returns false if it has been waived or handled by another
+/// router.
+async fn record_attempt(books: &DisputeStore, dispute: &Dispute, to: &Receiver, delivery: &str) -> Result<bool, Error> {
+    let sql = "UPDATE dispute_receiver SET delivery_id = $3 WHERE dispute_id = $1 AND subscription = $2 AND state = 'due'";
+    books
+        .store
+        .write(sql, &[dispute.id.as_str().into(), to.subscription.as_str().into(), delivery.into()])
+        .await
+        .map(|rows| rows > 0)
+}
+
+/// Switches the receiver from a withdrawal to awaiting the receipt of a newer version that it was sent.
+async fn await_newer_delivery(books: &DisputeStore, dispute: &Dispute, to: &Receiver, delivery: &str) -> Result<(), Error> {
+    let sql = "UPDATE dispute_receiver SET kind = 'version', state = 'sent', delivery_id = $3 \
+               WHERE dispute_id = $1 AND subscription = $2 AND state = $4 AND state IN ('due', 'sent') AND delivery_id = $5";
+    let args = [dispute.id.as_str(), &to.subscription, delivery, &to.state, &to.delivery_id].map(Arg::from);
+    books.store.write(sql, &args).await.map(|_| ())
+}
+
+/// Builds the deletion event for a receiver, with the identifiers under which it knows the record.
+fn withdrawal(keys: &Keys, agreements: &Agreements, dispute: &Dispute, to: &Receiver, wrong: Option<&Event>) -> Event {
+    let receiver = SubscriptionId::from(to.subscription.as_str());
+    let name = format!("{}/{}", dispute.id, to.subscription);
+    let id = EventId::derive(
+        &dispute.system.as_str().into(),
+        "withdrawal",
+        &name,
+        &ContentHash::of(&Value::Null),
+        dispute.fix_sequence,
+    );
+    let occurrence = Occurrence::derive(&id, "correction");
+    let delivery = DeliveryId::derive(&occurrence, &receiver);
+    let mut record = key(agreements, &dispute.dataset, to, wrong);
+    agreements.carry_over(&to.subscription, &mut record, &to.wrong_delivery, delivery.as_str());
+    // Use the time of the answer, so that a rebuilt withdrawal is byte-identical.
+    let at = clock::second_of(dispute.answered_at);
+    // Only this key orders the withdrawal after a wrong version that is still queued, and before the corrected record, which
+    // has the same sequence.
+    let partition = wrong.map(|wrong| wrong.partitionkey.clone()).or_else(|| stored_partition_key(keys, dispute, to));
+    let mut copy = Event {
+        kind: format!("{}.delete", dispute.dataset),
+        subject: wrong.map_or(&dispute.subject, |wrong| &wrong.subject).clone(),
+        time: clock::rfc3339(at),
+        dataschema: wrong.map_or(&dispute.dataschema, |wrong| &wrong.dataschema).clone(),
+        widens: wrong.is_some_and(|wrong| wrong.widens),
+        division: wrong.map_or_else(|| PROVINCE.to_owned(), |wrong| wrong.division.clone()),
+        sequence: dispute.fix_sequence,
+        partitionkey: partition.unwrap_or_else(|| PartitionKey::new(dispute.object_id.as_str())),
+        bookdate: clock::iso_date(at.date()),
+        purpose: Some(to.purpose.clone()),
+        deliveryid: Some(delivery),
+        uniqueid: true,
+        subscription: Some(receiver),
+        occurrence,
+        ..Event::new(&dispute.system, id, &dispute.dataset, record)
+    };
+    // The wrong copy already has the subject and the partition key that the receiver knows.
+    if wrong.is_none() {
+        agreements.conceal(&to.subscription, &mut copy);
+    }
+    copy
+}
+
+/// Returns the stored partition key of the disputed version, if this receiver got that version. A decryption failure returns
+/// `None`, so that it does not block the withdrawal.
+fn stored_partition_key(keys: &Keys, dispute: &Dispute, to: &Receiver) -> Option<PartitionKey> {
+    let sealed = dispute.said.partition.as_deref().filter(|_| to.wrong_event == dispute.event_id)?;
+    String::from_utf8(keys.open(sealed)?).ok().map(PartitionKey::from)
+}
+
+/// Extracts the agreement's key fields from the receiver's copy. Without a copy the result is empty, and the subject alone
+/// identifies the record.
+fn key(agreements: &Agreements, dataset: &str, to: &Receiver, wrong: Option<&Event>) -> Value {
+    let terms = compare::applicable_agreements(agreements, &to.subscription, &to.agreement, dataset, &to.purpose);
+    let fields: Vec<String> = terms.iter().flat_map(|one| agreements.delete_key_fields(&to.subscription, &one.id)).collect();
+    let had = wrong.and_then(|wrong| wrong.data.record.as_object());
+    let kept = had.into_iter().flatten().filter(|(name, _)| fields.contains(name));
+    Value::Object(kept.map(|(name, value)| (name.clone(), value.clone())).collect::<Map<_, _>>())
+}
+
+/// Records a published withdrawal in one transaction: its state, the reconciliation counts and the ledger entry.
+async fn record_sent(
+    books: &DisputeStore,
+    dispute: &Dispute,
+    to: &Receiver,
+    copy: &Event,
+    words: &[Version],
+) -> Result<(), Error> {
+    let delivery = copy.deliveryid.as_ref().map(DeliveryId::as_str).unwrap_or_default();
+    let persons = words.iter().find(|word| word.event_id == to.wrong_event).map(|word| word.persons.clone()).unwrap_or_default();
+    let persons = current_keys::filed_under(&books.store, &to.wrong_event, &persons).await?;
+    let mut tx = books.store.begin().await?;
+    // The withdrawal is already on the bus, even if its receiver has been waived since.
+    let sql = "UPDATE dispute_receiver SET state = CASE state WHEN 'due' THEN 'sent' ELSE state END, delivery_id = $3 \
+               WHERE dispute_id = $1 AND subscription = $2 AND state IN ('due', 'waived')";
+    let args = [dispute.id.as_str().into(), to.subscription.as_str().into(), delivery.into()];
+    let counted = "SELECT occurrence FROM arrival WHERE occurrence = $1 AND state <> 'early'";
+    if tx.execute(sql, &args).await? == 0 || !tx.read(counted, &[copy.occurrence.as_str().into()]).await?.is_empty() {
+        // Another process has already counted it.
+        return Ok(());
+    }
+    let (system, day) = (dispute.system.as_str(), copy.bookdate.as_str());
+    let persons_named = persons.iter().map(AsRef::as_ref).collect();
+    internal_events::count(&mut tx, &[InternalEvent { event: copy, receivers: vec![&to.subscription], persons: persons_named }])
+        .await?;
+    tx.execute(SAME_RECORDS, &[Arg::rows(&persons), copy.id.as_str().into(), to.wrong_event.as_str().into()]).await?;
+    let body = json!({ "occurrence": copy.occurrence, "to": [[to.subscription, to.agreement, to.purpose]], "persons": persons,
+        "dispute": dispute.id, "withdraws": to.wrong_event, "division": copy.division });
+    let row = entry(Kind::Received, (copy.id.as_str(), system, &dispute.dataset), body);
+    books.append_to_ledger(&mut tx, &[ledger::Entry { bookdate: day.to_owned(), ..row }]).await?;
+    tx.commit().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::{
+        agreements::keys::{AgreementKeys, decrypt},
+        event::event::placeholder_event,
+    };
+
+    const PARTNER: &str = r#"
+        slug = "e"
+        name = "x"
+        [transport]
+        kind = "mailbox"
+        [[agreement]]
+        id = "a"
+        dataset = "person"
+        purpose = "test"
+        legal_basis = "x"
+        valid_from = "2017-07-01"
+        valid_to = "2099-12-31"
+        divisions = ["22"]
+        key = ["no", "cards", "sex"]
+        [agreement.fields]
+        no = "encrypted"
+        cards = "encrypted"
+        sex = "plain"
+    "#;
+
+    /// It opened only with the id of the delivery that is taken back, which a withdrawal does not name.
+    #[test]
+    fn an_encrypted_key_opens_with_the_id_of_the_withdrawal() {
+        let (dir, govern) = (tempfile::tempdir().unwrap(), AgreementKeys::new([7; 32]));
+        std::fs::write(dir.path().join("e.toml"), PARTNER).unwrap();
+        let agreements = Agreements::load(dir.path(), &govern).unwrap();
+        let mut event = placeholder_event(b"");
+        (event.kind, event.dataschema) = ("person.upsert".to_owned(), "person/v1".to_owned());
+        (event.division, event.data.record) = (PROVINCE.to_owned(), json!({ "no": "A1", "cards": ["C1"], "sex": "1" }));
+        let wrong = agreements.outgoing(&event, time::macros::date!(2017 - 07 - 03)).remove(0);
+        let (subscription, wrong_delivery) = ("e".to_owned(), wrong.delivery.to_string());
+        let to = Receiver { subscription, agreement: wrong.agreement, wrong_delivery, ..Receiver::default() };
+        let dispute = Dispute { system: "tekun".to_owned(), dataset: "person".to_owned(), ..Dispute::default() };
+        let [copy, again] = [(); 2].map(|()| withdrawal(&Keys::dry_run(), &agreements, &dispute, &to, Some(&wrong.event)));
+        let (id, record) = (copy.deliveryid.as_ref().unwrap(), &copy.data.record);
+        let open = |field: &str, value: &Value| decrypt(&govern.data_key("e"), &format!("{id}/{field}"), value.as_str().unwrap());
+        assert_eq!(open("no", &record["no"]).as_deref(), Some("A1"));
+        assert_eq!(open("cards", &record["cards"][0]).as_deref(), Some("C1"));
+        assert_eq!(record["sex"], "1");
+        assert_eq!(copy.to_bytes(), again.to_bytes());
+    }
+
+    /// Without a copy it went under a key of its own. Replayed, it came after a back-fill and took the corrected record away.
+    #[test]
+    fn a_withdrawal_without_a_copy_keeps_its_place_among_the_versions() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("e.toml"), PARTNER).unwrap();
+        let agreements = Agreements::load(dir.path(), &AgreementKeys::new([7; 32])).unwrap();
+        // The keys are changed while the dispute is open.
+        let old = Keys::dry_run();
+        let said = compare::DisputedValue { partition: Some(old.seal(b"household")), ..compare::DisputedValue::default() };
+        let changing = old.next().unwrap();
+        let stored = control::reseal::reencrypt_text(&changing, &serde_json::to_string(&said).unwrap(), &[]).unwrap();
+        let (said, new) = (serde_json::from_str(&stored).unwrap(), Keys { before: None, ..changing });
+        let [system, dataset, object_id, event_id] = ["tekun", "person", "object", "e2"].map(str::to_owned);
+        let dispute = Dispute { system, dataset, object_id, event_id, said, ..Dispute::default() };
+        for (keys, had, expected) in [(&new, "e2", "household"), (&new, "e1", "object"), (&old, "e2", "object")] {
+            let to = Receiver { subscription: "e".to_owned(), wrong_event: had.to_owned(), ..Receiver::default() };
+            // This partner has opaque keys, so it gets a hash of the partition key.
+            let mut concealed = placeholder_event(b"");
+            (concealed.kind, concealed.dataschema) = ("person.delete".to_owned(), "person/v1".to_owned());
+            concealed.partitionkey = model::event::PartitionKey::new(expected.to_owned());
+            agreements.conceal("e", &mut concealed);
+            assert_eq!(withdrawal(keys, &agreements, &dispute, &to, None).partitionkey, concealed.partitionkey, "{expected}");
+        }
+    }
+
+    /// After a renewal under another id a withdrawal had no key field.
+    #[test]
+    fn the_key_fields_outlive_the_id_of_the_agreement() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("e.toml"), PARTNER).unwrap();
+        let agreements = Agreements::load(dir.path(), &AgreementKeys::new([7; 32])).unwrap();
+        let mut wrong = placeholder_event(b"");
+        wrong.data.record = json!({ "sex": "1", "name": "张伟" });
+        let [subscription, agreement, purpose] = ["e", "former", "test"].map(str::to_owned);
+        let to = Receiver { subscription, agreement, purpose, ..Receiver::default() };
+        assert_eq!(key(&agreements, "person", &to, Some(&wrong)), json!({ "sex": "1" }));
+    }
+}

@@ -1,0 +1,342 @@
+//! File transport to banks: their exchange folders on a local disk or an SFTP server.
+
+mod disk;
+mod inbox_listing;
+
+use std::{
+    fs::File,
+    io::ErrorKind,
+    path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use async_trait::async_trait;
+use base64::{Engine, engine::general_purpose::STANDARD};
+
+use crypto::signature::algorithm::{self, Sign, Verify};
+use disk::{listing, on_disk, remove_if_unchanged};
+use errors::Fault;
+use files::durable;
+use inbox_listing::{InboxListing, Stamp};
+use model::{agreements::partner::QueryEndpoint, clock, event::Event};
+use sources::file::remote::{Options, RemoteStat, SftpConnection, SftpTarget};
+use verification::{
+    Provider, Reply, UNAVAILABLE,
+    files::{DropBox, FILE_LEFT, FOLDER_UNAVAILABLE, MAX_FILE_BYTES, line::LineFormat},
+};
+
+/// The exchange folder of a bank that is queried by files, with the keys for signing and verifying them.
+pub struct FileTransport {
+    partner: String,
+    lying: Mutex<InboxListing>,
+    form: LineFormat,
+    place: FolderLocation,
+    key: Box<dyn Sign>,
+    /// The bank's public keys: two during a key rotation, and none if its files are not signed.
+    bank: Vec<Box<dyn Verify>>,
+}
+
+enum FolderLocation {
+    Disk(PathBuf),
+    Server { place: SftpTarget, every: Duration, looked: Mutex<Option<Instant>> },
+}
+
+/// Creates the file transport from a partner file's query endpoint. `seed` is the seed of the hub's signing key for this
+/// bank.
+pub fn open(partner: &str, endpoint: &QueryEndpoint, form: LineFormat, seed: [u8; 32]) -> Result<FileTransport, Vec<Fault>> {
+    let place = match endpoint.url.strip_prefix("file://") {
+        Some(path) if Path::new(path).is_absolute() => FolderLocation::Disk(PathBuf::from(path)),
+        Some(_) => return Err(bad("the folder of the bank is not named in full", "file:///folder")),
+        None => FolderLocation::Server { place: server(endpoint)?, every: endpoint.every, looked: Mutex::default() },
+    };
+    let secret = format!("ed25519-secret:{}", STANDARD.encode(seed));
+    let key = algorithm::secret(&secret.into()).map_err(|fault| vec![fault])?;
+    let agreed = endpoint.public_key.iter().chain(&endpoint.next_public_key);
+    let bank = agreed.map(String::as_str).map(algorithm::public).collect::<Result<Vec<_>, _>>().map_err(|fault| vec![fault])?;
+    Ok(FileTransport { partner: partner.to_owned(), lying: Mutex::default(), form, place, key, bank })
+}
+
+/// Returns the SFTP server location and credentials from a partner file's query endpoint.
+pub fn server(endpoint: &QueryEndpoint) -> Result<SftpTarget, Vec<Fault>> {
+    let (key, host_key) = endpoint.sftp.as_ref().ok_or_else(|| bad("the folder of the bank has no key", "key_file, host_key"))?;
+    let place = Options::with_key(&endpoint.url, &key.display().to_string(), host_key).to_target()?;
+    place.ok_or_else(|| bad("the folder of the bank cannot be read", "sftp://user@host/folder"))
+}
+
+fn bad(text: &str, expected: &str) -> Vec<Fault> {
+    vec![Fault::new(FOLDER_UNAVAILABLE, text).at_column("url").expected(expected)]
+}
+
+/// Writes a file into the folder's `out` directory. Returns whether the folder had to be created.
+fn put_into(folder: &Path, name: &str, bytes: &[u8]) -> std::io::Result<bool> {
+    let is_new = !folder.exists();
+    durable::write(&folder.join("out"), name, bytes).map(|()| is_new)
+}
+
+impl FileTransport {
+    /// Whether this is a local folder without an `out` directory.
+    pub async fn lacks_out_directory(&self) -> Result<bool, Fault> {
+        let FolderLocation::Disk(folder) = &self.place else { return Ok(false) };
+        let out = folder.join("out");
+        on_disk(folder, move || out.try_exists().map(|exists| !exists)).await
+    }
+
+    /// Writes a file into the bank's `out` directory.
+    async fn write(&self, name: &str, bytes: &[u8]) -> Result<(), Fault> {
+        match &self.place {
+            FolderLocation::Disk(folder) => {
+                let (named, name, bytes) = (folder.clone(), name.to_owned(), bytes.to_vec());
+                // A new partner's folder is created. Warn anyway, because it may be an unmounted share, and then nobody will
+                // read the file.
+                if on_disk(folder, move || put_into(&named, &name, &bytes)).await? {
+                    tracing::warn!(partner = %self.partner, code = %FOLDER_UNAVAILABLE, "the folder of a partner was not there, and was made");
+                }
+                Ok(())
+            }
+            FolderLocation::Server { place, .. } => {
+                let link = SftpConnection::open(place).await.map_err(sources::Error::fault)?;
+                let done = link.write(&format!("{}/out", base(place)), name, bytes).await;
+                link.close().await;
+                done.map_err(sources::Error::fault)
+            }
+        }
+    }
+
+    /// Records a directory listing and returns the names of the finished files.
+    fn record_listing(&self, listing: impl Iterator<Item = (String, Stamp)>) -> Vec<String> {
+        let mut lying = self.lying.lock().unwrap_or_else(PoisonError::into_inner);
+        if lying.update_listing(listing, clock::system_now().unix_timestamp()) {
+            // The file name is not logged, because a bank may have named it after a customer.
+            tracing::warn!(partner = %self.partner, code = %FILE_LEFT, "a file lies in the folder of a partner and is not taken");
+        }
+        lying.finished()
+    }
+
+    /// Removes a file that has stayed empty for a long time, and returns whether it was such a file. Being briefly unchanged
+    /// is not enough, because a bank's program may create the file first and write it only after all its checks.
+    pub async fn remove_if_left_empty(&self, name: &str) -> Result<bool, Fault> {
+        let is_left = self.lying.lock().unwrap_or_else(PoisonError::into_inner).is_left_empty(name);
+        if is_left {
+            self.remove(name, &[]).await?;
+        }
+        Ok(is_left)
+    }
+}
+
+#[async_trait]
+impl Provider for FileTransport {
+    async fn ask(&self, _: &Event) -> Reply {
+        Reply::Unavailable(Fault::new(UNAVAILABLE, "this bank is asked by files"))
+    }
+
+    fn folder(&self) -> Option<&dyn DropBox> {
+        Some(self)
+    }
+}
+
+#[async_trait]
+impl DropBox for FileTransport {
+    fn form(&self) -> LineFormat {
+        self.form
+    }
+
+    async fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Fault> {
+        // Log the reason here. Callers log only the code, which is the same for a full disk, a missing permission and a hung
+        // share.
+        self.write(name, bytes).await.inspect_err(|fault| {
+            tracing::warn!(partner = %self.partner, reason = %fault, "a file was not put into the folder of a partner");
+        })
+    }
+
+    async fn list(&self) -> Result<Vec<String>, Fault> {
+        match &self.place {
+            FolderLocation::Disk(folder) => {
+                let inside = folder.join("in");
+                let files = on_disk(folder, move || listing(&inside)).await?;
+                Ok(self.record_listing(files.into_iter()))
+            }
+            FolderLocation::Server { place, every, looked } => {
+                {
+                    let mut looked = looked.lock().unwrap_or_else(PoisonError::into_inner);
+                    if looked.is_some_and(|looked| looked.elapsed() < *every) {
+                        return Ok(Vec::new());
+                    }
+                    *looked = Some(Instant::now());
+                }
+                let link = SftpConnection::open(place).await.map_err(sources::Error::fault)?;
+                let listed = link.list(&format!("{}/in", base(place)), inbox_listing::finished).await;
+                link.close().await;
+                let (files, untold) = listed.map_err(sources::Error::fault)?;
+                if let Some(fault) = untold {
+                    tracing::warn!(partner = %self.partner, reason = %fault, "a file lies in the folder of a partner and is not taken");
+                }
+                Ok(self.record_listing(files.into_iter().map(|(name, look)| (name, (look.size, i64::from(look.modified))))))
+            }
+        }
+    }
+
+    fn look_again(&self) {
+        if let FolderLocation::Server { looked, .. } = &self.place {
+            *looked.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        }
+    }
+
+    fn pass_over(&self, name: &str) {
+        self.lying.lock().unwrap_or_else(PoisonError::into_inner).skip_for_now(name, clock::system_now().unix_timestamp());
+    }
+
+    fn is_at_rest(&self, name: &str) -> bool {
+        self.lying.lock().unwrap_or_else(PoisonError::into_inner).is_at_rest(name)
+    }
+
+    async fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault> {
+        match &self.place {
+            FolderLocation::Disk(folder) => {
+                let path = folder.join("in").join(name);
+                let read = move || match std::fs::metadata(&path) {
+                    Ok(metadata) if metadata.len() <= MAX_FILE_BYTES => std::fs::read(&path).map(Some),
+                    _ => Ok(None),
+                };
+                on_disk(folder, read).await
+            }
+            FolderLocation::Server { place, .. } => {
+                let link = SftpConnection::open(place).await.map_err(sources::Error::fault)?;
+                let bytes = fetch(&link, &format!("{}/in/{name}", base(place))).await;
+                link.close().await;
+                Ok(bytes.map_err(sources::Error::fault)?.map(|(_, bytes)| bytes))
+            }
+        }
+    }
+
+    async fn remove(&self, name: &str, taken: &[u8]) -> Result<(), Fault> {
+        match &self.place {
+            FolderLocation::Disk(folder) => {
+                let (path, taken) = (folder.join("in").join(name), taken.to_vec());
+                let remove = move || match File::open(&path).and_then(|file| remove_if_unchanged(&path, file, &taken)) {
+                    Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+                    other => other,
+                };
+                on_disk(folder, remove).await
+            }
+            FolderLocation::Server { place, .. } => {
+                let link = SftpConnection::open(place).await.map_err(sources::Error::fault)?;
+                let path = format!("{}/in/{name}", base(place));
+                let done = match fetch(&link, &path).await {
+                    Ok(Some((look, bytes))) if bytes == taken => link.remove_unchanged(&path, look).await,
+                    other => other.map(|_| ()),
+                };
+                link.close().await;
+                done.map_err(sources::Error::fault)
+            }
+        }
+    }
+
+    fn sign(&self, content: &[u8]) -> String {
+        self.key.sign(content).map(|signature| STANDARD.encode(signature)).unwrap_or_default()
+    }
+
+    fn is_signed(&self, content: &[u8], signature: &str) -> bool {
+        let fits = |signature: Vec<u8>| self.bank.iter().any(|key| key.verify(content, &signature));
+        self.bank.is_empty() || STANDARD.decode(signature).is_ok_and(fits)
+    }
+}
+
+fn base(place: &SftpTarget) -> &str {
+    place.path.trim_end_matches('/')
+}
+
+/// Downloads a file from the server, with its metadata from before the read. Returns `None` if it is missing or too large.
+async fn fetch(link: &SftpConnection, path: &str) -> Result<Option<(RemoteStat, Vec<u8>)>, sources::Error> {
+    let Some(look) = link.stat(path).await? else { return Ok(None) };
+    if look.size > MAX_FILE_BYTES {
+        return Ok(None);
+    }
+    link.bytes(path, MAX_FILE_BYTES).await.map(|bytes| Some((look, bytes)))
+}
+
+/// Maps the partner file's `format` setting to a file format: fixed-width or CSV.
+pub(super) fn form(format: &str) -> LineFormat {
+    if format == "fixed" { LineFormat::Fixed } else { LineFormat::Csv }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn on(dir: &Path) -> FileTransport {
+        let key = algorithm::secret(&algorithm::generate(algorithm::Algorithm::Ed25519).unwrap().0).unwrap();
+        std::fs::create_dir(dir.join("in")).unwrap();
+        let place = FolderLocation::Disk(dir.to_owned());
+        FileTransport { partner: "bank".to_owned(), lying: Mutex::default(), form: LineFormat::Csv, place, key, bank: Vec::new() }
+    }
+
+    /// With one key at a time, the files of the other were refused, and a correction among them was not taken.
+    #[test]
+    fn both_keys_of_a_bank_are_good_while_it_changes_them() {
+        let pairs = [(); 3].map(|()| algorithm::generate(algorithm::Algorithm::Ed25519).unwrap());
+        let endpoint = QueryEndpoint {
+            url: "file:///bank".to_owned(),
+            sftp: None,
+            public_key: Some(pairs[0].1.write()),
+            next_public_key: Some(pairs[1].1.write()),
+            every: Duration::ZERO,
+            allow: Vec::new(),
+            timeout: Duration::ZERO,
+            ca_file: None,
+        };
+        let files = open("bank", &endpoint, LineFormat::Csv, [7; 32]).unwrap();
+        let signatures = pairs.map(|(secret, _)| STANDARD.encode(algorithm::secret(&secret).unwrap().sign(b"file").unwrap()));
+        assert_eq!(signatures.map(|signature| files.is_signed(b"file", &signature)), [true, true, false]);
+    }
+
+    #[tokio::test]
+    async fn an_empty_file_goes_after_ten_minutes_unless_it_is_written_after_all() {
+        let dir = tempfile::tempdir().unwrap();
+        let (files, path) = (on(dir.path()), dir.path().join("in/a.ACK"));
+        for (now, text, stays) in [(0, "", true), (599, "", true), (600, "late", true), (601, "", false)] {
+            files.lying.lock().unwrap().update_listing(std::iter::once(("a.ACK".to_owned(), (0, 0))), now);
+            std::fs::write(&path, text).unwrap();
+            files.remove_if_left_empty("a.ACK").await.unwrap();
+            assert_eq!(path.exists(), stays, "{now}");
+        }
+    }
+
+    /// A full disk was "partner unavailable" with a code whose page spoke of the address and of rights.
+    #[tokio::test]
+    async fn the_log_says_why_a_file_was_not_put() {
+        let dir = tempfile::tempdir().unwrap();
+        let (log, config) = (dir.path().join("log"), settings::Log { level: "warn".to_owned(), format: "text".to_owned() });
+        telemetry::log::init_into(&config, File::create(&log).unwrap()).unwrap();
+        std::fs::write(dir.path().join("out"), "in the way").unwrap();
+        let fault = on(dir.path()).put("a.REQ", b"query").await.unwrap_err();
+        assert!(std::fs::read_to_string(log).unwrap().contains(&fault.message));
+    }
+
+    #[test]
+    fn a_folder_that_had_to_be_made_is_told_of_once() {
+        let mount = tempfile::tempdir().unwrap();
+        let dir = mount.path().join("bank");
+        assert_eq!(["a.REQ", "b.REQ"].map(|name| put_into(&dir, name, b"query").unwrap()), [true, false]);
+        assert!(dir.join("out/a.REQ").exists());
+    }
+
+    /// A correction that came while the first answer was taken was removed unread.
+    #[tokio::test]
+    async fn a_file_that_took_the_place_of_one_that_was_read_stays() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = on(dir.path());
+        std::fs::write(dir.path().join("in/a.RSP"), "second").unwrap();
+        for (taken, left) in [("first", 1), ("second", 0), ("second", 0)] {
+            files.remove("a.RSP", taken.as_bytes()).await.unwrap();
+            assert_eq!(files.list().await.unwrap().len(), left, "{taken}");
+        }
+        // It comes while the first is compared.
+        let path = dir.path().join("in/a.RSP");
+        std::fs::write(&path, "first").unwrap();
+        let first = File::open(&path).unwrap();
+        durable::write(&dir.path().join("in"), "a.RSP", b"other").unwrap();
+        remove_if_unchanged(&path, first, b"first").unwrap();
+        assert!(path.exists());
+    }
+}

@@ -1,0 +1,392 @@
+//! The `exchange` role: runs the asset verification loops and sets up each provider's transport.
+
+pub mod file_transport;
+mod http_provider;
+pub mod query_xml;
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use async_trait::async_trait;
+use base64::{Engine, engine::general_purpose::STANDARD};
+use secrecy::SecretString;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use crypto::signature::algorithm;
+use dispatcher::{
+    egress::{Client, Limits, NO_CLIENT},
+    mailbox::Mailboxes,
+    signing::Signer,
+};
+use errors::Fault;
+use files::text_file;
+use http_provider::{HttpProvider, WireFormat};
+use model::{
+    agreements::partner::{Partner, QueryEndpoint, Signing},
+    clock,
+    event::{Delivery, DeliveryId, Event, SubscriptionId},
+};
+use runtime::{Hub, restart};
+use settings::keys::Keys;
+use verification::{
+    Provider, Reply, UNAVAILABLE,
+    files::FOLDER_UNAVAILABLE,
+    report,
+    storage::VerificationStore,
+    worker::{self, Providers},
+};
+
+/// Derives the seed of the hub's signing key for one partner's queries and files.
+pub fn seed(keys: &Keys, partner: &str) -> [u8; 32] {
+    keys.derive(&format!("exchange/{partner}"))
+}
+
+/// Returns the public key with which a partner verifies the hub's signatures, as `ed25519:` and base64. Webhooks present the
+/// same key with the prefix `whpk_`.
+pub fn public_key(keys: &Keys, partner: &str) -> String {
+    let secret = format!("ed25519-secret:{}", STANDARD.encode(seed(keys, partner)));
+    algorithm::secret(&secret.into()).map(|key| key.public().write()).unwrap_or_default()
+}
+
+const EVERY: Duration = Duration::from_secs(1);
+/// Maximum pause between two housekeeping passes over all open requests.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
+/// Maximum time that deadline enforcement waits at startup for the first scan of all folders. A hanging server takes a minute
+/// per file.
+const FIRST_SCAN_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Maximum number of unfetched queries in a mailbox.
+const CAPACITY: u32 = 1_000_000;
+
+/// Returns the transports of all providers, or the errors if any of them cannot be set up.
+pub fn providers(hub: &Hub) -> Result<Providers, Vec<Fault>> {
+    let (providers, faults) = usable_providers(hub);
+    if faults.is_empty() { Ok(providers) } else { Err(faults) }
+}
+
+/// Returns the transports of the providers that can be set up, and the errors of the others. A provider is reached at its
+/// query URL if it has one, and otherwise through its mailbox.
+pub fn usable_providers(hub: &Hub) -> (Providers, Vec<Fault>) {
+    let (mut providers, mut faults) = (Providers::new(), Vec::new());
+    for source in hub.books().roll.iter() {
+        let Some(partner) = hub.agreements.partner(&source.partner) else { continue };
+        let provider: Arc<dyn Provider> = match provider_at_url(&hub.keys, partner) {
+            Ok(Some(provider)) => provider,
+            Ok(None) => Arc::new(MailboxProvider { boxes: hub.mailboxes(), partner: partner.slug.clone() }),
+            Err(more) => {
+                faults.extend(more);
+                continue;
+            }
+        };
+        providers.insert(source.code().to_owned(), provider);
+    }
+    (providers, faults)
+}
+
+/// Creates the transport to a provider whose partner file has a query URL. Nothing is sent.
+///
+/// # Errors
+/// The URL, or a key or certificate for it, is unusable.
+pub fn provider_at_url(keys: &Keys, partner: &Partner) -> Result<Option<Arc<dyn Provider>>, Vec<Fault>> {
+    let (Some(answers), Some(endpoint)) = (&partner.answers, &partner.query) else { return Ok(None) };
+    let in_file = |fault: Fault| fault.in_file(format!("{}.toml", partner.slug));
+    // This holds for any `format`. File answers cover only accounts but would look complete, so a family with shares could
+    // pass the asset limits.
+    if is_folder(endpoint) && !answers.fits_files() {
+        let fault = Fault::new(FOLDER_UNAVAILABLE, "files have columns for accounts only").at_column("url");
+        return Err(vec![in_file(fault.expected("an address that is called, or `answers` of DEPOSIT and WEALTH"))]);
+    }
+    open(keys, partner, answers.format.as_str(), endpoint).map(Some).map_err(|faults| faults.into_iter().map(in_file).collect())
+}
+
+/// Runs the exchange until cancelled. Each provider has its own lane, so a slow one delays only its own queries. Housekeeping
+/// runs alongside the lanes.
+pub async fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken) {
+    Box::pin(run_within(hub, providers, FIRST_SCAN_TIMEOUT, cancel)).await;
+}
+
+async fn run_within(hub: Arc<Hub>, providers: Providers, first_look: Duration, cancel: CancellationToken) {
+    let (mut lanes, mut folders, books) = (JoinSet::new(), Vec::new(), hub.books());
+    for source in books.roll.iter() {
+        let provider = providers.get(source.code()).cloned();
+        let (hub, code) = (Arc::clone(&hub), source.code().to_owned());
+        let looked = CancellationToken::new();
+        if provider.as_ref().is_some_and(|provider| provider.folder().is_some()) {
+            folders.push(looked.clone());
+        }
+        let begin = move |cancel| lane(Arc::clone(&hub), code.clone(), provider.clone(), looked.clone(), cancel);
+        lanes.spawn(restart::run(cancel.clone(), begin));
+    }
+    // Expire nothing until the folders have been read: answers may have arrived in time while the hub was down.
+    let (started, mut has_begun) = (Instant::now(), false);
+    let may_begin = || folders.iter().all(CancellationToken::is_cancelled) || started.elapsed() >= first_look;
+    while !cancel.is_cancelled() {
+        let began = Instant::now();
+        has_begun = may_begin();
+        if has_begun {
+            folders.iter().for_each(CancellationToken::cancel);
+            housekeeping(&hub, &books).await;
+        } else if let Err(error) = report::issue_due(&books).await {
+            tracing::warn!(code = %error.fault().code, "the reports of the exchange are tried again");
+        }
+        // Housekeeping scans everything that is open. Back off so that it does not starve the lanes of the database during a
+        // night with half a million queries.
+        clock::pause((began.elapsed() * 3).clamp(EVERY, MAX_PAUSE), &cancel).await;
+    }
+    while lanes.join_next().await.is_some() {}
+    // Otherwise `serve --once` could always end before housekeeping has run.
+    if !has_begun && may_begin() {
+        housekeeping(&hub, &books).await;
+    }
+}
+
+/// Runs housekeeping: expires authorisations and deadlines, and destroys details whose retention has ended.
+async fn housekeeping(hub: &Hub, books: &VerificationStore) {
+    if let Err(error) = worker::housekeeping(books, &hub.agreements, clock::millis()).await {
+        tracing::warn!(code = %error.fault().code, "the reports of the exchange are tried again");
+    }
+    if let Err(error) = report::purge_expired_details(books, clock::millis(), hub.config.exchange.detail_days).await {
+        tracing::warn!(code = %error.fault().code, "details whose time is over are destroyed later");
+    }
+}
+
+/// Sends one provider's queries and collects its answers until cancelled. Cancels `looked` after the first pass without a
+/// database error, even if the folder failed, so that one folder cannot block all deadlines.
+async fn lane(
+    hub: Arc<Hub>,
+    code: String,
+    provider: Option<Arc<dyn Provider>>,
+    looked: CancellationToken,
+    cancel: CancellationToken,
+) {
+    let (books, mailboxes) = (hub.books(), hub.mailboxes());
+    if let Some(source) = books.roll.find(&code)
+        && let Some(Err(error)) =
+            cancel.run_until_cancelled(Box::pin(mailboxes.fill_query_delivery_ids(&code, &source.partner))).await
+    {
+        tracing::warn!(code = %error.fault().code, "queries that an earlier version left in a mailbox are looked for at the next start");
+    }
+    while !cancel.is_cancelled() {
+        let looking = looked.clone().drop_guard();
+        let passed = worker::lane(&books, &hub.agreements, &code, provider.clone(), clock::millis()).await;
+        // After a failed first pass, the folder's files may still be unread.
+        let is_in_vain = passed.is_err() && !looked.is_cancelled();
+        if let Some(folder) = provider.as_ref().and_then(|provider| provider.folder()).filter(|_| is_in_vain) {
+            folder.look_again();
+            looking.disarm();
+        } else {
+            drop(looking);
+        }
+        match passed {
+            // There may be more work, so continue without a pause.
+            Ok(counts) if counts.sent + counts.answered > 0 => {}
+            Ok(_) => clock::pause(EVERY, &cancel).await,
+            Err(error) => {
+                tracing::warn!(code = %error.fault().code, "a lane of the exchange is tried again");
+                clock::pause(EVERY, &cancel).await;
+            }
+        }
+    }
+}
+
+/// Creates the transport for a provider's query endpoint: a folder, or HTTP calls in JSON, XML or SOAP.
+fn open(keys: &Keys, partner: &Partner, format: &str, endpoint: &QueryEndpoint) -> Result<Arc<dyn Provider>, Vec<Fault>> {
+    let seed = seed(keys, &partner.slug);
+    if is_folder(endpoint) {
+        return Ok(Arc::new(file_transport::open(&partner.slug, endpoint, file_transport::form(format), seed)?));
+    }
+    let client = client(endpoint).map_err(|fault| vec![fault])?;
+    let secret = SecretString::from(format!("whsk_{}", STANDARD.encode(seed)));
+    let signer = Signer::new(Signing::Ed25519, &[secret]).map_err(|fault| vec![fault])?.for_endpoint(&partner.slug);
+    let speech = match format {
+        "xml" => WireFormat::Xml,
+        "soap" => WireFormat::Soap,
+        _ => WireFormat::Json,
+    };
+    Ok(Arc::new(HttpProvider::new(client, signer, speech, &partner.slug)))
+}
+
+/// Returns whether the endpoint is a local or SFTP folder, not an HTTP URL.
+pub fn is_folder(endpoint: &QueryEndpoint) -> bool {
+    endpoint.url.starts_with("file:") || endpoint.url.starts_with("sftp:")
+}
+
+/// Builds the HTTP client for a provider's endpoint, with its allowed networks, timeout and CA file.
+pub fn client(endpoint: &QueryEndpoint) -> Result<Client, Fault> {
+    let ca = endpoint.ca_file.as_ref().map(text_file::bytes).transpose();
+    let ca = ca.map_err(|_| Fault::new(NO_CLIENT, "`ca_file` cannot be read"))?;
+    Client::new(&endpoint.url, &endpoint.allow, Limits::within(endpoint.timeout), ca.as_deref())
+}
+
+/// The transport to a bank that polls. The query waits in its mailbox, and the bank posts the answer to `/v1/answers`.
+struct MailboxProvider {
+    boxes: Mailboxes,
+    partner: String,
+}
+
+#[async_trait]
+impl Provider for MailboxProvider {
+    async fn ask(&self, query: &Event) -> Reply {
+        let id = query
+            .deliveryid
+            .clone()
+            .unwrap_or_else(|| DeliveryId::derive(&query.occurrence, &SubscriptionId::from(self.partner.as_str())));
+        let delivery = Delivery::new(id, query.clone());
+        match self.boxes.append(&self.partner, &[delivery], CAPACITY).await {
+            Ok(Some(_)) => Reply::Acknowledged,
+            Ok(None) => Reply::Unavailable(Fault::new(UNAVAILABLE, "the mailbox of the provider is full")),
+            Err(error) => Reply::Unavailable(error.fault()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use model::agreements::{Agreements, example};
+    use serde_json::json;
+    use settings::Config;
+    use verification::{
+        authorisation,
+        files::{DropBox, line::LineFormat},
+        request,
+    };
+
+    use super::*;
+    use runtime::catalog::govern_keys;
+
+    /// A folder whose listing cancels the first token, and takes until the second is cancelled. It fails, or has a file at the looks
+    /// that are due.
+    struct Slow(CancellationToken, CancellationToken, Option<AtomicBool>);
+
+    #[async_trait]
+    impl Provider for Slow {
+        async fn ask(&self, _: &Event) -> Reply {
+            Reply::Acknowledged
+        }
+
+        fn folder(&self) -> Option<&dyn DropBox> {
+            Some(self)
+        }
+    }
+
+    #[async_trait]
+    impl DropBox for Slow {
+        fn form(&self) -> LineFormat {
+            LineFormat::Csv
+        }
+
+        async fn put(&self, _: &str, _: &[u8]) -> Result<(), Fault> {
+            Ok(())
+        }
+
+        async fn list(&self) -> Result<Vec<String>, Fault> {
+            self.0.cancel();
+            self.1.cancelled().await;
+            let is_due = self.2.as_ref().ok_or_else(|| Fault::new(FOLDER_UNAVAILABLE, "away"))?.swap(false, Ordering::SeqCst);
+            Ok(Vec::from_iter(is_due.then(|| "JLHD_CITIC_20170703_0001.RSP".to_owned())))
+        }
+
+        fn look_again(&self) {
+            if let Some(is_due) = &self.2 {
+                is_due.store(true, Ordering::SeqCst);
+            }
+        }
+
+        fn is_at_rest(&self, _: &str) -> bool {
+            true
+        }
+
+        async fn read(&self, _: &str) -> Result<Option<Vec<u8>>, Fault> {
+            Ok(Some(b"no answer".to_vec()))
+        }
+
+        async fn remove(&self, _: &str, _: &[u8]) -> Result<(), Fault> {
+            Ok(())
+        }
+
+        fn sign(&self, _: &[u8]) -> String {
+            String::new()
+        }
+
+        fn is_signed(&self, _: &[u8], _: &str) -> bool {
+            true
+        }
+    }
+
+    /// After three weeks without a hub, reports blamed a bank whose answers had lain in its folder since the second day.
+    /// Then one that hung held the deadlines of all, and a short run never came to them. And a store that failed passed for a look.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn no_query_runs_out_before_the_first_look_into_the_folders() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = Config::load(None, Some(dir.path())).unwrap();
+        let paths = &mut config.paths;
+        for (path, name) in [(&mut paths.adapters, "a"), (&mut paths.partners, "b"), (&mut paths.policies, "c")] {
+            *path = dir.path().join(name);
+            std::fs::create_dir(&*path).unwrap();
+        }
+        config.paths.schemas = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../schemas");
+        let bank = example::renewed(include_str!("../../../config/partners/bank-citic.toml"));
+        std::fs::write(dir.path().join("b/bank-citic.toml"), bank).unwrap();
+        let hub = Box::pin(Hub::open(config, None)).await.unwrap();
+        let (books, number) = (hub.books(), "220171197001010053");
+        let paper = json!({ "no": "SQ1", "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31",
+            "scope": ["DEPOSIT", "WEALTH"], "image_sha256": "ab".repeat(32),
+            "members": [{ "name": "王建国", "id_number": number, "signed": true }] });
+        let asked = json!({ "request_no": "HD1", "authorisation": "SQ1", "purpose": "UD-NEW", "division": "220102000000",
+            "operator": "clerk 1", "as_of": "2017-06-30", "household": "H1", "members": [{ "name": "王建国", "id_number": number }] });
+        authorisation::submit_synthetic(&books, &serde_json::from_value(paper).unwrap()).await.unwrap().unwrap();
+        request::begin(&books, &serde_json::from_value(asked).unwrap(), "operator").await.unwrap();
+        let state = async || books.store.read("SELECT state FROM verification_query", &[]).await.unwrap()[0].text(0);
+        let rename = async |from: &str, to: &str| books.store.write(&format!("ALTER TABLE {from} RENAME TO {to}"), &[]).await;
+        for course in ["fails", "is stopped", "hangs", "has no store"] {
+            let first_look = if course == "hangs" { Duration::ZERO } else { FIRST_SCAN_TIMEOUT };
+            assert_eq!(books.store.write("UPDATE verification_query SET state = 'CREATED', due_at = 1", &[]).await.unwrap(), 1);
+            let (asked, listed, cancel) = (CancellationToken::new(), CancellationToken::new(), CancellationToken::new());
+            let has_file = (course == "has no store").then(|| AtomicBool::new(true));
+            let folder: Arc<dyn Provider> = Arc::new(Slow(asked.clone(), listed.clone(), has_file));
+            let providers = Providers::from([("CITIC".to_owned(), folder)]);
+            let role = tokio::spawn(run_within(Arc::clone(&hub), providers, first_look, cancel.clone()));
+            asked.cancelled().await;
+            if course == "has no store" {
+                rename("verification_file_seen", "away").await.unwrap();
+                listed.cancel();
+                tokio::time::sleep(3 * EVERY).await;
+                assert_eq!(state().await, "CREATED", "{course}");
+                rename("away", "verification_file_seen").await.unwrap();
+            } else if course != "hangs" {
+                tokio::time::sleep(Duration::from_millis(300)).await;
+                assert_eq!(state().await, "CREATED", "{course}");
+                if course == "is stopped" {
+                    cancel.cancel();
+                }
+                listed.cancel();
+            }
+            let began = Instant::now();
+            while state().await != "EXPIRED" {
+                assert!(began.elapsed() < Duration::from_secs(60), "{course}");
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+            cancel.cancel();
+            listed.cancel();
+            role.await.unwrap();
+        }
+        hub.bus.close().await;
+    }
+
+    #[test]
+    fn a_folder_serves_no_provider_of_more_than_accounts() {
+        let (dir, keys) = (tempfile::tempdir().unwrap(), Keys::dry_run());
+        let shipped = include_str!("../../../config/partners/industry-commerce.toml");
+        for (kinds, expected) in [(r#""DEPOSIT""#, None), (r#""DEPOSIT", "SECURITY""#, Some(FOLDER_UNAVAILABLE))] {
+            let text = format!("{}\n[query]\nurl = 'file:///queries'\n", shipped.replace(r#""BUSINESS""#, kinds));
+            std::fs::write(dir.path().join("industry-commerce.toml"), text).unwrap();
+            let agreements = Agreements::load(dir.path(), &govern_keys(&keys)).unwrap();
+            assert_eq!(provider_at_url(&keys, &agreements.partners()[0]).err().map(|faults| faults[0].code), expected);
+        }
+    }
+}

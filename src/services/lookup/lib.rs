@@ -1,0 +1,265 @@
+//! On-demand lookups of one person or case, under an agreement with `when = "requested"`. The partner gets the latest
+//! versions of the records that the agreement covers, reduced to its fields. Who asked, why, and which records were returned
+//! is written to the ledger before the response.
+
+mod messages;
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+pub use messages::{LookupError, LookupRequest, LookupResponse, MAX_RECORDS, NO_AGREEMENT, PersonIdentity, TOO_MANY, UNUSABLE};
+
+use control::query_quota::{self, QuotaStatus};
+use db::Error;
+use errors::Fault;
+use identity::index::StoreIndex;
+use ledger::{
+    Entry, Kind,
+    actor::operator_entry,
+    chain::append_shared,
+    line::{self, LedgerRow},
+};
+use messages::unusable;
+use model::{
+    agreements::{
+        Outgoing,
+        agreement::{Agreement, DisclosureMode},
+        pseudonym::Scope,
+    },
+    china::{keyed_hash::KeyedHash, text::visible_text},
+    clock,
+    event::{Event, Occurrence, PersonKey, without_groups},
+};
+use runtime::Hub;
+use telemetry::log::redact_numbers;
+use verification::{
+    Subject,
+    authorisation::{self, RequestedScope},
+};
+use versions::latest;
+
+/// Default number of records per response.
+const DEFAULT_LIMIT: usize = 100;
+
+/// Answers partners' lookups from the data of one hub.
+pub struct LookupService<'h> {
+    hub: &'h Hub,
+}
+
+impl<'h> LookupService<'h> {
+    pub fn new(hub: &'h Hub) -> Self {
+        Self { hub }
+    }
+
+    /// Runs a partner's lookup, counts it against the quota and audits it. `id` identifies the lookup and is the same on a
+    /// retry.
+    ///
+    /// # Errors
+    /// The lookup is not permitted, or the database failed. Nothing was disclosed.
+    pub async fn answer(
+        &self,
+        persons: &StoreIndex,
+        partner: &str,
+        dataset: &str,
+        id: &str,
+        asked: &LookupRequest,
+    ) -> Result<LookupResponse, LookupError> {
+        let agreement = self.may_ask(partner, dataset, asked).await?;
+        self.count(partner, agreement, id).await?;
+        let (shown, next) = self.shown(persons, partner, agreement, id, asked).await?;
+        self.audit_lookup(partner, (agreement, dataset), id, asked, &shown).await?;
+        Ok(LookupResponse::of(agreement, shown, next))
+    }
+
+    /// Computes what [`Self::answer`] would return now, for comparison with an earlier response. Nothing is counted or
+    /// audited, so the result must not be shown to anyone.
+    ///
+    /// # Errors
+    /// The lookup is not permitted, or the database failed.
+    pub async fn preview_answer(
+        &self,
+        persons: &StoreIndex,
+        partner: &str,
+        dataset: &str,
+        id: &str,
+        asked: &LookupRequest,
+    ) -> Result<LookupResponse, LookupError> {
+        let agreement = self.may_ask(partner, dataset, asked).await?;
+        let (shown, next) = self.shown(persons, partner, agreement, id, asked).await?;
+        Ok(LookupResponse::of(agreement, shown, next))
+    }
+
+    /// Validates a lookup and returns the agreement that permits it.
+    async fn may_ask(&self, partner: &str, dataset: &str, asked: &LookupRequest) -> Result<&Agreement, LookupError> {
+        asked.check()?;
+        let agreement = self.select_agreement(partner, dataset, asked.agreement.as_deref())?;
+        self.check_authorisation(agreement, asked).await?;
+        Ok(agreement)
+    }
+
+    /// Returns one page of the records that may be disclosed, and the cursor of the next page.
+    async fn shown(
+        &self,
+        persons: &StoreIndex,
+        partner: &str,
+        agreement: &Agreement,
+        id: &str,
+        asked: &LookupRequest,
+    ) -> Result<(Vec<Outgoing>, Option<String>), LookupError> {
+        let dataset = agreement.dataset.as_str();
+        let (objects, person) = match &asked.person {
+            Some(named) => match persons.holder(&named.name, &named.id_number).await? {
+                Some(key) => (self.of_person(persons, &key, dataset).await?, Some(key)),
+                None => (BTreeSet::new(), None),
+            },
+            None => {
+                let number = asked.number.as_deref().unwrap_or_default();
+                let mut objects = self.of_number(partner, number, dataset).await?;
+                // Also try cleaned forms: a pasted number may carry spaces and invisible characters, but so may a real source
+                // key.
+                let seen = visible_text(number);
+                let mut others = BTreeSet::from([number.trim(), seen.trim()]);
+                others.remove(number);
+                for other in others {
+                    objects.extend(self.of_number(partner, other, dataset).await?);
+                }
+                (objects, None)
+            }
+        };
+        let after = self.hub.agreements.source_key(partner, Scope::Cursor, asked.after.as_deref().unwrap_or_default());
+        let mut rest = latest::kept(&self.hub.store, &objects).await?;
+        rest.retain(|object| *object > after);
+        let limit = asked.limit.unwrap_or(DEFAULT_LIMIT);
+        // A record may since have been linked to someone else, or name the person only as an agent.
+        let about = |keys: &[String]| person.as_ref().is_none_or(|person| keys.iter().any(|key| key == person.as_str()));
+        // Paginate after filtering, so that the existence of a next page does not reveal hidden records.
+        let mut shown = Vec::new();
+        for part in rest.chunks(limit.max(DEFAULT_LIMIT) + 1) {
+            let named = self.hub.router().with_persons(latest::of(&self.hub.store, &self.hub.keys, part).await?).await?;
+            let is_open = |event: &Event| !community::partners::is_other_platforms_request(&self.hub.agreements, partner, event);
+            for (event, _) in named.into_iter().filter(|(event, keys)| about(keys) && is_open(event)) {
+                let event = Event { occurrence: Occurrence::derive(&event.id, id), ..event };
+                shown.extend(
+                    self.hub
+                        .agreements
+                        .copy_under_agreement(partner, agreement, &event, clock::today())
+                        .map(|copy| (event.object_id(), copy)),
+                );
+            }
+            if shown.len() > limit {
+                break;
+            }
+        }
+        shown.sort_by(|(one, _), (other, _)| one.cmp(other));
+        // An object id is an unkeyed hash of the source's key, so a partner could test guesses against it.
+        let next = (shown.len() > limit)
+            .then(|| self.hub.agreements.delivered_key(partner, dataset, Scope::Cursor, &shown[limit - 1].0));
+        Ok((shown.into_iter().take(limit).map(|(_, copy)| copy).collect(), next))
+    }
+
+    /// Selects the one agreement that a lookup runs under, which determines its purpose, authorisation, quota and fields. If
+    /// several fit, `named` must choose one.
+    fn select_agreement(&self, partner: &str, dataset: &str, named: Option<&str>) -> Result<&Agreement, LookupError> {
+        let all = self.hub.agreements.partner(partner).map_or(&[][..], |partner| &partner.agreements);
+        let open = all
+            .iter()
+            .filter(|one| one.dataset == dataset && one.when == DisclosureMode::Requested && one.is_valid(clock::today()));
+        let mut fitting = open.filter(|one| named.is_none_or(|id| id == one.id));
+        let (found, None) = (fitting.next(), fitting.next()) else {
+            return Err(unusable("/agreement", "the id of one of your agreements on this dataset"));
+        };
+        found.ok_or_else(|| {
+            let fault = Fault::new(NO_AGREEMENT, "no agreement in force lets you ask about this dataset");
+            LookupError::Asked(fault.hint("GET /v1/meta/allowed lists your agreements: one with `when` = `requested` is needed"))
+        })
+    }
+
+    /// Checks the person's signed authorisation, if the agreement requires one.
+    async fn check_authorisation(&self, agreement: &Agreement, asked: &LookupRequest) -> Result<(), LookupError> {
+        if !agreement.authorisation {
+            return Ok(());
+        }
+        let Some(named) = &asked.person else { return Err(unusable("/person", "the person who has signed the authorisation")) };
+        let no = asked.authorisation.as_deref().unwrap_or_default();
+        let stored = authorisation::get(&self.hub.books(), no).await?;
+        let subject = Subject::resident(&named.name, &named.id_number);
+        let (division, kinds) = stored
+            .as_ref()
+            .map_or(("", &[][..]), |stored| (stored.authorisation.division.as_str(), stored.authorisation.scope.as_slice()));
+        let kinds = if agreement.scope.is_empty() { kinds } else { agreement.scope.as_slice() };
+        let wanted = RequestedScope { division, kinds, subjects: std::slice::from_ref(&subject), today: clock::today() };
+        authorisation::check_new_request(stored.as_ref(), &wanted)
+            .map_err(|refusal| LookupError::Asked(Fault::new(refusal.0, refusal.1).at_pointer("/authorisation")))
+    }
+
+    /// Counts the lookup against the daily quota, at most once per ID and day. Rejects it if the quota is used up.
+    async fn count(&self, partner: &str, agreement: &Agreement, id: &str) -> Result<(), LookupError> {
+        if query_quota::count(&self.hub.store, partner, &agreement.id, id, agreement.questions_per_day).await?
+            == QuotaStatus::Beyond
+        {
+            let fault = Fault::new(TOO_MANY, "you have asked as often today as your agreement allows");
+            return Err(LookupError::Asked(fault.hint("go on tomorrow, or ask the department for more")));
+        }
+        Ok(())
+    }
+
+    /// Returns the IDs of the dataset's objects whose records have named the person, under any of the person's keys.
+    async fn of_person(&self, persons: &StoreIndex, key: &PersonKey, dataset: &str) -> Result<BTreeSet<String>, Error> {
+        let keys = persons.keys_of(key).await?;
+        let lines = line::of_persons(&self.hub.store, keys.iter().map(PersonKey::as_str)).await?;
+        let objects = |line: &LedgerRow| {
+            let subject = without_groups(line.body_json()["subject"].as_str()?);
+            Some(self.hub.objects(&line.system, dataset, &subject))
+        };
+        let received = lines.iter().map(|(_, line)| line).filter(|line| line.is(Kind::Received) && line.dataset == dataset);
+        Ok(received.filter_map(objects).flatten().collect())
+    }
+
+    /// Returns the IDs of the objects with this source key in any system, and of those in the case with this number. The
+    /// number may be one of the partner's pseudonyms.
+    async fn of_number(&self, partner: &str, number: &str, dataset: &str) -> Result<BTreeSet<String>, Error> {
+        let (number, mut objects) = (self.hub.agreements.source_key(partner, Scope::Field, number), BTreeSet::new());
+        for system in ledger::books::systems(&self.hub.store).await? {
+            let source = format!("/systems/{system}");
+            let subject = self.hub.agreements.source_key(partner, Scope::Subject { source: &source, dataset }, &number);
+            objects.extend(self.hub.objects(&system, dataset, &subject));
+        }
+        let case = KeyedHash::new(&self.hub.keys.hmac).hex(&number)[..32].to_owned();
+        let sql = "SELECT f.object_id FROM fact_link k JOIN fact f ON f.object_id = k.object_id WHERE k.kind = 'case' AND k.value = $1 \
+                   AND k.gone = 0 AND f.dataset = $2";
+        let linked = self.hub.store.read(sql, &[case.into(), dataset.into()]).await?;
+        objects.extend(linked.iter().map(|row| row.text(0)));
+        Ok(objects)
+    }
+
+    /// Writes the lookup to the ledger: one entry per disclosed record, or a single entry if there is no result.
+    async fn audit_lookup(
+        &self,
+        partner: &str,
+        (agreement, dataset): (&Agreement, &str),
+        id: &str,
+        asked: &LookupRequest,
+        shown: &[Outgoing],
+    ) -> Result<(), Error> {
+        // Record the authorisation only if it was checked. An unchecked one proves nothing and could be any text, such as an
+        // ID number or a megabyte.
+        let signed = asked.authorisation.as_ref().filter(|_| agreement.authorisation);
+        let who = json!({ "subscription": partner, "question": id, "agreement": agreement.id, "purpose": agreement.purpose,
+            "operator": redact_numbers(&asked.operator), "reason": redact_numbers(&asked.reason), "authorisation": signed });
+        let entry = |one: &Outgoing| {
+            let mut body = who.clone();
+            body["delivery"] = one.delivery.as_str().into();
+            body["occurrence"] = one.event.occurrence.as_str().into();
+            body["receipt"] = id.into();
+            Entry::of(Kind::Delivered, &one.event, body)
+        };
+        let mut entries: Vec<Entry> = shown.iter().map(entry).collect();
+        if entries.is_empty() {
+            entries.push(Entry { dataset: dataset.to_owned(), ..operator_entry(Kind::Asked, "", who) });
+        }
+        let mut tx = self.hub.store.begin().await?;
+        append_shared(&self.hub.keys.ledger, &mut tx, "questions", &entries).await?;
+        tx.commit().await
+    }
+}

@@ -1,0 +1,362 @@
+//! Determines who is entitled to medical aid on the admission date, from the hub's records of the person and the household.
+//!
+//! Results are cached for at most [`CACHE_TTL`] and report their age. A status change is noticed after that. Rule R5 later
+//! detects settlements made after a death, or after a tekun (extreme poverty support) or dibao (minimum living allowance)
+//! case ended.
+//!
+//! A result's version is a digest of the records that it is based on.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use moka::sync::Cache;
+use rustc_hash::FxHashMap;
+use serde_json::{Value, json};
+use time::Date;
+
+use super::{
+    processing::{BAD_REQUEST, Error},
+    snapshot::{PersonRecords, Snapshot},
+    status::{EligibilityFact, ends_by_deletion},
+};
+use db::{Arg, Row, Store};
+use errors::Fault;
+use identity::index::{IdentityKeys, number::is_dummy, zeros};
+use model::{
+    china::{
+        residence::{self, HouseholdRecord},
+        resident_id::{NO_SUCH_DIVISION, ResidentId},
+        text::mask,
+    },
+    clock,
+};
+use settings::keys::Keys;
+use versions::facts::past;
+
+pub use super::snapshot::EligibilityResponse;
+
+/// How long a cached result is reused before the records are read again.
+pub const CACHE_TTL: Duration = Duration::from_secs(60);
+/// Maximum number of cached results, at about 200 bytes each.
+const CACHE_CAPACITY: u64 = 200_000;
+/// Cases per query when listing residents. All cases of a large county at once would approach the statement timeout.
+const CASES_AT_ONCE: usize = 1_000;
+/// The error message for an 18-digit number that starts with 9, which is a foreigner's permanent residence card.
+const FOREIGNER: &str = "a permanent residence card of a foreigner is not settled at the window, but by the county";
+
+/// Looks up and caches persons' eligibility for medical aid.
+#[derive(Clone)]
+pub struct EligibilityRegister {
+    store: Store,
+    keys: Keys,
+    pub(super) identity: IdentityKeys,
+    cache: Cache<(String, Date), Arc<Snapshot>>,
+}
+
+/// Selects persons by ID number hash, with their current person keys.
+const PERSONS: &str = "SELECT i.number_hash, COALESCE(r.new_key, i.person_key), p.profile FROM person_identifier i \
+     LEFT JOIN person_redirect r ON r.old_key = i.person_key LEFT JOIN person p ON p.person_key = COALESCE(r.new_key, i.person_key) \
+     WHERE i.active = 1 AND i.number_hash IN (SELECT value ->> 0 FROM {rows})";
+
+/// Selects the records that name a person under any of their keys, and the cases and households linked to those records.
+///
+/// The last three columns are the key under which the record names the person (if it does), its household, and its deletion
+/// date. Of deleted records, only the person's own cases with a known deletion date are read.
+///
+/// `CROSS JOIN` forces SQLite to use the written join order instead of starting with all links. `COALESCE` stops PostgreSQL
+/// from doing the same for a kind or dataset that its statistics do not know yet.
+const RECORDS: &str = "WITH asked AS (SELECT DISTINCT value ->> 0 AS p FROM {rows}), \
+     names AS (SELECT p, p AS k FROM asked UNION SELECT q.p, r.old_key FROM asked q CROSS JOIN person_redirect r WHERE r.new_key = q.p), \
+     own AS (SELECT DISTINCT n.p, n.k, l.object_id AS o FROM names n CROSS JOIN fact_link l \
+     WHERE l.kind = 'person' AND l.value = n.k AND l.gone = 0), \
+     beside AS (SELECT DISTINCT own.p, b.object_id AS o FROM own CROSS JOIN fact_link a CROSS JOIN fact_link b \
+     WHERE a.object_id = own.o AND COALESCE(a.kind = 'household', FALSE) AND a.gone = 0 \
+     AND b.kind = a.kind AND b.value = a.value AND b.gone = 0), \
+     every AS (SELECT p, o, MAX(k) AS k FROM (SELECT p, o, k FROM own UNION ALL SELECT p, o, '' FROM beside) AS found GROUP BY p, o), \
+     wanted AS (SELECT p, o, k, 0 AS home FROM every UNION ALL SELECT p, o, k, 1 FROM own UNION ALL SELECT p, o, k, 1 FROM every WHERE k = '') \
+     SELECT e.p, f.object_id, f.dataset, f.sequence, f.body, f.division, e.k, \
+     COALESCE((SELECT MAX(h.value) FROM fact_link h WHERE h.object_id = e.o AND COALESCE(h.kind = 'household', FALSE) AND h.gone = 0), ''), \
+     CASE WHEN f.deleted = 0 THEN '' ELSE f.deleted_on END FROM wanted e CROSS JOIN fact f WHERE f.object_id = e.o \
+     AND COALESCE((f.deleted = 0 OR f.deleted_on <> '' AND e.k <> '' AND f.dataset = 'assistance-case') \
+     AND (e.home = 1 AND f.dataset = 'household' \
+     OR e.home = 0 AND f.dataset IN ('assistance-case', 'welfare-entitlement', 'funeral-record')), FALSE) ORDER BY e.p, f.object_id";
+
+/// Selects a county's assistance records, matching the partial index `fact_aid`. Ended records are included, because their
+/// status is encrypted.
+const CASES: &str = "SELECT object_id FROM fact WHERE substr(division, 1, 6) = $1 \
+     AND COALESCE(dataset IN ('assistance-case', 'welfare-entitlement'), FALSE) AND deleted = 0";
+
+/// Selects the ID numbers of everyone named in these records or in the same households. A number ending in 000 comes from the
+/// person's profile.
+const RESIDENTS: &str = "WITH cases AS (SELECT DISTINCT value ->> 0 AS o FROM {rows}), \
+     near AS (SELECT o FROM cases UNION SELECT b.object_id FROM cases CROSS JOIN fact_link a CROSS JOIN fact_link b \
+     WHERE a.object_id = cases.o AND COALESCE(a.kind = 'household', FALSE) AND a.gone = 0 \
+     AND b.kind = a.kind AND b.value = a.value AND b.gone = 0), \
+     people AS (SELECT DISTINCT l.value AS k FROM near CROSS JOIN fact_link l \
+     WHERE l.object_id = near.o AND l.kind = 'person' AND l.gone = 0) \
+     SELECT i.number, '' FROM people LEFT JOIN person_redirect r ON r.old_key = people.k \
+     CROSS JOIN person_identifier i WHERE i.person_key = COALESCE(r.new_key, people.k) AND COALESCE(i.active = 1, FALSE) \
+     UNION SELECT '', p.profile FROM people LEFT JOIN person_redirect r ON r.old_key = people.k \
+     CROSS JOIN person_uncut u CROSS JOIN person p \
+     WHERE u.person_key = COALESCE(r.new_key, people.k) AND u.number_hash <> '' AND p.person_key = u.person_key";
+
+impl EligibilityRegister {
+    pub fn new(store: Store, keys: Keys) -> Self {
+        let identity = IdentityKeys::of(&keys);
+        Self { store, keys, identity, cache: Cache::builder().max_capacity(CACHE_CAPACITY).time_to_live(CACHE_TTL).build() }
+    }
+
+    /// Returns the normalized ID number and the person's eligibility on `day`.
+    ///
+    /// # Errors
+    /// The ID number is invalid, or the database failed.
+    pub(super) async fn look_up(&self, number: &str, day: Date) -> Result<(String, Arc<Snapshot>), Error> {
+        let number = normalize_id_number(number)?;
+        let found = self.look_up_all(&[(number.clone(), day)]).await?.into_iter().next();
+        // `all` returns one result per input, so this cannot fail.
+        let found = found.ok_or_else(|| db::Error::Failed("nobody was looked up".to_owned()))?;
+        Ok((number, found))
+    }
+
+    /// Returns the eligibility for each pair of normalized ID number and date. Uses at most three database queries for any
+    /// number of pairs.
+    pub(super) async fn look_up_all(&self, asked: &[(String, Date)]) -> Result<Vec<Arc<Snapshot>>, db::Error> {
+        // Placeholder numbers map to the empty hash, which matches nobody.
+        let hash_of = |number: &str| if is_dummy(number) { String::new() } else { self.identity.number_hash(number) };
+        let keys: Vec<(String, Date)> = asked.iter().map(|(number, day)| (hash_of(number), *day)).collect();
+        let mut found: Vec<Option<Arc<Snapshot>>> = keys.iter().map(|key| self.cache.get(key)).collect();
+        let missing: Vec<Value> =
+            keys.iter().zip(&found).filter(|(_, known)| known.is_none()).map(|((hash, _), _)| json!([hash])).collect();
+        if !missing.is_empty() {
+            let numbers: Vec<&str> =
+                asked.iter().zip(&found).filter(|(_, known)| known.is_none()).map(|((number, _), _)| number.as_str()).collect();
+            let known = self.read(&Value::Array(missing).to_string(), &numbers).await?;
+            for (key, slot) in keys.into_iter().zip(&mut found).filter(|(_, slot)| slot.is_none()) {
+                let fresh = Arc::new(Snapshot::of(known.get(&key.0), key.1));
+                self.cache.insert(key, Arc::clone(&fresh));
+                *slot = Some(fresh);
+            }
+        }
+        Ok(found.into_iter().flatten().collect())
+    }
+
+    /// Lists the ID numbers of everyone who may be entitled through the records of a county, given all of that county's
+    /// codes.
+    pub(super) async fn residents(&self, codes: &[String]) -> Result<Vec<String>, db::Error> {
+        let mut cases: Vec<String> = Vec::new();
+        for county in codes {
+            let rows = self.store.read(CASES, &[county.as_str().into()]).await?;
+            cases.extend(rows.iter().map(|row| row.text(0)));
+        }
+        let number = |row: &Row| self.identity.number(row.str(0)).or_else(|| zeros::of_profile(&self.identity, row.str(1)));
+        let mut numbers = BTreeSet::new();
+        for some in cases.chunks(CASES_AT_ONCE) {
+            let rows = self.store.read(RESIDENTS, &[Arg::rows(some)]).await?;
+            numbers.extend(rows.iter().filter_map(number));
+        }
+        Ok(numbers.into_iter().collect())
+    }
+
+    async fn read(&self, hashes: &str, numbers: &[&str]) -> Result<FxHashMap<String, PersonRecords>, db::Error> {
+        let mut known: FxHashMap<String, PersonRecords> = FxHashMap::default();
+        for row in self.store.read(PERSONS, &[hashes.into()]).await? {
+            let name = self.identity.name(&row.text(2)).unwrap_or_default();
+            known.insert(row.text(0), PersonRecords { person: row.text(1), name: mask(&name), ..PersonRecords::default() });
+        }
+        for bearer in zeros::bearers(&self.store, &self.identity, numbers).await? {
+            known.entry(bearer.hash).or_insert_with(|| PersonRecords {
+                person: bearer.key,
+                name: mask(&bearer.name),
+                ..PersonRecords::default()
+            });
+        }
+        if known.is_empty() {
+            return Ok(known);
+        }
+        let persons: Vec<Value> = known.values().map(|one| json!([one.person])).collect();
+        let mut records: FxHashMap<String, Vec<Row>> = FxHashMap::default();
+        for row in self.store.read(RECORDS, &[Value::Array(persons).to_string().into()]).await? {
+            records.entry(row.text(0)).or_default().push(row);
+        }
+        // Two ID numbers may belong to one person.
+        for one in known.values_mut() {
+            self.open(one, records.get(&one.person).map_or(&[], Vec::as_slice))?;
+        }
+        Ok(known)
+    }
+
+    /// Decrypts the records that apply to a person and adds them to `known`.
+    ///
+    /// A household's cases do not apply to a person who has left it or whom it does not cover. Tekun is individual, so it
+    /// applies regardless.
+    fn open(&self, known: &mut PersonRecords, records: &[Row]) -> Result<(), db::Error> {
+        let body = |row: &Row| db::sealed::json::<Value>(&self.keys, row.str(4));
+        let (households, others): (Vec<&Row>, Vec<&Row>) = records.iter().partition(|row| row.str(2) == "household");
+        let mut uncovered = Vec::new();
+        for row in households.into_iter().filter(|row| !row.str(7).is_empty()) {
+            if body(row)?["members"].as_array().is_some_and(|keys| keys.iter().any(|key| key == row.str(6))) {
+                uncovered.push(row.str(7));
+            }
+        }
+        let is_own = |row: &Row| !row.str(6).is_empty();
+        let kept = records.iter().filter(|row| row.str(8).is_empty());
+        let homes = residence::households_of_person(kept.map(|row| HouseholdRecord {
+            household: row.str(7),
+            dataset: row.str(2),
+            own: is_own(row),
+        }));
+        for row in others.into_iter().filter(|row| is_own(row) || homes.contains(row.str(7))) {
+            let deleted_on = Some(row.text(8)).filter(|on| !on.is_empty());
+            let mut body = match (deleted_on.as_deref(), body(row)) {
+                (None, opened) => opened?,
+                // A future deletion date must not let a deleted case grant aid today.
+                (Some(on), Ok(case)) if ends_by_deletion(&case) && on <= clock::iso_date(clock::today()).as_str() => case,
+                // A damaged deleted case must not fail the lookup, because no later version would replace it.
+                (Some(_), _) => continue,
+            };
+            let mark = format!("{} {};", row.text(1), row.int(3));
+            let earlier = past::earlier_cases(&mut body);
+            let facts = std::iter::once(body).chain(earlier).map(|body| EligibilityFact {
+                dataset: row.text(2),
+                own: is_own(row),
+                division: body["division"].as_str().unwrap_or_else(|| row.str(5)).to_owned(),
+                body,
+                mark: mark.clone(),
+                deleted_on: deleted_on.clone(),
+            });
+            let is_covered = !uncovered.contains(&row.str(7));
+            known
+                .facts
+                .extend(facts.filter(|fact| is_covered || fact.dataset != "assistance-case" || fact.body["category"] == "TK"));
+        }
+        Ok(())
+    }
+}
+
+/// Validates a resident ID number and returns its 18-character form.
+pub(super) fn normalize_id_number(number: &str) -> Result<String, Fault> {
+    let read = ResidentId::parse(number).map_err(|refusal| {
+        // Cases and settlements only support resident ID numbers. Say so, or the clerk would look for a typo in a valid
+        // foreigner's card.
+        let is_card = refusal.message == NO_SUCH_DIVISION && number.trim().len() == 18 && number.trim().starts_with('9');
+        let message = if is_card { FOREIGNER.into() } else { refusal.message };
+        Fault::new(BAD_REQUEST, message).at_pointer("/id_number").expected(refusal.expected)
+    })?;
+    Ok(read.as_str().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use time::macros::date;
+
+    use super::*;
+    use model::{china::keyed_hash::KeyedHash, event::Event};
+    use versions::facts;
+
+    const NUMBER: &str = "220171197001010053";
+
+    /// A store that knows the bearer of [`NUMBER`] as `p`.
+    async fn with_person(folder: &std::path::Path) -> Store {
+        let store = Box::pin(Store::scratch(folder)).await.unwrap();
+        let sql = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
+                   VALUES ($1, 'p', '', 'strong', 1, 'e', 0)";
+        store.write(sql, &[IdentityKeys::of(&Keys::dry_run()).number_hash(NUMBER).into()]).await.unwrap();
+        store
+    }
+
+    async fn add_case(store: &Store, object: &str, category: &str, links: &[(&str, &str)]) {
+        let case = json!({ "category": category, "status": "IN_BENEFIT", "apply_date": "2016-01-05" });
+        let sql = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+                   VALUES ($1, 'assistance-case', 's', $1, '220105000000', 'e', 1, $2, 1, 0, 0)";
+        store.write(sql, &[object.into(), Keys::dry_run().seal(case.to_string().as_bytes()).into()]).await.unwrap();
+        for (kind, value) in links {
+            let sql = "INSERT INTO fact_link (object_id, kind, value) VALUES ($1, $2, $3)";
+            store.write(sql, &[object.into(), (*kind).into(), (*value).into()]).await.unwrap();
+        }
+    }
+
+    async fn delete(store: &Store, object: &str, on: &str) {
+        let sql = "UPDATE fact SET deleted = 1, deleted_on = $2 WHERE object_id = $1";
+        store.write(sql, &[object.into(), on.into()]).await.unwrap();
+    }
+
+    /// Category and version, read anew.
+    async fn told(store: &Store, day: Date) -> (Option<&'static str>, String) {
+        let register = EligibilityRegister::new(store.clone(), Keys::dry_run());
+        let found = Box::pin(register.look_up_all(&[(NUMBER.to_owned(), day)])).await.unwrap();
+        (found[0].category, found[0].version.clone())
+    }
+
+    /// The household applied again under its old row, and had never got dibao before.
+    #[tokio::test]
+    async fn a_case_that_ended_under_the_same_key_counts_for_its_days() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = with_person(dir.path()).await;
+        let (keys, hash) = (Keys::dry_run(), KeyedHash::new(b"key"));
+        for (status, applied, changed) in [("TERMINATED", "2016-01-05", "2017-03-01"), ("IN_BENEFIT", "2017-08-01", "2017-08-20")]
+        {
+            let step = |step: &str, day: &str| json!({ "step": step, "at": format!("{day}T09:00:00+08:00") });
+            let history = [step("SUBMITTED", applied), step(status, changed)];
+            let case = json!({ "category": "RD", "status": status, "apply_date": applied, "history": history });
+            let fact = facts::Fact::of(&Event::new("toy", "e".into(), "assistance-case", case), "o", &["p".to_owned()], &hash);
+            let mut tx = store.draft();
+            facts::store(&mut tx, &keys, fact.as_slice()).await.unwrap();
+            tx.commit().await.unwrap();
+        }
+        for (day, category) in
+            [(date!(2017 - 02 - 28), Some("DB")), (date!(2017 - 03 - 01), None), (date!(2017 - 08 - 01), Some("DB"))]
+        {
+            assert_eq!(told(&store, day).await.0, category, "{day}");
+        }
+    }
+
+    /// Who had died in hospital, and was registered late, got a lower category or nothing.
+    #[tokio::test]
+    async fn deleted_tekun_counts_for_the_days_before_its_deletion() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = with_person(dir.path()).await;
+        let (before, first, today) = (date!(2017 - 08 - 31), date!(2017 - 09 - 01), clock::today());
+        add_case(&store, "low", "LI", &[("person", "p")]).await;
+        let without = told(&store, before).await;
+        add_case(&store, "tekun", "TK", &[("person", "p")]).await;
+        let with = told(&store, before).await;
+        assert_eq!((without.0, with.0), (Some("LI"), Some("TK")));
+        assert_ne!(without.1, with.1);
+
+        delete(&store, "tekun", "2017-09-01").await;
+        assert_eq!(told(&store, before).await, with);
+        assert_eq!(told(&store, first).await, without);
+        assert_eq!(told(&store, today).await, without);
+        assert_eq!(told(&store, date!(2016 - 01 - 04)).await.0, None, "it had not begun");
+        for unknown in ["", "9999-01-01"] {
+            delete(&store, "tekun", unknown).await;
+            assert_eq!(told(&store, before).await, without, "{unknown}");
+            assert_eq!(told(&store, today).await, without, "{unknown}");
+        }
+        // A case that is back keeps the day in its row.
+        store.write("UPDATE fact SET deleted = 0, deleted_on = '2017-09-01'", &[]).await.unwrap();
+        assert_eq!(told(&store, today).await, with);
+        delete(&store, "tekun", "2017-09-01").await;
+        store.write("UPDATE fact SET body = 'damaged' WHERE object_id = 'tekun'", &[]).await.unwrap();
+        assert_eq!(told(&store, today).await, without);
+    }
+
+    #[tokio::test]
+    async fn another_deleted_case_gives_nothing_and_holds_nobody_to_its_household() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = with_person(dir.path()).await;
+        let day = date!(2017 - 08 - 31);
+        add_case(&store, "own", "RD", &[("person", "p"), ("household", "h")]).await;
+        add_case(&store, "beside", "LI", &[("person", "q"), ("household", "h")]).await;
+        assert_eq!(told(&store, day).await.0, Some("DB"));
+        delete(&store, "own", "2017-09-01").await;
+        assert_eq!(told(&store, day).await.0, None);
+    }
+
+    /// It was told that the division of the number never existed.
+    #[test]
+    fn a_card_of_a_foreigner_is_called_so() {
+        let message = |number: &str| normalize_id_number(number).unwrap_err().message;
+        assert_eq!(message("922410196106270130"), FOREIGNER);
+        assert_ne!(message("920171197001010053"), FOREIGNER, "a slip in the first digit");
+    }
+}

@@ -1,0 +1,126 @@
+//! Determines from institution records which hospitals and pharmacies are under contract.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use serde_json::Value;
+use time::Date;
+
+use super::{Caller, InstitutionApi};
+use crate::{NO_CONTRACT, processing::Error};
+use db::Store;
+use errors::Fault;
+use model::clock;
+use settings::keys::Keys;
+use versions::facts::past::{self, ContractTerm};
+
+/// The contract data from an institution's record.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Contract {
+    pub pharmacy: bool,
+    /// Six-digit code of the institution's county.
+    pub county: String,
+    open: bool,
+    terms: Vec<ContractTerm>,
+}
+
+impl Contract {
+    pub(super) fn read(body: &Value) -> Option<Self> {
+        let text = |field: &str| body[field].as_str().unwrap_or_default();
+        let pharmacy = match text("type") {
+            "PHARMACY" => true,
+            "HOSPITAL" | "CLINIC" => false,
+            _ => return None,
+        };
+        Some(Self {
+            pharmacy,
+            county: text("division_code").get(..6)?.to_owned(),
+            open: body["designated"] == true && text("status") == "open",
+            terms: past::terms(body),
+        })
+    }
+
+    pub(crate) fn holds(&self, day: Date) -> bool {
+        let day = clock::iso_date(day);
+        self.open && self.terms.iter().any(|[from, to]| *from <= day && (to.is_empty() || day <= *to))
+    }
+
+    /// Returns the first of `days` on which the contract is valid but not on the following day.
+    fn ends(&self, days: &[Date]) -> Option<Date> {
+        days.iter().copied().find(|day| self.holds(*day) && day.next_day().is_some_and(|next| !self.holds(next)))
+    }
+}
+
+/// Returns the codes of the institutions whose contract ends without renewal within `within` days, including today, grouped
+/// by last day.
+///
+/// # Errors
+/// The database failed.
+pub async fn contracts_ending(
+    store: &Store,
+    keys: &Keys,
+    today: Date,
+    within: usize,
+) -> Result<BTreeMap<Date, Vec<String>>, db::Error> {
+    // If several systems report an institution, the latest version wins, as in settlement calls.
+    let sql = "SELECT subject, body FROM fact WHERE dataset = 'institution' AND deleted = 0 ORDER BY subject, sequence";
+    let mut contracts = BTreeMap::new();
+    for row in store.read(sql, &[]).await? {
+        // Skip a record that cannot be decrypted. Settlement calls report it, and here it would hide all other results.
+        let Ok(body) = db::sealed::json::<Value>(keys, row.str(1)) else { continue };
+        contracts.extend(Contract::read(&body).map(|contract| (row.text(0), contract)));
+    }
+    let days: Vec<Date> = std::iter::successors(Some(today), |day| day.next_day()).take(within).collect();
+    let mut ending: BTreeMap<Date, Vec<String>> = BTreeMap::new();
+    for (code, contract) in contracts {
+        if let Some(last) = contract.ends(&days) {
+            ending.entry(last).or_default().push(code);
+        }
+    }
+    Ok(ending)
+}
+
+impl InstitutionApi {
+    /// Returns the caller's contract, or an error if it is not valid on `day`.
+    pub(crate) async fn contract(&self, caller: &Caller, day: Date) -> Result<Contract, Error> {
+        let known = self.contract_of(&caller.institution).await?;
+        let refused = |message: &'static str| Fault::new(NO_CONTRACT, message).hint("ask the county's bureau of civil affairs");
+        match known.as_ref() {
+            None => Err(refused("no hospital or pharmacy of this code is known").into()),
+            Some(contract) if contract.holds(day) => Ok(contract.clone()),
+            Some(_) => Err(refused("the institution is not under contract on this day").into()),
+        }
+    }
+
+    pub(crate) async fn contract_of(&self, institution: &str) -> Result<Arc<Option<Contract>>, Error> {
+        if let Some(known) = self.contracts.get(institution) {
+            return Ok(known);
+        }
+        let found = Arc::new(self.recorded_after(institution, i64::MIN).await?);
+        // Do not cache a miss, because the institution's record may arrive at any moment.
+        if found.is_some() {
+            self.contracts.insert(institution.to_owned(), Arc::clone(&found));
+        }
+        Ok(found)
+    }
+
+    /// Returns the contract for a batch that first arrived at time `at`.
+    ///
+    /// From a record written later, only the contract dates are used, because the pharmacy may have closed since. A pharmacy
+    /// that was suspended at that time is still not paid.
+    pub(super) async fn contract_as_of(&self, institution: &str, at: i64) -> Result<Option<Contract>, Error> {
+        match self.recorded_after(institution, at).await? {
+            Some(later) => Ok(Some(Contract { open: true, ..later })),
+            None => Ok(self.contract_of(institution).await?.as_ref().clone()),
+        }
+    }
+
+    /// Returns the newest contract recorded after `at`. The sequence, normally the source's timestamp, must be later too,
+    /// because old versions are stored again after a restore.
+    async fn recorded_after(&self, institution: &str, at: i64) -> Result<Option<Contract>, Error> {
+        let sql = "SELECT body FROM fact WHERE dataset = 'institution' AND subject = $1 AND deleted = 0 AND at > $2 AND sequence > $2 \
+                   ORDER BY sequence DESC";
+        let rows = self.desk.store.read(sql, &[institution.into(), at.into()]).await?;
+        let bodies: Vec<_> = rows.iter().map(|row| db::sealed::open(&self.desk.keys, row.str(0))).collect::<Result<_, _>>()?;
+        Ok(bodies.iter().find_map(|body| Contract::read(&serde_json::from_slice(body).ok()?)))
+    }
+}

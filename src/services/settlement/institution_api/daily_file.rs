@@ -1,0 +1,48 @@
+//! An institution's daily file: the hub's settlements of a day, and their reconciliation with the institution's list.
+
+use serde_json::{Map, Value, json};
+
+use super::{Caller, InstitutionApi, to_json};
+use crate::processing::{
+    Error, Settlement,
+    reconciliation::SiteLine,
+    request::{day, invalid_field},
+    yuan,
+};
+use model::clock;
+
+impl InstitutionApi {
+    /// Returns the caller's settlements and reversals of a day, with their count and sum.
+    pub(super) async fn day_file(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
+        let date = clock::iso_date(day(given, "date")?);
+        let sql = format!(
+            "SELECT {}, recon FROM settlement WHERE settled_on = $1 AND institution = $2 AND adjusts = 0 ORDER BY settled_at, settle_no",
+            Settlement::COLUMNS
+        );
+        let rows = self.desk.store.read(&sql, &[date.as_str().into(), caller.institution.as_str().into()]).await?;
+        let aid: i64 = rows.iter().map(|row| row.int(5)).sum();
+        let lines: Vec<Value> = rows
+            .iter()
+            .map(|row| {
+                let mut line = to_json(&Settlement::read(row, 0));
+                if let Some(fields) = line.as_object_mut() {
+                    fields.retain(|name, _| !matches!(name.as_str(), "repeated" | "institution" | "settled_on"));
+                    fields.insert("recon".to_owned(), row.text(9).into());
+                }
+                line
+            })
+            .collect();
+        let sum = format!("{:.2}", yuan(aid));
+        Ok(json!({ "institution": caller.institution, "date": date, "count": lines.len(), "aid_sum": sum, "lines": lines }))
+    }
+
+    /// Reconciles the institution's list for a day. Differences stay open until one side resolves them.
+    pub(super) async fn check_day(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
+        let date = clock::iso_date(day(given, "date")?);
+        let lines = given.get("lines").cloned().unwrap_or_default();
+        // Do not pass on the serde_json error, because it may quote a value.
+        let site: Vec<SiteLine> =
+            serde_json::from_value(lines).map_err(|_| invalid_field("lines", "objects with idem_key, aid_pay and status"))?;
+        Ok(to_json(&self.desk.reconcile(&caller.institution, &date, &site).await?))
+    }
+}

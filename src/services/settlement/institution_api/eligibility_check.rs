@@ -1,0 +1,150 @@
+//! Eligibility checks by institutions, and the ledger entries that record each disclosure.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use serde_json::{Map, Value, json};
+use sha2::{Digest, Sha256};
+use time::Date;
+
+use super::{Caller, InstitutionApi, contract::Contract, day_or_today, to_json};
+use crate::{
+    TOO_MANY,
+    processing::{Error, request::text},
+    snapshot::Snapshot,
+};
+use control::query_quota::{self, QuotaStatus};
+use db::{Arg, Tx};
+use errors::Fault;
+use ledger::{Entry, Kind, chain};
+use model::{clock, event::unlike_numbers};
+
+/// Inserts disclosure rows in sorted order, so that two batches cannot deadlock.
+const INSERT_DISCLOSURES: &str = "INSERT INTO person_event (person_key, event_id) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true \
+     ORDER BY 1 ON CONFLICT DO NOTHING RETURNING event_id";
+
+impl InstitutionApi {
+    pub(super) async fn check(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
+        let on = day_or_today(given, day_field(given))?;
+        let contract = self.contract(caller, clock::today().min(on)).await?;
+        let (number, snapshot) = self.look_up(&contract, given, on).await?;
+        self.enforce_lookup_limit(caller, &number).await?;
+        let mut answer = self.desk.with_remaining_caps(&number, &snapshot, on).await?;
+        if contract.pharmacy {
+            (answer.category, answer.reason) = (None, None);
+            answer.name.clear();
+            // The snapshot version would reveal the reason: whether the hub knows the person, and has records of aid or of a
+            // death.
+            if !answer.eligible {
+                "none".clone_into(&mut answer.snapshot);
+            }
+            answer.cap_left.retain(|service, _| service == "pharmacy");
+        }
+        self.log_disclosure(caller, &snapshot).await?;
+        Ok(to_json(&answer))
+    }
+
+    /// Looks up the patient's eligibility on a date. For a pharmacy, a category without pharmacy aid is treated as no
+    /// category, because any other response would reveal that the buyer receives aid.
+    pub(super) async fn look_up(
+        &self,
+        contract: &Contract,
+        given: &Map<String, Value>,
+        on: Date,
+    ) -> Result<(String, Arc<Snapshot>), Error> {
+        let policy = self.desk.policy()?;
+        let (number, mut snapshot) = self.desk.register.look_up(&text(given, "id_number")?, on).await?;
+        let gets_nothing = |category| policy.rule(category, "pharmacy", Some(&snapshot.home), on).is_err();
+        if contract.pharmacy && snapshot.category.is_some_and(gets_nothing) {
+            Arc::make_mut(&mut snapshot).category = None;
+        }
+        Ok((number, snapshot))
+    }
+
+    /// Counts an ID number, known or not, towards the institution's daily lookup limit. The limit exists because nothing
+    /// proves that the patient is present.
+    pub(super) async fn enforce_lookup_limit(&self, caller: &Caller, number: &str) -> Result<(), Error> {
+        let Some(most) = caller.persons_per_day else { return Ok(()) };
+        let asker = format!("{}:{}", caller.partner, caller.institution);
+        let id = self.desk.hash.hex(&format!("asked/{asker}/{number}"));
+        match Box::pin(query_quota::count(&self.desk.store, &asker, "settlement", &id, most.get())).await? {
+            QuotaStatus::Within => {}
+            QuotaStatus::Last => {
+                tracing::warn!(code = %TOO_MANY, partner = %asker, "an institution has asked about as many persons as a day allows");
+            }
+            QuotaStatus::Beyond => {
+                let fault = Fault::new(TOO_MANY, "you have asked about as many persons today as you may");
+                return Err(fault.hint("patients who are entitled can still be registered and settled").into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Logs in the ledger that an institution looked up a person. Call it before responding, because even a rejection
+    /// discloses information.
+    pub(super) async fn log_disclosure(&self, caller: &Caller, snapshot: &Snapshot) -> Result<(), Error> {
+        if snapshot.person.is_empty() {
+            return Ok(());
+        }
+        let mut tx = self.desk.store.begin().await?;
+        if Box::pin(self.log_disclosures_in(&mut tx, caller, "settlement", &[snapshot])).await? {
+            tx.commit().await?;
+        }
+        Ok(())
+    }
+
+    /// Logs disclosures in the ledger chain `name`, and returns whether any was new. Call it last in the transaction, because
+    /// it blocks other writers of that chain until commit.
+    pub(super) async fn log_disclosures_in(
+        &self,
+        tx: &mut Tx,
+        caller: &Caller,
+        name: &str,
+        asked: &[&Snapshot],
+    ) -> Result<bool, Error> {
+        let today = clock::iso_date(clock::today());
+        // One entry per person, institution and day is enough to show who has the data.
+        let row = |person: &str| {
+            let told = self.desk.hash.hex(&format!("{}/{person}/{today}", caller.institution));
+            (person.to_owned(), format!("told-{}", unlike_numbers(&Sha256::digest(told)[..12])))
+        };
+        let rows: BTreeSet<_> = asked.iter().filter(|one| !one.person.is_empty()).map(|one| row(&one.person)).collect();
+        if rows.is_empty() {
+            return Ok(false);
+        }
+        let fresh = tx.read(INSERT_DISCLOSURES, &[Arg::rows(&rows)]).await?;
+        let entry = |event: String| Entry {
+            kind: Kind::Delivered,
+            body: json!({ "subscription": caller.partner, "purpose": "medical-assistance", "delivery": event, "institution": caller.institution }),
+            event_id: event,
+            system: "settlement".to_owned(),
+            bookdate: today.clone(),
+            dataset: "medical-settlement".to_owned(),
+        };
+        let entries: Vec<Entry> = fresh.iter().map(|row| entry(row.text(0))).collect();
+        chain::append_shared(&self.desk.keys.ledger, tx, name, &entries).await?;
+        Ok(!entries.is_empty())
+    }
+}
+
+/// Chooses the field with the date to check: `date`, or else `admit_date` as in all other calls. Systems send blanks, zeros,
+/// `null` or their calendar's minimum or maximum for "not yet admitted".
+fn day_field(given: &Map<String, Value>) -> &'static str {
+    let is_end = |text: &str| ["0001", "1753", "1899", "1900", "1970", "9999"].iter().any(|year| text.starts_with(year));
+    let is_day = |text: &str| !is_end(text) && text.contains(|c: char| c.is_numeric() && c != '0');
+    let admitted = given.get("admit_date").is_some_and(|day| day.as_str().map_or_else(|| is_day(&day.to_string()), is_day));
+    if admitted && given.get("date").is_none_or(Value::is_null) { "admit_date" } else { "date" }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_placeholder_is_no_day_of_admission() {
+        let field = |day: Value| day_field(&Map::from_iter([("admit_date".to_owned(), day)]));
+        for day in [json!("0001-01-01T00:00:00"), json!("9999-12-31"), json!("null"), json!(" "), json!(0), json!(null)] {
+            assert_eq!(field(day.clone()), "date", "{day}");
+        }
+        assert_eq!(field(json!("2017-01-04")), "admit_date");
+    }
+}

@@ -1,0 +1,139 @@
+//! Uploads the itemized expense lines of a settlement, in one or more chunks. They must add up to its total exactly.
+
+use rust_decimal::Decimal;
+use serde_json::{Map, Value, json};
+
+use super::{Caller, InstitutionApi};
+use crate::{
+    LINES, MISSING,
+    amount_value::amount,
+    processing::{
+        Error, fen,
+        request::{invalid_field, ordinal, text},
+        yuan,
+    },
+};
+use errors::Fault;
+use model::clock;
+
+/// Maximum number of lines in one upload.
+const MAX_LINES: usize = 5_000;
+
+impl InstitutionApi {
+    pub(super) async fn upload(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
+        let settlement = self.find_own_settlement(caller, given, "settle_no").await?;
+        if settlement.status == "REVERSED" || !settlement.reverses.is_empty() {
+            return Err(Fault::new(LINES, "the settlement was reversed").at_pointer("/settle_no").into());
+        }
+        let first = ordinal(given, "first")?;
+        let more =
+            matches!(given.get("more"), Some(Value::Bool(true))) || given.get("more").and_then(Value::as_str) == Some("true");
+        let lines = given.get("lines").and_then(Value::as_array).filter(|lines| (1..=MAX_LINES).contains(&lines.len()));
+        let lines = lines.ok_or_else(|| {
+            Fault::new(MISSING, "the lines are missing or too many")
+                .at_pointer("/lines")
+                .expected(format!("1 to {MAX_LINES} lines"))
+        })?;
+        let mut sum = Decimal::ZERO;
+        for (place, line) in lines.iter().enumerate() {
+            sum += amount_of(line, place)?;
+        }
+        let count = i64::try_from(lines.len()).unwrap_or(i64::MAX);
+        let body = self.desk.keys.seal(Value::Array(lines.clone()).to_string().as_bytes());
+        let mut tx = self.desk.store.begin().await?;
+        // Without the lock, two concurrent uploads would not see each other's chunks.
+        tx.lock_named(&format!("expenses of {}", settlement.settle_no)).await?;
+        let sql = "INSERT INTO aid_lines (settle_no, first, lines, amount, body, at) VALUES ($1, $2, $3, $4, $5, $6) \
+                   ON CONFLICT (settle_no, first) DO UPDATE SET lines = excluded.lines, amount = excluded.amount, body = excluded.body, at = excluded.at";
+        let number = settlement.settle_no.as_str();
+        let args = [number.into(), first.into(), count.into(), fen(sum).into(), body.into(), clock::millis().into()];
+        tx.execute(sql, &args).await?;
+        // An earlier attempt may have used different chunk boundaries.
+        let overlapped = "DELETE FROM aid_lines WHERE settle_no = $1 AND first <> $2 AND first < $2 + $3 AND first + lines > $2";
+        tx.execute(overlapped, &args[..3]).await?;
+        if !more {
+            // Chunks after the final chunk are left over from an earlier attempt.
+            tx.execute("DELETE FROM aid_lines WHERE settle_no = $1 AND first > $2", &args[..2]).await?;
+        }
+        let sql = "SELECT CAST(COALESCE(SUM(lines), 0) AS BIGINT), CAST(COALESCE(SUM(amount), 0) AS BIGINT) FROM aid_lines WHERE settle_no = $1";
+        let (held, all) = tx.read(sql, &args[..1]).await?.first().map_or((0, 0), |row| (row.int(0), row.int(1)));
+        let total = format!("{:.2}", yuan(all));
+        if !more && held != first - 1 + count {
+            let fault = Fault::new(LINES, "pieces of the lines are missing, or overlap").at_pointer("/first");
+            return Err(fault.hint("upload all pieces, each beginning with the number of its first line").into());
+        }
+        if !more && total != settlement.total {
+            let fault = Fault::new(LINES, format!("the lines make {total}")).at_pointer("/lines");
+            return Err(fault.expected(format!("the total of the settlement, {}", settlement.total)).into());
+        }
+        tx.commit().await?;
+        Ok(json!({ "settle_no": number, "lines": held, "sum": total, "total": settlement.total, "complete": !more }))
+    }
+}
+
+/// Validates an expense line and returns its amount.
+fn amount_of(line: &Value, place: usize) -> Result<Decimal, Fault> {
+    let at = |mut fault: Fault| {
+        let field = fault.place.pointer.take().unwrap_or_default();
+        fault.at_pointer(format!("/lines/{place}{field}"))
+    };
+    let line = line.as_object().ok_or_else(|| at(invalid_field("", "an object")))?;
+    text(line, "code").map_err(at)?;
+    let named =
+        line.get("name").and_then(Value::as_str).is_some_and(|name| !name.trim().is_empty() && name.chars().count() <= 200);
+    if !named {
+        return Err(at(invalid_field("name", "1 to 200 characters")));
+    }
+    let (qty, price) = (decimal(line, "qty").map_err(at)?, decimal(line, "price").map_err(at)?);
+    let (whole, in_scope) = (fen_exact(line, "amount").map_err(at)?, fen_exact(line, "in_scope").map_err(at)?);
+    // Allow a difference of one fen, because the unit price is rounded.
+    let differs = qty.checked_mul(price).is_none_or(|made| (made - whole).abs() > Decimal::new(1, 2));
+    if differs {
+        return Err(at(Fault::new(LINES, "quantity and price do not make the amount").at_pointer("/amount")));
+    }
+    if in_scope.abs() > whole.abs() || (in_scope * whole).is_sign_negative() && !in_scope.is_zero() {
+        return Err(at(Fault::new(LINES, "more is in scope than the line has").at_pointer("/in_scope")));
+    }
+    Ok(whole)
+}
+
+/// Parses a quantity or price with up to six decimals, tolerating floating-point noise.
+fn decimal(line: &Map<String, Value>, field: &str) -> Result<Decimal, Fault> {
+    let text = match line.get(field) {
+        Some(Value::String(text)) => text.trim().to_owned(),
+        Some(Value::Number(number)) => number.to_string(),
+        _ => return Err(invalid_field(field, "a decimal number")),
+    };
+    let number = text.parse::<Decimal>().or_else(|_| Decimal::from_scientific(&text)).ok();
+    let fits = |number: &Decimal| {
+        number.abs() < Decimal::from(10_000_000_000_i64) && (*number - number.round_dp(6)).abs() < Decimal::new(1, 9)
+    };
+    number
+        .filter(fits)
+        .map(|number| number.round_dp(6))
+        .ok_or_else(|| invalid_field(field, "a decimal number with up to six decimals"))
+}
+
+fn fen_exact(line: &Map<String, Value>, field: &str) -> Result<Decimal, Fault> {
+    amount(line.get(field).unwrap_or(&Value::Null), &format!("/{field}"), false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// By SOAP every amount is a text, and these were refused.
+    #[test]
+    fn what_floating_point_prints_is_taken_and_a_part_of_a_fen_is_not() {
+        let line = |price: &str, amount: &str| {
+            let line = json!({ "code": "a", "name": "a", "qty": "1", "price": price, "amount": amount, "in_scope": "1.1368683772161603E-13" });
+            amount_of(&line, 0).ok().map(|amount| format!("{amount:.2}"))
+        };
+        for (printed, meant) in [("1234.5600000000002", "1234.56"), ("1000.0999999999999", "1000.10"), ("1.0E7", "10000000.00")] {
+            assert_eq!(line(printed, printed).as_deref(), Some(meant));
+        }
+        for (price, amount) in [("1.005", "1.005"), ("1", "1.00001"), ("1", "NaN"), ("1", "1e400"), ("1.0000001", "1")] {
+            assert_eq!(line(price, amount), None, "{price} {amount}");
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! Builds a county's eligibility list for offline pharmacy terminals. It has only hashed ID numbers and each person's
+//! remaining allowance.
+//!
+//! Anyone with the list can test ID numbers against it. So it has no names, categories or residents of other counties, each
+//! list has its own salt, and it expires after a day.
+
+use std::sync::Arc;
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use ed25519_dalek::{Signer, SigningKey};
+use hmac::{Hmac, KeyInit, Mac};
+use rand::Rng;
+use rust_decimal::Decimal;
+use rustc_hash::FxHashMap;
+use serde_json::{Map, Value, json};
+use sha2::Sha256;
+use time::{Duration, OffsetDateTime};
+
+use super::super::{Caller, InstitutionApi};
+use crate::{
+    NO_CONTRACT,
+    policy::Rule,
+    processing::{Error, yuan},
+    snapshot::Snapshot,
+};
+use errors::Fault;
+use model::clock;
+
+/// Number of persons looked up per batch.
+const BATCH: usize = 1_000;
+
+impl InstitutionApi {
+    /// Returns the signed eligibility list for the caller's county.
+    pub(in super::super) async fn till_list(&self, caller: &Caller) -> Result<Value, Error> {
+        let today = clock::today();
+        let contract = self.contract(caller, today).await?;
+        if !contract.pharmacy {
+            return Err(Fault::new(NO_CONTRACT, "lists are for the tills of pharmacies").into());
+        }
+        self.desk.policy_for(today).await?;
+        // Concurrent callers wait for one build. Otherwise each would hold a database connection that hospitals need, for
+        // seconds.
+        let mut kept = self.lists.get_with((contract.county.clone(), today), Arc::default).lock_owned().await;
+        if let Some(list) = &*kept {
+            return Ok(list.clone());
+        }
+        // Build in a separate task, so that a terminal that disconnects early finds the list when it retries.
+        let (window, county) = (self.clone(), contract.county.clone());
+        let making = async move {
+            let list = Box::pin(window.make_list(&county)).await?;
+            Ok(kept.insert(list).clone())
+        };
+        tokio::spawn(making).await.map_err(|_| Error::Unknown("the list could not be made".to_owned()))?
+    }
+
+    async fn make_list(&self, county: &str) -> Result<Value, Error> {
+        let mut salt = [0_u8; 16];
+        rand::rng().fill_bytes(&mut salt);
+        let salt = hex::encode(salt);
+        let mut persons = Map::new();
+        let policy = self.desk.policy()?;
+        let codes = policy.codes_of(county);
+        for numbers in self.desk.register.residents(&codes).await?.chunks(BATCH) {
+            for (number, left) in self.offline_allowances(numbers, &codes).await? {
+                persons.insert(salted_hash(&salt, &number), format!("{left:.2}").into());
+            }
+        }
+        let (now, rules) = (clock::now(), &policy.pharmacy);
+        let list = json!({
+            "version": format!("{}-{}", clock::iso_date(now.date()).replace('-', ""), &salt[..8]),
+            "county": county,
+            "made_at": clock::rfc3339(now),
+            "expires_at": expiry(now, rules.must_sync_within_hours),
+            "salt": salt,
+            "max_per_sale": format!("{:.2}", rules.max_per_sale),
+            "max_unsynced_per_person": format!("{:.2}", rules.max_unsynced_per_person),
+            "persons": persons,
+        })
+        .to_string();
+        let key = SigningKey::from_bytes(&self.desk.keys.derive("till"));
+        let text = |bytes: &[u8]| format!("ed25519:{}", STANDARD.encode(bytes));
+        let signature = text(&key.sign(list.as_bytes()).to_bytes());
+        Ok(json!({ "list": list, "signature": signature, "public_key": text(key.verifying_key().as_bytes()) }))
+    }
+
+    /// Returns the remaining offline allowance of each ID number that is entitled in the county. People who have moved away
+    /// still have records there and are filtered out.
+    async fn offline_allowances(&self, numbers: &[String], county: &[String]) -> Result<Vec<(String, Decimal)>, Error> {
+        let (today, policy) = (clock::today(), self.desk.policy()?);
+        let asked: Vec<_> = numbers.iter().map(|number| (number.clone(), today)).collect();
+        let snapshots = self.desk.register.look_up_all(&asked).await?;
+        let holders = self.desk.usage_row_keys(&numbers.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+        let sql = "SELECT person, aid FROM aid_year WHERE person IN (SELECT value ->> 0 FROM {rows}) \
+                   AND year = $2 AND COALESCE(service = 'pharmacy', FALSE)";
+        let args = [db::Arg::rows(holders.iter().flatten()), i64::from(today.year()).into()];
+        let used: FxHashMap<String, i64> =
+            self.desk.store.read(sql, &args).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
+        let left = |((number, snapshot), holders): ((&String, &Arc<Snapshot>), &Vec<String>)| {
+            county.iter().find(|code| snapshot.home.starts_with(code.as_str()))?;
+            let rule = policy.rule(snapshot.category?, "pharmacy", Some(&snapshot.home), today).ok()?;
+            let used = holders.iter().filter_map(|holder| used.get(holder)).sum();
+            allowed(&rule, used, policy.pharmacy.max_unsynced_per_person).map(|left| (number.clone(), left))
+        };
+        Ok(numbers.iter().zip(&snapshots).zip(&holders).filter_map(left).collect())
+    }
+}
+
+/// Returns how much a terminal may grant a person who has `used` this many fen this year. Aid that requires an application is
+/// never granted at the counter, online or offline.
+fn allowed(rule: &Rule, used: i64, most: Decimal) -> Option<Decimal> {
+    let left = rule.annual_cap.map_or(most, |cap| (cap - yuan(used)).min(most));
+    (rule.one_stop && left > Decimal::ZERO).then_some(left)
+}
+
+/// Returns a list's expiry time. The addition saturates, because a policy without a limit sets more hours than the calendar
+/// has.
+fn expiry(made: OffsetDateTime, hours: u32) -> String {
+    clock::rfc3339(made.saturating_add(Duration::hours(i64::from(hours))))
+}
+
+/// Returns the first nine bytes, in base64, of the HMAC-SHA256 of an ID number, with the salt string as the key.
+fn salted_hash(salt: &str, number: &str) -> String {
+    // HMAC takes keys of any length.
+    let Ok(mut mac) = Hmac::<Sha256>::new_from_slice(salt.as_bytes()) else { return String::new() };
+    mac.update(number.as_bytes());
+    STANDARD.encode(&mac.finalize().into_bytes()[..9])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{institution_api::contract::Contract, policy::Policy, processing::SettlementService};
+
+    /// Pharmacies that asked at once had a list made each, and those of the ninth county at every call.
+    #[tokio::test]
+    async fn the_list_of_a_county_is_made_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Box::pin(db::Store::scratch(dir.path())).await.unwrap();
+        let window = InstitutionApi::new(
+            SettlementService::new(store, settings::keys::Keys::dry_run(), Arc::new(Policy::built_in().unwrap())),
+            0,
+        );
+        let day = clock::today();
+        let mut made = Vec::new();
+        for county in (220_101..220_121).map(|code: u32| code.to_string()) {
+            let record = json!({ "type": "PHARMACY", "division_code": county, "designated": true, "status": "open",
+                "contract_from": "2017-01-01" });
+            window.contracts.insert(county.clone(), Arc::new(Contract::read(&record)));
+            let caller = Caller { institution: county, partner: String::new(), persons_per_day: None };
+            let (one, other) = tokio::join!(Box::pin(window.till_list(&caller)), Box::pin(window.till_list(&caller)));
+            made.push((caller, [one.unwrap(), other.unwrap()]));
+        }
+        window.lists.run_pending_tasks();
+        for (caller, lists) in made {
+            let again = Box::pin(window.till_list(&caller)).await.unwrap();
+            // Each making has a salt of its own, and midnight brings another.
+            assert!(lists.iter().all(|list| *list == again) || clock::today() != day, "{}", caller.institution);
+        }
+    }
+
+    /// The list had those whose bills the window refuses.
+    #[test]
+    fn aid_by_application_is_on_no_list() {
+        let rule = Policy::built_in().unwrap().rule("DB", "pharmacy", None, time::macros::date!(2017 - 07 - 03)).unwrap();
+        let most = yuan(20_000);
+        assert_eq!([0, 25_000, 30_000].map(|used| allowed(&rule, used, most)), [Some(most), Some(yuan(5_000)), None]);
+        assert_eq!(allowed(&Rule { one_stop: false, ..rule }, 0, most), None);
+    }
+
+    /// Where it took longer than the tills of a county wait, none of them ever got one.
+    #[tokio::test]
+    async fn a_list_is_made_although_its_till_hangs_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Box::pin(db::Store::scratch(dir.path())).await.unwrap();
+        let window = InstitutionApi::new(
+            SettlementService::new(store, settings::keys::Keys::dry_run(), Arc::new(Policy::built_in().unwrap())),
+            0,
+        );
+        let record = json!({ "type": "PHARMACY", "division_code": "220105", "designated": true, "status": "open",
+            "contract_from": "2017-01-01" });
+        window.contracts.insert("P1".to_owned(), Arc::new(Contract::read(&record)));
+        let caller = Caller { institution: "P1".to_owned(), partner: String::new(), persons_per_day: None };
+        for _ in 0..20 {
+            tokio::select! {
+                biased;
+                _ = Box::pin(window.till_list(&caller)) => panic!("it has to ask the store"),
+                () = std::future::ready(()) => {}
+            }
+        }
+        let (_, kept) = window.lists.iter().next().unwrap();
+        assert!(Arc::strong_count(&kept) < 5, "who has hung up still waits for a turn");
+        assert!(kept.lock().await.is_some());
+    }
+
+    #[test]
+    fn a_list_ends_with_the_calendar_at_the_latest() {
+        let made = time::macros::datetime!(2017-07-03 09:00 +8);
+        assert_eq!(expiry(made, 24), "2017-07-04T09:00:00+08:00");
+        assert_eq!(expiry(made, 99_999_999), "9999-12-31T23:59:59.999+08:00");
+    }
+
+    /// `printf %s 220171197001010053 | openssl dgst -sha256 -hmac 00ff -binary | head -c 9 | base64`
+    #[test]
+    fn a_till_makes_the_same_hash_with_common_tools() {
+        assert_eq!(salted_hash("00ff", "220171197001010053"), "A/cPE1b2yC7a");
+    }
+}

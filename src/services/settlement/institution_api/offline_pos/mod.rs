@@ -1,0 +1,25 @@
+//! Offline sales at pharmacy terminals ("tills"): the eligibility list that they download, and the sales that they upload.
+//!
+//! A terminal sells from its list, with a limit per sale and a limit per person between synchronisations (see [`list`]). It
+//! uploads its sales in batches under its own sequence numbers (see [`sales`]). Aid that the hub would not have granted is
+//! the county's loss, never the patient's.
+
+mod intake;
+mod list;
+mod outcome;
+mod sale;
+mod sales;
+mod unsynced;
+
+use super::{Caller, contract::Contract};
+use crate::policy::Policy;
+
+/// The pharmacy terminal that sent a batch, with its contract and the policy.
+struct OfflineTerminal<'a> {
+    caller: &'a Caller,
+    name: &'a str,
+    contract: &'a Contract,
+    policy: &'a Policy,
+    /// For a batch re-entered after a restore, when it first arrived, in Unix milliseconds.
+    first_heard: Option<i64>,
+}

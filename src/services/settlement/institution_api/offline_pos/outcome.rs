@@ -1,0 +1,143 @@
+//! Decides the outcome of an offline sale: settled, a loss for the county, or rejected because the terminal exceeded its
+//! limits.
+
+use serde_json::{Map, Value, json};
+use sha2::{Digest, Sha256};
+
+use super::{
+    super::{InstitutionApi, visit::OFFLINE_VISIT_PREFIX},
+    OfflineTerminal,
+    sale::OfflineSale,
+};
+use crate::{
+    policy::ComputedAid,
+    processing::{fen, yuan},
+    snapshot::Snapshot,
+};
+use model::{clock, event::unlike_numbers};
+
+/// The outcome of an offline sale.
+#[derive(Debug, Clone, Default)]
+pub(super) struct SaleOutcome {
+    /// `settled`, `loss` if the county bears some excess, or `refused` if the terminal exceeded its limits and the pharmacy
+    /// bears the cost.
+    pub state: &'static str,
+    pub reason: String,
+    pub settle_no: String,
+    /// The aid that the policy allows, in fen. `loss` is the amount granted beyond it.
+    pub aid: i64,
+    pub loss: i64,
+    pub late: bool,
+    pub county: String,
+    /// The row to insert into the `settlement` table, if any.
+    pub row: Option<Value>,
+}
+
+impl InstitutionApi {
+    /// Computes a sale's outcome. `had` is the person's total annual aid and deductible so far. `year` is the usage row of
+    /// the ID number shown, and is updated.
+    pub(super) fn settle_sale(
+        &self,
+        till: &OfflineTerminal<'_>,
+        (sale, known): (&OfflineSale, &Snapshot),
+        person: &str,
+        had: (i64, i64),
+        year: &mut (i64, i64),
+    ) -> SaleOutcome {
+        let lost = |reason: String| SaleOutcome { state: "loss", reason, loss: sale.given, ..SaleOutcome::default() };
+        let rule = |category| Some((category, till.policy.rule(category, "pharmacy", Some(&known.home), sale.sold_on).ok()?));
+        let Some((category, rule)) = known.category.and_then(rule) else {
+            return lost("the person was not entitled on this day".to_owned());
+        };
+        let mut amounts = sale.amounts.clone();
+        (amounts.aid_paid_ytd, amounts.deductible_used_ytd) = (yuan(had.0), yuan(had.1));
+        // Leave out the special payment. It does not affect the aid, and it fits the aid actually granted but may not fit the
+        // policy's full amount.
+        let special = fen(std::mem::take(&mut amounts.special_pay));
+        let computed = match rule.compute(&amounts) {
+            Ok(computed) => computed,
+            Err(fault) => return lost(fault.message),
+        };
+        if let Some(reason) = nothing_to_settle(&computed) {
+            return lost(reason.to_owned());
+        }
+        let (aid, deductible) = (fen(computed.aid_pay).min(sale.given), fen(computed.deductible_used));
+        *year = (year.0 + aid, year.1 + deductible);
+        let visit = format!("{OFFLINE_VISIT_PREFIX}{}-{}", till.name, sale.seq);
+        let key = format!("{}-{visit}-1", till.caller.institution);
+        let day = clock::iso_date(sale.sold_on);
+        let settle_no = format!("JS{}{}", day.replace('-', ""), unlike_numbers(&Sha256::digest(&key)[..8]));
+        let details = Map::from_iter([("snapshot".to_owned(), known.version.as_str().into())]);
+        let body = sale.amounts.detail_json(&sale.number, &rule.version, sale.sold_on, &details);
+        // The patient paid what the pharmacy charged, whatever the county bears.
+        let personal = fen(computed.personal_pay) + fen(computed.aid_pay) - special - sale.given;
+        let row = json!([
+            settle_no,
+            key,
+            sale.content,
+            visit,
+            person,
+            i64::from(sale.sold_on.year()),
+            category,
+            known.home,
+            known.home.get(..6),
+            fen(sale.amounts.total),
+            aid,
+            personal,
+            deductible,
+            day,
+            self.desk.keys.seal(body.to_string().as_bytes()),
+        ]);
+        let loss = sale.given - aid;
+        let (state, reason) =
+            if loss == 0 { ("settled", "") } else { ("loss", "the cap of the year, or the policy, gives less") };
+        SaleOutcome { state, reason: reason.to_owned(), settle_no, aid, loss, row: Some(row), ..SaleOutcome::default() }
+    }
+
+    /// Returns why the terminal should not have made this sale, in which case the pharmacy bears the cost. `open` is the
+    /// person's other unreported aid in fen.
+    pub(super) fn limit_violation(&self, till: &OfflineTerminal<'_>, sale: &OfflineSale, open: i64) -> Option<&'static str> {
+        let rules = &till.policy.pharmacy;
+        if !till.contract.holds(sale.sold_on) {
+            Some("not under contract on this day")
+        } else if self.is_too_old(sale.sold_on) {
+            Some("the day of the sale is too long ago")
+        } else if sale.given > fen(rules.max_per_sale) {
+            Some("above the limit of one sale")
+        } else if open + sale.given > fen(rules.max_unsynced_per_person) {
+            Some("above the limit of a person between two synchronisations")
+        } else {
+            None
+        }
+    }
+}
+
+/// Returns why a sale needs no settlement. A sale that only uses the deductible still gets one, as online, so that a reversal
+/// can restore it.
+fn nothing_to_settle(computed: &ComputedAid) -> Option<&'static str> {
+    let reason = if computed.capped { "the cap of the year is used up" } else { "the policy gives nothing for this sale" };
+    (computed.aid_pay.is_zero() && computed.deductible_used.is_zero()).then_some(reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        amounts::BillAmounts,
+        policy::{Policy, Rule},
+    };
+
+    /// Small sales never used the deductible up: each was a loss of the county, and the cap was blamed.
+    #[test]
+    fn a_sale_below_the_deductible_is_settled() {
+        let rule = Policy::built_in().unwrap().rule("DB", "pharmacy", None, time::macros::date!(2017 - 07 - 03)).unwrap();
+        let why = |rule: &Rule, had: i64| {
+            let sale =
+                BillAmounts { total: yuan(3_000), in_scope: yuan(3_000), aid_paid_ytd: yuan(had), ..BillAmounts::default() };
+            nothing_to_settle(&rule.compute(&sale).unwrap())
+        };
+        assert_eq!(why(&Rule { deductible: yuan(5_000), ..rule.clone() }, 0), None);
+        assert_eq!([why(&rule, 0), why(&rule, 30_000)], [None, Some("the cap of the year is used up")]);
+        assert_eq!(why(&Rule { bands: Vec::new(), ..rule }, 0), Some("the policy gives nothing for this sale"));
+    }
+}

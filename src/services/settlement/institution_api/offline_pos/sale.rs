@@ -1,0 +1,116 @@
+//! Parses one offline sale as a terminal reports it.
+
+use rust_decimal::Decimal;
+use serde_json::{Map, Value, json};
+use time::{Date, OffsetDateTime, format_description::well_known::Rfc3339};
+
+use crate::{
+    BAD_DAY,
+    amount_value::amount,
+    amounts::BillAmounts,
+    eligibility::normalize_id_number,
+    processing::{
+        fen,
+        request::{invalid_field, text},
+    },
+};
+use errors::Fault;
+use model::{china::keyed_hash::KeyedHash, clock};
+
+/// Milliseconds by which a terminal's clock may be ahead.
+const MAX_CLOCK_SKEW_MS: i64 = 300_000;
+
+/// A validated offline sale.
+#[derive(Debug, Clone)]
+pub(super) struct OfflineSale {
+    pub seq: i64,
+    pub number: String,
+    pub sold_at: i64,
+    pub sold_on: Date,
+    pub amounts: BillAmounts,
+    /// The aid that the pharmacy granted, in fen.
+    pub given: i64,
+    /// Keyed hash of the sale's content.
+    pub content: String,
+}
+
+impl OfflineSale {
+    /// Parses and validates a sale. `heard_at` is when its batch arrived, in Unix milliseconds.
+    ///
+    /// # Errors
+    /// The first invalid field, with its JSON pointer.
+    pub(super) fn read(sale: &Value, hash: &KeyedHash, heard_at: i64) -> Result<Self, Fault> {
+        let sale = sale.as_object().ok_or_else(|| invalid_field("", "an object"))?;
+        let seq = sale.get("seq").and_then(Value::as_i64).filter(|seq| *seq > 0);
+        let seq = seq.ok_or_else(|| invalid_field("seq", "the number that the till gave the sale, from 1"))?;
+        let moment = moment(sale, heard_at)?;
+        let amounts = BillAmounts::of_bill(sale, &["seq", "sold_at", "id_number", "name", "aid_pay", "personal_pay"])?;
+        let given = given(sale, &amounts)?;
+        let number = normalize_id_number(&text(sale, "id_number")?)?;
+        let sold_at = clock::millis_of(moment);
+        let sale = Self { seq, number, sold_at, sold_on: clock::in_china(moment).date(), amounts, given, content: String::new() };
+        Ok(Self { content: sale.hashed(&sale.amounts, hash), ..sale })
+    }
+
+    /// Returns whether a stored hash matches this sale. The hash distinguishes an omitted amount (`0`) from `0.00`, so all
+    /// combinations are tried.
+    pub(super) fn matches_hash(&self, stored: &str, hash: &KeyedHash) -> bool {
+        let spelled = |stated: u32| {
+            let mut amounts = self.amounts.clone();
+            let BillAmounts { basic_pay, critical_pay, commercial_pay, hospital_discount, special_pay, .. } = &mut amounts;
+            for (bit, paid) in [basic_pay, critical_pay, commercial_pay, hospital_discount, special_pay].into_iter().enumerate() {
+                if paid.is_zero() {
+                    *paid = if stated & (1 << bit) == 0 { Decimal::ZERO } else { Decimal::new(0, 2) };
+                }
+            }
+            amounts
+        };
+        self.content == stored || (0..32).any(|stated| self.hashed(&spelled(stated), hash) == stored)
+    }
+
+    fn hashed(&self, amounts: &BillAmounts, hash: &KeyedHash) -> String {
+        hash.hex(&json!([self.seq, self.number, self.sold_at, self.given, format!("{amounts:?}")]).to_string())
+    }
+}
+
+fn moment(sale: &Map<String, Value>, heard_at: i64) -> Result<OffsetDateTime, Fault> {
+    let moment = OffsetDateTime::parse(&text(sale, "sold_at")?, &Rfc3339);
+    let moment = moment.map_err(|_| invalid_field("sold_at", "a moment such as 2017-07-03T09:00:00+08:00"))?;
+    if moment.unix_timestamp() * 1000 > heard_at + MAX_CLOCK_SKEW_MS {
+        return Err(Fault::new(BAD_DAY, "the sale lies in the future").at_pointer("/sold_at").hint("set the clock of the till"));
+    }
+    Ok(moment)
+}
+
+/// Parses and validates the aid that the pharmacy granted, and returns it in fen.
+fn given(sale: &Map<String, Value>, bill: &BillAmounts) -> Result<i64, Fault> {
+    let given = amount(sale.get("aid_pay").unwrap_or(&Value::Null), "/aid_pay", false)?;
+    let before = bill.basic_pay + bill.critical_pay + bill.commercial_pay + bill.hospital_discount;
+    let most = bill.in_scope.min(bill.total - bill.special_pay) - before;
+    if given > Decimal::ZERO && given <= most {
+        return Ok(fen(given));
+    }
+    Err(invalid_field("aid_pay", "what the pharmacy gave: more than 0, and no more than was in scope and nobody else paid"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A repeat that wrote 0 for what the first try left out was refused as another sale.
+    #[test]
+    fn an_amount_of_nothing_may_be_left_out_of_a_repeat() {
+        let hash = KeyedHash::new(&[7; 32]);
+        let with = |field: &str, paid: Value| {
+            let mut sale = json!({ "seq": 1, "sold_at": "2017-07-03T09:00:00+08:00", "id_number": "220171197001010053",
+                "total": 80, "in_scope": 80, "aid_pay": 10 });
+            sale[field] = paid;
+            OfflineSale::read(&sale, &hash, clock::millis()).unwrap()
+        };
+        let same = [with("total", json!("80.00")), with("basic_pay", json!(0)), with("special_pay", json!("0.00"))];
+        for sale in &same {
+            assert!(same.iter().all(|first| sale.matches_hash(&first.content, &hash)));
+            assert!(!sale.matches_hash(&with("basic_pay", json!(1)).content, &hash));
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Handles a terminal's batch of offline sales. The response has each sale's outcome and the missing sequence numbers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Map, Value, json};
+
+use super::{
+    super::{Caller, InstitutionApi},
+    OfflineTerminal,
+    sale::OfflineSale,
+};
+use crate::{
+    MISSING, NO_CONTRACT,
+    processing::{
+        self, Error, KEY_REUSED,
+        request::{invalid_field, text},
+        yuan,
+    },
+};
+use db::Store;
+use errors::Fault;
+use model::clock;
+
+/// Maximum number of sales in one batch.
+const MAX_SALES: usize = 500;
+/// Number of oldest gaps reported to a terminal. The newest [`MAX_SALES`] are reported too, which covers all that one batch can
+/// open.
+const GAPS: usize = 100;
+
+impl InstitutionApi {
+    /// Processes a batch of offline sales, and returns their outcomes and the gaps in their numbering. Resending a sale
+    /// returns the same outcome.
+    pub(in super::super) async fn till_sales(
+        &self,
+        caller: &Caller,
+        given: &Map<String, Value>,
+        first_heard: Option<i64>,
+    ) -> Result<Value, Error> {
+        let contract = match first_heard {
+            Some(at) => self.contract_as_of(&caller.institution, at).await?,
+            None => self.contract_of(&caller.institution).await?.as_ref().clone(),
+        };
+        let contract = contract.filter(|contract| contract.pharmacy);
+        let contract = contract.ok_or_else(|| Fault::new(NO_CONTRACT, "no pharmacy of this code is known"))?;
+        let name = if given.contains_key("till") { text(given, "till")? } else { "1".to_owned() };
+        if name.len() > 8 || !name.bytes().all(|c| c.is_ascii_alphanumeric()) {
+            return Err(invalid_field("till", "1 to 8 letters and digits").into());
+        }
+        let sent = given.get("sales").and_then(Value::as_array).filter(|sales| (1..=MAX_SALES).contains(&sales.len()));
+        let sent = sent.ok_or_else(|| {
+            Fault::new(MISSING, "the sales are missing or too many")
+                .at_pointer("/sales")
+                .expected(format!("1 to {MAX_SALES} sales"))
+        })?;
+        let (mut good, mut answers) = (BTreeMap::new(), Vec::new());
+        for (place, sale) in sent.iter().enumerate() {
+            match OfflineSale::read(sale, &self.desk.hash, first_heard.unwrap_or_else(clock::millis)) {
+                Ok(sale) if good.contains_key(&sale.seq) => answers.push(json!({ "seq": sale.seq, "error": twice(place) })),
+                Ok(sale) => drop(good.insert(sale.seq, sale)),
+                Err(mut fault) => {
+                    let field = fault.place.pointer.take().unwrap_or_default();
+                    answers.push(
+                        json!({ "seq": sale["seq"].as_i64(), "error": fault.at_pointer(format!("/sales/{place}{field}")) }),
+                    );
+                }
+            }
+        }
+        let sales: Vec<OfflineSale> = good.into_values().collect();
+        // Reject the whole batch before storing anything, so that the terminal resends it. A sale that is too old or outside
+        // the contract uses no cap, and must not block the others.
+        let policy = self.desk.policy()?;
+        for sale in &sales {
+            if contract.holds(sale.sold_on) && !self.is_too_old(sale.sold_on) {
+                self.desk.policy_for(sale.sold_on).await?;
+            }
+        }
+        let till = OfflineTerminal { caller, name: &name, contract: &contract, policy, first_heard };
+        self.process_sales(&till, &sales).await?;
+        answers.extend(self.outcomes(&till, &sales).await?);
+        Ok(json!({ "results": answers, "missing": gaps(&self.desk.store, caller.institution.as_str(), &name).await? }))
+    }
+
+    /// Loads the outcomes from the database, so that new and repeated sales get the same response.
+    async fn outcomes(&self, till: &OfflineTerminal<'_>, sales: &[OfflineSale]) -> Result<Vec<Value>, Error> {
+        let rows: Vec<Value> = sales.iter().map(|sale| json!([sale.seq])).collect();
+        let sql = "SELECT seq, request_hash, state, reason, settle_no, aid, loss, late FROM aid_sale WHERE institution = $2 AND till = $3 \
+                   AND seq IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) ORDER BY seq";
+        let args = [Value::Array(rows).to_string().into(), till.caller.institution.as_str().into(), till.name.into()];
+        let sent: BTreeMap<i64, &OfflineSale> = sales.iter().map(|sale| (sale.seq, sale)).collect();
+        let shown = |row: &db::Row| {
+            let seq = row.int(0);
+            if sent.get(&seq).is_none_or(|sale| !sale.matches_hash(row.str(1), &self.desk.hash)) {
+                tracing::error!(code = %KEY_REUSED, "a till used a number for another sale");
+                let fault = Fault::new(KEY_REUSED, "the number was used for another sale")
+                    .hint("a till that begins anew needs a name of its own: `till`");
+                return json!({ "seq": seq, "error": fault });
+            }
+            let money = |column: usize| format!("{:.2}", yuan(row.int(column)));
+            let mut line = json!({ "seq": seq, "state": row.text(2), "aid_pay": money(5), "county_loss": money(6), "late": row.int(7) != 0 });
+            for (name, column) in [("reason", 3), ("settle_no", 4)] {
+                if !row.text(column).is_empty() {
+                    line[name] = row.text(column).into();
+                }
+            }
+            line
+        };
+        Ok(self.desk.store.read(sql, &args).await?.iter().map(shown).collect())
+    }
+}
+
+/// Returns the inclusive ranges of sequence numbers that a terminal has skipped. Each precedes a sale that arrived without
+/// its predecessor.
+async fn gaps(store: &Store, institution: &str, till: &str) -> Result<BTreeSet<[i64; 2]>, db::Error> {
+    // Use subqueries. For a terminal without statistics, PostgreSQL estimates one sale and would scan all of them.
+    let sql = "SELECT seen, seq FROM (SELECT a.seq, COALESCE((SELECT b.seq FROM aid_sale b WHERE b.institution = a.institution \
+               AND b.till = a.till AND b.seq < a.seq ORDER BY b.seq DESC LIMIT 1), 0) AS seen FROM aid_sale a \
+               WHERE a.after_gap = 1 AND a.institution = (SELECT $1) AND a.till = (SELECT $2)) AS numbers WHERE seq > seen + 1";
+    let mut gaps = BTreeSet::new();
+    // Old gaps that are never filled must not hide new gaps.
+    for (order, most) in [("ASC", GAPS), ("DESC", MAX_SALES)] {
+        let rows = store.read(&format!("{sql} ORDER BY seq {order} LIMIT {most}"), &[institution.into(), till.into()]).await?;
+        gaps.extend(rows.iter().map(|row| [row.int(0) + 1, row.int(1) - 1]));
+        if rows.len() < most {
+            break;
+        }
+    }
+    Ok(gaps)
+}
+
+fn twice(place: usize) -> Fault {
+    Fault::new(processing::BAD_REQUEST, "the batch has a number twice").at_pointer(format!("/sales/{place}/seq"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use db::Arg;
+
+    /// Behind a hundred sales that were lost for good, a till heard of no other that had not arrived.
+    #[tokio::test]
+    async fn old_gaps_do_not_hide_those_of_the_last_batch() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let sql = "INSERT INTO aid_sale SELECT 'P', $2, CAST(value ->> 0 AS BIGINT), '', '', '', '', '', '', 0, 0, 0, '', 0, 0, '', 1 FROM {rows}";
+        for (till, sales, second) in [("A", 150_i64, 101_i64), ("B", 700, 201)] {
+            store.write(sql, &[Arg::rows((1..=sales).map(|sale| (2 * sale).to_string())), till.into()]).await.unwrap();
+            let named: BTreeSet<[i64; 2]> = (1..=100).chain(second..=sales).map(|sale| [2 * sale - 1; 2]).collect();
+            assert_eq!(gaps(&store, "P", till).await.unwrap(), named, "{till}");
+        }
+    }
+}

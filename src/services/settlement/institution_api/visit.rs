@@ -1,0 +1,320 @@
+//! Registers, looks up and cancels visits (admissions).
+
+use serde_json::{Map, Value, json};
+use time::Date;
+
+use super::{
+    Caller, InstitutionApi, InstitutionCall,
+    contract::Contract,
+    visit_errors::{not_registered, number_taken},
+};
+use crate::{
+    ADMITTED, BAD_DAY, NOT_ELIGIBLE,
+    eligibility::normalize_id_number,
+    processing::{
+        Error,
+        request::{day, invalid_field, text},
+    },
+};
+use db::{Row, Tx};
+use errors::Fault;
+use model::{
+    china::{codes::CodeLists, diagnosis, resident_id::ResidentId},
+    clock,
+};
+
+/// A registered visit of a patient to a hospital or pharmacy.
+#[derive(Debug, Clone)]
+pub(super) struct Visit {
+    pub visit_no: String,
+    pub number: String,
+    /// The person key that the ID number resolved to. Empty in visits from earlier releases.
+    pub person_key: String,
+    pub category: String,
+    pub service: String,
+    pub division: String,
+    pub admitted: Date,
+    /// Eligibility snapshot, diagnosis and insurance type, for the settlement record.
+    pub details: Map<String, Value>,
+    pub state: String,
+}
+
+impl Visit {
+    /// Returns whether this visit has the call's patient and the given service and date.
+    fn is_of(&self, given: &Map<String, Value>, service: &str, admitted: Date) -> bool {
+        let number = given.get("id_number").and_then(Value::as_str).and_then(|number| normalize_id_number(number.trim()).ok());
+        number.as_ref() == Some(&self.number) && self.service == service && self.admitted == admitted
+    }
+}
+
+/// The prefix of the visit numbers of offline sales.
+pub(super) const OFFLINE_VISIT_PREFIX: &str = "OFFLINE-";
+
+const COLUMNS: &str = "visit_no, category, service, division, admit_date, state, body, person";
+
+impl InstitutionApi {
+    /// Registers an admission, which fixes the patient's category as of that date. Idempotent.
+    pub(super) async fn register(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
+        let admitted = day(given, "admit_date")?;
+        let (visit, repeated) = match self.existing_registration(caller, given, admitted).await? {
+            Some(visit) => (visit, true),
+            None => self.admit(caller, &self.contract(caller, admitted).await?, given, admitted).await?,
+        };
+        let mut answer = json!({
+            "visit_no": visit.visit_no, "state": visit.state, "service": visit.service, "admit_date": clock::iso_date(visit.admitted),
+            "snapshot": visit.details["snapshot"], "repeated": repeated,
+        });
+        if visit.service != "pharmacy" {
+            answer["category"] = visit.category.into();
+        }
+        Ok(answer)
+    }
+
+    /// Registers a visit on behalf of an institution, which then settles it as usual. Officers use this to admit a late bill,
+    /// because neither their API instance nor a registered visit has a time limit.
+    ///
+    /// # Errors
+    /// The same as for a registration by the institution itself.
+    pub async fn register_for_institution(&self, given: &Map<String, Value>) -> Result<Value, Error> {
+        let institution = text(given, "institution")?;
+        let partner = self.partner_of(&institution).await?.unwrap_or_default();
+        self.call(&Caller { institution, partner, persons_per_day: None }, InstitutionCall::Register, given).await
+    }
+
+    /// Returns the visit if this same admission is already registered. It is not validated again, because a rejection would
+    /// make the hospital charge in full while the stay is open.
+    async fn existing_registration(
+        &self,
+        caller: &Caller,
+        given: &Map<String, Value>,
+        admitted: Date,
+    ) -> Result<Option<Visit>, Error> {
+        let (Ok(visit_no), Ok(service)) = (text(given, "visit_no"), text(given, "service")) else { return Ok(None) };
+        if check_number(&visit_no).is_err() {
+            return Ok(None);
+        }
+        let visit = self.visit(caller, &visit_no).await?;
+        Ok(visit.filter(|visit| visit.state != "CANCELLED" && visit.is_of(given, &service, admitted)))
+    }
+
+    /// Checks eligibility and registers a visit. Also returns whether it already existed.
+    pub(super) async fn admit(
+        &self,
+        caller: &Caller,
+        contract: &Contract,
+        given: &Map<String, Value>,
+        admitted: Date,
+    ) -> Result<(Visit, bool), Error> {
+        let (visit_no, service) = (text(given, "visit_no")?, text(given, "service")?);
+        check_number(&visit_no)?;
+        let details = details(given, &service)?;
+        if admitted > clock::today() {
+            return Err(Fault::new(BAD_DAY, "the admission lies in the future").at_pointer("/admit_date").into());
+        }
+        self.check_not_too_late(caller, given, &visit_no, &service, admitted).await?;
+        if (service == "pharmacy") != contract.pharmacy {
+            return Err(invalid_field("service", "`pharmacy` for a pharmacy, any other for a hospital").into());
+        }
+        let (number, snapshot) = self.look_up(contract, given, admitted).await?;
+        self.log_disclosure(caller, &snapshot).await?;
+        let Some(category) = snapshot.category else {
+            // Entitled patients get aid regardless of the lookup limit, so the limit error also discloses something about the
+            // person.
+            self.enforce_lookup_limit(caller, &number).await?;
+            let reason =
+                if contract.pharmacy { "the person is not entitled on this day" } else { snapshot.reason.unwrap_or_default() };
+            return Err(Fault::new(NOT_ELIGIBLE, reason).at_pointer("/id_number").into());
+        };
+        // Fail at admission if this category gets no aid for the service.
+        self.desk.policy()?.rule(category, &service, Some(&snapshot.home), admitted)?;
+        let visit = Visit {
+            visit_no,
+            number,
+            person_key: snapshot.person.clone(),
+            category: category.to_owned(),
+            service,
+            division: snapshot.home.clone(),
+            admitted,
+            details: Map::from_iter([("snapshot".to_owned(), snapshot.version.as_str().into())].into_iter().chain(details)),
+            state: "REGISTERED".to_owned(),
+        };
+        self.store_visit(caller, visit).await
+    }
+
+    /// Rejects a visit that is submitted too late.
+    ///
+    /// A known visit always passes, so that retries work. So does a cancelled visit that is registered again to correct its
+    /// category or county, but only with the same patient, service and date.
+    async fn check_not_too_late(
+        &self,
+        caller: &Caller,
+        given: &Map<String, Value>,
+        visit_no: &str,
+        service: &str,
+        admitted: Date,
+    ) -> Result<(), Error> {
+        if !self.is_too_old(admitted) {
+            return Ok(());
+        }
+        if self
+            .visit(caller, visit_no)
+            .await?
+            .is_some_and(|visit| visit.state != "CANCELLED" || visit.is_of(given, service, admitted))
+        {
+            return Ok(());
+        }
+        let fault = Fault::new(BAD_DAY, "the day of the visit is too long ago").at_pointer("/admit_date");
+        let fault = fault.expected(format!("a day at most {} days before today", self.bill_days));
+        Err(fault.hint("ask the county's bureau of civil affairs to register the late visit, then send the bill again").into())
+    }
+
+    async fn store_visit(&self, caller: &Caller, visit: Visit) -> Result<(Visit, bool), Error> {
+        let mut tx = self.desk.store.begin().await?;
+        // The number of a cancelled visit may be reused.
+        let sql = "DELETE FROM aid_visit WHERE institution = $1 AND visit_no = $2 AND state = 'CANCELLED'";
+        tx.execute(sql, &[caller.institution.as_str().into(), visit.visit_no.as_str().into()]).await?;
+        if self.insert_visit(&mut tx, &caller.institution, &visit).await? {
+            let of = format!("{} {}", caller.institution, clock::iso_date(visit.admitted));
+            self.desk.audit_decision(&mut tx, "settle-register", &of).await?;
+            tx.commit().await?;
+            return Ok((visit, false));
+        }
+        let Some(first) = self.find(&mut tx, caller, &visit.visit_no).await? else {
+            let fault = Fault::new(ADMITTED, "the patient has an open stay at this hospital under another number");
+            return Err(fault.at_pointer("/id_number").hint("settle or cancel that one first").into());
+        };
+        let same = |one: &Visit| (one.number.clone(), one.service.clone(), one.admitted);
+        if same(&first) != same(&visit) {
+            return Err(number_taken().into());
+        }
+        Ok((first, true))
+    }
+
+    /// Inserts a visit. Returns false if its number is taken or the patient has an open stay at the institution.
+    pub(super) async fn insert_visit(&self, tx: &mut Tx, institution: &str, visit: &Visit) -> Result<bool, Error> {
+        let sql = "INSERT INTO aid_visit (institution, visit_no, person, category, service, division, admit_date, state, body, at) \
+                   VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10) ON CONFLICT DO NOTHING";
+        let body = json!({ "number": visit.number, "person_key": visit.person_key, "details": visit.details });
+        let args = [
+            institution.into(),
+            visit.visit_no.as_str().into(),
+            self.desk.hash.hex(&visit.number).into(),
+            visit.category.as_str().into(),
+            visit.service.as_str().into(),
+            visit.division.as_str().into(),
+            clock::iso_date(visit.admitted).into(),
+            visit.state.as_str().into(),
+            self.desk.keys.seal(body.to_string().as_bytes()).into(),
+            clock::millis().into(),
+        ];
+        Ok(tx.execute(sql, &args).await? == 1)
+    }
+
+    /// Cancels an unsettled admission. Idempotent.
+    pub(super) async fn cancel(&self, caller: &Caller, given: &Map<String, Value>) -> Result<Value, Error> {
+        let visit_no = text(given, "visit_no")?;
+        let mut tx = self.desk.store.begin().await?;
+        let args = [caller.institution.as_str().into(), visit_no.as_str().into()];
+        let sql = "UPDATE aid_visit SET state = 'CANCELLED' WHERE institution = $1 AND visit_no = $2 AND state IN ('REGISTERED', 'REVERSED')";
+        tx.execute(sql, &args).await?;
+        tx.execute(
+            "DELETE FROM presettlement WHERE institution = $1 AND visit_no = $2 AND EXISTS (SELECT 1 FROM aid_visit v \
+                    WHERE v.institution = $1 AND v.visit_no = $2 AND v.state = 'CANCELLED')",
+            &args,
+        )
+        .await?;
+        let state = self.find(&mut tx, caller, &visit_no).await?.map(|visit| visit.state);
+        tx.commit().await?;
+        match state.as_deref() {
+            Some("CANCELLED") => Ok(json!({ "visit_no": visit_no, "state": "CANCELLED" })),
+            Some(_) => {
+                let fault = Fault::new(ADMITTED, "the visit is settled").at_pointer("/visit_no");
+                Err(fault.hint("reverse the settlement first").into())
+            }
+            None => Err(not_registered().into()),
+        }
+    }
+
+    /// Loads one of the caller's visits by number.
+    pub(super) async fn visit(&self, caller: &Caller, visit_no: &str) -> Result<Option<Visit>, Error> {
+        let sql = format!("SELECT {COLUMNS} FROM aid_visit WHERE institution = $1 AND visit_no = $2");
+        let rows = self.desk.store.read(&sql, &[caller.institution.as_str().into(), visit_no.into()]).await?;
+        self.first_visit(&rows)
+    }
+
+    /// Returns whether an earlier response to a registration or cancellation still describes the visit.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn is_response_current(&self, caller: &Caller, given: &Map<String, Value>, answer: &Value) -> Result<bool, Error> {
+        let said = |field: &str| answer[field].as_str().unwrap_or_default();
+        let Some(visit) = self.visit(caller, said("visit_no")).await? else { return Ok(true) };
+        if visit.state == "CANCELLED" || said("state") == "CANCELLED" {
+            return Ok(visit.state == said("state"));
+        }
+        let is_same = clock::parse_day(said("admit_date")).is_some_and(|day| visit.is_of(given, said("service"), day));
+        Ok(is_same && visit.details.get("snapshot") == answer.get("snapshot"))
+    }
+
+    async fn find(&self, tx: &mut Tx, caller: &Caller, visit_no: &str) -> Result<Option<Visit>, Error> {
+        let sql = format!("SELECT {COLUMNS} FROM aid_visit WHERE institution = $1 AND visit_no = $2");
+        let rows = tx.read(&sql, &[caller.institution.as_str().into(), visit_no.into()]).await?;
+        self.first_visit(&rows)
+    }
+
+    fn first_visit(&self, rows: &[Row]) -> Result<Option<Visit>, Error> {
+        let Some(row) = rows.first() else { return Ok(None) };
+        Ok(Self::read_visit(row, &db::sealed::open(&self.desk.keys, row.str(6))?))
+    }
+
+    fn read_visit(row: &Row, body: &[u8]) -> Option<Visit> {
+        let body: Value = serde_json::from_slice(body).ok()?;
+        Some(Visit {
+            visit_no: row.text(0),
+            number: body["number"].as_str()?.to_owned(),
+            person_key: body["person_key"].as_str().unwrap_or_default().to_owned(),
+            category: row.text(1),
+            service: row.text(2),
+            division: row.text(3),
+            admitted: model::china::date::cn_date(&row.text(4)).ok()?,
+            state: row.text(5),
+            details: body["details"].as_object().cloned().unwrap_or_default(),
+        })
+    }
+}
+
+/// Validates a visit number. It must not be an ID number, because it is stored and published unencrypted, including in the
+/// idempotency key.
+pub(super) fn check_number(visit_no: &str) -> Result<(), Fault> {
+    let plain = visit_no.len() <= 30 && visit_no.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-');
+    if !plain || ResidentId::parse(visit_no).is_ok() || visit_no.starts_with(OFFLINE_VISIT_PREFIX) {
+        return Err(invalid_field("visit_no", "a number of the visit, not of the patient: up to 30 letters, digits and hyphens"));
+    }
+    Ok(())
+}
+
+/// Returns a string field trimmed, or `None` if it is blank.
+pub(super) fn optional_text<'a>(given: &'a Map<String, Value>, field: &str) -> Option<&'a str> {
+    given.get(field).and_then(Value::as_str).map(str::trim).filter(|text| !text.is_empty())
+}
+
+/// Parses the optional diagnosis and insurance type into the format of the settlement record.
+pub(super) fn details(given: &Map<String, Value>, service: &str) -> Result<Map<String, Value>, Fault> {
+    let mut details = Map::new();
+    // The diagnosis is stored for inpatients only.
+    if let Some(code) = optional_text(given, "icd10").filter(|_| service.starts_with("inpatient")) {
+        let code =
+            diagnosis::icd10(code).ok_or_else(|| invalid_field("icd10", "a code of ICD-10 such as I63.9 or I63.900x001"))?;
+        details.insert("icd10".to_owned(), code.into());
+    }
+    let find = |code: &str| CodeLists::embedded().get("insurance_type")?.find(code).map(|known| Value::from(known.code.as_str()));
+    // Ignore unknown integers, which may be the institution's own codes. Reject a decimal, which is an amount in the wrong
+    // field.
+    let is_read = |number: &String| find(number).is_some() || number.trim_end_matches('0').trim_end_matches('.').contains('.');
+    let number = given.get("insurance_type").filter(|code| code.is_number()).map(Value::to_string).filter(is_read);
+    if let Some(code) = optional_text(given, "insurance_type").or(number.as_deref()) {
+        let known = find(code).ok_or_else(|| invalid_field("insurance_type", "a code of `insurance_type`"))?;
+        details.insert("insurance_type".to_owned(), known);
+    }
+    Ok(details)
+}

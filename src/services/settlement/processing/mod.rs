@@ -1,0 +1,307 @@
+//! The medical aid settlement service: pre-settle, settle, reverse and query. Calls are idempotent.
+//!
+//! A person's annual usage is a row in `aid_year`. A settlement locks that row, computes the aid and updates the row in one
+//! transaction, so concurrent hospitals can never exceed the cap together. PostgreSQL uses a row lock, and SQLite has a
+//! single writer. Settlement numbers derive from the idempotency key, so a retry finds the original.
+//!
+//! A caller that got no response must call [`SettlementService::query`] with the same key, and never retry with a new key.
+
+mod annual_usage;
+mod answer;
+pub mod bench;
+pub mod clearing;
+pub mod dispute;
+pub mod opening;
+pub mod publish;
+pub mod reconciliation;
+pub(super) mod request;
+mod reverse;
+mod settle;
+
+use std::sync::Arc;
+
+use moka::sync::Cache;
+use rust_decimal::{Decimal, prelude::ToPrimitive};
+use serde_json::json;
+use time::Date;
+
+pub use answer::{AidResponse, Settlement};
+pub use request::SettlementRequest;
+
+use super::policy::{ComputedAid, Policy, Rule};
+use crate::{
+    NO_POLICY,
+    amounts::BillAmounts,
+    eligibility::{self, EligibilityRegister},
+    snapshot::Snapshot,
+};
+use db::{Store, Tx};
+use errors::{Code, Fault};
+use ledger::actor::Actor;
+use model::china::keyed_hash::KeyedHash;
+use settings::keys::Keys;
+
+/// The idempotency key was already used for a different request.
+pub const KEY_REUSED: Code = Code::new(7210);
+/// A settlement differs from the visit's last pre-settlement, or there was no pre-settlement.
+pub const NOT_AS_PRESETTLED: Code = Code::new(7211);
+/// The visit already has a settlement that is not reversed.
+pub const ALREADY_SETTLED: Code = Code::new(7212);
+/// No settlement has this number or key.
+pub const NOT_FOUND: Code = Code::new(7213);
+/// The settlement can no longer be reversed, or only with the county's approval.
+pub const NOT_REVERSIBLE: Code = Code::new(7214);
+/// A settlement request is malformed.
+pub const BAD_REQUEST: Code = Code::new(7215);
+/// This aid must be applied for after discharge, and cannot be settled at the hospital.
+pub const NOT_ONE_STOP: Code = Code::new(7216);
+/// The offline sale is not allowed.
+pub const OFFLINE: Code = Code::new(7217);
+/// The statement does not exist, or is in the wrong state for this step.
+pub const NO_STATEMENT: Code = Code::new(7227);
+/// The reconciliation difference does not exist, or is already decided.
+pub const NO_DIFFERENCE: Code = Code::new(7228);
+
+/// Capacity of the cache of years that have opening balances.
+const CACHED_YEARS: u64 = 64;
+
+/// The failure of a settlement call.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum Error {
+    /// The request was rejected.
+    #[error(transparent)]
+    Refused(#[from] Fault),
+    /// The outcome is unknown. The caller must query by idempotency key.
+    #[error("the outcome is not known: {0}")]
+    Unknown(String),
+}
+
+impl From<db::Error> for Error {
+    fn from(error: db::Error) -> Self {
+        Self::Unknown(error.to_string())
+    }
+}
+
+impl Error {
+    /// Converts this into the error to show to the caller.
+    pub fn fault(self) -> Fault {
+        match self {
+            Self::Refused(fault) => fault,
+            Self::Unknown(text) => {
+                Fault::new(db::UNREACHABLE, text).hint("ask by the idempotency key; never send with a new one")
+            }
+        }
+    }
+}
+
+/// The settlement service.
+#[derive(Clone)]
+pub struct SettlementService {
+    pub(super) store: Store,
+    pub(super) keys: Keys,
+    pub(super) hash: KeyedHash,
+    /// Without a policy nothing new is settled. Earlier settlements can still be repeated, reversed, reconciled and cleared.
+    policy: Option<Arc<Policy>>,
+    /// The years known to have opening balances. `None` if opening balances are not required.
+    opened_years: Option<Cache<i32, ()>>,
+    pub(super) register: EligibilityRegister,
+    /// The CLI user to name in the ledger. `None` when serving institutions.
+    officer: Option<String>,
+}
+
+/// The aid and deductible that a person has used in a year, in fen.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct YearUsage {
+    aid: i64,
+    deductible: i64,
+}
+
+impl SettlementService {
+    /// Creates a service for synthetic patients. It accepts any policy and requires no opening balances.
+    pub fn new(store: Store, keys: Keys, policy: Arc<Policy>) -> Self {
+        Self::unchecked(store, keys, Some(policy))
+    }
+
+    /// Creates the service for a hub. Outside a demo or sandbox, it settles only under the operator's own policy, and only in
+    /// years that have opening balances. `policy` is `None` if the policy file is invalid.
+    pub fn of_hub(store: Store, keys: Keys, policy: Option<Arc<Policy>>, settings: &settings::Settlement) -> Self {
+        if settings.is_trial {
+            return Self::unchecked(store, keys, policy);
+        }
+        let policy = policy.filter(|policy| !policy.is_example());
+        Self { opened_years: Some(Cache::new(CACHED_YEARS)), ..Self::unchecked(store, keys, policy) }
+    }
+
+    fn unchecked(store: Store, keys: Keys, policy: Option<Arc<Policy>>) -> Self {
+        let hash = KeyedHash::new(&keys.derive("settle"));
+        let register = EligibilityRegister::new(store.clone(), keys.clone());
+        Self { store, keys, hash, policy, opened_years: None, register, officer: None }
+    }
+
+    /// Returns the policy in use.
+    ///
+    /// # Errors
+    /// The operator has not supplied a policy.
+    pub fn policy(&self) -> Result<&Policy, Fault> {
+        self.policy.as_deref().ok_or_else(|| {
+            Fault::new(
+                NO_POLICY,
+                "settlement is closed: the hub has no valid policy of medical assistance other than the example",
+            )
+            .hint(
+                "the operator puts `medical-aid.json` with a `version` of their own under `paths.policies` and restarts the hub",
+            )
+        })
+    }
+
+    /// Returns the policy for computing aid or remaining caps on `day`. Fails if that year has no opening balances.
+    pub(super) async fn policy_for(&self, day: Date) -> Result<&Policy, Error> {
+        let policy = self.policy()?;
+        Box::pin(self.require_opening_balances(day.year())).await?;
+        Ok(policy)
+    }
+
+    /// Names the officer whom the ledger records for manual settlements, reversals, reconciliations, rulings and statement
+    /// steps.
+    pub fn of_officer(self, name: String) -> Self {
+        Self { officer: Some(name), ..self }
+    }
+
+    /// Logs an officer's decision in the ledger, if an officer is acting. Call it last in the transaction. The reason is
+    /// omitted, because it may mention the patient and is stored encrypted elsewhere.
+    pub(super) async fn audit_decision(&self, tx: &mut Tx, decision: &str, of: &str) -> Result<(), db::Error> {
+        let Some(name) = &self.officer else { return Ok(()) };
+        Box::pin(Actor::new(name, &self.keys).record_decision(tx, "", json!({ "decision": decision, "of": of }))).await
+    }
+
+    /// Returns whether a person is entitled to aid on a day, with their category and remaining caps.
+    ///
+    /// # Errors
+    /// The ID number is invalid, or the database failed.
+    pub async fn eligibility(&self, number: &str, day: Date) -> Result<eligibility::EligibilityResponse, Error> {
+        let (number, snapshot) = self.register.look_up(number, day).await?;
+        self.with_remaining_caps(&number, &snapshot, day).await
+    }
+
+    /// Combines an eligibility snapshot with the person's current remaining caps.
+    pub(super) async fn with_remaining_caps(
+        &self,
+        number: &str,
+        snapshot: &Snapshot,
+        day: Date,
+    ) -> Result<eligibility::EligibilityResponse, Error> {
+        let policy = self.policy_for(day).await?;
+        let sql = "SELECT service, CAST(SUM(aid) AS BIGINT) FROM aid_year WHERE person IN (SELECT value ->> 0 FROM {rows}) AND year = $2 \
+                   GROUP BY service";
+        let args = [db::Arg::rows(self.usage_row_keys(&[number]).await?.concat()), i64::from(day.year()).into()];
+        let used = self.store.read(sql, &args).await?.iter().map(|row| (row.text(0), yuan(row.int(1)))).collect();
+        Ok(snapshot.answer(day, policy, &used))
+    }
+
+    /// Finds a settlement or reversal entry by settlement number or idempotency key.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn find(&self, number_or_key: &str) -> Result<Option<Settlement>, Error> {
+        let sql = format!("SELECT {} FROM settlement WHERE settle_no = $1 OR idem_key = $1", Settlement::COLUMNS);
+        Ok(self.store.read(&sql, &[number_or_key.into()]).await?.first().map(|row| Settlement::read(row, 0)))
+    }
+
+    /// Computes the aid for a bill without storing anything.
+    ///
+    /// # Errors
+    /// The policy rejects the request.
+    pub async fn quote(&self, request: &SettlementRequest) -> Result<AidResponse, Error> {
+        self.policy_for(request.admit_date).await?;
+        let rule = self.rule(request)?;
+        let used = self.used(request).await?;
+        Ok(AidResponse::quoted(&self.compute(request, &rule, used)?, &rule))
+    }
+
+    /// Like [`Self::quote`], but stores the request, which the following settlement must match. It may be repeated, even
+    /// after that settlement.
+    ///
+    /// # Errors
+    /// The policy rejects the request.
+    pub async fn presettle(&self, request: &SettlementRequest) -> Result<AidResponse, Error> {
+        self.policy_for(request.admit_date).await?;
+        let rule = self.one_stop(request)?;
+        let (used, paid) = self.usage_excluding_visit(request).await?;
+        let computed = self.compute(request, &rule, used)?;
+        if let Some(paid) = paid {
+            return Ok(AidResponse {
+                aid_pay: paid.aid_pay,
+                personal_pay: paid.personal_pay,
+                ..AidResponse::quoted(&computed, &rule)
+            });
+        }
+        let sql = "INSERT INTO presettlement (institution, visit_no, request_hash, aid, at) VALUES ($1, $2, $3, $4, $5) \
+                   ON CONFLICT (institution, visit_no) DO UPDATE SET request_hash = excluded.request_hash, aid = excluded.aid, at = excluded.at";
+        let (content, aid) = (request.content_hash(&self.hash), fen(computed.aid_pay));
+        let args = [
+            request.institution.as_str().into(),
+            request.visit_no.as_str().into(),
+            content.into(),
+            aid.into(),
+            model::clock::millis().into(),
+        ];
+        self.store.write(sql, &args).await?;
+        Ok(AidResponse::quoted(&computed, &rule))
+    }
+
+    /// Begins a transaction that holds the institution's lock.
+    ///
+    /// Reconciliations, rulings and reversals take this lock before any row lock, because each depends on data that the
+    /// others change. Settlements do not take it.
+    async fn begin_locked(&self, institution: &str) -> Result<Tx, Error> {
+        let mut tx = self.store.begin().await?;
+        tx.lock_named(&format!("lines of {institution}")).await?;
+        Ok(tx)
+    }
+
+    fn rule(&self, request: &SettlementRequest) -> Result<Rule, Fault> {
+        self.policy()?.rule(&request.category, &request.service, Some(&request.division), request.admit_date)
+    }
+
+    fn one_stop(&self, request: &SettlementRequest) -> Result<Rule, Fault> {
+        let rule = self.rule(request)?;
+        if rule.one_stop {
+            return Ok(rule);
+        }
+        Err(Fault::new(NOT_ONE_STOP, "this aid is given by application after discharge").at_pointer("/category"))
+    }
+
+    fn compute(&self, request: &SettlementRequest, rule: &Rule, used: YearUsage) -> Result<ComputedAid, Fault> {
+        let amounts = BillAmounts {
+            aid_paid_ytd: yuan(used.aid).max(Decimal::ZERO),
+            deductible_used_ytd: yuan(used.deductible).max(Decimal::ZERO),
+            ..request.amounts.clone()
+        };
+        let computed = rule.compute(&amounts)?;
+        let max_per_sale = self.policy()?.pharmacy.max_per_sale;
+        if request.offline && (request.service != "pharmacy" || computed.aid_pay > max_per_sale) {
+            let fault = Fault::new(OFFLINE, "a sale without a line is for pharmacies and small amounts").at_pointer("/offline");
+            return Err(fault.expected(format!("a pharmacy, at most {max_per_sale} yuan of aid")));
+        }
+        Ok(computed)
+    }
+}
+
+pub(super) fn fen(amount: Decimal) -> i64 {
+    amount.saturating_mul(Decimal::ONE_HUNDRED).to_i64().unwrap_or(i64::MAX)
+}
+
+pub(super) fn yuan(fen: i64) -> Decimal {
+    Decimal::new(fen, 2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A policy may write any number for a limit that it does not want.
+    #[test]
+    fn an_amount_beyond_counting_is_the_most_fen() {
+        assert_eq!([Decimal::new(1_250, 2), Decimal::MAX].map(fen), [1_250, i64::MAX]);
+    }
+}

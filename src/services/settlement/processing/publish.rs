@@ -1,0 +1,229 @@
+//! Publishes each settlement, and each later change of its state, as a `medical-settlement` record into the normal pipeline.
+//!
+//! The settlement table acts as an outbox: a row is published once its `told` column matches its current state. Event IDs,
+//! sequences and booking dates derive from the row, so events republished after a crash are deduplicated.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+use super::yuan;
+use bus::{Bus, Confirm, Message};
+use db::{Error, Pages, Row, Store};
+use ledger::source_counts;
+use model::{
+    china::{division, keyed_hash::KeyedHash, resident_id::ResidentId},
+    clock,
+    event::{
+        ContentHash, Event, EventId, PartitionKey,
+        event::{Quality, QualityLevel},
+        id::{digest, unlike_numbers},
+    },
+};
+use settings::keys::Keys;
+
+/// The source system name of settlement records.
+const SYSTEM: &str = "settlement";
+const PAUSE: Duration = Duration::from_secs(1);
+/// Rows per batch.
+const PAGE: u16 = 512;
+/// Maximum lengths in the schema, in characters, of the fields that derive from institutions' input or the policy file.
+const WIDTHS: [(&str, usize); 4] = [("idem_key", 60), ("visit_no", 30), ("clearing_no", 40), ("policy_version", 40)];
+
+/// Selects one page of unpublished rows after a time and settlement number. A reversal entry uses the details of its
+/// original.
+const UNPUBLISHED: &str = "SELECT s.settle_no, s.idem_key, s.institution, s.visit_no, s.category, s.service, s.status, s.reverses, s.settled_on, \
+     s.clearing_no, s.total, s.aid, s.personal, s.settled_at, COALESCE(o.body, s.body), s.division, s.told FROM settlement s \
+     LEFT JOIN settlement o ON o.settle_no = s.reverses WHERE s.told <> s.status || '/' || s.clearing_no \
+     AND s.settled_at >= $1 AND (s.settled_at > $1 OR s.settle_no > $2) ORDER BY s.settled_at, s.settle_no LIMIT $3";
+
+/// Publishes settlements until cancelled.
+pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) {
+    while !cancel.is_cancelled() {
+        match publish_batch(bus.as_ref(), &store, &keys).await {
+            Ok(told) if told >= usize::from(PAGE) => continue,
+            Ok(_) => {}
+            Err(error) => tracing::warn!(%error, "settlements could not be told yet"),
+        }
+        clock::pause(PAUSE, &cancel).await;
+    }
+}
+
+/// Publishes one batch of changed settlements and returns the number of rows.
+///
+/// # Errors
+/// The database failed, no row can be decrypted, or the bus did not confirm. No row is marked as published then.
+pub async fn publish_batch(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<usize, Error> {
+    let (bodies, rows): (Vec<Vec<u8>>, Vec<Row>) = load_unpublished(store, keys).await?.into_iter().unzip();
+    if rows.is_empty() {
+        return Ok(0);
+    }
+    let hash = KeyedHash::new(&keys.hmac);
+    let events: Vec<Event> = rows.iter().zip(&bodies).filter_map(|(row, body)| event(row, body, &hash)).collect();
+    let messages: Vec<Message> = events.iter().map(Message::record).collect();
+    if bus.publish(messages).await.iter().any(|confirm| *confirm != Confirm::Stored) {
+        return Err(Error::Unreachable("the bus has not confirmed the settlements".to_owned()));
+    }
+    mark_published(store, keys, &rows, events).await?;
+    Ok(rows.len())
+}
+
+/// Loads the oldest unpublished rows with their decrypted bodies. Rows that cannot be decrypted are skipped, and cause an
+/// error only if no other rows remain.
+async fn load_unpublished(store: &Store, keys: &Keys) -> Result<Vec<(Vec<u8>, Row)>, Error> {
+    let pages = Pages::new(store, UNPUBLISHED, &[], vec![(13, i64::MIN.into()), (0, "".into())], i64::from(PAGE));
+    let (opened, shut) = pages.open(|row| Ok((db::sealed::open(keys, row.str(14))?, row))).await?;
+    match shut {
+        Some(error) if opened.is_empty() => Err(error),
+        _ => Ok(opened),
+    }
+}
+
+/// Marks rows as published. Records their events as ingested, except for rows that another process has marked since they were
+/// read.
+async fn mark_published(store: &Store, keys: &Keys, rows: &[Row], mut sent: Vec<Event>) -> Result<(), Error> {
+    let told: Vec<Value> =
+        rows.iter().map(|row| json!([row.text(0), format!("{}/{}", row.text(6), row.text(9)), row.text(16)])).collect();
+    let mut tx = store.begin().await?;
+    let sql = "UPDATE settlement SET told = r.state FROM (SELECT value ->> 0 AS no, value ->> 1 AS state, value ->> 2 AS was \
+               FROM {rows}) AS r WHERE settlement.settle_no = r.no AND settlement.told = r.was RETURNING settle_no";
+    let marked = tx.read(sql, &[Value::Array(told).to_string().into()]).await?;
+    let marked: BTreeSet<String> = marked.iter().map(|row| row.text(0)).collect();
+    sent.retain(|event| marked.contains(&event.subject));
+    source_counts::count_and_save(&mut tx, keys, &sent).await?;
+    tx.commit().await
+}
+
+/// Builds the event for a row. Returns `None` for rows from tests or older releases that lack required fields.
+fn event(row: &Row, body: &[u8], hash: &KeyedHash) -> Option<Event> {
+    let body: Value = serde_json::from_slice(body).ok()?;
+    ResidentId::parse(body["person"].as_str()?).ok()?;
+    body.get("in_scope")?;
+    let (mut record, mut quality) = record(row, &body);
+    quality.extend(shorten_to_schema(&mut record));
+    let (number, institution) = (row.text(0), row.text(2));
+    // Use a keyed hash. Receivers see the event ID, and could otherwise brute-force a diagnosis that is withheld from them.
+    let content = ContentHash::new(hash.hex(ContentHash::of(&record).as_str()));
+    // States are listed in the order in which they occur.
+    let rank = ["SETTLED", "RECONCILED", "CLEARED", "REVERSED"].iter().position(|state| *state == row.text(6)).unwrap_or(0);
+    let sequence = row.int(13) * 8 + i64::try_from(rank).unwrap_or(0) * 2 + i64::from(!row.text(9).is_empty());
+    let id = EventId::derive(&SYSTEM.into(), "medical-settlement", &number, &content, sequence);
+    let place = institution.get(..6).and_then(|code| division::normalise(code).ok()).unwrap_or_else(|| row.text(15));
+    let mut event = Event {
+        subject: number,
+        time: clock::rfc3339_of(row.int(13)),
+        division: place,
+        sequence,
+        partitionkey: partition(hash, &institution, row.str(3)),
+        bookdate: row.text(8),
+        ..Event::new(SYSTEM, id, "medical-settlement", record)
+    };
+    event.data.quality = quality;
+    Some(event)
+}
+
+/// Returns the partition key shared by all settlements of a visit. It is a keyed hash, because even receivers whose agreement
+/// hides the hospital or visit can see it.
+fn partition(hash: &KeyedHash, institution: &str, visit: &str) -> PartitionKey {
+    PartitionKey::new(&hash.hex(&format!("partition\n{institution}-{visit}"))[..32])
+}
+
+fn record(row: &Row, body: &Value) -> (Value, Vec<Quality>) {
+    let (reverses, visit, inpatient) = (row.text(7), row.text(3), row.text(5).starts_with("inpatient"));
+    let mut quality = Vec::new();
+    let mut assumed = |rule: &str, field: &str, value: &str| {
+        quality.push(Quality { rule: rule.to_owned(), level: QualityLevel::Warn, field: field.to_owned() });
+        Value::from(value)
+    };
+    // A cleared settlement stays cleared for receivers. Its adjustment is a separate record.
+    let adjusted = row.text(6) == "REVERSED" && row.text(16).starts_with("CLEARED/");
+    let status = if adjusted { "CLEARED".to_owned() } else { row.text(6) };
+    let some = |name: &str| body[name].as_str().filter(|text| !text.is_empty()).map(Value::from);
+    let mut record = json!({
+        "settle_no": row.text(0), "idem_key": row.text(1), "institution_code": format!("med-aid:{}", row.text(2)), "visit_no": visit,
+        "service": row.text(5), "person_id_number": body["person"], "category": row.text(4),
+        "policy_version": some("policy_version").unwrap_or_else(|| "unstated".into()),
+        "eligibility_snapshot": some("snapshot").unwrap_or_else(|| "unstated".into()),
+        "admit_date": body["admit_date"], "status": status, "settled_at": clock::rfc3339_of(row.int(13)), "offline": visit.starts_with("OFFLINE-"),
+        "total": format!("{:.2}", yuan(row.int(10))), "aid_pay": format!("{:.2}", yuan(row.int(11))), "personal_pay": format!("{:.2}", yuan(row.int(12))),
+    });
+    for name in ["in_scope", "basic_pay", "critical_pay", "commercial_pay", "hospital_discount", "special_pay"] {
+        let amount = body[name].as_str().unwrap_or("0.00");
+        record[name] = if reverses.is_empty() || amount == "0.00" { amount.into() } else { format!("-{amount}").into() };
+    }
+    // Few hospitals send the insurance type. If basic insurance paid, assume resident insurance, which nearly all aid
+    // recipients have.
+    let insured = if body["basic_pay"].as_str().is_none_or(|paid| paid == "0.00") { "000" } else { "390" };
+    record["insurance_type"] =
+        some("insurance_type").unwrap_or_else(|| assumed("insurance-type-assumed", "insurance_type", insured));
+    if inpatient {
+        record["icd10"] = some("icd10").unwrap_or_else(|| assumed("diagnosis-unstated", "icd10", "R69"));
+    }
+    let optional = [("discharge_date", some("discharge_date")), ("reverses", (!reverses.is_empty()).then(|| reverses.into()))];
+    let clearing = ("clearing_no", Some(row.text(9)).filter(|number| !number.is_empty()).map(Value::from));
+    for (name, value) in optional.into_iter().chain([clearing]) {
+        if let Some(value) = value {
+            record[name] = value;
+        }
+    }
+    (record, quality)
+}
+
+/// Shortens values that the schema would reject, keeping a prefix and appending a digest for uniqueness. The money is already
+/// paid, so the router must accept the record.
+fn shorten_to_schema(record: &mut Value) -> Vec<Quality> {
+    let mut quality = Vec::new();
+    for (field, most) in WIDTHS {
+        let Some(text) = record[field].as_str() else { continue };
+        // An institution code may contain `_`, but the schema does not allow it in a key.
+        let is_taken = |sign: &char| field != "idem_key" || sign.is_ascii_alphanumeric() || *sign == '-';
+        if text.chars().count() <= most && text.chars().all(|sign| is_taken(&sign)) {
+            continue;
+        }
+        let end = unlike_numbers(&digest([text])[..6]);
+        let beginning: String = text.chars().filter(is_taken).take(most - end.len() - 1).collect();
+        record[field] = format!("{beginning}-{end}").into();
+        quality.push(Quality { rule: "shortened".to_owned(), level: QualityLevel::Warn, field: field.to_owned() });
+    }
+    quality
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_partition_of_a_visit_names_neither_hospital_nor_visit() {
+        let of = |key: &[u8], visit: &str| partition(&KeyedHash::new(key), "220171H00001", visit);
+        let key = of(b"a", "ZY1");
+        assert!(key.as_str().len() == 32 && key.as_str().bytes().all(|byte| byte.is_ascii_hexdigit()), "{key}");
+        assert_ne!(key, of(b"a", "ZY2"));
+        assert_ne!(key, of(b"b", "ZY1"));
+    }
+
+    /// These were paid, and the router refused their records.
+    #[test]
+    fn what_the_schema_does_not_take_is_shortened() {
+        let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../schemas");
+        let registry = model::schema::SchemaRegistry::load(&folder, Arc::new(|_: &str, _: &str| Some(true))).unwrap();
+        let schema = registry.get("medical-settlement/v1").unwrap();
+        let example = std::fs::read(folder.join("medical-settlement/examples/valid/offline-pharmacy.json")).unwrap();
+        let example: Value = serde_json::from_slice(&example).unwrap();
+        let fitted = |field: &str, text: &str| {
+            let mut record = example.clone();
+            record[field] = text.into();
+            let marks = shorten_to_schema(&mut record).len();
+            assert!(schema.validate(&record).is_empty(), "{record}");
+            (record[field].clone(), marks)
+        };
+        for (field, most) in WIDTHS {
+            let longest = "A".repeat(most);
+            assert_eq!(fitted(field, &longest), (json!(longest), 0));
+            let [one, other] = ["1", "2"].map(|end| fitted(field, &format!("{longest}{end}")));
+            assert!(one.0 != other.0 && one.1 == 1, "{field}");
+        }
+        assert_ne!(fitted("idem_key", "H_1-Z1-1"), fitted("idem_key", "H1_-Z1-1"));
+        assert_eq!(fitted("policy_version", &"版".repeat(41)).1, 1);
+    }
+}

@@ -1,0 +1,287 @@
+//! Nightly reconciliation: compares the hub's settlements of one day with an institution's daily file.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{BAD_REQUEST, Error, SettlementService, fen, yuan};
+use crate::amount_value;
+use db::{Row, Tx};
+use errors::Fault;
+use model::{china::text::compact_upper, clock, event::event::MAX_ATTRIBUTE_BYTES};
+
+/// One settlement in an institution's daily file.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct SiteLine {
+    #[serde(deserialize_with = "key")]
+    pub idem_key: String,
+    #[serde(deserialize_with = "amount")]
+    pub aid_pay: i64,
+    #[serde(deserialize_with = "status")]
+    pub status: String,
+}
+
+/// Deserializes a key and trims it, as all other calls do, because fixed-width columns are padded.
+fn key<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Ok(String::deserialize(deserializer)?.trim().to_owned())
+}
+
+/// Deserializes a status, ignoring case, character width and whitespace.
+fn status<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Ok(compact_upper(&String::deserialize(deserializer)?, 32))
+}
+
+fn amount<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
+    amount_value::amount(&Value::deserialize(deserializer)?, "", false)
+        .map(fen)
+        .map_err(|fault| serde::de::Error::custom(fault.message))
+}
+
+/// The result of comparing one settlement between the hub and the institution ("site").
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum Outcome {
+    Match,
+    HubOnly,
+    SiteOnly,
+    AmountDiff,
+    StatusDiff,
+}
+
+impl Outcome {
+    fn word(self) -> &'static str {
+        match self {
+            Self::Match => "MATCH",
+            Self::HubOnly => "HUB_ONLY",
+            Self::SiteOnly => "SITE_ONLY",
+            Self::AmountDiff => "AMOUNT_DIFF",
+            Self::StatusDiff => "STATUS_DIFF",
+        }
+    }
+}
+
+/// One party's aid in fen and status for a settlement, or `None` if that party does not have it.
+type Side = Option<(i64, String)>;
+
+/// The comparison result for one settlement.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct ComparedLine {
+    pub idem_key: String,
+    pub result: Outcome,
+    pub hub_aid: String,
+    pub site_aid: String,
+}
+
+/// The result of reconciling one day of an institution.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct ReconciliationReport {
+    pub institution: String,
+    pub date: String,
+    /// Number of settlements at the hub. The day is reconciled if both sides' counts and sums agree and all lines match.
+    pub hub_lines: usize,
+    pub site_lines: usize,
+    pub hub_aid: String,
+    pub site_aid: String,
+    pub results: BTreeMap<&'static str, usize>,
+    /// The differences that have not been decided.
+    pub differences: Vec<ComparedLine>,
+}
+
+impl SettlementService {
+    /// Compares one day's settlements with the institution's file. Marks matches as reconciled and records the differences.
+    /// Running it again with a corrected file closes the resolved differences.
+    ///
+    /// # Errors
+    /// The file has a duplicate key or a key that cannot belong to the institution, or the database failed.
+    pub async fn reconcile(&self, institution: &str, date: &str, site: &[SiteLine]) -> Result<ReconciliationReport, Error> {
+        let mut lines: BTreeMap<String, (Side, Side)> = BTreeMap::new();
+        let own = format!("{institution}-");
+        for line in site {
+            if !line.idem_key.starts_with(&own) {
+                let fault = Fault::new(BAD_REQUEST, "the day file has a line of another institution").at_pointer("/idem_key");
+                return Err(fault.expected("keys that begin with the code of the institution").into());
+            }
+            // Real keys are much shorter, and PostgreSQL indexes reject very long values.
+            if line.idem_key.len() > MAX_ATTRIBUTE_BYTES {
+                let fault = Fault::new(BAD_REQUEST, "the day file has a key that is too long").at_pointer("/idem_key");
+                return Err(fault.expected(format!("at most {MAX_ATTRIBUTE_BYTES} bytes")).into());
+            }
+            let entry = lines.entry(line.idem_key.clone()).or_default();
+            if entry.1.replace((line.aid_pay, line.status.clone())).is_some() {
+                return Err(Fault::new(BAD_REQUEST, "the day file has a line twice").at_pointer("/idem_key").into());
+            }
+        }
+        let mut tx = self.begin_locked(institution).await?;
+        // Exclude adjustments, which only concern the county and the statement.
+        let sql = "SELECT idem_key, aid, status, COALESCE((SELECT MAX(a.loss) FROM aid_sale a WHERE a.person = settlement.person \
+                   AND a.institution = settlement.institution AND a.settle_no = COALESCE(NULLIF(settlement.reverses, ''), settlement.settle_no)), 0) \
+                   * CASE WHEN reverses = '' THEN 1 ELSE -1 END \
+                   FROM settlement WHERE institution = $1 AND settled_on = $2 AND adjusts = 0";
+        for row in tx.read(sql, &[institution.into(), date.into()]).await? {
+            let (hub, site) = lines.entry(row.text(0)).or_default();
+            // A pharmacy terminal may report the amount that it actually granted or reversed: the aid plus the county's loss.
+            let given = row.int(1) + row.int(3);
+            let aid = if site.as_ref().is_some_and(|(told, _)| *told == given) { given } else { row.int(1) };
+            *hub = Some((aid, row.text(2)));
+        }
+        let noted = stored_differences(&mut tx, institution, date).await?;
+        let (mut decided, amounts) = (decided(&noted), decided_amounts(&noted));
+        let compared: Vec<Compared> = lines.into_iter().map(|(key, (hub, site))| compare(key, hub, site, &amounts)).collect();
+        decided.extend(legacy_decided(&mut tx, &compared).await?);
+        let elsewhere = settled_on_other_days(&mut tx, &compared).await?;
+        let is_decided =
+            |line: &Compared| decided.contains(&difference_key(line)) || elsewhere.get(&line.0.idem_key) == Some(&true);
+        let open: Vec<&Compared> = compared.iter().filter(|line| !is_decided(line)).collect();
+        let own: Vec<&Compared> = open.iter().copied().filter(|line| !elsewhere.contains_key(&line.0.idem_key)).collect();
+        store_results(&mut tx, institution, date, &own).await?;
+        self.audit_decision(&mut tx, "settle-reconcile", &format!("{institution} {date}")).await?;
+        tx.commit().await?;
+        let mut report = report(institution, date, &compared);
+        report.differences = open.into_iter().filter(|line| line.0.result != Outcome::Match).map(|line| line.0.clone()).collect();
+        Ok(report)
+    }
+}
+
+/// Loads the recorded differences of a day: key, result, both amounts and state.
+async fn stored_differences(tx: &mut Tx, institution: &str, date: &str) -> Result<Vec<Row>, Error> {
+    let sql = "SELECT idem_key, result, hub_aid, site_aid, state FROM recon_line WHERE institution = $1 AND settled_on = $2 \
+               AND state IN ('open', 'disputed', 'decided')";
+    Ok(tx.read(sql, &[institution.into(), date.into()]).await?)
+}
+
+/// Returns the decided differences. A ruling holds as long as result and amounts stay the same.
+fn decided(noted: &[Row]) -> BTreeSet<(String, String, i64, i64)> {
+    let rows = noted.iter().filter(|row| row.str(4) == "decided");
+    let line = |row: &Row, result: &str| (row.text(0), result.to_owned(), row.int(2), row.int(3));
+    let amounts = rows.clone().filter(|row| is_of_status(row)).map(|row| line(row, Outcome::AmountDiff.word()));
+    rows.map(|row| line(row, row.str(1))).chain(amounts).collect()
+}
+
+/// Returns the differing amounts that have been decided, by idempotency key.
+fn decided_amounts(noted: &[Row]) -> BTreeMap<String, (i64, i64)> {
+    let is_decided = |row: &Row| is_of_status(row) || row.str(4) == "decided" && row.str(1) == Outcome::AmountDiff.word();
+    let rows = noted.iter().filter(|row| row.int(2) != row.int(3) && is_decided(row));
+    rows.map(|row| (row.text(0), (row.int(2), row.int(3)))).collect()
+}
+
+/// Returns whether a recorded difference is about status. That implies that the amounts agree or are decided.
+fn is_of_status(noted: &Row) -> bool {
+    noted.str(1) == Outcome::StatusDiff.word()
+}
+
+/// Finds settlements missing from the file whose difference was decided under the released version, in which another day's
+/// file could overwrite its result with `SITE_ONLY` or change its date.
+///
+/// A settlement that arrived after the ruling was never compared and is excluded.
+async fn legacy_decided(tx: &mut Tx, compared: &[Compared]) -> Result<Vec<(String, String, i64, i64)>, Error> {
+    let keys = compared.iter().filter(|(line, ..)| line.result == Outcome::HubOnly).map(|(line, ..)| &line.idem_key);
+    let sql = "SELECT s.idem_key, s.aid FROM {rows} CROSS JOIN settlement s WHERE s.idem_key = value ->> 0 \
+               AND s.recon IN ('MATCH', 'HUB_ONLY') AND (SELECT r.result FROM recon_line r \
+               WHERE r.idem_key = s.idem_key AND r.state = 'decided') IN ('SITE_ONLY', 'HUB_ONLY')";
+    let rows = tx.read(sql, &[db::Arg::rows(keys)]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), Outcome::HubOnly.word().to_owned(), row.int(1), 0)).collect())
+}
+
+/// Finds the institution's lines that the hub has on another day or as adjustments, and whether each is decided. Their
+/// differences are recorded under the hub's date.
+async fn settled_on_other_days(tx: &mut Tx, compared: &[Compared]) -> Result<BTreeMap<String, bool>, Error> {
+    let keys = compared.iter().filter(|(line, ..)| line.result == Outcome::SiteOnly).map(|(line, ..)| &line.idem_key);
+    let sql = "SELECT s.idem_key, COALESCE((SELECT r.state FROM recon_line r WHERE r.idem_key = s.idem_key), '') \
+               FROM {rows} CROSS JOIN settlement s WHERE s.idem_key = value ->> 0";
+    let rows = tx.read(sql, &[db::Arg::rows(keys)]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.str(1) == "decided")).collect())
+}
+
+async fn store_results(tx: &mut Tx, institution: &str, date: &str, compared: &[&Compared]) -> Result<(), Error> {
+    let rows: Vec<Value> =
+        compared.iter().map(|(line, hub, site)| json!([line.idem_key, line.result.word(), hub, site])).collect();
+    let (rows, now) = (Value::Array(rows).to_string(), clock::millis());
+    // Match by key only. With a date condition, PostgreSQL without statistics estimates one settlement and compares each with
+    // every line. `SITE_ONLY` lines have no settlement on this day.
+    let sql = "UPDATE settlement SET recon = r.result, \
+               status = CASE WHEN status = 'SETTLED' AND r.result = 'MATCH' THEN 'RECONCILED' ELSE status END \
+               FROM (SELECT value ->> 0 AS line, value ->> 1 AS result FROM {rows}) AS r \
+               WHERE settlement.idem_key = r.line AND r.result <> 'SITE_ONLY'";
+    tx.execute(sql, &[rows.as_str().into()]).await?;
+    tx.execute(
+        "INSERT INTO recon_line (settled_on, institution, idem_key, result, hub_aid, site_aid, state, at) \
+         SELECT $2, $3, value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT), \
+         CASE value ->> 1 WHEN 'MATCH' THEN 'closed' ELSE 'open' END, $4 FROM {rows} WHERE true \
+         ON CONFLICT (idem_key) DO UPDATE SET result = excluded.result, hub_aid = excluded.hub_aid, site_aid = excluded.site_aid, \
+         state = CASE WHEN recon_line.state = 'disputed' AND excluded.state = 'open' THEN 'disputed' ELSE excluded.state END, \
+         settled_on = excluded.settled_on, at = excluded.at",
+        &[rows.as_str().into(), date.into(), institution.into(), now.into()],
+    )
+    .await?;
+    // Close `SITE_ONLY` differences that are no longer in the institution's file.
+    let gone = "UPDATE recon_line SET state = 'closed' WHERE state IN ('open', 'disputed') AND settled_on = $1 AND institution = $2 \
+                AND result = 'SITE_ONLY' AND at <> $3";
+    tx.execute(gone, &[date.into(), institution.into(), now.into()]).await?;
+    Ok(())
+}
+
+/// A compared line with the hub's and the institution's amounts in fen.
+type Compared = (ComparedLine, i64, i64);
+
+fn difference_key((line, hub, site): &Compared) -> (String, String, i64, i64) {
+    (line.idem_key.clone(), line.result.word().to_owned(), *hub, *site)
+}
+
+/// Returns whether two statuses agree. The institution's `SETTLED` also matches the hub's later states.
+fn same_status(hub: &str, site: &str) -> bool {
+    hub == site || site == "SETTLED" && matches!(hub, "RECONCILED" | "CLEARED")
+}
+
+/// Compares one settlement, amounts first. A `decided` amount difference must not hide that the institution has reversed a
+/// settlement that would be paid.
+fn compare(idem_key: String, hub: Side, site: Side, decided: &BTreeMap<String, (i64, i64)>) -> Compared {
+    let result = match (&hub, &site) {
+        (Some(_), None) => Outcome::HubOnly,
+        (None, _) => Outcome::SiteOnly,
+        (Some((hub, stands)), Some((site, told)))
+            if told == "REVERSED" && stands != told && decided.get(&idem_key) == Some(&(*hub, *site)) =>
+        {
+            Outcome::StatusDiff
+        }
+        (Some((hub, _)), Some((site, _))) if hub != site => Outcome::AmountDiff,
+        (Some((_, hub)), Some((_, site))) if !same_status(hub, site) => Outcome::StatusDiff,
+        _ => Outcome::Match,
+    };
+    let (hub, site) = (hub.map_or(0, |(aid, _)| aid), site.map_or(0, |(aid, _)| aid));
+    let money = |fen: i64| format!("{:.2}", yuan(fen));
+    (ComparedLine { idem_key, result, hub_aid: money(hub), site_aid: money(site) }, hub, site)
+}
+
+fn report(institution: &str, date: &str, compared: &[Compared]) -> ReconciliationReport {
+    let mut results: BTreeMap<&'static str, usize> = BTreeMap::new();
+    for (line, ..) in compared {
+        *results.entry(line.result.word()).or_default() += 1;
+    }
+    let missing = |outcome: Outcome| compared.iter().filter(|(line, ..)| line.result == outcome).count();
+    let sum = |side: fn(&Compared) -> i64| format!("{:.2}", yuan(compared.iter().map(side).sum()));
+    ReconciliationReport {
+        institution: institution.to_owned(),
+        date: date.to_owned(),
+        hub_lines: compared.len() - missing(Outcome::SiteOnly),
+        site_lines: compared.len() - missing(Outcome::HubOnly),
+        hub_aid: sum(|(_, hub, _)| *hub),
+        site_aid: sum(|(_, _, site)| *site),
+        results,
+        differences: Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A padded key was two differences, and a padded status one; either kept a paid bill out of the statement.
+    #[test]
+    fn blanks_and_the_case_of_a_status_make_no_difference() {
+        for status in ["SETTLED   ", "Settled", "ＳＥＴＴＬＥＤ"] {
+            let line = SiteLine::deserialize(&json!({ "idem_key": " H-z1-1  ", "aid_pay": "7.00", "status": status })).unwrap();
+            assert_eq!(line, SiteLine { idem_key: "H-z1-1".to_owned(), aid_pay: 700, status: "SETTLED".to_owned() });
+        }
+    }
+}

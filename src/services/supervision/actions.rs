@@ -1,0 +1,246 @@
+//! Officers' actions on an alert: claim it, delegate it to a township, close it with a result, suppress it or reopen it.
+
+use serde_json::{Value, json};
+
+use super::{NO_ALERT, batch_result, causes};
+use db::{Arg, Error, Row, Store, Tx};
+use errors::{Code, Fault};
+use ledger::{Entry, Kind, chain};
+use model::clock;
+use settings::keys::Keys;
+use telemetry::log::redact_numbers;
+
+pub use super::task::{AlertTask, backfill_due_dates, task};
+
+/// The alert is no longer open, or someone else changed it first.
+pub const ALERT_CONFLICT: Code = Code::new(7305);
+
+/// Name of the ledger chain that audits officers' actions.
+pub(super) const CHAIN: &str = "console";
+
+/// An action that an officer takes on an alert.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AlertAction {
+    Take,
+    Hand,
+    Close,
+    SetAside,
+    OpenAgain,
+}
+
+impl AlertAction {
+    pub fn parse(text: &str) -> Option<Self> {
+        [Self::Take, Self::Hand, Self::Close, Self::SetAside, Self::OpenAgain].into_iter().find(|deed| deed.as_str() == text)
+    }
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Take => "taken",
+            Self::Hand => "handed",
+            Self::Close => "closed",
+            Self::SetAside => "suppressed",
+            Self::OpenAgain => "opened",
+        }
+    }
+
+    /// Returns the states from which the action is allowed, as an SQL list, and the resulting state.
+    fn steps(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Take | Self::Hand => ("('open')", "open"),
+            Self::Close => ("('open')", "closed"),
+            Self::SetAside => ("('open')", "suppressed"),
+            Self::OpenAgain => ("('closed', 'suppressed')", "open"),
+        }
+    }
+}
+
+/// One entry in an alert's history.
+#[derive(Debug, Clone)]
+pub struct AlertHistoryEntry {
+    pub at: i64,
+    pub officer: String,
+    pub act: String,
+    pub note: String,
+}
+
+/// Lists the actions taken on an alert, oldest first.
+///
+/// # Errors
+/// The database failed.
+pub async fn history(store: &Store, keys: &Keys, id: &str) -> Result<Vec<AlertHistoryEntry>, Error> {
+    let rows = store.read("SELECT at, officer, act, note FROM alert_act WHERE alert_id = $1 ORDER BY seq", &[id.into()]).await?;
+    let act = |row: &Row| {
+        let note = String::from_utf8_lossy(&db::sealed::open(keys, row.str(3))?).into_owned();
+        Ok(AlertHistoryEntry { at: row.int(0), officer: row.text(1), act: row.text(2), note })
+    };
+    rows.iter().map(act).collect()
+}
+
+/// An action to apply, with the officer and a note. For a delegation, `to` is the township's code prefix.
+pub struct ActionRequest<'a> {
+    pub deed: AlertAction,
+    pub officer: &'a str,
+    pub to: &'a str,
+    pub note: &'a str,
+}
+
+/// Applies an action to an alert and logs it in the ledger.
+///
+/// # Errors
+/// The alert's state does not allow the action, its assignee or causes differ from `task`, or the database failed.
+pub async fn apply_action(store: &Store, keys: &Keys, task: &AlertTask, doing: &ActionRequest<'_>) -> Result<(), Fault> {
+    let done = write(store, keys, task, doing).await.map_err(|error| error.fault())?;
+    if done { Ok(()) } else { Err(conflict_error()) }
+}
+
+/// Builds the error for an alert that has changed since it was loaded.
+pub fn conflict_error() -> Fault {
+    Fault::new(ALERT_CONFLICT, "the alert is over, or somebody else was quicker").hint("open it again and see what was done")
+}
+
+/// Suppresses an alert by ID. Returns false if it was already suppressed, in which case its reason is unchanged. Without
+/// `keys`, the action is recorded in neither the history nor the ledger.
+///
+/// # Errors
+/// No open alert has this ID, someone else changed it first, or the database failed.
+pub async fn suppress(store: &Store, keys: Option<&Keys>, id: &str, officer: &str, note: &str) -> Result<bool, Fault> {
+    match task(store, id).await {
+        Ok(found) if found.state == "open" => {
+            let Some(keys) = keys else { return suppress_without_audit(store, id, note).await.map_err(|error| error.fault()) };
+            apply_action(store, keys, &found, &ActionRequest { deed: AlertAction::SetAside, officer, to: "", note })
+                .await
+                .map(|()| true)
+        }
+        Ok(found) if found.state == "suppressed" => Ok(false),
+        Err(fault) if fault.code != NO_ALERT => Err(fault),
+        _ => Err(Fault::new(NO_ALERT, "there is no open alert of this id").hint("`civilhub supervise alerts` shows them")),
+    }
+}
+
+async fn suppress_without_audit(store: &Store, id: &str, note: &str) -> Result<bool, Error> {
+    let sql =
+        "UPDATE alert SET state = 'suppressed', reason = $2, changed_at = $3 WHERE id = $1 AND COALESCE(state = 'open', FALSE)";
+    let note = redact_numbers(note);
+    Ok(store.write(sql, &[id.into(), note.as_str().into(), clock::millis().into()]).await? > 0)
+}
+
+/// Returns whether the alert still has the causes that the officer saw, since ending it covers exactly those. Also discards
+/// running rule batches, which could add causes on the assumption that it is open.
+async fn has_same_causes(tx: &mut Tx, task: &AlertTask) -> Result<bool, Error> {
+    batch_result::invalidate_running_batches(tx).await?;
+    let rows = tx.read("SELECT evidence FROM alert WHERE id = $1", &[task.id.as_str().into()]).await?;
+    Ok(task.causes.as_ref().is_none_or(|shown| rows.iter().all(|row| causes::digest(row.str(0)) == *shown)))
+}
+
+async fn write(store: &Store, keys: &Keys, task: &AlertTask, doing: &ActionRequest<'_>) -> Result<bool, Error> {
+    let ((from, to), now) = (doing.deed.steps(), clock::millis());
+    let (officer, handed) = match doing.deed {
+        AlertAction::Take => (doing.officer, task.handed.as_str()),
+        AlertAction::Hand => ("", doing.to),
+        _ => (task.officer.as_str(), task.handed.as_str()),
+    };
+    let note = redact_numbers(doing.note);
+    let sql = format!(
+        "UPDATE alert SET state = $2, officer = $3, handed = $4, changed_at = $5, reason = $6 \
+         WHERE id = $1 AND state IN {from} AND officer = $7 AND handed = $8"
+    );
+    let mut tx = store.begin().await?;
+    if matches!(doing.deed, AlertAction::Close | AlertAction::SetAside) && !has_same_causes(&mut tx, task).await? {
+        return Ok(false);
+    }
+    let id = Arg::from(task.id.as_str());
+    let args = [
+        id.clone(),
+        to.into(),
+        officer.into(),
+        handed.into(),
+        now.into(),
+        note.as_str().into(),
+        task.officer.as_str().into(),
+        task.handed.as_str().into(),
+    ];
+    if tx.execute(&sql, &args).await? == 0 {
+        return Ok(false);
+    }
+    let sql = "INSERT INTO alert_act (alert_id, seq, at, officer, act, note) \
+               SELECT $1, COALESCE(MAX(seq), 0) + 1, CAST($2 AS BIGINT), $3, $4, $5 FROM alert_act WHERE alert_id = $1";
+    let sealed = keys.seal(doing.note.as_bytes());
+    tx.execute(sql, &[id, now.into(), doing.officer.into(), doing.deed.as_str().into(), sealed.into()]).await?;
+    let body: Value = json!({"decision": doing.deed.as_str(), "alert": task.id, "rule": task.rule, "by": doing.officer,
+        "to": doing.to, "reason": note});
+    let entry = Entry {
+        kind: Kind::Decided,
+        event_id: task.id.clone(),
+        system: task.system.clone(),
+        bookdate: clock::iso_date(clock::today()),
+        dataset: "alert".to_owned(),
+        body,
+    };
+    chain::append_shared(&keys.ledger, &mut tx, CHAIN, &[entry]).await?;
+    tx.commit().await?;
+    Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::{
+            list::{AlertFilter, AlertOrder},
+            task::due_date,
+        },
+        *,
+    };
+
+    async fn alert(store: &Store, id: &str, division: &str) {
+        let sql = "INSERT INTO alert (id, rule, severity, owner, state, person_key, dataset, system, subject, division, object_id, event_id, \
+                   evidence, amount, at, changed_at, reason) VALUES ($1, 'R1', 'high', '', 'open', '', '', 's', '', $2, '', '', '[]', 100, $3, 0, '')";
+        store.write(sql, &[id.into(), division.into(), clock::millis().into()]).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn an_alert_is_taken_handed_on_and_closed_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let keys = Keys::dry_run();
+        alert(&store, "a", "220105000000").await;
+        alert(&store, "b", "220202000000").await;
+        let of = async |division: &str| {
+            let tasks = AlertFilter::open(division).page(&store, AlertOrder::LastDay, false, 0..9).await.unwrap();
+            tasks.into_iter().map(|task| task.id).collect::<Vec<_>>()
+        };
+        assert_eq!((of("").await.len(), of("2201").await, of("220105001").await.len()), (2, vec!["a".to_owned()], 0));
+        assert!(
+            backfill_due_dates(&store).await.unwrap() && !backfill_due_dates(&store).await.unwrap(),
+            "alerts of earlier versions get their last day, once"
+        );
+        let day = store.read("SELECT due_on, at FROM alert WHERE id = 'a'", &[]).await.unwrap();
+        assert_eq!(day[0].text(0), due_date("high", day[0].int(1)));
+        let doing = |deed, to| ActionRequest { deed, officer: "li.wei", to, note: "核对 220171197001010053" };
+        let first = task(&store, "a").await.unwrap();
+        apply_action(&store, &keys, &first, &doing(AlertAction::Take, "")).await.unwrap();
+        let second = ActionRequest { officer: "wang.fang", ..doing(AlertAction::Take, "") };
+        assert_eq!(apply_action(&store, &keys, &first, &second).await.unwrap_err().code, ALERT_CONFLICT, "two take it at once");
+        let taken = task(&store, "a").await.unwrap();
+        assert_eq!(taken.officer, "li.wei");
+        apply_action(&store, &keys, &taken, &doing(AlertAction::Hand, "220105001")).await.unwrap();
+        assert_eq!(of("220105001").await, ["a"], "the township sees what was handed to it");
+        let handed = async |division: &str| {
+            let found = versions::facts::alert::Alert { id: "a".to_owned(), division: division.to_owned(), ..Default::default() };
+            let mut tx = store.begin().await.unwrap();
+            versions::facts::alert::file(&mut tx, &[found]).await.unwrap();
+            tx.read("SELECT handed FROM alert WHERE id = 'a'", &[]).await.unwrap()[0].text(0)
+        };
+        assert_eq!([handed("220105002000").await, handed("220202000000").await], ["220105001", ""], "but not of another county");
+        apply_action(&store, &keys, &task(&store, "a").await.unwrap(), &doing(AlertAction::Close, "")).await.unwrap();
+        let fault = apply_action(&store, &keys, &first, &doing(AlertAction::Close, "")).await.unwrap_err();
+        assert_eq!(fault.code, ALERT_CONFLICT, "the same form twice");
+        let acts = history(&store, &keys, "a").await.unwrap();
+        assert_eq!(acts.iter().map(|act| act.act.as_str()).collect::<Vec<_>>(), ["taken", "handed", "closed"]);
+        assert!(acts[0].note.contains("220171"), "what officers write is kept, sealed");
+        let rows = store.read("SELECT body FROM ledger", &[]).await.unwrap();
+        assert!(rows.len() == 3 && rows.iter().all(|row| !row.text(0).contains("220171197001010053")));
+        store.write("UPDATE alert_act SET note = $1", &[keys.next().unwrap().seal(b"seen").into()]).await.unwrap();
+        let shut = super::history(&store, &keys, "a").await.err().map(|error| error.fault().code);
+        assert_eq!(shut, Some(db::sealed::UNDECRYPTABLE), "under newer keys it is no act without a note");
+    }
+}

@@ -1,0 +1,101 @@
+//! Tracks the causes of alerts whose rule sets `reopens`. Closing such an alert only covers the causes that it lists, and a
+//! new cause reopens it.
+//!
+//! A batch sees only some members of a household, so the evidence is accumulated across batches.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::{evaluate::Findings, gather::FactBatch, rule::Rule, unit::LoadedFact};
+use crypto::sha::{framed, sha256};
+use db::{Error, Rows, Store};
+use model::event::unlike_numbers;
+use versions::facts::alert::Alert;
+
+/// Maximum number of causes in one alert.
+pub(super) const MAX_CAUSES: usize = 50;
+/// The fields that identify a cause.
+const PARTS: [&str; 3] = ["dataset", "system", "subject"];
+
+/// Adds the causes in `more` that `evidence` does not have yet.
+pub(super) fn join(evidence: &mut Value, more: &Value) {
+    for cause in each(more) {
+        if !contains_cause(evidence, cause)
+            && let Some(named) = evidence.as_array_mut()
+            && named.len() < MAX_CAUSES
+        {
+            named.push(cause.clone());
+        }
+    }
+}
+
+/// Merges the evidence of found alerts with the stored alerts. Returns the IDs of closed alerts that have a new cause.
+pub(super) async fn merge_with_stored(
+    store: &Store,
+    rules: &[Rule],
+    batch: &FactBatch,
+    found: &mut Findings,
+) -> Result<Vec<String>, Error> {
+    let (ids, mut reopened) = (reopening(rules, found), Vec::new());
+    if ids.is_empty() {
+        return Ok(reopened);
+    }
+    let sql = "SELECT id, state, evidence, changed_at FROM alert WHERE id IN (SELECT value ->> 0 FROM {rows})";
+    for row in store.read(sql, &[ids.into()]).await? {
+        let Some(alert) = found.alerts.get_mut(row.str(0)) else { continue };
+        let before = serde_json::from_str::<Value>(row.str(2)).unwrap_or_default();
+        let is_news = |cause: &Value| !contains_cause(&before, cause) && came_since(batch, cause, row.int(3));
+        match row.str(1) {
+            "gone" => {}
+            "closed" if each(&alert.evidence).any(is_news) => {
+                reopened.push(row.text(0));
+                join(&mut alert.evidence, &before);
+            }
+            // A closed alert keeps the evidence that it was closed with.
+            "closed" => alert.evidence = before,
+            _ => join(&mut alert.evidence, &each(&before).filter(|cause| !is_withdrawn(batch, cause)).cloned().collect()),
+        }
+    }
+    Ok(reopened)
+}
+
+fn reopening(rules: &[Rule], found: &Findings) -> Rows {
+    found.alerts.values().filter(|alert| accumulates_causes(rules, alert)).map(|alert| &alert.id).collect()
+}
+
+/// Returns whether the alert's rule sets `reopens`.
+pub(super) fn accumulates_causes(rules: &[Rule], alert: &Alert) -> bool {
+    rules.iter().any(|rule| rule.form.reopens && rule.form.id == alert.rule)
+}
+
+/// Returns a digest of the set of causes in JSON evidence.
+pub(super) fn digest(evidence: &str) -> String {
+    let evidence = serde_json::from_str::<Value>(evidence).unwrap_or_default();
+    let causes: BTreeSet<String> = each(&evidence).map(|cause| json!(PARTS.map(|part| &cause[part])).to_string()).collect();
+    unlike_numbers(&sha256(&framed(&[], causes)))
+}
+
+/// Returns whether a cause's record is too new for the rules to have shown it before the alert was closed. This is needed
+/// because alerts from earlier releases do not list all their causes.
+fn came_since(batch: &FactBatch, cause: &Value, closed_at: i64) -> bool {
+    let mut since = batch.facts.iter().filter(|fact| fact.is_new || fact.at > closed_at);
+    since.any(|fact| is_of(cause, fact))
+}
+
+fn is_withdrawn(batch: &FactBatch, cause: &Value) -> bool {
+    batch.facts.iter().any(|fact| fact.deleted && is_of(cause, fact))
+}
+
+fn is_of(cause: &Value, fact: &LoadedFact) -> bool {
+    cause["subject"] == fact.subject && cause["system"] == fact.system && cause["dataset"] == fact.dataset
+}
+
+/// Returns whether the evidence contains a cause. Causes are compared by source record, ignoring its version.
+fn contains_cause(evidence: &Value, cause: &Value) -> bool {
+    each(evidence).any(|named| PARTS.into_iter().all(|part| named[part] == cause[part]))
+}
+
+fn each(evidence: &Value) -> impl Iterator<Item = &Value> {
+    evidence.as_array().into_iter().flatten()
+}

@@ -1,0 +1,307 @@
+//! The supervision rule engine. It evaluates rules against changed facts as they arrive, or against all stored facts.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use rustc_hash::FxHashSet;
+use tokio::sync::Mutex;
+use tokio_util::sync::CancellationToken;
+
+pub use super::evaluate::Findings;
+use super::{
+    TOO_MANY_FACTS,
+    batch_result::{self, BatchResult},
+    causes,
+    evaluate::{MOST_STEPS, evaluate_unit},
+    gather::{FactBatch, due_of_crowds, due_of_same_persons, gather, gather_around},
+    pages::FactPages,
+    rule::Rule,
+};
+use db::{Arg, Backend, Error, Rows, Store, sealed};
+use errors::Fault;
+use ledger::books;
+use mapping::MapRuntime;
+use model::{china::keyed_hash::KeyedHash, clock};
+use settings::keys::Keys;
+use telemetry::record;
+use versions::facts::{alert, mark_due};
+
+/// Number of changed facts per batch.
+const BATCH_SIZE: i64 = 256;
+/// Pause when nothing is due, and before retrying a failed batch.
+const PAUSE: Duration = Duration::from_secs(1);
+/// A bus backlog above this many records counts as a bulk load. During a load, the engine pauses after each batch for `THROTTLE_FACTOR`
+/// times the batch's duration.
+const BACKLOG_THRESHOLD: u64 = 10_000;
+const THROTTLE_FACTOR: u32 = 9;
+const MAX_THROTTLE_PAUSE: Duration = Duration::from_secs(30);
+/// A person with more facts than this is treated as a crowd, such as an account that pays a whole county.
+const LARGE_UNIT_FACTS: usize = 2_000;
+/// Marks person splits as processed by the rule engine.
+const MARK_SPLITS_PROCESSED: &str = "UPDATE identity_event SET looked = 1 FROM {rows} WHERE identity_event.id = value ->> 0";
+/// On PostgreSQL, skips splits that are being published, because the publisher locks the same rows in a different order. They
+/// are processed again later.
+const SKIP_LOCKED_EVENTS: &str =
+    " AND EXISTS (SELECT 1 FROM identity_event e WHERE e.id = value ->> 0 FOR NO KEY UPDATE SKIP LOCKED)";
+/// Pause after a batch whose facts all remain due.
+const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Evaluates supervision rules against stored facts and raises alerts.
+pub struct RuleEngine {
+    store: Store,
+    keys: Keys,
+    rules: Arc<[Rule]>,
+    /// Held during a batch, so that two tasks do not process the same facts.
+    batch: Mutex<()>,
+    /// The VRL step budget for one rule on one person.
+    pub(super) steps: u64,
+}
+
+impl RuleEngine {
+    pub fn new(store: Store, keys: Keys, rules: impl Into<Arc<[Rule]>>) -> Self {
+        Self { store, keys, rules: rules.into(), batch: Mutex::default(), steps: MOST_STEPS }
+    }
+
+    /// Evaluates changed facts until cancelled.
+    pub async fn run(self: Arc<Self>, cancel: CancellationToken) {
+        while !cancel.is_cancelled() {
+            let pause = self.run_batch().await.unwrap_or_else(|error| {
+                tracing::warn!(%error, "supervision is tried again");
+                record::upkeep_failed("supervision");
+                PAUSE
+            });
+            clock::pause(pause, &cancel).await;
+        }
+    }
+
+    /// Processes one batch and returns how long to pause afterwards.
+    ///
+    /// The engine throttles itself in two situations:
+    /// - During a bulk load. It would take a quarter of the machine from the routers, and would reread a person's facts for
+    ///   each record still to come.
+    /// - After reading a crowd for only a few new facts, unless other facts are waiting. The crowd would otherwise be reread
+    ///   endlessly while its records trickle in.
+    pub(super) async fn run_batch(&self) -> Result<Duration, Error> {
+        let (began, since) = (Instant::now(), clock::millis());
+        let Some(was_dear) = self.step().await? else { return Ok(PAUSE) };
+        let took = began.elapsed();
+        let rests = books::waiting(&self.store).await? > BACKLOG_THRESHOLD || was_dear && !self.is_due_since(since).await?;
+        Ok(if rests { (took * THROTTLE_FACTOR).min(MAX_THROTTLE_PAUSE) } else { Duration::ZERO })
+    }
+
+    async fn is_due_since(&self, time: i64) -> Result<bool, Error> {
+        let oldest = self.store.read("SELECT due FROM fact WHERE due > 0 ORDER BY due LIMIT 1", &[]).await?;
+        Ok(oldest.first().is_some_and(|row| row.int(0) <= time))
+    }
+
+    /// Processes all facts that are currently due.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn drain(&self) -> Result<(), Error> {
+        while self.step().await?.is_some() {}
+        Ok(())
+    }
+
+    /// Processes one batch of changed facts. Returns `None` if none is due, and otherwise whether the batch [was
+    /// expensive](Verdict::is_dear).
+    async fn step(&self) -> Result<Option<bool>, Error> {
+        let _alone = self.batch.lock().await;
+        self.follow_merges().await?;
+        self.follow_splits().await?;
+        let Some(verdict) = self.evaluate_due().await? else { return Ok(None) };
+        let BatchResult { is_whole, is_dear, .. } = verdict;
+        if !verdict.file(&self.store).await? {
+            tokio::time::sleep(CONFLICT_PAUSE).await;
+        }
+        if is_whole { Ok(Some(is_dear)) } else { Err(sealed::decryption_error()) }
+    }
+
+    /// Evaluates the rules on the facts that have been due longest, without saving the result. Returns `None` if nothing is
+    /// due.
+    pub(super) async fn evaluate_due(&self) -> Result<Option<BatchResult>, Error> {
+        let turn = batch_result::current_revision(&self.store).await?;
+        let sql = "SELECT object_id, due FROM fact WHERE due > 0 ORDER BY due, object_id LIMIT $1";
+        let first: Vec<(String, i64)> =
+            self.store.read(sql, &[BATCH_SIZE.into()]).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
+        if first.is_empty() {
+            return Ok(None);
+        }
+        let mut due = due_of_same_persons(&self.store, first).await?;
+        let mut objects: Vec<String> = due.keys().cloned().collect();
+        let mut batch = gather_around(&self.store, &self.keys, &objects).await?;
+        let mut more = due_of_crowds(&self.store, &batch, LARGE_UNIT_FACTS).await?;
+        more.retain(|(object, _)| !due.contains_key(object));
+        // Include all of a crowd's changed facts, or the crowd would be evaluated again for each batch of them.
+        if more.len() > usize::try_from(BATCH_SIZE).unwrap_or_default() {
+            drop(batch);
+            due.extend(more);
+            objects = due.keys().cloned().collect();
+            batch = gather_around(&self.store, &self.keys, &objects).await?;
+        }
+        let mut found = self.evaluate_batch(&batch);
+        let reopened = causes::merge_with_stored(&self.store, &self.rules, &batch, &mut found).await?;
+        let (gone, unfound) = self.resolved_alerts(&batch, &objects, &reopened, &mut found).await?;
+        // Facts that cannot be decrypted go to the back of the queue, so that they block nothing else.
+        let now = clock::millis();
+        let done = Arg::rows(due.iter().map(|(object, at)| (object, at, if batch.shut.contains(object) { now } else { 0 })));
+        let is_whole = batch.shut.is_empty();
+        let is_dear = batch.units.iter().any(|unit| unit.facts.len() > LARGE_UNIT_FACTS) && batch.facts.len() > 10 * due.len();
+        for (rule, fault) in &found.failed {
+            tracing::warn!(code = %fault.code, object = rule.as_str(), "a rule fails: `civilhub supervise backtest` tells where");
+            record::upkeep_failed("supervision");
+        }
+        Ok(Some(BatchResult {
+            turn,
+            reopened,
+            alerts: found.alerts.into_values().collect(),
+            gone,
+            unfound,
+            done,
+            is_whole,
+            is_dear,
+        }))
+    }
+
+    /// Marks the facts of merged persons as due, because they must now be evaluated together.
+    async fn follow_merges(&self) -> Result<(), Error> {
+        let sql = "SELECT old_key, new_key FROM person_redirect WHERE looked = 0 ORDER BY old_key LIMIT $1";
+        let merged = self.store.read(sql, &[BATCH_SIZE.into()]).await?;
+        if merged.is_empty() {
+            return Ok(());
+        }
+        let mut tx = self.store.begin().await?;
+        mark_due(&mut tx, merged.iter().map(|row| row.str(1)).collect()).await?;
+        let sql = "UPDATE person_redirect SET looked = 1 WHERE old_key IN (SELECT value ->> 0 FROM {rows})";
+        tx.execute(sql, &[Arg::rows(merged.iter().map(|row| row.str(0)))]).await?;
+        tx.commit().await
+    }
+
+    /// Marks the facts of split persons as due, because an alert on their combined facts may hold for neither.
+    async fn follow_splits(&self) -> Result<(), Error> {
+        let sql = "SELECT id, person_key, other_key FROM identity_event WHERE looked = 0 AND kind = 'person.split' LIMIT $1";
+        let split = self.store.read(sql, &[BATCH_SIZE.into()]).await?;
+        if split.is_empty() {
+            return Ok(());
+        }
+        let mut tx = self.store.begin().await?;
+        mark_due(&mut tx, split.iter().flat_map(|row| [row.str(1), row.str(2)]).collect()).await?;
+        let unless = if tx.backend() == Backend::Postgres { SKIP_LOCKED_EVENTS } else { "" };
+        tx.execute(&format!("{MARK_SPLITS_PROCESSED}{unless}"), &[Arg::rows(split.iter().map(|row| row.str(0)))]).await?;
+        tx.commit().await
+    }
+
+    /// Returns the open alerts on a batch's facts that no rule finds any more for any person. Alerts that this batch reopens
+    /// count as open.
+    ///
+    /// Also returns the records with an open `NUMBER_NOT_USED` alert, which belongs to no rule.
+    async fn resolved_alerts(
+        &self,
+        batch: &FactBatch,
+        objects: &[String],
+        reopened: &[String],
+        found: &mut Findings,
+    ) -> Result<(Vec<String>, Rows), Error> {
+        let sql = "SELECT id, rule, object_id, state FROM alert WHERE object_id IN (SELECT value ->> 0 FROM {rows}) \
+                   AND COALESCE(state IN ('open', 'closed'), FALSE)";
+        let looked = batch.facts.iter().map(|fact| &fact.object_id).chain(objects);
+        let mut open = self.store.read(sql, &[Arg::rows(looked)]).await?;
+        open.retain(|row| row.str(3) == "open" || reopened.iter().any(|id| id == row.str(0)));
+        let ours = |rule: &str| self.rules.iter().any(|known| known.form.id == rule) && !found.failed.contains_key(rule);
+        // Recheck alerts that accumulate causes too. A cause may no longer apply, such as a namesake's death, and part of a
+        // household is not enough to tell.
+        let is_in_doubt = |id: &str| found.alerts.get(id).is_none_or(|alert| causes::accumulates_causes(&self.rules, alert));
+        let mut over: Vec<_> = open.iter().filter(|row| ours(row.str(1)) && is_in_doubt(row.str(0))).collect();
+        if !over.is_empty() {
+            // The alert may still hold with the facts of a person outside this batch.
+            let objects: Vec<String> = over.iter().map(|row| row.text(2)).collect();
+            let all = gather_around(&self.store, &self.keys, &objects).await?;
+            let again = self.evaluate_batch(&all);
+            over.retain(|row| !all.shut.contains(row.str(2)));
+            // An alert that still holds is updated to its current causes.
+            let holding = over
+                .iter()
+                .filter_map(|row| again.alerts.get(row.str(0)))
+                .filter(|alert| causes::accumulates_causes(&self.rules, alert));
+            found.alerts.extend(holding.map(|alert| (alert.id.clone(), alert.clone())));
+            over.retain(|row| {
+                let holds = found.alerts.contains_key(row.str(0)) || again.alerts.contains_key(row.str(0));
+                !holds && !again.failed.contains_key(row.str(1)) && !again.unjudged.contains(row.str(0))
+            });
+        }
+        let unfound: Rows = open.iter().filter(|row| row.str(1) == alert::NUMBER_NOT_USED).map(|row| row.str(2)).collect();
+        Ok((over.into_iter().map(|row| row.text(0)).collect(), unfound))
+    }
+
+    /// Evaluates the rules against all stored facts without raising alerts.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn backtest(&self) -> Result<Findings, Error> {
+        let mut all = Findings::default();
+        let mut pages = FactPages::default();
+        while let Some(page) = pages.next(&self.store).await? {
+            let batch = gather(&self.store, &self.keys, &page.persons, &page.objects).await?;
+            if !batch.shut.is_empty() {
+                return Err(sealed::decryption_error());
+            }
+            let found = self.evaluate_batch(&batch);
+            all.looked += found.looked;
+            all.asked += found.asked;
+            all.failed.extend(found.failed);
+            all.unjudged.extend(found.unjudged);
+            for (id, alert) in found.alerts {
+                all.alerts.entry(id).or_insert(alert);
+            }
+        }
+        // Report this as an error, because a CLI command has no log.
+        if !all.unjudged.is_empty() {
+            let message = format!("{} records are left out: the steps for their persons have run out", all.unjudged.len());
+            let hint = "let the condition go over fewer facts, as by `sharing` or `pairwise`";
+            all.failed.insert(String::new(), Fault::new(TOO_MANY_FACTS, message).hint(hint));
+        }
+        Ok(all)
+    }
+
+    /// Re-evaluates all facts, as a new or changed rule requires. It works page by page, so new records wait for at most one
+    /// page.
+    ///
+    /// # Errors
+    /// The database failed. A fact that cannot be decrypted is reported at the end.
+    pub async fn reevaluate_all(&self) -> Result<(), Error> {
+        let mut pages = FactPages::default();
+        while let Some(page) = pages.next(&self.store).await? {
+            page.make_due(&self.store).await?;
+            match self.drain().await {
+                Ok(()) | Err(Error::Unfit(_) | Error::Taken(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        self.drain().await
+    }
+
+    fn evaluate_batch(&self, batch: &FactBatch) -> Findings {
+        let mut runtime = MapRuntime::new(&KeyedHash::new(&self.keys.hmac), clock::now());
+        let mut found = Findings::default();
+        for unit in &batch.units {
+            if let Some((first, _)) = unit.facts.first().filter(|_| unit.left_over > 0) {
+                let (event_id, records) = (batch.facts[*first].event_id.as_str(), unit.left_over);
+                tracing::warn!(code = %TOO_MANY_FACTS, event_id, records, "rules leave out records of a person who has too many");
+            }
+            let present: FxHashSet<&str> = unit
+                .facts
+                .iter()
+                .map(|(place, _)| &batch.facts[*place])
+                .filter(|fact| !fact.deleted)
+                .map(|fact| fact.dataset.as_str())
+                .collect();
+            let rules: Vec<&Rule> = self.rules.iter().filter(|rule| present.contains(rule.form.of.as_str())).collect();
+            if !rules.is_empty() {
+                evaluate_unit(&rules, batch, unit, self.steps, &mut runtime, &mut found);
+            }
+        }
+        found
+    }
+}

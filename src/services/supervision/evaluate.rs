@@ -1,0 +1,205 @@
+//! Evaluates rules against one person's facts, and builds an alert for each match.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rust_decimal::{Decimal, prelude::ToPrimitive};
+use rustc_hash::FxHashMap;
+use serde_json::{Value, json};
+
+use super::{
+    TOO_MANY_FACTS, causes,
+    condition_input::{self, FactView},
+    gather::FactBatch,
+    rule::Rule,
+    unit::{LoadedFact, PersonFacts},
+    view::{ConditionFacts, SharingIndex},
+};
+use errors::Fault;
+use mapping::MapRuntime;
+use versions::facts::alert::{Alert, id_of};
+
+/// Maximum number of facts in an alert's evidence. Rules with `reopens` have a higher limit, because an omitted cause could
+/// not reopen a closed alert.
+const MAX_EVIDENCE: usize = 10;
+/// The VRL step budget for one rule on one person, which takes tens of seconds. Thousands of cases against thousands of
+/// settlements would otherwise block everyone else for an hour.
+pub(super) const MOST_STEPS: u64 = 200_000_000;
+/// The largest amount that a record can have, in fen: ten digits before the decimal point.
+const MOST_FEN: u64 = 999_999_999_999;
+
+/// The alerts, errors and counts from evaluating rules.
+#[derive(Debug, Default)]
+pub struct Findings {
+    pub alerts: BTreeMap<String, Alert>,
+    /// The first error of each rule whose condition failed.
+    pub failed: BTreeMap<String, Fault>,
+    /// The alert IDs of records that were skipped because the rule's step budget ran out. Their result is unknown.
+    pub unjudged: BTreeSet<String>,
+    /// Number of records evaluated.
+    pub looked: usize,
+    /// Number of times that a condition was run.
+    pub asked: usize,
+}
+
+/// Evaluates the rules against one person's facts, with a budget of `steps` for each rule.
+pub(super) fn evaluate_unit(
+    rules: &[&Rule],
+    batch: &FactBatch,
+    unit: &PersonFacts,
+    steps: u64,
+    runtime: &mut MapRuntime,
+    found: &mut Findings,
+) {
+    let (facts, earlier) = (condition_input::current_facts(batch, unit), condition_input::earlier_cases(batch, unit));
+    let mut all = ConditionFacts::default();
+    for (fact, seen) in facts.iter().chain(&earlier) {
+        all.by_dataset.entry(&fact.dataset).or_default().push(seen);
+    }
+    let places = facts.iter().enumerate().map(|(place, (fact, _))| (fact.object_id.as_str(), place)).collect();
+    let mut trial = UnitEvaluator { unit, facts: &facts, places, runtime, found, last_step: 0 };
+    for rule in rules {
+        let mut open: Vec<&FactView<'_>> =
+            facts.iter().filter(|(fact, _)| fact.dataset == rule.form.of && !fact.deleted).collect();
+        // Evaluate new records first. If the budget runs out, the others have been evaluated before.
+        open.sort_by_key(|(fact, _)| !fact.is_new);
+        trial.found.looked += open.len();
+        trial.last_step = trial.runtime.steps().saturating_add(steps);
+        if rule.form.pairwise {
+            for mut sample in all.samples(&rule.form.of) {
+                trial.evaluate_records(rule, &mut sample, &mut open);
+            }
+        }
+        let unjudged = trial.evaluate_records(rule, &mut all, &mut open);
+        trial.leave_out(rule, &unjudged);
+    }
+}
+
+/// The state for evaluating rules on one person.
+struct UnitEvaluator<'a> {
+    unit: &'a PersonFacts,
+    facts: &'a [FactView<'a>],
+    /// The index in `facts` of each object ID.
+    places: FxHashMap<&'a str, usize>,
+    runtime: &'a mut MapRuntime,
+    found: &'a mut Findings,
+    /// The runtime's step count at which the current rule's budget is exhausted.
+    last_step: u64,
+}
+
+impl UnitEvaluator<'_> {
+    /// Runs the rule's condition on each record in `open`. Matching records get an alert and are removed from `open`. Returns
+    /// the records skipped for lack of budget.
+    fn evaluate_records<'f>(
+        &mut self,
+        rule: &Rule,
+        view: &mut ConditionFacts<'_>,
+        open: &mut Vec<&FactView<'f>>,
+    ) -> Vec<&'f LoadedFact> {
+        // Cache results for records that look the same to the condition, because each run scans all of the person's facts,
+        // which may be thousands.
+        let mut answers: FxHashMap<String, Option<Value>> = FxHashMap::default();
+        let mut sharers = if open.is_empty() { None } else { SharingIndex::among(view, rule) };
+        let shared = |seen: &Value| rule.form.sharing.iter().flat_map(|by| by.of(seen)).collect::<String>();
+        if sharers.is_some() {
+            open.sort_by_cached_key(|(_, seen)| shared(seen));
+        }
+        let mut unjudged = Vec::new();
+        open.retain(|(fact, seen)| {
+            let alike = rule.result_cache_key(seen) + &shared(seen);
+            if self.runtime.steps() >= self.last_step && !answers.contains_key(&alike) {
+                unjudged.push(*fact);
+                return true;
+            }
+            let ask = || match &mut sharers {
+                Some(sharers) => self.run_condition(rule, sharers.view_for(view, rule, seen), seen),
+                None => self.run_condition(rule, view, seen),
+            };
+            let Some(evidence) = answers.entry(alike).or_insert_with(ask) else { return true };
+            let alert = alert_of(rule, fact, self.unit, evidence.clone());
+            let first = self.found.alerts.entry(alert.id.clone()).or_insert(alert);
+            if rule.form.reopens {
+                causes::join(&mut first.evidence, evidence);
+            }
+            false
+        });
+        unjudged
+    }
+
+    fn leave_out(&mut self, rule: &Rule, unjudged: &[&LoadedFact]) {
+        let Some(first) = unjudged.first() else { return };
+        let (object, event_id, records) = (rule.form.id.as_str(), first.event_id.as_str(), unjudged.len());
+        tracing::warn!(code = %TOO_MANY_FACTS, object, event_id, records, "a rule leaves out records of a person who has too many");
+        self.found.looked -= records;
+        self.found.unjudged.extend(unjudged.iter().map(|fact| id_of(object, &fact.object_id)));
+    }
+
+    /// Runs the condition on one record, and returns the evidence if it matches.
+    fn run_condition(&mut self, rule: &Rule, view: &mut ConditionFacts<'_>, fact: &Value) -> Option<Value> {
+        self.found.asked += 1;
+        match view.input_for(rule, &self.unit.person, fact).and_then(|input| rule.evaluate(self.runtime, input)) {
+            Ok(hit) => hit.map(|hit| self.evidence_of(rule, &hit)),
+            Err(fault) => {
+                self.found.failed.entry(rule.form.id.clone()).or_insert(fault);
+                None
+            }
+        }
+    }
+
+    /// Builds the evidence from the facts that the condition returned. If it only returned `true`, uses the facts of the
+    /// rule's `evidence` datasets.
+    fn evidence_of(&self, rule: &Rule, hit: &[Value]) -> Value {
+        let named: BTreeSet<usize> = if hit.is_empty() {
+            (0..self.facts.len())
+                .filter(|place| rule.form.evidence.contains(&self.facts[*place].0.dataset))
+                .take(causes::MAX_CAUSES)
+                .collect()
+        } else {
+            hit.iter().filter_map(|shown| self.places.get(shown["id"].as_str()?).copied()).collect()
+        };
+        named
+            .into_iter()
+            .take(if rule.form.reopens { causes::MAX_CAUSES } else { MAX_EVIDENCE })
+            .map(|place| self.facts[place].0)
+            .map(|fact| json!({ "dataset": fact.dataset, "system": fact.system, "subject": fact.subject, "event_id": fact.event_id }))
+            .collect()
+    }
+}
+
+fn alert_of(rule: &Rule, fact: &LoadedFact, unit: &PersonFacts, evidence: Value) -> Alert {
+    Alert {
+        id: id_of(&rule.form.id, &fact.object_id),
+        rule: rule.form.id.clone(),
+        severity: json!(rule.form.severity).as_str().unwrap_or_default().to_owned(),
+        owner: rule.owner_of(&fact.division),
+        state: "open".to_owned(),
+        person_key: unit.person.clone(),
+        dataset: fact.dataset.clone(),
+        system: fact.system.clone(),
+        subject: fact.subject.clone(),
+        division: fact.division.clone(),
+        object_id: fact.object_id.clone(),
+        event_id: fact.event_id.clone(),
+        evidence,
+        amount: rule.form.amount.as_deref().map_or(0, |field| fen(&fact.body[field])),
+        at: 0,
+        reason: String::new(),
+    }
+}
+
+/// Converts an amount to fen. Invalid and oversized values count as 0, because they could overflow sums in the database.
+fn fen(amount: &Value) -> i64 {
+    let amount = amount.as_str().and_then(|text| text.parse::<Decimal>().ok()).unwrap_or_default();
+    amount.saturating_mul(Decimal::ONE_HUNDRED).to_i64().filter(|fen| fen.unsigned_abs() <= MOST_FEN).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A rule may name any field as its amount, also one that holds a long number of an account.
+    #[test]
+    fn what_is_no_amount_counts_nothing() {
+        let amounts = [json!("480.00"), json!("无"), json!("9".repeat(28)), json!("6".repeat(16))];
+        assert_eq!(amounts.each_ref().map(fen), [48_000, 0, 0, 0]);
+    }
+}

@@ -1,0 +1,184 @@
+//! Loads the facts for a batch of persons: their own facts, and facts linked through a household, case, account or
+//! certificate.
+//!
+//! Persons with the same ID number but different names are treated as one while their identity review task is open. An alert
+//! only asks an office to check, and a misspelt name must not hide a death.
+
+mod links;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rustc_hash::{FxHashMap, FxHashSet};
+use serde_json::{Value, json};
+
+use super::unit::{Link, LinkedObjects, LoadedFact, MAX_FACTS_PER_PERSON, PersonFacts, PersonObjects, unit};
+use db::{Arg, Error, Rows, Store};
+use identity::index::shared;
+use links::{Links, load_linked_objects};
+use model::china::name;
+use settings::keys::Keys;
+use versions::facts::past;
+
+/// The facts loaded for one batch, grouped into one unit per person.
+#[derive(Debug, Default)]
+pub(super) struct FactBatch {
+    pub units: Vec<PersonFacts>,
+    pub facts: Vec<LoadedFact>,
+    /// Object IDs of the units that were skipped because one of their facts cannot be decrypted.
+    pub shut: FxHashSet<String>,
+}
+
+/// Loads all facts of the persons affected by these objects, and of those objects that name no person.
+pub(super) async fn gather_around(store: &Store, keys: &Keys, objects: &[String]) -> Result<FactBatch, Error> {
+    let (mut near, mut links) = (LinkedObjects::default(), Links::default());
+    links.read(store, objects, true).await?;
+    load_linked_objects(store, links.all.values().flatten(), &mut near).await?;
+    let (persons, nameless) = (affected_persons(store, objects, &near).await?, objects_without_persons(store, objects).await?);
+    gather_with(store, keys, (&persons, &nameless), near).await
+}
+
+/// Returns the persons that these objects, or objects linked to them, name or used to name.
+async fn affected_persons(store: &Store, objects: &[String], near: &LinkedObjects) -> Result<Vec<String>, Error> {
+    let all: BTreeSet<&String> = objects.iter().chain(near.values().flatten()).collect();
+    // `CROSS JOIN` forces SQLite to start with the few requested objects instead of all person links.
+    let sql = "SELECT DISTINCT COALESCE(r.new_key, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN fact_link l \
+               LEFT JOIN person_redirect r ON r.old_key = l.value WHERE l.object_id = g.id AND l.kind = 'person'";
+    Ok(store.read(sql, &[Arg::rows(all)]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Extends `first` with the other changed facts of the same persons, and returns them with their due times.
+///
+/// Each batch reads all of a person's facts, so changes that arrived together should be evaluated together. The limit is the
+/// number of facts that rules see per person. With a lower limit, the person would be evaluated repeatedly.
+pub(super) async fn due_of_same_persons(store: &Store, first: Vec<(String, i64)>) -> Result<BTreeMap<String, i64>, Error> {
+    let sql = "SELECT f.object_id, f.due FROM (SELECT DISTINCT l.value FROM (SELECT value ->> 0 AS id FROM {rows}) g \
+                 CROSS JOIN fact_link l WHERE l.object_id = g.id AND l.kind = 'person' AND l.gone = 0) p \
+               CROSS JOIN fact_link o CROSS JOIN fact f \
+               WHERE o.kind = 'person' AND o.value = p.value AND f.object_id = o.object_id AND COALESCE(f.due > 0, FALSE) LIMIT $2";
+    let most = i64::try_from(MAX_FACTS_PER_PERSON).unwrap_or(i64::MAX);
+    let beside = store.read(sql, &[Arg::rows(first.iter().map(|(object, _)| object)), most.into()]).await?;
+    Ok(beside.iter().map(|row| (row.text(0), row.int(1))).chain(first).collect())
+}
+
+/// Returns the changed facts of units with more than `crowd` facts. This also finds bank lines, which name nobody and are
+/// linked only by account.
+pub(super) async fn due_of_crowds(store: &Store, batch: &FactBatch, crowd: usize) -> Result<Vec<(String, i64)>, Error> {
+    let of_crowds = batch.units.iter().filter(|unit| unit.facts.len() > crowd).flat_map(|unit| &unit.facts);
+    let objects: Rows = of_crowds.map(|(place, _)| &batch.facts[*place].object_id).take(MAX_FACTS_PER_PERSON).collect();
+    if objects.is_empty() {
+        return Ok(Vec::new());
+    }
+    let sql =
+        "SELECT f.object_id, f.due FROM {rows} CROSS JOIN fact f WHERE f.object_id = value ->> 0 AND COALESCE(f.due > 0, FALSE)";
+    Ok(store.read(sql, &[objects.into()]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// Returns the objects that name no person.
+async fn objects_without_persons(store: &Store, objects: &[String]) -> Result<Vec<String>, Error> {
+    let sql = "SELECT f.object_id FROM fact f WHERE f.object_id IN (SELECT value ->> 0 FROM {rows}) \
+               AND NOT EXISTS (SELECT 1 FROM fact_link l WHERE l.object_id = f.object_id AND l.kind = 'person' AND l.gone = 0)";
+    Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Loads all facts of these persons and objects.
+pub(super) async fn gather(store: &Store, keys: &Keys, persons: &[String], objects: &[String]) -> Result<FactBatch, Error> {
+    gather_with(store, keys, (persons, objects), LinkedObjects::default()).await
+}
+
+async fn gather_with(
+    store: &Store,
+    keys: &Keys,
+    (persons, objects): (&[String], &[String]),
+    mut near: LinkedObjects,
+) -> Result<FactBatch, Error> {
+    let own = own(store, persons).await?;
+    let ids: BTreeSet<&String> = own.values().flat_map(|own| &own.objects).chain(objects).collect();
+    let mut links = Links::default();
+    links.read(store, ids.iter().copied(), false).await?;
+    let holding: BTreeSet<&Link> = links.all.values().flatten().collect();
+    load_linked_objects(store, holding.iter().copied(), &mut near).await?;
+    let beside = holding.into_iter().filter_map(|link| near.get(link)).flatten();
+    let beside: BTreeSet<&String> = beside.filter(|id| !ids.contains(id)).collect();
+    links.read(store, beside.iter().copied(), false).await?;
+    let ids: BTreeSet<&String> = ids.into_iter().chain(beside).collect();
+    let facts = facts(store, keys, &ids, &links).await?;
+    let places: FxHashMap<&str, usize> = facts.iter().enumerate().map(|(place, fact)| (fact.object_id.as_str(), place)).collect();
+    let alone =
+        objects.iter().map(|object| (String::new(), PersonObjects { objects: vec![object.clone()], ..PersonObjects::default() }));
+    let units = own.into_iter().chain(alone).map(|(person, own)| unit(person, &own, &facts, &places, &links.all, &near));
+    let (shut, units): (Vec<PersonFacts>, _) = units.partition(|unit| unit.facts.iter().any(|(place, _)| facts[*place].is_shut));
+    let shut = shut.iter().flat_map(|unit| &unit.facts).map(|(place, _)| facts[*place].object_id.clone()).collect();
+    Ok(FactBatch { units, facts, shut })
+}
+
+/// Returns the objects that name each person under any current or former key, including possible duplicates with the same ID
+/// number.
+async fn own(store: &Store, persons: &[String]) -> Result<BTreeMap<String, PersonObjects>, Error> {
+    let sql = "WITH asked AS (SELECT value ->> 0 AS id, value ->> 1 AS k FROM {rows}), \
+               same AS (SELECT id, k FROM asked UNION SELECT a.id, r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.k) \
+               SELECT s.id, s.k, l.object_id FROM same s CROSS JOIN fact_link l \
+               WHERE l.kind = 'person' AND l.value = s.k AND l.gone = 0 ORDER BY l.object_id";
+    let (pairs, wanted) = (shared::pairs(store, persons).await?, persons.iter().collect::<BTreeSet<_>>());
+    let others = pairs.iter().flat_map(|[one, other]| [(one, other), (other, one)]).filter(|(one, _)| wanted.contains(one));
+    let asked = Arg::rows(persons.iter().zip(persons).chain(others));
+    let mut own: BTreeMap<String, PersonObjects> = BTreeMap::new();
+    for row in store.read(sql, &[asked]).await? {
+        let person = own.entry(row.text(0)).or_default();
+        person.keys.insert(row.text(1));
+        person.objects.push(row.text(2));
+    }
+    Ok(own)
+}
+
+async fn facts(store: &Store, keys: &Keys, ids: &BTreeSet<&String>, links: &Links) -> Result<Vec<LoadedFact>, Error> {
+    let sql = "SELECT object_id, dataset, system, subject, division, event_id, body, deleted, at, due, deleted_on FROM fact \
+               WHERE object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY object_id";
+    let read = store.read(sql, &[Arg::rows(ids.iter().copied())]).await?;
+    let seen = |row: &db::Row| {
+        let opened = db::sealed::json::<Value>(keys, row.str(6));
+        let (is_shut, mut body) = (opened.is_err(), opened.unwrap_or_default());
+        let [all, former] = [&links.all, &links.former].map(|links| links.get(row.str(0)).map_or(&[][..], Vec::as_slice));
+        let present: Vec<&Link> = all.iter().filter(|link| !former.contains(link)).collect();
+        let mut earlier = past::earlier_cases(&mut body);
+        earlier.iter_mut().chain([&mut body]).for_each(|body| add_derived_fields(body, &present));
+        let former_accounts = past::former_accounts(&mut body);
+        if row.int(7) != 0 && !row.str(10).is_empty() {
+            body["deleted_on"] = Value::String(row.text(10));
+        }
+        LoadedFact {
+            is_shut,
+            object_id: row.text(0),
+            dataset: row.text(1),
+            system: row.text(2),
+            subject: row.text(3),
+            division: row.text(4),
+            event_id: row.text(5),
+            body,
+            earlier,
+            former_accounts,
+            deleted: row.int(7) != 0,
+            at: row.int(8),
+            is_new: row.int(9) == row.int(8),
+        }
+    };
+    Ok(read.iter().map(seen).collect())
+}
+
+/// Adds derived fields for rule conditions: keyed hashes of the account, household and certificates, and the name's
+/// pronunciation.
+fn add_derived_fields(body: &mut Value, links: &[&Link]) {
+    let of = |kind: &str| links.iter().filter(|(of, _)| of == kind).map(|(_, value)| json!(value)).collect::<Vec<_>>();
+    for kind in ["account", "household"] {
+        if let Some(value) = of(kind).pop() {
+            body[kind] = value;
+        }
+    }
+    let certificates = of("certificate");
+    if !certificates.is_empty() {
+        body["certificates"] = Value::Array(certificates);
+    }
+    let name = body["payee_name"].as_str().or_else(|| body["person_name"].as_str()).map(name::sound);
+    if let Some(sound) = name {
+        body["sound"] = Value::String(sound);
+    }
+}

@@ -1,0 +1,318 @@
+//! Loads, validates and compiles supervision rule files.
+
+use std::{collections::BTreeSet, path::Path, sync::OnceLock};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{
+    BAD_CONDITION, BAD_RULE, CONDITION_FAILED,
+    removed::BUILT_IN_FINDINGS,
+    rule_lint::{self, FIELDS_DOC_HINT},
+    view::SharingKey,
+};
+use errors::Fault;
+use mapping::{ConditionInput, MapContext, MapRuntime, Mapper};
+use model::schema::SchemaRegistry;
+use versions::facts::{FIELDS, fields_of};
+
+/// The rules embedded in the binary. A rules folder replaces all of them.
+const BUILT_IN: [(&str, &str); 15] = [
+    ("R1.toml", include_str!("../../../config/rules/R1.toml")),
+    ("R2.toml", include_str!("../../../config/rules/R2.toml")),
+    ("R3.toml", include_str!("../../../config/rules/R3.toml")),
+    ("R3-living.toml", include_str!("../../../config/rules/R3-living.toml")),
+    ("R4.toml", include_str!("../../../config/rules/R4.toml")),
+    ("R5.toml", include_str!("../../../config/rules/R5.toml")),
+    ("R6.toml", include_str!("../../../config/rules/R6.toml")),
+    ("R7.toml", include_str!("../../../config/rules/R7.toml")),
+    ("R7-unfiled.toml", include_str!("../../../config/rules/R7-unfiled.toml")),
+    ("R8.toml", include_str!("../../../config/rules/R8.toml")),
+    ("R9.toml", include_str!("../../../config/rules/R9.toml")),
+    ("R10.toml", include_str!("../../../config/rules/R10.toml")),
+    ("review-death.toml", include_str!("../../../config/rules/review-death.toml")),
+    ("review-wage.toml", include_str!("../../../config/rules/review-wage.toml")),
+    ("review-vehicle.toml", include_str!("../../../config/rules/review-vehicle.toml")),
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    Low,
+    Medium,
+    High,
+}
+
+/// The administrative level responsible for an alert. The office of that level in the record's area gets it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Owner {
+    Township,
+    County,
+    Prefecture,
+    Province,
+}
+
+/// The content of a rule file.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RuleDefinition {
+    pub id: String,
+    pub name: String,
+    /// The Chinese name shown in the console.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub name_zh: String,
+    /// The rule's limitations, shown to the officer who reads an alert in the console.
+    #[serde(default, skip_serializing)]
+    pub note: String,
+    /// `note` in Chinese.
+    #[serde(default, skip_serializing)]
+    pub note_zh: String,
+    pub severity: Severity,
+    pub owner: Owner,
+    /// The dataset whose records the rule evaluates and raises alerts on.
+    pub of: String,
+    /// The datasets whose records serve as evidence when the condition returns just `true`.
+    #[serde(default)]
+    pub evidence: Vec<String>,
+    /// The field that has the amount of money at stake.
+    #[serde(default)]
+    pub amount: Option<String>,
+    /// If true, each fact in the evidence is a separate cause, and a new cause reopens a closed alert.
+    #[serde(default, skip_serializing)]
+    pub reopens: bool,
+    /// Declares that a match against some records of `of` implies a match against all, so that large sets can be sampled
+    /// first.
+    #[serde(default, skip_serializing)]
+    pub pairwise: bool,
+    /// Restricts the condition to facts that share one of these values with the record.
+    #[serde(default, skip_serializing)]
+    pub sharing: Option<SharingKey>,
+    /// Datasets exempt from `sharing`, whose facts the condition sees in full.
+    #[serde(default, skip_serializing)]
+    pub whole: Vec<String>,
+    /// The condition in VRL. It matches by returning `true` or a list of the facts that are its evidence.
+    #[serde(skip_serializing)]
+    pub when: String,
+}
+
+/// A loaded supervision rule with its lazily compiled condition.
+#[derive(Debug)]
+pub struct Rule {
+    pub form: RuleDefinition,
+    file: String,
+    condition: OnceLock<Result<Condition, Vec<Fault>>>,
+}
+
+#[derive(Debug)]
+struct Condition {
+    program: Mapper,
+    /// The fields of `.fact` that the condition reads, or `None` if it may read all.
+    reads: Option<BTreeSet<String>>,
+    /// The datasets of `.facts` that the condition reads, or `None` if it may read all.
+    reads_of: Option<BTreeSet<String>>,
+}
+
+impl Rule {
+    /// Parses a rule file and compiles its condition. Unmodified built-in rules are known to be valid and compile on first
+    /// use, to keep startup fast.
+    ///
+    /// # Errors
+    /// All errors in the file.
+    pub fn parse(text: &str, file: &str) -> Result<Self, Vec<Fault>> {
+        let form: RuleDefinition = toml::from_str(text).map_err(|error| {
+            vec![files::text_file::at_toml(Fault::new(BAD_RULE, error.message()).in_file(file), text, &error)]
+        })?;
+        let unknown =
+            std::iter::once(&form.of).chain(&form.evidence).chain(&form.whole).find(|dataset| fields_of(dataset).is_none());
+        if let Some(dataset) = unknown {
+            let fault = Fault::new(BAD_RULE, format!("no facts are kept of `{dataset}`")).in_file(file);
+            return Err(vec![fault.suggest_closest(dataset, FIELDS.map(|(name, _)| name), FIELDS_DOC_HINT)]);
+        }
+        let rule = Self { form, file: file.to_owned(), condition: OnceLock::new() };
+        if BUILT_IN.iter().all(|(_, delivered)| *delivered != text) {
+            rule.condition().map_err(Vec::clone)?;
+        }
+        Ok(rule)
+    }
+
+    /// Returns warnings about unknown datasets, fields and codes, and about an ID that the hub uses itself. The rule still
+    /// runs.
+    pub fn warnings(&self, registry: &SchemaRegistry) -> Vec<Fault> {
+        // Built-in rules are known to be valid, so do not compile them just for this.
+        let Some(Ok(condition)) = self.condition.get() else { return Vec::new() };
+        let unknown = condition.reads_of.iter().flatten().filter(|dataset| fields_of(dataset).is_none()).map(|dataset| {
+            let message = format!("no facts are kept of `{dataset}`: the condition never sees any");
+            Fault::new(BAD_RULE, message).suggest_closest(dataset, FIELDS.map(|(name, _)| name), FIELDS_DOC_HINT)
+        });
+        let misspelt = rule_lint::warnings(&self.form.when, &self.form.of, registry);
+        let all = self.unknown_amount().into_iter().chain(unknown).chain(misspelt).chain(self.taken_id());
+        all.map(|fault| fault.in_file(self.file.as_str())).collect()
+    }
+
+    /// Warns if the rule's ID is that of a built-in finding. A rule ends all open alerts with its ID that it does not find,
+    /// including the hub's own.
+    fn taken_id(&self) -> Option<Fault> {
+        let id = BUILT_IN_FINDINGS.iter().find(|own| **own == self.form.id)?;
+        let message = format!("the hub has a finding `{id}` itself: this rule ends the alerts about it");
+        Some(Fault::new(BAD_RULE, message).hint("give the rule another `id`"))
+    }
+
+    /// Warns if `amount` names an unknown field, so that alerts would have no amount.
+    fn unknown_amount(&self) -> Option<Fault> {
+        let fields = fields_of(&self.form.of)?;
+        let name = self.form.amount.as_deref().filter(|name| !name.is_empty() && !fields.contains(name))?;
+        let message = format!("`amount` names `{name}`, which is not kept of `{}`: the alerts count no money", self.form.of);
+        Some(Fault::new(BAD_RULE, message).expected(format!("one of {}", fields.join(", "))).suggest_closest(
+            name,
+            fields,
+            FIELDS_DOC_HINT,
+        ))
+    }
+
+    /// Compiles the condition now, so that benchmarks exclude the compile time.
+    pub fn prepare(&self) {
+        let _ = self.condition();
+    }
+
+    fn condition(&self) -> Result<&Condition, &Vec<Fault>> {
+        let compile = || -> Result<Condition, Vec<Fault>> {
+            let program = Mapper::compile(&self.form.when, &self.file, &MapContext::default())
+                .map_err(|faults| faults.into_iter().map(|fault| Fault { code: BAD_CONDITION, ..fault }).collect::<Vec<_>>())?;
+            let (reads, reads_of) = (program.members_read("fact"), program.members_read("facts"));
+            Ok(Condition { program, reads, reads_of })
+        };
+        self.condition.get_or_init(compile).as_ref()
+    }
+
+    /// Returns whether the condition may read other records of this dataset.
+    pub fn reads_dataset(&self, dataset: &str) -> bool {
+        self.condition().ok().and_then(|condition| condition.reads_of.as_ref()).is_none_or(|datasets| datasets.contains(dataset))
+    }
+
+    /// Serializes the fields of a record that the condition reads. Records with the same string get the same result.
+    pub fn result_cache_key(&self, fact: &Value) -> String {
+        match self.condition().ok().and_then(|condition| condition.reads.as_ref()) {
+            Some(fields) => {
+                serde_json::to_string(&fields.iter().map(|field| &fact[field]).collect::<Vec<_>>()).unwrap_or_default()
+            }
+            None => fact.to_string(),
+        }
+    }
+
+    /// Runs the condition. Returns `None` if it does not match, and otherwise the facts that it gives as evidence.
+    ///
+    /// # Errors
+    /// The condition failed on these facts.
+    pub fn evaluate(&self, runtime: &mut MapRuntime, input: &ConditionInput) -> Result<Option<Vec<Value>>, Fault> {
+        let failed = |fault: Fault| Fault { code: CONDITION_FAILED, ..fault };
+        let Ok(condition) = self.condition() else {
+            return Err(Fault::new(BAD_CONDITION, "the condition does not compile").in_file(self.file.as_str()));
+        };
+        Ok(match condition.program.evaluate(runtime, input).map_err(failed)? {
+            Value::Bool(true) => Some(Vec::new()),
+            Value::Array(shown) if !shown.is_empty() => Some(shown),
+            _ => None,
+        })
+    }
+
+    /// Returns the code of the division responsible for an alert in `division`.
+    pub fn owner_of(&self, division: &str) -> String {
+        let length = match self.form.owner {
+            Owner::Township => 9,
+            Owner::County => 6,
+            Owner::Prefecture => 4,
+            Owner::Province => 2,
+        };
+        format!("{:0<12}", division.get(..length).unwrap_or(division))
+    }
+}
+
+/// Loads all rules in a folder, ordered by number. Uses the built-in rules if the folder does not exist.
+///
+/// # Errors
+/// All errors in all files.
+pub fn load(folder: &Path) -> Result<Vec<Rule>, Vec<Fault>> {
+    let unread = |path: &Path, error: std::io::Error| {
+        vec![Fault::new(BAD_RULE, format!("it cannot be read: {error}")).in_file(path.display().to_string())]
+    };
+    let read = |path: &Path| {
+        Rule::parse(&files::text_file::read(path).map_err(|error| unread(path, error))?, &path.display().to_string())
+    };
+    let parsed: Vec<_> = match files::text_file::tomls(folder) {
+        Ok(paths) => paths.iter().map(|path| read(path)).collect(),
+        Err(error) if !files::text_file::is_missing(folder) => return Err(unread(folder, error)),
+        Err(_) => BUILT_IN.iter().map(|(file, text)| Rule::parse(text, &format!("config/rules/{file}"))).collect(),
+    };
+    let (mut rules, mut faults) = (Vec::new(), Vec::new());
+    for rule in parsed {
+        match rule {
+            Ok(rule) => rules.push(rule),
+            Err(found) => faults.extend(found),
+        }
+    }
+    rules.sort_by_key(|rule| (rule.form.id.len(), rule.form.id.clone()));
+    let twice = rules.windows(2).find(|pair| pair[0].form.id == pair[1].form.id);
+    faults.extend(twice.map(|pair| Fault::new(BAD_RULE, format!("two files are of rule `{}`", pair[0].form.id))));
+    if faults.is_empty() { Ok(rules) } else { Err(faults) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::schemas;
+
+    #[test]
+    fn a_delivered_rule_compiles_when_it_is_needed_and_a_changed_one_at_once() {
+        let registry = schemas();
+        for (file, text) in BUILT_IN {
+            let rule = Rule::parse(text, file).unwrap();
+            assert!(rule.condition.get().is_none(), "{file}");
+            rule.condition().unwrap();
+            assert_eq!(rule.warnings(&registry), [], "{file}");
+        }
+        let changed = Rule::parse(&format!("{}\n", BUILT_IN[0].1), "R1.toml").unwrap();
+        assert!(changed.condition.get().is_some());
+    }
+
+    #[test]
+    fn rules_that_cannot_be_reached_are_not_replaced_by_the_built_in_ones() {
+        let dir = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink("config", dir.path().join("config")).unwrap();
+        assert!(load(&dir.path().join("config/rules")).is_err());
+        assert!(load(&dir.path().join("rules")).is_ok());
+    }
+
+    #[test]
+    fn a_condition_that_reads_by_get_is_given_what_it_may_read() {
+        let of = |when: &str| {
+            let text = format!("id = 'own'\nname = ''\nseverity = 'low'\nowner = 'county'\nof = 'household'\nwhen = '{when}'");
+            Rule::parse(&text, "own.toml").unwrap().reads_dataset("funeral-record")
+        };
+        assert!(of(r#"get!(., ["facts", "funeral-record"]) != null"#));
+        assert!(!of(r#"get!({ "a": 1 }, [.fact.hukou_type]) != null"#));
+    }
+
+    #[test]
+    fn a_misspelt_amount_loads_and_is_named() {
+        let rule = Rule::parse(&BUILT_IN[0].1.replace(r#"amount = "amount""#, r#"amount = "amont""#), "R1.toml").unwrap();
+        assert!(rule.warnings(&schemas())[0].message.contains("`amont`"));
+    }
+
+    /// It ended the hub's own alerts of that name without a word.
+    #[test]
+    fn the_id_of_a_finding_of_the_hub_loads_and_is_named() {
+        let rule = Rule::parse(&BUILT_IN[0].1.replace(r#"id = "R1""#, r#"id = "publicity-short""#), "own.toml").unwrap();
+        assert!(rule.warnings(&schemas())[0].message.contains("`publicity-short`"));
+    }
+
+    /// The rule found nobody, and a backtest said no more than that.
+    #[test]
+    fn a_misspelt_dataset_loads_and_is_named() {
+        let rule = Rule::parse(&BUILT_IN[0].1.replace(r#".facts."funeral-record""#, ".facts.funeral_record"), "R1.toml").unwrap();
+        let warnings = rule.warnings(&schemas());
+        assert_eq!(warnings.len(), 1);
+        assert!(warnings[0].message.contains("`funeral_record`"));
+        assert_eq!(warnings[0].hint.as_deref(), Some("did you mean `funeral-record`?"));
+    }
+}

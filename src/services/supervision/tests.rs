@@ -1,0 +1,448 @@
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::{actions, engine::RuleEngine, rule};
+use db::Store;
+use model::{china::keyed_hash::KeyedHash, event::event::placeholder_event, schema::SchemaRegistry};
+use settings::keys::Keys;
+use versions::facts::{
+    self, Fact,
+    alert::{self, Filter},
+};
+
+mod accounts;
+mod crowds;
+mod delivered;
+mod innocent;
+mod later;
+mod strangers;
+mod turns;
+
+/// The schemas of the repository.
+pub(super) fn schemas() -> SchemaRegistry {
+    SchemaRegistry::load("../../../schemas".as_ref(), std::sync::Arc::new(model::china::codes::has)).unwrap()
+}
+
+/// A store with facts of invented persons.
+struct World {
+    store: Store,
+    _dir: TempDir,
+}
+
+impl World {
+    async fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        Self { store, _dir: dir }
+    }
+
+    /// One record of a system, about these persons.
+    async fn tell(&self, system: &str, dataset: &str, subject: &str, persons: &[&str], record: Value) {
+        let mut event = placeholder_event(b"");
+        event.data.quality = serde_json::from_value(record["quality"].clone()).unwrap_or_default();
+        event.source = format!("/systems/{system}");
+        event.kind = format!("{dataset}.{}", record["op"].as_str().unwrap_or("upsert"));
+        event.subject = subject.to_owned();
+        record["time"].as_str().unwrap_or("2017-07-01T00:00:00+08:00").clone_into(&mut event.time);
+        record["division"].as_str().unwrap_or("220105004001").clone_into(&mut event.division);
+        event.data.record = record;
+        let persons: Vec<String> = persons.iter().map(|person| (*person).to_owned()).collect();
+        let keys = Keys::dry_run();
+        let object = format!("{system}/{dataset}/{subject}");
+        let fact = Fact::of(&event, &object, &persons, &KeyedHash::new(&keys.hmac)).unwrap();
+        let mut tx = self.store.begin().await.unwrap();
+        facts::store(&mut tx, &keys, &[fact]).await.unwrap();
+        tx.commit().await.unwrap();
+    }
+
+    async fn texts(&self, sql: &str) -> Vec<String> {
+        self.store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect()
+    }
+
+    fn engine(&self, only: Option<&str>) -> RuleEngine {
+        RuleEngine::new(self.store.clone(), Keys::dry_run(), delivered::rules(only))
+    }
+
+    /// Alerts that are open after the rules have run, as `rule subject`.
+    async fn open(&self) -> Vec<String> {
+        self.engine(None).drain().await.unwrap();
+        let filter = Filter { state: Some("open".to_owned()), limit: 100, ..Filter::default() };
+        let alerts = alert::list(&self.store, &filter).await.unwrap();
+        let mut lines: Vec<String> = alerts.iter().map(|alert| format!("{} {}", alert.rule, alert.subject)).collect();
+        lines.sort();
+        lines
+    }
+}
+
+fn payment(period: &str, status: &str, account: &str, name: &str) -> Value {
+    json!({ "purpose": "UD", "period": period, "amount": "480.00", "status": status, "account_no": account, "payee_name": name })
+}
+
+fn case(category: &str, status: &str) -> Value {
+    json!({ "category": category, "status": status, "apply_date": "2016-01-05", "self_care": "2", "amount_month": "500.00",
+        "history": [{ "step": "SUBMITTED", "at": "2016-01-05T09:00:00+08:00" }, { "step": status, "at": "2017-01-10T09:00:00+08:00" }] })
+}
+
+#[test]
+fn the_rules_as_delivered_are_built_in() {
+    let [rules, built_in] = ["../../../config/rules", "no such folder"].map(|folder| rule::load(folder.as_ref()).unwrap());
+    let ids = |rules: &[rule::Rule]| rules.iter().map(|rule| rule.form.id.clone()).collect::<Vec<_>>();
+    let delivered = ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8", "R9", "R10", "R3-living", "R7-unfiled"];
+    assert_eq!(ids(&rules)[..12], delivered);
+    assert_eq!(ids(&rules)[12..], ["review-wage", "review-death", "review-vehicle"]);
+    assert_eq!(ids(&rules), ids(&built_in));
+    assert_eq!(rules[0].owner_of("220105004001"), "220105000000");
+}
+
+#[tokio::test]
+async fn r1_finds_payments_after_death_through_the_account_too() {
+    let world = World::new().await;
+    world.tell("urban-dibao", "assistance-payment", "before", &["p1"], payment("201705", "PAID", "622", "王丽")).await;
+    world.tell("urban-dibao", "assistance-payment", "after", &["p1"], payment("201706", "PAID", "622", "王丽")).await;
+    world.tell("urban-dibao", "assistance-payment", "returned", &["p1"], payment("201706", "RETURNED", "622", "王丽")).await;
+    world.tell("fund-payment", "assistance-payment", "bank", &["account-of-p1"], payment("201707", "SENT", "622", "王丽")).await;
+    world.tell("urban-dibao", "assistance-payment", "other", &["p2"], payment("201706", "PAID", "623", "李刚")).await;
+    assert!(world.open().await.is_empty());
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-05-20" })).await;
+    assert_eq!(world.open().await, ["R1 after", "R1 bank"]);
+    let found = world.engine(Some("R1")).backtest().await.unwrap();
+    assert_eq!((found.alerts.len(), found.alerts.values().map(|alert| alert.amount).sum::<i64>()), (2, 96_000));
+    assert!(found.failed.is_empty() && found.alerts.values().all(|alert| alert.evidence[0]["dataset"] == "funeral-record"));
+    // The record of the death was another person's.
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-08-20" })).await;
+    assert!(world.open().await.is_empty());
+}
+
+#[tokio::test]
+async fn r2_finds_who_is_covered_twice_through_the_household_too() {
+    let world = World::new().await;
+    world.tell("tekun", "assistance-case", "tk", &["p1"], case("TK", "IN_BENEFIT")).await;
+    let with_house = |mut case: Value| {
+        case["household_ref"] = json!("family:7");
+        case
+    };
+    world.tell("rural-dibao", "assistance-case", "rd", &["p2"], with_house(case("RD", "IN_BENEFIT"))).await;
+    assert!(world.open().await.is_empty());
+    world.tell("rural-dibao", "household", "h", &["p2", "p1"], json!({ "household_ref": "family:7" })).await;
+    assert_eq!(world.open().await, ["R2 rd"]);
+    world.tell("tekun", "assistance-case", "tk", &["p1"], case("TK", "TERMINATED")).await;
+    assert!(world.open().await.is_empty());
+}
+
+#[tokio::test]
+async fn r3_r4_r5_and_r7_hold_records_of_one_person_together() {
+    let world = World::new().await;
+    world.tell("tekun", "assistance-case", "tk", &["p1"], case("TK", "IN_BENEFIT")).await;
+    let subsidy = |kind: &str| json!({ "kind": kind, "status": "active", "amount_month": "100.00" });
+    world.tell("disability-subsidy", "welfare-entitlement", "care", &["p1"], subsidy("DIS_CARE")).await;
+    world.tell("disability-subsidy", "welfare-entitlement", "fine", &["p9"], subsidy("DIS_CARE")).await;
+    world.tell("senior-allowance", "welfare-entitlement", "free", &["p1"], subsidy("SENIOR")).await;
+    let settled =
+        |category: &str| json!({ "category": category, "status": "SETTLED", "admit_date": "2017-03-01", "aid_pay": "12.34" });
+    world.tell("med-aid", "medical-settlement", "wrong", &["p1"], settled("DB")).await;
+    world.tell("med-aid", "medical-settlement", "right", &["p1"], settled("TK")).await;
+    let mut urban = case("UD", "IN_BENEFIT");
+    urban["household_ref"] = json!("family:8");
+    world.tell("urban-dibao", "assistance-case", "ud", &["p3"], urban).await;
+    world.tell("urban-dibao", "household", "h8", &["p3", "p4"], json!({ "household_ref": "family:8" })).await;
+    let act = |day: &str| json!({ "business": "IB", "registered_at": day, "cancelled": false });
+    world.tell("marriage", "marriage-registration", "old", &["p4", "p5"], act("2016-12-31")).await;
+    assert_eq!(world.open().await, ["R3 care", "R5 wrong"]);
+    world.tell("marriage", "marriage-registration", "new", &["p4", "p5"], act("2017-02-01")).await;
+    let filing = json!({ "kind": "NEAR_RELATIVE", "status": "valid", "household_ref": "certificate:8" });
+    world.tell("assist-oversight", "oversight-filing", "f", &["p6"], filing).await;
+    assert_eq!(world.open().await, ["R3 care", "R4 ud", "R5 wrong", "R7 f"]);
+}
+
+#[tokio::test]
+async fn r6_r8_r9_and_r10_look_at_one_record_or_one_account() {
+    let world = World::new().await;
+    let notice = |kind: &str, to: &str| json!({ "kind": kind, "from_date": "2017-07-01", "to_date": to });
+    world.tell("disclosure", "disclosure-notice", "short", &[], notice("REVIEW", "2017-07-06")).await;
+    world.tell("disclosure", "disclosure-notice", "week", &[], notice("APPROVAL", "2017-07-07")).await;
+    world.tell("disclosure", "disclosure-notice", "list", &[], notice("LIST", "2017-07-02")).await;
+    let org = |kind: &str| json!({ "uscc": "52220105MJ0000000X", "type": kind, "division_code": "220105000000" });
+    world.tell("social-org", "social-organization", "good", &[], org("2")).await;
+    world.tell("social-org", "social-organization", "bad", &[], org("1")).await;
+    let complaint =
+        |unit: &str| json!({ "status": "ASSIGNED", "assigned_to": unit, "target": { "division_code": "220105004000" } });
+    world.tell("hotline", "complaint", "own", &[], complaint("220105004000")).await;
+    world.tell("hotline", "complaint", "above", &[], complaint("220105000000")).await;
+    let mut due = payment("201706", "PAID", "622", "王丽");
+    due["case_no"] = json!("220105UD20160105000007");
+    world.tell("urban-dibao", "assistance-payment", "due", &["p1"], due).await;
+    for (subject, name) in [("heard", "王莉"), ("guardian", "陈强(由监护人代领)"), ("stranger", "赵强")] {
+        world.tell("fund-payment", "assistance-payment", subject, &["a1"], payment("201706", "PAID", "622", name)).await;
+    }
+    assert_eq!(world.open().await, ["R10 own", "R6 short", "R8 stranger", "R9 bad"]);
+}
+
+/// A grant of a benefit: it names case and payee.
+fn grant(purpose: &str, period: &str, account: &str, name: &str) -> Value {
+    let mut payment = payment(period, "PAID", account, name);
+    (payment["purpose"], payment["case_no"]) = (json!(purpose), json!(format!("220105{purpose}20160105000007")));
+    payment
+}
+
+#[tokio::test]
+async fn r1_counts_months_and_not_days() {
+    let world = World::new().await;
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-05-31" })).await;
+    for (subject, system, period, status) in [
+        ("may", "urban-dibao", "201705", "PAID"),
+        ("june", "urban-dibao", "201706", "PAID"),
+        ("returned", "urban-dibao", "201706", "RETURNED"),
+        ("reissued", "urban-dibao", "201706", "REISSUED"),
+        ("again", "urban-dibao", "201706", "SENT"),
+        // The second quarter was due when he lived; the third was not, nor June where a county pays by the month.
+        ("second-quarter", "rural-dibao", "201706", "PAID"),
+        ("third-quarter", "rural-dibao", "201709", "PAID"),
+        ("rural-june", "rural-dibao", "201706", "PAID"),
+    ] {
+        let mut paid = payment(period, status, "622", "王丽");
+        if subject.ends_with("quarter") {
+            paid["quality"] = json!([{ "rule": "period-is-a-quarter", "level": "fix", "field": "period" }]);
+        }
+        world.tell(system, "assistance-payment", subject, &["p1"], paid).await;
+    }
+    assert_eq!(world.open().await, ["R1 again", "R1 june", "R1 rural-june", "R1 third-quarter"]);
+    // As earlier versions kept it, which did not note what a period is.
+    let body = Keys::dry_run().seal(payment("201706", "PAID", "622", "王丽").to_string().as_bytes());
+    world.store.write("UPDATE fact SET body = $1, due = 1 WHERE subject = 'second-quarter'", &[body.into()]).await.unwrap();
+    assert_eq!(world.open().await.len(), 4);
+}
+
+#[tokio::test]
+async fn one_account_of_a_child_and_its_guardian() {
+    let world = World::new().await;
+    world.tell("urban-dibao", "assistance-payment", "child-grant", &["child"], grant("UD", "201706", "622", "陈小强")).await;
+    world.tell("tekun", "assistance-payment", "own-grant", &["guardian"], grant("TKB", "201706", "622", "赵兰")).await;
+    for (subject, purpose, name) in [
+        ("child", "UD", "陈小强(由监护人赵兰代领)"),
+        ("own", "TKB", "赵兰"),
+        // In the guardian's name, and nobody says that she is one.
+        ("unmarked", "UD", "赵兰"),
+    ] {
+        let mut line = payment("201706", "SENT", "622", name);
+        line["purpose"] = json!(purpose);
+        world.tell("fund-payment", "assistance-payment", subject, &["account-622"], line).await;
+    }
+    assert_eq!(world.open().await, ["R8 unmarked"]);
+    // The child's death stops the child's money, not the guardian's.
+    world.tell("funeral", "funeral-record", "d", &["child"], json!({ "died_on": "2017-04-30" })).await;
+    assert_eq!(world.open().await, ["R1 child", "R1 child-grant", "R8 unmarked"]);
+}
+
+#[tokio::test]
+async fn who_left_a_household_or_is_not_covered_there_is_not_covered_twice() {
+    let world = World::new().await;
+    let household = |covered: bool| {
+        let members = json!([{ "person_key": "p1", "covered": true }, { "person_key": "p2", "covered": covered }]);
+        json!({ "household_ref": "family:7", "members": members })
+    };
+    let mut urban = case("UD", "IN_BENEFIT");
+    urban["household_ref"] = json!("family:7");
+    world.tell("urban-dibao", "assistance-case", "ud", &["p1"], urban).await;
+    world.tell("urban-dibao", "household", "h", &["p1", "p2"], household(true)).await;
+    world.tell("rural-dibao", "assistance-case", "rd", &["p2"], case("RD", "IN_BENEFIT")).await;
+    assert_eq!(world.open().await, ["R2 rd"]);
+    world.tell("urban-dibao", "household", "h", &["p1", "p2"], household(false)).await;
+    assert!(world.open().await.is_empty());
+    world.tell("urban-dibao", "household", "h", &["p1", "p2"], household(true)).await;
+    assert_eq!(world.open().await, ["R2 rd"]);
+    world.tell("urban-dibao", "household", "h", &["p1"], json!({ "household_ref": "family:7" })).await;
+    assert!(world.open().await.is_empty());
+}
+
+#[tokio::test]
+async fn an_official_is_no_member_of_the_household_that_he_files() {
+    let world = World::new().await;
+    let mut rural = case("RD", "IN_BENEFIT");
+    rural["certificate_no"] = json!("ND7");
+    rural["history"] = json!([{ "step": "SPOT_CHECK", "at": "2016-12-01T09:00:00+08:00" }, { "step": "IN_BENEFIT", "at": "2017-01-10T09:00:00+08:00" }]);
+    world.tell("rural-dibao", "assistance-case", "relative", &["p1"], rural).await;
+    // The official himself is in benefit too, and married lately: neither is his relative's matter.
+    world.tell("urban-dibao", "assistance-case", "official", &["p2"], case("UD", "IN_BENEFIT")).await;
+    let filing = json!({ "kind": "NEAR_RELATIVE", "status": "valid", "household_ref": "certificate:ND7" });
+    world.tell("assist-oversight", "oversight-filing", "f", &["p2"], filing).await;
+    let act = |business: &str, day: &str| json!({ "business": business, "registered_at": day, "cancelled": false });
+    world.tell("marriage", "marriage-registration", "m", &["p2", "p3"], act("IA", "2017-03-01")).await;
+    assert_eq!(world.open().await, ["R4 official"]);
+    world.tell("marriage", "marriage-registration", "a", &["p2", "p3"], act("ID", "2017-04-01")).await;
+    assert!(world.open().await.is_empty());
+}
+
+#[tokio::test]
+async fn a_death_wages_and_a_vehicle_ask_for_a_review() {
+    let world = World::new().await;
+    let mut urban = case("UD", "IN_BENEFIT");
+    urban["household_ref"] = json!("family:7");
+    world.tell("urban-dibao", "assistance-case", "ud", &["p1"], urban.clone()).await;
+    world.tell("urban-dibao", "household", "h", &["p1", "p2"], json!({ "household_ref": "family:7" })).await;
+    let answer = |kind: &str, outcome: &str, day: &str| json!({ "kinds": [kind], "outcome": outcome, "answered_at": format!("{day}T09:00:00+08:00") });
+    world.tell("econ-verify", "asset-query", "old", &["p2"], answer("WAGE", "FOUND", "2017-01-09")).await;
+    world.tell("econ-verify", "asset-query", "none", &["p2"], answer("VEHICLE", "NONE", "2017-06-01")).await;
+    assert!(world.open().await.is_empty());
+    world.tell("econ-verify", "asset-query", "wage", &["p2"], answer("WAGE", "FOUND", "2017-06-01")).await;
+    world.tell("econ-verify", "asset-query", "car", &["p2"], answer("VEHICLE", "FOUND", "2017-06-01")).await;
+    world.tell("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-06-02" })).await;
+    assert_eq!(world.open().await, ["review-death ud", "review-vehicle ud", "review-wage ud"]);
+    // It was no vehicle, and the alert stayed: answers about deposits are not kept.
+    world.tell("econ-verify", "asset-query", "car", &["p2"], answer("DEPOSIT", "FOUND", "2017-06-01")).await;
+    assert_eq!(world.open().await, ["review-death ud", "review-wage ud"]);
+    // The township has looked.
+    urban["history"] = json!([{ "step": "IN_BENEFIT", "at": "2017-07-01T09:00:00+08:00" }]);
+    world.tell("urban-dibao", "assistance-case", "ud", &["p1"], urban).await;
+    assert!(world.open().await.is_empty());
+}
+
+#[tokio::test]
+async fn the_status_of_the_day_of_admission_counts() {
+    let world = World::new().await;
+    let begun = |day: &str| {
+        let mut case = case("RD", "IN_BENEFIT");
+        case["apply_date"] = json!(day);
+        case["history"] = json!([{ "step": "SUBMITTED", "at": format!("{day}T09:00:00+08:00") }, { "step": "IN_BENEFIT", "at": "2017-07-10T09:00:00+08:00" }]);
+        case
+    };
+    let stay =
+        |category: &str| json!({ "category": category, "status": "SETTLED", "admit_date": "2017-07-03", "aid_pay": "12.34" });
+    world.tell("rural-dibao", "assistance-case", "before", &["p1"], begun("2017-01-05")).await;
+    world.tell("rural-dibao", "assistance-case", "after", &["p2"], begun("2017-07-05")).await;
+    // Its source has no day of application: what it has is the time of its newest change.
+    let mut undated = begun("2017-07-10");
+    undated["history"][0]["at"] = undated["history"][1]["at"].clone();
+    world.tell("rural-dibao", "assistance-case", "undated", &["p4"], undated).await;
+    for (subject, person, category) in [
+        ("right", "p1", "DB"),
+        ("below", "p1", "EP"),
+        ("at-discharge", "p2", "DB"),
+        ("none-yet", "p2", "EP"),
+        ("unknown", "p3", "DB"),
+        ("since-when", "p4", "DB"),
+    ] {
+        world.tell("med-aid", "medical-settlement", subject, &[person], stay(category)).await;
+    }
+    assert_eq!(world.open().await, ["R5 at-discharge", "R5 below"]);
+}
+
+/// Its system begins every case in 2006: what had been right for years before was called wrong.
+#[tokio::test]
+async fn a_case_without_a_beginning_counts_from_its_record() {
+    let world = World::new().await;
+    let mut case = case("TK", "IN_BENEFIT");
+    case["quality"] = json!([{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }]);
+    world.tell("tekun", "assistance-case", "tk", &["p1"], case).await;
+    for (subject, day, month) in [("before", "2017-03-01", "201703"), ("since", "2017-07-03", "201707")] {
+        let stay = json!({ "category": "LI", "status": "SETTLED", "admit_date": day, "aid_pay": "12.34" });
+        world.tell("med-aid", "medical-settlement", subject, &["p1"], stay).await;
+        let care = json!({ "kind": "DIS_CARE", "status": "active", "to_month": month, "amount_month": "100.00" });
+        world.tell("disability-subsidy", "welfare-entitlement", subject, &["p1"], care).await;
+    }
+    assert_eq!(world.open().await, ["R3 since", "R5 since"]);
+}
+
+#[tokio::test]
+async fn a_living_subsidy_is_wrong_where_it_outlasts_a_benefit() {
+    let world = World::new().await;
+    for (person, status, to) in [("p1", "TERMINATED", "201702"), ("p2", "TERMINATED", "201612"), ("p3", "REJECTED", "201702")] {
+        world.tell("urban-dibao", "assistance-case", person, &[person], case("UD", status)).await;
+        let living = json!({ "kind": "DIS_LIVING", "status": "active", "to_month": to, "amount_month": "100.00" });
+        world.tell("disability-subsidy", "welfare-entitlement", person, &[person], living).await;
+    }
+    assert_eq!(world.open().await, ["R3-living p1"]);
+    // When it comes back it is not overdue from its first day.
+    world.store.write("UPDATE alert SET state = 'gone', due_on = '2017-01-01'", &[]).await.unwrap();
+    world.store.write("UPDATE fact SET due = 1", &[]).await.unwrap();
+    assert_eq!(world.open().await, ["R3-living p1"]);
+    assert_ne!(world.texts("SELECT due_on FROM alert").await, ["2017-01-01"]);
+}
+
+/// It judged each retired key by itself.
+#[tokio::test]
+async fn a_backtest_sees_a_person_under_all_keys() {
+    let world = World::new().await;
+    world.tell("s", "welfare-entitlement", "living", &["p2"], json!({ "kind": "DIS_LIVING", "status": "active" })).await;
+    world.tell("s", "assistance-case", "old", &["p2"], case("RD", "TERMINATED")).await;
+    world.tell("s", "assistance-case", "new", &["p1"], case("UD", "IN_BENEFIT")).await;
+    let hits = async || world.engine(Some("R3-living")).backtest().await.unwrap().alerts.len();
+    assert_eq!(hits().await, 1);
+    let sql = "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('p2', 'p1', '', '', 0)";
+    world.store.write(sql, &[]).await.unwrap();
+    assert_eq!(hits().await, 0);
+}
+
+/// It stayed the first that was due, and no rule ran any more.
+#[tokio::test]
+async fn a_damaged_fact_holds_up_its_own_person_only() {
+    let world = World::new().await;
+    let paid_after_death = async |person| {
+        world.tell("s", "assistance-payment", person, &[person], payment("201706", "PAID", person, "王丽")).await;
+        world.tell("s", "funeral-record", person, &[person], json!({ "died_on": "2017-04-30" })).await;
+    };
+    paid_after_death("p1").await;
+    assert_eq!(world.open().await, ["R1 p1"]);
+    world.store.write("UPDATE fact SET body = 'damaged', due = 1 WHERE dataset = 'funeral-record'", &[]).await.unwrap();
+    paid_after_death("p2").await;
+    assert_eq!(world.engine(None).drain().await.unwrap_err().fault().code, db::sealed::UNDECRYPTABLE);
+    assert_eq!(world.texts("SELECT subject FROM alert WHERE state = 'open' ORDER BY 1").await, ["p1", "p2"]);
+    assert_eq!(world.texts("SELECT subject FROM fact WHERE due > 1").await, ["p1"]);
+}
+
+#[tokio::test]
+async fn persons_that_turn_out_to_be_one_are_looked_at_again() {
+    let world = World::new().await;
+    world.tell("urban-dibao", "assistance-payment", "paid", &["p1"], payment("201706", "PAID", "622", "王丽")).await;
+    world.tell("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-04-30" })).await;
+    assert!(world.open().await.is_empty());
+    let sql = "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('p2', 'p1', '', '', 0)";
+    world.store.write(sql, &[]).await.unwrap();
+    assert_eq!(world.open().await, ["R1 paid"]);
+    // They were two after all, says a machine whose clock is far behind.
+    world.store.write("DELETE FROM person_redirect", &[]).await.unwrap();
+    let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published) \
+               VALUES ('s', 'person.split', 'p1', 'p2', '', 1, 0)";
+    world.store.write(sql, &[]).await.unwrap();
+    assert!(world.open().await.is_empty());
+}
+
+/// A village that is paid to one account: what one of them is granted says nothing of the others, and costs nothing.
+#[tokio::test]
+async fn an_account_that_many_share_holds_nobody_together() {
+    let world = World::new().await;
+    for person in 0..60 {
+        let (subject, key) = (format!("grant-{person}"), format!("p{person}"));
+        world.tell("urban-dibao", "assistance-payment", &subject, &[&key], grant("UD", "201706", "622", "王丽")).await;
+    }
+    world.tell("fund-payment", "assistance-payment", "line", &["account-622"], payment("201706", "SENT", "622", "赵强")).await;
+    world.tell("funeral", "funeral-record", "d", &["p7"], json!({ "died_on": "2017-04-30" })).await;
+    assert_eq!(world.open().await, ["R1 grant-7"]);
+}
+
+#[tokio::test]
+async fn an_alert_is_suppressed_with_a_reason_and_stays_so() {
+    let world = World::new().await;
+    let complaint = json!({ "status": "ASSIGNED", "assigned_to": "220105004000", "target": { "division_code": "220105004000" } });
+    world.tell("hotline", "complaint", "c", &[], complaint.clone()).await;
+    assert_eq!(world.open().await, ["R10 c"]);
+    let id = alert::list(&world.store, &Filter { limit: 1, ..Filter::default() }).await.unwrap()[0].id.clone();
+    let suppress = async |id: &str, why: &str| actions::suppress(&world.store, Some(&Keys::dry_run()), id, "li", why).await;
+    assert!(suppress(&id, "the county works on it").await.unwrap() && !suppress(&id, "again").await.unwrap());
+    assert_eq!(world.texts("SELECT reason FROM alert").await, ["the county works on it"]);
+    assert_eq!(world.texts("SELECT event_id FROM ledger").await, [id.as_str()]);
+    world.store.write("UPDATE alert SET state = 'open'", &[]).await.unwrap();
+    assert!(actions::suppress(&world.store, None, &id, "li", "on a machine without keys").await.unwrap());
+    world.tell("hotline", "complaint", "c", &[], complaint).await;
+    assert!(world.open().await.is_empty());
+    assert_eq!(suppress("none", "no such alert").await.unwrap_err().code, super::NO_ALERT);
+    assert_eq!(alert::counts(&world.store).await.unwrap(), [("R10".to_owned(), "suppressed".to_owned(), 1, 0)]);
+}
+
+#[test]
+fn faults_of_a_rule_are_told() {
+    let good = include_str!("../../../config/rules/R9.toml");
+    let rule = |from: &str, to: &str| rule::Rule::parse(&good.replace(from, to), "R9.toml").map(|_| ()).unwrap_err()[0].code;
+    assert_eq!(rule("severity = \"low\"", "severity = \"grave\""), super::BAD_RULE);
+    assert_eq!(rule("of = \"social-organization\"", "of = \"weather\""), super::BAD_RULE);
+    assert_eq!(rule("string!(.fact.uscc)", "string(.fact.uscc)"), super::BAD_CONDITION);
+}

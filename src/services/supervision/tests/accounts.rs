@@ -1,0 +1,100 @@
+//! One account in several spellings.
+
+use serde_json::json;
+
+use super::{World, grant, payment};
+use model::china::keyed_hash::KeyedHash;
+use settings::keys::Keys;
+
+async fn granted(world: &World, person: &str, account: &str, name: &str) {
+    world.tell("urban-dibao", "assistance-payment", person, &[person], grant("UD", "201704", account, name)).await;
+}
+
+async fn line(world: &World, subject: &str, account: &str, name: &str) {
+    let payee = format!("account:{account}");
+    world.tell("fund-payment", "assistance-payment", subject, &[payee.as_str()], payment("201706", "PAID", account, name)).await;
+}
+
+/// R1 and R8 missed the bank's lines.
+#[tokio::test]
+async fn hyphens_make_no_other_account() {
+    let world = World::new().await;
+    granted(&world, "p1", "622-001", "王丽").await;
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-30" })).await;
+    line(&world, "dead", "622001", "王丽").await;
+    let account = format!("account:{}", KeyedHash::new(&Keys::dry_run().hmac).hex("622002"));
+    let allowance = json!({ "kind": "SENIOR", "status": "active", "person_name": "李刚", "account_ref": account });
+    world.tell("senior-allowance", "welfare-entitlement", "card", &["p2"], allowance).await;
+    let mut stranger = payment("201706", "PAID", "62-20-02", "赵强");
+    stranger["purpose"] = json!("SA");
+    world.tell("fund-payment", "assistance-payment", "stranger", &["a2"], stranger).await;
+    assert_eq!(world.open().await, ["R1 dead", "R8 stranger"]);
+}
+
+#[tokio::test]
+async fn what_an_earlier_version_stored_keeps_its_alerts_and_follows_the_next_record_of_its_spelling() {
+    let world = World::new().await;
+    granted(&world, "p1", "622-001", "王丽").await;
+    line(&world, "alike", "622-001", "赵强").await;
+    line(&world, "bare", "622001", "赵强").await;
+    world.store.write("DELETE FROM fact_account", &[]).await.unwrap();
+    assert_eq!(world.open().await, ["R8 alike"]);
+    // The bank answers its line. The grant is not told again, and still speaks for its payee beside another one.
+    line(&world, "alike", "622-001", "赵强").await;
+    granted(&world, "p2", "622001", "李刚").await;
+    line(&world, "hers", "622001", "王丽").await;
+    assert_eq!(world.open().await, ["R8 alike", "R8 bare"]);
+    assert_eq!(world.texts("SELECT id FROM alert").await.len(), 2);
+}
+
+async fn allowance(world: &World, person: &str, account: Option<&str>, name: &str) {
+    let account = account.map(|account| format!("account:{}", KeyedHash::new(&Keys::dry_run().hmac).hex(account)));
+    let card = json!({ "kind": "SENIOR", "status": "active", "person_name": name, "account_ref": account });
+    world.tell("senior-allowance", "welfare-entitlement", person, &[person], card).await;
+}
+
+async fn allowance_paid(world: &World, subject: &str, account: &str, name: &str) {
+    let mut line = payment("201706", "PAID", account, name);
+    line["purpose"] = json!("SA");
+    world.tell("fund-payment", "assistance-payment", subject, &[subject], line).await;
+}
+
+/// The county emptied the account of the dead, and the alerts were gone with nothing recovered.
+#[tokio::test]
+async fn what_was_paid_to_an_account_stays_hit_when_the_allowance_has_it_no_more() {
+    let world = World::new().await;
+    allowance(&world, "p1", Some("622001"), "李刚").await;
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-30" })).await;
+    allowance_paid(&world, "his", "622001", "李刚").await;
+    for account in [None, Some("622002")] {
+        allowance(&world, "p1", account, "李刚").await;
+        assert_eq!(world.open().await, ["R1 his"], "{account:?}");
+    }
+}
+
+/// All that she had got on their account was paid after his death, and to another name.
+#[tokio::test]
+async fn a_widow_who_opens_an_account_of_her_own_is_not_hit_for_the_months_before() {
+    let world = World::new().await;
+    allowance(&world, "he", Some("622001"), "李刚").await;
+    allowance(&world, "she", Some("622001"), "王丽").await;
+    world.tell("funeral", "funeral-record", "d", &["he"], json!({ "died_on": "2017-04-30" })).await;
+    allowance_paid(&world, "hers", "622001", "王丽").await;
+    allowance(&world, "she", Some("622002"), "王丽").await;
+    assert_eq!(world.open().await, [""; 0]);
+    let mut later = payment("201708", "PAID", "622001", "王丽");
+    later["purpose"] = json!("SA");
+    world.tell("fund-payment", "assistance-payment", "later", &["a"], later).await;
+    assert_eq!(world.open().await, ["R1 later", "R8 later"], "from then on it is his");
+}
+
+#[tokio::test]
+async fn the_account_of_a_village_holds_nobody_together_in_any_spelling() {
+    let world = World::new().await;
+    for person in 0..41 {
+        granted(&world, &format!("p{person}"), "622-001", "王丽").await;
+    }
+    granted(&world, "other", "622001", "李刚").await;
+    line(&world, "line", "622001", "王丽").await;
+    assert!(world.open().await.is_empty());
+}

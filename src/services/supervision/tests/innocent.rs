@@ -1,0 +1,276 @@
+//! What looks like a hit and is none.
+
+use serde_json::json;
+
+use super::{World, case, payment};
+use model::china::keyed_hash::KeyedHash;
+use settings::keys::Keys;
+
+#[tokio::test]
+async fn an_annulment_hides_one_marriage() {
+    let world = World::new().await;
+    for (person, acts) in [
+        ("annulled", &[("IA", 2), ("ID", 3)][..]),
+        ("both", &[("IA", 2), ("IA", 3), ("ID", 4), ("ID", 5)]),
+        ("married-before", &[("IA", 2), ("IA", 3), ("ID", 4)]),
+        ("married-that-day", &[("IA", 2), ("ID", 3), ("IA", 3)]),
+    ] {
+        world.tell("urban-dibao", "assistance-case", person, &[person], super::case("UD", "IN_BENEFIT")).await;
+        for (business, month) in acts {
+            let act = json!({ "business": business, "registered_at": format!("2017-0{month}-01") });
+            world.tell("marriage", "marriage-registration", &format!("{person}-{business}{month}"), &[person], act).await;
+        }
+    }
+    assert_eq!(world.open().await, ["R4 married-before", "R4 married-that-day"]);
+}
+
+#[tokio::test]
+async fn a_funeral_benefit_a_cut_name_a_new_code_and_a_neighbours_fraud_accuse_nobody() {
+    let world = World::new().await;
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2016-02-29" })).await;
+    for purpose in ["FU", "UD"] {
+        let mut line = payment("201603", "PAID", "622", "王丽");
+        line["purpose"] = json!(purpose);
+        world.tell("fund-payment", "assistance-payment", purpose, &["p1"], line).await;
+    }
+    let mut due = payment("201603", "PAID", "623", "阿卜杜热合曼·阿卜杜克热木·买买提");
+    due["case_no"] = json!("220105UD20160105000007");
+    world.tell("urban-dibao", "assistance-payment", "due", &["p2"], due).await;
+    let cut = payment("201603", "PAID", "623", "阿卜杜热合曼·阿卜杜克热木·买");
+    world.tell("fund-payment", "assistance-payment", "cut", &["a2"], cut).await;
+    // Jiutai and Gongzhuling have new codes; the county of Tonghua is not the prefecture.
+    for (old, now) in [("220181", "220113"), ("220381", "220184"), ("220102", "220105"), ("220521", "220500")] {
+        let org = json!({ "uscc": format!("51{now}MJ0000000X"), "type": "1", "old_reg_no": format!("吉{old}社证字第000001号") });
+        world.tell("social-org", "social-organization", old, &[], org).await;
+    }
+    for category in ["02", "04", "05", "08", "09"] {
+        let complaint =
+            json!({ "category": category, "assigned_to": "220105004000", "target": { "division_code": "220105004000" } });
+        world.tell("hotline", "complaint", category, &[], complaint).await;
+    }
+    // No cut makes a name longer, and an office may cheat too.
+    let mut short = payment("201603", "PAID", "624", "阿卜杜热合曼");
+    short["case_no"] = json!("220105UD20160105000008");
+    world.tell("urban-dibao", "assistance-payment", "short", &["p3"], short).await;
+    let longer = payment("201603", "PAID", "624", "阿卜杜热合曼江·阿卜杜克热木");
+    world.tell("fund-payment", "assistance-payment", "longer", &["a3"], longer).await;
+    let target = json!({ "division_code": "220105004000", "name": "某街道民政办" });
+    let complaint = json!({ "category": "04", "assigned_to": "220105004000", "target": target });
+    world.tell("hotline", "complaint", "office", &[], complaint).await;
+    assert_eq!(world.open().await, ["R1 UD", "R10 05", "R10 office", "R8 longer", "R9 220102", "R9 220521"]);
+}
+
+/// Strangers who were paid without an account shared one: R8 held their names against one another.
+#[tokio::test]
+async fn zeros_are_no_account() {
+    let world = World::new().await;
+    for account in ["000000", "------", "620000"] {
+        let grant = super::grant("UD", "201706", account, "王丽");
+        world.tell("s", "assistance-payment", &format!("grant-{account}"), &[format!("p{account}").as_str()], grant).await;
+        let line = payment("201706", "PAID", account, "李刚");
+        world.tell("bank", "assistance-payment", account, &[format!("a{account}").as_str()], line).await;
+    }
+    assert_eq!(world.open().await, ["R8 620000"]);
+}
+
+/// R5 hit what the window of the hospital had granted.
+#[tokio::test]
+async fn a_stay_counts_from_the_first_month_of_a_case_and_not_from_its_first_payment() {
+    let world = World::new().await;
+    let step = |step: &str, day: &str| json!({ "step": step, "at": format!("{day}T09:00:00+08:00") });
+    let mut lagging = case("UD", "IN_BENEFIT");
+    lagging["history"] = json!([step("SUBMITTED", "2017-01-05"), step("APPROVED", "2017-01-25")]);
+    let mut paid_back = lagging.clone();
+    paid_back["history"].as_array_mut().unwrap().push(step("IN_BENEFIT", "2017-03-10"));
+    paid_back["begin_month"] = json!("201702");
+    for (person, record, early) in [("p1", lagging, "2017-01-24"), ("p2", paid_back, "2017-01-31")] {
+        world.tell("s", "assistance-case", person, &[person], record).await;
+        for (subject, day) in [("early", early), ("due", "2017-02-01")] {
+            let stay = json!({ "category": "DB", "status": "SETTLED", "admit_date": day });
+            world.tell("s", "medical-settlement", &format!("{subject}-{person}"), &[person], stay).await;
+        }
+    }
+    assert_eq!(world.open().await, ["R5 early-p1", "R5 early-p2"]);
+}
+
+#[tokio::test]
+async fn tekun_covers_no_relative_and_no_month_after_its_last() {
+    let world = World::new().await;
+    let mut tekun = case("TK", "IN_BENEFIT");
+    (tekun["household_ref"], tekun["end_month"]) = (json!("family:7"), json!("201706"));
+    world.tell("s", "assistance-case", "tk", &["p1"], tekun).await;
+    world.tell("s", "household", "h", &["p1", "p2"], json!({ "household_ref": "family:7" })).await;
+    world.tell("s", "assistance-case", "relative", &["p2"], case("RD", "IN_BENEFIT")).await;
+    for month in ["201706", "201707"] {
+        let care = json!({ "kind": "DIS_CARE", "status": "active", "from_month": month });
+        world.tell("s", "welfare-entitlement", month, &["p1"], care).await;
+    }
+    assert_eq!(world.open().await, ["R3 201706"]);
+}
+
+#[tokio::test]
+async fn temporary_aid_needs_no_spot_check() {
+    let world = World::new().await;
+    for category in ["TA", "RD"] {
+        let mut granted = case(category, "APPROVED");
+        granted["household_ref"] = json!(format!("family:{category}"));
+        world.tell("s", "assistance-case", category, &[category], granted).await;
+        let filing = json!({ "kind": "NEAR_RELATIVE", "status": "valid", "household_ref": format!("certificate:{category}") });
+        world.tell("s", "oversight-filing", category, &["official"], filing).await;
+    }
+    assert_eq!(world.open().await, ["R7 RD"]);
+}
+
+#[tokio::test]
+async fn only_dibao_needs_a_filing() {
+    let world = World::new().await;
+    for category in ["TA", "TK", "RD"] {
+        let granted = json!({ "category": category, "status": "APPROVED", "near_relative": true });
+        world.tell("s", "assistance-case", category, &[category], granted).await;
+    }
+    assert_eq!(world.open().await, ["R7-unfiled RD"]);
+}
+
+#[tokio::test]
+async fn the_banks_line_of_a_quarter_is_due_as_the_quarter_is() {
+    let world = World::new().await;
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-20" })).await;
+    for period in ["201706", "201709"] {
+        let mut grant = super::grant("UD", period, "622", "王丽");
+        grant["quality"] = json!([{ "rule": "period-is-a-quarter", "level": "fix", "field": "period" }]);
+        world.tell("s", "assistance-payment", &format!("grant-{period}"), &["p1"], grant).await;
+        world.tell("bank", "assistance-payment", period, &["a1"], payment(period, "PAID", "622", "王丽")).await;
+    }
+    assert_eq!(world.open().await, ["R1 201709", "R1 grant-201709"]);
+    // Nothing of a quarter is due to who died on its eve.
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-03-31" })).await;
+    assert_eq!(world.open().await, ["R1 201706", "R1 201709", "R1 grant-201706", "R1 grant-201709"]);
+}
+
+/// The hit was on the case with the higher id, and on one whose last month lay before the application for the other.
+#[tokio::test]
+async fn after_a_move_the_case_that_is_left_behind_is_hit() {
+    let world = World::new().await;
+    for (subject, person, applied, end) in [
+        ("a-old", "p1", "2015-01-05", None),
+        ("b-new", "p1", "2016-01-05", None),
+        ("c-new", "p2", "2016-01-05", None),
+        ("d-old", "p2", "2015-01-05", None),
+        ("e-over", "p3", "2015-01-05", Some("201512")),
+        ("f-new", "p3", "2016-01-05", None),
+        ("g-one-month", "p4", "2015-01-05", Some("201601")),
+        ("h-new", "p4", "2016-01-05", None),
+    ] {
+        let mut dibao = case("RD", "IN_BENEFIT");
+        (dibao["apply_date"], dibao["end_month"]) = (json!(applied), json!(end));
+        world.tell("s", "assistance-case", subject, &[person], dibao).await;
+    }
+    assert_eq!(world.open().await, ["R2 a-old", "R2 d-old", "R2 g-one-month"]);
+}
+
+/// While a successor ran beside a system of dibao, every household was covered twice.
+#[tokio::test]
+async fn one_application_in_two_systems_is_one_case() {
+    let world = World::new().await;
+    for (person, system, category, applied) in [
+        ("p1", "new", "UD", "2016-01-05"),
+        ("p2", "new", "UD", "2016-02-05"),
+        ("p3", "new", "TK", "2016-01-05"),
+        ("p4", "old", "UD", "2016-01-05"),
+    ] {
+        world.tell("old", "assistance-case", person, &[person], case("UD", "IN_BENEFIT")).await;
+        let mut second = case(category, "IN_BENEFIT");
+        second["apply_date"] = json!(applied);
+        world.tell(system, "assistance-case", &format!("a-{person}"), &[person], second).await;
+    }
+    assert_eq!(world.open().await, ["R2 p2", "R2 p3", "R2 p4"]);
+}
+
+#[tokio::test]
+async fn a_living_subsidy_may_last_as_long_as_the_last_case() {
+    let world = World::new().await;
+    let mut again = case("UD", "TERMINATED");
+    again["end_month"] = json!("201803");
+    for (person, to) in [("p1", "201803"), ("p2", "201804")] {
+        world.tell("s", "assistance-case", &format!("first-{person}"), &[person], case("UD", "TERMINATED")).await;
+        world.tell("s", "assistance-case", &format!("again-{person}"), &[person], again.clone()).await;
+        let living = json!({ "kind": "DIS_LIVING", "status": "active", "to_month": to });
+        world.tell("s", "welfare-entitlement", person, &[person], living).await;
+    }
+    assert_eq!(world.open().await, ["R3-living p2"]);
+}
+
+#[tokio::test]
+async fn a_rare_character_that_a_bank_cannot_write_accuses_nobody() {
+    let world = World::new().await;
+    for (place, holder) in ["王??国", "王？国", "王??", "李??国"].into_iter().enumerate() {
+        let (account, key) = (format!("62{place}"), format!("line{place}"));
+        let mut due = payment("201603", "PAID", &account, "王建国");
+        due["case_no"] = json!(format!("220105UD2016010500000{place}"));
+        world.tell("urban-dibao", "assistance-payment", &format!("due{place}"), &[account.as_str()], due).await;
+        world
+            .tell("fund-payment", "assistance-payment", &key, &[key.as_str()], payment("201603", "PAID", &account, holder))
+            .await;
+    }
+    assert_eq!(world.open().await, ["R8 line3"]);
+}
+
+/// The widow's own subsidy, whose source tells no account, was the dead man's and under another name.
+#[tokio::test]
+async fn the_account_of_an_entitlement_speaks_for_its_purpose_and_its_name() {
+    for (kind, own) in [("VETERAN", "VB"), ("SENIOR", "SA")] {
+        let world = World::new().await;
+        let account = KeyedHash::new(&Keys::dry_run().hmac).hex("622");
+        let granted =
+            json!({ "kind": kind, "status": "ended", "person_name": "王建国", "account_ref": format!("account:{account}") });
+        world.tell("s", "welfare-entitlement", "granted", &["p1"], granted).await;
+        world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-04-20" })).await;
+        for (subject, purpose, holder) in [("own", own, "李桂芝"), ("hers", "DL", "李桂芝"), ("his", "DL", "王建国")] {
+            let mut line = payment("201706", "PAID", "622", holder);
+            line["purpose"] = json!(purpose);
+            world.tell("bank", "assistance-payment", subject, &["a1"], line).await;
+        }
+        assert_eq!(world.open().await, ["R1 his", "R1 own", "R8 own"], "{kind}");
+    }
+}
+
+/// The hospital had reversed it and settled anew, and the county still had the alert.
+#[tokio::test]
+async fn a_settlement_with_a_reversal_beside_it_is_under_no_category() {
+    let world = World::new().await;
+    world.tell("s", "assistance-case", "ud", &["p1"], case("UD", "IN_BENEFIT")).await;
+    let mut stay = json!({ "category": "LI", "admit_date": "2017-06-20", "status": "SETTLED", "aid_pay": "28.00",
+        "settled_at": "2017-06-25T10:00:00+08:00" });
+    for subject in ["kept", "reversed"] {
+        world.tell("med-aid", "medical-settlement", subject, &["p1"], stay.clone()).await;
+    }
+    assert_eq!(world.open().await, ["R5 kept", "R5 reversed"]);
+    // Each was asked about by itself, and held against all others of the patient.
+    assert_eq!(world.engine(Some("R5")).backtest().await.unwrap().asked, 1);
+    stay["reverses"] = json!("reversed");
+    // What was paid after the reversal, or beyond it, is still paid.
+    for (day, aid, open) in [(24, "-28.00", 2), (26, "-8.00", 2), (25, "-28.00", 1)] {
+        stay["settled_at"] = json!(format!("2017-06-{day}T10:00:00+08:00"));
+        stay["aid_pay"] = json!(aid);
+        world.tell("med-aid", "medical-settlement", "reversed-R", &["p1"], stay.clone()).await;
+        assert_eq!(world.open().await, &["R5 kept", "R5 reversed"][..open], "{day} {aid}");
+    }
+}
+
+/// When the guardian's card was deleted, her own allowance was held against the child's name, and a stranger's line was hit no more.
+#[tokio::test]
+async fn a_deleted_allowance_still_tells_whose_its_lines_were() {
+    let world = World::new().await;
+    world.tell("s", "assistance-payment", "child", &["child"], super::grant("UD", "201706", "622", "陈小强")).await;
+    for (person, account, holder) in [("guardian", "622", "赵兰"), ("robbed", "623", "李刚")] {
+        let hash = KeyedHash::new(&Keys::dry_run().hmac).hex(account);
+        let card =
+            json!({ "kind": "SENIOR", "status": "active", "person_name": "赵兰", "account_ref": format!("account:{hash}") });
+        world.tell("s", "welfare-entitlement", person, &[person], card).await;
+        let mut line = payment("201706", "PAID", account, holder);
+        line["purpose"] = json!("SA");
+        world.tell("bank", "assistance-payment", person, &[account], line).await;
+        world.tell("s", "welfare-entitlement", person, &[person], json!({ "op": "delete" })).await;
+    }
+    assert_eq!(world.open().await, ["R8 robbed"]);
+}

@@ -1,0 +1,414 @@
+//! What later records do to an alert.
+
+use serde_json::json;
+
+use super::{World, case};
+use crate::{
+    actions::{self, ActionRequest, AlertAction},
+    gather::gather,
+};
+use settings::keys::Keys;
+
+/// A case of a household of five, two of whom have died.
+async fn bereaved() -> World {
+    let world = World::new().await;
+    let mut urban = case("UD", "IN_BENEFIT");
+    urban["household_ref"] = json!("family:7");
+    world.tell("urban-dibao", "assistance-case", "ud", &["p1"], urban).await;
+    world.tell("urban-dibao", "household", "h", &["p1", "p2", "p3", "p4", "p5"], json!({ "household_ref": "family:7" })).await;
+    dies(&world, "p2").await;
+    dies(&world, "p3").await;
+    assert_eq!(world.open().await, ["review-death ud"]);
+    world
+}
+
+async fn dies(world: &World, person: &str) {
+    world.tell("funeral", "funeral-record", person, &[person], json!({ "died_on": "2017-06-02" })).await;
+}
+
+/// An officer does something about the one alert.
+async fn decide(world: &World, deed: AlertAction) {
+    let task = actions::task(&world.store, &world.texts("SELECT id FROM alert").await[0]).await.unwrap();
+    let doing = ActionRequest { deed, officer: "li.wei", to: "", note: "已复核" };
+    actions::apply_action(&world.store, &Keys::dry_run(), &task, &doing).await.unwrap();
+}
+
+/// The alert was gone when the case ended, months after the stay.
+#[tokio::test]
+async fn a_stay_in_the_stated_months_of_a_case_stays_wrong_when_the_case_ends() {
+    let world = World::new().await;
+    let stay = json!({ "category": "LI", "status": "SETTLED", "admit_date": "2016-07-03" });
+    world.tell("s", "medical-settlement", "below", &["p1"], stay).await;
+    for status in ["IN_BENEFIT", "TERMINATED"] {
+        let mut dibao = case("UD", status);
+        dibao["begin_month"] = json!("201602");
+        world.tell("s", "assistance-case", "ud", &["p1"], dibao).await;
+        assert_eq!(world.open().await, ["R5 below"], "{status}");
+    }
+    // Where no step says when it ended, the window does not grant its category either.
+    let mut dibao = case("UD", "IN_BENEFIT");
+    (dibao["begin_month"], dibao["status"]) = (json!("201602"), json!("TERMINATED"));
+    world.tell("s", "assistance-case", "ud", &["p1"], dibao).await;
+    assert!(world.open().await.is_empty());
+}
+
+/// After the first death of a household was answered, no other raised an alert.
+#[tokio::test]
+async fn a_closed_review_is_opened_by_a_new_cause_and_by_no_old_one() {
+    let world = bereaved().await;
+    let stays_closed = async |persons: &[&str]| {
+        for person in persons {
+            dies(&world, person).await;
+            assert!(world.open().await.is_empty(), "another record of the death of {person}");
+        }
+    };
+    decide(&world, AlertAction::Close).await;
+    stays_closed(&["p2", "p3"]).await;
+    world.store.write("UPDATE alert SET due_on = '2017-01-01'", &[]).await.unwrap();
+    dies(&world, "p4").await;
+    assert_eq!(world.open().await, ["review-death ud"]);
+    assert_ne!(world.texts("SELECT due_on FROM alert").await, ["2017-01-01"]);
+    decide(&world, AlertAction::Close).await;
+    stays_closed(&["p2", "p3", "p4"]).await;
+    decide(&world, AlertAction::OpenAgain).await;
+    decide(&world, AlertAction::SetAside).await;
+    dies(&world, "p5").await;
+    assert!(world.open().await.is_empty(), "what is set aside stays so");
+}
+
+/// Only ten causes of one person were looked at, by their ids: a wage behind them opened nothing.
+#[tokio::test]
+async fn a_closed_review_is_opened_by_the_eleventh_cause_of_one_person() {
+    let world = World::new().await;
+    world.tell("urban-dibao", "assistance-case", "ud", &["p1"], case("UD", "IN_BENEFIT")).await;
+    let wage = || json!({ "kinds": ["WAGE"], "outcome": "FOUND", "answered_at": "2017-06-01T09:00:00+08:00" });
+    for answer in 0..10 {
+        world.tell("econ-verify", "asset-query", &format!("a{answer}"), &["p1"], wage()).await;
+    }
+    assert_eq!(world.open().await, ["review-wage ud"]);
+    decide(&world, AlertAction::Close).await;
+    world.tell("econ-verify", "asset-query", "b", &["p1"], wage()).await;
+    assert_eq!(world.open().await, ["review-wage ud"]);
+    // One that was closed when alerts named fewer causes stays closed.
+    decide(&world, AlertAction::Close).await;
+    world.store.write("UPDATE alert SET evidence = '[]'", &[]).await.unwrap();
+    world.store.write("UPDATE fact SET due = 1", &[]).await.unwrap();
+    assert!(world.open().await.is_empty());
+}
+
+/// The last line of its history said that it was closed.
+#[tokio::test]
+async fn the_history_says_that_a_new_cause_opened_it() {
+    let world = bereaved().await;
+    decide(&world, AlertAction::Close).await;
+    for person in ["p4", "p5"] {
+        dies(&world, person).await;
+        assert_eq!(world.open().await, ["review-death ud"]);
+    }
+    decide(&world, AlertAction::Close).await;
+    let acts = actions::history(&world.store, &Keys::dry_run(), &world.texts("SELECT id FROM alert").await[0]).await.unwrap();
+    let acts: Vec<_> = acts.iter().map(|act| (act.act.as_str(), act.officer.as_str())).collect();
+    assert_eq!(acts, [("closed", "li.wei"), ("new-cause", ""), ("closed", "li.wei")]);
+}
+
+#[tokio::test]
+async fn a_death_that_was_a_mistake_is_no_evidence() {
+    let world = bereaved().await;
+    world.tell("funeral", "funeral-record", "p2", &["p2"], json!({ "op": "delete" })).await;
+    assert_eq!(world.open().await, ["review-death ud"]);
+    let evidence = &world.texts("SELECT evidence FROM alert").await[0];
+    assert!(evidence.contains("\"p3\"") && !evidence.contains("\"p2\""), "{evidence}");
+}
+
+/// A death that was taken back while the alert was closed stood among the causes when another one opened it again.
+#[tokio::test]
+async fn a_review_that_is_opened_again_names_only_causes_that_hold() {
+    for (person, record) in [("p2", json!({ "op": "delete" })), ("namesake", json!({ "died_on": "2017-06-02" }))] {
+        let world = bereaved().await;
+        decide(&world, AlertAction::Close).await;
+        world.tell("funeral", "funeral-record", "p2", &[person], record).await;
+        assert!(world.open().await.is_empty());
+        dies(&world, "p4").await;
+        assert_eq!(world.open().await, ["review-death ud"]);
+        let evidence = &world.texts("SELECT evidence FROM alert").await[0];
+        assert_eq!(["\"p2\"", "\"p3\"", "\"p4\""].map(|cause| evidence.contains(cause)), [false, true, true], "{evidence}");
+    }
+}
+
+/// After a split the household's alert went on naming it beside the death that was its own.
+#[tokio::test]
+async fn a_death_that_was_a_namesakes_is_no_evidence() {
+    let world = bereaved().await;
+    world.tell("funeral", "funeral-record", "p2", &["namesake"], json!({ "died_on": "2017-06-02" })).await;
+    world.store.write("UPDATE fact SET due = 1", &[]).await.unwrap();
+    assert_eq!(world.open().await, ["review-death ud"]);
+    let evidence = &world.texts("SELECT evidence FROM alert").await[0];
+    assert!(evidence.contains("\"p3\"") && !evidence.contains("\"p2\""), "{evidence}");
+}
+
+/// A split and its undoing gave an overdue alert a new last day.
+#[tokio::test]
+async fn an_alert_that_a_split_ended_has_its_last_day_again_when_the_split_is_taken_back() {
+    let world = World::new().await;
+    world.tell("urban-dibao", "assistance-case", "ud", &["p1"], case("UD", "IN_BENEFIT")).await;
+    dies(&world, "p1").await;
+    assert_eq!(world.open().await, ["review-death ud"]);
+    let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published, undone) \
+               VALUES ('s', 'person.split', 'a', 'b', '', 10, 0, 'u'), ('u', 'person.merged', 'a', 'b', '', 20, 0, '')";
+    world.store.write(sql, &[]).await.unwrap();
+    for (ended, is_kept) in [
+        ("person_key = 'a', changed_at = 15", true),
+        ("person_key = 'b', changed_at = 15", true),
+        ("person_key = 'c', changed_at = 15", false),
+        ("person_key = 'a', changed_at = 5", false),
+        ("person_key = 'a', changed_at = 25", false),
+        ("person_key = 'a', changed_at = 15, evidence = '[]'", false),
+    ] {
+        let sql = format!("UPDATE alert SET state = 'gone', due_on = '2017-01-01', {ended}");
+        world.store.write(&sql, &[]).await.unwrap();
+        world.store.write("UPDATE fact SET due = 1", &[]).await.unwrap();
+        assert_eq!(world.open().await, ["review-death ud"]);
+        assert_eq!(world.texts("SELECT due_on FROM alert").await == ["2017-01-01"], is_kept, "{ended}");
+    }
+}
+
+#[tokio::test]
+async fn a_closed_review_that_does_not_name_all_its_old_causes_stays_closed() {
+    let world = bereaved().await;
+    decide(&world, AlertAction::Close).await;
+    world.store.write("UPDATE alert SET evidence = '[]'", &[]).await.unwrap();
+    world.store.write("UPDATE fact SET at = 1", &[]).await.unwrap();
+    world.engine(None).reevaluate_all().await.unwrap();
+    assert_eq!(world.texts("SELECT state FROM alert").await, ["closed"]);
+}
+
+/// `known_from` moved to the day of the change, and the alerts were gone.
+#[tokio::test]
+async fn a_case_without_a_beginning_keeps_its_alerts_when_it_changes() {
+    let world = World::new().await;
+    let mut case = case("TK", "IN_BENEFIT");
+    case["quality"] = json!([{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }]);
+    world.tell("tekun", "assistance-case", "tk", &["p1"], case.clone()).await;
+    let stay = json!({ "category": "LI", "status": "SETTLED", "admit_date": "2017-07-03", "aid_pay": "12.34" });
+    world.tell("med-aid", "medical-settlement", "stay", &["p1"], stay).await;
+    let care = json!({ "kind": "DIS_CARE", "status": "active", "to_month": "201707", "amount_month": "100.00" });
+    world.tell("disability-subsidy", "welfare-entitlement", "care", &["p1"], care).await;
+    assert_eq!(world.open().await, ["R3 care", "R5 stay"]);
+    (case["amount_month"], case["time"]) = (json!("550.00"), json!("2017-09-01T00:00:00+08:00"));
+    world.tell("tekun", "assistance-case", "tk", &["p1"], case).await;
+    assert_eq!(world.open().await, ["R3 care", "R5 stay"]);
+}
+
+/// The day of entering a home was taken for the beginning of the support, and the stays before it were called wrong.
+#[tokio::test]
+async fn who_enters_a_home_was_supported_before() {
+    let world = World::new().await;
+    let tekun = |day: &str, rule: &str, time: &str| {
+        json!({ "category": "TK", "status": "IN_BENEFIT", "apply_date": day, "time": format!("{time}T00:00:00+08:00"),
+            "history": [{ "step": "IN_BENEFIT", "at": format!("{day}T00:00:00+08:00") }],
+            "quality": [{ "rule": rule, "level": "warn", "field": "apply_date" }] })
+    };
+    world.tell("tekun", "assistance-case", "p1", &["p1"], tekun("2006-01-01", "apply-date-unknown", "2017-07-01")).await;
+    for person in ["p1", "p2"] {
+        let entered = tekun("2018-01-10", "apply-date-from-admission", "2018-02-01");
+        world.tell("tekun", "assistance-case", person, &[person], entered).await;
+        for (category, day) in [("TK", "2017-09-03"), ("LI", "2017-09-03"), ("DB", "2018-01-10")] {
+            let stay = json!({ "category": category, "status": "SETTLED", "admit_date": day });
+            world.tell("med-aid", "medical-settlement", &format!("{category}-{person}"), &[person], stay).await;
+        }
+    }
+    assert_eq!(world.open().await, ["R5 DB-p1", "R5 DB-p2", "R5 LI-p1"]);
+}
+
+/// Who had ever been called an orphan could be settled for as one.
+#[tokio::test]
+async fn an_orphans_allowance_excuses_a_stay_in_its_months_and_until_it_is_deleted() {
+    let world = World::new().await;
+    world.tell("s", "assistance-case", "tk", &["p1"], case("TK", "TERMINATED")).await;
+    let orphan = json!({ "kind": "ORPHAN", "status": "ended", "from_month": "201703", "to_month": "201706" });
+    world.tell("s", "welfare-entitlement", "orphan", &["p1"], orphan).await;
+    for (subject, day) in [("before", "2017-02-28"), ("first", "2017-03-01"), ("within", "2017-06-30"), ("after", "2017-07-01")] {
+        let stay = json!({ "category": "TK", "status": "SETTLED", "admit_date": day });
+        world.tell("s", "medical-settlement", subject, &["p1"], stay).await;
+    }
+    assert_eq!(world.open().await, ["R5 after", "R5 before"]);
+    world.tell("s", "welfare-entitlement", "orphan", &["p1"], json!({ "op": "delete" })).await;
+    assert_eq!(world.open().await, ["R5 after", "R5 before", "R5 first", "R5 within"]);
+}
+
+#[tokio::test]
+async fn an_alert_names_whom_its_record_names_now() {
+    let world = World::new().await;
+    for person in ["p1", "p2"] {
+        let granted = json!({ "category": "UD", "status": "APPROVED", "near_relative": true });
+        world.tell("s", "assistance-case", "c", &[person], granted).await;
+        assert_eq!(world.open().await, ["R7-unfiled c"]);
+        assert_eq!(world.texts("SELECT person_key FROM alert").await, [person]);
+    }
+}
+
+/// It had the order in which the database kept the rows, and so had the choice of the ten that are shown.
+#[tokio::test]
+async fn facts_beside_a_person_have_one_order_however_they_came() {
+    for order in [["a", "b", "c"], ["c", "a", "b"]] {
+        let world = World::new().await;
+        world.tell("urban-dibao", "household", "h", &["p1"], json!({ "household_ref": "family:7" })).await;
+        for subject in order {
+            world.tell("urban-dibao", "assistance-case", subject, &["p2"], json!({ "household_ref": "family:7" })).await;
+        }
+        let batch = gather(&world.store, &Keys::dry_run(), &["p1".to_owned()], &[]).await.unwrap();
+        let subjects: Vec<&str> = batch.units[0].facts.iter().map(|(place, _)| batch.facts[*place].subject.as_str()).collect();
+        assert_eq!(subjects, ["h", "a", "b", "c"], "{order:?}");
+    }
+}
+
+/// A deleted case of tekun counted for nothing: what was due in its months was hit for a dibao, and what came after them was missed.
+#[tokio::test]
+async fn tekun_that_ends_by_deletion_lasted_until_that_month() {
+    let world = World::new().await;
+    let deletion = || json!({ "op": "delete", "time": "2018-03-01T00:00:00+08:00" });
+    for (person, category, to) in [("p1", "TK", "201803"), ("p2", "TK", "201804"), ("p3", "UD", "201803"), ("p4", "TK", "201804")]
+    {
+        if person != "p4" {
+            world.tell("old", "assistance-case", person, &[person], case("RD", "TERMINATED")).await;
+        }
+        world.tell("new", "assistance-case", person, &[person], case(category, "IN_BENEFIT")).await;
+        let living = json!({ "kind": "DIS_LIVING", "status": "active", "to_month": to });
+        world.tell("s", "welfare-entitlement", person, &[person], living).await;
+    }
+    world.tell("old", "assistance-case", "p5", &["p5"], case("LI", "IN_BENEFIT")).await;
+    world.tell("new", "assistance-case", "p5", &["p5"], case("TK", "IN_BENEFIT")).await;
+    for (subject, person, day) in [("within", "p5", "2018-03-31"), ("after", "p4", "2018-04-01")] {
+        let stay = json!({ "category": "TK", "status": "SETTLED", "admit_date": day });
+        world.tell("s", "medical-settlement", subject, &[person], stay).await;
+    }
+    assert!(world.open().await.is_empty());
+    for person in ["p1", "p2", "p3", "p4", "p5"] {
+        world.tell("new", "assistance-case", person, &[person], deletion()).await;
+    }
+    assert_eq!(world.open().await, ["R3-living p2", "R3-living p3", "R3-living p4", "R5 after"]);
+    // It was deleted by mistake, and is back.
+    world.tell("new", "assistance-case", "p4", &["p4"], case("TK", "IN_BENEFIT")).await;
+    assert_eq!(world.open().await, ["R3-living p2", "R3-living p3"]);
+}
+
+/// The alert about a stay below tekun ended when the case was deleted, though the support had held on that day.
+#[tokio::test]
+async fn r5_holds_a_stay_against_deleted_tekun_where_the_window_grants_it() {
+    let world = World::new().await;
+    world.tell("old", "assistance-case", "p1", &["p1"], case("LI", "IN_BENEFIT")).await;
+    world.tell("new", "assistance-case", "p1", &["p1"], case("TK", "IN_BENEFIT")).await;
+    for (subject, category, day) in
+        [("right", "TK", "2018-02-28"), ("below", "LI", "2018-02-28"), ("low", "LI", "2018-03-01"), ("high", "TK", "2018-03-01")]
+    {
+        let stay = json!({ "category": category, "status": "SETTLED", "admit_date": day });
+        world.tell("s", "medical-settlement", subject, &["p1"], stay).await;
+    }
+    assert_eq!(world.open().await, ["R5 below", "R5 low"]);
+    world.tell("new", "assistance-case", "p1", &["p1"], json!({ "op": "delete", "time": "2018-03-01T00:00:00+08:00" })).await;
+    assert_eq!(world.open().await, ["R5 below"]);
+}
+
+/// The closed alert named a death that nobody had looked at, so that it never opened for it.
+#[tokio::test]
+async fn who_closes_an_alert_answers_no_cause_that_came_meanwhile() {
+    let world = bereaved().await;
+    let shown = actions::task(&world.store, &world.texts("SELECT id FROM alert").await[0]).await.unwrap();
+    dies(&world, "p4").await;
+    assert_eq!(world.open().await, ["review-death ud"]);
+    for deed in [AlertAction::Close, AlertAction::SetAside] {
+        let doing = ActionRequest { deed, officer: "li.wei", to: "", note: "已复核" };
+        assert_eq!(
+            actions::apply_action(&world.store, &Keys::dry_run(), &shown, &doing).await.unwrap_err().code,
+            actions::ALERT_CONFLICT
+        );
+    }
+    // The rules have the next one in hand.
+    dies(&world, "p5").await;
+    let slow = world.engine(None).evaluate_due().await.unwrap().unwrap();
+    decide(&world, AlertAction::Close).await;
+    slow.file(&world.store).await.unwrap();
+    assert_eq!(world.open().await, ["review-death ud"]);
+}
+
+/// Only the end of tekun and of dibao counted.
+#[tokio::test]
+async fn a_stay_after_the_last_month_of_an_orphan_a_veteran_or_low_income_is_hit() {
+    let allowance = |kind| json!({ "kind": kind, "status": "ended", "from_month": "201703", "to_month": "201706" });
+    let mut low = case("LI", "IN_BENEFIT");
+    low["end_month"] = "201706".into();
+    for (category, dataset, mut ground) in [
+        ("TK", "welfare-entitlement", allowance("ORPHAN")),
+        ("YF", "welfare-entitlement", allowance("VETERAN")),
+        ("LI", "assistance-case", low),
+    ] {
+        let world = World::new().await;
+        world.tell("s", dataset, "ended", &["p1"], ground.clone()).await;
+        for (subject, day) in [("before", "2010-01-01"), ("within", "2017-06-30"), ("after", "2017-07-01")] {
+            let stay = json!({ "category": category, "status": "SETTLED", "admit_date": day });
+            world.tell("s", "medical-settlement", subject, &["p1"], stay).await;
+        }
+        assert_eq!(world.open().await, ["R5 after"], "{category}");
+        ground.as_object_mut().unwrap().retain(|field, _| field != "to_month" && field != "end_month");
+        world.tell("s", dataset, "renewed", &["p1"], ground).await;
+        assert!(world.open().await.is_empty(), "{category}");
+    }
+}
+
+/// The veterans' system states no last month.
+#[tokio::test]
+async fn a_stay_after_the_month_in_which_an_allowance_ended_is_hit() {
+    let world = World::new().await;
+    for status in ["active", "ended"] {
+        world.tell("s", "welfare-entitlement", "yf", &["p1"], json!({ "kind": "VETERAN", "status": status })).await;
+    }
+    for day in ["2017-07-31", "2017-08-01"] {
+        world
+            .tell("s", "medical-settlement", day, &["p1"], json!({ "category": "YF", "status": "SETTLED", "admit_date": day }))
+            .await;
+    }
+    assert_eq!(world.open().await, ["R5 2017-08-01"]);
+}
+
+/// The window had granted it before the cremation was known, and nobody was pointed to the money.
+#[tokio::test]
+async fn a_settlement_for_a_day_after_the_death_is_hit() {
+    let world = World::new().await;
+    world.tell("s", "assistance-case", "ud", &["p1"], case("UD", "IN_BENEFIT")).await;
+    for day in ["2017-06-20", "2017-06-21"] {
+        let sale = json!({ "category": "DB", "status": "SETTLED", "admit_date": day, "aid_pay": "100.00" });
+        world.tell("med-aid", "medical-settlement", day, &["p1"], sale).await;
+    }
+    assert!(world.open().await.is_empty());
+    world.tell("funeral", "funeral-record", "d", &["p1"], json!({ "died_on": "2017-06-20" })).await;
+    assert_eq!(world.open().await, ["R5 2017-06-21", "review-death ud"]);
+}
+
+/// Every settlement of the first time was hit when the household applied again under its old row.
+#[tokio::test]
+async fn a_case_that_ended_under_the_same_key_speaks_for_its_settlements() {
+    let world = World::new().await;
+    world.tell("s", "assistance-case", "rd", &["p1"], case("RD", "TERMINATED")).await;
+    for day in ["2016-06-20", "2017-02-20"] {
+        let bill = json!({ "category": "DB", "status": "SETTLED", "admit_date": day, "aid_pay": "100.00" });
+        world.tell("med-aid", "medical-settlement", day, &["p1"], bill).await;
+    }
+    let again = json!({ "category": "RD", "status": "IN_BENEFIT", "apply_date": "2017-06-01" });
+    world.tell("s", "assistance-case", "rd", &["p1"], again).await;
+    assert_eq!(world.open().await, ["R5 2017-02-20"]);
+}
+
+/// The day that stands in for its application made tekun overlap with every dibao before it.
+#[tokio::test]
+async fn a_case_without_a_beginning_covers_nobody_twice_before_it_is_known() {
+    let world = World::new().await;
+    let mut tekun = case("TK", "IN_BENEFIT");
+    tekun["quality"] = json!([{ "rule": "apply-date-unknown", "level": "warn", "field": "apply_date" }]);
+    for (person, last) in [("p1", "201706"), ("p2", "201707")] {
+        let mut dibao = case("UD", "IN_BENEFIT");
+        dibao["end_month"] = json!(last);
+        world.tell("tekun", "assistance-case", &format!("tk-{person}"), &[person], tekun.clone()).await;
+        world.tell("s", "assistance-case", last, &[person], dibao).await;
+    }
+    assert_eq!(world.open().await, ["R2 201707"]);
+}

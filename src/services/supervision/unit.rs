@@ -1,0 +1,144 @@
+//! [`PersonFacts`]: the facts of one person, and how each fact relates to that person.
+
+use rustc_hash::{FxHashMap, FxHashSet};
+use serde_json::Value;
+
+use model::china::residence::{self, HouseholdRecord};
+
+/// Maximum number of facts evaluated for one person.
+pub(super) const MAX_FACTS_PER_PERSON: usize = 20_000;
+
+/// A decrypted fact, with the metadata that an alert needs.
+#[derive(Debug, Clone)]
+pub(super) struct LoadedFact {
+    pub object_id: String,
+    pub dataset: String,
+    pub system: String,
+    pub subject: String,
+    pub division: String,
+    pub event_id: String,
+    pub deleted: bool,
+    /// When its latest version was stored, in Unix milliseconds.
+    pub at: i64,
+    /// True if the rules have not evaluated this version yet.
+    pub is_new: bool,
+    /// True if its body cannot be decrypted.
+    pub is_shut: bool,
+    pub body: Value,
+    /// For a case, the earlier cases that ended under the same key.
+    pub earlier: Vec<Value>,
+    /// For an allowance, its former accounts, each with the last month in which it was used.
+    pub former_accounts: Vec<[String; 2]>,
+}
+
+/// How a fact relates to a person.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct FactRelation {
+    /// The fact names the person.
+    pub own: bool,
+    /// The fact names the person, or belongs to a household in which the person lives.
+    pub member: bool,
+}
+
+/// The unit of rule evaluation: one person, or one object that names nobody, with all related facts.
+#[derive(Debug, Default)]
+pub(super) struct PersonFacts {
+    /// The person key, or empty for an object that names nobody.
+    pub person: String,
+    /// Each fact's index in the batch, and its relation to the person.
+    pub facts: Vec<(usize, FactRelation)>,
+    /// Households in which the person lives without being covered by their benefits.
+    pub uncovered: FxHashSet<String>,
+    /// Number of facts dropped because they exceed the per-person limit.
+    pub left_over: usize,
+}
+
+/// A link between objects: its kind (such as household or account) and its value.
+pub(super) type Link = (String, String);
+
+/// The objects that share each loaded link. Empty for a link that joins too many persons.
+pub(super) type LinkedObjects = FxHashMap<Link, Vec<String>>;
+
+/// The objects that name a person, and the person keys that they use.
+#[derive(Debug, Default)]
+pub(super) struct PersonObjects {
+    pub keys: FxHashSet<String>,
+    pub objects: Vec<String>,
+}
+
+/// Assembles one person's facts: first the facts that name the person, then the linked facts.
+pub(super) fn unit(
+    person: String,
+    own: &PersonObjects,
+    facts: &[LoadedFact],
+    places: &FxHashMap<&str, usize>,
+    links: &FxHashMap<String, Vec<Link>>,
+    near: &LinkedObjects,
+) -> PersonFacts {
+    // Visit each link once. One account may have 100,000 payments to the same person.
+    let (mut looked, mut taken) = (FxHashSet::default(), FxHashSet::default());
+    let holding = own.objects.iter().filter_map(|id| links.get(id)).flatten().filter(|link| looked.insert(*link));
+    let beside = holding.filter_map(|link| near.get(link)).flatten();
+    let all = own.objects.iter().map(|id| (id, true)).chain(beside.map(|id| (id, false)));
+    let placed = all.filter_map(|(id, own)| Some((*places.get(id.as_str())?, own)));
+    let mut order: Vec<(usize, bool)> = placed.filter(|(place, _)| taken.insert(*place)).collect();
+    let left_over = order.len().saturating_sub(MAX_FACTS_PER_PERSON);
+    order.truncate(MAX_FACTS_PER_PERSON);
+    let household = |place: usize| facts[place].body["household"].as_str();
+    let word = |&(place, own): &(usize, bool)| {
+        Some(HouseholdRecord { household: household(place)?, dataset: &facts[place].dataset, own })
+    };
+    let homes = residence::households_of_person(order.iter().filter(|(place, _)| !facts[*place].deleted).filter_map(word));
+    let tie = |&(place, own): &(usize, bool)| {
+        (place, FactRelation { own, member: own || household(place).is_some_and(|one| homes.contains(one)) })
+    };
+    let left_out = |fact: &&LoadedFact| {
+        let away = fact.dataset == "household" && !fact.deleted;
+        away && fact.body["members"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(|key| key.as_str().is_some_and(|key| own.keys.contains(key)))
+    };
+    let uncovered = order.iter().map(|(place, _)| &facts[*place]).filter(left_out);
+    let uncovered = uncovered.filter_map(|fact| fact.body["household"].as_str().map(str::to_owned)).collect();
+    PersonFacts { person, facts: order.iter().map(tie).collect(), uncovered, left_over }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, Instant};
+
+    use super::*;
+
+    #[test]
+    fn many_payments_to_one_account_cost_as_much_as_so_many_to_others() {
+        let ids: Vec<String> = (0..30_000).map(|number| format!("payment {number}")).collect();
+        let places = ids.iter().enumerate().map(|(place, id)| (id.as_str(), place)).collect();
+        let account: Link = ("account".to_owned(), "one".to_owned());
+        let links = ids.iter().map(|id| (id.clone(), vec![account.clone()])).collect();
+        let near = FxHashMap::from_iter([(account, ids.clone())]);
+        let fact = |id: &String| LoadedFact {
+            object_id: id.clone(),
+            dataset: "assistance-payment".to_owned(),
+            system: String::new(),
+            subject: String::new(),
+            division: String::new(),
+            event_id: String::new(),
+            deleted: false,
+            at: 0,
+            is_new: false,
+            is_shut: false,
+            body: Value::Null,
+            earlier: Vec::new(),
+            former_accounts: Vec::new(),
+        };
+        let (facts, own) =
+            (ids.iter().map(fact).collect::<Vec<_>>(), PersonObjects { keys: FxHashSet::default(), objects: ids.clone() });
+        let began = Instant::now();
+        let unit = unit("p".to_owned(), &own, &facts, &places, &links, &near);
+        assert_eq!((unit.facts.len(), unit.left_over), (MAX_FACTS_PER_PERSON, ids.len() - MAX_FACTS_PER_PERSON));
+        // Each with each it takes minutes.
+        assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+    }
+}

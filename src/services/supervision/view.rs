@@ -1,0 +1,141 @@
+//! [`ConditionFacts`]: the other facts that a condition sees with a record. They are all facts of the person, a sample, or the facts
+//! that share a value with the record.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+    iter::successors,
+};
+
+use rustc_hash::FxHashMap;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::rule::Rule;
+use errors::Fault;
+use mapping::ConditionInput;
+
+/// Datasets with up to this many records are not sampled, so that an ordinary person's alerts list all their evidence.
+const SAMPLING_THRESHOLD: usize = 32;
+/// The size of the first sample, and the growth factor of each later sample.
+const GROWTH: usize = 4;
+
+#[derive(Default)]
+pub(super) struct ConditionFacts<'a> {
+    pub by_dataset: BTreeMap<&'a str, Vec<&'a Value>>,
+    input: ConditionInput,
+}
+
+impl<'a> ConditionFacts<'a> {
+    /// Returns the condition's input for one record. Datasets are added lazily when a condition first reads them, because
+    /// most rules have nothing to check for most persons.
+    pub fn input_for(&mut self, rule: &Rule, person: &str, fact: &Value) -> Result<&ConditionInput, Fault> {
+        if !self.input.has(&["person"]) {
+            self.input.put(&["person"], &json!(person))?;
+            self.input.put(&["facts"], &json!({}))?;
+        }
+        for (dataset, facts) in &self.by_dataset {
+            if rule.reads_dataset(dataset) && !self.input.has(&["facts", dataset]) {
+                self.input.put_all(&["facts", dataset], facts)?;
+            }
+        }
+        self.input.put(&["fact"], fact)?;
+        Ok(&self.input)
+    }
+
+    /// Returns a view restricted to some facts. Returns `None` if those are all that the rule reads, so that this already
+    /// populated view can be reused.
+    fn only(&self, rule: &Rule, places: &BTreeSet<&FactIndex<'a>>) -> Option<Self> {
+        let seen = self.by_dataset.iter().filter(|(dataset, _)| rule.reads_dataset(dataset));
+        if places.len() == seen.map(|(_, facts)| facts.len()).sum::<usize>() {
+            return None;
+        }
+        let mut view = Self::default();
+        for (dataset, place) in places {
+            view.by_dataset.entry(*dataset).or_default().push(self.by_dataset[dataset][*place]);
+        }
+        Some(view)
+    }
+
+    /// Returns views with growing samples of one dataset, all smaller than the full set. Among thousands of mutually
+    /// exclusive records, most match against the first few, and only the rest need larger samples.
+    pub fn samples(&self, dataset: &'a str) -> Vec<Self> {
+        let Some(mut records) = self.by_dataset.get(dataset).filter(|records| records.len() > SAMPLING_THRESHOLD).cloned() else {
+            return Vec::new();
+        };
+        // Order by hash. In key order the first records would be the oldest, which take precedence over no other record.
+        records.sort_by_cached_key(|record| BuildHasherDefault::<DefaultHasher>::new().hash_one(record["id"].as_str()));
+        let sample = |size: usize| {
+            let mut by_dataset = self.by_dataset.clone();
+            by_dataset.insert(dataset, records[..size].to_vec());
+            Self { by_dataset, input: ConditionInput::default() }
+        };
+        successors(Some(GROWTH), |size| Some(size * GROWTH)).take_while(|size| *size < records.len()).map(sample).collect()
+    }
+}
+
+/// A field by which a rule's `sharing` groups facts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SharingKey {
+    Account,
+    Household,
+    Certificates,
+}
+
+impl SharingKey {
+    pub(super) fn of(self, fact: &Value) -> impl Iterator<Item = &str> {
+        let field = &fact[match self {
+            Self::Account => "account",
+            Self::Household => "household",
+            Self::Certificates => "certificates",
+        }];
+        field.as_array().map_or_else(|| std::slice::from_ref(field), Vec::as_slice).iter().filter_map(Value::as_str)
+    }
+}
+
+/// An index of a view's facts by shared value. An official may file hundreds of households, while each filing concerns only
+/// one.
+pub(super) struct SharingIndex<'a> {
+    by: SharingKey,
+    facts: FxHashMap<&'a str, Vec<FactIndex<'a>>>,
+    /// The facts of the rule's `whole` datasets, which every record sees.
+    always: Vec<FactIndex<'a>>,
+    /// The shared values of the last record, with its cached view. The view is `None` if it had all facts.
+    last: Option<(Vec<String>, Option<ConditionFacts<'a>>)>,
+}
+
+/// A dataset and an index into its facts.
+type FactIndex<'a> = (&'a str, usize);
+
+impl<'a> SharingIndex<'a> {
+    /// Indexes the datasets that a rule reads. Returns `None` unless the rule sets `sharing`.
+    pub fn among(all: &ConditionFacts<'a>, rule: &Rule) -> Option<Self> {
+        let mut sharers = Self { by: rule.form.sharing?, facts: FxHashMap::default(), always: Vec::new(), last: None };
+        for (dataset, of_dataset) in all.by_dataset.iter().filter(|(dataset, _)| rule.reads_dataset(dataset)) {
+            let is_whole = rule.form.whole.iter().any(|whole| whole == dataset);
+            for (place, fact) in of_dataset.iter().enumerate() {
+                if is_whole {
+                    sharers.always.push((*dataset, place));
+                } else {
+                    sharers.by.of(fact).for_each(|value| sharers.facts.entry(value).or_default().push((*dataset, place)));
+                }
+            }
+        }
+        Some(sharers)
+    }
+
+    /// Returns a view of the facts that share a value with a record, in their original order. Consecutive records with the
+    /// same values reuse one view, because thousands of payments may go to one account.
+    pub fn view_for<'s>(&'s mut self, all: &'s mut ConditionFacts<'a>, rule: &Rule, fact: &Value) -> &'s mut ConditionFacts<'a> {
+        let shared: Vec<String> = self.by.of(fact).map(str::to_owned).collect();
+        self.last.take_if(|(before, _)| *before != shared);
+        let (_, view) = self.last.get_or_insert_with(|| {
+            let sharing = shared.iter().filter_map(|value| self.facts.get(value.as_str())).flatten();
+            let places: BTreeSet<&FactIndex<'a>> = sharing.chain(&self.always).collect();
+            let view = all.only(rule, &places);
+            (shared, view)
+        });
+        view.as_mut().unwrap_or(all)
+    }
+}

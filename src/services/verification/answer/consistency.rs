@@ -1,0 +1,186 @@
+//! Checks that an answer's totals and dates are consistent with its accounts. An answer is rejected only if the inconsistency
+//! could lead to a wrong verdict.
+
+use rust_decimal::Decimal;
+use serde_json::Value;
+use time::Date;
+
+use super::{
+    Account, Answer,
+    fields::{AnswerFields, is_empty_value, wrong},
+    item::{AssetItem, DEATH, MONEY},
+    parse::{is_asked, whole_number},
+};
+use errors::Fault;
+use model::{
+    china::{date, workday::is_workday},
+    clock,
+};
+
+/// Field names of the totals. `KINDS` has the matching query kinds.
+const TOTALS: [&str; 2] = ["deposit_total", "wealth_total"];
+const KINDS: [&str; 2] = ["DEPOSIT", "WEALTH"];
+/// The other kinds that a verdict adds up.
+const SUMMED: [&str; 2] = ["SECURITY", "INSURANCE"];
+
+/// Rejects a current account that is listed twice, because it would be counted twice. Identical time deposits or products
+/// under one card are common, as are equal last digits, so they pass. `accounts` carry their indexes in `list`.
+pub(super) fn reject_duplicate_accounts(list: &[Value], accounts: &[(usize, Account)]) -> Result<(), Fault> {
+    let mut seen = Vec::new();
+    for (at, account) in accounts {
+        let number = list[*at]["account_no"].as_str().and_then(whole_number);
+        let has_money = account.balance.as_ref().is_some_and(|balance| balance != "0.00" && !balance.starts_with('-'));
+        if number.is_some() && has_money && matches!(account.account_type.as_str(), "" | "1") {
+            let this = (number, &account.currency, &account.balance);
+            if seen.contains(&this) {
+                return Err(wrong(format!("/answers/{at}/account_no"), "each current account once"));
+            }
+            seen.push(this);
+        }
+    }
+    Ok(())
+}
+
+fn stated(totals: &Value) -> Result<[Option<Decimal>; 2], Fault> {
+    if totals.is_null() {
+        return Ok([None, None]);
+    }
+    let fields = AnswerFields::of(totals, "/totals".to_owned(), &TOTALS)?;
+    Ok([fields.amount(TOTALS[0])?, fields.amount(TOTALS[1])?].map(|text| text?.parse().ok()))
+}
+
+/// Returns the yuan amounts, and an upper bound in yuan for any foreign currency. Returns `None` if a foreign amount has no
+/// upper bound.
+fn amounts(accounts: &[Account]) -> Option<(Vec<Decimal>, Option<Decimal>)> {
+    let (mut yuan, mut foreign) = (Vec::new(), None);
+    for account in accounts {
+        let amounts = account.amounts().filter(|amount| !amount.is_zero());
+        if account.currency == super::yuan() {
+            yuan.extend(amounts);
+            continue;
+        }
+        for amount in amounts {
+            *foreign.get_or_insert_default() += super::max_value_in_yuan(&account.currency, amount.max(Decimal::ZERO))?;
+        }
+    }
+    Some((yuan, foreign))
+}
+
+fn worth(item: &AssetItem) -> Option<Decimal> {
+    item.value.as_ref()?.parse().ok()
+}
+
+/// Checks that the two totals add up to the sum of the accounts, with or without named products and overdrafts. With foreign
+/// currency the exact sum is unknown, so only an upper bound is checked.
+pub(super) fn totals(totals: &Value, accounts: &[Account], items: &[AssetItem]) -> Result<(), Fault> {
+    let ([Some(deposit), Some(wealth)], Some((amounts, foreign))) = (stated(totals)?, amounts(accounts)) else { return Ok(()) };
+    let found: Decimal = amounts.iter().copied().sum();
+    let held: Decimal = amounts.into_iter().filter(Decimal::is_sign_positive).sum();
+    let named: Decimal = items.iter().filter(|item| KINDS.contains(&item.kind.as_str())).filter_map(worth).sum();
+    let is_possible = foreign.is_some_and(|foreign| deposit + wealth <= held + named + foreign);
+    if is_possible || [found, found + named, held, held + named].contains(&(deposit + wealth)) {
+        return Ok(());
+    }
+    Err(wrong("/totals/deposit_total".to_owned(), "both totals together as the accounts have it"))
+}
+
+/// When only one total is given, checks that it does not exceed the listed amounts, which would mean that money is missing.
+/// Skipped for partial answers and for kinds that were not requested.
+///
+/// `own` lists the kinds that the provider answers. The total of a provider that is not a bank can only refer to those.
+pub(super) fn check_single_total(totals: &Value, answer: &Answer, kinds: &Value, own: &[String]) -> Result<(), Fault> {
+    let (at, total) = match stated(totals)? {
+        [Some(total), None] => (0, total),
+        [None, Some(total)] => (1, total),
+        _ => return Ok(()),
+    };
+    let Some((amounts, foreign)) = amounts(&answer.answers) else { return Ok(()) };
+    let found: Decimal = amounts.into_iter().chain(answer.items.iter().filter_map(worth)).filter(Decimal::is_sign_positive).sum();
+    let is_bank = own.iter().any(|kind| KINDS.contains(&kind.as_str()));
+    if total <= found + foreign.unwrap_or_default() || answer.outcome == "PARTIAL" || (is_bank && !is_asked(kinds, KINDS[at])) {
+        return Ok(());
+    }
+    Err(wrong(format!("/totals/{}", TOTALS[at]), "no more than the accounts have"))
+}
+
+/// Checks that balances are dated on the requested day. If banks were closed that day, the last working day before it is
+/// accepted.
+pub(super) fn check_balance_date(said: &Value, answer: &Answer, asked: &str) -> Result<(), Fault> {
+    let is_summed = |item: &AssetItem| KINDS.contains(&item.kind.as_str()) || SUMMED.contains(&item.kind.as_str());
+    let has_balances = !answer.answers.is_empty() || answer.items.iter().any(is_summed);
+    let Some(asked) = date::cn_date(asked).ok().filter(|_| has_balances && !is_empty_value(said)) else { return Ok(()) };
+    let said = parse_json_date(said).ok_or_else(|| wrong("/as_of".to_owned(), "the day of the query, like 2017-06-30"))?;
+    let mut between = std::iter::successors(said.next_day(), |day| day.next_day()).take_while(|day| *day <= asked);
+    if said > asked || between.any(is_workday) {
+        return Err(wrong("/as_of".to_owned(), "the day of the query"));
+    }
+    Ok(())
+}
+
+/// Parses a date from a string or from the forms that Java libraries write: milliseconds, or a year, month and day array.
+fn parse_json_date(said: &Value) -> Option<Date> {
+    let text = match said {
+        Value::String(text) => text.clone(),
+        Value::Array(parts) => parts.iter().take(3).map(Value::to_string).collect::<Vec<_>>().join("-"),
+        other => other.to_string(),
+    };
+    date::cn_date(&text).or_else(|_| date::cn_time(&text).map(date::day_of)).ok()
+}
+
+/// Rejects items acquired after the requested day, which would otherwise count as owned on that day. Deaths and zero balances
+/// are exempt. `list` is the raw array, used to locate the error.
+pub(super) fn check_ownership_dates(list: &Value, answer: &Answer, asked: &str) -> Result<(), Fault> {
+    let Ok(asked) = date::cn_date(asked) else { return Ok(()) };
+    let is_empty = |item: &AssetItem| MONEY.contains(&item.kind.as_str()) && worth(item) == Some(Decimal::ZERO);
+    let mut days =
+        answer.items.iter().filter(|item| item.kind != DEATH && !is_empty(item)).filter_map(|item| item.since.as_deref());
+    let Some(late) = days.find(|since| clock::parse_day(since).is_some_and(|since| since > asked)) else { return Ok(()) };
+    let at = list.as_array().into_iter().flatten().position(|one| one["since"].as_str().map(str::trim) == Some(late));
+    Err(wrong(format!("/answers/{}/since", at.unwrap_or_default()), "only what was owned on the day of the query"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::answer::parse::read;
+
+    fn found(accounts: &Value, totals: &Value) -> Result<Answer, Fault> {
+        let subject = json!({ "name": "王建国", "id_number": "220171197001010053" });
+        let told = json!({ "query_no": "Q-1", "subject": subject, "outcome": "FOUND", "answers": accounts, "totals": totals });
+        let own = KINDS.map(str::to_owned);
+        read(&told, &own).and_then(|answer| check_single_total(totals, &answer, &json!(KINDS), &own).map(|()| answer))
+    }
+
+    /// One dollar, or an empty account of dollars, let any total pass: the account that was left out counted as nothing.
+    #[test]
+    fn other_money_explains_no_more_of_a_total_than_it_can_be_worth() {
+        for (currency, balance, total, is_taken) in [
+            ("USD", "0.00", "1200.50", true),
+            ("USD", "0.00", "91200.50", false),
+            ("USD", "1.00", "1207.60", true),
+            ("USD", "1.00", "91200.50", false),
+            ("USD", "-9.00", "1136.60", true),
+            ("XAU", "1.00", "91200.50", true),
+        ] {
+            let accounts = json!([{ "balance": "1200.50" }, { "currency": currency, "balance": balance }]);
+            for totals in [json!({ "deposit_total": total }), json!({ "deposit_total": total, "wealth_total": "0.00" })] {
+                assert_eq!(found(&accounts, &totals).is_ok(), is_taken, "{accounts} {totals}");
+            }
+        }
+    }
+
+    /// A day that was not read counted as none, and the balances of half a year before gave the verdict.
+    #[test]
+    fn the_day_of_the_balances_is_read_or_refused() {
+        let answer = found(&json!([{ "balance": "1200.50" }]), &Value::Null).unwrap();
+        let spellings = [json!("2017-06-30"), json!(20_170_630), json!([2017, 6, 30]), json!(1_498_752_000_000_i64)];
+        for said in spellings {
+            assert!(check_balance_date(&said, &answer, "2017-06-30").is_ok(), "{said}");
+            assert!(check_balance_date(&said, &answer, "2017-12-29").is_err(), "{said}");
+        }
+        assert!(check_balance_date(&json!("last summer"), &answer, "2017-06-30").is_err());
+        assert!([Value::Null, json!(" ")].iter().all(|said| check_balance_date(said, &answer, "2017-06-30").is_ok()));
+    }
+}

@@ -1,0 +1,291 @@
+//! Processes the files that a bank writes to its folder: acknowledgements, answers and rejections.
+
+use sha2::{Digest, Sha256};
+
+use super::{
+    BatchFileName, DropBox, FILE_REFUSED, FILE_SIGNATURE, FOLDER_UNAVAILABLE, QUERIES, answer_lines, line, pack,
+    received_file::{FileOutcome, ReceivedFile},
+};
+use crate::{
+    SECOND_ANSWER,
+    storage::{VerificationStore, entry},
+    worker::LaneCounts,
+};
+use db::{Arg, Error, sealed::UNDECRYPTABLE};
+use errors::Fault;
+use ledger::Kind;
+use model::clock;
+
+/// Maximum number of uploads of a request file that the bank reports as damaged.
+const MOST_TRIES: i64 = 5;
+
+/// Processes every file in `in`. An unusable file stays there, gets one `.ERR` reply, and does not block other files.
+pub async fn take(books: &VerificationStore, bank: &str, folder: &dyn DropBox, now: i64) -> Result<LaneCounts, Error> {
+    let mut counts = LaneCounts::default();
+    let names = match folder.list().await {
+        Ok(names) => names,
+        Err(fault) => {
+            tracing::warn!(code = %fault.code, "the folder of a bank is looked at again later");
+            return Ok(counts);
+        }
+    };
+    for file in names {
+        let Some((name, ending)) = BatchFileName::of(QUERIES, bank, &file) else { continue };
+        let bytes = match folder.read(&file).await {
+            Ok(Some(bytes)) => bytes,
+            Ok(None) => continue,
+            Err(fault) => {
+                tracing::warn!(code = %fault.code, "a file of a bank is read again later");
+                continue;
+            }
+        };
+        let visit = InboundFile { books, bank, folder, name: &name, file: &file, bytes: &bytes, now };
+        let (answered, refused) = match visit.seen().previous_result().await? {
+            // Already processed: either its deletion failed or the bank sent it twice.
+            Some(fault) if fault.is_empty() => visit.handle_duplicate(&ending).await?,
+            // Do not reprocess it on every pass. Its rejections would flood the log, and its answers would be rejected once
+            // their request is closed.
+            Some(fault) if fault == FOLDER_UNAVAILABLE.to_string() => visit.retry_removal(&ending).await?,
+            // Rejected earlier for its signature, but the partner file now has the bank's key.
+            Some(fault) if fault == FILE_SIGNATURE.to_string() && visit.details().is_ok() => {
+                visit.process_file(&ending, true).await?
+            }
+            // Already rejected. A fixed file with the same name would have a different digest.
+            Some(_) => {
+                folder.pass_over(&file);
+                continue;
+            }
+            None => visit.process_file(&ending, false).await?,
+        };
+        counts.answered += answered;
+        counts.refused += refused;
+    }
+    Ok(counts)
+}
+
+/// A file from the bank's folder, with the context for processing it.
+struct InboundFile<'a> {
+    books: &'a VerificationStore,
+    bank: &'a str,
+    folder: &'a dyn DropBox,
+    name: &'a BatchFileName,
+    file: &'a str,
+    bytes: &'a [u8],
+    now: i64,
+}
+
+impl InboundFile<'_> {
+    fn digest(&self) -> String {
+        hex::encode(Sha256::digest(self.bytes))
+    }
+
+    fn seen(&self) -> ReceivedFile<'_> {
+        ReceivedFile { books: self.books, bank: self.bank, name: self.name, file: self.file, digest: self.digest() }
+    }
+
+    /// Handles a file that was processed before. Returns the numbers of accepted and rejected answers.
+    ///
+    /// A repeated file never corrects an answer. The bank may have meant it to undo a correction, so it is told otherwise
+    /// each time the file is removed. Answers are still applied to queries that have only now become known, for example after
+    /// a restore.
+    async fn handle_duplicate(&self, ending: &str) -> Result<(usize, usize), Error> {
+        let rows = if ending == "RSP" { self.rows().unwrap_or_default() } else { Vec::new() };
+        let answered = self.seen().take_again(&rows).await?;
+        // Until the answers are in the database, the file is their only copy.
+        if !answered.waiting.is_empty() || !self.remove_file(ending).await? {
+            return Ok((answered.taken, 0));
+        }
+        // An error about the resent file has identical bytes, and this may be that error. Resend to be safe.
+        if ending == "ERR" && self.is_about_damage().unwrap_or(false) {
+            self.set_request_file_state("MADE", &["PUT"]).await?;
+        }
+        Ok(self.report_superseded(answered).await)
+    }
+
+    /// Retries deleting a processed `.RSP` file. Its answers are not evaluated again until the deletion succeeds.
+    async fn retry_removal(&self, ending: &str) -> Result<(usize, usize), Error> {
+        if !self.remove_file(ending).await? {
+            return Ok((0, 0));
+        }
+        self.seen().mark_processed(&[]).await?;
+        let answered = self.seen().take_again(&self.rows().unwrap_or_default()).await?;
+        Ok(self.report_superseded(answered).await)
+    }
+
+    /// Reports to the bank the answers that a later answer has superseded. The other rejections were reported before.
+    async fn report_superseded(&self, mut answered: FileOutcome) -> (usize, usize) {
+        let overtaken = SECOND_ANSWER.to_string();
+        answered.refused.retain(|(code, _)| *code == overtaken);
+        if !answered.refused.is_empty() {
+            self.upload_errors(&answered.refused).await;
+        }
+        (answered.taken, answered.refused.len())
+    }
+
+    async fn process_file(&self, ending: &str, was_refused: bool) -> Result<(usize, usize), Error> {
+        let mut counts = (0, 0);
+        let looked = match ending {
+            "ACK" => self.handle_ack().await?,
+            "ERR" => self.handle_err().await?,
+            "RSP" => match self.rows() {
+                Ok(rows) => {
+                    let seen = self.seen();
+                    let answered = if was_refused { seen.take_again(&rows).await? } else { seen.take(&rows).await? };
+                    self.set_request_file_state("ANSWERED", &["MADE", "PUT", "ACKED"]).await?;
+                    counts = (answered.taken, answered.refused.len());
+                    if !answered.refused.is_empty() && !self.upload_errors(&answered.refused).await {
+                        // The next pass reads the file again and treats the accepted answers as duplicates.
+                        return Ok(counts);
+                    }
+                    if !answered.waiting.is_empty() {
+                        if self.seen().mark_processed(&answered.waiting).await? {
+                            tracing::warn!(code = %UNDECRYPTABLE, "answers whose requests cannot be opened wait in their file");
+                        }
+                        return Ok(counts);
+                    }
+                    Ok(())
+                }
+                Err(fault) => Err(fault),
+            },
+            _ => return Ok(counts),
+        };
+        match looked {
+            Ok(()) => {
+                self.seen().mark_processed(&[]).await?;
+                self.remove_file(ending).await?;
+            }
+            // The file may still be uploading.
+            Err(_) if !self.folder.is_at_rest(self.file) => {}
+            Err(fault) => {
+                self.reject_file(ending, &fault).await?;
+                counts.1 += 1;
+            }
+        }
+        Ok(counts)
+    }
+
+    /// Verifies the file and returns its detail lines.
+    fn details(&self) -> Result<Vec<&[u8]>, Fault> {
+        let whole = pack::unpack(self.folder.form(), self.name, self.bytes, |content, text| self.folder.is_signed(content, text));
+        whole.map_err(|fault| fault.in_file(self.file))
+    }
+
+    fn rows(&self) -> Result<Vec<Vec<String>>, Fault> {
+        pack::fields(self.folder.form(), line::ANSWER, &self.details()?).map_err(|fault| fault.in_file(self.file))
+    }
+
+    fn is_about_damage(&self) -> Result<bool, Fault> {
+        pack::was_damaged(self.folder.form(), &self.details()?)
+    }
+
+    async fn handle_ack(&self) -> Result<Result<(), Fault>, Error> {
+        if let Err(fault) = self.details() {
+            return Ok(Err(fault));
+        }
+        // `MADE` covers a crash between uploading the file and recording the upload.
+        self.set_request_file_state("ACKED", &["MADE", "PUT"]).await?;
+        let sql =
+            "UPDATE verification_query SET state = 'ACKED' WHERE provider = $1 AND file = $2 AND COALESCE(state = 'SENT', FALSE)";
+        self.books.store.write(sql, &[self.bank.into(), self.name.stem().into()]).await?;
+        Ok(Ok(()))
+    }
+
+    /// Handles the bank's rejection of a request file. A file damaged in transit is uploaded again. Any other error ends the
+    /// queries that it sent for the first time.
+    async fn handle_err(&self) -> Result<Result<(), Fault>, Error> {
+        let on_the_way = match self.is_about_damage() {
+            Ok(damaged) => damaged,
+            Err(fault) => return Ok(Err(fault.in_file(self.file))),
+        };
+        // Include `MADE`, because the same rejection is read again after a crash or database failure. It is counted only
+        // once.
+        let sql = "UPDATE verification_file SET state = 'MADE', next_at = $2, \
+                   refusals = refusals + CASE state WHEN 'MADE' THEN 0 ELSE 1 END \
+                   WHERE name = $1 AND (state = 'MADE' OR (state IN ('PUT', 'ACKED') AND refusals + 1 < $3))";
+        let args: [Arg; 3] = [self.name.stem().into(), self.now.into(), MOST_TRIES.into()];
+        if on_the_way && self.books.store.write(sql, &args).await? == 1 {
+            // Resend the queries with the same numbers, even if they were acknowledged.
+            let sql = "UPDATE verification_query SET state = 'SENT' WHERE provider = $1 AND file = $2 AND COALESCE(state = 'ACKED', FALSE)";
+            self.books.store.write(sql, &[self.bank.into(), self.name.stem().into()]).await?;
+            return Ok(Ok(()));
+        }
+        self.set_request_file_state("REFUSED", &["MADE", "PUT", "ACKED"]).await?;
+        // Skip a file that has been answered since, because the rejection refers to an earlier, damaged copy. A bank that
+        // rejects a reminder already has the query, like an API that returns 409.
+        let sql = "UPDATE verification_query SET state = CASE WHEN attempts > 1 THEN 'ACKED' ELSE 'REFUSED' END, \
+                   fault = CASE WHEN attempts > 1 THEN fault ELSE $3 END WHERE provider = $1 AND file = $2 AND state IN ('SENT', 'ACKED') \
+                   AND EXISTS (SELECT 1 FROM verification_file f WHERE f.name = $2 AND f.state = 'REFUSED')";
+        let args: [Arg; 3] = [self.bank.into(), self.name.stem().into(), FILE_REFUSED.to_string().into()];
+        if self.books.store.write(sql, &args).await? > 0 {
+            tracing::error!(code = %FILE_REFUSED, file = self.name.stem().as_str(), "a bank refuses a file of queries");
+        }
+        Ok(Ok(()))
+    }
+
+    /// Moves the matching request file to `state` if it is in one of the states `from`.
+    async fn set_request_file_state(&self, state: &str, from: &[&str]) -> Result<(), Error> {
+        let from = from.iter().map(|state| format!("'{state}'")).collect::<Vec<_>>().join(", ");
+        let sql = format!("UPDATE verification_file SET state = $2 WHERE name = $1 AND state IN ({from})");
+        self.books.store.write(&sql, &[self.name.stem().into(), state.into()]).await?;
+        Ok(())
+    }
+
+    /// Deletes the file from the folder and returns whether that succeeded. The next pass retries after a failure.
+    async fn remove_file(&self, ending: &str) -> Result<bool, Error> {
+        if ending != "RSP" {
+            // The next `.ACK` or `.ERR` for this request file has identical bytes but refers to the next upload. Forget this
+            // file before deleting it, because nothing would retry that afterwards.
+            let sql = "DELETE FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
+            self.books.store.write(sql, &[self.bank.into(), self.file.into(), self.digest().into()]).await?;
+        }
+        if let Err(fault) = self.folder.remove(self.file, self.bytes).await {
+            tracing::warn!(code = %fault.code, "a file of a bank is removed later");
+            if ending == "RSP" {
+                self.seen().mark_removal_failed().await?;
+            } else {
+                self.seen().mark_processed(&[]).await?;
+            }
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    /// Uploads an `.ERR` file with these codes and messages. Returns whether the upload succeeded.
+    async fn upload_errors(&self, errors: &[(String, String)]) -> bool {
+        let form = self.folder.form();
+        let lines =
+            errors.iter().map(|(code, text)| line::write(form, line::ERROR, &["E", code, text])).collect::<Result<Vec<_>, _>>();
+        let content = lines.and_then(|lines| pack::pack(form, self.name, &lines, |content| self.folder.sign(content)));
+        let told = match content {
+            Ok(content) => self.folder.put(&format!("{}.ERR", self.name.stem()), &content).await,
+            Err(fault) => Err(fault),
+        };
+        if let Err(fault) = &told {
+            tracing::warn!(code = %fault.code, "a bank is told later what of its file cannot be used");
+        }
+        told.is_ok()
+    }
+
+    /// Reports an unusable file to the bank, the ledger and the log, once per content.
+    async fn reject_file(&self, ending: &str, fault: &Fault) -> Result<(), Error> {
+        let code = fault.code.to_string();
+        if !self.upload_errors(&[(code.clone(), answer_lines::error_for_extension(ending, fault))]).await {
+            return Ok(());
+        }
+        let mut tx = self.books.store.begin().await?;
+        // Update an existing row: during a change of the bank's key, answers may have been waiting in the file, or a
+        // signature error may have hidden another error.
+        let sql = "INSERT INTO verification_file_seen (provider, name, digest, fault, at) VALUES ($1, $2, $3, $4, $5) \
+                   ON CONFLICT (provider, name, digest) DO UPDATE SET fault = excluded.fault, waiting = '' \
+                   WHERE verification_file_seen.waiting <> '' OR verification_file_seen.fault NOT IN ('', excluded.fault)";
+        let args: [Arg; 5] =
+            [self.bank.into(), self.file.into(), self.digest().into(), code.as_str().into(), clock::millis().into()];
+        if tx.execute(sql, &args).await? == 1 {
+            let body = serde_json::json!({ "provider": self.bank, "code": fault.code });
+            self.books.append_to_ledger(&mut tx, vec![entry(Kind::Refused, self.file, body)]).await?;
+            tx.commit().await?;
+        }
+        tracing::error!(code = %fault.code, reason = %fault, "a file of a bank cannot be used");
+        Ok(())
+    }
+}

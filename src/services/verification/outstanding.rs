@@ -1,0 +1,143 @@
+//! Lists a provider's unanswered queries, and resends a query that the provider lost or acknowledged too early.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::{
+    due::{self, AT_ONCE, UNTIMED},
+    storage::{VerificationStore, entry},
+};
+use db::{Error, Row, Tx};
+use ledger::Kind;
+use model::{agreements::Agreements, clock, event::Event};
+
+/// Minimum milliseconds between sending a query and resending it as a reminder. It guards against a form being submitted
+/// twice.
+const MIN_RESEND_INTERVAL_MS: i64 = 600_000;
+
+/// A query that a provider has not answered yet.
+#[derive(Debug, Clone)]
+pub struct OutstandingQuery {
+    pub number: String,
+    pub due_at: i64,
+    /// The JSON shown to the partner.
+    pub shown: Value,
+}
+
+/// Returns one page of a provider's unanswered queries, earliest deadline first, starting after the cursor `after`.
+pub async fn list(
+    books: &VerificationStore,
+    provider: &str,
+    after: (i64, &str),
+    limit: i64,
+) -> Result<Vec<OutstandingQuery>, Error> {
+    let sql = "SELECT query_no, delivery_id, sent_at, due_at FROM verification_query WHERE provider = $1 AND state IN ('SENT', 'ACKED') \
+               AND due_at > $2 AND (due_at > $3 OR due_at = $3 AND query_no > $4) ORDER BY due_at, query_no LIMIT $5";
+    let args = [provider.into(), clock::millis().into(), after.0.into(), after.1.into(), limit.into()];
+    let rows = books.store.read(sql, &args).await?;
+    let refused = refused(books, &rows).await?;
+    Ok(rows.iter().map(|row| owed(row, refused.get(&row.text(0)))).collect())
+}
+
+fn owed(row: &Row, refused: Option<&Value>) -> OutstandingQuery {
+    let delivery = row.optional_text(1).filter(|id| !id.is_empty());
+    let shown = json!({ "query_no": row.text(0), "delivery_id": delivery, "asked_at": clock::rfc3339_of(row.int(2)), "due_at": clock::rfc3339_of(row.int(3)),
+        "refused": refused });
+    OutstandingQuery { number: row.text(0), due_at: row.int(3), shown }
+}
+
+/// Returns the latest rejection reason of each query that had an answer rejected.
+async fn refused(books: &VerificationStore, rows: &[Row]) -> Result<BTreeMap<String, Value>, Error> {
+    let numbers: Vec<Value> = rows.iter().map(|row| json!([row.text(0)])).collect();
+    let sql = "SELECT query_no, code, pointer, expected FROM verification_refusal \
+               WHERE query_no IN (SELECT value ->> 0 FROM {rows}) ORDER BY at";
+    let found = books.store.read(sql, &[Value::Array(numbers).to_string().into()]).await?;
+    let why = |row: &Row| json!({ "code": row.text(1), "pointer": row.text(2), "expected": row.text(3) });
+    Ok(found.iter().map(|row| (row.text(0), why(row))).collect())
+}
+
+/// How a provider receives its queries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum QueryTransport {
+    /// The provider polls its mailbox.
+    Mailbox,
+    Called,
+    Files,
+}
+
+/// The result of a provider's request to resend a query.
+#[derive(Debug, Clone)]
+pub enum ResendOutcome {
+    /// No such query is open and allowed to be sent.
+    None,
+    /// The caller must put this event into the mailbox again.
+    Event(Box<Event>),
+    /// The next pass will resend the query.
+    Sent,
+    /// The partner is paused and must ask again later, because no pass puts a query into a mailbox twice.
+    Paused,
+}
+
+/// Resends a query at the provider's request. `id` is a query number or a delivery ID. The authorisation is checked as for
+/// any query.
+pub async fn resend(
+    books: &VerificationStore,
+    agreements: &Agreements,
+    provider: &str,
+    id: &str,
+    way: QueryTransport,
+) -> Result<ResendOutcome, Error> {
+    let sql = "SELECT query_no FROM verification_query WHERE provider = $1 AND state IN ('SENT', 'ACKED') AND due_at > $3 \
+               AND (query_no = $2 OR delivery_id = $2 AND delivery_id <> '')";
+    let rows = books.store.read(sql, &[provider.into(), id.into(), clock::millis().into()]).await?;
+    let Some(number) = rows.first().map(|row| row.text(0)) else { return Ok(ResendOutcome::None) };
+    let condition = "q.query_no = $2 AND q.state IN ('SENT', 'ACKED')";
+    let Some(query) = due::ready(books, agreements, provider, condition, &[number.as_str().into()]).await?.require_all()?.pop()
+    else {
+        return Ok(ResendOutcome::None);
+    };
+    let Some(event) = query.event else { return Ok(ResendOutcome::None) };
+    let moved = match way {
+        QueryTransport::Mailbox if due::is_paused(books, provider).await? => return Ok(ResendOutcome::Paused),
+        QueryTransport::Mailbox => None,
+        QueryTransport::Called => Some(format!("state = 'SENT', next_at = {AT_ONCE}")),
+        QueryTransport::Files => Some(format!("state = 'CREATED', file = '', next_at = {UNTIMED}")),
+    };
+    let mut tx = books.store.begin().await?;
+    books.lock_ledger(&mut tx).await?;
+    if let Some(moved) = moved {
+        let sql = format!("UPDATE verification_query SET {moved} WHERE query_no = $1 AND (state || '') IN ('SENT', 'ACKED')");
+        tx.execute(&sql, &[number.as_str().into()]).await?;
+    }
+    books
+        .append_to_ledger(
+            &mut tx,
+            vec![entry(Kind::Replayed, &number, json!({ "provider": provider, "reason": "asked for by the provider" }))],
+        )
+        .await?;
+    tx.commit().await?;
+    Ok(if way == QueryTransport::Mailbox { ResendOutcome::Event(Box::new(event)) } else { ResendOutcome::Sent })
+}
+
+/// Schedules a request's open queries to be resent with the same numbers, on an officer's command. Returns the number of open
+/// queries, or 0 if the authorisation is no longer valid.
+///
+/// # Errors
+/// The database failed.
+pub async fn remind(tx: &mut Tx, request: &str, now: i64) -> Result<u64, Error> {
+    // Without a valid authorisation nothing would be sent.
+    let sql = "SELECT a.no FROM verification v JOIN authorisation a ON a.no = v.authorisation \
+               WHERE v.request_no = $1 AND a.revoked_at = 0 AND a.valid_to >= $2";
+    if tx.read(sql, &[request.into(), clock::iso_date(clock::today()).into()]).await?.is_empty() {
+        return Ok(0);
+    }
+    // Reset the state, because passes skip queries that a provider has already received by call or file.
+    let sql = "UPDATE verification_query SET state = CASE WHEN file = '' THEN 'SENT' ELSE 'CREATED' END, file = '', \
+               acked = CASE state WHEN 'ACKED' THEN 1 ELSE acked END \
+               WHERE request_no = $1 AND (state || '') IN ('SENT', 'ACKED') AND sent_at < $2 AND due_at > $3";
+    tx.execute(sql, &[request.into(), (now - MIN_RESEND_INTERVAL_MS).into(), now.into()]).await?;
+    let sql =
+        "UPDATE verification_query SET next_at = $2 WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT', 'ACKED')";
+    tx.execute(sql, &[request.into(), AT_ONCE.into()]).await
+}

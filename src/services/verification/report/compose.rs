@@ -1,0 +1,316 @@
+//! Builds the body of a verification report from the providers' answers.
+
+use std::collections::BTreeMap;
+
+use rust_decimal::{Decimal, RoundingStrategy};
+use serde_json::{Map, Value, json};
+
+use super::joint_assets::{self, MemberAnswer};
+use crate::{
+    Subject,
+    answer::{
+        Answer,
+        item::{DEATH, MONEY},
+        max_value_in_yuan, stored,
+    },
+    providers::is_same_kind,
+    storage::VerificationStore,
+};
+use db::{Error, Row};
+use model::china::{codes::CodeLists, money};
+
+/// The asset limit per person, as a multiple of the monthly assistance standard (assumed by the domain brief).
+const LIMIT_IN_MONTHLY_STANDARDS: u32 = 24;
+
+/// The totals of the assets found for one household.
+#[derive(Default)]
+struct HouseholdAssets {
+    by_kind: BTreeMap<&'static str, Decimal>,
+    /// Totals in foreign currencies, by currency.
+    foreign: BTreeMap<String, Decimal>,
+    mismatches: Vec<Value>,
+    outflows: usize,
+    by_bank: BTreeMap<String, [Decimal; 2]>,
+    /// Items other than accounts, by kind: their count and their total known value.
+    things: BTreeMap<String, (usize, Option<Decimal>)>,
+}
+
+/// Kinds that count towards the total in addition to bank assets. Provident funds, houses and incomes are reported but not
+/// summed.
+const FINANCIAL: [&str; 2] = ["SECURITY", "INSURANCE"];
+
+impl HouseholdAssets {
+    fn add(&mut self, provider: &str, member: i64, answer: &Answer) {
+        if answer.outcome == "MISMATCH" {
+            self.mismatches.push(json!({ "provider": provider, "member": member, "kind": "NAME_MISMATCH" }));
+        }
+        for item in &answer.items {
+            if item.kind == DEATH {
+                self.mismatches.push(json!({ "provider": provider, "member": member, "kind": "DECEASED" }));
+            }
+            // Clamp at zero, so that one business's debt does not offset another's value.
+            let held =
+                item.value.as_deref().and_then(|value| value.parse::<Decimal>().ok()).map(|value| value.max(Decimal::ZERO));
+            match (item.kind.as_str(), held) {
+                // A product that a bank lists by name counts like an account. A product stored without a value is only listed
+                // as an item.
+                ("DEPOSIT", Some(held)) => self.add_bank_amounts(provider, held, Decimal::ZERO),
+                ("WEALTH", Some(held)) => self.add_bank_amounts(provider, Decimal::ZERO, held),
+                (kind, _) => self.add_item(kind, held),
+            }
+        }
+        for account in &answer.answers {
+            self.outflows += account.large_outflows.len();
+            // Answers stored before currencies were normalized may use the bank's own spelling.
+            let currency = CodeLists::embedded().get("currency").and_then(|list| list.find(&account.currency));
+            let currency = currency.map_or(account.currency.as_str(), |entry| &entry.code);
+            // The limit applies to assets, so debt on one account does not offset another account.
+            let held = |text: &str| text.parse::<Decimal>().ok().filter(Decimal::is_sign_positive);
+            let amount = |text: &Option<String>| text.as_deref().and_then(held).unwrap_or(Decimal::ZERO);
+            let (deposit, wealth) = (amount(&account.balance), amount(&account.wealth_value));
+            if currency == "CNY" {
+                self.add_bank_amounts(provider, deposit, wealth);
+            } else {
+                *self.foreign.entry(currency.to_owned()).or_default() += deposit + wealth;
+            }
+        }
+    }
+
+    fn add_bank_amounts(&mut self, provider: &str, deposit: Decimal, wealth: Decimal) {
+        *self.by_kind.entry("DEPOSIT").or_default() += deposit;
+        *self.by_kind.entry("WEALTH").or_default() += wealth;
+        let bank = self.by_bank.entry(provider.to_owned()).or_default();
+        bank[0] += deposit;
+        bank[1] += wealth;
+    }
+
+    fn add_item(&mut self, kind: &str, value: Option<Decimal>) {
+        let (count, worth) = self.things.entry(kind.to_owned()).or_default();
+        *count += 1;
+        if let Some(value) = value {
+            *worth = Some(worth.unwrap_or_default() + value);
+        }
+    }
+
+    fn total(&self) -> Decimal {
+        let beside = FINANCIAL.iter().filter_map(|kind| self.things.get(*kind)?.1);
+        self.by_kind.values().copied().chain(beside).sum()
+    }
+
+    /// Returns one entry for each foreign currency with a non-zero total.
+    fn foreign_totals(&self) -> Vec<Value> {
+        let held = self.foreign.iter().filter(|(_, sum)| !sum.is_zero());
+        held.map(|(currency, sum)| json!({ "currency": currency, "total": format!("{sum:.2}") })).collect()
+    }
+
+    /// Returns an upper bound in yuan for the household's total at any exchange rate, or `None` if there is no bound.
+    fn upper_bound(&self) -> Option<Decimal> {
+        let mut held = self.foreign.iter().filter(|(_, sum)| !sum.is_zero());
+        held.try_fold(self.total(), |total, (currency, sum)| Some(total + max_value_in_yuan(currency, *sum)?))
+    }
+
+    /// Returns one entry per kind, with the amounts found and declared.
+    fn by_kind(&self, declared: &Value) -> Vec<Value> {
+        let money = |amount: &Decimal| format!("{amount:.2}");
+        let accounts =
+            self.by_kind.iter().map(|(kind, sum)| json!({ "kind": kind, "found": money(sum), "declared": declared[*kind] }));
+        let things = self.things.iter().map(|(kind, (count, worth))| {
+            json!({ "kind": kind, "found": worth.as_ref().map(money), "count": count, "declared": declared[kind.as_str()] })
+        });
+        accounts.chain(things).collect()
+    }
+}
+
+pub(super) fn compose(books: &VerificationStore, head: &Row, queries: &[&Row]) -> Result<Value, Error> {
+    let members: Vec<Subject> = books.open(&head.text(1))?;
+    let mut told: Value = books.open(&head.text(2))?;
+    if let Some(declared) = told.get_mut("declared").and_then(Value::as_object_mut) {
+        *declared = by_code(std::mem::take(declared));
+    }
+    let request: Value = serde_json::from_str(&head.text(4)).unwrap_or_default();
+    let (mut answers, mut missing) = (Vec::new(), BTreeMap::<String, Vec<Value>>::new());
+    for row in queries {
+        let (provider, member) = (row.text(0), row.int(1));
+        if row.text(2) == "ANSWERED" {
+            let answer = stored::open(books, row.str(4), &request["kinds"])?;
+            if answer.outcome == "PARTIAL" {
+                let why = json!({ "member": member, "state": "ANSWERED", "code": "", "outcome": "PARTIAL" });
+                missing.entry(provider.clone()).or_default().push(why);
+            }
+            answers.push(MemberAnswer { provider, member, answer });
+        } else {
+            let why = json!({ "member": member, "state": row.text(2), "code": row.text(5) });
+            missing.entry(provider).or_default().push(why);
+        }
+    }
+    joint_assets::dedup_joint_assets(&mut answers);
+    let mut found = HouseholdAssets::default();
+    for said in &answers {
+        found.add(&said.provider, said.member, &said.answer);
+    }
+    // Do not report zero for a kind that was not requested.
+    found.by_kind.retain(|code, sum| !sum.is_zero() || is_asked(&request, code));
+    let missing: Vec<Value> =
+        missing.into_iter().map(|(provider, members)| json!({ "provider": provider, "queries": members })).collect();
+    // A cancelled query means that the authorisation ended before the query was answered.
+    let invalid = queries.iter().any(|row| row.text(2) == "CANCELLED");
+    let limit = limit(&told).filter(|_| is_about_money(&request) || !found.total().is_zero());
+    let heads = Decimal::from(members.len().max(1));
+    let per_capita = found.total() / heads;
+    let discrepancies = discrepancies(&found, &told);
+    let so_far = match limit {
+        // Without any answer there is no evidence either way.
+        _ if answers.is_empty() => None,
+        Some(limit) if per_capita > limit => Some("EXCEED"),
+        _ if !discrepancies.is_empty() => Some("INCONSISTENT"),
+        // The hub has no exchange rates, so it cannot decide.
+        Some(limit) if found.upper_bound().is_none_or(|most| most / heads > limit) => Some("PARTIAL"),
+        // Without a monthly standard there is no limit to compare with.
+        limit => limit.map(|_| "WITHIN"),
+    };
+    let money = |amount: &Decimal| format!("{amount:.2}");
+    Ok(json!({
+        "household": told["household"],
+        "as_of": head.text(0),
+        "members": members.len(),
+        "result": if invalid { Some("INVALID") } else if missing.is_empty() { so_far } else { Some("PARTIAL") },
+        "result_of_answers": so_far,
+        "coverage": { "asked": queries.len(), "answered": answers.len(), "missing": missing },
+        "by_kind": found.by_kind(&told["declared"]),
+        "by_bank": found.by_bank.iter().map(|(bank, sums)| json!({ "provider": bank, "deposit_total": money(&sums[0]), "wealth_total": money(&sums[1]) })).collect::<Vec<_>>(),
+        "total": money(&found.total()),
+        "per_capita": money(&to_the_fen(per_capita)),
+        "limit_per_capita": limit.as_ref().map(money),
+        "foreign_currencies": found.foreign.keys().collect::<Vec<_>>(),
+        "foreign_totals": found.foreign_totals(),
+        "large_outflows": found.outflows,
+        "discrepancies": discrepancies,
+    }))
+}
+
+/// Rounds to fen, half up, as settlements and the reports from econ-verify do.
+fn to_the_fen(amount: Decimal) -> Decimal {
+    amount.round_dp_with_strategy(2, RoundingStrategy::MidpointAwayFromZero)
+}
+
+/// Returns whether the request asked for the kind `code`. `request` is the value of the `kinds` column.
+fn is_asked(request: &Value, code: &str) -> bool {
+    request["kinds"].as_array().is_none_or(|asked| asked.iter().filter_map(Value::as_str).any(|kind| is_same_kind(kind, code)))
+}
+
+/// Returns whether the request covers a financial kind. The limit applies to money, so a request for vehicles alone cannot
+/// show that a household is within it.
+fn is_about_money(request: &Value) -> bool {
+    ["DEPOSIT", "WEALTH"].into_iter().chain(FINANCIAL).any(|code| is_asked(request, code))
+}
+
+/// Rekeys declared amounts by kind code, for example from `存款` to `DEPOSIT`, and adds up duplicates.
+fn by_code(declared: Map<String, Value>) -> Map<String, Value> {
+    let kinds = CodeLists::embedded().get("query_kind");
+    let mut coded = Map::new();
+    for (kind, said) in declared {
+        let code = kinds.and_then(|kinds| kinds.find(&kind)).map_or(kind, |entry| entry.code.clone());
+        let both = coded.get(&code).and_then(amount).zip(amount(&said));
+        coded.insert(code, both.map_or(said, |(one, other)| format!("{:.2}", one + other).into()));
+    }
+    coded
+}
+
+fn limit(told: &Value) -> Option<Decimal> {
+    // Systems send 0 for an unknown value.
+    Some(amount(&told["standard_month"]).filter(|standard| !standard.is_zero())? * Decimal::from(LIMIT_IN_MONTHLY_STANDARDS))
+}
+
+/// Parses a user-entered amount such as `1,480.5`. New requests reject `1, 480`, but it must still parse in stored requests.
+fn amount(told: &Value) -> Option<Decimal> {
+    money::yuan(&told.as_str()?.replace(char::is_whitespace, "")).ok()?.parse().ok()
+}
+
+/// Lists undeclared and understated assets, name mismatches and reported deaths.
+fn discrepancies(found: &HouseholdAssets, told: &Value) -> Vec<Value> {
+    let mut list = found.mismatches.clone();
+    let Some(declared) = told["declared"].as_object().filter(|declared| !declared.is_empty()) else { return list };
+    for (kind, sum) in &found.by_kind {
+        match declared.get(*kind).and_then(amount) {
+            None if *sum > Decimal::ZERO => list.push(json!({ "kind": "UNDECLARED_ASSET", "asset": kind })),
+            Some(said) if *sum > said => list.push(json!({ "kind": "UNDERSTATED", "asset": kind })),
+            _ => {}
+        }
+    }
+    for (kind, (_, worth)) in found.things.iter().filter(|(kind, _)| *kind != DEATH) {
+        let said = declared.get(kind).and_then(amount).unwrap_or_default();
+        if worth.is_some_and(|worth| worth.is_zero()) && MONEY.contains(&kind.as_str()) {
+            // An empty brokerage or fund account, or a wage of 0.00, need not be declared, just like an empty bank account.
+        } else if said.is_zero() {
+            list.push(json!({ "kind": "UNDECLARED_ASSET", "asset": kind }));
+        } else if worth.is_some_and(|worth| worth > said) {
+            list.push(json!({ "kind": "UNDERSTATED", "asset": kind }));
+        }
+    }
+    list
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_declared_in_words_is_declared_and_an_empty_depot_is_nothing() {
+        let said = json!({ "存款": "300", "deposit": "200.00" });
+        let told = json!({ "declared": by_code(said.as_object().unwrap().clone()) });
+        let things = [("SECURITY", Some(Decimal::ZERO)), ("FUND", Some(Decimal::ZERO)), ("VEHICLE", None)]
+            .map(|(kind, worth)| (kind.to_owned(), (1, worth)));
+        let found =
+            HouseholdAssets { by_kind: [("DEPOSIT", 500.into())].into(), things: things.into(), ..HouseholdAssets::default() };
+        assert_eq!(discrepancies(&found, &told), [json!({ "kind": "UNDECLARED_ASSET", "asset": "VEHICLE" })]);
+    }
+
+    #[test]
+    fn a_fen_more_than_was_declared_is_understated() {
+        let things = [("HOUSE".to_owned(), (1, Some(Decimal::from(500))))];
+        let found =
+            HouseholdAssets { by_kind: [("DEPOSIT", 500.into())].into(), things: things.into(), ..HouseholdAssets::default() };
+        let told = |said: &str| discrepancies(&found, &json!({ "declared": { "DEPOSIT": said, "HOUSE": said } }));
+        assert!(told("500.00").is_empty());
+        assert_eq!(told("499.99"), ["DEPOSIT", "HOUSE"].map(|asset| json!({ "kind": "UNDERSTATED", "asset": asset })));
+    }
+
+    /// 23,040.01 yuan of two persons exceeded the limit of 11,520.00 with 11,520.00 a head.
+    #[test]
+    fn half_a_fen_goes_up() {
+        assert_eq!(to_the_fen(Decimal::new(2_304_001, 2) / Decimal::TWO).to_string(), "11520.01");
+    }
+
+    /// As nothing declared it would make the household `INCONSISTENT`.
+    #[test]
+    fn what_an_earlier_version_took_as_declared_stays_declared() {
+        let found = HouseholdAssets { by_kind: [("DEPOSIT", 1200.into())].into(), ..HouseholdAssets::default() };
+        for said in ["1, 200", "1 200"] {
+            assert!(discrepancies(&found, &json!({ "declared": { "DEPOSIT": said } })).is_empty(), "{said}");
+        }
+    }
+
+    /// Such answers were taken once, and the next version of their report reads them again.
+    #[test]
+    fn a_product_that_was_kept_without_its_value_is_not_nothing() {
+        let subject = json!({ "name": "王芳", "id_type": "01", "id_number": "220171197001010280" });
+        let item = json!({ "kind": "WEALTH", "name": "稳利", "number_tail4": "", "value": null, "since": null });
+        let answer = json!({ "query_no": "1", "subject": subject, "outcome": "FOUND", "items": [item] });
+        let mut found = HouseholdAssets::default();
+        found.add("ICBC", 0, &serde_json::from_value(answer).unwrap());
+        let told = json!({ "declared": { "DEPOSIT": "1.00" } });
+        assert_eq!(discrepancies(&found, &told), [json!({ "kind": "UNDECLARED_ASSET", "asset": "WEALTH" })]);
+    }
+
+    #[test]
+    fn a_debt_is_no_asset_and_takes_none_away() {
+        let answer = |accounts: Value| -> Answer {
+            let subject = json!({ "name": "王芳", "id_type": "01", "id_number": "220171197001010280" });
+            serde_json::from_value(json!({ "query_no": "1", "subject": subject, "outcome": "FOUND", "answers": accounts }))
+                .unwrap()
+        };
+        let mut found = HouseholdAssets::default();
+        found.add("ABC", 0, &answer(json!([{ "balance": "2500.00" }, { "balance": "-2400.00" }])));
+        assert_eq!((found.total(), found.by_bank["ABC"][0]), (Decimal::from(2500), Decimal::from(2500)));
+    }
+}

@@ -1,0 +1,275 @@
+//! Deduplicates jointly owned assets, which appear in the answer about each owner but count once for the household.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rust_decimal::Decimal;
+use serde_json::Value;
+
+use crate::answer::{Account, Answer, item::AssetItem};
+
+/// A provider's current answer about one household member.
+pub(super) struct MemberAnswer {
+    pub provider: String,
+    pub member: i64,
+    pub answer: Answer,
+}
+
+/// The key that identifies an asset within one provider's answers, and the amount that this entry reports.
+type AssetKey = ([String; 3], Decimal);
+
+/// Removes each jointly owned asset from all but one answer. `all` must be grouped by provider.
+pub(super) fn dedup_joint_assets(all: &mut [MemberAnswer]) {
+    for answers in all.chunk_by_mut(|one, next| one.provider == next.provider) {
+        drop_ambiguous_fingerprints(answers);
+        mark_other_owners(answers);
+        let told = joint_outflows(answers);
+        keep_largest(answers.iter_mut().map(|said| &mut said.answer.answers).collect(), joint_account_key);
+        keep_outflows(answers, told);
+        keep_largest(answers.iter_mut().map(|said| &mut said.answer.items).collect(), property_key);
+    }
+}
+
+/// If any entry has only the last digits of its number, drops the fingerprints of all entries with those digits, since it
+/// could match any of them.
+fn drop_ambiguous_fingerprints(answers: &mut [MemberAnswer]) {
+    let mut numbers = Vec::new();
+    for Answer { answers, items, .. } in answers.iter_mut().map(|said| &mut said.answer) {
+        numbers.extend(answers.iter_mut().map(|account| (&account.account_tail4, &mut account.number_mark)));
+        numbers.extend(items.iter_mut().map(|item| (&item.number_tail4, &mut item.number_mark)));
+    }
+    let ends: BTreeSet<&String> = numbers.iter().filter(|(_, mark)| mark.is_none()).map(|(end, _)| *end).collect();
+    for (_, mark) in numbers.into_iter().filter(|(end, _)| ends.contains(end)) {
+        *mark = None;
+    }
+}
+
+/// Returns the large outflows of joint accounts, each with its account key.
+fn joint_outflows(answers: &[MemberAnswer]) -> Vec<([String; 3], Value)> {
+    let accounts = answers.iter().flat_map(|said| &said.answer.answers).filter_map(|one| Some((joint_account_key(one)?.0, one)));
+    accounts.flat_map(|(key, one)| one.large_outflows.iter().map(move |outflow| (key.clone(), outflow.clone()))).collect()
+}
+
+/// Copies the outflows in `told` to the account entries that survived deduplication. A bank may list an outflow only under
+/// the owner who made it.
+fn keep_outflows(answers: &mut [MemberAnswer], told: Vec<([String; 3], Value)>) {
+    let mut kept = joint_outflows(answers);
+    for one in told {
+        let mut accounts = answers.iter_mut().flat_map(|said| &mut said.answer.answers);
+        if !kept.contains(&one)
+            && let Some(account) = accounts.find(|account| joint_account_key(account).is_some_and(|(key, _)| key == one.0))
+        {
+            account.large_outflows.push(one.1.clone());
+            kept.push(one);
+        }
+    }
+}
+
+fn known_by(tail: &str, mark: Option<u8>) -> String {
+    mark.map_or_else(|| tail.to_owned(), |mark| format!("{tail}/{mark}"))
+}
+
+/// Marks an account as joint if another member's answer marks the same account, because a bank may flag it for one owner
+/// only. The amount must match too, since last digits can be equal by chance.
+fn mark_other_owners(answers: &mut [MemberAnswer]) {
+    let marked = |said: &MemberAnswer| said.answer.answers.iter().filter_map(joint_account_key).collect::<Vec<_>>();
+    let all: Vec<AssetKey> = answers.iter().flat_map(marked).collect();
+    for said in answers {
+        // If the same answer also has the marked account, this is a second deposit under the same card.
+        let own = marked(said);
+        for account in said.answer.answers.iter_mut().filter(|account| is_number(&account.account_tail4)) {
+            let is_shared = account_key(account).is_some_and(|mark| all.contains(&mark) && !own.contains(&mark));
+            account.joint |= is_shared;
+        }
+    }
+}
+
+fn joint_account_key(account: &Account) -> Option<AssetKey> {
+    account_key(account).filter(|_| account.joint)
+}
+
+/// Returns an account's key and amount. The key normally excludes the balance, because a correction or appeal may have
+/// updated only one owner's answer.
+fn account_key(account: &Account) -> Option<AssetKey> {
+    let tail = &account.account_tail4;
+    if tail.is_empty() {
+        return None;
+    }
+    let held: Decimal = account.amounts().filter(Decimal::is_sign_positive).sum();
+    // If the last digits are masked, only the amount distinguishes two accounts.
+    let number = if is_number(tail) { known_by(tail, account.number_mark) } else { format!("{tail} {held}") };
+    Some(([number, account.account_type.clone(), account.currency.clone()], held))
+}
+
+/// Returns the key of a house or vehicle. They have no joint flag and their numbers often end alike, so the key includes name
+/// and value. Most vehicles are listed as `小型轿车` without a value, and use their date instead.
+fn property_key(item: &AssetItem) -> Option<AssetKey> {
+    let told = item.value.as_ref().or_else(|| item.since.as_ref().filter(|_| item.kind == "VEHICLE"));
+    let key = || {
+        [
+            known_by(&item.number_tail4, item.number_mark),
+            format!("{} {}", item.kind, item.name),
+            told.cloned().unwrap_or_default(),
+        ]
+    };
+    let is_known = match item.kind.as_str() {
+        "HOUSE" => is_number(&item.number_tail4),
+        "VEHICLE" => is_number(&item.number_tail4) || is_plate(&item.number_tail4),
+        _ => false,
+    };
+    is_known.then(|| (key(), Decimal::ONE))
+}
+
+/// Returns whether the last four characters look like a licence plate with one or two capital letters. `XX` is a mask.
+fn is_plate(tail: &str) -> bool {
+    let (capitals, digits) =
+        (tail.bytes().filter(u8::is_ascii_uppercase).count(), tail.bytes().filter(u8::is_ascii_digit).count());
+    matches!((capitals, digits), (1, 3) | (2, 2)) && !tail.contains("XX")
+}
+
+/// Returns whether the last characters are a real number and not filler such as `****`, `不详` or zeros. Three digits suffice,
+/// because deed numbers end in `号`.
+fn is_number(tail: &str) -> bool {
+    let digits = || tail.bytes().filter(u8::is_ascii_digit);
+    digits().count() >= 3 && digits().any(|digit| digit != b'0')
+}
+
+/// Keeps each asset only in the list that reports the largest total for it. Totals are compared because one card may have
+/// several deposits.
+fn keep_largest<T>(lists: Vec<&mut Vec<T>>, mark: fn(&T) -> Option<AssetKey>) {
+    let mut sums: BTreeMap<[String; 3], BTreeMap<usize, Decimal>> = BTreeMap::new();
+    for (at, list) in lists.iter().enumerate() {
+        for (key, amount) in list.iter().filter_map(mark) {
+            *sums.entry(key).or_default().entry(at).or_default() += amount;
+        }
+    }
+    for (at, list) in lists.into_iter().enumerate() {
+        list.retain(|one| {
+            let told = mark(one).and_then(|(key, _)| sums.get(&key));
+            let largest = told.and_then(|told| told.iter().max_by_key(|(_, sum)| **sum));
+            largest.is_none_or(|(place, _)| *place == at)
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// What is left of what these providers say under `field`, each about another member.
+    fn kept(field: &str, lists: &[(&str, Value)]) -> Vec<MemberAnswer> {
+        let subject = json!({ "name": "王芳", "id_type": "01", "id_number": "220171197001010280" });
+        let mut all = Vec::new();
+        for (member, (provider, list)) in (0_i64..).zip(lists) {
+            let answer = json!({ "query_no": "1", "subject": subject, "outcome": "FOUND", field: list });
+            all.push(MemberAnswer { provider: (*provider).to_owned(), member, answer: serde_json::from_value(answer).unwrap() });
+        }
+        dedup_joint_assets(&mut all);
+        all
+    }
+
+    /// The amounts of it.
+    fn left(field: &str, lists: &[(&str, Value)]) -> Vec<String> {
+        let all = kept(field, lists);
+        let balances = all.iter().flat_map(|said| &said.answer.answers).filter_map(|account| account.balance.clone());
+        balances.chain(all.iter().flat_map(|said| &said.answer.items).filter_map(|item| item.value.clone())).collect()
+    }
+
+    /// After a correction about one owner it counted twice.
+    #[test]
+    fn a_joint_account_is_the_households_once() {
+        let joint = |tail: &str, balance: &str| json!({ "account_tail4": tail, "balance": balance, "joint": true });
+        let (both, own) = (joint("4567", "5"), json!({ "account_tail4": "4567", "balance": "1" }));
+        let unmarked = |tail: &str| json!({ "account_tail4": tail, "balance": "5" });
+        for (one, bank, other, expected) in [
+            (json!([both]), "ICBC", json!([unmarked("4567")]), vec!["5"]),
+            (json!([both]), "ICBC", json!([own]), vec!["5", "1"]),
+            (json!([both, unmarked("4567")]), "ICBC", json!([both, unmarked("4567")]), vec!["5", "5", "5"]),
+            (json!([unmarked("4567")]), "ICBC", json!([unmarked("4567")]), vec!["5", "5"]),
+            (json!([joint("****", "5")]), "ICBC", json!([unmarked("****")]), vec!["5", "5"]),
+            (json!([both, own]), "ICBC", json!([both, own]), vec!["1", "5", "1"]),
+            (json!([joint("4567", "6")]), "ICBC", json!([both]), vec!["6"]),
+            (json!([both]), "ICBC", json!([both, both]), vec!["5", "5"]),
+            (json!([both]), "ABC", json!([both]), vec!["5", "5"]),
+            (json!([joint("", "5")]), "ICBC", json!([joint("", "6")]), vec!["5", "6"]),
+            (json!([joint("****", "5")]), "ICBC", json!([joint("****", "6")]), vec!["5", "6"]),
+            (json!([joint("0000", "5")]), "ICBC", json!([joint("0000", "5")]), vec!["5"]),
+        ] {
+            assert_eq!(left("answers", &[("ICBC", one), (bank, other)]), expected);
+        }
+    }
+
+    /// Two members had an account each with somebody else, and only the larger counted.
+    #[test]
+    fn joint_accounts_that_only_end_alike_are_two() {
+        let joint = |mark: Option<u8>, balance: &str| {
+            ("ICBC", json!([{ "account_tail4": "0001", "number_mark": mark, "balance": balance, "joint": true }]))
+        };
+        for (other, expected) in [(Some(8), vec!["6", "5"]), (Some(7), vec!["6"]), (None, vec!["6"])] {
+            assert_eq!(left("answers", &[joint(Some(7), "6"), joint(other, "5")]), expected);
+        }
+    }
+
+    /// The two flats of a household counted as one, and it had declared one.
+    #[test]
+    fn houses_that_only_end_alike_are_two() {
+        let flat = |mark: u8| {
+            let told = json!({ "kind": "HOUSE", "name": "住宅", "number_tail4": "0001", "number_mark": mark, "value": "9", "since": null });
+            ("housing", json!([told]))
+        };
+        assert_eq!([8, 7].map(|other| left("items", &[flat(7), flat(other)]).len()), [2, 1]);
+    }
+
+    /// It went with the entry that was left out.
+    #[test]
+    fn an_outflow_counts_once_under_whichever_owner_it_stands() {
+        let owner = |has: bool| {
+            let outflows = Vec::from_iter(has.then(|| json!({ "date": "2017-03-01", "amount": "500000.00" })));
+            ("ICBC", json!([{ "account_tail4": "4567", "balance": "5", "joint": true, "large_outflows": outflows }]))
+        };
+        for told in [[true, false, false], [false, false, true], [true, true, false], [true; 3]] {
+            let all = kept("answers", &told.map(owner));
+            assert_eq!(
+                all.iter().flat_map(|said| &said.answer.answers).flat_map(|one| &one.large_outflows).count(),
+                1,
+                "{told:?}"
+            );
+        }
+    }
+
+    /// Spouses who had declared their home were said to have understated it.
+    #[test]
+    fn a_house_of_two_members_is_one_house() {
+        let house =
+            |value: &str| json!({ "kind": "HOUSE", "name": "住宅", "number_tail4": "345号", "value": value, "since": null });
+        let lists = [("housing", json!([house("9")])), ("housing", json!([house("9"), house("7")]))];
+        assert_eq!(left("items", &lists), ["9", "7"]);
+        let unnumbered = json!([{ "kind": "HOUSE", "name": "住宅", "number_tail4": "不详", "value": "9", "since": null }]);
+        assert_eq!(left("items", &[("housing", unnumbered.clone()), ("housing", unnumbered)]), ["9", "9"]);
+        // So it was with their car. Equal shares in a business are two.
+        for (kind, expected) in [("VEHICLE", vec!["9"]), ("BUSINESS", vec!["9", "9"])] {
+            let thing = json!([{ "kind": kind, "name": "x", "number_tail4": "2345", "value": "9", "since": null }]);
+            assert_eq!(left("items", &[("office", thing.clone()), ("office", thing)]), expected);
+        }
+    }
+
+    /// 吉A12AB3 counted twice, and spouses who had declared it were said to have understated it.
+    #[test]
+    fn a_car_with_capitals_in_its_plate_is_one_car() {
+        for (tail, count) in [("2AB3", 1), ("23AB", 1), ("000A", 1), ("XX12", 2), ("**12", 2), ("0000", 2), ("NULL", 2)] {
+            let car = json!([{ "kind": "VEHICLE", "name": "小型轿车", "number_tail4": tail, "value": "9", "since": null }]);
+            assert_eq!(left("items", &[("office", car.clone()), ("office", car)]).len(), count, "{tail}");
+        }
+    }
+
+    /// Two plates that end alike were one car.
+    #[test]
+    fn cars_without_a_value_are_told_apart_by_their_days() {
+        let car = |since: &str| {
+            let told = json!({ "kind": "VEHICLE", "name": "小型轿车", "number_tail4": "8888", "value": null, "since": since });
+            property_key(&serde_json::from_value::<AssetItem>(told).unwrap()).unwrap()
+        };
+        assert_ne!(car("2015-03-01"), car("2016-08-09"));
+    }
+}

@@ -1,0 +1,55 @@
+//! Derives request and query numbers.
+//!
+//! The numbers outlive a request's personal data in the database and the ledger, together with their other inputs. Anything
+//! derived from a person therefore uses a keyed hash, so that ID numbers cannot be brute-forced.
+
+use serde_json::json;
+
+use super::Request;
+use crate::{Subject, storage::VerificationStore};
+use crypto::sha::{Mac, framed};
+use db::Error;
+use model::event::id::{digest, unlike_numbers};
+use settings::keys::Keys;
+
+/// Derives an ID from strings with an unkeyed hash, which anyone can recompute.
+pub(crate) fn public_id(parts: &[&str]) -> String {
+    unlike_numbers(&digest(parts)[..12])
+}
+
+/// Derives an ID with a hash under a key that is never rotated. The first part names the purpose.
+pub(crate) fn keyed_id(keys: &Keys, parts: &[&str]) -> String {
+    unlike_numbers(&Mac::new(&keys.derive("verification-numbers")).of(&framed(&[], parts))[..12])
+}
+
+/// Returns the number of the query about one person to one provider. It is the same whenever the request is resubmitted.
+pub fn query_no(keys: &Keys, request_no: &str, subject: &Subject, provider: &str) -> String {
+    format!("Q-{}", keyed_id(keys, &["query", request_no, &subject.id_type, &subject.id_number, provider]))
+}
+
+/// Returns the string that replaces the provider code in an appeal's query numbers. It includes the reference date, because a
+/// restored database may reuse a round number and answer files carry no date.
+pub(crate) fn appeal_provider_key(provider: &str, turn: i64, as_of: &str) -> String {
+    format!("{provider}/{turn}/{as_of}")
+}
+
+/// Returns a keyed hash of a request's content.
+pub(super) fn content_hash(keys: &Keys, request: &Request) -> String {
+    keyed_id(keys, &["content", &json!(request).to_string()])
+}
+
+/// Returns the unkeyed content hash that data format 1 used.
+pub(super) fn legacy_content_hash(request: &Request) -> String {
+    public_id(&[&json!(request).to_string()])
+}
+
+/// Returns a request's own number, or a number derived from its content. A request numbered by data format 1 keeps that
+/// number.
+pub(super) async fn request_number(books: &VerificationStore, request: &Request) -> Result<String, Error> {
+    if let Some(own) = &request.request_no {
+        return Ok(own.clone());
+    }
+    let former = format!("HD-{}", legacy_content_hash(request));
+    let rows = books.store.read("SELECT state FROM verification WHERE request_no = $1", &[former.as_str().into()]).await?;
+    Ok(if rows.is_empty() { format!("HD-{}", content_hash(&books.keys, request)) } else { former })
+}

@@ -1,0 +1,165 @@
+//! A street of banks and departments that answer as a test tells them, and the desk that asks.
+
+mod answers;
+mod asked;
+mod consent;
+mod folder;
+mod lone;
+mod numbers;
+mod reports;
+mod verdicts;
+
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    sync::{Arc, LazyLock, Mutex},
+};
+
+use serde_json::json;
+use tokio::sync::OnceCell;
+
+use super::{
+    authorisation::Authorisation, providers::ProviderRegistry, request::Request, storage::VerificationStore, worker::Providers, *,
+};
+use db::Store;
+use model::{
+    agreements::{Agreements, keys::AgreementKeys},
+    china::codes::CodeLists,
+};
+use settings::keys::Keys;
+
+const WIFE: &str = "220171197001010053";
+
+struct Desk {
+    _dir: tempfile::TempDir,
+    books: VerificationStore,
+    agreements: Agreements,
+}
+
+async fn store_in(dir: &Path) -> Store {
+    Store::scratch(dir).await.unwrap()
+}
+
+/// The file of a store without rows.
+async fn tables() -> Vec<u8> {
+    let dir = tempfile::tempdir().unwrap();
+    store_in(dir.path()).await.close().await;
+    std::fs::read(dir.path().join("hub.db")).unwrap()
+}
+
+/// Those of the example partners.
+fn shipped_agreements() -> Agreements {
+    let dir = tempfile::tempdir().unwrap();
+    model::agreements::example::copy_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../config/partners"), dir.path())
+        .unwrap();
+    Agreements::load(dir.path(), &AgreementKeys::new([7; 32]).with_lookup(|_| None)).unwrap()
+}
+
+async fn desk() -> Desk {
+    // Making the tables and reading the agreements is most of a desk, and a test may want fifty.
+    static TABLES: OnceCell<Vec<u8>> = OnceCell::const_new();
+    static AGREEMENTS: LazyLock<Agreements> = LazyLock::new(shipped_agreements);
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("hub.db"), TABLES.get_or_init(tables).await).unwrap();
+    let store = store_in(dir.path()).await;
+    let agreements = Agreements::clone(&AGREEMENTS);
+    Desk {
+        books: VerificationStore { store, keys: Keys::dry_run(), roll: ProviderRegistry::new(&agreements) },
+        agreements,
+        _dir: dir,
+    }
+}
+
+fn paper(change: serde_json::Value) -> Authorisation {
+    let mut paper = json!({
+        "no": "SQ1", "division": "220102003001", "signed_at": "2017-06-28", "valid_to": "2099-12-31", "scope": ["DEPOSIT", "WEALTH"],
+        "image_sha256": "ab".repeat(32),
+        "members": [{ "name": "王建国", "id_number": WIFE, "signed": true }],
+    });
+    paper.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+    serde_json::from_value(paper).unwrap()
+}
+
+fn ask(change: serde_json::Value) -> Request {
+    let mut ask = json!({
+        "request_no": "HD1", "authorisation": "SQ1", "purpose": "UD-NEW", "division": "220102000000", "operator": "clerk 1",
+        "as_of": "2017-06-30", "household": "H1", "members": [{ "name": "王建国", "id_number": WIFE }],
+        "declared": { "DEPOSIT": "1000.00" }, "standard_month": "480.00",
+    });
+    ask.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+    serde_json::from_value(ask).unwrap()
+}
+
+/// How a bank answers a query.
+type Behaviour = fn(&Value) -> Reply;
+
+/// A bank that keeps what it was asked and answers as it is told.
+struct Bank {
+    asked: Mutex<Vec<Event>>,
+    told: Mutex<Vec<answer::refusal::Refusal>>,
+    behaviour: Behaviour,
+}
+
+#[async_trait]
+impl Provider for Bank {
+    async fn ask(&self, query: &Event) -> Reply {
+        self.asked.lock().unwrap().push(query.clone());
+        (self.behaviour)(&query.data.record)
+    }
+
+    async fn refuse(&self, refusal: &answer::refusal::Refusal) -> Reply {
+        self.told.lock().unwrap().push(refusal.clone());
+        Reply::Acknowledged
+    }
+}
+
+fn none(query: &Value) -> Reply {
+    Reply::Answer(json!({ "query_no": query["query_no"], "subject": query["subject"], "outcome": "NONE" }))
+}
+
+fn found(query: &Value) -> Reply {
+    Reply::Answer(json!({
+        "query_no": query["query_no"], "subject": query["subject"], "outcome": "FOUND",
+        "answers": [{ "account_no": "6228650000001234567", "balance": "1200.5", "wealth_value": "0" }, { "currency": "USD", "balance": "5" }],
+    }))
+}
+
+fn away(_: &Value) -> Reply {
+    Reply::Unavailable(Fault::new(UNAVAILABLE, "away"))
+}
+
+struct Street {
+    banks: BTreeMap<String, Arc<Bank>>,
+}
+
+impl Street {
+    fn new(special: &[(&str, Behaviour)]) -> Self {
+        let behaviour = |code: &str| special.iter().find(|(name, _)| *name == code).map_or(none as Behaviour, |found| found.1);
+        let bank = |code: String| {
+            let bank = Arc::new(Bank { asked: Mutex::default(), told: Mutex::default(), behaviour: behaviour(&code) });
+            (code, bank)
+        };
+        let banks = CodeLists::embedded().get("bank_codes").unwrap().entries.iter().map(|bank| bank.code.clone());
+        Self { banks: banks.chain(["public-security".to_owned()]).map(bank).collect() }
+    }
+
+    fn providers(&self) -> Providers {
+        self.banks.iter().map(|(code, bank)| (code.clone(), Arc::clone(bank) as Arc<dyn Provider>)).collect()
+    }
+
+    fn packets(&self) -> usize {
+        self.banks.values().map(|bank| bank.asked.lock().unwrap().len()).sum()
+    }
+}
+
+async fn rows(books: &VerificationStore, kind: &str) -> usize {
+    let rows = books.store.read("SELECT event_id FROM ledger WHERE chain = 'exchange' AND kind = $1", &[kind.into()]).await;
+    rows.unwrap().len()
+}
+
+/// The signature would have covered a number under which no bank finds anything.
+#[test]
+fn a_number_behind_an_apostrophe_is_not_the_one_that_was_signed_for() {
+    let is_signed = |number: String| Subject::resident("王芳", &number).is("王芳", "01", WIFE);
+    assert!(is_signed(format!(" {WIFE}")) && !is_signed(format!("'{WIFE}")));
+}

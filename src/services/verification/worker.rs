@@ -1,0 +1,260 @@
+//! The verification worker: sends due queries, expires overdue queries and issues finished reports.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use futures_util::{StreamExt, future::join_all, stream};
+use serde_json::{Value, json};
+
+use super::{
+    BAD_ANSWER, NO_AGREEMENT, Provider, REVOKED, Reply, UNAVAILABLE, WRONG_SUBJECT,
+    answer::{self, AnswerOutcome, refusal},
+    due::{self, Query},
+    expire::expire,
+    files, report,
+    storage::VerificationStore,
+};
+use db::{Error, Store};
+use errors::{Code, Fault};
+use model::agreements::Agreements;
+
+/// Providers by their codes.
+pub type Providers = BTreeMap<String, Arc<dyn Provider>>;
+
+/// Maximum queries sent to one provider per pass. `IN_FLIGHT` limits how many are concurrent.
+const QUERIES_PER_PASS: i64 = 256;
+const IN_FLIGHT: usize = 32;
+/// Initial retry delay in milliseconds. It doubles with each attempt, up to five minutes.
+const PAUSE: i64 = 1000;
+const LONGEST_PAUSE: i64 = 300_000;
+/// A query that has waited this long behind slow calls is checked again before it is sent.
+const RECHECK_AFTER: Duration = Duration::from_secs(1);
+
+/// Counts of the work done in one pass over all providers.
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub struct PassSummary {
+    pub sent: usize,
+    pub answered: usize,
+    pub refused: usize,
+    pub expired: usize,
+    pub cancelled: usize,
+    pub reports: usize,
+}
+
+/// Counts of the work done for one provider in one pass.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub struct LaneCounts {
+    pub sent: usize,
+    pub answered: usize,
+    pub refused: usize,
+}
+
+/// Runs one pass at time `now`: reads all providers' folders concurrently, then queries all providers concurrently, then
+/// expires queries and issues reports.
+pub async fn pass(
+    books: &VerificationStore,
+    agreements: &Agreements,
+    providers: &Providers,
+    now: i64,
+) -> Result<PassSummary, Error> {
+    let (mut hearing, mut asking) = (Vec::new(), Vec::new());
+    for source in books.roll.iter() {
+        let Some(provider) = providers.get(source.code()) else { continue };
+        hearing.push(collect_files(books, source.code(), provider.as_ref(), now));
+        asking.push(send_due_queries(books, agreements, source.code(), Arc::clone(provider), now));
+    }
+    // Read folders first, because an answer may have arrived long before its authorisation expired.
+    let mut results = join_all(hearing).await;
+    let mut done = PassSummary { cancelled: due::cancel(books).await?, ..PassSummary::default() };
+    results.extend(join_all(asking).await);
+    for result in results {
+        let counts = result?;
+        done.sent += counts.sent;
+        done.answered += counts.answered;
+        done.refused += counts.refused;
+    }
+    done.expired += expire(books, agreements, now).await?;
+    done.reports += report::issue_due(books).await?;
+    Ok(done)
+}
+
+/// Does the work that is not specific to a provider: cancels queries, expires queries and issues reports. Call it
+/// periodically when the provider lanes run independently.
+pub async fn housekeeping(books: &VerificationStore, agreements: &Agreements, now: i64) -> Result<PassSummary, Error> {
+    Ok(PassSummary {
+        cancelled: due::cancel(books).await?,
+        expired: expire(books, agreements, now).await?,
+        reports: report::issue_due(books).await?,
+        ..PassSummary::default()
+    })
+}
+
+/// Runs one pass for one provider: collects its answer files and sends its due queries. A paused partner is sent nothing, but
+/// its answers are still accepted.
+pub async fn lane(
+    books: &VerificationStore,
+    agreements: &Agreements,
+    code: &str,
+    provider: Option<Arc<dyn Provider>>,
+    now: i64,
+) -> Result<LaneCounts, Error> {
+    // The hub has no connection to this provider. Leave its queries unchanged, because an error code would make the report
+    // blame the provider.
+    let Some(provider) = provider else { return Ok(LaneCounts::default()) };
+    let heard = Box::pin(collect_files(books, code, provider.as_ref(), now)).await?;
+    let asked = Box::pin(send_due_queries(books, agreements, code, provider, now)).await?;
+    Ok(LaneCounts { sent: asked.sent, answered: heard.answered + asked.answered, refused: heard.refused + asked.refused })
+}
+
+/// Processes the files in a provider's folder, if it has a folder.
+async fn collect_files(books: &VerificationStore, code: &str, provider: &dyn Provider, now: i64) -> Result<LaneCounts, Error> {
+    match provider.folder() {
+        Some(folder) => files::receive::take(books, code, folder, now).await,
+        None => Ok(LaneCounts::default()),
+    }
+}
+
+/// Sends a provider's due queries, in a file or by calls.
+async fn send_due_queries(
+    books: &VerificationStore,
+    agreements: &Agreements,
+    code: &str,
+    provider: Arc<dyn Provider>,
+    now: i64,
+) -> Result<LaneCounts, Error> {
+    if due::is_paused(books, code).await? {
+        return Ok(LaneCounts::default());
+    }
+    if let Some(folder) = provider.folder() {
+        let sent = files::send::send(books, agreements, code, folder, now).await?;
+        return Ok(LaneCounts { sent, ..LaneCounts::default() });
+    }
+    // New queries first, in index order, so that only this page is read however long the backlog is.
+    let condition = "q.state IN ('CREATED', 'SENT') AND q.next_at <= $2 AND q.due_at > $2 ORDER BY q.state, q.next_at LIMIT $3";
+    let (good, bad): (Vec<Query>, Vec<Query>) =
+        due::ready(books, agreements, code, condition, &[now.into(), QUERIES_PER_PASS.into()])
+            .await?
+            .defer_undecryptable(books, now)
+            .await?
+            .into_iter()
+            .partition(|query| query.event.is_some());
+    let mut counts = LaneCounts::default();
+    let cannot = |query: Query| (query, Reply::Unavailable(Fault::new(NO_AGREEMENT, "no agreement lets the query leave")));
+    counts = apply_replies(books, code, bad.into_iter().map(cannot).collect(), now, counts).await?;
+    counts.answered += refusal::notify_rejections(books, code, &provider, now).await?;
+    let noted = mark_sent(books, &good, now).await?;
+    counts.sent = noted.len();
+    let began = Instant::now();
+    let asked = stream::iter(good.into_iter().filter(|query| noted.contains(&query.number)).map(|query| {
+        let (provider, store) = (Arc::clone(&provider), books.store.clone());
+        // Spawn a task, so that answers are stored while other calls are in flight.
+        tokio::spawn(async move {
+            let late = began.elapsed() > RECHECK_AFTER && !may_still_send(&store, &query.number).await;
+            let reply = match &query.event {
+                Some(_) if late => Reply::Unavailable(Fault::new(REVOKED, "the household has revoked the authorisation")),
+                Some(event) => provider.ask(event).await,
+                None => Reply::Unavailable(Fault::new(NO_AGREEMENT, "no agreement lets the query leave")),
+            };
+            (query, reply)
+        })
+    }));
+    let mut replies = asked.buffer_unordered(IN_FLIGHT).ready_chunks(IN_FLIGHT);
+    while let Some(chunk) = replies.next().await {
+        counts = apply_replies(books, code, chunk.into_iter().filter_map(Result::ok).collect(), now, counts).await?;
+    }
+    Ok(counts)
+}
+
+/// Marks queries as sent before sending them, so that a crash resends the same query numbers. Returns the numbers that may
+/// still be sent.
+async fn mark_sent(books: &VerificationStore, queries: &[Query], now: i64) -> Result<BTreeSet<String>, Error> {
+    if queries.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let delivery = |query: &Query| query.event.as_ref().and_then(|event| event.deliveryid.as_ref().map(ToString::to_string));
+    let numbers: Vec<Value> = queries.iter().map(|query| json!([query.number, delivery(query).unwrap_or_default()])).collect();
+    // `|| ''`, here and below, makes the planner look up by number instead of using the state index.
+    let sql = "UPDATE verification_query SET state = 'SENT', attempts = attempts + 1, sent_at = $2, next_at = $2, \
+               delivery_id = r.delivery FROM (SELECT value ->> 0 AS number, value ->> 1 AS delivery FROM {rows}) AS r \
+               WHERE query_no = r.number AND (verification_query.state || '') IN ('CREATED', 'SENT') RETURNING query_no";
+    let mut tx = books.store.begin().await?;
+    let rows = tx.read(sql, &[Value::Array(numbers).to_string().into(), now.into()]).await?;
+    let noted = rows.iter().map(|row| row.text(0)).collect();
+    tx.commit().await?;
+    Ok(noted)
+}
+
+/// Returns whether a query is still marked as sent and its authorisation is not revoked.
+async fn may_still_send(store: &Store, number: &str) -> bool {
+    let sql = "SELECT q.query_no FROM verification_query q JOIN verification v ON v.request_no = q.request_no \
+               JOIN authorisation a ON a.no = v.authorisation WHERE q.query_no = $1 AND (q.state || '') = 'SENT' AND a.revoked_at = 0";
+    store.read(sql, &[number.into()]).await.is_ok_and(|rows| !rows.is_empty())
+}
+
+/// Stores the results of a batch of provider replies and updates `counts`.
+async fn apply_replies(
+    books: &VerificationStore,
+    code: &str,
+    replies: Vec<(Query, Reply)>,
+    now: i64,
+    mut counts: LaneCounts,
+) -> Result<LaneCounts, Error> {
+    let (mut moves, mut numbers, mut values, mut stray) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let step = |number: &str, state: &str, fault: Option<Code>, next: i64| {
+        json!([number, state, fault.map(|code| code.to_string()).unwrap_or_default(), next])
+    };
+    for (query, reply) in replies {
+        match reply {
+            Reply::Answer(value) => {
+                numbers.push(query.number);
+                values.push(value);
+            }
+            Reply::Acknowledged => moves.push(step(&query.number, "ACKED", None, now)),
+            Reply::Conflict if query.attempts > 0 => moves.push(step(&query.number, "ACKED", None, now)),
+            Reply::Refused(_) | Reply::Conflict => moves.push(step(&query.number, "REFUSED", Some(UNAVAILABLE), now)),
+            Reply::Unavailable(fault) => {
+                moves.push(step(&query.number, "", Some(fault.code), now + retry_delay_ms(query.attempts)));
+            }
+        }
+    }
+    for ((number, value), taken) in numbers.iter().zip(&values).zip(answer::accept_answers(books, code, &values).await?) {
+        match taken {
+            AnswerOutcome::New { .. } | AnswerOutcome::Corrected { .. } | AnswerOutcome::Known
+                if value["query_no"] == number.as_str() =>
+            {
+                counts.answered += 1;
+            }
+            _ => {
+                // An answer with a different query number, known or not, has not been recorded against the query that was
+                // sent.
+                if value["query_no"] != number.as_str() {
+                    stray.push((number.as_str(), value));
+                }
+                counts.refused += 1;
+            }
+        }
+    }
+    if !stray.is_empty() {
+        answer::record_misdirected(books, code, &stray).await?;
+    }
+    if !moves.is_empty() {
+        // Keep the error code of a rejected answer across a reminder. Otherwise the report would say that the provider never
+        // answered.
+        let sql = "UPDATE verification_query SET state = CASE WHEN r.state = '' THEN verification_query.state ELSE r.state END, \
+                   fault = CASE WHEN verification_query.fault IN ($2, $3) THEN verification_query.fault ELSE r.fault END, \
+                   next_at = r.next_at FROM (SELECT value ->> 0 AS number, value ->> 1 AS state, value ->> 2 AS fault, \
+                   CAST(value ->> 3 AS BIGINT) AS next_at FROM {rows}) AS r WHERE query_no = r.number \
+                   AND (verification_query.state || '') IN ('CREATED', 'SENT')";
+        let args = [Value::Array(moves).to_string().into(), BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into()];
+        books.store.write(sql, &args).await?;
+    }
+    Ok(counts)
+}
+
+/// Returns the exponential backoff in milliseconds after this many attempts.
+pub fn retry_delay_ms(attempts: i64) -> i64 {
+    PAUSE.saturating_mul(1 << attempts.clamp(0, 16)).min(LONGEST_PAUSE)
+}

@@ -1,0 +1,184 @@
+//! Conformance tests that every adapter must pass, generated from its golden samples.
+//!
+//! | Check | Requirement |
+//! |---|---|
+//! | `schema` | Every record passes the router's validation. |
+//! | `idempotence` | Reading a file twice gives the same event IDs. |
+//! | `order` | Reordering the rows gives the same set of event IDs. |
+//! | `bad-rows` | A row with one corrupted field is rejected or flagged in `quality`, never mapped silently. |
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use time::macros::datetime;
+
+use super::{
+    AnalyzedObject, analyze_scripts,
+    fields::{self, Sample},
+    lint::{MIN_CASES, folder::too_few_cases},
+};
+use adapter::{
+    event::EventMaker,
+    sample,
+    spec::{AdapterSpec, ObjectSpec},
+};
+use errors::{Code, Fault};
+use mapping::{MapRuntime, Mapped, Row};
+use model::{china::keyed_hash::KeyedHash, event::Op, schema::SchemaRegistry};
+
+mod corruption;
+mod trial;
+
+/// Reading a file again, or reordering its rows, gives different event IDs.
+pub const UNSTABLE: Code = Code::new(3560);
+/// A corrupted row is mapped without an error or warning.
+pub const SILENT: Code = Code::new(3561);
+/// An output belongs to a dataset that the hub does not have.
+pub const NO_SCHEMA: Code = Code::new(3562);
+
+/// The hash key that golden samples use.
+const KEY: &[u8] = b"golden";
+/// An arbitrary book date. Event IDs do not depend on it.
+const BOOKDATE: &str = "2017-07-03";
+
+/// The result of one check on one sample.
+#[derive(Debug, Clone, Serialize)]
+pub struct CheckResult {
+    pub object: String,
+    pub case: String,
+    pub check: &'static str,
+    pub passed: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<Fault>,
+}
+
+impl CheckResult {
+    fn new(object: &ObjectSpec, sample: &Sample, check: &'static str, faults: Vec<Fault>) -> Self {
+        let file = sample.file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+        let placed = faults.into_iter().map(|fault| fault.in_file(file.as_str())).collect::<Vec<_>>();
+        Self { object: object.name.clone(), case: sample.case.clone(), check, passed: placed.is_empty(), faults: placed }
+    }
+}
+
+/// Runs every check on every golden sample of an adapter.
+pub fn run_checks(spec: &AdapterSpec, registry: &SchemaRegistry) -> Vec<CheckResult> {
+    let mut checks = Vec::new();
+    for one in &analyze_scripts(spec) {
+        let samples = fields::samples(spec, one.object);
+        let bench = MappingHarness::new(spec, one.object, registry);
+        for sample in &samples {
+            checks.push(CheckResult::new(one.object, sample, "schema", bench.schema_faults(&sample.rows)));
+            checks.push(CheckResult::new(one.object, sample, "idempotence", again(spec, &bench, sample)));
+            checks.push(CheckResult::new(one.object, sample, "order", shuffled(&bench, sample)));
+        }
+        checks.extend(bad_rows(&bench, one, &samples));
+    }
+    checks
+}
+
+/// Checks that an adapter has enough golden cases.
+pub fn check_case_count(spec: &AdapterSpec) -> CheckResult {
+    let count: usize = spec.objects.iter().map(|object| fields::samples(spec, object).len()).sum();
+    let faults = if count < MIN_CASES { vec![too_few_cases(count)] } else { vec![] };
+    CheckResult { object: String::new(), case: String::new(), check: "cases", passed: faults.is_empty(), faults }
+}
+
+/// Returns the errors for which the router would reject an output.
+pub fn faults_of(registry: &SchemaRegistry, output: &Mapped) -> Vec<Fault> {
+    let Some(schema) = registry.version(&output.dataset, output.version) else {
+        return vec![Fault::new(
+            NO_SCHEMA,
+            format!("there is no schema of the dataset `{}` in version {}", output.dataset, output.version),
+        )];
+    };
+    if output.op == Op::Delete { vec![] } else { schema.validate(&output.record) }
+}
+
+/// Runs an object's mapping with the fixed clock and keys of golden samples.
+pub(super) struct MappingHarness<'a> {
+    pub(super) object: &'a ObjectSpec,
+    registry: &'a SchemaRegistry,
+    hash: KeyedHash,
+    maker: EventMaker,
+}
+
+impl<'a> MappingHarness<'a> {
+    pub(super) fn new(spec: &AdapterSpec, object: &'a ObjectSpec, registry: &'a SchemaRegistry) -> Self {
+        let hash = KeyedHash::new(KEY);
+        Self { object, registry, maker: EventMaker::new(spec.slug.clone(), hash.clone()), hash }
+    }
+
+    fn runtime(&self) -> MapRuntime {
+        MapRuntime::new(&self.hash, datetime!(2017-07-03 09:00 +8))
+    }
+
+    /// Maps one row.
+    pub(super) fn map(&self, row: &Row) -> Result<Vec<Mapped>, Vec<Fault>> {
+        self.object.mapper.run(&mut self.runtime(), row)
+    }
+
+    fn ids(&self, rows: &[Row]) -> Vec<String> {
+        let mut runtime = self.runtime();
+        let mut ids = Vec::new();
+        for row in rows {
+            let outputs = self.object.mapper.run(&mut runtime, row).unwrap_or_default();
+            ids.extend(outputs.into_iter().map(|output| self.maker.make(output, row, BOOKDATE).id.to_string()));
+        }
+        ids
+    }
+
+    /// Returns the errors for which the router would reject an output.
+    pub(super) fn faults_of(&self, output: &Mapped) -> Vec<Fault> {
+        faults_of(self.registry, output)
+    }
+
+    fn schema_faults(&self, rows: &[Row]) -> Vec<Fault> {
+        let mut faults = Vec::new();
+        for row in rows {
+            for output in self.map(row).unwrap_or_default() {
+                faults.extend(self.faults_of(&output).into_iter().map(|fault| fault.at_row(row.number)));
+            }
+        }
+        faults
+    }
+}
+
+fn again(spec: &AdapterSpec, bench: &MappingHarness<'_>, sample: &Sample) -> Vec<Fault> {
+    let rows = sample::rows_of(spec, bench.object, &sample.file).map(|(rows, _)| rows).unwrap_or_default();
+    let same = rows == sample.rows && bench.ids(&rows) == bench.ids(&sample.rows);
+    let fault = || Fault::new(UNSTABLE, "the same file gives other event ids when it is read again");
+    if same { vec![] } else { vec![fault().hint("use nothing in the program that changes from one reading to the next")] }
+}
+
+/// Maps the rows reversed and renumbered, to check that a row's output does not depend on earlier rows.
+fn shuffled(bench: &MappingHarness<'_>, sample: &Sample) -> Vec<Fault> {
+    let mut rows: Vec<Row> = sample.rows.iter().rev().cloned().collect();
+    for (place, row) in rows.iter_mut().enumerate() {
+        row.number = place as u64 + 1;
+    }
+    let set = |rows: &[Row]| bench.ids(rows).into_iter().collect::<BTreeSet<_>>();
+    let fault = || Fault::new(UNSTABLE, "the rows in another order give other event ids");
+    if set(&rows) == set(&sample.rows) { vec![] } else { vec![fault().hint("leave `%row` out of records and keys")] }
+}
+
+/// Runs the `bad-rows` check on each sample. Each weakness is reported once, for the first sample that shows it.
+fn bad_rows(bench: &MappingHarness<'_>, one: &AnalyzedObject<'_>, samples: &[Sample]) -> Vec<CheckResult> {
+    let wanted = trial::planned_corruptions(one, bench.registry);
+    let mut told = BTreeSet::new();
+    let mut checks = Vec::new();
+    for sample in samples {
+        let mut faults = Vec::new();
+        for row in &sample.rows {
+            for (path, spoil) in &wanted {
+                if !told.contains(&(path, *spoil)) && trial::is_silent(bench, row, path, *spoil) {
+                    told.insert((path, *spoil));
+                    let message = format!("{} in `{path}` is mapped without a word", spoil.text());
+                    let hint = "refuse the row, or leave the detail out and remark it in `quality`";
+                    faults.push(Fault::new(SILENT, message).at_row(row.number).at_column(path.to_string()).hint(hint));
+                }
+            }
+        }
+        checks.push(CheckResult::new(bench.object, sample, "bad-rows", faults));
+    }
+    checks
+}

@@ -1,0 +1,237 @@
+//! `civilhub adapter infer`: compares what an adapter declares with what a file contains.
+
+mod sources;
+
+use std::path::Path as FilePath;
+
+use serde::Serialize;
+use serde_json::Value;
+
+use super::{
+    AnalyzedObject, analyze_scripts,
+    coverage::ignore_key,
+    fields,
+    flow::FieldPath,
+    scaffold::{self, data_keys},
+    sniff::{
+        self,
+        columns::{self, ColumnType},
+    },
+};
+use ::sources::BadRow;
+use adapter::{
+    sample,
+    spec::{AdapterSpec, ObjectSpec, SourceKind},
+};
+use errors::{Code, Fault};
+use formats::{
+    charset::Charset,
+    xlsx::{self, preview},
+};
+use mapping::Row;
+use model::china::text::nfkc;
+
+pub use sources::{KnownColumns, known, source_drift};
+
+/// A file differs from what its adapter declares.
+pub const DRIFT: Code = Code::new(1024);
+
+/// The placeholder for a column name that may contain personal data.
+const HIDDEN: &str = "***";
+const UNREAD: &str = "has a table that no object reads";
+
+/// One difference between the adapter and the file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Drift {
+    /// What differs, such as `format`, `encoding` or `column SFZH`.
+    pub what: String,
+    /// The declared value, or `None` if the adapter does not declare it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub declared: Option<String>,
+    /// The value in the file, or `None` if the file does not have it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub found: Option<String>,
+}
+
+impl Drift {
+    fn new(what: impl Into<String>, declared: Option<&str>, found: Option<&str>) -> Self {
+        Self { what: what.into(), declared: declared.map(str::to_owned), found: found.map(str::to_owned) }
+    }
+
+    fn gone(column: &FieldPath) -> Self {
+        Self::new(format!("column {column}"), Some("is there"), None)
+    }
+
+    fn sheet(number: &str) -> Self {
+        Self::new(format!("sheet {number}"), None, Some(UNREAD))
+    }
+
+    /// Returns whether the adapter or the file needs fixing. An unread sheet does not count, because it may be a code list,
+    /// which an adapter cannot declare.
+    pub fn is_fault(&self) -> bool {
+        self.found.as_deref() != Some(UNREAD)
+    }
+}
+
+/// Compares a file with an object of an adapter.
+///
+/// # Errors
+/// Fails if the file cannot be read or its format is not recognized.
+pub fn infer(spec: &AdapterSpec, object: &ObjectSpec, input: &FilePath) -> Result<Vec<Drift>, Vec<Fault>> {
+    let bytes = scaffold::read(input).map_err(|fault| vec![fault])?;
+    let mut drifts = Vec::new();
+    let declared = object.options.get("format").and_then(toml::Value::as_str);
+    let guessed = spec.kind == SourceKind::File && matches!(declared, Some("csv" | "dbf" | "json" | "ndjson"));
+    let has_no_header = object.options.get("header").and_then(toml::Value::as_bool) == Some(false);
+    let rows = if !guessed || has_no_header || object.options.contains_key("archive") {
+        // Use the declared format. Field widths and the intended sheet or elements cannot be guessed, and samples from
+        // databases and web services are JSON.
+        let (rows, bad) = declared_rows(spec, object, input, &mut drifts)?;
+        if rows.is_empty() && !bad.is_empty() {
+            drifts.push(Drift::new("rows", Some("can be read"), Some("none can be read")));
+        }
+        rows.into_iter().map(|row| row.data.into_json()).collect()
+    } else {
+        let form = sniff::sniff(&bytes, None).map_err(|fault| vec![fault])?;
+        options(object, &form, &bytes, &mut drifts);
+        form.rows(&bytes)?
+    };
+    if declared == Some("xlsx") && !object.options.contains_key("archive") {
+        drifts.extend(unread_sheets(spec, input, &bytes));
+    }
+    if let Some(one) = analyze_scripts(spec).iter().find(|one| one.object.name == object.name) {
+        compare_columns(spec, one, &rows, &mut drifts);
+    }
+    Ok(drifts)
+}
+
+/// Reads the rows in the declared format. If a sheet lacks some of `columns`, it is read using the rest, to find out which
+/// columns it has instead.
+fn declared_rows(
+    spec: &AdapterSpec,
+    object: &ObjectSpec,
+    input: &FilePath,
+    drifts: &mut Vec<Drift>,
+) -> Result<(Vec<Row>, Vec<BadRow>), Vec<Fault>> {
+    let faults = match sample::rows_of(spec, object, input) {
+        Ok(read) => return Ok(read),
+        Err(faults) => faults,
+    };
+    let of_header = faults.iter().filter(|fault| fault.code == xlsx::HEADER);
+    let gone: Vec<String> = of_header.filter_map(|fault| fault.place.column.clone()).collect();
+    let mut lenient = object.clone();
+    let Some(columns) = lenient.options.get_mut("columns").and_then(toml::Value::as_array_mut) else { return Err(faults) };
+    columns.retain(|column| !gone.contains(&nfkc(column.as_str().unwrap_or_default()).into_owned()));
+    // With too few names, a data row could be mistaken for the header, and its values would be shown as column names.
+    if gone.is_empty() || columns.len() <= gone.len() {
+        return Err(faults);
+    }
+    drifts.extend(gone.into_iter().map(|name| Drift::gone(&FieldPath::row(vec![name]))));
+    sample::rows_of(spec, &lenient, input).map_err(|_| faults)
+}
+
+/// Returns the sheets of a workbook that none of the objects matching its file name reads.
+fn unread_sheets(spec: &AdapterSpec, input: &FilePath, bytes: &[u8]) -> Vec<Drift> {
+    let name = input.file_name().map(|name| name.to_string_lossy().to_lowercase()).unwrap_or_default();
+    let own = spec.objects.iter().filter(|object| sample::is_file_of(object, &name));
+    let objects: Vec<_> = own.map(|object| object.options.clone()).collect();
+    let unread = if objects.is_empty() { Vec::new() } else { preview::unread_sheets(bytes, &objects).unwrap_or_default() };
+    unread.into_iter().map(|sheet| Drift::sheet(&sheet.to_string())).collect()
+}
+
+fn options(object: &ObjectSpec, form: &sniff::FileFormat, bytes: &[u8], drifts: &mut Vec<Drift>) {
+    let declared = |name: &str| object.options.get(name).and_then(toml::Value::as_str);
+    if declared("format") != Some(form.format.as_str()) {
+        drifts.push(Drift::new("format", declared("format"), Some(&form.format)));
+        return;
+    }
+    let charset = Charset::from_name(declared("encoding"));
+    if let (Some(found), Ok(charset)) = (form.option("encoding"), charset)
+        && matches!(form.format.as_str(), "csv")
+        && (found == "UTF-8") != (charset == Charset::Utf8)
+        && !bytes.is_ascii()
+    {
+        drifts.push(Drift::new("encoding", Some(charset.name()), Some(found)));
+    }
+    for (name, default) in [("delimiter", Some(",")), ("trailer", None), ("items", None)] {
+        let (declared, found) = (declared(name).filter(|value| *value != "none").or(default), form.option(name).or(default));
+        if declared != found {
+            drifts.push(Drift::new(
+                name,
+                declared,
+                found.map(|found| if data_keys::is_personal(found) { HIDDEN } else { found }),
+            ));
+        }
+    }
+    let header = |value: Option<&toml::Value>| value.and_then(toml::Value::as_bool).unwrap_or(true);
+    let (declared, found) = (header(object.options.get("header")), header(form.options.get("header")));
+    if declared != found {
+        drifts.push(Drift::new("header", Some(&declared.to_string()), Some(&found.to_string())));
+    }
+}
+
+/// Finds columns that were added or removed, or whose content type differs from the golden samples.
+fn compare_columns(spec: &AdapterSpec, one: &AnalyzedObject<'_>, rows: &[Value], drifts: &mut Vec<Drift>) {
+    let samples = fields::samples(spec, one.object);
+    let known = fields::of_object(one, &samples);
+    let of_row = |path: &&FieldPath| !path.meta && path.parts.first().is_some_and(|part| !part.starts_with('_'));
+    let found = columns::of(rows);
+    let near = |path: &FieldPath, other: &FieldPath| path.meets(other);
+    let lacks = |columns: &[columns::Column], path: &FieldPath| !columns.iter().any(|column| near(path, &column.path));
+    // A column that is missing from any golden sample is optional, as is common in JSON.
+    let each = samples.iter().map(|sample| columns::of(&Vec::from_iter(sample.rows.iter().map(|row| Value::clone(&row.data)))));
+    let each: Vec<_> = each.filter(|columns| !columns.is_empty()).collect();
+    for path in known.keys().filter(of_row).filter(|path| lacks(&found, path) && !each.iter().any(|columns| lacks(columns, path)))
+    {
+        let drift = Drift::gone(path);
+        if !drifts.contains(&drift) {
+            drifts.push(drift);
+        }
+    }
+    let is_known = |path: &FieldPath| {
+        known.keys().any(|known| near(known, path)) || ignore_key(&spec.ignore, &one.object.name, path).is_some()
+    };
+    let format = one.object.options.get("format").and_then(toml::Value::as_str);
+    let harmless = if matches!(format, Some("csv" | "dbf" | "fixed" | "xlsx")) { found.clone() } else { without_data(rows) };
+    for column in found.iter().filter(|column| of_row(&&column.path) && !is_known(&column.path)) {
+        let drift = Drift::new(format!("column {}", shown(&column.path, &harmless)), None, Some(&column.sort.text()));
+        if !drifts.contains(&drift) {
+            drifts.push(drift);
+        }
+    }
+    let before: Vec<Value> = samples.iter().flat_map(|sample| &sample.rows).map(|row| Value::clone(&row.data)).collect();
+    for old in columns::of(&before).iter().filter(|column| is_strict(&column.sort)) {
+        let now = found.iter().find(|column| column.path == old.path && !matches!(column.sort, ColumnType::Blank));
+        if let Some(now) = now.filter(|now| now.sort != old.sort) {
+            drifts.push(Drift::new(format!("column {}", old.path), Some(&old.sort.text()), Some(&now.sort.text())));
+        }
+    }
+}
+
+/// Returns the columns that remain after removing object keys that are data, not field names.
+fn without_data(rows: &[Value]) -> Vec<columns::Column> {
+    let mut rows = rows.to_vec();
+    data_keys::empty(rows.iter_mut().collect());
+    data_keys::strip(rows.iter_mut().collect());
+    columns::of(&rows)
+}
+
+/// Returns the part of a path that matches a column that is safe to show, and masks the rest.
+fn shown(path: &FieldPath, harmless: &[columns::Column]) -> FieldPath {
+    let shared = |other: &columns::Column| {
+        path.parts.iter().zip(&other.path.parts).take_while(|(own, other)| own == other && !data_keys::has_number(own)).count()
+    };
+    let mut parts = path.parts[..harmless.iter().map(shared).max().unwrap_or_default()].to_vec();
+    if parts.len() < path.parts.len() {
+        parts.push(HIDDEN.to_owned());
+    }
+    FieldPath::row(parts)
+}
+
+/// Returns whether a column type can be recognized from its values alone.
+fn is_strict(sort: &ColumnType) -> bool {
+    matches!(
+        sort,
+        ColumnType::Identity | ColumnType::Uscc | ColumnType::Mobile | ColumnType::Division | ColumnType::Time | ColumnType::Date
+    )
+}

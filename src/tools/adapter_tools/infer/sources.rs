@@ -1,0 +1,140 @@
+//! Detects drift in live sources by comparing the columns they last sent with the columns their adapters know.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use super::{Drift, HIDDEN};
+use crate::{
+    AnalyzedObject, analyze_scripts,
+    coverage::{ignore_key, parent_maps_it},
+    fields,
+    flow::FieldPath,
+    scaffold::data_keys,
+};
+use adapter::spec::{AdapterSpec, ObjectSpec, SourceKind};
+use db::Store;
+use errors::Fault;
+use sources::file::sheets::SHEETS;
+
+/// The columns of one object that an adapter knows about.
+#[derive(Debug, Clone)]
+pub struct KnownColumns {
+    /// Each column, and whether the source itself is known to have it. If not, it only appears in a script, which several
+    /// objects may share.
+    columns: BTreeMap<String, bool>,
+    /// Whether every row has every column.
+    whole: bool,
+}
+
+/// Returns the known columns of each object of an adapter.
+pub fn known(spec: &AdapterSpec) -> BTreeMap<String, KnownColumns> {
+    let table = |object: &ObjectSpec| {
+        let format = object.options.get("format").and_then(toml::Value::as_str).unwrap_or("csv");
+        spec.kind == SourceKind::Sql || spec.kind == SourceKind::File && matches!(format, "csv" | "dbf" | "fixed" | "xlsx")
+    };
+    let all = analyze_scripts(spec);
+    let of = |one: &AnalyzedObject<'_>| {
+        let known = fields::of_object(one, &fields::samples(spec, one.object));
+        let mut columns: BTreeMap<String, bool> = BTreeMap::new();
+        for (path, origin) in known {
+            if let (false, Some(name)) = (path.meta, path.parts.into_iter().next()) {
+                *columns.entry(name).or_default() |= origin != fields::FieldOrigin::Program;
+            }
+        }
+        // An installed hub has no samples, and only samples show which columns of this table another object maps.
+        for name in all.iter().flat_map(|other| other.flow.reads.keys()).filter_map(|path| path.parts.get(2)) {
+            if parent_maps_it(&all, one, &FieldPath::row(vec![name.clone()])) {
+                columns.entry(name.clone()).or_default();
+            }
+        }
+        (one.object.name.clone(), KnownColumns { columns, whole: table(one.object) })
+    };
+    all.iter().map(of).collect()
+}
+
+/// Returns how the sources have drifted from their adapters, by system and object. Uses the columns that the hub last
+/// recorded for each source.
+///
+/// # Errors
+/// Fails if the database is unavailable.
+pub async fn source_drift(
+    store: &Store,
+    adapters: &[Arc<AdapterSpec>],
+    known: &BTreeMap<String, BTreeMap<String, KnownColumns>>,
+) -> Result<BTreeMap<String, Vec<(String, Drift)>>, Fault> {
+    let sql = "SELECT system, object, columns FROM source_columns ORDER BY system, object";
+    let mut drifts: BTreeMap<String, Vec<(String, Drift)>> = BTreeMap::new();
+    for row in store.read(sql, &[]).await.map_err(|error| error.fault())? {
+        let (system, object) = (row.text(0), row.text(1));
+        let seen: Vec<String> = serde_json::from_str(&row.text(2)).unwrap_or_default();
+        if let Some((object, _)) = object.rsplit_once(SHEETS) {
+            // Report each sheet once, however many workbooks contain it.
+            let told = drifts.entry(system).or_default();
+            let unread = seen.iter().map(|sheet| (object.to_owned(), Drift::sheet(sheet)));
+            let new: Vec<_> = unread.filter(|one| !told.contains(one)).collect();
+            told.extend(new);
+            continue;
+        }
+        let spec = adapters.iter().find(|spec| spec.slug.as_str() == system);
+        let known = known.get(&system).and_then(|objects| objects.get(&object));
+        if let (Some(spec), Some(known)) = (spec, known) {
+            let found = known.drift(spec, &object, &seen).into_iter().map(|drift| (object.clone(), drift));
+            drifts.entry(system).or_default().extend(found);
+        }
+    }
+    Ok(drifts)
+}
+
+impl KnownColumns {
+    /// Returns the columns that the adapter does not know and the known columns that are now missing. Names that start with
+    /// an underscore belong to the hub and are skipped.
+    pub fn drift(&self, spec: &AdapterSpec, object: &str, seen: &[String]) -> Vec<Drift> {
+        let ignored = |name: &str| ignore_key(&spec.ignore, object, &FieldPath::row(vec![name.to_owned()])).is_some();
+        let is_named = |name: &&String| !name.is_empty() && !name.starts_with('_');
+        let new = seen.iter().filter(is_named).filter(|name| !self.columns.contains_key(*name) && !ignored(name));
+        let shown = self.columns.iter().filter(|(_, shown)| self.whole && **shown).map(|(name, _)| name);
+        let gone = shown.filter(is_named).filter(|name| !seen.contains(name));
+        // Mask names that may be personal data. If a file has no header, a citizen's row is read as the header, and JSON keys
+        // may be data too.
+        let has_header = seen.iter().any(|name| self.columns.contains_key(name));
+        let new = new.map(|name| if has_header && !data_keys::is_personal(name) { name.as_str() } else { HIDDEN });
+        let new = new.map(|name| Drift::new(format!("column {name}"), None, Some("is there")));
+        new.chain(gone.map(|name| Drift::new(format!("column {name}"), Some("is there"), None))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path as FilePath;
+
+    use super::*;
+
+    #[test]
+    fn new_and_vanished_columns_are_drift() {
+        let spec = AdapterSpec::load(FilePath::new("../../../adapters/funeral")).unwrap();
+        let objects = known(&spec);
+        let (object, known) = objects.first_key_value().unwrap();
+        let mut seen: Vec<String> = known.columns.keys().cloned().collect();
+        assert_eq!(known.drift(&spec, object, &seen), []);
+        let gone = std::mem::replace(&mut seen[0], "BRAND_NEW".to_owned());
+        seen.push("_of_the_hub".to_owned());
+        let found: Vec<String> = known.drift(&spec, object, &seen).into_iter().map(|drift| drift.what).collect();
+        assert_eq!(found, ["column BRAND_NEW".to_owned(), format!("column {gone}")]);
+        // A name among the columns, and a citizen's line in the place of all.
+        seen.push("王建国".to_owned());
+        for seen in [seen, vec!["尿毒症".to_owned()]] {
+            let found = format!("{:?}", known.drift(&spec, object, &seen));
+            assert!(found.contains("column ***") && !found.contains("王建国") && !found.contains("尿毒症"), "{found}");
+        }
+    }
+
+    /// The program and the image bring no samples: `doctor` called columns new that the adapters map.
+    #[test]
+    fn a_column_that_a_parent_maps_is_known_without_samples() {
+        for (system, object, column) in [("econ-verify", "hd_item", "declared"), ("urban-dibao", "DB_MEMBER", "RELATION")] {
+            let mut spec = AdapterSpec::load(&FilePath::new("../../../adapters").join(system)).unwrap();
+            spec.dir = spec.dir.join("elsewhere");
+            let drifts = known(&spec)[object].drift(&spec, object, &[column.to_owned(), "BRAND_NEW".to_owned()]);
+            assert_eq!(drifts.into_iter().map(|drift| drift.what).collect::<Vec<_>>(), ["column BRAND_NEW"]);
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Finds record keys that reveal personal data. Every receiver and the ledger get a record's key, whatever an agreement
+//! hides.
+//!
+//! The check maps the samples, because the script's source does not show whether a value reaches the key intact.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::{
+    Finding, PERSONAL_KEY,
+    program::{file, span_of},
+};
+use crate::{AnalyzedObject, fields::Sample};
+use errors::Fault;
+use model::{
+    china::{
+        resident_id::{ResidentId, has_identity_number},
+        text::nfkc,
+    },
+    schema::{Field, SchemaRegistry},
+};
+
+/// Words that mark identifying fields, each with the minimum length at which a value would not appear in a key by chance.
+const IDENTIFYING_FIELDS: [(&str, usize); 5] = [("name", 2), ("mobile", 6), ("phone", 6), ("address", 6), ("account_no", 6)];
+const HINT: &str = "write that part as `slice!(hmac(…), 0, 16)`; records that were delivered get new keys by it";
+
+/// Returns a finding for each dataset and field whose value appears in a sample's key, and for each reference that contains
+/// an ID number.
+pub(super) fn personal(one: &AnalyzedObject<'_>, samples: &[Sample], registry: &SchemaRegistry) -> Vec<Finding> {
+    let mut runtime = adapter::golden::runtime();
+    let rows = samples.iter().flat_map(|sample| &sample.rows);
+    let outputs = rows.flat_map(|row| one.object.mapper.run(&mut runtime, row).unwrap_or_default());
+    let mut told = BTreeSet::new();
+    for output in outputs {
+        let Some(schema) = registry.version(&output.dataset, output.version) else { continue };
+        let dataset = output.dataset.as_str();
+        let key = nfkc(&output.key);
+        // A key that contains an ID number is fully masked in events.
+        for field in schema.leaves().filter(|field| !has_identity_number(&output.key) && gives_away(&key, field, &output.record))
+        {
+            let message = format!("the key of `{dataset}` holds `{}`, and reaches every receiver and the ledger", field.pointer);
+            told.insert((dataset.to_owned(), "key", message));
+        }
+        for field in schema.leaves().filter(|field| shows_number(field, &output.record)) {
+            let message = format!("`{}` of `{dataset}` holds an identity number, which no agreement masks there", field.pointer);
+            told.insert((dataset.to_owned(), "record", message));
+        }
+    }
+    let finding = |(dataset, place, message): (String, &str, String)| {
+        let mut outputs = one.flow.outputs.iter().filter(|output| output.datasets.contains(&dataset));
+        let span = outputs.find_map(|output| span_of(&output.shape, place)).unwrap_or_default();
+        Finding::at(&file(one), span, Fault::new(PERSONAL_KEY, message).hint(HINT))
+    };
+    told.into_iter().map(finding).collect()
+}
+
+fn gives_away(key: &str, field: &Field, record: &Value) -> bool {
+    let Some((_, least)) = IDENTIFYING_FIELDS.into_iter().find(|(word, _)| field.name().contains(*word)) else { return false };
+    let path: Vec<&str> = field.pointer.split('/').skip(1).collect();
+    let mut values = texts(record, &path).into_iter().map(nfkc);
+    field.sensitivity >= 2 && values.any(|value| value.chars().count() >= least && key.contains(&*value))
+}
+
+/// Returns whether a field is a reference that contains a valid 18-character ID number. A hash may contain 15 consecutive
+/// digits by chance.
+fn shows_number(field: &Field, record: &Value) -> bool {
+    let path: Vec<&str> = field.pointer.split('/').skip(1).collect();
+    let has_number = |text: &str| (0..text.len()).filter_map(|at| text.get(at..at + 18)).any(is_number);
+    field.name().ends_with("_ref") && texts(record, &path).into_iter().any(has_number)
+}
+
+fn is_number(part: &str) -> bool {
+    ResidentId::parse(part).is_ok_and(|number| !number.upgraded())
+}
+
+/// Returns the strings at a path in a record, descending into every array item.
+fn texts<'v>(value: &'v Value, path: &[&str]) -> Vec<&'v str> {
+    match (value, path) {
+        (Value::String(text), []) => vec![text.as_str()],
+        (Value::Array(items), [_, rest @ ..]) => items.iter().flat_map(|item| texts(item, rest)).collect(),
+        (_, [name, rest @ ..]) => texts(&value[*name], rest),
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,144 @@
+//! Detects JSON objects whose keys are data, as in `{"byName": {"李明": …}}`. Field names are printed and kept in samples, so
+//! such keys must be removed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use crate::sniff::persons::{has_person, is_person};
+use model::china::{phone, resident_id::ResidentId};
+
+/// The to-do note shown when such keys were found.
+pub(super) const EMPTIED: &str = "a field whose keys are data, such as names or numbers of persons, is null or left out in the samples: map it by hand if it is needed";
+/// The length of the shortest ID number. Form builders use 13-digit field names, which stay below it.
+const LONG: usize = 15;
+/// With fewer objects than this, a unique key may just be a rarely filled field.
+const SEVERAL: usize = 5;
+
+/// Returns whether a name is or contains a person's ID, card or mobile number.
+pub(crate) fn has_number(name: &str) -> bool {
+    let mut runs = name.split(|c: char| !c.is_ascii_digit());
+    ResidentId::parse(name).is_ok()
+        || phone::mobile(name).is_ok()
+        || runs.any(|digits| (digits.len() >= LONG && !is_serial(digits)) || phone::mobile(digits).is_ok())
+}
+
+/// Returns whether the pointer to the rows, or to their count, contains a person's name or number.
+pub(crate) fn is_personal(pointer: &str) -> bool {
+    has_person(pointer) || pointer.split('/').any(has_number)
+}
+
+/// Returns whether the digits are a timestamp or generated ID that a form uses as a field name. No ID number or bank card
+/// starts this way.
+fn is_serial(digits: &str) -> bool {
+    digits.starts_with("20") || (digits.len() == 19 && digits.starts_with('1'))
+}
+
+/// Returns whether the rows themselves have data as keys. One sign is not enough here, because 金额 starts like a name and rows
+/// may be of mixed kinds.
+pub(super) fn are_keyed(rows: &[Value]) -> bool {
+    let keys = KeyCounts::of(rows.iter());
+    keys.have_numbers() || (keys.are_names() && keys.differ())
+}
+
+/// Replaces every object in the rows that has data as keys with null. Returns whether there were any.
+pub(crate) fn empty(rows: Vec<&mut Value>) -> bool {
+    let mut fields = BTreeMap::<String, Vec<&mut Value>>::new();
+    let most = rows.len().max(2);
+    for (name, value) in rows.into_iter().filter_map(Value::as_object_mut).flatten() {
+        objects_of(value, fields.entry(name.clone()).or_default());
+    }
+    let mut found = false;
+    for objects in fields.into_values() {
+        let mut keys = KeyCounts::of(objects.iter().map(|object| &**object));
+        // An array may hold several kinds of item. A key that most rows have in some item is not data.
+        keys.objects = keys.objects.min(most);
+        if keys.have_numbers() || keys.are_names() || keys.differ() {
+            for object in objects {
+                *object = Value::Null;
+            }
+            found = true;
+        } else {
+            found |= empty(objects);
+        }
+    }
+    found
+}
+
+/// Removes data keys that are mixed with field names, at any depth. Returns whether there were any.
+pub(crate) fn strip(objects: Vec<&mut Value>) -> bool {
+    let data = data_among(&objects);
+    let mut fields = BTreeMap::<String, Vec<&mut Value>>::new();
+    for object in objects.into_iter().filter_map(Value::as_object_mut) {
+        object.retain(|name, _| !data.contains(name));
+        for (name, value) in object {
+            objects_of(value, fields.entry(name.clone()).or_default());
+        }
+    }
+    let mut found = !data.is_empty();
+    for inner in fields.into_values() {
+        found |= strip(inner);
+    }
+    found
+}
+
+/// Returns the keys that are personal names found in few of the objects.
+///
+/// Names in Latin letters and rare surnames are recognized from context. No other object has the key, and either it appears
+/// among recognized names or most objects have a unique key.
+fn data_among(objects: &[&mut Value]) -> BTreeSet<String> {
+    let keys = KeyCounts::of(objects.iter().map(|object| &**object));
+    let is_own = |name: &String| keys.objects > 1 && keys.counts.get(name) == Some(&1);
+    let with_own = objects.iter().filter_map(|object| object.as_object()).filter(|fields| fields.keys().any(is_own)).count();
+    let are_apart = keys.objects >= SEVERAL && with_own * 2 > keys.objects;
+    let is_rare = |name: &String| keys.counts.get(name).is_some_and(|count| *count == 1 || count * 2 <= keys.objects);
+    let is_named = |name: &String| is_rare(name) && has_person(name);
+    let has_names = keys.counts.keys().any(is_named);
+    let is_datum = |name: &&String| is_named(name) || is_own(name) && (are_apart || has_names && !name.is_ascii());
+    keys.counts.keys().filter(is_datum).cloned().collect()
+}
+
+/// Collects the value if it is an object, or the objects in it if it is an array.
+fn objects_of<'a>(value: &'a mut Value, found: &mut Vec<&'a mut Value>) {
+    if value.is_object() {
+        found.push(value);
+    } else if let Some(items) = value.as_array_mut() {
+        for item in items {
+            objects_of(item, found);
+        }
+    }
+}
+
+/// Key statistics for the objects at one path across all rows.
+struct KeyCounts {
+    /// The number of objects that have each key.
+    counts: BTreeMap<String, usize>,
+    /// The number of non-empty objects.
+    objects: usize,
+}
+
+impl KeyCounts {
+    fn of<'a>(values: impl Iterator<Item = &'a Value>) -> Self {
+        let mut keys = Self { counts: BTreeMap::new(), objects: 0 };
+        for fields in values.filter_map(Value::as_object).filter(|fields| !fields.is_empty()) {
+            keys.objects += 1;
+            for name in fields.keys() {
+                *keys.counts.entry(name.clone()).or_default() += 1;
+            }
+        }
+        keys
+    }
+
+    fn have_numbers(&self) -> bool {
+        self.counts.keys().any(|name| has_number(name))
+    }
+
+    fn are_names(&self) -> bool {
+        self.objects > 0 && self.counts.keys().all(|name| is_person(name))
+    }
+
+    /// Returns whether no key appears in more than half of the objects.
+    fn differ(&self) -> bool {
+        self.objects > 0 && self.counts.values().all(|count| count * 2 <= self.objects)
+    }
+}

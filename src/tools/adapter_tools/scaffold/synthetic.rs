@@ -1,0 +1,307 @@
+//! Generates synthetic rows in the format of real ones, keeping no personal data or free text from the sample.
+//!
+//! ID numbers get the prefix 220171, a functional zone, and a valid check digit. Names, phone numbers, cards, keys and dates
+//! are replaced by values in the same format. Codes from known lists are kept, as are divisions down to county level.
+
+use serde_json::Value;
+use time::{Date, Duration, macros::date};
+
+use crate::{
+    flow::ANY,
+    sniff::columns::{BIRTH, Column, ColumnType, NAME, SEX, ZERO_DATE},
+};
+use model::{
+    china::{codes::CodeLists, division, uscc},
+    clock::CHINA,
+};
+
+const NAMES: [&str; 8] = ["李明", "王芳", "张伟", "刘洋", "陈静", "赵强", "孙丽", "周涛"];
+/// The weights and check digits of GB 11643.
+const WEIGHTS: [u32; 17] = [7, 9, 10, 5, 8, 4, 2, 1, 6, 3, 7, 9, 10, 5, 8, 4, 2];
+const CHECKS: [char; 11] = ['1', '0', 'X', '9', '8', '7', '6', '5', '4', '3', '2'];
+/// Strings up to this length are treated as codes or flags.
+const SHORT: usize = 2;
+/// 2017-06-01 09:30 China time, as a Unix timestamp.
+const JUNE: i64 = 1_496_280_600;
+
+/// The prefixes of every synthetic phone number and card number.
+const PHONE: &str = "1390000";
+const CARD: &str = "622202000000";
+
+/// Returns whether this module could have generated the value.
+pub(super) fn is_invented(value: &str) -> bool {
+    ["220171", PHONE, CARD].iter().any(|start| value.starts_with(start)) || NAMES.contains(&value)
+}
+
+/// The synthetic person for one row.
+pub(super) struct SyntheticPerson {
+    place: usize,
+    birth: Date,
+    number: String,
+}
+
+impl SyntheticPerson {
+    pub(super) fn new(place: usize) -> Self {
+        let days = i64::try_from(place * 3_457 % 20_000).unwrap_or_default();
+        let birth = date!(1940 - 01 - 05) + Duration::days(days);
+        // An odd sequence number means male, so the sexes alternate.
+        let head = format!("220171{:04}{:02}{:02}{:03}", birth.year(), u8::from(birth.month()), birth.day(), 101 + place % 800);
+        let sum: u32 = head.bytes().zip(WEIGHTS).map(|(digit, weight)| u32::from(digit - b'0') * weight).sum();
+        let number = format!("{head}{}", CHECKS[(sum % 11) as usize]);
+        Self { place, birth, number }
+    }
+
+    /// Returns the Unix timestamp to use for a column.
+    fn seconds(&self, column: &Column) -> i64 {
+        if column.hints(BIRTH) {
+            return self.birth.midnight().assume_offset(CHINA).unix_timestamp();
+        }
+        JUNE + i64::try_from(self.place % 28).unwrap_or_default() * 86_400
+    }
+
+    fn sex(&self) -> &'static str {
+        if (101 + self.place % 800) % 2 == 1 { "1" } else { "2" }
+    }
+}
+
+/// Returns the row with every value replaced.
+pub(super) fn row(real: &Value, columns: &[Column], person: &SyntheticPerson) -> Value {
+    let mut invented = real.clone();
+    // A field with an empty name is not a column, so its real value would not be replaced.
+    invented.as_object_mut().map(|fields| fields.remove(""));
+    for column in columns {
+        replace(&mut invented, &column.path.parts, &mut |value| {
+            let text = match &*value {
+                Value::String(text) => text.clone(),
+                Value::Number(number) => number.to_string(),
+                _ => return,
+            };
+            let new = text_of(text.trim(), column, person);
+            *value = match value {
+                Value::Number(_) => new.parse::<i64>().map_or_else(|_| Value::String(new.clone()), Value::from),
+                _ => Value::String(new),
+            };
+        });
+    }
+    invented
+}
+
+/// Calls `change` for every value at a path.
+pub(super) fn replace(value: &mut Value, parts: &[String], change: &mut dyn FnMut(&mut Value)) {
+    match (parts.split_first(), value) {
+        (None, value) => change(value),
+        (Some((part, rest)), Value::Array(items)) if part == ANY => items.iter_mut().for_each(|item| replace(item, rest, change)),
+        (Some((part, rest)), Value::Object(fields)) => {
+            if let Some(inner) = fields.get_mut(part) {
+                replace(inner, rest, change);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn text_of(real: &str, column: &Column, person: &SyntheticPerson) -> String {
+    if real.is_empty() {
+        return String::new();
+    }
+    if real.starts_with(ZERO_DATE) && real.chars().all(|c| "0-:. ".contains(c)) {
+        return real.to_owned();
+    }
+    let name = NAMES[person.place % NAMES.len()];
+    match &column.sort {
+        ColumnType::Identity => person.number.clone(),
+        ColumnType::Name => name.to_owned(),
+        _ if column.hints(NAME) && !real.is_ascii() => name.to_owned(),
+        ColumnType::Code("sex") => sex_like(real, column, person),
+        ColumnType::Code(list) if CodeLists::embedded().get(list).is_some_and(|list| list.find(real).is_some()) => {
+            real.to_owned()
+        }
+        _ if column.hints(SEX) => real.chars().take(1).collect(),
+        ColumnType::Time if column.epoch() == Some("unix") => person.seconds(column).to_string(),
+        ColumnType::Time if column.epoch().is_some() => format!("{}000", person.seconds(column)),
+        ColumnType::Date | ColumnType::Time if real.starts_with("/Date(") => {
+            format!("/Date({}000{})/", person.seconds(column), if real.contains('+') { "+0800" } else { "" })
+        }
+        // A column's type is decided by most of its values, so the rest may contain anything.
+        ColumnType::Money | ColumnType::Integer if has_words(real) => digits_like("100", person.place),
+        ColumnType::Date | ColumnType::Time if has_words(real) => text_of("2017-06-01", column, person),
+        ColumnType::Month if has_words(real) => text_of("2017-06", column, person),
+        ColumnType::Date | ColumnType::Time | ColumnType::Month if column.hints(BIRTH) => like_date(real, person.birth),
+        ColumnType::Date | ColumnType::Time | ColumnType::Month => {
+            like_date(real, date!(2017 - 06 - 01) + Duration::days((person.place % 28) as i64))
+        }
+        ColumnType::Division => county(real),
+        ColumnType::Mobile => format!("{PHONE}{:04}", 1 + person.place),
+        ColumnType::BankCard => card(person.place),
+        ColumnType::Uscc => credit_code(person.place),
+        // A flag must stay 0 or 1.
+        ColumnType::Integer if column.values.iter().all(|value| value == "0" || value == "1") => (person.place % 2).to_string(),
+        ColumnType::Money | ColumnType::Integer => digits_like(real, person.place),
+        ColumnType::Code(_) | ColumnType::Key | ColumnType::Blank | ColumnType::Text => plain(real, person.place),
+    }
+}
+
+/// Returns whether a number contains anything besides digits, units and punctuation. Full-width digits count, because they
+/// would not be replaced.
+fn has_words(figure: &str) -> bool {
+    figure.chars().any(|c| c.is_alphanumeric() && !c.is_ascii_digit() && !"年月日时分秒元TZ".contains(c))
+}
+
+fn credit_code(place: usize) -> String {
+    let mut codes = ('0'..='9').chain('A'..='Y').map(|check| format!("51220171MJ{:07}{check}", place + 1));
+    codes.find(|code| uscc::uscc(code).is_ok()).unwrap_or_default()
+}
+
+/// Returns the person's sex in the notation that the column uses.
+fn sex_like(real: &str, column: &Column, person: &SyntheticPerson) -> String {
+    let list = CodeLists::embedded().get("sex");
+    let of = |value: &String| list.and_then(|list| list.find(value)).map(|entry| entry.code == person.sex());
+    column.values.iter().find(|value| of(value) == Some(true)).cloned().unwrap_or_else(|| real.to_owned())
+}
+
+/// Truncates a division code to county level and pads it with zeros to the same length.
+fn county(real: &str) -> String {
+    let six = real.get(..6).filter(|six| division::normalise(six).is_ok()).unwrap_or("220104");
+    format!("{six}{}", "0".repeat(real.len().saturating_sub(6)))
+}
+
+/// Formats `day` like `real`, one digit group at a time.
+fn like_date(real: &str, day: Date) -> String {
+    if real.len() == 5 && real.bytes().all(|byte| byte.is_ascii_digit()) {
+        // This is a spreadsheet serial date.
+        return (day - date!(1899 - 12 - 30)).whole_days().to_string();
+    }
+    let whole = format!("{:04}{:02}{:02}093000000000", day.year(), u8::from(day.month()), day.day());
+    let mut digits = whole.chars();
+    let mut shown = String::new();
+    let mut group = 0;
+    let compact = real.bytes().all(|byte| byte.is_ascii_digit());
+    for c in real.chars() {
+        if !c.is_ascii_digit() {
+            // A one-digit group still needs two digits of the full date.
+            if group == 1 {
+                shown.push(digits.next().unwrap_or('0'));
+            }
+            group = 0;
+            shown.push(c);
+            continue;
+        }
+        group += 1;
+        shown.push(digits.next().unwrap_or('0'));
+    }
+    if group == 1 && !compact {
+        shown.push(digits.next().unwrap_or('0'));
+    }
+    shown
+}
+
+/// Returns a number in the same format: one nonzero digit followed by zeros.
+fn digits_like(real: &str, place: usize) -> String {
+    let mut first = true;
+    let digit = |c: char| match c {
+        '0'..='9' if std::mem::take(&mut first) => char::from_digit((place % 8 + 1) as u32, 10).unwrap_or('1'),
+        '1'..='9' => '0',
+        other => other,
+    };
+    real.chars().map(digit).collect()
+}
+
+fn card(place: usize) -> String {
+    let body = format!("{CARD}{:06}", place + 1);
+    let sum: u32 = body
+        .bytes()
+        .rev()
+        .enumerate()
+        .map(|(at, digit)| {
+            let digit = u32::from(digit - b'0') * if at % 2 == 0 { 2 } else { 1 };
+            digit / 10 + digit % 10
+        })
+        .sum();
+    format!("{body}{}", (10 - sum % 10) % 10)
+}
+
+/// Replaces a key or other string with its leading ASCII capitals and a number. Flags of one or two characters are kept.
+fn plain(real: &str, place: usize) -> String {
+    if real.is_ascii() && real.len() <= SHORT {
+        return real.to_owned();
+    }
+    if !real.is_ascii() {
+        return format!("样本{}", place + 1);
+    }
+    if !real.contains(|c: char| c.is_ascii_digit()) {
+        // It may be a name in Latin letters.
+        return format!("TEXT{}", place + 1);
+    }
+    let head: String = real.chars().take_while(|c| c.is_ascii_uppercase() || *c == '-').take(6).collect();
+    let width = real.len().saturating_sub(head.len()).clamp(1, 12);
+    format!("{head}{:0width$}", place + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sniff::columns;
+    use model::china::{bank, resident_id::ResidentId};
+
+    #[test]
+    fn numbers_are_valid_and_of_the_functional_zone() {
+        for place in 0..200 {
+            let person = SyntheticPerson::new(place);
+            let number = ResidentId::parse(&person.number).unwrap();
+            assert!(person.number.starts_with("220171") && number.sex() == person.sex());
+            assert!(bank::card(&card(place)).is_ok() && uscc::uscc(&credit_code(place)).is_ok());
+        }
+    }
+
+    #[test]
+    fn nothing_personal_is_kept() {
+        let real = serde_json::json!({
+            "BH": "RZ20170001", "XM": "欧阳建国", "SFZH": "220171196512230010", "DZ": "吉林省长春市朝阳区某某路8号", "RZSJ": "2016-1-9 8:05",
+            "HKDM": "220104003001", "JE": "120.50", "DH": "13843112345", "XB": "男",
+        });
+        let rows = vec![real.clone(), real.clone()];
+        let columns = columns::of(&rows);
+        let invented = row(&real, &columns, &SyntheticPerson::new(0));
+        for (name, value) in real.as_object().unwrap() {
+            let kept = ["XB"].contains(&name.as_str());
+            assert_eq!(invented[name] == *value, kept, "{name}: {}", invented[name]);
+        }
+        assert_eq!(invented["RZSJ"], "2017-06-01 09:30");
+        assert_eq!(invented["HKDM"], "220104000000");
+    }
+
+    #[test]
+    fn words_among_figures_and_fields_with_odd_names_are_not_kept() {
+        let usual = serde_json::json!({ "CSRQ": "1980-03-15", "JE": "12.50", "PY": "LI", "_source": { "XM": "王五" } });
+        let odd = serde_json::json!({ "CSRQ": "一九八〇年", "JE": "由其子代领", "PY": "MARY", "_source": { "XM": "郭建军" }, "": "已故" });
+        let columns = columns::of(&[vec![usual; 4], vec![odd.clone()]].concat());
+        let invented = row(&odd, &columns, &SyntheticPerson::new(0));
+        assert_eq!(
+            invented,
+            serde_json::json!({ "CSRQ": "1940-01-05", "JE": "100", "PY": "TEXT1", "_source": { "XM": "李明" } })
+        );
+    }
+
+    /// A birthday and an amount in full width stood in the sample as they were.
+    #[test]
+    fn figures_in_full_width_are_not_kept() {
+        let usual = serde_json::json!({ "CSRQ": "1980-03-15", "JE": "12.50" });
+        let wide = serde_json::json!({ "CSRQ": "１９５３年３月５日", "JE": "４８３．５０" });
+        let columns = columns::of(&[vec![usual; 4], vec![wide.clone()]].concat());
+        assert_eq!(row(&wide, &columns, &SyntheticPerson::new(0)), serde_json::json!({ "CSRQ": "1940-01-05", "JE": "100" }));
+    }
+
+    #[test]
+    fn dates_keep_their_form() {
+        let day = date!(2017 - 07 - 03);
+        for (form, expected) in [
+            ("20010203", "20170703"),
+            ("2001/2/3", "2017/07/03"),
+            ("20010203040506", "20170703093000"),
+            ("200102", "201707"),
+            ("42000", "42919"),
+        ] {
+            assert_eq!(like_date(form, day), expected);
+        }
+    }
+}

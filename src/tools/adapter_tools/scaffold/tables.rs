@@ -1,0 +1,173 @@
+//! Splits a sample into tables, each with its columns and a proposed dataset.
+
+use std::path::Path as FilePath;
+
+use super::{FoundRows, LEAK, SampleTable, ScaffoldRequest, column_subject, data_keys, program, propose};
+use crate::sniff::{self, columns};
+use errors::{Fault, nearest};
+use model::{
+    china::text::nfkc,
+    schema::{DatasetSchema, SchemaRegistry},
+};
+
+pub(super) const MYRIADS: &str =
+    "amounts in 万元 and the like are not mapped: records have yuan (`social-org/org_base.vrl` converts them)";
+pub(super) const ANOTHER: &str =
+    "a name, number or telephone of a spouse, guardian or the like is mapped as the person's own: take it out unless it is";
+pub(super) const RIVAL: &str =
+    "several columns fit one field, such as the numbers of two persons or two amounts: see `fits as well` in the program";
+pub(super) const GONE: &str =
+    "a column seems to mark deleted rows, which the draft delivers like the others: give them `\"op\": \"delete\"`";
+pub(super) const WHOLE: &str =
+    "all amounts are whole numbers, and are read as yuan: if the system keeps fen, write `fen!` for `yuan!`";
+pub(super) const ZERO_SEX: &str =
+    "sex is written 0 and 1, and the hub reads 0 as unknown and 1 as male: say what they mean in `[codes.sex]`";
+pub(super) const DUMP: &str = "a database seems to have written the file: ask for the command, and hold `backslash`, `quotes`, `null` and `report` against it";
+pub(super) const UNNAMED: &str = "columns without a name are not read: the header of a CSV is one line. If it has two or merged cells, give the workbook itself";
+pub(super) const UNDATED: &str = "rows of the sample have no time and are refused: give `occurred_at` another one for them, which is not later than their next change";
+pub(super) const MERGED: &str = "an amount stands in one cell for several rows, and each of them gets all of it: give them one `key`, or set `merged = \"first\"`";
+pub(super) const HIDDEN: &str =
+    "a hidden sheet is read: it may be a copy or last month's. Name the sheets that are meant in `sheet`";
+pub(super) const TIMES: &str = "several columns are times of change: the one that is taken must move with every change of a row";
+const DBT: &str = "memo fields are null: those of dBase (.DBT) are not read; have the table saved by FoxPro (.FPT)";
+
+/// Returns the tables of a sample: each non-empty sheet of a workbook, or else the whole file.
+pub(super) fn in_file(wish: &ScaffoldRequest<'_>, path: &FilePath, bytes: &[u8]) -> Result<Vec<FoundRows>, Vec<Fault>> {
+    let (mut all, mut faults) = (Vec::new(), Vec::new());
+    for mut form in sniff::tables(bytes, wish.fixed).map_err(|fault| vec![fault])? {
+        match form.rows(bytes) {
+            Ok(rows) => {
+                form.note_merged(bytes, &rows);
+                let name = object_name(path);
+                let object = if all.is_empty() { name } else { format!("{name}{}", all.len() + 1) };
+                all.push(FoundRows { object, form, rows, key: Vec::new() });
+            }
+            Err(more) => faults.extend(more),
+        }
+    }
+    if all.is_empty() { Err(faults) } else { Ok(all) }
+}
+
+pub(super) fn part<'a>(
+    registry: &'a SchemaRegistry,
+    wish: &ScaffoldRequest<'_>,
+    found: FoundRows,
+) -> Result<SampleTable<'a>, Fault> {
+    let FoundRows { object, mut form, mut rows, key } = found;
+    let is_json = form.format.ends_with("json");
+    let is_keyed =
+        data_keys::are_keyed(&rows) || ["items", "rows"].iter().filter_map(|name| form.option(name)).any(data_keys::is_personal);
+    let mut emptied = is_json && data_keys::empty(rows.iter_mut().collect());
+    // A table's column names are never data.
+    emptied |= (is_json || form.format == "xml") && form.header.is_empty() && data_keys::strip(rows.iter_mut().collect());
+    let mut columns = columns::of(&rows);
+    for column in &mut columns {
+        column.in_myriads |= form.in_myriads;
+        column.caption = form.captions.get(column.path.last()).cloned().unwrap_or_default();
+    }
+    let is_all = emptied && columns.iter().all(|column| column.values.is_empty());
+    let within = columns.iter().flat_map(|column| &column.path.parts).any(|name| data_keys::has_number(name));
+    if is_all || within || is_keyed {
+        let fault = Fault::new(LEAK, "names of fields are names or numbers of persons");
+        return Err(fault.hint("give the rows as a list, under a name that does not look like a person's"));
+    }
+    // Rows do not keep column order, so restore it from the header. Names are normalized because workbook field names have no
+    // spaces.
+    let header: Vec<_> = form.header.iter().map(|name| nfkc(name).into_owned()).collect();
+    columns.sort_by_cached_key(|column| {
+        let own = nfkc(&column.path.to_string()).into_owned();
+        header.iter().position(|name| *name == own).unwrap_or(usize::MAX)
+    });
+    if form.format == "xlsx" {
+        // Excel loses the last digits of a long number that it stores as numeric.
+        let long =
+            columns.iter().filter(|column| matches!(column.sort, columns::ColumnType::Identity | columns::ColumnType::BankCard));
+        let long: Vec<toml::Value> = long.map(|column| column.path.to_string().into()).collect();
+        form.options.insert("text".to_owned(), long.into());
+        // It also drops the trailing zero of 2017.10, which turns October into January.
+        let months = columns.iter().filter(|column| column.sort == columns::ColumnType::Month);
+        let months: Vec<toml::Value> = months.map(|column| column.path.to_string().into()).collect();
+        if !months.is_empty() {
+            form.options.insert("dates".to_owned(), months.into());
+        }
+    }
+    let schema = choose(registry, wish.dataset, &columns)?;
+    propose::assign_code_lists(schema, &mut columns);
+    let place = |name: &String| columns.iter().position(|column| column.path.to_string() == *name);
+    let key = key.iter().map(place).collect::<Option<Vec<usize>>>().unwrap_or_default();
+    let to_do = columns.iter().any(|column| column.in_myriads).then_some(MYRIADS);
+    let has_dbt = form.option("memo") == Some("none");
+    let is_dump = ["backslash", "quotes", "null", "report"].iter().any(|name| form.options.contains_key(*name));
+    let pairs = propose::pairs(schema, &columns);
+    let is_merged_amount =
+        |column: &columns::Column| column.sort == columns::ColumnType::Money && form.merged.contains(column.path.last());
+    let doubts = [
+        (form.unnamed > 0, UNNAMED),
+        (form.is_hidden, HIDDEN),
+        (columns.iter().any(is_merged_amount), MERGED),
+        (is_dump, DUMP),
+        (emptied, data_keys::EMPTIED),
+        (has_dbt, DBT),
+        (column_subject::takes_another(schema, &columns), ANOTHER),
+        (pairs.values().any(|pair| pair.rival.is_some()), RIVAL),
+        (pairs.values().any(|pair| may_be_fen(&columns[pair.column])), WHOLE),
+        (columns.iter().any(|column| column.hints(columns::GONE)), GONE),
+        (columns.iter().any(is_sex_from_zero), ZERO_SEX),
+        (has_undated(&columns), UNDATED),
+        (program::times_of_change(&columns) > 1, TIMES),
+    ];
+    let to_do = to_do.into_iter().chain(doubts.into_iter().filter_map(|(holds, text)| holds.then_some(text))).collect();
+    Ok(SampleTable { object, form, rows, columns, schema, key, to_do })
+}
+
+/// Returns whether some persons lack the timestamp that the draft requires. The read time is no substitute, because it would
+/// override the date that the row gets later.
+fn has_undated(all: &[columns::Column]) -> bool {
+    // Count ID numbers, because unlike other columns they are empty in a totals row.
+    let numbers = all.iter().filter(|column| column.sort == columns::ColumnType::Identity && program::is_outside_arrays(column));
+    let persons = numbers.map(|column| column.values.len()).max().unwrap_or(0);
+    program::change_time_column(all).is_some_and(|time| time.zeros == 0 && time.values.len() < persons)
+}
+
+/// Returns whether an amount column may be in fen. Software often stores fen without saying so in the name, while office
+/// staff write yuan.
+fn may_be_fen(column: &columns::Column) -> bool {
+    let are_whole = column.values.iter().all(|value| value.parse::<i64>().is_ok());
+    let has_unit = column.in_myriads || column.hints(columns::FEN);
+    column.sort == columns::ColumnType::Money && are_whole && !has_unit && column.path.last().is_ascii()
+}
+
+/// Returns whether sex is coded 0 and 1. In GB/T 2261.1, 0 means unknown, so a system that uses 0 for women or men would
+/// cause no rejections.
+fn is_sex_from_zero(column: &columns::Column) -> bool {
+    let has = |code: &str| column.values.iter().any(|value| value == code);
+    column.sort == columns::ColumnType::Code("sex") && has("0") && !has("2")
+}
+
+fn choose<'a>(
+    registry: &'a SchemaRegistry,
+    dataset: Option<&str>,
+    columns: &[columns::Column],
+) -> Result<&'a DatasetSchema, Fault> {
+    let known: Vec<&str> = registry.newest().map(|schema| schema.dataset.as_str()).collect();
+    let found = match dataset {
+        Some(name) => registry.writable(&name.into()),
+        None => propose::dataset(registry, columns),
+    };
+    found.ok_or_else(|| {
+        let name = dataset.unwrap_or_default();
+        let fault = Fault::new(crate::lint::UNKNOWN_DATASET, format!("there is no dataset `{name}`"))
+            .expected(format!("one of {}", known.join(", ")));
+        match nearest(name, &known) {
+            Some(near) => fault.hint(format!("did you mean `{near}`?")),
+            None => fault,
+        }
+    })
+}
+
+/// Returns the leading letters of the file name, in uppercase.
+fn object_name(from: &FilePath) -> String {
+    let stem = from.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default();
+    let letters: String = stem.chars().take_while(|c| c.is_ascii_alphabetic()).collect();
+    if letters.is_empty() { "ROWS".to_owned() } else { letters.to_uppercase() }
+}

@@ -1,0 +1,112 @@
+//! The invariants that fuzz targets assert for every input.
+
+use std::fmt::Debug;
+
+use errors::Fault;
+use formats::{BadRow, DecodedRow, Format, Input};
+use model::china::resident_id::ResidentId;
+
+/// Maximum number of errors for one input. A row may have one per field, and the widest record has about 2,000 fields.
+const MAX_ERRORS: usize = 2_100;
+/// Maximum number of bytes kept from a rejected record.
+const MAX_RAW_BYTES: usize = 4096;
+/// Personal names from samples and tests, which must never appear in an error.
+const NAMES: [&str; 4] = ["王建国", "孙玉兰", "金哲洙", "李秀英"];
+
+type Row = Result<DecodedRow, BadRow>;
+
+/// Asserts that two parses of the same bytes gave the same result.
+pub fn assert_same<T: PartialEq + Debug>(one: &T, other: &T) {
+    assert_eq!(one, other, "the same bytes were read in two ways");
+}
+
+/// Asserts that a rejection has a bounded, non-empty list of errors, each with a code and a message and without personal
+/// data.
+pub fn faults(faults: &[Fault]) {
+    assert!(!faults.is_empty(), "refused without a fault");
+    assert!(faults.len() <= MAX_ERRORS, "{} faults of one input", faults.len());
+    faults.iter().for_each(fault);
+}
+
+pub fn fault(fault: &Fault) {
+    let code: u16 = fault.code.to_string().trim_start_matches("CH-").parse().unwrap_or_default();
+    assert!((1000..10_000).contains(&code), "a fault without a code: {fault}");
+    assert!(!fault.message.is_empty(), "{} says nothing", fault.code);
+    let place = &fault.place;
+    let texts =
+        [Some(&fault.message), fault.expected.as_ref(), fault.hint.as_ref(), place.column.as_ref(), place.pointer.as_ref()];
+    for text in texts.into_iter().flatten() {
+        assert!(!has_personal_data(text), "{} tells of a citizen", fault.code);
+    }
+}
+
+fn has_personal_data(text: &str) -> bool {
+    let number = |run: &str| run.len() == 18 && ResidentId::parse(run).is_ok();
+    NAMES.iter().any(|name| text.contains(name)) || text.split(|c: char| !c.is_ascii_alphanumeric()).any(number)
+}
+
+/// Verifies and reads a file twice, as in production, asserts the invariants and returns the rows.
+///
+/// With `exact`, the number of rows must equal the verified count. It is off for fixed-width files, whose header and trailer
+/// records are not counted but may be invalid.
+pub fn format(format: &dyn Format, exact: bool, open: &dyn Fn() -> Box<dyn Input>) -> Vec<Row> {
+    let verdict = format.verify(&mut *open());
+    assert_same(&verdict, &format.verify(&mut *open()));
+    let rows = read(format, open);
+    assert_same(&rows, &read(format, open));
+    if let Err(refused) = &verdict {
+        faults(refused);
+    }
+    match rows {
+        Err(refused) => {
+            faults(&refused);
+            assert!(verdict.is_err(), "the file was verified and cannot be opened");
+            Vec::new()
+        }
+        Ok(rows) => {
+            if let Ok(counted) = verdict {
+                let (good, all) = (rows.iter().filter(|row| row.is_ok()).count() as u64, rows.len() as u64);
+                let fits = if exact { all == counted } else { good <= counted && counted <= all };
+                assert!(fits, "{counted} rows were counted, {good} good ones of {all} came");
+            }
+            rows
+        }
+    }
+}
+
+fn read(format: &dyn Format, open: &dyn Fn() -> Box<dyn Input>) -> Result<Vec<Row>, Vec<Fault>> {
+    let mut reader = format.rows(open())?;
+    let (mut rows, mut last) = (Vec::new(), (0, 0));
+    while let Some(row) = reader.next() {
+        let member = reader.member().map_or(0, |(member, _)| member);
+        last = assert_row_order(&row, member, last);
+        rows.push(row);
+    }
+    assert!(reader.next().is_none(), "a row after the end");
+    Ok(rows)
+}
+
+/// Asserts that a row is well formed and that its archive member and row number increase, because a reader resumes from them.
+/// Returns that position.
+fn assert_row_order(row: &Row, member: u32, last: (u32, u64)) -> (u32, u64) {
+    let number = match row {
+        Ok(row) => {
+            assert!(row.data.is_object(), "a row is no object");
+            row.number
+        }
+        Err(bad) => {
+            faults(&bad.faults);
+            assert!(bad.raw.len() <= MAX_RAW_BYTES, "{} bytes of a refused row", bad.raw.len());
+            // An archive member that is rejected as a whole has no row number.
+            assert!(bad.number == 0 || bad.faults.iter().all(|fault| fault.place.row.is_some()), "a refused row has no place");
+            bad.number
+        }
+    };
+    assert!((member, number) > last || (member > 0 && number == 0), "row {number} comes after {}", last.1);
+    (member, number)
+}
+
+/// Returns the rows that were decoded successfully.
+pub fn good(rows: Vec<Row>) -> Vec<DecodedRow> {
+    rows.into_iter().filter_map(Result::ok).collect()
+}

@@ -1,0 +1,250 @@
+//! The ground truth written next to the exports: the person behind each row, its defects, and the expected results.
+//! - `persons.csv` has a line for each appearance of a person in a row.
+//! - `faults.csv` has a line for each planted defect.
+//! - `alerts.csv` has a line for each alert that a supervision rule must raise.
+//! - `handovers.csv` has a line for each request that belongs to the same matter as a request on another platform.
+//! - `summary.json` has the counts. It is written last, so an export without it is incomplete.
+//!
+//! | object | key | parent |
+//! |---|---|---|
+//! | `DB_FAMILY`, `DB_MEMBER`, `DB_PAY` | primary key of the table | family of a member or payment |
+//! | `HH` | `HHH` | |
+//! | `GL_full`, `GL_delta` | `LNZH` | |
+//! | `PAY`, `RET` | batch number and serial number, 24 characters | batch number |
+//! | `accept` | `acceptNo` | |
+//! | `report` | `<eventNo>-<divisionCode>-<seq>` as sent | |
+//! | other tables | primary key, the first column | household of a payment, request of an item |
+//! | `GS` | `GSBH` | |
+//! | `TY`, `TK`, `BA`, `RZ` | the ID number as written | low-income certificate of `BA` |
+//! | `YF` | `ZH` | |
+//! | `orgs`, `orders`, `records` | `orgId`, `orderNo`, `id` | |
+//! | `event`, `status`, the four dialects | `callId`, `requestNo`, the event's id: one key for all events of a call or request | |
+//! | `SETTLE`, `HOSPITAL` | hospital, visit and serial number combined; hospital | visit |
+//! | `ADOPTION`, `CHILD`, `RESCUE` | `registerNo`, `registerNo`, `jzdh` | |
+//! | `XC`, `ZX`, `SQ`, `CUN` | county and row; township; code of the unit | |
+//!
+//! Rows of SOAP responses are numbered per page, and rows of workbooks as in Excel. A table in an archive is named
+//! `<archive>/<table>`.
+//!
+//! A defect without a key applies to a whole file. Rejections are listed per row. If an adapter reads members nested in their
+//! family, a member's defect rejects the family in `parent`.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::BufWriter;
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+
+use super::{
+    error::Error,
+    faults::{DefectKind, ExpectedOutcome},
+    population::TrueIdentity,
+};
+use model::clock::iso_date;
+
+/// The row counts and expected outcomes of one system.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct SystemSummary {
+    /// Rows written across all objects and files, including duplicates.
+    pub rows: u64,
+    /// Rows written, by object.
+    pub objects: BTreeMap<&'static str, u64>,
+    /// Rows that the hub must reject, excluding rows of rejected files.
+    pub rejected: u64,
+    /// Rows that duplicate an earlier row.
+    pub duplicates: u64,
+    /// Stale rows, sent after a newer version.
+    pub superseded: u64,
+    /// Rows that the mapping script repairs.
+    pub fixed: u64,
+    /// Rows that carry a delete marker.
+    pub deleted: u64,
+    /// Files that the hub must reject entirely.
+    pub rejected_files: u64,
+    /// Rows in the rejected files. They are also counted in `rows`.
+    pub rows_in_rejected_files: u64,
+}
+
+/// The summary of a simulation run, written to `summary.json`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Summary {
+    /// The population size.
+    pub persons: u64,
+    /// The random seed.
+    pub seed: u64,
+    /// The date of the exports, as `yyyy-mm-dd`.
+    pub today: String,
+    /// The counts of each system, by slug.
+    pub systems: BTreeMap<&'static str, SystemSummary>,
+}
+
+/// The location and key of a row in the exports.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct RowRef<'a> {
+    /// The system's slug.
+    pub system: &'static str,
+    /// The table or object name.
+    pub object: &'static str,
+    /// File name within the system's folder.
+    pub file: &'a str,
+    /// The 1-based line or record number in the file, counting headers and deleted records. 0 if rows have no order.
+    pub row: u64,
+    /// The row's own key.
+    pub key: &'a str,
+    /// The key of its parent row, such as a member's family.
+    pub parent: &'a str,
+}
+
+/// Writes the ground truth files while the systems write their exports.
+pub struct GroundTruth {
+    folder: PathBuf,
+    persons: csv::Writer<BufWriter<File>>,
+    faults: csv::Writer<BufWriter<File>>,
+    alerts: csv::Writer<BufWriter<File>>,
+    handovers: csv::Writer<BufWriter<File>>,
+    systems: BTreeMap<&'static str, SystemSummary>,
+    /// Facts about the current family that earlier systems have exported. They determine what the rules can detect.
+    known: BTreeMap<(&'static str, u64), String>,
+}
+
+impl GroundTruth {
+    /// Creates the ground truth files in `<out>/truth`.
+    ///
+    /// # Errors
+    /// A file cannot be created.
+    pub fn create(out: &Path) -> Result<Self, Error> {
+        let folder = out.join("truth");
+        std::fs::create_dir_all(&folder).map_err(Error::file(&folder))?;
+        let persons = table(
+            &folder.join("persons.csv"),
+            &["person", "name", "number", "birth_date", "system", "object", "key", "as_recorded"],
+        )?;
+        let faults = table(&folder.join("faults.csv"), &["system", "object", "file", "row", "key", "parent", "kind", "outcome"])?;
+        let alerts = table(&folder.join("alerts.csv"), &["rule", "person", "system", "object", "key"])?;
+        let handovers = table(&folder.join("handovers.csv"), &["system", "key", "origin_system", "origin_key", "link"])?;
+        Ok(Self { folder, persons, faults, alerts, handovers, systems: BTreeMap::new(), known: BTreeMap::new() })
+    }
+
+    /// Starts the next family by clearing the shared facts.
+    pub fn next_family(&mut self) {
+        self.known.clear();
+    }
+
+    /// Records that a valid row has exported the fact `what` about a person, for later systems to consult.
+    pub fn share_fact(&mut self, what: &'static str, person: u64, value: &str) {
+        self.known.insert((what, person), value.to_owned());
+    }
+
+    /// Returns a fact about a person of the current family, if a valid row has exported it.
+    pub fn shared_fact(&self, what: &'static str, person: u64) -> Option<&str> {
+        self.known.get(&(what, person)).map(String::as_str)
+    }
+
+    /// Counts a written row.
+    pub fn row(&mut self, spot: &RowRef<'_>) {
+        let system = self.systems.entry(spot.system).or_default();
+        system.rows += 1;
+        *system.objects.entry(spot.object).or_default() += 1;
+    }
+
+    /// Counts a row with a delete marker.
+    pub fn deleted(&mut self, spot: &RowRef<'_>) {
+        self.systems.entry(spot.system).or_default().deleted += 1;
+    }
+
+    /// Counts a row, and records its person and its defect if it has them.
+    ///
+    /// # Errors
+    /// The ground truth cannot be written.
+    pub fn record_row(
+        &mut self,
+        spot: &RowRef<'_>,
+        person: Option<(&TrueIdentity, &str)>,
+        kind: Option<DefectKind>,
+    ) -> Result<(), Error> {
+        self.row(spot);
+        if let Some((who, note)) = person {
+            self.record_person(who, spot, note)?;
+        }
+        kind.map_or(Ok(()), |kind| self.fault(spot, kind))
+    }
+
+    /// Records that a row refers to a person.
+    ///
+    /// # Errors
+    /// The ground truth cannot be written.
+    pub fn record_person(&mut self, who: &TrueIdentity, spot: &RowRef<'_>, as_recorded: &str) -> Result<(), Error> {
+        let (no, birth) = (who.no.to_string(), iso_date(who.birth));
+        let line = [&no, &who.name, &who.number, &birth, spot.system, spot.object, spot.key, as_recorded];
+        self.persons.write_record(line).map_err(|error| self.broken(error))
+    }
+
+    /// Records a planted defect in a row, or in a whole file if `spot` has no key.
+    ///
+    /// # Errors
+    /// The ground truth cannot be written.
+    pub fn fault(&mut self, spot: &RowRef<'_>, kind: DefectKind) -> Result<(), Error> {
+        let system = self.systems.entry(spot.system).or_default();
+        match kind.outcome() {
+            ExpectedOutcome::Rejected if spot.key.is_empty() => system.rejected_files += 1,
+            ExpectedOutcome::Rejected => system.rejected += 1,
+            ExpectedOutcome::Fixed => system.fixed += 1,
+            ExpectedOutcome::Duplicate => system.duplicates += 1,
+            ExpectedOutcome::Superseded => system.superseded += 1,
+        }
+        let row = if spot.row == 0 { String::new() } else { spot.row.to_string() };
+        let line = [spot.system, spot.object, spot.file, &row, spot.key, spot.parent, kind.word(), kind.outcome().word()];
+        self.faults.write_record(line).map_err(|error| self.broken(error))
+    }
+
+    /// Counts a row of a file that must be rejected entirely.
+    pub fn in_rejected_file(&mut self, spot: &RowRef<'_>) {
+        self.systems.entry(spot.system).or_default().rows_in_rejected_files += 1;
+    }
+
+    /// Records that a row violates a supervision rule, such as R1 (paid after death).
+    ///
+    /// # Errors
+    /// The ground truth cannot be written.
+    pub fn alert(&mut self, rule: &str, who: &TrueIdentity, spot: &RowRef<'_>) -> Result<(), Error> {
+        let no = who.no.to_string();
+        let line = [rule, &no, spot.system, spot.object, spot.key];
+        self.alerts.write_record(line).map_err(|error| self.broken(error))
+    }
+
+    /// Records that two platforms' requests, each given by system and key, belong to one matter. `link` is `stated` or
+    /// `derived`.
+    ///
+    /// # Errors
+    /// The ground truth cannot be written.
+    pub fn handover(&mut self, (system, key): (&str, &str), (origin, number): (&str, &str), link: &str) -> Result<(), Error> {
+        self.handovers.write_record([system, key, origin, number, link]).map_err(|error| self.broken(error))
+    }
+
+    /// Flushes all files and writes the summary.
+    ///
+    /// # Errors
+    /// A file cannot be written.
+    pub fn finish(mut self, persons: u64, seed: u64, today: String) -> Result<Summary, Error> {
+        for table in [&mut self.persons, &mut self.faults, &mut self.alerts, &mut self.handovers] {
+            table.flush().map_err(Error::file(&self.folder))?;
+        }
+        let summary = Summary { persons, seed, today, systems: self.systems };
+        let path = self.folder.join("summary.json");
+        let text = serde_json::to_string_pretty(&summary).map_err(|error| Error::file(&path)(error.into()))?;
+        std::fs::write(&path, text + "\n").map_err(Error::file(&path))?;
+        Ok(summary)
+    }
+
+    fn broken(&self, error: csv::Error) -> Error {
+        Error::file(&self.folder)(std::io::Error::other(error))
+    }
+}
+
+fn table(path: &Path, header: &[&str]) -> Result<csv::Writer<BufWriter<File>>, Error> {
+    let file = File::create(path).map_err(Error::file(path))?;
+    let mut writer = csv::Writer::from_writer(BufWriter::new(file));
+    writer.write_record(header).map_err(|error| Error::file(path)(std::io::Error::other(error)))?;
+    Ok(writer)
+}
