@@ -4,7 +4,7 @@
 #   docker build -t civilhub .
 #
 # For both kinds of processors: docker buildx build --platform linux/amd64,linux/arm64 …
-# Without network: scripts/vendor.sh first, then  docker build --network=none -t civilhub .
+# Without network: scripts/release/vendor.sh first, then  docker build --network=none -t civilhub .
 # With sources through ODBC: --build-arg FEATURES=odbc --target odbc  (needs the network; Debian under it, for drivers)
 
 ARG RUST_IMAGE=rust:1.100-bookworm
@@ -17,9 +17,9 @@ RUN case ",${FEATURES}," in *,odbc,*) \
       apt-get -qq update && apt-get -qq install --yes --no-install-recommends unixodbc-dev && rm -rf /var/lib/apt/lists/* ;; \
     esac
 COPY . .
-RUN scripts/image_build.sh "${FEATURES}" \
-    && scripts/sbom.py /tmp/papers "${FEATURES}" \
-    && scripts/image_tree.sh target/release/civilhub /tmp/papers /image
+RUN scripts/release/image_build.sh "${FEATURES}" \
+    && scripts/release/sbom.py /tmp/papers "${FEATURES}" \
+    && scripts/release/image_tree.sh target/release/civilhub /tmp/papers /image
 
 # Makers' drivers are packages and libraries for a common system: an image of your own begins with this one.
 FROM debian:bookworm-slim AS odbc

@@ -33,7 +33,7 @@
 # make alerts     the alert rules and their cases, with promtool
 
 # For tests that measure times: they take a release, or the program that CIVILHUB_BIN names.
-OPTIMISED = program=$$(scripts/optimised.sh) && CIVILHUB_BIN=$$(realpath $$program)
+OPTIMISED = program=$$(scripts/common/optimised.sh) && CIVILHUB_BIN=$$(realpath $$program)
 
 .PHONY: advisories demo test check lint fmt bench bench-identity bench-adapters bench-peers fuzz crash servers-up servers-down chart image-smoke package alerts schemathesis verifications exchange-kills settle browser failover rolling soak province kills sources backfill flood lake brokers upgrade races later chance
 
@@ -47,21 +47,21 @@ races:
 	LATE_WRITES=$${LATE_WRITES:-120} scripts/test.sh
 
 later:
-	scripts/later.sh $${CIVILHUB_DAYS:-7 35 100}
+	scripts/stress/later.sh $${CIVILHUB_DAYS:-7 35 100}
 
 sources:
-	scripts/sources.sh
+	scripts/interop/sources.sh
 
 alerts:
-	scripts/alerts.sh
+	scripts/ci/alerts.sh
 
 # Builds the earlier program once.
 upgrade:
-	scripts/upgrade.sh
+	scripts/stress/upgrade.sh
 
 # Needs micromamba, which fetches the broker.
 brokers:
-	CIVILHUB_RABBIT_BIN=$$(. scripts/lib.sh && fetched rabbitmq-server=4)/bin scripts/test.sh bus:: faults_of_the_broker
+	CIVILHUB_RABBIT_BIN=$$(. scripts/common/lib.sh && fetched rabbitmq-server=4)/bin scripts/test.sh bus:: faults_of_the_broker
 
 # Needs micromamba, which fetches both servers.
 lake:
@@ -69,12 +69,12 @@ lake:
 	CIVILHUB_OBJECTS=seaweedfs scripts/test.sh lake::objects
 
 browser:
-	CIVILHUB_MILLION=1 scripts/browser.sh --all --screenshots
+	CIVILHUB_MILLION=1 scripts/interop/browser.sh --all --screenshots
 
 # Asked for together with the tests, the lints run in their build: apart, they would read every dependency once more. That build
 # is not one of many after small edits, and keeping what the next one could use makes it two fifths longer.
 ifeq ($(sort $(filter check test,$(MAKECMDGOALS))),check test)
-test: export RUSTC_WORKSPACE_WRAPPER := $(CURDIR)/scripts/linted.sh
+test: export RUSTC_WORKSPACE_WRAPPER := $(CURDIR)/scripts/ci/linted.sh
 test: export CARGO_INCREMENTAL := 0
 else
 check: lint
@@ -82,8 +82,8 @@ endif
 
 check:
 	cargo fmt --check
-	scripts/deny.sh
-	scripts/features.sh
+	scripts/ci/deny.sh
+	scripts/ci/features.sh
 
 lint:
 	cargo clippy -- -D warnings
@@ -91,20 +91,20 @@ lint:
 
 # It fetches the database of RustSec.
 advisories:
-	scripts/deny.sh advisories
+	scripts/ci/deny.sh advisories
 
 fmt:
 	cargo fmt
 
 bench:
-	program=$$(scripts/optimised.sh) && $$program bench pipeline
+	program=$$(scripts/common/optimised.sh) && $$program bench pipeline
 
-# Then: eval "$$(scripts/servers.sh env)"
+# Then: eval "$$(scripts/servers/servers.sh env)"
 servers-up:
-	scripts/servers.sh up
+	scripts/servers/servers.sh up
 
 servers-down:
-	scripts/servers.sh down
+	scripts/servers/servers.sh down
 
 # The long form of the crash tests: a hundred kills while 20,000 records flow, and a broker that is frozen for a minute.
 crash:
@@ -120,17 +120,17 @@ failover:
 	$(OPTIMISED) CIVILHUB_FAILOVERS=$${CIVILHUB_FAILOVERS:-10} CIVILHUB_SHOW=1 scripts/test.sh crash::cluster::
 
 soak:
-	scripts/soak.sh
+	scripts/stress/soak.sh
 
 province:
-	scripts/province.sh
+	scripts/bench/province.sh
 
 kills:
-	scripts/kills.sh
+	scripts/stress/kills.sh
 
 # Helm and the schemas of Kubernetes are fetched once into a folder of the user's cache.
 chart:
-	scripts/chart.sh
+	scripts/chart/chart.sh
 
 # Settlements at 200 a second for five minutes while the desk is killed twenty times.
 settle:
@@ -138,21 +138,21 @@ settle:
 
 # Needs root, for mounts in a namespace of its own.
 image-smoke:
-	scripts/image_smoke.sh
+	scripts/release/image_smoke.sh
 
 # Needs root, for a Debian of its own. CIVILHUB_BIN: a program that is there already.
 package:
-	scripts/package.sh
+	scripts/release/package.sh
 
 # Linking of people beside Splink on the same file in the same run. Needs Python with: pip install splink pypinyin pandas
 bench-identity:
-	program=$$(scripts/optimised.sh) && people=$${CIVILHUB_PEOPLE:-/tmp/civilhub-people} && \
+	program=$$(scripts/common/optimised.sh) && people=$${CIVILHUB_PEOPLE:-/tmp/civilhub-people} && \
 	$$program bench identity --records $${CIVILHUB_RECORDS:-100000} --write $$people && \
-	$${PYTHON:-python3} scripts/bench_identity.py $$people $$program
+	$${PYTHON:-python3} scripts/bench/bench_identity.py $$people $$program
 
 # Schemathesis is fetched once into a folder of the user's cache.
 schemathesis:
-	scripts/schemathesis.sh
+	scripts/interop/schemathesis.sh
 
 verifications:
 	CIVILHUB_VERIFICATIONS=$${CIVILHUB_VERIFICATIONS:-10000} scripts/test.sh banks::every_household
@@ -162,19 +162,19 @@ exchange-kills:
 
 # On a machine at rest: it compares times.
 backfill:
-	scripts/backfill.sh
+	scripts/bench/backfill.sh
 
 # On a machine at rest.
 flood:
 	$(OPTIMISED) CIVILHUB_LONG=1 CIVILHUB_SHOW=1 scripts/test.sh --no-fail-fast the_province_is_told_the_truth_soon the_same_in_one_process
 
 bench-adapters:
-	program=$$(scripts/optimised.sh) && $$program bench adapters --rows $${CIVILHUB_ROWS:-20000} --rounds $${CIVILHUB_ROUNDS:-7}
+	program=$$(scripts/common/optimised.sh) && $$program bench adapters --rows $${CIVILHUB_ROWS:-20000} --rounds $${CIVILHUB_ROUNDS:-7}
 
 # On a machine at rest. Needs npm and Python, and a network for the packages of both.
 bench-peers:
-	scripts/peers.sh
+	scripts/bench/peers.sh
 
 # The short form is part of `make test`. Needs a network the first time: nightly Rust, cargo-fuzz.
 fuzz:
-	scripts/fuzz.sh
+	scripts/stress/fuzz.sh

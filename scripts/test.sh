@@ -6,10 +6,10 @@ cd "$here/.."
 
 # The sources through ODBC are tested with Debian's drivers; the library must be here to link. The client of
 # docs/partners.md is a program in Python. A test that had to install its server itself would wait for the browser's packages.
-"$here/install.sh" unixodbc-dev odbc-postgresql odbc-mariadb openssh-server python3-cryptography sqlite3 curl xz-utils \
+"$here/common/install.sh" unixodbc-dev odbc-postgresql odbc-mariadb openssh-server python3-cryptography sqlite3 curl xz-utils \
   prometheus libfaketime pgbouncer
 # Compiling first: no server should wait for it.
-runner=("$here/nextest.sh" run --workspace --features odbc,faults)
+runner=("$here/ci/nextest.sh" run --workspace --features odbc,faults)
 "${runner[@]}" --no-run
 
 # Servers and tests write some 7 GB in half a million files, which a disk takes half a minute to remove. Long forms, and what measures
@@ -25,10 +25,10 @@ fi
 TMPDIR=$(mktemp -d "$home/civilhub.XXXX")
 chmod 1777 "$TMPDIR" # the databases may run as other users
 export TMPDIR CIVILHUB_SERVERS=$TMPDIR/servers
-trap '"$here/servers.sh" down; rm -rf "$TMPDIR"' EXIT
+trap '"$here/servers/servers.sh" down; rm -rf "$TMPDIR"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
-variables=$(CIVILHUB_PG_SETTINGS=$settings "$here/servers.sh" up $$)
+variables=$(CIVILHUB_PG_SETTINGS=$settings "$here/servers/servers.sh" up $$)
 eval "$variables"
 # What is generated is the same in every run, so that a change is judged by itself. Another number tries other values.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-758169}

@@ -1,4 +1,4 @@
-# Values of civilhub. The comments that begin with `# --` make the table of README.md (scripts/chart_readme.py).
+# Values of civilhub. The comments that begin with `# --` make the table of README.md (scripts/chart/chart_readme.py).
 # Unknown keys are refused by name; only `global`, annotations and `extra…` are free.
 # No value is ever a secret: credentials come from Secrets that you make, by their name and key.
 

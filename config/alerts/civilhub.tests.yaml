@@ -1,4 +1,4 @@
-# Cases of the alert rules for promtool: when an alert is quiet, when it fires, and with which labels. scripts/alerts.sh runs them.
+# Cases of the alert rules for promtool: when an alert is quiet, when it fires, and with which labels. scripts/ci/alerts.sh runs them.
 rule_files:
   - civilhub.rules.yaml
 evaluation_interval: 1m

@@ -1,5 +1,5 @@
 # Alert rules for Prometheus, as a rule file. Each alert has a section of the same name in docs/alerts.md: what it means, what to
-# look at, what to do. Its cases are in the *.tests.yaml beside this file: scripts/alerts.sh runs them.
+# look at, what to do. Its cases are in the *.tests.yaml beside this file: scripts/ci/alerts.sh runs them.
 # severity: page (somebody must act now), ticket (somebody must act today), info (good to know).
 groups:
   - name: civilhub

@@ -1,4 +1,4 @@
-"""A real API server, for the tests whose files begin with `live_`. scripts/chart_server.sh starts one and names it by KUBECONFIG."""
+"""A real API server, for the tests whose files begin with `live_`. scripts/chart/chart_server.sh starts one and names it by KUBECONFIG."""
 
 import functools
 import json

@@ -1,6 +1,6 @@
 """Every scenario before a real API server, in the order in which Helm brings it; and what becomes of releases there.
 
-scripts/chart_server.sh starts the server. Nothing runs: there are no controllers.
+scripts/chart/chart_server.sh starts the server. Nothing runs: there are no controllers.
 """
 
 import os

@@ -6,7 +6,7 @@ import unittest
 
 from render import CHART, SCENARIOS, SOURCES, container, of_kind, one, render
 
-sys.path.insert(0, str(SOURCES / "scripts"))
+sys.path.insert(0, str(SOURCES / "scripts/chart"))
 import chart_config  # noqa: E402
 
 BINARY = os.environ.get("CIVILHUB_BIN") or None

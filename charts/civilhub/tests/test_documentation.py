@@ -13,7 +13,7 @@ from pathlib import Path
 import yaml
 from render import CHART, SOURCES, parse, render
 
-sys.path.insert(0, str(SOURCES / "scripts"))
+sys.path.insert(0, str(SOURCES / "scripts/chart"))
 import chart_pod  # noqa: E402
 
 BINARY = os.environ.get("CIVILHUB_BIN") or None
@@ -60,7 +60,7 @@ class Documentation(unittest.TestCase):
 
     def test_the_values_are_good_and_the_first_record_arrives(self) -> None:
         self.bash(block("", "mkdir -p partners"))
-        told = self.bash(block("", "scripts/chart_config.py"))
+        told = self.bash(block("", "scripts/chart/chart_config.py"))
         self.assertEqual(told.strip(), "good: 5 pods", "neither a fault nor a dataset without a receiver")
         manifests = parse((self.home / "hub.yaml").read_text())
         pod = next(p for p in (chart_pod.Pod(m, manifests) for m in manifests if m["kind"] == "Deployment") if p.role == "adapters")

@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Runs scripts/package.sh in a checkout of its own, with stand-ins for cargo, the program and Debian's tools: nothing is built,
+# Runs scripts/release/package.sh in a checkout of its own, with stand-ins for cargo, the program and Debian's tools: nothing is built,
 # installed or packed. Prints the files that the package would have.
 # Usage: package.sh EMPTY_FOLDER
 set -euo pipefail
 sources=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 cd "$1"
-mkdir scripts
-cp "$sources/scripts/package.sh" scripts/
+mkdir -p scripts/common scripts/release
+cp "$sources/scripts/release/package.sh" scripts/release/
 ln -s "$sources/packaging" "$sources/CHANGELOG.md" .
-printf '#!/bin/sh\n' | tee scripts/install.sh >scripts/sbom.py
+printf '#!/bin/sh\n' | tee scripts/common/install.sh >scripts/release/sbom.py
 cat >program <<'END'
 #!/bin/sh
 case "$1" in
@@ -16,7 +16,7 @@ case "$1" in
   init) mkdir -p "$2/config/partners/examples" && touch "$2/civilhub.toml" ;;
 esac
 END
-chmod +x program scripts/*
+chmod +x program scripts/*/*
 
 cargo() { install -D program "${CARGO_TARGET_DIR:-target}/release/civilhub"; }
 strip() { :; }
@@ -29,4 +29,4 @@ dpkg-deb() {
   exit
 }
 export -f cargo strip dpkg dpkg-shlibdeps dpkg-gencontrol dpkg-deb
-scripts/package.sh --untested 3>&1
+scripts/release/package.sh --untested 3>&1
