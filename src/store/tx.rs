@@ -199,7 +199,7 @@ impl Tx {
     }
 }
 
-/// Delays one write in four by `LATE_WRITES` milliseconds, for `make races`. The variable has no `CIVILHUB` prefix, because
+/// Delays one write in four by `LATE_WRITES` milliseconds, for `make stress NAME=races`. The variable has no `CIVILHUB` prefix, because
 /// tests withhold such variables from the binary.
 #[cfg(feature = "faults")]
 async fn inject_delay() {

@@ -86,6 +86,6 @@ fn each_alert_has_a_page_a_case_and_a_severity() {
 
 #[tokio::test]
 async fn the_cases_fire_as_written() {
-    let said = script("alerts.sh", &[]).await;
+    let said = script("ci/alerts.sh", &[]).await;
     assert!(said.contains("SUCCESS"), "{said}");
 }

@@ -1,7 +1,7 @@
 //! A flood during a bulk load: reports of townships come shuffled, repeated, late, and some are returned; the province is
 //! told the truth at every time, and soon.
 //!
-//! Long form: `make flood`, 560,000 rows beside 900 reports in a minute.
+//! Long form: `make bench NAME=flood`, 560,000 rows beside 900 reports in a minute.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

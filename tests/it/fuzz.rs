@@ -1,5 +1,5 @@
 //! The short form of the fuzz tests, on stable Rust: every body of `fuzz` over its seeds, everything that was ever
-//! found, and some hundred mutations of both. `make fuzz` is the long form, with libFuzzer.
+//! found, and some hundred mutations of both. `make stress NAME=fuzz` is the long form, with libFuzzer.
 //!
 //! `CIVILHUB_FUZZ_RUNS` sets the mutations of each target, `CIVILHUB_FUZZ_SEED` where they begin; a failure names both and
 //! keeps its input.
@@ -125,7 +125,7 @@ targets! {
     compile rules people
 }
 
-/// For `scripts/fuzz.sh`: the seeds as files where libFuzzer looks for them.
+/// For `scripts/stress/fuzz.sh`: the seeds as files where libFuzzer looks for them.
 #[test]
 fn seeds_are_written() {
     let folder = std::env::var("CIVILHUB_FUZZ_CORPUS").map(PathBuf::from);

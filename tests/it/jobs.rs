@@ -163,7 +163,7 @@ async fn first_record(machine: Machine) -> Machine {
 #[tokio::test(flavor = "multi_thread")]
 async fn from_the_program_to_the_first_record_and_its_table() {
     let machine = first_record(Machine::installed()).await;
-    let python = script("foreign.sh", &[]).await;
+    let python = script("interop/foreign.sh", &[]).await;
     let prints = |name: &str, expected: &str| {
         let output = Command::new(&python).args(["-c", &job("lake.md", name)]).current_dir(machine.home()).output().unwrap();
         assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{}", String::from_utf8_lossy(&output.stderr));
@@ -193,7 +193,7 @@ async fn a_row_that_stays_behind_in_a_split_is_counted_where_it_stays() {
     let recipe = job("lake.md", "citizens");
     let query = recipe.split(r#"""""#).nth(1).unwrap();
     let program = "import duckdb, sys; duckdb.execute(sys.argv[1]); print(sorted(duckdb.sql(sys.argv[2]).fetchall()))";
-    let python = script("foreign.sh", &[]).await;
+    let python = script("interop/foreign.sh", &[]).await;
     let output = Command::new(&python).args(["-c", program, tables, query]).output().unwrap();
     let expected = "[('goes', 'b'), ('later', 'b'), ('stays', 'a'), ('undated', 'b')]\n";
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{}", String::from_utf8_lossy(&output.stderr));
@@ -217,7 +217,7 @@ async fn the_latest_version_in_the_lake_is_that_of_the_router() {
                 ('retired', 'merged', 5, 9, 5)) t(subject, op, sequence, occurred_at, row_taken_at))";
     let query = job("lake.md", "latest").replace("delta_scan('data/demo/lake/funeral-record')", rows);
     let program = "import duckdb, sys; print(duckdb.sql(sys.argv[1]).select('subject, occurred_at').order('subject').fetchall())";
-    let python = script("foreign.sh", &[]).await;
+    let python = script("interop/foreign.sh", &[]).await;
     let output = Command::new(&python).args(["-c", program, &query]).output().unwrap();
     let printed = String::from_utf8_lossy(&output.stdout);
     assert_eq!(printed, "[('changed', 9), ('early', 12)]\n", "{}", String::from_utf8_lossy(&output.stderr));

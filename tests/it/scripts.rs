@@ -94,7 +94,7 @@ async fn the_servers_take_only_their_own_files_with_them() {
     for name in ["env", "mine"] {
         std::fs::write(dir.path().join(name), "").unwrap();
     }
-    script_with("servers.sh", &["down"], &[("CIVILHUB_SERVERS", dir.path().to_str().unwrap())]).await;
+    script_with("servers/servers.sh", &["down"], &[("CIVILHUB_SERVERS", dir.path().to_str().unwrap())]).await;
     let left: Vec<_> = std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(left, ["mine"]);
 }
@@ -111,10 +111,10 @@ async fn the_servers_of_an_earlier_boot_are_gone() {
     for name in ["env", "boot"] {
         std::fs::write(dir.path().join(name), "earlier").unwrap();
     }
-    let mut env = tokio::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/servers.sh"));
+    let mut env = tokio::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/servers/servers.sh"));
     let told = env.arg("env").env("CIVILHUB_SERVERS", dir.path()).output().await.unwrap();
     assert!(!told.status.success() && told.stdout.is_empty(), "{told:?}");
-    script_with("servers.sh", &["down"], &[("CIVILHUB_SERVERS", dir.path().to_str().unwrap())]).await;
+    script_with("servers/servers.sh", &["down"], &[("CIVILHUB_SERVERS", dir.path().to_str().unwrap())]).await;
     assert!(other.try_wait().unwrap().is_none());
 }
 

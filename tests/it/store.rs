@@ -398,7 +398,7 @@ impl Pooler {
 
     /// With these lines in its settings.
     pub async fn with(server: &str, own: &str) -> (Self, String) {
-        script("install.sh", &["pgbouncer"]).await;
+        script("common/install.sh", &["pgbouncer"]).await;
         let dir = tempfile::tempdir().unwrap();
         let reserved = crate::support::reserved_port();
         let port = reserved.local_addr().unwrap().port();

@@ -302,7 +302,7 @@ async fn a_store_that_is_locked_is_soon_shown_as_away() {
     crate::support::eventually(Duration::from_secs(18), "the store is shown as away", away).await;
 }
 
-/// `make soak` does it for an hour, and holds the growth of memory against a limit: here the hub is still warming up.
+/// `make stress NAME=soak` does it for an hour, and holds the growth of memory against a limit: here the hub is still warming up.
 #[tokio::test]
 async fn a_short_soak_at_half_of_the_top_speed() {
     let limits = ["--minutes", "0.2", "--records", "5000", "--persons", "1000", "--most-growth", "1000", "-o", "json"];

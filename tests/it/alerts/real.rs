@@ -60,7 +60,7 @@ fn cards(hub: &HubFolder, dir: &TempDir, name: &str, count: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_healthy_hub_is_left_alone_and_each_fault_of_data_and_receivers_is_told() {
-    script("install.sh", &["prometheus"]).await;
+    script("common/install.sh", &["prometheus"]).await;
     let dir = tempfile::tempdir().unwrap();
     let mut hub = hub(&dir, Backends::Embedded);
     let _healthy = hub.start(&["serve"]);
@@ -143,7 +143,7 @@ async fn the_held_load_of_a_paused_system_is_told_after_a_restart() {
 /// Each of these stood in the log at most: a file of root's, rules that do not load, a mailbox that nobody fetches.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_fails_beside_the_flow_is_told() {
-    script("install.sh", &["prometheus"]).await;
+    script("common/install.sh", &["prometheus"]).await;
     let dir = tempfile::tempdir().unwrap();
     let (program, rules) = (dir.path().join("unprivileged"), dir.path().join("rules"));
     let lower = "[ \"$(id -u)\" != 0 ] || set -- setpriv --bounding-set=-dac_override,-dac_read_search \"$@\"";
@@ -185,7 +185,7 @@ async fn what_fails_beside_the_flow_is_told() {
 #[cfg(feature = "faults")]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leak_and_an_upgrade_that_stopped_half_way_are_told() {
-    script("install.sh", &["prometheus"]).await;
+    script("common/install.sh", &["prometheus"]).await;
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     // Another version of the program is this one under another number.
     let version = env!("CARGO_PKG_VERSION");
@@ -212,7 +212,7 @@ async fn a_leak_and_an_upgrade_that_stopped_half_way_are_told() {
 /// An agreement and a certificate with ten days left, records that no router got; then the same hub twenty years later.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_runs_out_and_a_gap_in_the_books_are_told() {
-    script("install.sh", &["prometheus", "libfaketime"]).await;
+    script("common/install.sh", &["prometheus", "libfaketime"]).await;
     let dir = tempfile::tempdir().unwrap();
     let mut hub = hub(&dir, Backends::Embedded);
     let soon = format!("valid_to = \"{}\"", clock::iso_date(clock::today() + time::Duration::days(10)));
@@ -303,7 +303,7 @@ async fn a_process_that_dies(hub: &HubFolder) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_and_a_database_that_fail_are_told() {
-    script("install.sh", &["prometheus"]).await;
+    script("common/install.sh", &["prometheus"]).await;
     let dir = tempfile::tempdir().unwrap();
     let (amqp, postgres) = (Broker::shared().await, Postgres::private().await);
     let behind = async |url: &str| {
@@ -363,7 +363,7 @@ async fn a_broker_and_a_database_that_fail_are_told() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn processes_that_are_gone_are_missed_by_the_others() {
-    script("install.sh", &["prometheus"]).await;
+    script("common/install.sh", &["prometheus"]).await;
     let dir = tempfile::tempdir().unwrap();
     let hub = hub(&dir, Backends::servers().await);
     let (adapters, router) = (hub.start(&["serve", "adapters"]), hub.start(&["serve", "router"]));

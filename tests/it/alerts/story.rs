@@ -84,7 +84,7 @@ impl Story {
         }
         let file = dir.path().join("cases.yaml");
         fs::write(&file, cases).unwrap();
-        // `GOGC` as in scripts/alerts.sh.
+        // `GOGC` as in scripts/ci/alerts.sh.
         let done = Command::new("promtool").env("GOGC", "400").args(["test", "rules"]).arg(&file).output().unwrap();
         let said = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
         assert!(said.contains("SUCCESS") || said.contains("alertname"), "{said}");

@@ -2,7 +2,7 @@
 //! that is gone; a standby that is gone, a failover, a former primary that comes back. Nothing is lost, nothing happens twice,
 //! and `/readyz` says how it stands.
 //!
-//! Once in the suite; `make failover` does each ten times. The times to recover are printed.
+//! Once in the suite; `make stress NAME=failover` does each ten times. The times to recover are printed.
 
 use std::{
     sync::{Arc, Mutex},

@@ -2,7 +2,7 @@
 //! sees no error. As on Kubernetes: the successor of a role that may run twice is ready before the old process is asked to
 //! stop, and gets the requests from then on; of the others the old one ends first.
 //!
-//! Once in the suite; `make rolling` replaces every role ten times. With `make upgrade` the first processes are those of an earlier
+//! Once in the suite; `make stress NAME=rolling` replaces every role ten times. With `make stress NAME=upgrade` the first processes are those of an earlier
 //! version.
 
 use std::{

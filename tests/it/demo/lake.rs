@@ -16,7 +16,7 @@ pub async fn agrees(data: &Path) {
         .into_iter()
         .filter(|(_, rows)| *rows > 0)
         .collect();
-    let python = crate::support::script("foreign.sh", &[]).await;
+    let python = crate::support::script("interop/foreign.sh", &[]).await;
     let tables = read(Path::new(&python), &data.join("lake"));
     println!("lake: {tables:?}");
     assert_eq!(tables, proven, "rows of the tables against the receipts in the ledger");
@@ -41,7 +41,7 @@ async fn proven(data: &Path) -> BTreeMap<String, u64> {
 }
 
 fn read(python: &Path, lake: &Path) -> BTreeMap<String, u64> {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/read_lake.py");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/interop/read_lake.py");
     let mut child =
         Command::new(python).args([script, lake.to_str().unwrap()]).stdout(std::process::Stdio::piped()).spawn().unwrap();
     let started = std::time::Instant::now();

@@ -1,4 +1,4 @@
-//! Records of a few namesakes change their words by chance, and a human answers by chance. `make chance` for many more.
+//! Records of a few namesakes change their words by chance, and a human answers by chance. `make stress NAME=chance` for many more.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The same lake on real object stores: MinIO, and SeaweedFS by `make lake`.
+//! The same lake on real object stores: MinIO, and SeaweedFS by `make interop NAME=lake`.
 
 use super::*;
 use crate::support::{certificates, script, script_with, signal, unique};
@@ -17,7 +17,7 @@ impl Objects {
             eprintln!("skipped: no object store without micromamba");
             return None;
         }
-        // By `make lake` it may be another one, which the script starts without.
+        // By `make interop NAME=lake` it may be another one, which the script starts without.
         let tls = tls && std::env::var("CIVILHUB_OBJECTS").map_or(true, |server| server == "minio-server");
         let dir = tempfile::tempdir().unwrap();
         let mut variables = Vec::new();
@@ -30,7 +30,7 @@ impl Objects {
             variables.push(("CIVILHUB_OBJECTS_TLS", pairs.to_str().unwrap()));
         }
         let home = dir.path().join("server").display().to_string();
-        let address = script_with("objects.sh", &["up", &home, &std::process::id().to_string()], &variables).await;
+        let address = script_with("servers/objects.sh", &["up", &home, &std::process::id().to_string()], &variables).await;
         Some(Self { authority: tls.then(|| pairs.join("store-ca.pem")), dir, address })
     }
 
@@ -56,7 +56,7 @@ impl Objects {
 
 impl Drop for Objects {
     fn drop(&mut self) {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/objects.sh");
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/servers/objects.sh");
         let _ = Command::new(script).args(["remove", &self.home()]).status();
     }
 }
@@ -93,10 +93,10 @@ async fn a_server_that_dies_in_mid_commit_has_every_row_once() {
     });
     for pause in [150, 370, 610] {
         tokio::time::sleep(Duration::from_millis(pause)).await;
-        signal("-KILL", &script("objects.sh", &["pid", &objects.home()]).await).await;
+        signal("-KILL", &script("servers/objects.sh", &["pid", &objects.home()]).await).await;
         // Longer than one step may take, so that the hub gives it up.
         tokio::time::sleep(Duration::from_secs(7)).await;
-        script("objects.sh", &["start", &objects.home()]).await;
+        script("servers/objects.sh", &["start", &objects.home()]).await;
     }
     assert!(writing.await.unwrap() > 0, "no delivery met a dead server");
     assert_eq!(bench.counts().await["person"], 605);
@@ -120,7 +120,7 @@ async fn python_reads_what_lies_behind_the_department_s_own_certificate() {
     let bench = objects.bench();
     let target = bench.open(LakeOptions::default()).await;
     assert_eq!(delivered(&target.deliver(&people(0..7)).await), 7);
-    let python = script("foreign.sh", &[]).await;
+    let python = script("interop/foreign.sh", &[]).await;
     let (address, access) = bench.place();
     let program = "import sys; from deltalake import DeltaTable; rows = DeltaTable(sys.argv[1]).to_pyarrow_dataset().to_table(); \
                    print(rows.num_rows, len(set(rows.column('delivery_id').to_pylist())), flush=True); import os; os._exit(0)";

@@ -5,7 +5,7 @@ use crate::support::script;
 
 #[tokio::test]
 async fn python_reads_the_same() {
-    let python = script("foreign.sh", &[]).await;
+    let python = script("interop/foreign.sh", &[]).await;
     let bench = Bench::new();
     let target = bench.open(LakeOptions { small_files: 1, checkpoint_every: 2, ..LakeOptions::default() }).await;
     let paid =
@@ -15,7 +15,7 @@ async fn python_reads_the_same() {
     target.deliver(&people(0..4)).await;
     target.maintain().await.unwrap();
 
-    let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/read_lake.py");
+    let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/interop/read_lake.py");
     let output = Command::new(python).arg(program).arg(bench.root()).args(["--sample", "2"]).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let tables: Vec<Value> = output

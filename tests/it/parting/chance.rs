@@ -1,4 +1,4 @@
-//! Namesakes are paid, change their words, and are merged and split by chance. `make chance` for many more.
+//! Namesakes are paid, change their words, and are merged and split by chance. `make stress NAME=chance` for many more.
 
 use std::{ops::Range, panic::AssertUnwindSafe};
 

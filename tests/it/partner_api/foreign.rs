@@ -86,8 +86,8 @@ impl Side {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn official_libraries_of_python_agree_with_the_hub() {
-    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/foreign.py");
-    let foreign = Foreign(vec![script("foreign.sh", &[]).await, program.to_owned()]);
+    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/interop/foreign.py");
+    let foreign = Foreign(vec![script("interop/foreign.sh", &[]).await, program.to_owned()]);
     let public = Webhooks::new(Signing::Ed25519, &[SecretString::from(SEED)]).unwrap().public_keys().remove(0);
     let side = heard(&foreign, &["receive", "called", &public], SEED, ("", "")).await;
     let [base, keyid, file] = side.way_in();
@@ -102,7 +102,7 @@ async fn official_libraries_of_node_agree_with_the_hub() {
     let dir = tempfile::tempdir().unwrap();
     let description = dir.path().join("openapi.json");
     std::fs::write(&description, openapi::document().to_string()).unwrap();
-    let program = script("foreign.sh", &["node", description.to_str().unwrap()]).await;
+    let program = script("interop/foreign.sh", &["node", description.to_str().unwrap()]).await;
     let foreign = Foreign(vec![program]);
     let form = ("envelope = \"standard\"\n", "signing = \"hmac-sha256\"\n");
     let side = heard(&foreign, &["receive", SHARED], SHARED, form).await;

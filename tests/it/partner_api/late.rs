@@ -244,7 +244,7 @@ async fn slowest(hub: &Hub, first: usize, count: usize) -> u128 {
     times[count * 99 / 100]
 }
 
-/// `make backfill` sends 100,000 and prints both times.
+/// `make bench NAME=backfill` sends 100,000 and prints both times.
 #[tokio::test(flavor = "multi_thread")]
 async fn live_records_go_before_those_that_come_late() {
     let long = std::env::var_os("CIVILHUB_LONG").is_some();

@@ -28,7 +28,7 @@ async fn mysql_8_without_tls_accepts_the_first_login_after_a_start() {
         eprintln!("skipped: no MySQL 8 without micromamba");
         return;
     }
-    let fetch = ["-c", ". scripts/lib.sh && fetched mysql-server=8.4"];
+    let fetch = ["-c", ". scripts/common/lib.sh && fetched mysql-server=8.4"];
     let fetched = Command::new("bash").args(fetch).current_dir(repository()).output().await.unwrap();
     let home = String::from_utf8(fetched.stdout).unwrap().trim().to_owned();
     let (dir, socket) = (tempfile::tempdir().unwrap(), reserved_port());

@@ -27,7 +27,7 @@ impl Broker {
     async fn with(variables: &[(&str, &str)]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let owner = std::process::id().to_string();
-        let url = script_with("rabbit.sh", &["up", &Self::home(&dir), &owner], variables).await;
+        let url = script_with("servers/rabbit.sh", &["up", &Self::home(&dir), &owner], variables).await;
         Self { dir, url }
     }
 
@@ -69,7 +69,7 @@ impl Broker {
 
     /// Starts it again after a kill.
     pub async fn start(&self) {
-        script("rabbit.sh", &["start", &Self::home(&self.dir)]).await;
+        script("servers/rabbit.sh", &["start", &Self::home(&self.dir)]).await;
     }
 
     /// Stops it in its tracks: sockets stay open, nothing answers.
@@ -94,11 +94,11 @@ impl Broker {
     /// Runs `rabbitmqctl`.
     pub async fn ctl(&self, arguments: &[&str]) -> String {
         let home = Self::home(&self.dir);
-        script("rabbit.sh", &[&["ctl", home.as_str()], arguments].concat()).await
+        script("servers/rabbit.sh", &[&["ctl", home.as_str()], arguments].concat()).await
     }
 
     async fn process(&self) -> String {
-        script("rabbit.sh", &["pid", &Self::home(&self.dir)]).await
+        script("servers/rabbit.sh", &["pid", &Self::home(&self.dir)]).await
     }
 
     fn home(dir: &TempDir) -> String {
@@ -108,7 +108,7 @@ impl Broker {
 
 impl Drop for Broker {
     fn drop(&mut self) {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/rabbit.sh");
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/servers/rabbit.sh");
         let _ = std::process::Command::new(script).args(["down", &Self::home(&self.dir)]).status();
     }
 }

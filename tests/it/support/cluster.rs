@@ -18,7 +18,7 @@ impl Cluster {
     pub async fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let owner = std::process::id().to_string();
-        let printed = script("rabbit_cluster.sh", &["up", &home(&dir), &owner]).await;
+        let printed = script("servers/rabbit_cluster.sh", &["up", &home(&dir), &owner]).await;
         let ports: Vec<u16> = printed.lines().map(|port| port.parse().unwrap()).collect();
         assert_eq!(ports.len(), 3);
         Self { dir, ports }
@@ -100,7 +100,7 @@ impl Cluster {
     }
 
     async fn script(&self, verb: &str, node: usize, more: &[&str]) -> String {
-        script("rabbit_cluster.sh", &[&[verb, home(&self.dir).as_str(), node.to_string().as_str()], more].concat()).await
+        script("servers/rabbit_cluster.sh", &[&[verb, home(&self.dir).as_str(), node.to_string().as_str()], more].concat()).await
     }
 }
 
@@ -110,7 +110,7 @@ fn home(dir: &TempDir) -> String {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/rabbit_cluster.sh");
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/servers/rabbit_cluster.sh");
         let _ = std::process::Command::new(script).args(["remove", &home(&self.dir)]).status();
     }
 }

@@ -253,7 +253,7 @@ pub fn total(books: &Books, column: &str) -> i64 {
     books.values().map(|line| line.get(column).copied().unwrap_or_default()).sum()
 }
 
-/// Folder of an earlier version, with its program and its files, that `make upgrade` begins with.
+/// Folder of an earlier version, with its program and its files, that `make stress NAME=upgrade` begins with.
 pub fn earlier() -> Option<PathBuf> {
     std::env::var_os("CIVILHUB_OLD").map(PathBuf::from)
 }

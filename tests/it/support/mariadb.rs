@@ -24,7 +24,7 @@ impl MariaDb {
         std::fs::set_permissions(dir.path(), std::fs::Permissions::from_mode(0o711)).unwrap();
         let home = dir.path().join("mariadb").display().to_string();
         let variables = [("CIVILHUB_MARIADB_SETTINGS", settings)];
-        let url = script_with("mariadb.sh", &["up", &home, &std::process::id().to_string()], &variables).await;
+        let url = script_with("servers/mariadb.sh", &["up", &home, &std::process::id().to_string()], &variables).await;
         Self { dir, url }
     }
 
@@ -51,7 +51,7 @@ impl MariaDb {
 
 impl Drop for MariaDb {
     fn drop(&mut self) {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/mariadb.sh");
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/servers/mariadb.sh");
         let _ = std::process::Command::new(script).arg("remove").arg(self.dir.path().join("mariadb")).status();
     }
 }

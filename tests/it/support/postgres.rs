@@ -22,7 +22,7 @@ impl Postgres {
         let dir = tempfile::tempdir().unwrap();
         allow_others(&dir);
         let (home, owner) = (Self::home(&dir), std::process::id().to_string());
-        let url = script_with("postgres.sh", &["up", &home, &owner], &[("CIVILHUB_PG_SETTINGS", settings)]).await;
+        let url = script_with("servers/postgres.sh", &["up", &home, &owner], &[("CIVILHUB_PG_SETTINGS", settings)]).await;
         Self { dir, url }
     }
 
@@ -34,7 +34,7 @@ impl Postgres {
             Err(_) => SHARED.get_or_init(Self::private).await.url.clone(),
         };
         let name = unique("hub");
-        script("postgres.sh", &["database", &url, &name]).await
+        script("servers/postgres.sh", &["database", &url, &name]).await
     }
 
     /// The same for who migrates it anyway: on the server of the suite it has its tables already.
@@ -47,21 +47,24 @@ impl Postgres {
 
     /// URL of a new database beside another one, with further words of `CREATE DATABASE`.
     pub async fn made_with(beside: &str, options: &str) -> String {
-        script("postgres.sh", &["database", beside, &unique("hub"), options]).await
+        script("servers/postgres.sh", &["database", beside, &unique("hub"), options]).await
     }
 
     /// A standby, for which this server waits at every commit from now on.
     pub async fn standby(&self) -> Self {
         let dir = tempfile::tempdir().unwrap();
         allow_others(&dir);
-        let url =
-            script("postgres.sh", &["standby", &Self::home(&dir), &Self::home(&self.dir), &std::process::id().to_string()]).await;
+        let url = script(
+            "servers/postgres.sh",
+            &["standby", &Self::home(&dir), &Self::home(&self.dir), &std::process::id().to_string()],
+        )
+        .await;
         Self { dir, url }
     }
 
     /// Makes the standby the primary.
     pub async fn promote(&self) {
-        script("postgres.sh", &["promote", &Self::home(&self.dir)]).await;
+        script("servers/postgres.sh", &["promote", &Self::home(&self.dir)]).await;
     }
 
     pub fn url(&self) -> &str {
@@ -70,21 +73,21 @@ impl Postgres {
 
     /// Ends it without a chance to tidy up.
     pub async fn kill(&self) {
-        script("postgres.sh", &["kill", &Self::home(&self.dir)]).await;
+        script("servers/postgres.sh", &["kill", &Self::home(&self.dir)]).await;
     }
 
     /// Starts it again after a kill.
     pub async fn start(&self) {
-        script("postgres.sh", &["start", &Self::home(&self.dir)]).await;
+        script("servers/postgres.sh", &["start", &Self::home(&self.dir)]).await;
     }
 
     /// Stops the server process in its tracks: new connections hang. Sessions that are open go on.
     pub async fn freeze(&self) {
-        signal("-STOP", &script("postgres.sh", &["pid", &Self::home(&self.dir)]).await).await;
+        signal("-STOP", &script("servers/postgres.sh", &["pid", &Self::home(&self.dir)]).await).await;
     }
 
     pub async fn thaw(&self) {
-        signal("-CONT", &script("postgres.sh", &["pid", &Self::home(&self.dir)]).await).await;
+        signal("-CONT", &script("servers/postgres.sh", &["pid", &Self::home(&self.dir)]).await).await;
     }
 
     fn home(dir: &TempDir) -> String {
@@ -100,7 +103,7 @@ fn allow_others(dir: &TempDir) {
 
 impl Drop for Postgres {
     fn drop(&mut self) {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/postgres.sh");
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/servers/postgres.sh");
         let _ = std::process::Command::new(script).args(["remove", &Self::home(&self.dir)]).status();
     }
 }
@@ -110,5 +113,5 @@ async fn a_killed_server_starts_again() {
     let server = Postgres::private().await;
     server.kill().await;
     server.start().await;
-    script("postgres.sh", &["database", server.url(), "again"]).await;
+    script("servers/postgres.sh", &["database", server.url(), "again"]).await;
 }

@@ -16,11 +16,11 @@ impl Sshd {
         Self::with(&[]).await
     }
 
-    /// A server with other settings, see `scripts/sshd.sh`.
+    /// A server with other settings, see `scripts/servers/sshd.sh`.
     pub async fn with(variables: &[(&str, &str)]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let owner = std::process::id().to_string();
-        let address = script_with("sshd.sh", &["up", &Self::home(&dir), &owner], variables).await;
+        let address = script_with("servers/sshd.sh", &["up", &Self::home(&dir), &owner], variables).await;
         std::fs::create_dir(dir.path().join("files")).unwrap();
         Self { dir, address }
     }
@@ -72,7 +72,7 @@ impl Sshd {
 
 impl Drop for Sshd {
     fn drop(&mut self) {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/sshd.sh");
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/servers/sshd.sh");
         let _ = std::process::Command::new(script).args(["remove", &Self::home(&self.dir)]).status();
     }
 }
