@@ -1,4 +1,4 @@
-"""The road of `make bench-peers` as a user of FastStream builds it: a process that maps, one that checks, one that receives.
+"""The road of `make bench NAME=peers` as a user of FastStream builds it: a process that maps, one that checks, one that receives.
 
 faststream_road.py map|check|receive     CIVILHUB_PEERS names the file with the referee's orders
 """

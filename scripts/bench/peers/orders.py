@@ -1,4 +1,4 @@
-"""What every contender of `make bench-peers` gets: the address of the broker, the payments, the code lists and the schema."""
+"""What every contender of `make bench NAME=peers` gets: the address of the broker, the payments, the code lists and the schema."""
 
 import csv
 import json

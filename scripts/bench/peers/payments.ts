@@ -1,4 +1,4 @@
-// The payments of `make bench-peers` in TypeScript: made, mapped, checked. CIVILHUB_PEERS names the file with the referee's orders.
+// The payments of `make bench NAME=peers` in TypeScript: made, mapped, checked. CIVILHUB_PEERS names the file with the referee's orders.
 import { createHmac } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { Ajv2020 } from "ajv/dist/2020.js";

@@ -1,4 +1,4 @@
-"""One run of a peer over the road of `make bench-peers`: fresh queues, its processes, one message that starts it, the counts."""
+"""One run of a peer over the road of `make bench NAME=peers`: fresh queues, its processes, one message that starts it, the counts."""
 
 import asyncio
 import json

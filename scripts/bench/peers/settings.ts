@@ -1,4 +1,4 @@
-// Settings of the Node-RED of `make bench-peers`. The function nodes of flows.json call amqplib through `functionGlobalContext`, as
+// Settings of the Node-RED of `make bench NAME=peers`. The function nodes of flows.json call amqplib through `functionGlobalContext`, as
 // Node-RED's manual says, and messages go through the flow in batches.
 import { type ConfirmChannel, type ConsumeMessage, connect } from "amqplib";
 import { line, mapped, orders, type Payment, valid } from "./payments.ts";
