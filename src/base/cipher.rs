@@ -49,16 +49,16 @@ impl Cipher {
 mod tests {
     use super::*;
 
-    /// Test case 14 of the specification of GCM (McGrew and Viega): key, nonce and text are zeros.
+    /// Test case 14 of the GCM specification (McGrew and Viega): key, nonce and plaintext are zeros.
     #[test]
-    fn it_is_the_cipher_of_the_standard() {
+    fn matches_the_gcm_test_vector() {
         let sealed = Cipher::new(&[0; 32]).seal_with_nonce([0; NONCE], b"", &[0; 16]).unwrap();
         let expected = ["000000000000000000000000", "cea7403d4d606b6e074ec5d3baf39d18", "d0d1c8a799996bf0265b98b5d48ab919"];
         assert_eq!(hex::encode(STANDARD.decode(sealed).unwrap()), expected.concat());
     }
 
     #[test]
-    fn only_the_same_key_and_purpose_open_an_unchanged_text() {
+    fn decrypts_only_unmodified_text_with_the_same_key_and_purpose() {
         let cipher = Cipher::new(&[1; 32]);
         for plain in ["", "张伟"] {
             let sealed = cipher.seal(b"name", plain.as_bytes()).unwrap();

@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pause_is_asked_for_by_seconds_or_by_a_date() {
+    fn parses_retry_after_as_seconds_or_date() {
         let nine_in_china = second_of(1_499_043_600_000);
         for (text, seconds) in [
             (" 7 ", Some(7)),
@@ -178,16 +178,16 @@ mod tests {
     }
 
     #[test]
-    fn a_time_lies_in_its_own_second_and_millisecond_also_before_1970() {
+    fn truncates_times_downwards_also_before_1970() {
         let shown = [1_499_011_200_999, -1, i64::MAX].map(rfc3339_of);
         assert_eq!(shown, ["2017-07-03T00:00:00+08:00", "1970-01-01T07:59:59+08:00", ""]);
         let after = |micros: i64| millis_of(OffsetDateTime::UNIX_EPOCH + time::Duration::microseconds(micros));
         assert_eq!([1_001_999, -1].map(after), [1_001, -1]);
     }
 
-    /// The first lay before every calendar, the second was negative as the lake counts, the third beyond every timer.
+    /// Without the cap, these values would overflow a date, the lake's `i64` milliseconds and an `Instant`, in that order.
     #[test]
-    fn a_time_that_means_for_ever_can_be_counted_with() {
+    fn caps_huge_durations_to_avoid_overflow() {
         for text in ["9999999d", "200000000000d", "18446744073709551615s"] {
             let time = duration(text).unwrap();
             assert!((system_now() - time).unix_timestamp() < 0, "{text}");
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn durations() {
+    fn parses_durations() {
         for (text, millis) in
             [("500ms", 500), ("20s", 20_000), ("5m", 300_000), ("2h", 7_200_000), ("1d", 86_400_000), ("0s", 0), ("5 s", 5_000)]
         {

@@ -70,15 +70,15 @@ fn link_if_free(from: &Path, to: &Path) -> io::Result<bool> {
 pub fn is_taken(path: &Path) -> io::Result<bool> {
     match fs::symlink_metadata(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
-        looked => looked.map(|_| true),
+        result => result.map(|_| true),
     }
 }
 
 /// Converts a "file not found" result to `None`. Other I/O errors are returned.
-pub fn if_exists<T>(looked: io::Result<T>) -> io::Result<Option<T>> {
-    match looked {
+pub fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
-        looked => looked.map(Some),
+        result => result.map(Some),
     }
 }
 
@@ -91,12 +91,12 @@ pub fn is_same_file(one: &Metadata, other: &Metadata) -> bool {
 /// Appends a short suffix to a file name. A name that would become too long is shortened in the middle, because patterns
 /// match its start and end.
 pub fn with_suffix(name: &str, ending: &str) -> String {
-    let over = (name.len() + ending.len()).saturating_sub(LONGEST_NAME);
-    if over == 0 {
+    let excess = (name.len() + ending.len()).saturating_sub(LONGEST_NAME);
+    if excess == 0 {
         return format!("{name}{ending}");
     }
-    let from = name.len().saturating_sub(over) / 2;
-    format!("{}{}{ending}", &name[..name.floor_char_boundary(from)], &name[name.ceil_char_boundary(from + over)..])
+    let from = name.len().saturating_sub(excess) / 2;
+    format!("{}{}{ending}", &name[..name.floor_char_boundary(from)], &name[name.ceil_char_boundary(from + excess)..])
 }
 
 #[cfg(test)]
@@ -104,29 +104,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_that_cannot_be_flushed_fails_nothing_and_one_that_is_gone_does() {
-        // It answers as such shares do.
+    fn flush_ignores_unsupported_folders_but_fails_on_missing_ones() {
+        // `/proc` rejects fsync like such network shares do.
         flush_folder(Path::new("/proc")).unwrap();
         flush_name(Path::new("keys.toml")).unwrap();
         assert!(flush_name(Path::new("no-such-folder/keys.toml")).is_err());
     }
 
     #[test]
-    fn a_move_replaces_nothing() {
-        for moves in [rename_if_free as fn(&Path, &Path) -> io::Result<bool>, link_if_free] {
+    fn move_never_overwrites_the_target() {
+        for rename in [rename_if_free as fn(&Path, &Path) -> io::Result<bool>, link_if_free] {
             let dir = tempfile::tempdir().unwrap();
-            let [own, taken, free] = ["own", "taken", "free"].map(|name| dir.path().join(name));
-            fs::write(&own, "own").unwrap();
+            let [source, taken, free] = ["own", "taken", "free"].map(|name| dir.path().join(name));
+            fs::write(&source, "own").unwrap();
             fs::write(&taken, "kept").unwrap();
-            assert_eq!([moves(&own, &taken).unwrap(), moves(&own, &free).unwrap()], [false, true]);
-            assert!(moves(&own, &dir.path().join("other")).is_err(), "it is gone");
-            assert!(is_taken(&taken).unwrap() && !is_taken(&own).unwrap() && is_taken(&taken.join("below")).is_err());
+            assert_eq!([rename(&source, &taken).unwrap(), rename(&source, &free).unwrap()], [false, true]);
+            assert!(rename(&source, &dir.path().join("other")).is_err(), "the source no longer exists");
+            assert!(is_taken(&taken).unwrap() && !is_taken(&source).unwrap() && is_taken(&taken.join("below")).is_err());
             assert_eq!([taken, free].map(|file| fs::read_to_string(file).unwrap()), ["kept", "own"]);
         }
     }
 
     #[test]
-    fn nothing_is_written_through_a_link() {
+    fn write_does_not_follow_symlinks() {
         let dir = tempfile::tempdir().unwrap();
         let other = dir.path().join("other");
         fs::write(&other, "kept").unwrap();

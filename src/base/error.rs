@@ -176,19 +176,19 @@ pub struct Faults(pub Vec<Fault>);
 /// Returns the known name most similar to `name`, if it is close enough to be a typo.
 pub fn nearest<T: AsRef<str>>(name: &str, known: impl IntoIterator<Item = T>) -> Option<T> {
     let name = name.to_lowercase();
-    let likeness = |known: &str| {
+    let similarity = |known: &str| {
         let known = known.to_lowercase();
         // The second metric catches transposed letters in short names.
         strsim::jaro_winkler(&name, &known).max(strsim::normalized_damerau_levenshtein(&name, &known) + 0.2)
     };
-    let scored = known.into_iter().map(|known| (likeness(known.as_ref()), known));
-    scored.filter(|(likeness, _)| *likeness > 0.75).max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, known)| known)
+    let scored = known.into_iter().map(|known| (similarity(known.as_ref()), known));
+    scored.filter(|(similarity, _)| *similarity > 0.75).max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, known)| known)
 }
 
 /// Removes the value, which may be a secret, from serde's "invalid type" message.
-pub fn without_value(said: &str) -> String {
-    let Some((found, wanted)) = said.strip_prefix("invalid type: ").and_then(|rest| rest.rsplit_once(", expected ")) else {
-        return said.to_owned();
+pub fn without_value(message: &str) -> String {
+    let Some((found, wanted)) = message.strip_prefix("invalid type: ").and_then(|rest| rest.rsplit_once(", expected ")) else {
+        return message.to_owned();
     };
     let kind = found.split(['"', '`']).next().unwrap_or_default().trim_end();
     format!("invalid type: {kind}, expected {wanted}")
@@ -199,21 +199,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_code_is_said_once() {
+    fn message_does_not_repeat_its_code() {
         let code = Code::new(7001);
         assert_eq!(Fault::new(code, format!("{code}: the bus is away")).to_string(), "CH-7001: the bus is away");
         assert_eq!(Fault::new(code, "CH-8001: the store is away").to_string(), "CH-7001: CH-8001: the store is away");
     }
 
-    /// An address in the place of `kind`, `format` or a folder was quoted whole.
+    /// A URL may be given by mistake as `kind`, `format` or a folder.
     #[test]
-    fn a_fault_quotes_no_password() {
+    fn fault_redacts_passwords() {
         let fault = Fault::new(Code::new(7001), "no kind `mysql://u:hush@h/db`").in_file("mysql://u:hush@h/db");
         assert_eq!(fault.to_string(), "CH-7001 mysql://u:(hidden)@h/db: no kind `mysql://u:(hidden)@h/db`");
     }
 
     #[test]
-    fn a_near_name_is_meant_and_a_far_one_is_not() {
+    fn nearest_suggests_only_similar_names() {
         let known = ["sex", "funeral_method"];
         assert_eq!(nearest("funeral_metod", known), Some("funeral_method"));
         assert_eq!(nearest("FuneralMethod", known), Some("funeral_method"));

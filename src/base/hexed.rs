@@ -15,7 +15,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digits_are_those_of_the_library() {
+    fn matches_hex_encode() {
         for bytes in [&[][..], &[0], &[0x0f, 0xf0, 0xab], &[255; 33]] {
             assert_eq!(hexed(bytes), hex::encode(bytes));
         }

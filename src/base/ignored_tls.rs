@@ -35,14 +35,14 @@ pub fn check(setting: &str, url: &str) -> Vec<Fault> {
 
 fn check_url(setting: &str, url: &str, pg_ssl_mode: &str) -> Vec<Fault> {
     let scheme = url.split(':').next().unwrap_or_default();
-    let (own_parameters, hint): (&[&str], &str) = match scheme {
+    let (scheme_parameters, hint): (&[&str], &str) = match scheme {
         "postgres" | "postgresql" => (&["sslrootcert", "ssl-root-cert"], "use `sslmode=verify-full` and `sslrootcert`"),
         "mysql" | "mariadb" => (&["sslca"], "use `ssl-mode=VERIFY_IDENTITY` and `ssl-ca`"),
         "amqp" => (&[], "use `amqps://` and its port"),
         _ => return Vec::new(),
     };
     let is_ignored = |(name, value): &(&str, &str)| {
-        let is_understood = own_parameters.contains(name) || scheme != "amqp" && SQL_PARAMETERS.contains(name);
+        let is_understood = scheme_parameters.contains(name) || scheme != "amqp" && SQL_PARAMETERS.contains(name);
         let asks_for_security = SECURITY_WORDS.iter().any(|word| name.to_lowercase().contains(word));
         asks_for_security && !is_understood && !OPTIONAL_VALUES.contains(&value.to_lowercase().as_str())
     };

@@ -14,25 +14,25 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// The desired open file limit, the same as in the packaged service.
 const OPEN_FILE_LIMIT: u64 = 65_536;
 
-/// Returns the number of usable CPUs, capped at `most` unless `TOKIO_WORKER_THREADS` is higher.
+/// Returns the number of usable CPUs, limited to `cap` unless `TOKIO_WORKER_THREADS` is higher.
 ///
-/// The allocator keeps memory per thread, and a pod without a CPU limit sees all 128 CPUs of its node. Per-CPU resources
-/// could then exceed its memory limit.
-pub fn cores(most: usize) -> usize {
-    capped(std::thread::available_parallelism().map_or(1, usize::from), most, configured_threads())
+/// The allocator keeps memory per thread, and a pod without a CPU limit sees all 128 CPUs of its node. Per-CPU resources could
+/// then exceed its memory limit.
+pub fn cores(cap: usize) -> usize {
+    capped(std::thread::available_parallelism().map_or(1, usize::from), cap, configured_threads())
 }
 
 /// Returns the number of runtime threads: `TOKIO_WORKER_THREADS` if set, or else [`cores`].
-pub fn threads(most: usize) -> usize {
-    configured_threads().unwrap_or_else(|| cores(most))
+pub fn threads(cap: usize) -> usize {
+    configured_threads().unwrap_or_else(|| cores(cap))
 }
 
 fn configured_threads() -> Option<usize> {
     std::env::var("TOKIO_WORKER_THREADS").ok()?.parse::<usize>().ok().filter(|threads| *threads > 0)
 }
 
-fn capped(processors: usize, most: usize, asked: Option<usize>) -> usize {
-    processors.min(most.max(asked.unwrap_or(0)))
+fn capped(processors: usize, cap: usize, configured: Option<usize>) -> usize {
+    processors.min(cap.max(configured.unwrap_or(0)))
 }
 
 /// Makes the allocator return free memory to the OS after one second. The default of four keeps 30 MiB more under load.
@@ -56,14 +56,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_asks_for_more_threads_lifts_the_cap_of_a_large_machine_alone() {
-        let asked = [None, Some(1), Some(16)];
-        assert_eq!(asked.map(|asked| capped(128, 4, asked)), [4, 4, 16]);
-        assert_eq!(asked.map(|asked| capped(2, 4, asked)), [2, 2, 2]);
+    fn configured_threads_raise_the_cap_only_up_to_the_cpu_count() {
+        let configured = [None, Some(1), Some(16)];
+        assert_eq!(configured.map(|configured| capped(128, 4, configured)), [4, 4, 16]);
+        assert_eq!(configured.map(|configured| capped(2, 4, configured)), [2, 2, 2]);
     }
 
     #[test]
-    fn a_low_limit_of_files_is_raised_and_a_high_one_stays() {
+    fn raises_a_low_open_file_limit_and_keeps_a_high_one() {
         let maximum = getrlimit(Resource::Nofile).maximum;
         let hard = maximum.unwrap();
         for (soft, raised) in [(512, hard.min(OPEN_FILE_LIMIT)), (hard, hard)] {

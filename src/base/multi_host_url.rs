@@ -84,47 +84,47 @@ pub fn has_bare_password(url: &str) -> bool {
 
 /// Extracts from a connection error the reason why the server's certificate was rejected, if that is the cause.
 pub fn certificate_rejection(error: &str) -> Option<&str> {
-    error.split_once("invalid peer certificate: ").map(|(_, why)| why)
+    error.split_once("invalid peer certificate: ").map(|(_, reason)| reason)
 }
 
 /// Explains a connection error caused by a URL's TLS settings or certificate files. Returns a fixed text, because the client
 /// library's message may quote the URL or a key.
 pub fn explain_tls_error(error: &str) -> Option<&'static str> {
-    let says = |words: &[&str]| words.iter().any(|word| error.contains(*word));
-    Some(if says(&["for `ssl_mode`"]) {
+    let contains_any = |patterns: &[&str]| patterns.iter().any(|pattern| error.contains(*pattern));
+    Some(if contains_any(&["for `ssl_mode`"]) {
         "`sslmode` is none of `disable`, `allow`, `prefer`, `require`, `verify-ca`, `verify-full` \
          (MySQL: `DISABLED`, `PREFERRED`, `REQUIRED`, `VERIFY_CA`, `VERIFY_IDENTITY`)"
-    } else if says(&["(os error 2)", "(os error 13)"]) {
-        "a certificate, key or socket that it names is missing, or the hub's user may not read it"
-    } else if says(&["key and certs must be given together"]) {
+    } else if contains_any(&["(os error 2)", "(os error 13)"]) {
+        "a certificate, key or socket that it names is missing, or not readable by the hub's user"
+    } else if contains_any(&["key and certs must be given together"]) {
         "it names only one of `sslcert` and `sslkey`"
-    } else if says(&["no keys found", "no items found", "base64 decode error"]) {
+    } else if contains_any(&["no keys found", "no items found", "base64 decode error"]) {
         "its key is encrypted, or a file that it names is not PEM"
-    } else if says(&["no root trust anchors"]) {
+    } else if contains_any(&["no root trust anchors"]) {
         "it verifies only the server's CA, and names no file with a CA certificate (`sslrootcert`; MySQL: `ssl-ca`)"
-    } else if says(&["KeyMismatch"]) {
-        "its key does not belong to its certificate"
-    } else if says(&["UnsupportedCertVersion"]) {
-        "the server's certificate, or its own, is of X.509 version 1 and has to be issued again"
-    } else if says(&["server does not support TLS"]) {
+    } else if contains_any(&["KeyMismatch"]) {
+        "its key does not match its certificate"
+    } else if contains_any(&["UnsupportedCertVersion"]) {
+        "the server or client certificate is X.509 version 1 and must be reissued"
+    } else if contains_any(&["server does not support TLS"]) {
         "its `sslmode` asks for TLS, which the server does not offer"
-    } else if says(&["alert: UnknownCA", "alert: BadCertificate", "alert: Certificate"]) {
-        "the server does not accept its certificate: there is none, it has expired, or its authority is unknown there"
-    } else if says(&["alert: HandshakeFailure", "alert: ProtocolVersion"]) {
-        "the server knows no version, cipher or group of TLS that the hub has, or wants a certificate"
+    } else if contains_any(&["alert: UnknownCA", "alert: BadCertificate", "alert: Certificate"]) {
+        "the server rejects the client certificate: it is missing, has expired, or its CA is unknown to the server"
+    } else if contains_any(&["alert: HandshakeFailure", "alert: ProtocolVersion"]) {
+        "the server supports none of the hub's TLS versions, ciphers or groups, or requires a client certificate"
     } else {
         return None;
     })
 }
 
 /// The hint for an error that [`explain_tls_error`] recognises.
-pub const CORRECT_ADDRESS: &str = "correct the address or its files, as docs/servers.md tells under certificates";
+pub const CORRECT_ADDRESS: &str = "correct the URL or the files that it names (see certificates in docs/servers.md)";
 
 /// The message for an error that [`is_unreadable`] recognises.
-pub const UNREADABLE: &str = "the server refuses in words that are not UTF-8";
+pub const UNREADABLE: &str = "the server rejected the connection with a message that is not UTF-8";
 /// The hint for an error that [`is_unreadable`] recognises.
-pub const READ_THE_LOG: &str = "the server's log says why: mostly user, password, name of the database or a limit of connections; \
-                                with `lc_messages = 'C'` there the hub can tell";
+pub const READ_THE_LOG: &str = "see the server's log for the reason, usually the user, password, database name or a connection limit. With \
+     `lc_messages = 'C'` on the server, the hub can report it";
 
 /// Returns whether the PostgreSQL client failed to decode the server's error, which then has no code. Before login, a server
 /// sends messages in its locale's encoding, such as GBK. Detected by the client's message text.
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_server_gets_the_rest_of_the_address() {
+    fn split_hosts_gives_each_server_the_rest_of_the_url() {
         assert_eq!(
             split_hosts("amqp://u:p,w@a:5672, b:5673,[::1]/v?x=1,2"),
             ["amqp://u:p,w@a:5672/v?x=1,2", "amqp://u:p,w@b:5673/v?x=1,2", "amqp://u:p,w@[::1]/v?x=1,2"]
@@ -146,14 +146,14 @@ mod tests {
     }
 
     #[test]
-    fn one_server_stays_as_it_is() {
+    fn single_host_url_is_unchanged() {
         for url in ["amqp://u:p,w@a:5672/v", "postgres:///db,x", "sqlite:///a,b/hub.db", "a,b", ""] {
             assert_eq!(split_hosts(url), [url]);
         }
     }
 
     #[test]
-    fn only_a_postgresql_at_an_ipv6_address_is_named_again() {
+    fn only_postgresql_ipv6_urls_get_a_host_parameter() {
         assert_eq!(
             for_client("postgres://u:p%23@[::1]:5/db?sslmode=require"),
             "postgres://u:p%23@[::1]:5/db?sslmode=require&host=%3A%3A1"
@@ -163,9 +163,9 @@ mod tests {
         }
     }
 
-    /// The user was taken for the host, and the beginning of the password for its port.
+    /// Otherwise the user would be taken for the host, and the start of the password for the port.
     #[test]
-    fn a_password_that_cuts_its_address_is_seen() {
+    fn detects_an_unescaped_password_that_cuts_the_url() {
         for password in ["12#cd", "12/cd", "12?cd", "ab#cd", "ab/cd", "ab?c=d", "#cd", "/cd", "a@b#c", "a@b/c"] {
             assert!(has_bare_password(&format!("postgres://reader:{password}@127.0.0.1/db")), "{password}");
         }

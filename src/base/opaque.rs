@@ -45,7 +45,7 @@ impl<T: fmt::Debug> fmt::Debug for Opaque<T> {
 mod tests {
     use super::*;
 
-    /// A channel is closed, and the folder of a bus released, by this drop.
+    /// This drop is what closes a channel or releases the folder of a bus.
     #[test]
     fn clones_share_the_value_and_the_last_one_drops_it() {
         let held = Arc::new(7);

@@ -45,9 +45,9 @@ impl PassiveHealth {
         self.change(|times| *times = CallTimes { worked: None, refused: Some(Instant::now()) });
     }
 
-    /// Returns the current health. A success older than `fresh` is ignored.
-    pub fn status(&self, fresh: Duration) -> HealthStatus {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).status(Instant::now(), fresh)
+    /// Returns the current health. A success older than `max_age` is ignored.
+    pub fn status(&self, max_age: Duration) -> HealthStatus {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).status(Instant::now(), max_age)
     }
 
     fn change(&self, change: impl FnOnce(&mut CallTimes)) {
@@ -56,11 +56,11 @@ impl PassiveHealth {
 }
 
 impl CallTimes {
-    fn status(&self, now: Instant, fresh: Duration) -> HealthStatus {
+    fn status(&self, now: Instant, max_age: Duration) -> HealthStatus {
         let within = |at: Option<Instant>, limit| at.is_some_and(|at| now.saturating_duration_since(at) < limit);
         if within(self.refused, REJECTION_WINDOW) {
             HealthStatus::Refuses
-        } else if within(self.worked, fresh) {
+        } else if within(self.worked, max_age) {
             HealthStatus::Works
         } else {
             HealthStatus::Unknown
@@ -73,25 +73,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_outweighs_small_successes_for_a_while() {
-        let (start, fresh) = (Instant::now(), Duration::from_secs(3));
+    fn recent_rejection_outweighs_later_successes() {
+        let (start, max_age) = (Instant::now(), Duration::from_secs(3));
         let at = |seconds| start + Duration::from_secs(seconds);
-        assert_eq!(CallTimes::default().status(start, fresh), HealthStatus::Unknown);
+        assert_eq!(CallTimes::default().status(start, max_age), HealthStatus::Unknown);
         let times = CallTimes { worked: Some(at(9)), refused: Some(at(0)) };
-        assert_eq!(times.status(at(9), fresh), HealthStatus::Refuses);
-        assert_eq!(times.status(at(11), fresh), HealthStatus::Works);
-        assert_eq!(times.status(at(13), fresh), HealthStatus::Unknown);
+        assert_eq!(times.status(at(9), max_age), HealthStatus::Refuses);
+        assert_eq!(times.status(at(11), max_age), HealthStatus::Works);
+        assert_eq!(times.status(at(13), max_age), HealthStatus::Unknown);
     }
 
     #[test]
-    fn a_try_without_an_answer_is_tried_again() {
-        let (lately, fresh) = (PassiveHealth::default(), Duration::from_secs(3600));
-        lately.worked();
-        assert_eq!(lately.status(fresh), HealthStatus::Works);
-        lately.failed();
-        assert_eq!(lately.status(fresh), HealthStatus::Unknown);
-        lately.refused();
-        lately.worked();
-        assert_eq!(lately.status(fresh), HealthStatus::Refuses);
+    fn call_without_a_response_makes_the_health_unknown() {
+        let (health, max_age) = (PassiveHealth::default(), Duration::from_secs(3600));
+        health.worked();
+        assert_eq!(health.status(max_age), HealthStatus::Works);
+        health.failed();
+        assert_eq!(health.status(max_age), HealthStatus::Unknown);
+        health.refused();
+        health.worked();
+        assert_eq!(health.status(max_age), HealthStatus::Refuses);
     }
 }

@@ -31,36 +31,36 @@ const SERVICES: std::ops::Range<u32> = 1..1_000;
 /// This is not an error and privileges are not dropped, because a hub may have run this way for years with root-only files
 /// and ports.
 pub fn root_user_warning(data: &Path) -> Option<Fault> {
-    let whole = std::path::absolute(data).ok()?;
-    let owner = whole.ancestors().find_map(|folder| fs::metadata(folder).ok())?.uid();
+    let absolute = std::path::absolute(data).ok()?;
+    let owner = absolute.ancestors().find_map(|folder| fs::metadata(folder).ok())?.uid();
     (SERVICES.contains(&owner) && rustix::process::geteuid().is_root()).then(|| {
-        let fault = Fault::new(BY_ROOT, "this is root: the owner of the data folder cannot use the files that root makes there");
-        fault.in_file(data.display().to_string()).hint(format!("give commands as that user: `sudo -u '#{owner}' civilhub …`"))
+        let fault = Fault::new(BY_ROOT, "running as root: the owner of the data folder cannot use files that root creates there");
+        fault.in_file(data.display().to_string()).hint(format!("run commands as that user: `sudo -u '#{owner}' civilhub …`"))
     })
 }
 
 /// Builds the error for an I/O failure on the data directory or a file in it, with a hint on how to fix it.
 pub fn data_dir_error(path: &Path, error: &io::Error) -> Fault {
-    let cure = match error.kind() {
-        io::ErrorKind::PermissionDenied => "give it and all in it to the user of the hub (`chown -R`, `chmod -R u+rwX`)",
-        io::ErrorKind::ReadOnlyFilesystem => "mount it for writing",
-        _ => "give the user of the hub a folder of its own",
+    let remedy = match error.kind() {
+        io::ErrorKind::PermissionDenied => "give the hub's user ownership of it and its contents (`chown -R`, `chmod -R u+rwX`)",
+        io::ErrorKind::ReadOnlyFilesystem => "mount it read-write",
+        _ => "give the hub's user its own folder",
     };
     let fault = Fault::new(NO_DATA, format!("the data folder cannot be used: {}", error.kind()));
-    fault.in_file(path.display().to_string()).hint(format!("{cure}; `hub.data` or --data names it"))
+    fault.in_file(path.display().to_string()).hint(format!("{remedy}. The folder is set by `hub.data` or --data"))
 }
 
 /// Returns an error if permissions prevent writing a SQLite file, its `-wal` or `-shm` file, or its directory. SQLite's own
 /// error names neither the path nor the cause.
 pub fn check_sqlite_access(file: &Path) -> Option<Fault> {
-    let beside = ["", "-wal", "-shm"].map(|end| {
+    let files = ["", "-wal", "-shm"].map(|suffix| {
         let mut name = file.as_os_str().to_owned();
-        name.push(end);
+        name.push(suffix);
         PathBuf::from(name)
     });
-    file.parent().map(Path::to_owned).into_iter().chain(beside).find_map(|path| {
-        let refused = rustix::fs::accessat(CWD, path.as_path(), Access::WRITE_OK, AtFlags::EACCESS).err()?;
-        [Errno::ACCESS, Errno::ROFS].contains(&refused).then(|| data_dir_error(&path, &io::Error::from(refused)))
+    file.parent().map(Path::to_owned).into_iter().chain(files).find_map(|path| {
+        let errno = rustix::fs::accessat(CWD, path.as_path(), Access::WRITE_OK, AtFlags::EACCESS).err()?;
+        [Errno::ACCESS, Errno::ROFS].contains(&errno).then(|| data_dir_error(&path, &io::Error::from(errno)))
     })
 }
 
@@ -89,9 +89,9 @@ pub fn inherit_permissions(path: &Path) -> io::Result<()> {
     let Some(folder) = folder_of(path) else { return Ok(()) };
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let file = fs::File::from(rustix::fs::open(path, flags, Mode::empty())?);
-    let (rights, own) = (fs::metadata(folder)?.mode() & 0o777, file.metadata()?);
-    let wanted = if own.is_dir() { rights | (own.mode() & 0o7000) } else { rights & 0o666 };
-    if own.mode() & 0o7777 == wanted {
+    let (parent_mode, metadata) = (fs::metadata(folder)?.mode() & 0o777, file.metadata()?);
+    let wanted = if metadata.is_dir() { parent_mode | (metadata.mode() & 0o7000) } else { parent_mode & 0o666 };
+    if metadata.mode() & 0o7777 == wanted {
         return Ok(());
     }
     match file.set_permissions(Permissions::from_mode(wanted)) {
@@ -116,12 +116,12 @@ pub fn folder_in(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
-    if let Some(above) = path.parent().filter(|above| !above.as_os_str().is_empty()) {
-        folder_in(above)?;
+    if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
+        folder_in(parent)?;
     }
     match fs::create_dir(path) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-        made => made.and_then(|()| inherit_permissions(path)),
+        result => result.and_then(|()| inherit_permissions(path)),
     }
 }
 
@@ -134,8 +134,8 @@ pub fn secure_data_dir(data: &Path, inbox: &Path) -> io::Result<()> {
         return fs::DirBuilder::new().recursive(true).mode(0o700).create(data);
     }
     let inbox = rebase_path(data, inbox);
-    let way = inbox.starts_with(data) && is_used_by_others(data, &inbox);
-    restrict(data, if way { 0o711 } else { 0o700 })?;
+    let needs_traversal = inbox.starts_with(data) && is_used_by_others(data, &inbox);
+    restrict(data, if needs_traversal { 0o711 } else { 0o700 })?;
     for entry in fs::read_dir(data)?.flatten() {
         let (path, kind) = (entry.path(), entry.file_type()?);
         if !inbox.starts_with(&path) && (kind.is_dir() || kind.is_file()) {
@@ -157,11 +157,11 @@ fn is_used_by_others(data: &Path, inbox: &Path) -> bool {
     others(inbox) || fs::read_dir(inbox).is_ok_and(|entries| entries.flatten().any(|entry| others(&entry.path())))
 }
 
-/// Removes the permission bits that are not in `most`. Files of another owner are left unchanged.
-fn restrict(path: &Path, most: u32) -> io::Result<()> {
+/// Removes the permission bits that are not in `allowed`. Files of another owner are left unchanged.
+fn restrict(path: &Path, allowed: u32) -> io::Result<()> {
     let mode = fs::metadata(path)?.mode() & 0o7777;
     // Traversal for others is the only permission that may be added.
-    let wanted = if most == 0o711 { (mode & !0o066) | 0o011 } else { mode & (most | 0o7000) };
+    let wanted = if allowed == 0o711 { (mode & !0o066) | 0o011 } else { mode & (allowed | 0o7000) };
     if wanted == mode {
         return Ok(());
     }
@@ -174,25 +174,25 @@ fn restrict(path: &Path, most: u32) -> io::Result<()> {
 /// The maximum number of directory entries scanned. A province's lake has millions.
 const MAX_SCANNED_ENTRIES: usize = 10_000;
 
-/// Returns the first file under `folder` that other users can reach and read, skipping the paths in `but`.
-pub fn open_to_others(folder: &Path, but: &[&Path]) -> Option<PathBuf> {
-    let but: Vec<PathBuf> = but.iter().map(|path| rebase_path(folder, path)).collect();
+/// Returns the first file under `folder` that other users can reach and read, skipping the `excluded` paths.
+pub fn open_to_others(folder: &Path, excluded: &[&Path]) -> Option<PathBuf> {
+    let excluded: Vec<PathBuf> = excluded.iter().map(|path| rebase_path(folder, path)).collect();
     let mut folders = vec![folder.to_owned()];
-    let mut looked = 0;
+    let mut scanned = 0;
     while let Some(folder) = folders.pop() {
         let Ok(metadata) = fs::metadata(&folder) else { continue };
-        if metadata.mode() & 0o011 == 0 || but.contains(&folder) {
+        if metadata.mode() & 0o011 == 0 || excluded.contains(&folder) {
             continue;
         }
         for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
-            looked += 1;
+            scanned += 1;
             let Ok(metadata) = entry.metadata() else { continue };
             if metadata.is_dir() {
                 folders.push(entry.path());
-            } else if metadata.is_file() && metadata.mode() & 0o044 != 0 && !but.contains(&entry.path()) {
+            } else if metadata.is_file() && metadata.mode() & 0o044 != 0 && !excluded.contains(&entry.path()) {
                 return Some(entry.path());
             }
-            if looked > MAX_SCANNED_ENTRIES {
+            if scanned > MAX_SCANNED_ENTRIES {
                 return None;
             }
         }
@@ -204,10 +204,10 @@ pub fn open_to_others(folder: &Path, but: &[&Path]) -> Option<PathBuf> {
 /// directory. Searches breadth-first.
 pub fn left_by_root(folder: &Path) -> Option<PathBuf> {
     let mut folders = VecDeque::from([folder.to_owned()]);
-    let mut looked = 0;
+    let mut scanned = 0;
     while let Some(folder) = folders.pop_front() {
-        for entry in fs::read_dir(&folder).into_iter().flatten().flatten().take(MAX_SCANNED_ENTRIES - looked) {
-            looked += 1;
+        for entry in fs::read_dir(&folder).into_iter().flatten().flatten().take(MAX_SCANNED_ENTRIES - scanned) {
+            scanned += 1;
             let (path, name) = (entry.path(), entry.file_name());
             let Ok(metadata) = entry.metadata() else { continue };
             // These belong to the file system, like `.snapshot`.
@@ -239,36 +239,36 @@ mod tests {
     }
 
     #[test]
-    fn data_of_an_older_hub_become_private_and_inboxes_stay() {
+    fn secure_data_dir_makes_data_private_and_leaves_inboxes() {
         let dir = tempfile::tempdir().unwrap();
         let (data, inbox) = (dir.path().join("data"), dir.path().join("data/inbox"));
         fs::create_dir_all(inbox.join("funeral")).unwrap();
         fs::create_dir_all(data.join("bus")).unwrap();
         fs::write(data.join("hub.db"), "").unwrap();
-        for (path, rights) in [("hub.db", 0o644), ("bus", 0o755), ("inbox", 0o755), ("inbox/funeral", 0o755), ("", 0o755)] {
-            set(&data.join(path), rights);
+        for (path, bits) in [("hub.db", 0o644), ("bus", 0o755), ("inbox", 0o755), ("inbox/funeral", 0o755), ("", 0o755)] {
+            set(&data.join(path), bits);
         }
         assert_eq!(open_to_others(&data, &[&inbox]), Some(data.join("hub.db")));
         secure_data_dir(&data, &inbox).unwrap();
         assert_eq!((mode(&data), mode(&data.join("hub.db")), mode(&data.join("bus"))), (0o700, 0o600, 0o700));
         assert_eq!(mode(&inbox), 0o755);
-        // Another user hands files in: the way to the folder must be open.
+        // Another user submits files, so the path to the drop folder must stay traversable.
         set(&inbox.join("funeral"), 0o775);
         secure_data_dir(&data, &inbox).unwrap();
         assert_eq!((mode(&data), mode(&inbox.join("funeral"))), (0o711, 0o775));
         assert_eq!(open_to_others(&data, &[&inbox]), None);
     }
 
-    /// A hub whose `keys.toml` was mounted read-only did not start: it could not change the rights of that file.
+    /// `keys.toml` may be mounted read-only, so its permissions cannot be changed.
     #[test]
-    fn what_is_mounted_for_reading_stops_no_start() {
+    fn read_only_mount_does_not_prevent_startup() {
         assert!(unless_read_only(Errno::ROFS.into()).is_ok());
         assert!(unless_read_only(Errno::IO.into()).is_err());
     }
 
-    /// With `--data data` and `paths.inbox = "./data/inbox"` every start shut the senders out.
+    /// For example, `--data data` with `paths.inbox = "./data/inbox"` must not lock the senders out.
     #[test]
-    fn an_inbox_is_known_however_its_path_is_written() {
+    fn recognises_the_inbox_however_its_path_is_written() {
         let dir = tempfile::tempdir().unwrap();
         let (data, inbox) = (dir.path().join("data"), dir.path().join("link/inbox"));
         fs::create_dir_all(data.join("inbox")).unwrap();
@@ -281,64 +281,64 @@ mod tests {
         assert_eq!(open_to_others(&data, &[&inbox]), None);
     }
 
-    /// The hub logged the words of SQLite again and again, and then asked for room on the disk.
+    /// SQLite's own error names neither the path nor the cause.
     #[test]
-    fn a_store_that_may_not_be_written_is_told_with_its_place() {
+    fn reports_the_path_of_an_unwritable_database() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("hub.db");
         assert!(check_sqlite_access(&file).is_none(), "a new hub has no file yet");
         set(dir.path(), 0o555);
-        let asked = std::thread::spawn(move || {
-            // Root may write anywhere; any other user stays who it is.
+        let checker = std::thread::spawn(move || {
+            // Root can write anywhere, so drop to another user. The call fails harmlessly for other users.
             let _ = rustix::thread::set_thread_uid(rustix::process::Uid::from_raw(65_534));
             check_sqlite_access(&file)
         });
-        let fault = asked.join().unwrap().unwrap();
+        let fault = checker.join().unwrap().unwrap();
         assert_eq!((fault.code, fault.place.file.as_deref()), (NO_DATA, dir.path().to_str()));
         assert!(fault.to_string().contains("chown -R"), "{fault}");
     }
 
-    /// After one `sudo civilhub serve --once` the service could not read its lake.
+    /// After one `sudo civilhub serve --once`, the service cannot read its lake.
     #[test]
-    fn root_is_warned_in_the_folder_of_a_service_alone() {
+    fn warns_root_only_in_a_service_users_folder() {
         let dir = tempfile::tempdir().unwrap();
         let is_root = rustix::process::geteuid().is_root();
         for (owner, is_service) in [(0, false), (998, true), (1_000, false), (65_534, false)] {
-            let given = std::os::unix::fs::chown(dir.path(), Some(owner), None).is_ok();
+            let chowned = std::os::unix::fs::chown(dir.path(), Some(owner), None).is_ok();
             for data in [dir.path().to_owned(), dir.path().join("data")] {
-                assert_eq!(root_user_warning(&data).is_some(), is_root && given && is_service, "{owner}");
+                assert_eq!(root_user_warning(&data).is_some(), is_root && chowned && is_service, "{owner}");
             }
         }
     }
 
-    /// The doctor called a lake good whose last commit the service could not read.
+    /// The doctor must notice a lake commit that the service cannot read.
     #[test]
-    fn what_root_has_left_is_found() {
+    fn finds_files_left_by_root() {
         let dir = tempfile::tempdir().unwrap();
         let (lake, commit) = (dir.path().to_owned(), dir.path().join("person/1.json"));
-        for (folder, rights) in [("", 0o777), ("person", 0o777), ("lost+found", 0o700)] {
+        for (folder, bits) in [("", 0o777), ("person", 0o777), ("lost+found", 0o700)] {
             fs::create_dir_all(lake.join(folder)).unwrap();
-            set(&lake.join(folder), rights);
+            set(&lake.join(folder), bits);
         }
         fs::write(&commit, "").unwrap();
         set(&commit, 0o600);
-        assert_eq!(left_by_root(&lake), None, "who has made it can use it");
-        let asked = std::thread::spawn(move || {
+        assert_eq!(left_by_root(&lake), None, "the file's creator can use it");
+        let checker = std::thread::spawn(move || {
             let _ = rustix::thread::set_thread_uid(rustix::process::Uid::from_raw(65_534));
             left_by_root(&lake)
         });
-        assert_eq!(asked.join().unwrap(), rustix::process::geteuid().is_root().then_some(commit));
+        assert_eq!(checker.join().unwrap(), rustix::process::geteuid().is_root().then_some(commit));
     }
 
-    /// With `paths.inbox = "in"` the first start said that the drop folder does not work.
+    /// For example, `paths.inbox = "in"`.
     #[test]
-    fn a_bare_name_lies_in_the_working_folder() {
+    fn parent_of_a_bare_name_is_the_working_directory() {
         let folders = ["in", "in/funeral", "/"].map(|path| folder_of(Path::new(path)).and_then(Path::to_str));
         assert_eq!(folders, [Some("."), Some("in"), None]);
     }
 
     #[test]
-    fn what_is_made_in_a_folder_has_its_rights() {
+    fn new_entries_inherit_the_folder_permissions() {
         let dir = tempfile::tempdir().unwrap();
         set(dir.path(), 0o770);
         folder_in(&dir.path().join("funeral/.done")).unwrap();

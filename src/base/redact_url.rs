@@ -17,17 +17,17 @@ pub fn has_password(text: &str) -> bool {
 }
 
 /// Redacts the passwords of all URLs in a message. The example `user:password@host` is kept.
-pub fn without_passwords(sentence: String) -> String {
-    if !sentence.contains("://") {
-        return sentence;
+pub fn without_passwords(message: String) -> String {
+    if !message.contains("://") {
+        return message;
     }
     let is_edge = |c: char| c == '`' || c.is_whitespace();
     let hide = |piece: &str| {
-        let word = piece.trim_end_matches(is_edge);
-        let is_secret = word.contains("://") && has_password(word) && !word.contains("://user:password@host");
-        if is_secret { without_secrets(word) + &piece[word.len()..] } else { piece.to_owned() }
+        let token = piece.trim_end_matches(is_edge);
+        let is_secret = token.contains("://") && has_password(token) && !token.contains("://user:password@host");
+        if is_secret { without_secrets(token) + &piece[token.len()..] } else { piece.to_owned() }
     };
-    sentence.split_inclusive(is_edge).map(hide).collect()
+    message.split_inclusive(is_edge).map(hide).collect()
 }
 
 /// Redacts a URL's password and all of its parameters, which hold passwords in some dialects.
@@ -37,7 +37,7 @@ pub fn without_secrets(text: &str) -> String {
         return HIDDEN.to_owned();
     }
     // Settings are shared when a hub fails to start, so the URL may be malformed in any way.
-    let is_named = |text: &str| ["password", "pwd="].iter().any(|word| text.to_lowercase().contains(word));
+    let is_named = |text: &str| ["password", "pwd="].iter().any(|keyword| text.to_lowercase().contains(keyword));
     let Some((scheme, rest)) = text.split_once("://").filter(|(scheme, _)| !is_named(scheme)) else {
         let has_password = is_named(text) || text.rsplit_once('@').is_some_and(|(user, _)| user.contains(':'));
         return if has_password { HIDDEN } else { text }.to_owned();
@@ -52,21 +52,22 @@ pub fn without_secrets(text: &str) -> String {
     if at.is_some_and(|at| rest[..at].contains('?') || rest[..at].contains(';') && is_named(&rest[..at])) {
         return format!("{scheme}://{HIDDEN}");
     }
-    let (user, place) = at.map_or((None, rest), |at| (Some(&rest[..at]), &rest[at + 1..]));
+    let (user, location) = at.map_or((None, rest), |at| (Some(&rest[..at]), &rest[at + 1..]));
     let user = user.map(|user| match user.split_once(':') {
         Some((name, _)) => format!("{name}:{HIDDEN}@"),
         None => format!("{user}@"),
     });
-    let place = place.split_once(['?', ';']).map_or_else(|| place.to_owned(), |(place, _)| format!("{place}?{HIDDEN}"));
-    format!("{scheme}://{}{place}", user.unwrap_or_default())
+    let location =
+        location.split_once(['?', ';']).map_or_else(|| location.to_owned(), |(location, _)| format!("{location}?{HIDDEN}"));
+    format!("{scheme}://{}{location}", user.unwrap_or_default())
 }
 
 /// Returns whether a server has a non-numeric port, which may be `user:password` with the `@` missing.
 fn has_odd_port(authority: &str) -> bool {
     let servers = authority.rsplit('@').next().unwrap_or_default().split(';').next().unwrap_or_default();
     let is_odd = |server: &str| {
-        let behind_address = server.rsplit(']').next().unwrap_or_default();
-        behind_address.split_once(':').is_some_and(|(_, port)| !port.bytes().all(|byte| byte.is_ascii_digit()))
+        let after_address = server.rsplit(']').next().unwrap_or_default();
+        after_address.split_once(':').is_some_and(|(_, port)| !port.bytes().all(|byte| byte.is_ascii_digit()))
     };
     servers.split(',').any(is_odd)
 }
@@ -76,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_show_no_secret() {
+    fn redacts_secrets_in_urls() {
         for (url, expected) in [
             ("amqp://u:p@h:5672/v", "amqp://u:(hidden)@h:5672/v"),
             ("postgres://u@h/db", "postgres://u@h/db"),
@@ -100,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sentence_loses_its_passwords_and_nothing_else() {
+    fn redacts_only_passwords_in_a_message() {
         for (sentence, expected) in [
             ("没有`amqp://u:p@h/v` 或 mysql://u:a/b@h/db", "没有`amqp://u:(hidden)@h/v` 或 mysql://u:(hidden)@h/db"),
             ("`jdbc:mysql://h/db?password=x` is no name", "`jdbc:mysql://h/db?(hidden)` is no name"),

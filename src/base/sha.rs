@@ -51,7 +51,7 @@ mod tests {
 
     /// Stored ids and hashes were made with these two libraries.
     #[test]
-    fn another_implementation_agrees_around_the_ends_of_blocks() {
+    fn matches_another_implementation_at_block_boundaries() {
         let bytes: Vec<u8> = (0..=255).collect();
         for length in 0..200 {
             let text = &bytes[..length];

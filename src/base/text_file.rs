@@ -14,7 +14,7 @@ use crate::error::Fault;
 
 /// The hint for a line that [`is_mistyped`] detects.
 pub const FULL_WIDTH_HINT: &str =
-    "a sign, digit or space is full-width, or a quote is curly: type it again with the keyboard set to English";
+    "a punctuation mark, digit or space is full-width, or a quote is curly: retype it with the keyboard set to English";
 
 /// The number of consecutive ideographs that proves text to be UTF-8 and not GBK that decodes by chance.
 const RUN: usize = 4;
@@ -39,7 +39,7 @@ pub fn text(bytes: &[u8]) -> io::Result<String> {
     reject_bomless_utf16(bytes)?;
     let decoded = |encoding: &'static Encoding, bytes| encoding.decode_without_bom_handling_and_without_replacement(bytes);
     let text = match (Encoding::for_bom(bytes), str::from_utf8(bytes)) {
-        (Some((encoding, mark)), _) => decoded(encoding, &bytes[mark..]),
+        (Some((encoding, bom_length)), _) => decoded(encoding, &bytes[bom_length..]),
         (None, Ok(text)) => Some(text.into()),
         (None, Err(_)) => decoded(GB18030, bytes).filter(|_| !has_utf8(bytes)),
     };
@@ -47,7 +47,7 @@ pub fn text(bytes: &[u8]) -> io::Result<String> {
         let line = lines(bytes).take_while(|line| str::from_utf8(line).is_ok()).count() + 1;
         io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("line {line} is no UTF-8, nor is the whole GBK or UTF-16; save it as UTF-8"),
+            format!("line {line} is not valid UTF-8, and the file is not GBK or UTF-16 either: save it as UTF-8"),
         )
     })
 }
@@ -56,10 +56,13 @@ pub fn text(bytes: &[u8]) -> io::Result<String> {
 /// one zero byte, while zeros in damaged or binary files are rare or adjacent.
 pub fn reject_bomless_utf16(start: &[u8]) -> io::Result<()> {
     let pairs = || start.as_chunks::<2>().0.iter().take(2048);
-    let signs = pairs().filter(|pair| pair.contains(&0)).count();
-    let is_wide = signs > 3 && signs * 8 > pairs().count() && !pairs().any(|pair| *pair == [0, 0]);
-    if is_wide && Encoding::for_bom(start).is_none() {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "it looks like UTF-16 without a mark; save it as UTF-8"));
+    let ascii_pairs = pairs().filter(|pair| pair.contains(&0)).count();
+    let is_utf16 = ascii_pairs > 3 && ascii_pairs * 8 > pairs().count() && !pairs().any(|pair| *pair == [0, 0]);
+    if is_utf16 && Encoding::for_bom(start).is_none() {
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            "the file looks like UTF-16 without a byte order mark: save it as UTF-8",
+        ));
     }
     Ok(())
 }
@@ -120,8 +123,8 @@ fn has_utf8(bytes: &[u8]) -> bool {
     let has = |text: &str, run| text.split(|c: char| !is_ideograph(&c)).any(|word| word.chars().count() >= run);
     let ideographs = bytes.utf8_chunks().flat_map(|chunk| chunk.valid().chars()).filter(is_ideograph).count();
     // If the only Chinese text is a truncated name, there is neither a long run nor a valid line.
-    let is_most = ideographs > 1 && ideographs * 3 * 2 > bytes.iter().filter(|byte| !byte.is_ascii()).count();
-    is_most
+    let is_mostly_utf8 = ideographs > 1 && ideographs * 3 * 2 > bytes.iter().filter(|byte| !byte.is_ascii()).count();
+    is_mostly_utf8
         || bytes.utf8_chunks().any(|chunk| has(chunk.valid(), RUN))
         || lines(bytes).any(|line| str::from_utf8(line).is_ok_and(|line| has(line, RUN / 2)))
 }
@@ -172,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_encodings_in_one_file_are_refused_by_the_line() {
+    fn rejects_mixed_encodings_and_names_the_line() {
         for (first, line) in [("a = \"低保\"\n", "line 2 "), ("[\"最低保障\", ", "line 1 "), ("\u{feff}a\nb\n", "line 3 ")]
         {
             let mixed = [first.as_bytes(), &GB18030.encode("\"特困\"").0].concat();
@@ -180,9 +183,9 @@ mod tests {
         }
     }
 
-    /// The second authority was not trusted.
+    /// Otherwise the second CA would not be trusted.
     #[test]
-    fn a_mark_between_joined_certificates_hides_none() {
+    fn bom_between_concatenated_certificates_hides_none() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let one = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----";
         fs::write(file.path(), format!("\u{feff}{one}\u{feff}{one}")).unwrap();
@@ -190,21 +193,21 @@ mod tests {
     }
 
     #[test]
-    fn utf16_without_a_mark_is_named() {
+    fn reports_utf16_without_a_bom() {
         for plain in ["a = 1\r\n", "# 低保一览\na = \"特困\"\n"] {
             for order in [u16::to_le_bytes, u16::to_be_bytes] {
-                let wide: Vec<u8> = plain.encode_utf16().flat_map(order).collect();
-                assert!(text(&wide).unwrap_err().to_string().contains("without a mark"), "{plain}");
+                let utf16: Vec<u8> = plain.encode_utf16().flat_map(order).collect();
+                assert!(text(&utf16).unwrap_err().to_string().contains("without a mark"), "{plain}");
             }
         }
         assert!(text(b"a = 1\n\0\0\0\0\0\0\0\0\0\0b = 2\n").is_ok());
     }
 
     #[test]
-    fn what_cannot_be_looked_at_is_not_missing() {
+    fn inaccessible_path_is_not_missing() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("file"), "").unwrap();
-        // It keeps out root too, which rights do not.
+        // A symlink loop is inaccessible to root too, unlike a permission error.
         std::os::unix::fs::symlink("circle", dir.path().join("circle")).unwrap();
         for (name, missing) in [("none", true), ("file/rules", true), ("file", false), ("circle/rules", false)] {
             assert_eq!(is_missing(&dir.path().join(name)), missing, "{name}");
@@ -214,10 +217,10 @@ mod tests {
     }
 
     #[test]
-    fn a_full_width_sign_is_named_where_it_is_no_text() {
+    fn hints_at_full_width_characters_outside_strings() {
         let fault = || Fault::new(crate::json::SYNTAX, "refused");
-        let told = |fault: Fault| (fault.place.row, fault.hint.is_some());
-        for (line, is_named) in [
+        let row_and_hint = |fault: Fault| (fault.place.row, fault.hint.is_some());
+        for (line, has_hint) in [
             ("b = “春节”", true),
             ("b = \"春节”", true),
             ("b\u{3000}= 1", true),
@@ -228,11 +231,11 @@ mod tests {
         ] {
             let text = format!("a = \"，\"\r\n{line}\r\nc = 1\r\n");
             let error = toml::from_str::<toml::Table>(&text).unwrap_err();
-            assert_eq!(told(at_toml(fault(), &text, &error)), (Some(2), is_named), "{line}");
+            assert_eq!(row_and_hint(at_toml(fault(), &text, &error)), (Some(2), has_hint), "{line}");
         }
         for text in ["{\n\"a\": \"b”\n}", "{\n\"a\"：1\n}"] {
             let error = serde_json::from_str::<serde_json::Value>(text).unwrap_err();
-            assert_eq!(told(at_json(fault(), text, &error)), (Some(2), true), "{text}");
+            assert_eq!(row_and_hint(at_json(fault(), text, &error)), (Some(2), true), "{text}");
         }
     }
 }

@@ -97,7 +97,7 @@ impl SkewScenario {
 ///
 /// # Errors
 /// The hub rejected records, or the database failed.
-pub async fn run(hub: &Arc<Hub>, crowd: SkewScenario, rows: u64) -> Result<Measure, Fault> {
+pub async fn run(hub: &Arc<Hub>, scenario: SkewScenario, rows: u64) -> Result<Measure, Fault> {
     let rules = rule::load(&hub.config.paths.rules).map_err(|mut faults| faults.swap_remove(0))?;
     for rule in &rules {
         rule.prepare();
@@ -105,20 +105,20 @@ pub async fn run(hub: &Arc<Hub>, crowd: SkewScenario, rows: u64) -> Result<Measu
     let cancel = CancellationToken::new();
     let engine = RuleEngine::new(hub.store.clone(), hub.keys.clone(), rules);
     let meter = Meter::start();
-    let road = start_with(hub, crowd.object(), Box::new(Rows { count: rows, row: move |n| crowd.row(n) }), None)?;
+    let pipeline = start_with(hub, scenario.object(), Box::new(Rows { count: rows, row: move |n| scenario.row(n) }), None)?;
     let supervision = tokio::spawn(Arc::new(engine).run(cancel.clone()));
     let outcome = loop {
         tokio::time::sleep(Duration::from_millis(10)).await;
         if let Some(fault) = dead_letter_error(hub).await {
             break Err(fault);
         }
-        if delivered_count(hub).await >= rows * crowd.records() && due(hub).await? == 0 {
+        if delivered_count(hub).await >= rows * scenario.records() && due(hub).await? == 0 {
             break Ok(meter.stop(rows));
         }
     };
     cancel.cancel();
     let _ = supervision.await;
-    road.stop().await;
+    pipeline.stop().await;
     outcome
 }
 
@@ -130,9 +130,9 @@ async fn due(hub: &Hub) -> Result<i64, Fault> {
 
 /// Returns one of 9,000 generated names.
 fn name(n: u64) -> String {
-    let pick = |characters: &str, place: u64| {
+    let pick = |characters: &str, index: u64| {
         let characters: Vec<char> = characters.chars().collect();
-        characters[usize::try_from(place).unwrap_or_default() % characters.len()]
+        characters[usize::try_from(index).unwrap_or_default() % characters.len()]
     };
     [pick(SURNAMES, n), pick(GIVEN, n / 10), pick(GIVEN, n / 300)].iter().collect()
 }
@@ -141,11 +141,11 @@ fn name(n: u64) -> String {
 /// the head are numbered from `first`.
 fn family(n: u64, head: u64, first: u64) -> Row {
     let reference = format!("F{n:07}");
-    let member = |place: u64| {
-        let person = if place == 0 { head } else { first + place };
+    let member = |index: u64| {
+        let person = if index == 0 { head } else { first + index };
         json!({
             "MEMBER_ID": format!("M{person:07}"), "FAMILY_ID": reference, "NAME": name(person), "ID_CARD": number(person),
-            "RELATION": if place == 0 { "02" } else { "99" }, "MOD_TIME": "20170703090000"
+            "RELATION": if index == 0 { "02" } else { "99" }, "MOD_TIME": "20170703090000"
         })
     };
     let members: Vec<Value> = (0..SIZE).map(member).collect();

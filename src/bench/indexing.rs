@@ -43,11 +43,17 @@ pub struct TimeShare {
     pub percent: f64,
 }
 
-/// Resolves `records` generated records in batches, and calls `tell` with the progress after each batch.
+/// Resolves `records` generated records in batches, and calls `on_progress` after each batch.
 ///
 /// # Errors
 /// The database failed, or it contains a real hub's index.
-pub async fn run(url: &str, records: usize, seed: u64, batch: usize, tell: &(dyn Fn(usize) + Sync)) -> Result<Indexing, Fault> {
+pub async fn run(
+    url: &str,
+    records: usize,
+    seed: u64,
+    batch: usize,
+    on_progress: &(dyn Fn(usize) + Sync),
+) -> Result<Indexing, Fault> {
     let store = Store::open(url).await.map_err(|error| error.fault())?;
     let keys = IdentityKeys::new(KEYS.0, KEYS.1);
     // Check the keys before migrating, so that a real hub's tables stay untouched.
@@ -61,7 +67,7 @@ pub async fn run(url: &str, records: usize, seed: u64, batch: usize, tell: &(dyn
     let mut done = 0;
     for chunk in queries.chunks(batch.max(1)) {
         done += index.resolve(chunk).await.map_err(|error| error.fault())?.len();
-        tell(done);
+        on_progress(done);
     }
     let measure = meter.stop(queries.len() as u64);
     let clusters = clusters(&store, &people.entries).await.map_err(|error| error.fault())?;

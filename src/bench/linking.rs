@@ -92,8 +92,8 @@ fn stream(rules: &Rules, model: &Model, raws: &[RawRecord]) -> Result<(Engine, V
     for (id, raw) in (1..).zip(raws) {
         persons.push(engine.link(&numbered(rules, raw, id)).person);
         for moved in std::mem::take(&mut engine.moves) {
-            let place = usize::try_from(moved.record - 1).unwrap_or_default();
-            persons[place] = moved.to;
+            let index = usize::try_from(moved.record - 1).unwrap_or_default();
+            persons[index] = moved.to;
         }
     }
     let persons = persons.into_iter().map(|person| engine.root(person)).collect();
@@ -108,29 +108,29 @@ fn numbered(rules: &Rules, raw: &RawRecord, id: u64) -> Record {
 ///
 /// # Errors
 /// The rules and the model are incompatible.
-pub fn grow(rules: &Rules, model: &Model, sizes: &[usize], seed: u64, tell: &dyn Fn(usize)) -> Result<Vec<Growth>, Fault> {
+pub fn grow(rules: &Rules, model: &Model, sizes: &[usize], seed: u64, on_progress: &dyn Fn(usize)) -> Result<Vec<Growth>, Fault> {
     let people = people::draw(sizes.iter().copied().max().unwrap_or_default(), seed);
     let raws = raws(rules, &people);
     let mut engine = Engine::new(rules.clone(), Weights::new(rules, model)?);
-    let (mut growth, mut next, mut all) = (Vec::new(), 0, 0.0);
+    let (mut growth, mut next, mut total) = (Vec::new(), 0, 0.0);
     for size in sizes.iter().copied().filter(|size| *size > 0).collect::<BTreeSet<_>>() {
         let window = size.saturating_sub(WINDOW).max(next);
-        all += feed(&mut engine, rules, &raws, next..window);
+        total += feed(&mut engine, rules, &raws, next..window);
         let last = feed(&mut engine, rules, &raws, window..size);
-        all += last;
+        total += last;
         #[allow(clippy::cast_precision_loss, reason = "counts of a benchmark are far below 2^53")]
-        let (last, mean) = (last / (size - window).max(1) as f64, all / size as f64);
+        let (last, mean) = (last / (size - window).max(1) as f64, total / size as f64);
         growth.push(Growth { records: size, microseconds: last, mean, bytes_per_person: engine.bytes() / engine.len().max(1) });
         next = size;
-        tell(next);
+        on_progress(next);
     }
     Ok(growth)
 }
 
 /// Matches a range of records and returns the CPU time in microseconds.
-fn feed(engine: &mut Engine, rules: &Rules, raws: &[RawRecord], places: Range<usize>) -> f64 {
-    let (from, first) = (cpu_time(), places.start as u64 + 1);
-    for (id, raw) in (first..).zip(raws.get(places).unwrap_or_default()) {
+fn feed(engine: &mut Engine, rules: &Rules, raws: &[RawRecord], range: Range<usize>) -> f64 {
+    let (from, first) = (cpu_time(), range.start as u64 + 1);
+    for (id, raw) in (first..).zip(raws.get(range).unwrap_or_default()) {
         engine.link(&numbered(rules, raw, id));
     }
     (cpu_time() - from).as_secs_f64() * 1e6
@@ -174,9 +174,9 @@ fn part(engine: &Engine, (rate, order_f1): (f64, f64), scores: Scores, records: 
 mod tests {
     use super::*;
 
-    /// `--grow 200,100` ended in a panic.
+    /// For example, `--grow 200,100`.
     #[test]
-    fn sizes_come_in_any_order() {
+    fn grow_accepts_sizes_in_any_order() {
         let growth = grow(&Rules::built_in().unwrap(), &Model::built_in().unwrap(), &[20, 0, 10, 20], 1, &|_| ()).unwrap();
         assert_eq!(growth.iter().map(|growth| growth.records).collect::<Vec<_>>(), [10, 20]);
     }

@@ -86,9 +86,9 @@ fn status_kib(label: &str) -> u64 {
 mod tests {
     use super::*;
 
-    /// It went by hundredths of a second, and a short run had an infinite rate.
+    /// With a resolution of 10 ms, a short run would have an infinite rate.
     #[test]
-    fn a_millisecond_of_work_is_seen() {
+    fn measures_a_millisecond_of_cpu_time() {
         let meter = Meter::start();
         let until = cpu_time() + Duration::from_millis(1);
         while cpu_time() < until {}

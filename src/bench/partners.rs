@@ -53,7 +53,7 @@ pub struct VerificationResult {
 }
 
 fn failed(error: &dyn std::fmt::Display) -> Fault {
-    Fault::new(UNREADABLE, format!("the measurement cannot be made: {error}"))
+    Fault::new(UNREADABLE, format!("the benchmark failed: {error}"))
 }
 
 /// Sets up the folders, partner files and simulated banks for one benchmark run.
@@ -65,16 +65,16 @@ pub async fn prepare(config: &mut Config, folder: &Path) -> Result<(), Fault> {
     config.isolate_in(&folder.join("data"));
     config.hub.systems.clear();
     config.paths.adapters = folder.join("adapters");
-    for made in [&partners, &config.paths.adapters] {
-        std::fs::create_dir_all(made).map_err(|error| failed(&error))?;
+    for path in [&partners, &config.paths.adapters] {
+        std::fs::create_dir_all(path).map_err(|error| failed(&error))?;
     }
     // Use the built-in examples, because a department's files may contain a real bank's URL.
     let examples = shipped::examples()?;
     for bank in banks() {
         let name = format!("bank-{}.toml", bank.code.to_ascii_lowercase());
         base::agreements::example::copy(examples.join(&name), partners.join(&name)).map_err(|error| failed(&error))?;
-        let speech = BankProtocol::of(&bank.transport);
-        let url = mock_banks::start(&folder.join("banks"), &bank.code, speech, Arc::default()).await;
+        let protocol = BankProtocol::of(&bank.transport);
+        let url = mock_banks::start(&folder.join("banks"), &bank.code, protocol, Arc::default()).await;
         // The lower-case name overrides the bank's real URL, wherever that is set.
         config.env.insert(format!("BANK_{}_QUERY_URL", bank.code).to_lowercase(), url.map_err(|error| failed(&error))?);
     }
@@ -97,12 +97,12 @@ pub async fn measure_signed_requests(running: &RunningHub, name: Algorithm, coun
     let keyid = added.ok_or_else(|| failed(&"no key"))?.id();
     let listen = running.listen.ok_or_else(|| failed(&"no address"))?;
     let url: url::Url = format!("http://{listen}/v1/keys").parse().map_err(|error| failed(&error))?;
-    let left = Arc::new(AtomicUsize::new(count));
+    let remaining = Arc::new(AtomicUsize::new(count));
     let meter = Meter::start();
     let mut clients = tokio::task::JoinSet::new();
     for _ in 0..CLIENTS {
-        let (key, keyid, url, left) = (algorithm::secret(&secret)?, keyid.clone(), url.clone(), Arc::clone(&left));
-        clients.spawn(async move { client(key.as_ref(), &keyid, &url, &left).await });
+        let (key, keyid, url, remaining) = (algorithm::secret(&secret)?, keyid.clone(), url.clone(), Arc::clone(&remaining));
+        clients.spawn(async move { client(key.as_ref(), &keyid, &url, &remaining).await });
     }
     let mut times = Vec::with_capacity(count);
     while let Some(done) = clients.join_next().await {
@@ -110,25 +110,25 @@ pub async fn measure_signed_requests(running: &RunningHub, name: Algorithm, coun
     }
     let measure = meter.stop(times.len() as u64);
     times.sort_unstable();
-    let at = |share: usize| times.get((times.len() * share / 100).min(times.len().saturating_sub(1)));
+    let percentile = |share: usize| times.get((times.len() * share / 100).min(times.len().saturating_sub(1)));
     let millis = |time: Option<&Duration>| time.map(Duration::as_secs_f64).unwrap_or_default() * 1000.0;
-    Ok(SignedRequestResult { algorithm: name.as_str(), measure, p50_ms: millis(at(50)), p99_ms: millis(at(99)) })
+    Ok(SignedRequestResult { algorithm: name.as_str(), measure, p50_ms: millis(percentile(50)), p99_ms: millis(percentile(99)) })
 }
 
-async fn client(key: &dyn Sign, keyid: &str, url: &url::Url, left: &AtomicUsize) -> Result<Vec<Duration>, Fault> {
+async fn client(key: &dyn Sign, keyid: &str, url: &url::Url, remaining: &AtomicUsize) -> Result<Vec<Duration>, Fault> {
     let client = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(60)).build();
     let client = client.map_err(|error| failed(&error))?;
     let mut times = Vec::new();
-    while left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
+    while remaining.try_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| remaining.checked_sub(1)).is_ok() {
         let began = Instant::now();
         let mut headers = HeaderMap::new();
         let signer = Signer { key, keyid };
         signer.sign(url, "GET", b"", clock::now().unix_timestamp(), &mut headers).map_err(|error| failed(&error))?;
-        let answer = client.get(url.clone()).headers(headers).send().await.map_err(|error| failed(&error))?;
-        let status = answer.status();
-        answer.bytes().await.map_err(|error| failed(&error))?;
+        let response = client.get(url.clone()).headers(headers).send().await.map_err(|error| failed(&error))?;
+        let status = response.status();
+        response.bytes().await.map_err(|error| failed(&error))?;
         if !status.is_success() {
-            return Err(failed(&format!("a signed request was answered {status}")));
+            return Err(failed(&format!("a signed request got status {status}")));
         }
         times.push(began.elapsed());
     }
@@ -141,20 +141,20 @@ async fn client(key: &dyn Sign, keyid: &str, url: &url::Url, left: &AtomicUsize)
 /// The exchange role cannot be started, or queries remain unanswered.
 pub async fn measure_verifications(hub: &Arc<Hub>, requests: usize) -> Result<VerificationResult, Fault> {
     let books = hub.books();
-    for place in 0..requests {
-        let member = json!({ "name": "测试", "id_type": "99", "id_number": format!("B{place:012}"), "signed": true });
-        let paper =
-            serde_json::from_value(json!({ "no": format!("SQ{place}"), "division": "220102003001", "signed_at": "2017-06-28",
+    for index in 0..requests {
+        let member = json!({ "name": "测试", "id_type": "99", "id_number": format!("B{index:012}"), "signed": true });
+        let document =
+            serde_json::from_value(json!({ "no": format!("SQ{index}"), "division": "220102003001", "signed_at": "2017-06-28",
             "valid_to": "2099-12-31", "scope": ["DEPOSIT", "WEALTH"], "image_sha256": "ab".repeat(32), "members": [member] }));
-        authorisation::submit_synthetic(&books, &paper.map_err(|error| failed(&error))?)
+        authorisation::submit_synthetic(&books, &document.map_err(|error| failed(&error))?)
             .await
             .map_err(|error| error.fault())??;
-        let ask = serde_json::from_value(
-            json!({ "request_no": format!("HD{place}"), "authorisation": format!("SQ{place}"), "purpose": "UD-REVIEW",
+        let submission = serde_json::from_value(
+            json!({ "request_no": format!("HD{index}"), "authorisation": format!("SQ{index}"), "purpose": "UD-REVIEW",
             "division": "220102000000", "operator": "bench", "as_of": "2017-06-30",
-            "members": [{ "name": "测试", "id_type": "99", "id_number": format!("B{place:012}") }], "standard_month": "480.00" }),
+            "members": [{ "name": "测试", "id_type": "99", "id_number": format!("B{index:012}") }], "standard_month": "480.00" }),
         );
-        request::begin(&books, &ask.map_err(|error| failed(&error))?, "bench").await?;
+        request::begin(&books, &submission.map_err(|error| failed(&error))?, "bench").await?;
     }
     let meter = Meter::start();
     let running = RunningHub::start(hub, Role::Exchange).await.map_err(|faults| failed(&base::error::Faults(faults)))?;
@@ -179,9 +179,9 @@ pub async fn measure_verifications(hub: &Arc<Hub>, requests: usize) -> Result<Ve
 mod tests {
     use super::*;
 
-    /// With the variables or the partner files of a real hub the queries went to its banks.
+    /// A real hub's variables and partner files must never send benchmark queries to its banks.
     #[tokio::test]
-    async fn a_bank_is_asked_at_its_simulator() {
+    async fn bank_queries_go_to_the_simulator() {
         let (dir, mut config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
         config.paths.partners = dir.path().join("department");
         base::agreements::example::copy_all(&shipped::examples().unwrap(), &config.paths.partners).unwrap();

@@ -58,17 +58,17 @@ impl BenchPipeline {
 /// Sends `records` payments for `persons` payees through the hub, and measures until the last receipt is committed.
 pub async fn run(hub: &Arc<Hub>, records: u64, persons: u64) -> Result<Measure, Fault> {
     let mut meter = Meter::start();
-    let road = start(hub, payments(records, persons))?;
-    while road.delivered.load(Ordering::Acquire) < records || delivered_count(hub).await < records {
+    let pipeline = start(hub, payments(records, persons))?;
+    while pipeline.delivered.load(Ordering::Acquire) < records || delivered_count(hub).await < records {
         tokio::time::sleep(Duration::from_millis(50)).await;
-        meter.reached(road.delivered.load(Ordering::Acquire));
+        meter.reached(pipeline.delivered.load(Ordering::Acquire));
         if let Some(fault) = dead_letter_error(hub).await {
-            road.cancel.cancel();
+            pipeline.cancel.cancel();
             return Err(fault);
         }
     }
     let measure = meter.stop(records);
-    road.stop().await;
+    pipeline.stop().await;
     Ok(measure)
 }
 
@@ -87,7 +87,7 @@ pub(super) fn start_with(
     let spec = hub.adapters.iter().find(|spec| spec.slug.as_str() == adapter).cloned();
     let (Some(spec), Some(partner)) = (spec, hub.agreements.partners().first()) else {
         return Err(Fault::new(NOT_READY, format!("the adapter `{adapter}` or the partner of the benchmark is missing"))
-            .hint("run it in the project's folder"));
+            .hint("run it in the project folder"));
     };
     let cancel = CancellationToken::new();
     let delivered = Arc::new(AtomicU64::new(0));
@@ -110,13 +110,13 @@ pub(super) fn start_with(
     for partition in 0..hub.config.bus.partitions {
         tasks.spawn(Arc::clone(&router).run(partition, cancel.clone()));
     }
-    let (store, keys, orders) = (hub.store.clone(), hub.keys.clone(), ControlView::default());
+    let (store, keys, control) = (hub.store.clone(), hub.keys.clone(), ControlView::default());
     let shared = AdapterContext {
         bus: Arc::clone(&hub.bus),
         store,
         keys,
         cancel: cancel.clone(),
-        orders,
+        orders: control,
         hands: BatchLimiter::with_batch_size(hub.config.router.batch),
     };
     let poller = Poller {
@@ -141,7 +141,7 @@ pub(super) async fn dead_letter_error(hub: &Hub) -> Option<Fault> {
     let rows = hub.store.read("SELECT code, COUNT(*) FROM dead GROUP BY code ORDER BY code", &[]).await.unwrap_or_default();
     let counts: Vec<String> = rows.iter().map(|row| format!("{} with {}", row.int(1), row.text(0))).collect();
     (!counts.is_empty()).then(|| {
-        Fault::new(NOT_READY, format!("rows of the benchmark were refused: {}", counts.join(", ")))
+        Fault::new(NOT_READY, format!("benchmark rows were rejected: {}", counts.join(", ")))
             .hint("the adapter or its schema has changed")
     })
 }

@@ -64,49 +64,50 @@ pub struct Report {
 
 impl Report {
     /// Returns whether resource use stayed flat, reconciliation has no gap, and every offered record was delivered.
-    pub fn passed(&self, most_growth: f64) -> bool {
-        let flat = self.memory_growth_percent <= most_growth && self.descriptor_growth <= DESCRIPTOR_TOLERANCE;
+    pub fn passed(&self, max_growth: f64) -> bool {
+        let flat = self.memory_growth_percent <= max_growth && self.descriptor_growth <= DESCRIPTOR_TOLERANCE;
         flat && self.gap == 0 && self.offered == self.delivered && self.offered > 0
     }
 }
 
-/// Measures the maximum throughput with `records` records, then offers half that rate for the duration `long`.
+/// Measures the maximum throughput with `records` records, then offers half that rate for `duration`.
 ///
 /// # Errors
 /// The hub rejected records, or the database failed.
-pub async fn run(hub: &Arc<Hub>, long: Duration, records: u64, persons: u64) -> Result<Report, Fault> {
+pub async fn run(hub: &Arc<Hub>, duration: Duration, records: u64, persons: u64) -> Result<Report, Fault> {
     let top_rate = pipeline::run(hub, records, persons).await?.rate;
     let rate = (top_rate / 2.0).max(1.0);
     let offered = Arc::new(AtomicU64::new(0));
     let began = Instant::now();
     let ended = Arc::new(AtomicBool::new(false));
-    let (counted, told) = (Arc::clone(&offered), Arc::clone(&ended));
-    let source = PacedSource { rate, persons: persons.max(1), began, until: began + long, offered: counted, ended: told };
-    let road = start(hub, Box::new(source))?;
+    let (counted, ended_flag) = (Arc::clone(&offered), Arc::clone(&ended));
+    let source =
+        PacedSource { rate, persons: persons.max(1), began, until: began + duration, offered: counted, ended: ended_flag };
+    let pipeline = start(hub, Box::new(source))?;
     let mut samples = Vec::new();
     for number in 1..=SAMPLES {
-        tokio::time::sleep_until((began + long * number / SAMPLES).into()).await;
+        tokio::time::sleep_until((began + duration * number / SAMPLES).into()).await;
         let (resident, descriptors) = memory_and_descriptors();
         #[allow(clippy::cast_precision_loss, reason = "memory in KiB is far below 2^53")]
         let memory_mib = resident as f64 / 1024.0;
         let seconds = began.elapsed().as_secs_f64();
-        samples.push(Sample { seconds, records: road.delivered.load(Ordering::Acquire), memory_mib, descriptors });
+        samples.push(Sample { seconds, records: pipeline.delivered.load(Ordering::Acquire), memory_mib, descriptors });
         if let Some(fault) = dead_letter_error(hub).await {
-            road.stop().await;
+            pipeline.stop().await;
             return Err(fault);
         }
     }
     let end = Instant::now() + DRAIN;
     // Wait for the source's last batch and for all receipts. Stopping between delivery and receipt would leave records to be
     // delivered again.
-    let is_under_way = async || {
+    let is_draining = async || {
         let (ended, all) = (ended.load(Ordering::Acquire), offered.load(Ordering::Acquire));
-        !ended || road.delivered.load(Ordering::Acquire) < all || delivered_count(hub).await.saturating_sub(records) < all
+        !ended || pipeline.delivered.load(Ordering::Acquire) < all || delivered_count(hub).await.saturating_sub(records) < all
     };
-    while Instant::now() < end && is_under_way().await {
+    while Instant::now() < end && is_draining().await {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    road.stop().await;
+    pipeline.stop().await;
     let lines = books::books(&hub.store, None, 0).await.map_err(|error| error.fault())?;
     Ok(Report {
         top_rate,
@@ -127,8 +128,8 @@ fn reached(samples: &[Sample]) -> f64 {
 }
 
 fn part(samples: &[Sample], (from, to): (f64, f64)) -> impl Iterator<Item = &Sample> {
-    let long = samples.last().map_or(0.0, |sample| sample.seconds);
-    samples.iter().filter(move |sample| sample.seconds >= long * from && sample.seconds <= long * to)
+    let duration = samples.last().map_or(0.0, |sample| sample.seconds);
+    samples.iter().filter(move |sample| sample.seconds >= duration * from && sample.seconds <= duration * to)
 }
 
 fn growth(samples: &[Sample]) -> f64 {
@@ -192,16 +193,16 @@ mod tests {
         (1..=60).map(sample).collect()
     }
 
-    /// A hub that fell behind was said to have soaked at the rate that was intended.
+    /// If the hub falls behind, the report must show the achieved rate and not the target.
     #[test]
-    fn the_rate_is_that_of_what_was_delivered() {
+    fn achieved_rate_counts_delivered_records() {
         let delivered = [(30.0, 3_000), (60.0, 4_200)];
         let samples = delivered.map(|(seconds, records)| Sample { seconds, records, memory_mib: 1.0, descriptors: 1 });
         assert!((reached(&samples) - 70.0).abs() < 0.1);
     }
 
     #[test]
-    fn growth_is_seen_and_the_start_does_not_count() {
+    fn growth_is_measured_and_ignores_the_warm_up() {
         assert!(growth(&samples(|second| if second < 15.0 { second } else { 100.0 })).abs() < 0.1);
         assert!(growth(&samples(|second| 100.0 + second)) > 15.0);
         assert_eq!(most(&samples(|_| 1.0), LATE) - most(&samples(|_| 1.0), EARLY), 1);

@@ -47,7 +47,7 @@ pub async fn run(hub: &Hub, trickle: Trickle) -> Result<Vec<Day>, Fault> {
     let lake = hub.lake(LakeOptions::default()).await?;
     let (mut days, mut records) = (Vec::new(), 0);
     for day in 1..=trickle.days {
-        let (mut commits, mut upkeep) = (Vec::new(), Duration::ZERO);
+        let (mut commits, mut maintenance) = (Vec::new(), Duration::ZERO);
         for _ in 0..trickle.commits {
             let batch: Vec<Delivery> = (records..).take(trickle.records as usize).map(payment).collect();
             records += batch.len() as u64;
@@ -55,11 +55,11 @@ pub async fn run(hub: &Hub, trickle: Trickle) -> Result<Vec<Day>, Fault> {
             clock::advance(DAY / trickle.commits);
             let began = Instant::now();
             run_maintenance(&lake).await?;
-            upkeep += began.elapsed();
+            maintenance += began.elapsed();
         }
         commits.sort_unstable();
         let commit_ms = commits.get(commits.len() / 2).map_or(0.0, |median| median.as_secs_f64() * 1e3);
-        days.push(Day { day, records, commit_ms, upkeep_seconds: upkeep.as_secs_f64(), bytes: lake.bytes().await });
+        days.push(Day { day, records, commit_ms, upkeep_seconds: maintenance.as_secs_f64(), bytes: lake.bytes().await });
     }
     expect_rows(hub, records).await.map(|()| days)
 }
@@ -84,7 +84,7 @@ pub(super) async fn run_maintenance(lake: &LakeTarget) -> Result<(), Fault> {
 pub(super) async fn expect_rows(hub: &Hub, records: u64) -> Result<(), Fault> {
     let counts = lake::counts(&hub.config.lake_url(), &lake::access(|_| None)).await.map_err(|error| error.fault())?;
     let rows: u64 = counts.iter().map(|(_, rows)| rows).sum();
-    if rows == records { Ok(()) } else { Err(Fault::new(NOT_READY, format!("the lake has {rows} rows of {records} records"))) }
+    if rows == records { Ok(()) } else { Err(Fault::new(NOT_READY, format!("the lake has {rows} rows for {records} records"))) }
 }
 
 fn payment(number: u64) -> Delivery {

@@ -63,11 +63,11 @@ impl Report {
 pub async fn run(hub: &Arc<Hub>, records: u64, persons: u64) -> Result<Report, Fault> {
     let failed = |error: Error| error.fault();
     // The lake library uses the real clock, so set its retention to zero and sweep when a simulated month ends.
-    let kept = LakeOptions { sweep_every: MONTH / 2, ..LakeOptions::default() }.with_retention(Duration::ZERO);
-    let (lake, mut months) = (Arc::new(hub.lake(kept).await?), Vec::new());
+    let options = LakeOptions { sweep_every: MONTH / 2, ..LakeOptions::default() }.with_retention(Duration::ZERO);
+    let (lake, mut months) = (Arc::new(hub.lake(options).await?), Vec::new());
     for month in 1..=MONTHS {
-        let all = records * month / MONTHS;
-        deliver(hub, &lake, all, persons).await?;
+        let total = records * month / MONTHS;
+        deliver(hub, &lake, total, persons).await?;
         for days in [DAY, MONTH - 3 * DAY] {
             clock::advance(days);
             run_maintenance(&lake).await?;
@@ -78,7 +78,7 @@ pub async fn run(hub: &Arc<Hub>, records: u64, persons: u64) -> Result<Report, F
             clock::advance(DAY);
         }
         retention::apply_retention(hub, &CancellationToken::new()).await.map_err(failed)?;
-        months.push(measure_storage(&hub.store, lake.bytes().await, month, all).await.map_err(failed)?);
+        months.push(measure_storage(&hub.store, lake.bytes().await, month, total).await.map_err(failed)?);
     }
     expect_rows(hub, records).await?;
     let report = verify::verify_by(&hub.store, &hub.keys.signers()).await.map_err(failed)?;
@@ -92,27 +92,27 @@ pub async fn run(hub: &Arc<Hub>, records: u64, persons: u64) -> Result<Report, F
     })
 }
 
-/// Runs the pipeline until a total of `all` records are delivered.
-async fn deliver(hub: &Arc<Hub>, lake: &Arc<LakeTarget>, all: u64, persons: u64) -> Result<(), Fault> {
+/// Runs the pipeline until `total` records have been delivered in all.
+async fn deliver(hub: &Arc<Hub>, lake: &Arc<LakeTarget>, total: u64, persons: u64) -> Result<(), Fault> {
     let before = delivered_count(hub).await;
-    let road = start_with(hub, PAYMENTS, payments(all, persons), Some(Arc::clone(lake)))?;
-    while delivered_count(hub).await < all {
+    let pipeline = start_with(hub, PAYMENTS, payments(total, persons), Some(Arc::clone(lake)))?;
+    while delivered_count(hub).await < total {
         tokio::time::sleep(Duration::from_millis(100)).await;
         if let Some(fault) = dead_letter_error(hub).await {
-            road.stop().await;
+            pipeline.stop().await;
             return Err(fault);
         }
     }
-    let delivered = road.delivered.load(Ordering::Acquire);
-    road.stop().await;
-    let wrong = || Fault::new(NOT_READY, format!("{delivered} deliveries were made for {} records", all - before));
-    if delivered == all - before { Ok(()) } else { Err(wrong()) }
+    let delivered = pipeline.delivered.load(Ordering::Acquire);
+    pipeline.stop().await;
+    let mismatch = || Fault::new(NOT_READY, format!("{delivered} deliveries were made for {} records", total - before));
+    if delivered == total - before { Ok(()) } else { Err(mismatch()) }
 }
 
 async fn measure_storage(store: &Store, lake_bytes: i64, month: u64, records: u64) -> Result<Month, Error> {
     storage_usage::record_sizes(store, None).await?;
-    let held = storage_usage::current_usage(store).await?;
-    let bytes = |what: &str| held.get(what).map_or(0, |held| held.bytes);
+    let usage = storage_usage::current_usage(store).await?;
+    let bytes = |part: &str| usage.get(part).map_or(0, |usage| usage.bytes);
     let ledger_rows = archive::close::count_older(store, i64::MAX).await?;
     let receipts = store.read("SELECT COUNT(*) FROM receipt", &[]).await?.first().map_or(0, |row| row.int(0));
     Ok(Month { month, records, store_bytes: bytes("store"), archive_bytes: bytes("archive"), lake_bytes, ledger_rows, receipts })

@@ -48,11 +48,11 @@ impl Batcher {
     ) -> Result<Vec<Received>, Error> {
         let end = Instant::now() + self.linger;
         while !batch.is_empty() && batch.len() < self.enough && bytes(&batch) < ENOUGH_BYTES {
-            let left = end.saturating_duration_since(Instant::now());
-            if left.is_zero() || cancel.is_cancelled() {
+            let remaining = end.saturating_duration_since(Instant::now());
+            if remaining.is_zero() || cancel.is_cancelled() {
                 break;
             }
-            let more = consumer.next(self.max - batch.len(), left);
+            let more = consumer.next(self.max - batch.len(), remaining);
             let Some(more) = cancel.run_until_cancelled(more).await else { break };
             batch.extend(more?);
         }
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
     use crate::{Settle, Tag};
 
-    /// One message every ten milliseconds.
+    /// A consumer that yields one message every ten milliseconds.
     struct Trickle(u64);
 
     #[async_trait::async_trait]
@@ -89,7 +89,7 @@ mod tests {
         }
     }
 
-    /// Who waits it out gets an error.
+    /// A consumer that yields nothing, and fails if the caller waits a minute.
     struct Silent;
 
     #[async_trait::async_trait]
@@ -108,15 +108,23 @@ mod tests {
     async fn a_trickle_becomes_one_batch() {
         let (mut trickle, cancel) = (Trickle(0), CancellationToken::new());
         let second = Duration::from_secs(1);
-        let gather = Batcher { max: 100, enough: 20, wait: second, linger: 60 * second };
-        assert_eq!(gather.next(&mut trickle, &cancel).await.unwrap().len(), 20, "until there are enough");
-        let short = Batcher { linger: Duration::from_millis(200), enough: 100, ..gather };
+        let batcher = Batcher { max: 100, enough: 20, wait: second, linger: 60 * second };
+        assert_eq!(batcher.next(&mut trickle, &cancel).await.unwrap().len(), 20, "collects until the batch is large enough");
+        let short = Batcher { linger: Duration::from_millis(200), enough: 100, ..batcher };
         let batch = short.next(&mut trickle, &cancel).await.unwrap();
-        assert!((2..=20).contains(&batch.len()), "until the time is over: {}", batch.len());
-        assert_eq!(Batcher { linger: Duration::ZERO, ..gather }.next(&mut trickle, &cancel).await.unwrap().len(), 1);
+        assert!((2..=20).contains(&batch.len()), "collects until the linger time ends: {}", batch.len());
+        assert_eq!(Batcher { linger: Duration::ZERO, ..batcher }.next(&mut trickle, &cancel).await.unwrap().len(), 1);
         cancel.cancel();
-        assert_eq!(gather.next(&mut Silent, &cancel).await.unwrap().len(), 0, "a hub that stops waits for no first one");
-        let begun = trickle.next(1, second).await.unwrap();
-        assert_eq!(gather.fill(begun, &mut trickle, &cancel).await.unwrap().len(), 1, "nor for more");
+        assert_eq!(
+            batcher.next(&mut Silent, &cancel).await.unwrap().len(),
+            0,
+            "after cancellation it does not wait for a first message"
+        );
+        let first = trickle.next(1, second).await.unwrap();
+        assert_eq!(
+            batcher.fill(first, &mut trickle, &cancel).await.unwrap().len(),
+            1,
+            "after cancellation it does not wait for more messages"
+        );
     }
 }

@@ -34,7 +34,7 @@ pub enum Error {
     #[error("{UNREACHABLE}: the bus is not reachable: {0}")]
     Unreachable(String),
     /// The broker rejected the request. A retry does not help.
-    #[error("{REFUSED}: the bus refused: {0}")]
+    #[error("{REFUSED}: the bus rejected the request: {0}")]
     Refused(String),
     /// The embedded bus could not use its folder.
     #[error("{STORAGE}: the embedded bus could not use its folder: {0}")]
@@ -43,13 +43,15 @@ pub enum Error {
     #[error("{DAMAGED}: the embedded bus is damaged: {0}")]
     Damaged(String),
     /// The folder at this path is no longer the one that was opened. Further writes would be lost at the next start.
-    #[error("{GONE}: the folder `{0}` of the embedded bus, or its journal, was removed, moved or replaced while the hub ran")]
+    #[error(
+        "{GONE}: the folder `{0}` of the embedded bus, or its journal, was removed, moved or replaced while the hub was running"
+    )]
     Gone(String),
     /// The bus responds but blocks publishers.
-    #[error("{BLOCKED}: the bus takes no messages for now: {0}")]
+    #[error("{BLOCKED}: the bus is not accepting messages for now: {0}")]
     Blocked(String),
     /// The named queues reject published messages.
-    #[error("{QUEUE_REFUSES}: the broker refuses messages for {0}: the queue is full or has no leader")]
+    #[error("{QUEUE_REFUSES}: the broker rejects messages for {0}: the queue is full or has no leader")]
     Queue(String),
 }
 
@@ -62,23 +64,28 @@ impl Error {
             }
             Self::Refused(text) if is_limit(text) => (REFUSED, RAISE_LIMIT),
             Self::Refused(text) if has_different_arguments(text) => {
-                (REFUSED, "it was made with other arguments: empty and delete it, and the hub makes it anew")
+                (REFUSED, "it was declared with different arguments: drain and delete it, and the hub will recreate it")
             }
-            Self::Unreachable(_) => (UNREACHABLE, "check `bus.url` and that the broker runs"),
+            Self::Unreachable(_) => (UNREACHABLE, "check `bus.url` and that the broker is running"),
             Self::Refused(_) => (REFUSED, "check the user's permissions on the vhost"),
-            Self::Blocked(_) => {
-                (BLOCKED, "give the broker memory or disk (`rabbitmqctl status` names the alarm); the hub goes on by itself")
-            }
+            Self::Blocked(_) => (
+                BLOCKED,
+                "give the broker more memory or disk space (`rabbitmqctl status` shows the alarm). The hub resumes \
+                     automatically",
+            ),
             Self::Queue(_) => (
                 QUEUE_REFUSES,
-                "take `max-length` and `max-length-bytes` out of the broker's policies, or start its nodes; do not purge the queue",
+                "remove `max-length` and `max-length-bytes` from the broker's policies, or start its nodes. Do not purge \
+                 the queue",
             ),
-            Self::Damaged(_) => (DAMAGED, "look at the disk; `civilhub serve` goes on with what is whole"),
+            Self::Damaged(_) => (DAMAGED, "check the disk. `civilhub serve` continues with the intact messages"),
             Self::Gone(_) => {
                 (GONE, "stop the hub, put the folder back if it was moved, start the hub, then see `civilhub books`")
             }
             Self::Storage(text) if is_out_of_files(text) => (STORAGE, "raise `LimitNOFILE` of the service, or `ulimit -n`"),
-            Self::Storage(_) => (STORAGE, "check space and permissions of the data folder; one process may use it at a time"),
+            Self::Storage(_) => {
+                (STORAGE, "check free space and permissions of the data folder. Only one process may use it at a time")
+            }
         };
         Fault::new(code, self.to_string()).hint(hint)
     }
@@ -91,13 +98,14 @@ pub(super) fn has_different_arguments(text: &str) -> bool {
 
 /// Builds the error for a message of `size` bytes that exceeds the broker's `limit`.
 pub fn too_large(size: usize, limit: usize) -> Fault {
-    Fault::new(TOO_LARGE, format!("the broker takes no message of {size} bytes"))
+    Fault::new(TOO_LARGE, format!("a message of {size} bytes is too large for the broker"))
         .expected(format!("at most {limit} bytes"))
         .hint("raise `max_message_size` in `rabbitmq.conf` of each node, then `civilhub dead replay --code CH-7006`")
 }
 
 /// The operator hint for a connection or queue limit.
-pub const RAISE_LIMIT: &str = "raise the limit (`rabbitmqctl list_vhost_limits`, `list_user_limits`): each process needs up to three connections, the hub a queue for each partner and partition and two more";
+pub const RAISE_LIMIT: &str = "raise the limit (`rabbitmqctl list_vhost_limits`, `list_user_limits`). Each process needs up to three connections, \
+     and the hub needs one queue per partner and per partition, plus two";
 
 /// Returns whether a broker error reports a limit, such as `connection limit (1) is reached` or `queue limit in vhost 'v' (3)
 /// is reached`.

@@ -148,7 +148,7 @@ pub trait Bus: Send + Sync {
 
     /// Returns the reason for the last [`Confirm::Nacked`].
     fn refusal(&self) -> Error {
-        Error::Blocked("a message was refused a moment ago".to_owned())
+        Error::Blocked("a message was rejected recently".to_owned())
     }
 
     /// Flushes buffered acknowledgements and disconnects.

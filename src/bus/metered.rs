@@ -46,9 +46,9 @@ pub struct MeteredBus {
 }
 
 impl MeteredBus {
-    /// Wraps `inner`, counting settled messages in `departures`.
-    pub fn new(inner: Arc<dyn Bus>, departures: Arc<SettledCounts>) -> Self {
-        Self { inner, departures, publishing: PassiveHealth::default() }
+    /// Wraps `inner`, counting settled messages in `settled`.
+    pub fn new(inner: Arc<dyn Bus>, settled: Arc<SettledCounts>) -> Self {
+        Self { inner, departures: settled, publishing: PassiveHealth::default() }
     }
 
     fn record_health(&self, confirms: &[Confirm]) {
@@ -95,11 +95,11 @@ impl Bus for MeteredBus {
             HealthStatus::Refuses => return Err(self.inner.refusal()),
             HealthStatus::Unknown => {}
         }
-        let tried = self.inner.takes_messages().await;
-        if tried.is_ok() {
+        let result = self.inner.takes_messages().await;
+        if result.is_ok() {
             self.publishing.worked();
         }
-        tried
+        result
     }
 
     async fn close(&self) {
@@ -121,9 +121,9 @@ impl Consumer for MeteredConsumer {
 
     async fn settle(&mut self, verdicts: &[(Tag, Settle)]) -> Result<(), Error> {
         self.inner.settle(verdicts).await?;
-        let left = verdicts.iter().filter(|(_, settle)| *settle != Settle::Requeue).count();
-        if left > 0 {
-            self.departures.add(&self.queue, left as u64);
+        let count = verdicts.iter().filter(|(_, settle)| *settle != Settle::Requeue).count();
+        if count > 0 {
+            self.departures.add(&self.queue, count as u64);
         }
         Ok(())
     }
@@ -135,10 +135,10 @@ mod tests {
     use crate::{Route, embedded::EmbeddedBus};
 
     #[tokio::test]
-    async fn only_what_is_settled_for_good_has_left() {
+    async fn counts_settled_messages_but_not_requeued_ones() {
         let folder = tempfile::tempdir().unwrap();
-        let departures = Arc::new(SettledCounts::default());
-        let bus = MeteredBus::new(EmbeddedBus::open(folder.path()).unwrap(), Arc::clone(&departures));
+        let settled = Arc::new(SettledCounts::default());
+        let bus = MeteredBus::new(EmbeddedBus::open(folder.path()).unwrap(), Arc::clone(&settled));
         let queue = Queue::Deliver("bank".into());
         bus.declare(&Topology { partitions: 1, subscriptions: vec!["bank".into()] }).await.unwrap();
         let message =
@@ -151,22 +151,22 @@ mod tests {
         let got = consumer.next(3, Duration::from_secs(5)).await.unwrap();
         let verdicts: Vec<_> = got.iter().map(|received| received.tag).zip([Settle::Ack, Settle::Ack, Settle::Requeue]).collect();
         consumer.settle(&verdicts).await.unwrap();
-        assert_eq!(departures.take(), BTreeMap::from([("deliver.bank".to_owned(), 2)]));
-        assert_eq!(departures.take(), BTreeMap::new());
-        departures.add("deliver.bank", 2);
-        departures.add("deliver.bank", 1);
-        assert_eq!(departures.take()["deliver.bank"], 3);
+        assert_eq!(settled.take(), BTreeMap::from([("deliver.bank".to_owned(), 2)]));
+        assert_eq!(settled.take(), BTreeMap::new());
+        settled.add("deliver.bank", 2);
+        settled.add("deliver.bank", 1);
+        assert_eq!(settled.take()["deliver.bank"], 3);
         assert!(bus.takes_messages().await.is_ok());
         bus.close().await;
-        assert!(bus.takes_messages().await.is_err(), "what worked a moment ago says nothing of a bus that is closed");
+        assert!(bus.takes_messages().await.is_err(), "a recent success must not hide that the bus is closed");
     }
 
     #[tokio::test]
-    async fn a_refused_message_tells_that_there_is_no_room() {
+    async fn nack_reports_the_bus_as_blocked() {
         let folder = tempfile::tempdir().unwrap();
         let bus = MeteredBus::new(EmbeddedBus::open(folder.path()).unwrap(), Arc::default());
         bus.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
-        assert!(bus.takes_messages().await.is_ok(), "nobody has published: it is tried");
+        assert!(bus.takes_messages().await.is_ok(), "without a recent publish, the bus is probed");
         bus.record_health(&[Confirm::Stored, Confirm::Nacked]);
         std::assert_matches!(bus.takes_messages().await, Err(Error::Blocked(_)));
         bus.close().await;

@@ -42,7 +42,7 @@ pub enum PublishOutcome {
     All,
     /// Publishing was cancelled. The caller must treat the whole batch as unpublished.
     Stopped,
-    /// Some messages in `left` exceed `limit` bytes. The caller dead-letters those and publishes the rest.
+    /// Some messages in `remaining` exceed `limit` bytes. The caller dead-letters those and publishes the rest.
     TooLarge { limit: usize, left: Vec<Ordered> },
 }
 
@@ -59,19 +59,19 @@ pub async fn publish_all(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &Cancellati
 
 /// Publishes each round once without retries, for callers that retry from an outbox.
 ///
-/// Returns the messages whose confirmation is not in `enough`, and the later messages of their keys. Those in later rounds
-/// are not sent.
-pub async fn try_once(bus: &dyn Bus, batch: Vec<Ordered>, enough: &[Confirm]) -> Vec<Ordered> {
-    let mut left: Vec<Ordered> = Vec::new();
+/// Returns the messages whose confirmation is not in `accepted`, and the later messages of their keys. Those in later rounds are
+/// not sent.
+pub async fn try_once(bus: &dyn Bus, batch: Vec<Ordered>, accepted: &[Confirm]) -> Vec<Ordered> {
+    let mut remaining: Vec<Ordered> = Vec::new();
     for mut round in split_into_rounds(batch) {
-        let broken: FxHashSet<u64> = left.iter().map(|one| one.order).collect();
-        left.extend(round.extract_if(.., |one| broken.contains(&one.order)));
+        let failed_keys: FxHashSet<u64> = remaining.iter().map(|one| one.order).collect();
+        remaining.extend(round.extract_if(.., |one| failed_keys.contains(&one.order)));
         if !round.is_empty() {
             let confirms = bus.publish(messages(&round)).await;
-            left.extend(unconfirmed(round, &confirms, enough));
+            remaining.extend(unconfirmed(round, &confirms, accepted));
         }
     }
-    left
+    remaining
 }
 
 async fn in_rounds(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToken) -> PublishOutcome {
@@ -80,9 +80,9 @@ async fn in_rounds(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToke
         match until_stored(bus, round, cancel).await {
             PublishOutcome::All => {}
             PublishOutcome::Stopped => return PublishOutcome::Stopped,
-            PublishOutcome::TooLarge { limit, mut left } => {
-                left.extend(rest.flatten());
-                return PublishOutcome::TooLarge { limit, left };
+            PublishOutcome::TooLarge { limit, left: mut remaining } => {
+                remaining.extend(rest.flatten());
+                return PublishOutcome::TooLarge { limit, left: remaining };
             }
         }
     }
@@ -91,18 +91,18 @@ async fn in_rounds(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToke
 
 async fn until_stored(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToken) -> PublishOutcome {
     let mut pause = PAUSE.0;
-    let mut left = batch;
+    let mut remaining = batch;
     loop {
-        let confirms = bus.publish(messages(&left)).await;
-        left = unconfirmed(left, &confirms, &[Confirm::Stored]);
-        if left.is_empty() {
+        let confirms = bus.publish(messages(&remaining)).await;
+        remaining = unconfirmed(remaining, &confirms, &[Confirm::Stored]);
+        if remaining.is_empty() {
             return PublishOutcome::All;
         }
         if let Some(limit) = confirms.iter().find_map(Confirm::limit) {
-            return PublishOutcome::TooLarge { limit, left };
+            return PublishOutcome::TooLarge { limit, left: remaining };
         }
         tracing::warn!(
-            records = left.len(),
+            records = remaining.len(),
             pause_ms = pause.as_millis() as u64,
             "the bus has not confirmed part of a batch, publishing it again"
         );
@@ -117,18 +117,18 @@ fn messages(batch: &[Ordered]) -> Vec<Message> {
     batch.iter().map(|ordered| ordered.message.clone()).collect()
 }
 
-/// Returns the messages to resend: each one whose confirmation is not in `enough`, and the later ones of the same key.
-fn unconfirmed(batch: Vec<Ordered>, confirms: &[Confirm], enough: &[Confirm]) -> Vec<Ordered> {
-    let mut broken = FxHashSet::default();
-    let mut left = Vec::new();
+/// Returns the messages to resend: each one whose confirmation is not in `accepted`, and the later ones of the same key.
+fn unconfirmed(batch: Vec<Ordered>, confirms: &[Confirm], accepted: &[Confirm]) -> Vec<Ordered> {
+    let mut failed_keys = FxHashSet::default();
+    let mut remaining = Vec::new();
     for (index, ordered) in batch.into_iter().enumerate() {
-        let is_confirmed = confirms.get(index).is_some_and(|confirm| enough.contains(confirm));
-        if !is_confirmed || broken.contains(&ordered.order) {
-            broken.insert(ordered.order);
-            left.push(ordered);
+        let is_confirmed = confirms.get(index).is_some_and(|confirm| accepted.contains(confirm));
+        if !is_confirmed || failed_keys.contains(&ordered.order) {
+            failed_keys.insert(ordered.order);
+            remaining.push(ordered);
         }
     }
-    left
+    remaining
 }
 
 #[cfg(test)]
@@ -145,7 +145,7 @@ mod tests {
         *,
     };
 
-    /// Answers with the scripted confirms, `Stored` when they are used up, and notes what a consumer would see.
+    /// A bus that returns the scripted confirms, then `Stored`. It logs the messages that a consumer would see.
     #[derive(Default)]
     struct Scripted {
         answers: Mutex<Vec<Vec<Confirm>>>,
@@ -162,7 +162,7 @@ mod tests {
         async fn publish(&self, batch: Vec<Message>) -> Vec<Confirm> {
             let mut answers = self.answers.lock().unwrap();
             let answer = if answers.is_empty() { vec![Confirm::Stored; batch.len()] } else { answers.remove(0) };
-            // A time-out is the worst case: stored, and not said.
+            // A timeout is the worst case: the message is stored but not confirmed.
             let stored = batch.iter().zip(&answer).filter(|(_, confirm)| matches!(confirm, Confirm::Stored | Confirm::TimedOut));
             self.log.lock().unwrap().extend(stored.map(|(message, _)| message.id.clone()));
             answer
@@ -195,14 +195,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn everything_is_stored_and_the_last_word_of_a_key_comes_last() {
+    async fn stores_everything_and_the_latest_message_of_a_key_comes_last() {
         use Confirm::{Closed, Nacked, Returned, Stored, TimedOut};
         for (answers, expected) in [
             (vec![], "a1 b1 a2 b2"),
             (vec![vec![Nacked, Stored, Stored, Stored]], "b1 a2 b2 a1 a2"),
             (vec![vec![Stored, Stored, Returned, Stored], vec![Closed]], "a1 b1 b2 a2"),
             (vec![vec![TimedOut, Stored, Stored, Stored]], "a1 b1 a2 b2 a1 a2"),
-            // An answer that is too short confirms nothing of the rest.
+            // Messages beyond the end of a short response count as unconfirmed.
             (vec![vec![Stored]], "a1 b1 a2 b2"),
             (vec![vec![Closed; 4], vec![Closed; 4]], "a1 b1 a2 b2"),
         ] {
@@ -224,13 +224,13 @@ mod tests {
     }
 
     #[test]
-    fn only_another_version_of_an_object_begins_a_round() {
+    fn only_a_new_version_of_an_object_starts_a_round() {
         for (ids, expected) in [
             ("ax1 ay1 bz1 ax1", [0, 0, 0, 0]),
             ("ax1 ax2 by1 by2", [0, 1, 0, 1]),
-            // What follows in its key does not overtake it.
+            // Later messages of the same key do not overtake the new version.
             ("ax1 ax2 ay1 bz1", [0, 1, 1, 0]),
-            // A state that comes back, and an object that changes its key.
+            // A state that returns, and an object that changes its key.
             ("ax1 ax2 ax1 bx3", [0, 1, 2, 3]),
         ] {
             assert_eq!(versions(ids).iter().map(|one| one.round).collect::<Vec<_>>(), expected, "{ids}");
@@ -239,22 +239,25 @@ mod tests {
         assert_eq!([rounds.of(&placeholder_event(b"")), rounds.of(&moved)], [0, 1]);
     }
 
-    /// The queue had `ax2 ax1 ax2`, the second `ax2` was skipped as a repeat, and the receiver kept the older version.
+    /// With `ax2 ax1 ax2` in the queue, the second `ax2` would be skipped as a duplicate and the receiver would keep the older
+    /// version.
     #[tokio::test]
-    async fn a_version_does_not_overtake_one_that_was_refused() {
+    async fn version_does_not_overtake_a_nacked_one() {
         use Confirm::{Nacked, Stored, TooLarge};
         let (batch, cancel) = (versions("ax1 ax2 by1"), CancellationToken::new());
         let bus = Scripted { answers: Mutex::new(vec![vec![Nacked, Stored]]), ..Scripted::default() };
         assert!(publish_all(&bus, batch.clone(), &cancel).await);
         assert_eq!(bus.log.lock().unwrap().join(" "), "by1 ax1 ax2");
 
-        // Who sets a message aside gets the later rounds back too.
+        // A caller that must dead-letter a message also gets the later rounds back.
         let bus = Scripted { answers: Mutex::new(vec![vec![Stored, TooLarge { limit: 9 }]]), ..Scripted::default() };
-        let PublishOutcome::TooLarge { left, .. } = publish(&bus, batch, &cancel).await else { panic!("one is too large") };
-        assert_eq!(left.iter().map(|one| one.message.id.as_str()).collect::<Vec<_>>(), ["by1", "ax2"]);
+        let PublishOutcome::TooLarge { left: remaining, .. } = publish(&bus, batch, &cancel).await else {
+            panic!("one is too large")
+        };
+        assert_eq!(remaining.iter().map(|one| one.message.id.as_str()).collect::<Vec<_>>(), ["by1", "ax2"]);
     }
 
-    /// `axy` speaks to `a` of the objects `x` and `y`.
+    /// `axy` is a message with the key `a` about the objects `x` and `y`.
     fn changes(bus: &Scripted, ids: &str) -> Vec<Ordered> {
         let mut rounds = Rounds::on(bus, 0);
         let one = |id: &str| rounds.ordered(message(id).message, &id[..1], [&id[1..2], &id[2..]]);
@@ -272,18 +275,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_try_holds_back_only_the_key_that_failed() {
+    async fn try_once_holds_back_only_the_failed_key() {
         use Confirm::{Returned, Stored};
-        for (enough, stored, expected) in [(vec![Stored], "buv bvu", "axy ayx"), (vec![Stored, Returned], "buv ayx bvu", "")] {
+        for (accepted, stored, expected) in [(vec![Stored], "buv bvu", "axy ayx"), (vec![Stored, Returned], "buv ayx bvu", "")] {
             let bus = Scripted { answers: Mutex::new(vec![vec![Returned, Stored]]), ..Scripted::default() };
-            let left = try_once(&bus, changes(&bus, "axy ayx buv bvu"), &enough).await;
-            assert_eq!(left.iter().map(|one| one.message.id.as_str()).collect::<Vec<_>>().join(" "), expected);
+            let remaining = try_once(&bus, changes(&bus, "axy ayx buv bvu"), &accepted).await;
+            assert_eq!(remaining.iter().map(|one| one.message.id.as_str()).collect::<Vec<_>>().join(" "), expected);
             assert_eq!(bus.log.lock().unwrap().join(" "), stored);
         }
     }
 
     #[tokio::test]
-    async fn a_stop_ends_the_trying_and_an_empty_batch_is_done() {
+    async fn cancellation_ends_retries_and_an_empty_batch_succeeds() {
         let bus = Scripted { answers: Mutex::new(vec![vec![Confirm::Closed]; 100]), ..Scripted::default() };
         let cancel = CancellationToken::new();
         cancel.cancel();
@@ -293,7 +296,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_sent_again(entries in proptest::collection::vec((0_u8..4, 0_u8..5), 0..40), answered in 0_usize..45) {
+        fn resends_unconfirmed_messages_and_later_ones_of_their_key(entries in proptest::collection::vec((0_u8..4, 0_u8..5), 0..40), answered in 0_usize..45) {
             let all = [Confirm::Stored, Confirm::Returned, Confirm::Nacked, Confirm::TimedOut, Confirm::Closed];
             let given: Vec<Ordered> = entries.iter().enumerate().map(|(n, (key, _))| message(&format!("{key}-{n}"))).collect();
             let mut confirms: Vec<Confirm> = entries.iter().map(|(_, confirm)| all[usize::from(*confirm)].clone()).collect();

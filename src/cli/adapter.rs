@@ -113,7 +113,7 @@ fn unknown_adapter_error(dir: &Path, system: &str) -> Fault {
     let known: Vec<String> = spec::list_all(dir).0.iter().map(|spec| spec.slug.to_string()).collect();
     let fault =
         Fault::new(NO_SUCH_ADAPTER, format!("there is no adapter `{system}`")).expected(format!("one of {}", known.join(", ")));
-    fault.suggest_closest(system, &known, "give the folder with paths.adapters")
+    fault.suggest_closest(system, &known, "set the adapters folder with paths.adapters")
 }
 
 fn list(dir: &Path, format: output::Format) -> anyhow::Result<ExitCode> {
@@ -149,8 +149,8 @@ pub(super) fn select_object<'a>(spec: &'a AdapterSpec, input: &Path, object: Opt
     };
     let known: Vec<&str> = spec.objects.iter().map(|object| object.name.as_str()).collect();
     found.ok_or_else(|| {
-        Fault::new(NO_SUCH_ADAPTER, format!("`{name}` fits no object of `{}`", spec.slug))
-            .hint(format!("give --object, one of {}", known.join(", ")))
+        Fault::new(NO_SUCH_ADAPTER, format!("`{name}` matches no object of `{}`", spec.slug))
+            .hint(format!("pass --object with one of {}", known.join(", ")))
             .into()
     })
 }

@@ -21,9 +21,9 @@ pub(super) struct DocsArgs {
 }
 
 pub(super) fn docs(global: &Global, args: &DocsArgs) -> anyhow::Result<ExitCode> {
-    let plans = HubDefinitions::load(&global.config()?, &Keys::dry_run(), SecretsPolicy::Optional).map_err(Faults)?;
-    let specs: Vec<AdapterSpec> = plans.adapters.iter().map(|spec| AdapterSpec::clone(spec)).collect();
-    let pages = docs::pages(&specs, &plans.registry, &plans.agreements);
+    let definitions = HubDefinitions::load(&global.config()?, &Keys::dry_run(), SecretsPolicy::Optional).map_err(Faults)?;
+    let specs: Vec<AdapterSpec> = definitions.adapters.iter().map(|spec| AdapterSpec::clone(spec)).collect();
+    let pages = docs::pages(&specs, &definitions.registry, &definitions.agreements);
     std::fs::create_dir_all(&args.out).map_err(|error| unwritten(&args.out, &error))?;
     for (name, text) in &pages {
         let path = args.out.join(name);
@@ -52,7 +52,7 @@ pub(super) async fn play(global: &Global, dir: &Path, args: &PlayArgs) -> anyhow
     let mut token = [0_u8; 24];
     rand::rng().fill_bytes(&mut token);
     let routes = play::routes(&folder, registry(global)?, port, &hex::encode(token));
-    output::say!("http://127.0.0.1:{port}/ shows `{}`; Ctrl-C ends it", args.system);
+    output::say!("serving `{}` at http://127.0.0.1:{port}/, press Ctrl-C to stop", args.system);
     output::exit_if_stdout_closed(false);
     let ended = async {
         let _ = tokio::signal::ctrl_c().await;

@@ -69,8 +69,8 @@ pub(super) fn coverage(dir: &Path, args: &CoverageArgs) -> anyhow::Result<ExitCo
         .filter(|one| one.percent() < usize::from(args.min))
         .map(|one| {
             Fault::new(kit::COVERAGE, format!("{} % of the fields of `{}` are mapped", one.percent(), one.system))
-                .expected(format!("{} % at least", args.min))
-                .hint("map the fields, or list them in `[ignore]` with the reason")
+                .expected(format!("at least {} %", args.min))
+                .hint("map the fields, or list them in `[ignore]` with a reason")
         })
         .collect();
     if args.format.is_json() {

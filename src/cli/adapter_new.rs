@@ -54,40 +54,45 @@ pub(super) struct NewArgs {
 }
 
 pub(super) async fn new(global: &Global, dir: &Path, args: &NewArgs) -> anyhow::Result<ExitCode> {
-    let sight = if live::is_source_url(&args.from) { Some(inspect_live_source(global, args).await?) } else { None };
-    let wish = scaffold::ScaffoldRequest {
+    let sample = if live::is_source_url(&args.from) { Some(inspect_live_source(global, args).await?) } else { None };
+    let request = scaffold::ScaffoldRequest {
         slug: &args.slug,
-        from: sight.as_ref().map_or_else(|| scaffold::From::File(Path::new(&args.from)), scaffold::From::Live),
+        from: sample.as_ref().map_or_else(|| scaffold::From::File(Path::new(&args.from)), scaffold::From::Live),
         name: args.name.as_deref(),
         owner: args.owner.as_deref(),
         dataset: args.dataset.as_deref(),
         fixed: args.fixed.as_deref(),
     };
-    let made = scaffold::make(dir, &registry(global)?, &wish).map_err(Faults)?;
+    let generated = scaffold::make(dir, &registry(global)?, &request).map_err(Faults)?;
     if let Some(warning) = super::check::reserved_name_warning(&args.slug) {
         output::print_stderr(format_args!("warning: {warning}"));
     }
-    let variables = sight.map(|sight| sight.variables).unwrap_or_default();
+    let variables = sample.map(|sample| sample.variables).unwrap_or_default();
     if args.format.is_json() {
-        let objects: Vec<_> = made.objects.iter().map(object_json).collect();
-        let mut whole = objects.first().cloned().unwrap_or_default();
-        whole["folder"] = json!(made.dir);
-        whole["no_sample"] = json!(made.no_sample);
-        whole["variable"] = json!(variables.first());
-        whole["variables"] = json!(variables);
-        whole["objects"] = objects.into();
-        output::json(&whole)?;
+        let objects: Vec<_> = generated.objects.iter().map(object_json).collect();
+        let mut result = objects.first().cloned().unwrap_or_default();
+        result["folder"] = json!(generated.dir);
+        result["no_sample"] = json!(generated.no_sample);
+        result["variable"] = json!(variables.first());
+        result["variables"] = json!(variables);
+        result["objects"] = objects.into();
+        output::json(&result)?;
         return Ok(ExitCode::SUCCESS);
     }
-    for object in &made.objects {
+    for object in &generated.objects {
         let encoding = object.form.option("encoding").unwrap_or("-");
-        let name = if made.objects.len() > 1 { format!(" {}", object.name) } else { String::new() };
-        output::say!("{}{name}: {}, {encoding}; proposed dataset `{}`", made.dir.display(), object.form.format, object.dataset);
+        let name = if generated.objects.len() > 1 { format!(" {}", object.name) } else { String::new() };
+        output::say!(
+            "{}{name}: {}, {encoding}; proposed dataset `{}`",
+            generated.dir.display(),
+            object.form.format,
+            object.dataset
+        );
         let columns = object.columns.iter();
         let cells = columns.map(|column| [column.path.to_string(), column.sort.text(), format!("{} %", column.share)]);
         output::say!("{}", output::table(["column", "holds", "share"], cells));
         for name in &object.missing {
-            output::say!("to do: `{name}` is demanded by the dataset and no column fits");
+            output::say!("to do: the dataset requires `{name}`, but no column matches it");
         }
         if !object.left.is_empty() {
             output::say!("to do: not mapped yet: {}", object.left.join(", "));
@@ -95,23 +100,24 @@ pub(super) async fn new(global: &Global, dir: &Path, args: &NewArgs) -> anyhow::
         object.to_do.iter().for_each(|to_do| output::say!("to do: {to_do}"));
     }
     for variable in &variables {
-        let what = if variable.ends_with("PASSWORD") { "password" } else { "token or key" };
+        let secret_kind = if variable.ends_with("PASSWORD") { "password" } else { "token or key" };
         output::say!(
-            "to do: the {what} is written nowhere: set `{variable}` in `[env]` of the configuration or in the environment"
+            "to do: the {secret_kind} was not saved: set `{variable}` in `[env]` of the configuration or in the environment"
         );
     }
-    if let Some(fault) = &made.no_sample {
+    if let Some(fault) = &generated.no_sample {
         output::report(std::slice::from_ref(fault));
     }
     let slug = &args.slug;
     output::say!(
-        "next: read the program, then `civilhub adapter lint {slug}`, `civilhub adapter play {slug}`, `civilhub adapter test {slug}`"
+        "next: review the mapping script, then run `civilhub adapter lint {slug}`, `civilhub adapter play {slug}` and \
+         `civilhub adapter test {slug}`"
     );
     Ok(ExitCode::SUCCESS)
 }
 
 async fn inspect_live_source(global: &Global, args: &NewArgs) -> anyhow::Result<live::SourceSample> {
-    let wanted = live::SampleRequest {
+    let request = live::SampleRequest {
         slug: &args.slug,
         address: &args.from,
         dialect: args.dialect.as_deref(),
@@ -119,7 +125,7 @@ async fn inspect_live_source(global: &Global, args: &NewArgs) -> anyhow::Result<
         token: args.token.as_deref(),
         token_header: args.token_header.as_deref(),
     };
-    Ok(live::sample_source(&wanted, &global.config()?.env).await.map_err(Faults)?)
+    Ok(live::sample_source(&request, &global.config()?.env).await.map_err(Faults)?)
 }
 
 fn object_json(object: &scaffold::Object) -> Value {
@@ -165,8 +171,8 @@ pub(super) fn infer(dir: &Path, args: &InferArgs) -> anyhow::Result<ExitCode> {
     }
     let points = drifts.iter().filter(|drift| drift.is_fault()).count();
     if points > 0 {
-        let fault = Fault::new(infer::DRIFT, format!("the file differs from the adapter in {points} points"));
-        output::report(&[fault.hint("correct adapter.toml and the program, or ask the sender")]);
+        let fault = Fault::new(infer::DRIFT, format!("the file differs from the adapter in {points} places"));
+        output::report(&[fault.hint("correct adapter.toml and the mapping script, or ask the sender")]);
     }
     Ok(output::exit_code_for(points > 0))
 }

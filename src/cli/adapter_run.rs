@@ -129,7 +129,7 @@ impl Mapping {
         if !is_chosen && !others.is_empty() {
             output::print_stderr(format_args!(
                 "{}",
-                json!({ "unread": others, "message": "these objects read the file too: give --object" })
+                json!({ "unread": others, "message": "these objects also read this file: pass --object to run one" })
             ));
         }
         let each = |row: Result<Row, Vec<Fault>>| match row {
@@ -139,7 +139,10 @@ impl Mapping {
         match sample::stream(&spec, object, input, each) {
             Ok(sample::RowCounts { passed_over, hidden }) => {
                 let notes = [
-                    (passed_over, json!({ "passed_over": passed_over, "message": "totals and remarks are no records" })),
+                    (
+                        passed_over,
+                        json!({ "passed_over": passed_over, "message": "totals and remarks are skipped because they are not records" }),
+                    ),
                     (hidden, json!({ "hidden_rows": hidden, "message": "hidden rows are read like visible rows" })),
                 ];
                 notes.iter().filter(|(rows, _)| *rows > 0).for_each(|(_, note)| output::print_stderr(format_args!("{note}")));
@@ -153,8 +156,8 @@ impl Mapping {
     /// the same object many times.
     fn end(&self) -> ExitCode {
         if !self.shared.found().is_empty() {
-            let message = "rows give one key and say different things, so receivers keep one of them: if they are no versions of \
-                           one record, choose another key";
+            let message = "several rows have the same key but different content, so receivers keep only one of them. If they are not \
+                 versions of one record, choose another key";
             output::print_stderr(format_args!("{}", json!({ "shared_keys": self.shared.found(), "message": message })));
         }
         output::exit_code_for(self.faulty)
@@ -164,8 +167,11 @@ impl Mapping {
     async fn live(&mut self, config: &Config, object: Option<&str>, limit: usize) -> anyhow::Result<ExitCode> {
         let spec = self.spec.clone();
         if matches!(spec.kind, SourceKind::File | SourceKind::HttpPush) {
-            let fault = Fault::new(NOT_QUERYABLE, format!("`{}` is not asked for its rows: they are sent", spec.slug));
-            return Err(fault.hint("give a file or a body that it sent with --input").into());
+            let fault = Fault::new(
+                NOT_QUERYABLE,
+                format!("`{}` cannot be queried, because it pushes its rows or sends files", spec.slug),
+            );
+            return Err(fault.hint("pass a file or request body that it sent with --input").into());
         }
         if let Some(name) = object.filter(|name| spec.object(name).is_none()) {
             select_object(&spec, Path::new(""), Some(name))?;
@@ -183,9 +189,11 @@ impl Mapping {
                 }
                 Ok(Err(error)) => self.report_errors(&[error.fault()]),
                 Err(_) => {
-                    let fault =
-                        Fault::new(source::UNREACHABLE, format!("`{name}` gave no row within {} s", SAMPLE_TIMEOUT.as_secs()));
-                    self.report_errors(&[fault.hint("put an index on the column of the watermark")]);
+                    let fault = Fault::new(
+                        source::UNREACHABLE,
+                        format!("`{name}` returned no row within {} s", SAMPLE_TIMEOUT.as_secs()),
+                    );
+                    self.report_errors(&[fault.hint("add an index on the watermark column")]);
                 }
             }
         }

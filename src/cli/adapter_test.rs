@@ -1,4 +1,4 @@
-//! `civilhub adapter test`: golden samples, and the checks that are made from them.
+//! `civilhub adapter test`: runs the golden samples and the checks derived from them.
 
 use std::{collections::BTreeSet, path::Path, process::ExitCode};
 
@@ -18,15 +18,16 @@ use adapter::{
 use base::schema::SchemaRegistry;
 use kit::conformance::{self, CheckResult};
 
-/// Such a case passes like any other, and would be taken for proof that the adapter works.
-const ONLY_FAULTS: &str =
-    "the sample gives faults and no record; read its expected file, or, if that is meant, put `faults` into the name of the case";
+/// The note for a sample that yields only errors. Such a case passes like any other, and could be mistaken for proof that the
+/// adapter works.
+const ONLY_FAULTS: &str = "the sample yields only errors and no record. Review its expected file or, if this is intended, put `faults` in the \
+     case name";
 
 #[derive(clap::Args)]
 pub(super) struct Args {
     #[command(flatten)]
     which: Which,
-    /// Write what comes out as what is expected from now on.
+    /// Save the current output as the expected output.
     #[arg(long)]
     accept: bool,
     #[command(flatten)]
@@ -69,7 +70,7 @@ pub(super) fn run(global: &Global, dir: &Path, args: &Args) -> anyhow::Result<Ex
     Ok(output::exit_code_for(failed > 0 || rows.is_empty()))
 }
 
-/// What is wrong with a case or a check: fields that differ as `-` expected and `+` found, and faults.
+/// Prints a failed case or check: its differing fields (`-` expected, `+` actual) and its errors.
 fn show(row: &Value) {
     let text = |name: &str| row[name].as_str().unwrap_or_default();
     output::say!("--- {} {} {} {}", text("system"), text("object"), text("case"), text("check"));
@@ -84,24 +85,24 @@ fn show(row: &Value) {
     }
 }
 
-/// Lines for every place where two values differ; what one of them lacks is shown whole.
-fn differ(place: &str, expected: &Value, found: &Value, lines: &mut Vec<String>) {
+/// Appends a line for each difference between two values. A value that only one side has is shown in full.
+fn differ(pointer: &str, expected: &Value, found: &Value, lines: &mut Vec<String>) {
     match (expected, found) {
         _ if expected == found => {}
         (Value::Object(old), Value::Object(new)) => {
             let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
             for name in names {
-                differ(&format!("{place}/{name}"), &expected[name], &found[name], lines);
+                differ(&format!("{pointer}/{name}"), &expected[name], &found[name], lines);
             }
         }
         _ => {
-            let shown = |sign: char, value: &Value| (!value.is_null()).then(|| format!("{sign} {place} {value}"));
+            let shown = |sign: char, value: &Value| (!value.is_null()).then(|| format!("{sign} {pointer} {value}"));
             lines.extend(shown('-', expected).into_iter().chain(shown('+', found)));
         }
     }
 }
 
-/// The checks that are made from the samples.
+/// Runs the checks that are derived from the samples.
 fn checked(spec: &AdapterSpec, registry: &SchemaRegistry, counts_cases: bool) -> Vec<CheckResult> {
     let mut checks = conformance::run_checks(spec, registry);
     if counts_cases {
@@ -138,9 +139,9 @@ fn case_row(system: &str, case: &CaseResult) -> serde_json::Value {
 mod tests {
     use super::*;
 
-    /// `--accept` said "0 failed" and nothing else of an adapter that refused every row.
+    /// Otherwise `--accept` would report only "0 failed" for an adapter that rejects every row.
     #[test]
-    fn a_sample_without_a_record_passes_with_a_note_unless_its_name_says_so() {
+    fn error_only_sample_gets_a_note_unless_named_as_such() {
         for (case, only_faults, is_noted) in [("first", true, true), ("201709-faults", true, false), ("first", false, false)] {
             let (object, case) = ("RZ".to_owned(), case.to_owned());
             let result = CaseResult { object, case, sample: "rz".into(), outcome: CaseOutcome::Accepted, only_faults };
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_differs_is_shown() {
+    fn diff_shows_only_differing_fields() {
         let (mut lines, old) = (Vec::new(), json!({ "op": "upsert", "record": { "name": "李四", "sex": "1", "a": [1] } }));
         differ("", &old, &json!({ "op": "upsert", "record": { "name": "李明", "a": [2], "b": "x" } }), &mut lines);
         let expected = [

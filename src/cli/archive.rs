@@ -49,20 +49,20 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     if let Some(Command::Search { from: Some(from), to: Some(to), .. }) = &args.command
         && from > to
     {
-        eprintln!("error: `--from` lies after `--to`");
+        eprintln!("error: `--from` is after `--to`");
         return Ok(ExitCode::from(2));
     }
     let (_, store) = global.store().await?;
     let (parts, damaged) = archive::parts_with_errors(&store).await.map_err(|error| error.fault())?;
     output::report(&damaged);
-    let mut is_faulty = !damaged.is_empty();
+    let mut has_errors = !damaged.is_empty();
     let Some(Command::Search { from, to, system, dataset, kind, person }) = args.command else {
         if args.format.is_json() {
             output::json(&parts)?;
         } else {
             list(&parts);
         }
-        return Ok(output::exit_code_for(is_faulty));
+        return Ok(output::exit_code_for(has_errors));
     };
     let is = |wanted: &Option<String>, found: &str| wanted.as_deref().is_none_or(|wanted| wanted == found);
     let wanted = |line: &line::LedgerRow| {
@@ -73,15 +73,15 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     if let Some(person) = person {
         let lines = of_person(&store, person.as_str()).await.map_err(|error| error.fault())?;
         if lines.is_empty() {
-            let fault = Fault::new(output::NOT_FOUND, "the ledger has no record under this key of a person");
-            output::warn_unknown(&fault.hint("keys stand in deliveries, and `civilhub trace` shows them"));
+            let fault = Fault::new(output::NOT_FOUND, "the ledger has no record for this person key");
+            output::warn_unknown(&fault.hint("person keys appear in deliveries, and `civilhub trace` shows them"));
         }
         let archived = |line: &line::LedgerRow| {
             parts.iter().any(|part| part.chain == line.chain && (part.first..=part.last).contains(&line.seq))
         };
         let mut found = lines.iter().filter(|line| archived(line) && wanted(line));
         found.try_for_each(print)?;
-        return Ok(output::exit_code_for(is_faulty));
+        return Ok(output::exit_code_for(has_errors));
     }
     let in_time = |part: &&archive::Part| {
         let (since, until) = (clock::day_of(part.since), clock::day_of(part.until));
@@ -93,11 +93,11 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             // Continue with the next file. Otherwise a permanently lost file would hide all later files.
             Err(error) => {
                 output::report(&[error.fault()]);
-                is_faulty = true;
+                has_errors = true;
             }
         }
     }
-    Ok(output::exit_code_for(is_faulty))
+    Ok(output::exit_code_for(has_errors))
 }
 
 /// Returns the ledger rows about a person, without duplicates. Rows from before a merge are filed under the former keys, and
@@ -131,7 +131,7 @@ mod tests {
 
     use super::{Args, Store, of_person};
 
-    /// What had come under a key that a merge retired was left out without a word.
+    /// The search must include rows filed under a key that a merge retired.
     #[tokio::test]
     async fn a_person_is_searched_under_all_keys() {
         let dir = tempfile::tempdir().unwrap();
@@ -153,9 +153,9 @@ mod tests {
         }
     }
 
-    /// A misspelt one found nothing, as if nothing had been delivered.
+    /// A misspelt kind would match nothing, as if nothing had been delivered.
     #[test]
-    fn a_kind_that_the_archive_never_has_is_refused() {
+    fn rejects_an_unknown_kind() {
         for (kind, is_known) in [("delivered", true), ("replayed", true), ("deliverd", false)] {
             let command = Args::augment_args(clap::Command::new("archive"));
             assert_eq!(command.try_get_matches_from(["archive", "search", "--kind", kind]).is_ok(), is_known, "{kind}");

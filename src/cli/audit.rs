@@ -28,17 +28,17 @@ pub(super) struct DataAccess<'a> {
 
 /// Records who views unmasked data, in the same ledger chain and format as the console. Callers must show nothing unless this
 /// succeeds.
-pub(super) async fn record_access(store: &Store, keys: &Keys, sight: &DataAccess<'_>) -> Result<(), Fault> {
-    let body = json!({ "what": sight.what, "by": user(), "role": "command", "reason": redact_numbers(sight.reason) });
-    let entry = |about: &&str| Entry {
+pub(super) async fn record_access(store: &Store, keys: &Keys, access: &DataAccess<'_>) -> Result<(), Fault> {
+    let body = json!({ "what": access.what, "by": user(), "role": "command", "reason": redact_numbers(access.reason) });
+    let entry = |subject: &&str| Entry {
         kind: Kind::Seen,
-        event_id: (*about).to_owned(),
-        system: sight.system.to_owned(),
+        event_id: (*subject).to_owned(),
+        system: access.system.to_owned(),
         bookdate: clock::iso_date(clock::today()),
-        dataset: sight.dataset.to_owned(),
+        dataset: access.dataset.to_owned(),
         body: body.clone(),
     };
-    let entries: Vec<Entry> = sight.about.iter().map(entry).collect();
+    let entries: Vec<Entry> = access.about.iter().map(entry).collect();
     let mut tx = store.begin().await.map_err(|error| error.fault())?;
     Box::pin(chain::append_shared(&keys.ledger, &mut tx, "console", &entries)).await.map_err(|error| error.fault())?;
     tx.commit().await.map_err(|error| error.fault())
@@ -54,8 +54,8 @@ pub(super) fn with_user(reason: &str) -> String {
 /// or belongs to another database, because the released version of these commands requires no keys.
 pub(super) async fn keys(config: &Config, store: &Store) -> Result<Option<Keys>, Fault> {
     let Ok(keys) = Keys::load(&config.key_file()) else { return Ok(None) };
-    let fits = IdentityKeys::of(&keys).verify_against(store).await;
-    match fits {
+    let verified = IdentityKeys::of(&keys).verify_against(store).await;
+    match verified {
         Ok(()) => Ok(Some(keys)),
         Err(store::Error::Unfit(_)) => Ok(None),
         Err(error) => Err(error.fault()),
@@ -66,7 +66,7 @@ pub(super) async fn keys(config: &Config, store: &Store) -> Result<Option<Keys>,
 pub(super) fn warn_if_unaudited(keys: Option<&Keys>) {
     if keys.is_none() {
         output::print_stderr(format_args!(
-            "warning: the key file cannot be read or is another hub's, so the ledger does not say who did it"
+            "warning: the key file is unreadable or belongs to another hub, so the ledger does not record who made this change"
         ));
     }
 }
@@ -76,12 +76,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_look_has_a_row_for_each_person_and_no_number_in_its_reason() {
+    async fn access_is_logged_per_person_with_numbers_redacted() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        let sight =
+        let access =
             DataAccess { what: "review", about: &["a", "b"], system: "s", dataset: "person", reason: "13800001111 asked" };
-        record_access(&store, &Keys::dry_run(), &sight).await.unwrap();
+        record_access(&store, &Keys::dry_run(), &access).await.unwrap();
         let sql = "SELECT event_id, body FROM ledger WHERE chain = 'console' AND kind = 'seen' ORDER BY seq";
         let rows = store.read(sql, &[]).await.unwrap();
         assert_eq!(rows.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["a", "b"]);

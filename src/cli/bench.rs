@@ -90,8 +90,8 @@ struct BusComparison {
 }
 
 /// The warning printed before the results of a debug build.
-const SLOW_BUILD: &str = "this program was built for daily work: it is hardly optimised and checks itself, and takes several times as long; \
-     for figures that count, `cargo build --release`";
+const SLOW_BUILD: &str = "this is a debug build, which is barely optimised, has runtime checks and is several times slower. For meaningful \
+     results, use `cargo build --release`";
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     if cfg!(debug_assertions) {
@@ -142,7 +142,7 @@ fn temporary() -> std::io::Result<tempfile::TempDir> {
     tempfile::Builder::new().prefix("civilhub-bench-").tempdir()
 }
 
-fn print_soak_report(report: &soak::Report, most_growth: f64, format: output::Format) -> anyhow::Result<ExitCode> {
+fn print_soak_report(report: &soak::Report, max_growth: f64, format: output::Format) -> anyhow::Result<ExitCode> {
     if format.is_json() {
         output::json(report)?;
     } else {
@@ -152,7 +152,8 @@ fn print_soak_report(report: &soak::Report, most_growth: f64, format: output::Fo
         });
         output::say!("{}", output::table(["second", "records", "memory, MiB", "descriptors"], rows));
         output::say!(
-            "top speed {:.0}/s, soaked at {:.0}/s of {:.0}/s intended; {} records offered, {} delivered; memory {:+.1} %, descriptors {:+}, gap {}",
+            "maximum {:.0}/s, achieved {:.0}/s of a target of {:.0}/s; {} records offered, {} delivered; memory {:+.1} %, \
+             descriptors {:+}, gap {}",
             report.top_rate,
             report.reached_rate,
             report.rate,
@@ -163,7 +164,7 @@ fn print_soak_report(report: &soak::Report, most_growth: f64, format: output::Fo
             report.gap
         );
     }
-    Ok(output::exit_code_for(!report.passed(most_growth)))
+    Ok(output::exit_code_for(!report.passed(max_growth)))
 }
 
 async fn measure(
@@ -189,8 +190,8 @@ pub(super) async fn open(base: &Config, folder: &Path, amqp: Option<&String>, st
     let mut config = base.clone();
     config.isolate_in(folder);
     // Load only the adapters for which the benchmark generates rows, to avoid compiling unused mapping scripts.
-    let is_there = |system: &&str| config.paths.adapters.join(system).is_dir();
-    config.hub.systems = ["fund-payment", "urban-dibao"].into_iter().filter(is_there).map(str::to_owned).collect();
+    let exists = |system: &&str| config.paths.adapters.join(system).is_dir();
+    config.hub.systems = ["fund-payment", "urban-dibao"].into_iter().filter(exists).map(str::to_owned).collect();
     config.paths.partners = folder.join("partners");
     pipeline::write_partner(&config.paths.partners)?;
     if store != "sqlite" {
@@ -225,10 +226,10 @@ fn table(pairs: &[BusComparison]) -> comfy_table::Table {
     )
 }
 
-fn row(bus: &str, what: &str, measure: &Measure, ratio: String) -> [String; 8] {
+fn row(bus: &str, label: &str, measure: &Measure, ratio: String) -> [String; 8] {
     let (rate, cpu) = (format!("{:.0}", measure.rate), format!("{:.1}", measure.cpu_seconds_per_million));
     let steadiness = measure.steadiness().map_or_else(String::new, |steadiness| format!("{steadiness:.2}"));
-    [bus.to_owned(), what.to_owned(), measure.records.to_string(), rate, steadiness, cpu, measure.peak_mib.to_string(), ratio]
+    [bus.to_owned(), label.to_owned(), measure.records.to_string(), rate, steadiness, cpu, measure.peak_mib.to_string(), ratio]
 }
 
 fn minutes(text: &str) -> Result<Duration, String> {

@@ -22,15 +22,15 @@ pub(super) struct Args {
 
 pub(super) async fn run(global: &Global, args: Args, folder: &Path) -> anyhow::Result<ExitCode> {
     let (systems, folder) = (global.config()?.paths.adapters, folder.to_owned());
-    let wish = FormatBenchOptions { rows: args.rows, rounds: usize::from(args.rounds), formats: args.formats };
-    let lines = tokio::task::spawn_blocking(move || adapters::run(&systems, &folder, &wish)).await??;
+    let options = FormatBenchOptions { rows: args.rows, rounds: usize::from(args.rounds), formats: args.formats };
+    let lines = tokio::task::spawn_blocking(move || adapters::run(&systems, &folder, &options)).await??;
     if args.format.is_json() {
         output::json(&lines)?;
     } else {
         output::say!("{}", table(&lines));
         if let Some(line) = lines.iter().find(|line| line.slowest) {
             output::say!(
-                "slowest beside its library: {} at {:.2} of the speed of {} ({} {}, {:.0} rows per CPU second)",
+                "slowest relative to its library: {} at {:.2} of the speed of {} ({} {}, {:.0} rows per CPU second)",
                 line.format,
                 line.ratio,
                 line.library,
@@ -60,7 +60,7 @@ fn table(lines: &[FormatResult]) -> comfy_table::Table {
         "format",
         "adapter",
         "rows",
-        "bytes a row",
+        "bytes per row",
         "bare library, rows per CPU s",
         "decoder, rows per CPU s",
         "decode, map, envelope, rows per CPU s",

@@ -34,8 +34,8 @@ struct ScenarioResult {
 pub(super) async fn run(global: &Global, args: &Args, folder: &Path) -> anyhow::Result<ExitCode> {
     let config = global.config()?;
     let mut lines: Vec<ScenarioResult> = Vec::new();
-    for (place, crowd) in SkewScenario::ALL.into_iter().enumerate() {
-        let folder = folder.join(place.to_string());
+    for (index, crowd) in SkewScenario::ALL.into_iter().enumerate() {
+        let folder = folder.join(index.to_string());
         let hub = bench::open(&config, &folder, None, "sqlite").await?;
         let measured = crowd::run(&hub, crowd, crowd.share(args.records)).await;
         hub.bus.close().await;
@@ -60,7 +60,7 @@ pub(super) async fn run(global: &Global, args: &Args, folder: &Path) -> anyhow::
                 measure.peak_mib.to_string(),
             ]
         };
-        let head = ["what", "records", "records/s", "times an ordinary one", "CPU s per million", "peak MiB"];
+        let head = ["what", "records", "records/s", "time vs ordinary", "CPU s per million", "peak MiB"];
         output::say!("{}", output::table(head, lines.iter().map(row)));
     }
     Ok(output::exit_code_for(lines.iter().any(|line| line.times > args.most)))

@@ -69,8 +69,8 @@ async fn measure(global: &Global, args: &Args, folder: &Path) -> anyhow::Result<
 fn show(report: &Report) {
     let signed = report.signed.iter().map(|signed| {
         let cells = [format!("{:.0}", signed.measure.rate), format!("{:.1}", signed.p50_ms), format!("{:.1}", signed.p99_ms)];
-        let [rate, half, slow] = cells;
-        [signed.algorithm.to_owned(), signed.measure.records.to_string(), rate, half, slow, signed.measure.peak_mib.to_string()]
+        let [rate, p50, p99] = cells;
+        [signed.algorithm.to_owned(), signed.measure.records.to_string(), rate, p50, p99, signed.measure.peak_mib.to_string()]
     });
     output::say!("{}", output::table(["signed requests", "count", "per second", "p50 ms", "p99 ms", "peak MiB"], signed));
     let verified = report.verified.iter().map(|verified| {

@@ -56,10 +56,10 @@ pub(super) async fn year(global: &Global, args: &Year, folder: &Path) -> anyhow:
         let (rows, receipts) = (month.ledger_rows.to_string(), month.receipts.to_string());
         [month.month.to_string(), month.records.to_string(), store, archive, lake, rows, receipts]
     };
-    let head = ["month", "records", "store, MiB", "archive, MiB", "lake, MiB", "rows of the ledger in the store", "receipts"];
+    let head = ["month", "records", "store, MiB", "archive, MiB", "lake, MiB", "ledger rows in the database", "receipts"];
     output::say!("{}", output::table(head, report.months.iter().map(row)));
     output::say!(
-        "{} rows of the ledger verified, {} faults; {} steps of the first record found; gap {}",
+        "{} ledger rows verified, {} errors; {} trace steps found for the first record; gap {}",
         report.verified,
         report.faults,
         report.traced,
@@ -77,10 +77,10 @@ pub(super) async fn lake(global: &Global, args: &Lake, folder: &Path) -> anyhow:
         output::json(&days)?;
     } else {
         let row = |day: &trickle::Day| {
-            let (commit, upkeep) = (format!("{:.1}", day.commit_ms), format!("{:.1}", day.upkeep_seconds));
-            [day.day.to_string(), day.records.to_string(), commit, upkeep, mib(day.bytes)]
+            let (commit, maintenance) = (format!("{:.1}", day.commit_ms), format!("{:.1}", day.upkeep_seconds));
+            [day.day.to_string(), day.records.to_string(), commit, maintenance, mib(day.bytes)]
         };
-        output::say!("{}", output::table(["day", "records", "a commit, ms", "upkeep, s", "lake, MiB"], days.iter().map(row)));
+        output::say!("{}", output::table(["day", "records", "commit, ms", "maintenance, s", "lake, MiB"], days.iter().map(row)));
     }
     Ok(ExitCode::SUCCESS)
 }

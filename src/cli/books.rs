@@ -47,12 +47,12 @@ struct WriteOff {
 
 fn reason(text: &str) -> Result<String, &'static str> {
     let text = text.trim();
-    if text.is_empty() { Err("say why") } else { Ok(text.to_owned()) }
+    if text.is_empty() { Err("give a reason") } else { Ok(text.to_owned()) }
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
-    if let Some(Command::WriteOff(asked)) = &args.command {
-        return write_off(global, asked).await;
+    if let Some(Command::WriteOff(request)) = &args.command {
+        return write_off(global, request).await;
     }
     let (_, store) = global.store().await?;
     let lines = books::confirmed_books(&store, args.date.as_deref()).await.map_err(|error| error.fault())?;
@@ -64,14 +64,16 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(output::exit_code_for(lines.iter().any(|line| line.gap != 0)))
 }
 
-async fn write_off(global: &Global, asked: &WriteOff) -> anyhow::Result<ExitCode> {
+async fn write_off(global: &Global, args: &WriteOff) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
     store.migrate().await.map_err(|error| error.fault())?;
-    let (key, who) = (super::load_checked_keys(&config, &store).await?.ledger, asked.by.operator_name());
-    let (system, date) = (asked.system.as_str(), asked.date.as_str());
-    let done = writeoff::write_off(&store, &key, (system, date), (who.as_str(), asked.reason.as_str())).await;
-    let records = done.map_err(|error| error.fault())?;
-    output::say!("{records} records of `{system}` on {date} count as lost; the ledger keeps who said so, and why");
+    let (key, operator) = (super::load_checked_keys(&config, &store).await?.ledger, args.by.operator_name());
+    let (system, date) = (args.system.as_str(), args.date.as_str());
+    let result = writeoff::write_off(&store, &key, (system, date), (operator.as_str(), args.reason.as_str())).await;
+    let records = result.map_err(|error| error.fault())?;
+    output::say!(
+        "{records} records of `{system}` on {date} are written off as lost. The ledger records the operator and the reason"
+    );
     Ok(ExitCode::SUCCESS)
 }
 

@@ -68,7 +68,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let out = args.out.unwrap_or_else(|| PathBuf::from(format!("civilhub-bundle-{now}.zip")));
     write(&out, &entries).map_err(|error| {
         let fault = Fault::new(NOT_WRITTEN, format!("the archive cannot be written: {error}"));
-        fault.in_file(out.display().to_string()).hint("give --out a new file in a folder that is yours")
+        fault.in_file(out.display().to_string()).hint("pass --out a new file in a writable folder")
     })?;
     output::say!("{}: {} files", out.display(), entries.len());
     Ok(ExitCode::SUCCESS)
@@ -107,12 +107,12 @@ fn plans(config: &Config) -> Value {
     // The doctor has already compiled the mapping scripts and reported their errors.
     match HubDefinitions::load_with(config, &Keys::dry_run(), SecretsPolicy::Optional, CompileMode::WhenNeeded) {
         Err(faults) => json!({ "faults": faults.iter().map(|fault| fault.code.to_string()).collect::<Vec<_>>() }),
-        Ok(plans) => {
+        Ok(definitions) => {
             let agreement = |agreement: &base::agreements::agreement::Agreement| json!({ "id": agreement.id, "dataset": agreement.dataset, "from": clock::iso_date(agreement.valid_from), "to": clock::iso_date(agreement.valid_to), "fields": agreement.fields.len() });
-            let partners = plans.agreements.partners().iter();
+            let partners = definitions.agreements.partners().iter();
             json!({
-                "schemas": plans.registry.iter().map(|schema| schema.id()).collect::<Vec<_>>(),
-                "adapters": plans.adapters.iter().map(|spec| json!({ "system": spec.slug.as_str(), "kind": spec.kind.as_str(), "objects": spec.objects.len() })).collect::<Vec<_>>(),
+                "schemas": definitions.registry.iter().map(|schema| schema.id()).collect::<Vec<_>>(),
+                "adapters": definitions.adapters.iter().map(|spec| json!({ "system": spec.slug.as_str(), "kind": spec.kind.as_str(), "objects": spec.objects.len() })).collect::<Vec<_>>(),
                 "partners": partners.map(|partner| json!({ "partner": partner.slug, "agreements": partner.agreements.iter().map(agreement).collect::<Vec<_>>() })).collect::<Vec<_>>(),
             })
         }
@@ -121,10 +121,12 @@ fn plans(config: &Config) -> Value {
 
 async fn migrations(config: &Config) -> Value {
     match health::inspect(&config.store_url(), PROBE_TIMEOUT).await {
-        Ok(look) => {
-            look.steps.iter().map(|step| json!({ "step": step.version, "what": step.description, "state": step.state })).collect()
-        }
-        Err(trouble) => json!(trouble.to_string()),
+        Ok(inspection) => inspection
+            .steps
+            .iter()
+            .map(|step| json!({ "step": step.version, "what": step.description, "state": step.state }))
+            .collect(),
+        Err(error) => json!(error.to_string()),
     }
 }
 
@@ -155,16 +157,16 @@ async fn counts(store: &Store) -> Vec<(&'static str, String)> {
 
 /// Fetches `/metrics` from the running process, or returns a notice if none responds.
 async fn metrics(config: &Config) -> String {
-    let asked = async {
+    let request = async {
         let mut stream = TcpStream::connect(&config.http.listen).await?;
         stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n").await?;
-        let mut answer = String::new();
-        stream.take(4 << 20).read_to_string(&mut answer).await?;
-        std::io::Result::Ok(answer)
+        let mut response = String::new();
+        stream.take(4 << 20).read_to_string(&mut response).await?;
+        std::io::Result::Ok(response)
     };
-    let answer = tokio::time::timeout(PROBE_TIMEOUT, asked).await.ok().and_then(Result::ok);
-    let ours = answer.filter(|answer| answer.contains("civilhub_"));
-    ours.and_then(|answer| answer.split_once("\r\n\r\n").map(|(_, body)| body.to_owned()))
+    let response = tokio::time::timeout(PROBE_TIMEOUT, request).await.ok().and_then(Result::ok);
+    let ours = response.filter(|response| response.contains("civilhub_"));
+    ours.and_then(|response| response.split_once("\r\n\r\n").map(|(_, body)| body.to_owned()))
         .unwrap_or_else(|| "no process answers on `http.listen`\n".to_owned())
 }
 
@@ -172,9 +174,9 @@ async fn metrics(config: &Config) -> String {
 fn read_tail(path: &Path) -> std::io::Result<Vec<u8>> {
     let (mut file, mut bytes) = (File::open(path)?, Vec::new());
     // A pipe has no length, so it is read completely.
-    let before = file.metadata()?.len().saturating_sub(LOG_BYTES as u64);
-    if before > 0 {
-        file.seek(SeekFrom::Start(before))?;
+    let start = file.metadata()?.len().saturating_sub(LOG_BYTES as u64);
+    if start > 0 {
+        file.seek(SeekFrom::Start(start))?;
     }
     file.read_to_end(&mut bytes)?;
     Ok(bytes)
@@ -193,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_a_long_log_only_the_end_is_read() {
+    fn reads_only_the_end_of_a_long_log() {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         file.write_all(b"first\n").unwrap();
         assert_eq!(read_tail(file.path()).unwrap(), b"first\n");

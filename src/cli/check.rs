@@ -29,7 +29,8 @@ const RESERVED_SYSTEMS: [&str; 7] =
 pub(super) fn reserved_name_warning(slug: &str) -> Option<String> {
     RESERVED_SYSTEMS.contains(&slug).then(|| {
         format!(
-            "`{slug}` names a part of the hub too, whose records are not told from this adapter's: rename it before its first run"
+            "`{slug}` is also the name of a part of the hub, whose records could not be distinguished from this adapter's: \
+             rename the adapter before its first run"
         )
     })
 }
@@ -48,26 +49,27 @@ pub(super) async fn run(global: &Global, format: output::Format) -> anyhow::Resu
         // Use fixed keys, so that the check creates no key file.
         Ok(config) => match HubDefinitions::load(&config, &Keys::dry_run(), SecretsPolicy::Optional) {
             Err(faults) => (json!({}), faults),
-            Ok(plans) => {
-                warnings = self::warnings(&plans);
+            Ok(definitions) => {
+                warnings = self::warnings(&definitions);
                 // These are only warnings, because someone who checks files on another machine uses placeholder secrets.
-                let doubts =
+                let suspicious =
                     [doctor::malformed_addresses(&config), doctor::misleading(&config), doctor::misnamed(&config)].concat();
-                warnings.extend(doubts.iter().map(ToString::to_string));
-                let moot = doctor::moot(&config, &plans.adapters, plans.agreements.partners());
-                let shared = doctor::shared(&config, &plans.adapters, plans.agreements.partners());
-                warnings.extend(moot.iter().chain(&shared).map(ToString::to_string));
+                warnings.extend(suspicious.iter().map(ToString::to_string));
+                let ineffective = doctor::moot(&config, &definitions.adapters, definitions.agreements.partners());
+                let shared = doctor::shared(&config, &definitions.adapters, definitions.agreements.partners());
+                warnings.extend(ineffective.iter().chain(&shared).map(ToString::to_string));
                 let rules = rule::load(&config.paths.rules).unwrap_or_default();
-                warnings.extend(rules.iter().flat_map(|rule| rule.warnings(&plans.registry)).map(|fault| fault.to_string()));
-                let mut doors = webhook_errors(&plans);
-                doors.extend(plans.adapters.iter().flat_map(|spec| spec.missing_schemas(&plans.registry)));
-                doors.extend(hub::lake_faults(plans.agreements.partners(), &plans.registry));
-                match hub::connected(plans.adapters.clone(), &config.hub.systems, global.config.as_deref()) {
+                warnings
+                    .extend(rules.iter().flat_map(|rule| rule.warnings(&definitions.registry)).map(|fault| fault.to_string()));
+                let mut errors = webhook_errors(&definitions);
+                errors.extend(definitions.adapters.iter().flat_map(|spec| spec.missing_schemas(&definitions.registry)));
+                errors.extend(hub::lake_faults(definitions.agreements.partners(), &definitions.registry));
+                match hub::connected(definitions.adapters.clone(), &config.hub.systems, global.config.as_deref()) {
                     Ok(adapters) => warnings.extend(adapters.iter().flat_map(|spec| source_warnings(spec, &store))),
-                    Err(faults) => doors.extend(faults),
+                    Err(faults) => errors.extend(faults),
                 }
-                let counts = json!({ "schemas": plans.registry.iter().count(), "adapters": plans.adapters.len(), "partners": plans.agreements.partners().len() });
-                (counts, doors)
+                let counts = json!({ "schemas": definitions.registry.iter().count(), "adapters": definitions.adapters.len(), "partners": definitions.agreements.partners().len() });
+                (counts, errors)
             }
         },
     };
@@ -91,7 +93,7 @@ fn source_warnings(spec: &AdapterSpec, store: &Store) -> Vec<String> {
 }
 
 /// Returns errors for webhook URLs, keys and certificates that a running hub would reject.
-fn webhook_errors(plans: &HubDefinitions) -> Vec<Fault> {
+fn webhook_errors(definitions: &HubDefinitions) -> Vec<Fault> {
     let webhook = |partner: &Partner| match &partner.transport {
         Transport::Webhook(settings) => Webhook::new(settings).err(),
         _ => None,
@@ -99,7 +101,7 @@ fn webhook_errors(plans: &HubDefinitions) -> Vec<Fault> {
     let of = |partner: &Partner| {
         webhook(partner).unwrap_or_default().into_iter().map(|fault| with_partner_file(fault, &partner.slug)).collect::<Vec<_>>()
     };
-    plans.agreements.partners().iter().flat_map(of).collect()
+    definitions.agreements.partners().iter().flat_map(of).collect()
 }
 
 fn with_partner_file(fault: Fault, slug: &str) -> Fault {
@@ -107,28 +109,32 @@ fn with_partner_file(fault: Fault, slug: &str) -> Fault {
 }
 
 /// Collects warnings, such as expiring agreements, partners that would receive nothing, and record keys that reveal a person.
-fn warnings(plans: &HubDefinitions) -> Vec<String> {
-    let (today, partners) = (clock::today(), plans.agreements.partners());
-    let keys = plans.adapters.iter().flat_map(|spec| lint::key_warnings(spec, &plans.registry)).map(|fault| fault.to_string());
-    let unmet = partners.iter().flat_map(|partner| doctor::unmet(partner, &plans.registry));
+fn warnings(definitions: &HubDefinitions) -> Vec<String> {
+    let (today, partners) = (clock::today(), definitions.agreements.partners());
+    let keys = definitions
+        .adapters
+        .iter()
+        .flat_map(|spec| lint::key_warnings(spec, &definitions.registry))
+        .map(|fault| fault.to_string());
+    let unmet = partners.iter().flat_map(|partner| doctor::unmet(partner, &definitions.registry));
     let of_partners = partners.iter().flat_map(|partner| super::partner::warnings(partner, today));
-    let withheld = partners.iter().flat_map(|partner| doctor::withheld(partner, &plans.registry));
-    let unfit = partners.iter().flat_map(|partner| doctor::unfit(partner, &plans.registry));
-    let of_schemas = plans.registry.warnings().into_iter().chain(withheld).chain(unfit).map(|fault| fault.to_string());
-    let ties = [
-        community::partners::ambiguous_assignment_warnings(&plans.agreements, today),
-        community::partners::unsupported_filter_warnings(&plans.agreements),
+    let withheld = partners.iter().flat_map(|partner| doctor::withheld(partner, &definitions.registry));
+    let unfit = partners.iter().flat_map(|partner| doctor::unfit(partner, &definitions.registry));
+    let of_schemas = definitions.registry.warnings().into_iter().chain(withheld).chain(unfit).map(|fault| fault.to_string());
+    let assignment = [
+        community::partners::ambiguous_assignment_warnings(&definitions.agreements, today),
+        community::partners::unsupported_filter_warnings(&definitions.agreements),
     ]
     .concat();
-    let away = partners.iter().flat_map(|partner| [provider_warnings(partner), file_transport_warnings(partner)].concat());
-    let names = plans.adapters.iter().filter_map(|spec| reserved_name_warning(spec.slug.as_str()));
-    of_partners.chain(away).chain(unmet).chain(ties).chain(names).chain(keys).chain(of_schemas).collect()
+    let unreachable = partners.iter().flat_map(|partner| [provider_warnings(partner), file_transport_warnings(partner)].concat());
+    let names = definitions.adapters.iter().filter_map(|spec| reserved_name_warning(spec.slug.as_str()));
+    of_partners.chain(unreachable).chain(unmet).chain(assignment).chain(names).chain(keys).chain(of_schemas).collect()
 }
 
 /// Returns warnings that explain why verification queries cannot be sent to a provider. The hub still starts.
 fn provider_warnings(partner: &Partner) -> Vec<String> {
     let faults = hub::exchange::provider_at_url(&Keys::dry_run(), partner).err().unwrap_or_default();
-    faults.iter().map(|fault| format!("`{}` will not be asked: {fault}", partner.slug)).collect()
+    faults.iter().map(|fault| format!("`{}` will not be queried: {fault}", partner.slug)).collect()
 }
 
 /// Returns warnings if a partner would get no delivery files because a public key for its responses is unreadable.
@@ -145,9 +151,9 @@ mod tests {
 
     use super::*;
 
-    /// A mistyped key was found good, and its partner got nothing from then on.
+    /// With a mistyped key, the partner would silently get no files.
     #[test]
-    fn a_key_of_files_that_cannot_be_used_is_told() {
+    fn warns_about_an_unusable_file_transport_key() {
         let (dir, good) = (tempfile::tempdir().unwrap(), hub::exchange::public_key(&Keys::dry_run(), "finance"));
         for (keys, expected) in [
             (format!("public_key = '{good}'\nnext_public_key = '{good}'"), Some(0)),
@@ -165,18 +171,18 @@ mod tests {
         }
     }
 
-    /// An adapter `person-index` was found good, and its records passed for merges and splits.
+    /// The records of an adapter named `person-index` would be mistaken for merges and splits.
     #[test]
-    fn an_adapter_that_is_named_as_a_part_of_the_hub_is_told() {
+    fn warns_about_an_adapter_with_a_reserved_name() {
         let (dir, root) = (tempfile::tempdir().unwrap(), std::path::Path::new(env!("CARGO_MANIFEST_DIR")));
         let mut config = base::config::Config::load(None, None).unwrap();
         (config.paths.schemas, config.paths.partners) = (root.join("schemas"), dir.path().to_owned());
-        let (mut plans, _) = HubDefinitions::of_good_partners(&config, &Keys::dry_run()).unwrap();
+        let (mut definitions, _) = HubDefinitions::of_good_partners(&config, &Keys::dry_run()).unwrap();
         for (slug, expected) in [("funeral", false), ("console", true), ("person-index", true), ("community-services", true)] {
             let mut spec = AdapterSpec::load(&root.join("adapters/funeral")).unwrap();
             spec.slug = slug.into();
-            plans.adapters = vec![std::sync::Arc::new(spec)];
-            assert_eq!(warnings(&plans).iter().any(|warning| warning.contains("part of the hub")), expected, "{slug}");
+            definitions.adapters = vec![std::sync::Arc::new(spec)];
+            assert_eq!(warnings(&definitions).iter().any(|warning| warning.contains("part of the hub")), expected, "{slug}");
         }
     }
 }

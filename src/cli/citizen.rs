@@ -20,34 +20,34 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
-    let desk = global.identity_service().await?;
-    let citizen = desk.citizen(&args.key.as_str().into(), args.plain).await?;
+    let service = global.identity_service().await?;
+    let citizen = service.citizen(&args.key.as_str().into(), args.plain).await?;
     if args.plain {
-        let about = [citizen.person_key.as_str()];
-        let sight = audit::DataAccess {
+        let subjects = [citizen.person_key.as_str()];
+        let access = audit::DataAccess {
             what: "citizen",
-            about: &about,
+            about: &subjects,
             system: people::stewardship::SYSTEM,
             dataset: "person",
             reason: "",
         };
-        audit::record_access(&desk.store, &desk.keys, &sight).await?;
+        audit::record_access(&service.store, &service.keys, &access).await?;
     }
     if args.format.is_json() {
         output::json(&citizen)?;
         return Ok(ExitCode::SUCCESS);
     }
     output::say!("{}", heading(&citizen));
-    output::say!("\nWhat we hold\n{}", golden(&citizen));
-    output::say!("\nFrom whom\n{}", records(&citizen.records));
+    output::say!("\nGolden record\n{}", golden(&citizen));
+    output::say!("\nSource records\n{}", records(&citizen.records));
     if args.history {
-        output::say!("\nWhat was said when\n{}", history(&citizen.records));
+        output::say!("\nHistory\n{}", history(&citizen.records));
     }
     if !citizen.households.is_empty() {
         output::say!("\nHouseholds\n{}", households(&citizen));
     }
-    output::say!("\nAgreements that let it out\n{}", agreements(&citizen));
-    output::say!("\nWho received it\n{}", deliveries(&citizen));
+    output::say!("\nSharing agreements\n{}", agreements(&citizen));
+    output::say!("\nDeliveries\n{}", deliveries(&citizen));
     Ok(ExitCode::SUCCESS)
 }
 
@@ -58,7 +58,7 @@ fn heading(citizen: &CitizenReport) -> String {
         lines.push(format!("Former keys: {}", keys(&citizen.former_keys)));
     }
     if !citizen.told_apart.is_empty() {
-        lines.push(format!("Told apart from: {}", keys(&citizen.told_apart)));
+        lines.push(format!("Marked as different from: {}", keys(&citizen.told_apart)));
     }
     if !citizen.open_reviews.is_empty() {
         lines.push(format!("Open reviews: {}", citizen.open_reviews.join(", ")));
@@ -68,9 +68,9 @@ fn heading(citizen: &CitizenReport) -> String {
 
 fn golden(citizen: &CitizenReport) -> comfy_table::Table {
     let text = |value: &serde_json::Value| value.as_str().unwrap_or_default().to_owned();
-    let rows = citizen.golden.iter().map(|(field, word)| {
-        let at = format_timestamp(word["at"].as_i64().unwrap_or_default());
-        [field.clone(), text(&word["value"]), text(&word["system"]), at]
+    let rows = citizen.golden.iter().map(|(field, entry)| {
+        let at = format_timestamp(entry["at"].as_i64().unwrap_or_default());
+        [field.clone(), text(&entry["value"]), text(&entry["system"]), at]
     });
     output::table(["field", "value", "by", "heard"], rows)
 }
@@ -78,13 +78,13 @@ fn golden(citizen: &CitizenReport) -> comfy_table::Table {
 /// Formats source records as a table with one row per record.
 pub(super) fn records(records: &[Record]) -> comfy_table::Table {
     let row = |record: &Record| {
-        let says = record.says.iter().map(|(field, value)| format!("{field} {value}")).collect::<Vec<_>>().join("\n");
+        let values = record.says.iter().map(|(field, value)| format!("{field} {value}")).collect::<Vec<_>>().join("\n");
         let (evidence, remarks) = (record.evidence.to_string().replace('"', ""), record.remarks.join("\n"));
         [
             record.id.clone(),
             record.system.clone(),
             record.reference.clone(),
-            says,
+            values,
             evidence,
             remarks,
             format_timestamp(record.since),
@@ -94,19 +94,25 @@ pub(super) fn records(records: &[Record]) -> comfy_table::Table {
 }
 
 fn history(records: &[Record]) -> comfy_table::Table {
-    let words = records.iter().flat_map(|record| record.history.iter().map(move |word| (record, word)));
-    let row = |(record, word): (&Record, &people::stewardship::citizen::RecordVersion)| {
-        let says = word.says.iter().map(|(field, value)| format!("{field} {value}")).collect::<Vec<_>>().join("\n");
-        [format_timestamp(word.at), record.system.clone(), record.id.clone(), says]
+    let versions = records.iter().flat_map(|record| record.history.iter().map(move |version| (record, version)));
+    let row = |(record, version): (&Record, &people::stewardship::citizen::RecordVersion)| {
+        let values = version.says.iter().map(|(field, value)| format!("{field} {value}")).collect::<Vec<_>>().join("\n");
+        [format_timestamp(version.at), record.system.clone(), record.id.clone(), values]
     };
-    output::table(["at", "system", "record", "said"], words.map(row))
+    output::table(["at", "system", "record", "said"], versions.map(row))
 }
 
 fn households(citizen: &CitizenReport) -> comfy_table::Table {
-    let rows = citizen.households.iter().map(|home| {
-        let members = home.members.iter().map(|member| format!("{} {}", member.relation, member.person_key));
+    let rows = citizen.households.iter().map(|household| {
+        let members = household.members.iter().map(|member| format!("{} {}", member.relation, member.person_key));
         let members = members.collect::<Vec<_>>().join("\n");
-        [home.household_key.clone(), home.division.clone(), home.head.clone(), members, home.systems.join(", ")]
+        [
+            household.household_key.clone(),
+            household.division.clone(),
+            household.head.clone(),
+            members,
+            household.systems.join(", "),
+        ]
     });
     output::table(["household", "division", "head", "members", "by"], rows)
 }

@@ -108,11 +108,11 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         }
         User::Disable { name } => {
             account::disable(&store, &crate::cli::load_checked_keys(&config, &store).await?, &name, &by).await?;
-            output::say!("`{name}` is closed, its sessions have ended");
+            output::say!("`{name}` is disabled, and its sessions have ended");
         }
         User::Enable { name } => {
             account::enable(&store, &crate::cli::load_checked_keys(&config, &store).await?, &name, &by).await?;
-            output::say!("`{name}` is open again");
+            output::say!("`{name}` is enabled");
         }
         User::Assign { name, role, division } => {
             account::assign(&store, &crate::cli::load_checked_keys(&config, &store).await?, &name, (role, &division), &by)
@@ -136,7 +136,7 @@ fn print_second_factor(name: &str, secret: &str, format: output::Format) -> anyh
     if format.is_json() {
         return output::json(&json!({ "name": name, "secret": secret, "otpauth": address }));
     }
-    output::say!("`{name}` can log in. Second factor, for an authenticator:\n{secret}\n{address}");
+    output::say!("`{name}` can log in. Second factor for an authenticator app:\n{secret}\n{address}");
     Ok(())
 }
 

@@ -45,35 +45,36 @@ pub(super) struct Decision {
     by: By,
 }
 
-/// Pauses or resumes an adapter or partner. `there` must fail for an unknown name. An existing pause can be lifted even if
-/// the adapter or partner file has been removed.
+/// Pauses or resumes an adapter or partner. `ensure_exists` must fail for an unknown name. An existing pause can be lifted even
+/// if the adapter or partner file has been removed.
 pub(super) async fn set_paused(
     global: &Global,
     subject: PauseTarget,
     decision: &Decision,
     pause: bool,
-    there: impl Fn(&str) -> anyhow::Result<()>,
+    ensure_exists: impl Fn(&str) -> anyhow::Result<()>,
 ) -> anyhow::Result<ExitCode> {
     if pause {
-        there(&decision.name)?;
+        ensure_exists(&decision.name)?;
     }
     let (config, store) = global.store().await?;
     store.migrate().await.map_err(|error| error.fault())?;
     let (key, name) = (crate::cli::load_checked_keys(&config, &store).await?.ledger, decision.name.as_str());
-    let who = decision.by.operator_name();
-    let by = (who.as_str(), decision.reason.as_str());
-    let done = match pause {
+    let operator = decision.by.operator_name();
+    let by = (operator.as_str(), decision.reason.as_str());
+    let changed = match pause {
         true => control::pause(&store, &key, subject, name, by).await,
         false => control::resume(&store, &key, subject, name, by).await,
     };
-    let text = match (done.map_err(|error| error.fault())?, pause) {
+    let text = match (changed.map_err(|error| error.fault())?, pause) {
         (true, true) if subject == PauseTarget::Partner => {
-            "is paused: running processes stop within seconds; deliveries wait, and queries of a verification until their time runs out"
+            "is paused: running processes stop within seconds. Deliveries are queued, and verification queries wait until \
+             their deadline"
         }
         (true, true) => "is paused: running processes stop within seconds, and nothing is lost",
-        (true, false) => "goes on",
-        (false, true) => "was paused already",
-        (false, false) => there(name).map(|()| "was not paused")?,
+        (true, false) => "is resumed",
+        (false, true) => "was already paused",
+        (false, false) => ensure_exists(name).map(|()| "was not paused")?,
     };
     output::say!("`{name}` {text}");
     Ok(ExitCode::SUCCESS)
@@ -90,27 +91,29 @@ const WAIT_NOTICE_DELAY: Duration = Duration::from_secs(5);
 pub(super) async fn wait_for_reload(config: &Config, store: &Store, keys: &Keys) -> anyhow::Result<()> {
     if hub::HubDefinitions::of_partners(config, keys).is_err() {
         eprintln!(
-            "warning: a partner file or a schema has a fault, and its last good version holds; `civilhub check` says which"
+            "warning: a partner file or a schema is invalid, so its last valid version applies. `civilhub check` shows the error"
         );
     }
-    let here = hub::digests(config, keys);
-    let (began, mut told) = (Instant::now(), false);
+    let local = hub::digests(config, keys);
+    let (began, mut notified) = (Instant::now(), false);
     loop {
         let running = process::routers(process::list(store).await.map_err(|error| error.fault())?, config.bus.kind);
-        let behind = |process: &Process| ["adapters", "partners"].iter().any(|part| process.plans.get(*part) != here.get(*part));
-        let Some(process) = running.iter().find(|process| behind(process)) else {
+        let is_outdated =
+            |process: &Process| ["adapters", "partners"].iter().any(|part| process.plans.get(*part) != local.get(*part));
+        let Some(process) = running.iter().find(|process| is_outdated(process)) else {
             return Ok(());
         };
         if began.elapsed() > RELOAD_TIMEOUT {
             eprintln!(
-                "warning: process {} goes on with other adapters or partners than are here; `civilhub check` and its log say why",
+                "warning: process {} is still running with adapters or partners that differ from the local files. See \
+                 `civilhub check` and its log for the reason",
                 process.pid
             );
             return Ok(());
         }
-        if !told && began.elapsed() > WAIT_NOTICE_DELAY {
-            eprintln!("waiting up to a minute for process {} to take up the adapters and partners that are here", process.pid);
-            told = true;
+        if !notified && began.elapsed() > WAIT_NOTICE_DELAY {
+            eprintln!("waiting up to a minute for process {} to reload the local adapter and partner files", process.pid);
+            notified = true;
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
@@ -121,10 +124,10 @@ pub(super) async fn wait_for_reload(config: &Config, store: &Store, keys: &Keys)
 pub(super) async fn warn_unless_read(config: &Config, store: &Store, system: &str) -> anyhow::Result<()> {
     let systems = &config.hub.systems;
     if !systems.is_empty() && !systems.iter().any(|name| name == system) {
-        eprintln!("warning: `hub.systems` does not name `{system}`; a hub with these settings does not read it");
+        eprintln!("warning: `hub.systems` does not include `{system}`, so a hub with these settings does not read it");
     }
     if control::is_paused(store, PauseTarget::Adapter, system).await.map_err(|error| error.fault())? {
-        eprintln!("warning: `{system}` is paused; nothing is read before `civilhub adapter resume {system}`");
+        eprintln!("warning: `{system}` is paused, so nothing is read until `civilhub adapter resume {system}`");
     }
     Ok(())
 }
@@ -135,6 +138,6 @@ pub(super) async fn read_now(global: &Global, system: &str) -> anyhow::Result<Ex
     store.migrate().await.map_err(|error| error.fault())?;
     warn_unless_read(&config, &store, system).await?;
     control::read_now(&store, system).await.map_err(|error| error.fault())?;
-    output::say!("a running hub reads `{system}` now");
+    output::say!("a running hub will poll `{system}` now");
     Ok(ExitCode::SUCCESS)
 }

@@ -118,39 +118,43 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let (config, store) = global.store().await?;
     let keys = crate::cli::load_checked_keys(&config, &store).await?;
     match args.command {
-        Command::List { which, limit, format } => list(&store, which.filter(limit), format).await,
+        Command::List { which: selection, limit, format } => list(&store, selection.filter(limit), format).await,
         Command::Groups { division, limit, format } => groups(&store, &division, limit, format).await,
         Command::Show { id, format } => show(&store, &keys, &config.paths.adapters, id, format).await,
-        Command::Replay { decision: Decision { which, count, reason }, undo_discard } => {
-            let filter = which.filter(i64::MAX);
-            let letters =
+        Command::Replay { decision: Decision { which: selection, count, reason }, undo_discard } => {
+            let filter = selection.filter(i64::MAX);
+            let ids =
                 if undo_discard { replay::recallable(&store, &filter).await } else { replay::replayable(&store, &filter).await };
-            let letters = letters.map_err(|error| error.fault())?;
-            let asked = confirmed_count(&letters, count)?;
+            let ids = ids.map_err(|error| error.fault())?;
+            let confirmed = confirmed_count(&ids, count)?;
             store.migrate().await.map_err(|error| error.fault())?;
             control::wait_for_reload(&config, &store, &keys).await?;
             let reason = format!("{}: {reason}", control::user());
             let count = if undo_discard {
-                replay::undo_discard(&store, keys.ledger, &letters, &reason).await
+                replay::undo_discard(&store, keys.ledger, &ids, &reason).await
             } else {
-                replay::request(&store, keys.ledger, &letters, &reason).await
+                replay::request(&store, keys.ledger, &ids, &reason).await
             };
             let count = count.map_err(|error| error.fault())?;
-            print_outcome(count, asked, "are on their way; a running hub sends them, `civilhub dead stop` takes back the rest");
+            print_outcome(
+                count,
+                confirmed,
+                "are queued for replay. A running hub sends them, and `civilhub dead stop` cancels the rest",
+            );
             Ok(ExitCode::SUCCESS)
         }
-        Command::Discard(Decision { which, count, reason }) => {
-            let letters = replay::discardable(&store, &which.filter(i64::MAX)).await.map_err(|error| error.fault())?;
-            let asked = confirmed_count(&letters, count)?;
+        Command::Discard(Decision { which: selection, count, reason }) => {
+            let ids = replay::discardable(&store, &selection.filter(i64::MAX)).await.map_err(|error| error.fault())?;
+            let confirmed = confirmed_count(&ids, count)?;
             store.migrate().await.map_err(|error| error.fault())?;
             let reason = format!("{}: {reason}", control::user());
-            let count = replay::discard(&store, keys.ledger, &letters, &reason).await.map_err(|error| error.fault())?;
-            print_outcome(count, asked, "are given up");
+            let count = replay::discard(&store, keys.ledger, &ids, &reason).await.map_err(|error| error.fault())?;
+            print_outcome(count, confirmed, "are discarded");
             Ok(ExitCode::SUCCESS)
         }
         Command::Stop => {
-            let who = control::user();
-            let count = replay::stop(&store, Actor::new(&who, &keys)).await.map_err(|error| error.fault())?;
+            let operator = control::user();
+            let count = replay::stop(&store, Actor::new(&operator, &keys)).await.map_err(|error| error.fault())?;
             output::say!("{count} dead letters are parked again");
             Ok(ExitCode::SUCCESS)
         }
@@ -165,72 +169,73 @@ async fn groups(store: &Store, division: &str, limit: i64, format: output::Forma
         return Ok(ExitCode::SUCCESS);
     }
     let rows = groups.into_iter().map(|group| {
-        let (letters, first, last) = (group.letters.to_string(), format_timestamp(group.first), format_timestamp(group.last));
-        [group.state, letters, group.code, group.system, group.stage, group.subscription, group.dataset, first, last]
+        let (count, first, last) = (group.letters.to_string(), format_timestamp(group.first), format_timestamp(group.last));
+        [group.state, count, group.code, group.system, group.stage, group.subscription, group.dataset, first, last]
     });
-    let heads = ["state", "count", "code", "system", "stage", "receiver", "dataset", "first", "last"];
-    output::say!("{}", output::table(heads, rows));
+    let headings = ["state", "count", "code", "system", "stage", "receiver", "dataset", "first", "last"];
+    output::say!("{}", output::table(headings, rows));
     Ok(ExitCode::SUCCESS)
 }
 
-const NO_MATCH_HINT: &str = "`civilhub dead list` shows which are still parked or rejected; rows that an adapter refused come in by \
-                         `civilhub adapter reread <system>`, and what is no event (system `unknown`) must be published anew; \
-                         `replay --undo-discard` takes back a discard at the stage `route`";
+const NO_MATCH_HINT: &str = "`civilhub dead list` shows which are still parked or rejected. Rows that an adapter rejected need `civilhub adapter \
+     reread <system>`. A message that is not an event (system `unknown`) must be published again. `replay --undo-discard` \
+     undoes a discard at the stage `route`";
 
 /// Returns the number of matching dead letters, or fails unless the user confirmed that number with `--count`.
-fn confirmed_count(letters: &[String], seen: Option<i64>) -> anyhow::Result<u64> {
-    let count = i64::try_from(letters.len()).unwrap_or(i64::MAX);
-    if seen != Some(count) {
+fn confirmed_count(ids: &[String], confirmed: Option<i64>) -> anyhow::Result<u64> {
+    let count = i64::try_from(ids.len()).unwrap_or(i64::MAX);
+    if confirmed != Some(count) {
         let hint = match count {
             0 => NO_MATCH_HINT.to_owned(),
             _ => format!("repeat the command with --count {count}"),
         };
-        return Err(Fault::new(output::NOT_CONFIRMED, format!("{count} dead letters fit, nothing was done")).hint(hint).into());
+        return Err(Fault::new(output::NOT_CONFIRMED, format!("{count} dead letters match, nothing was done")).hint(hint).into());
     }
     Ok(count.unsigned_abs())
 }
 
 /// Prints how many of the confirmed dead letters were processed, with a warning about any others.
-fn print_outcome(count: u64, asked: u64, what: &str) {
-    let late = concurrent_change_warning(count, asked);
-    if count > 0 || late.is_none() {
-        output::say!("{count} dead letters {what}");
+fn print_outcome(count: u64, confirmed: u64, outcome: &str) {
+    let warning = concurrent_change_warning(count, confirmed);
+    if count > 0 || warning.is_none() {
+        output::say!("{count} dead letters {outcome}");
     }
-    if let Some(late) = late {
-        output::print_stderr(format_args!("warning: {late}; `civilhub dead list` shows their state"));
+    if let Some(warning) = warning {
+        output::print_stderr(format_args!("warning: {warning}. `civilhub dead list` shows their state"));
     }
 }
 
 /// Returns a warning if someone else replayed or discarded dead letters after they were counted.
-fn concurrent_change_warning(count: u64, asked: u64) -> Option<String> {
+fn concurrent_change_warning(count: u64, confirmed: u64) -> Option<String> {
     let nothing = if count == 0 { ", nothing was done" } else { "" };
-    (count < asked).then(|| format!("{} of {asked} dead letters were replayed or given up meanwhile{nothing}", asked - count))
+    (count < confirmed)
+        .then(|| format!("{} of {confirmed} dead letters were replayed or discarded in the meantime{nothing}", confirmed - count))
 }
 
 async fn list(store: &Store, filter: Filter, format: output::Format) -> anyhow::Result<ExitCode> {
-    let letters = dead::list(store, &filter).await.map_err(|error| error.fault())?;
-    output::warn_if_limited(letters.len(), filter.limit);
+    let dead_letters = dead::list(store, &filter).await.map_err(|error| error.fault())?;
+    output::warn_if_limited(dead_letters.len(), filter.limit);
     if format.is_json() {
-        output::json(&letters)?;
+        output::json(&dead_letters)?;
     } else {
-        output::say!("{}", table(&letters));
+        output::say!("{}", table(&dead_letters));
     }
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) fn table(letters: &[Summary]) -> comfy_table::Table {
+pub(super) fn table(dead_letters: &[Summary]) -> comfy_table::Table {
     output::table(
         ["id", "state", "stage", "receiver", "system", "dataset", "faults"],
-        letters.iter().map(|letter| {
-            let stage = letter.stage.clone();
+        dead_letters.iter().map(|dead_letter| {
+            let stage = dead_letter.stage.clone();
             [
-                letter.id.clone(),
-                letter.state.clone(),
+                dead_letter.id.clone(),
+                dead_letter.state.clone(),
                 stage,
-                letter.subscription.clone(),
-                letter.system.clone(),
-                letter.dataset.clone(),
-                faults(&letter.faults),
+                dead_letter.subscription.clone(),
+                dead_letter.system.clone(),
+                dead_letter.dataset.clone(),
+                faults(&dead_letter.faults),
             ]
         }),
     )
@@ -243,20 +248,20 @@ fn faults(faults: &Value) -> String {
 }
 
 async fn show(store: &Store, keys: &Keys, adapters: &Path, id: String, format: output::Format) -> anyhow::Result<ExitCode> {
-    let letters = dead::list(store, &Filter { id: Some(id.clone()), limit: 1, ..Filter::default() })
+    let dead_letters = dead::list(store, &Filter { id: Some(id.clone()), limit: 1, ..Filter::default() })
         .await
         .map_err(|error| error.fault())?;
-    let Some(letter) = letters.first() else {
+    let Some(dead_letter) = dead_letters.first() else {
         return Err(Fault::new(output::NOT_FOUND, "there is no such dead letter").hint("`civilhub dead list` shows ids").into());
     };
     // For a rejected row, `dataset` holds the name of the adapter object. If the adapter is missing, field names stay hidden.
-    let spec = adapter::spec::list_all(adapters).0.into_iter().find(|spec| spec.slug.as_str() == letter.system);
-    let stated = spec.map(|spec| spec.declared_field_names(&letter.dataset)).unwrap_or_default();
-    let body = dead::masked_body(store, keys, &id, &stated).await.map_err(|error| error.fault())?;
+    let spec = adapter::spec::list_all(adapters).0.into_iter().find(|spec| spec.slug.as_str() == dead_letter.system);
+    let declared = spec.map(|spec| spec.declared_field_names(&dead_letter.dataset)).unwrap_or_default();
+    let body = dead::masked_body(store, keys, &id, &declared).await.map_err(|error| error.fault())?;
     if format.is_json() {
-        output::json(&json!({ "letter": letter, "body": body }))?;
+        output::json(&json!({ "letter": dead_letter, "body": body }))?;
     } else {
-        output::say!("{}\n{}", table(std::slice::from_ref(letter)), serde_json::to_string_pretty(&body)?);
+        output::say!("{}\n{}", table(std::slice::from_ref(dead_letter)), serde_json::to_string_pretty(&body)?);
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -265,16 +270,15 @@ async fn show(store: &Store, keys: &Keys, adapters: &Path, id: String, format: o
 mod tests {
     use super::*;
 
-    /// It found nothing, and did not say why.
     #[test]
-    fn a_code_may_be_typed_in_lower_case() {
-        let which = Which { id: None, state: None, system: None, subscription: None, code: Some("ch-4101".to_owned()) };
-        assert_eq!(which.filter(1).code.as_deref(), Some("CH-4101"));
+    fn code_filter_accepts_lower_case() {
+        let selection = Which { id: None, state: None, system: None, subscription: None, code: Some("ch-4101".to_owned()) };
+        assert_eq!(selection.filter(1).code.as_deref(), Some("CH-4101"));
     }
 
-    /// Who lost a race read "0 dead letters are given up", of some that were on their way.
+    /// The loser of a race must not just read "0 dead letters are discarded" while someone else replays them.
     #[test]
-    fn letters_that_somebody_else_has_decided_about_are_told() {
+    fn warns_about_dead_letters_changed_concurrently() {
         assert_eq!((concurrent_change_warning(0, 0), concurrent_change_warning(3, 3)), (None, None));
         assert_eq!(concurrent_change_warning(2, 3).unwrap(), "1 of 3 dead letters were replayed or given up meanwhile");
         assert!(concurrent_change_warning(0, 3).unwrap().ends_with("nothing was done"));

@@ -68,13 +68,14 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let started = Instant::now();
     push_and_drain(&running, &dir).await?;
     summary(&running, started.elapsed(), &dir).await?;
-    output::say!("\nWhat the hub logged: {}", log.display());
+    output::say!("\nLog file: {}", log.display());
     if !args.once {
         if let Some(listen) = running.listen {
-            output::say!("\nThe hub stays up: http://{listen} shows its status. Ctrl-C ends it.");
+            output::say!("\nThe hub keeps running, and http://{listen} shows its status. Press Ctrl-C to stop it.");
             let data = output::shell_quote(&running.hub.config.hub.data);
             output::say!(
-                "Its console: http://{listen}/console, after `civilhub console user add <name> --role administrator --division 220000 --data {data}`."
+                "The console is at http://{listen}/console. First create an account with `civilhub console user add <name> \
+                 --role administrator --division 220000 --data {data}`."
             );
         }
         serve::stop_signal().await;
@@ -85,7 +86,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     running.stop().await;
     let has_gap = lines.map_err(|error| error.fault())?.iter().any(|line| line.gap != 0);
     if has_gap {
-        eprintln!("error: the books have a gap: see `civilhub books --data {}`", output::shell_quote(&hub.config.hub.data));
+        eprintln!("error: reconciliation found a gap: see `civilhub books --data {}`", output::shell_quote(&hub.config.hub.data));
     }
     Ok(output::exit_code_for(has_gap))
 }
@@ -107,7 +108,7 @@ fn lock(data: &Path) -> Result<File, Fault> {
 }
 
 fn failed(error: &dyn std::fmt::Display) -> Fault {
-    Fault::new(DEMO, error.to_string()).hint("give an empty folder with --data")
+    Fault::new(DEMO, error.to_string()).hint("pass an empty folder with --data")
 }
 
 async fn write_province(dir: &Path, args: &Args) -> anyhow::Result<()> {

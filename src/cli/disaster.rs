@@ -124,30 +124,31 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             let keys = crate::cli::load_checked_keys(&config, &store).await?;
             let found = person_lists::read(&store, &keys, &report, full, &reason).await?;
             if full {
-                let (about, name) = ([report.as_str()], "disaster-report");
-                let sight = audit::DataAccess { what: "lists", about: &about, system: name, dataset: name, reason: &reason };
-                audit::record_access(&store, &keys, &sight).await?;
+                let (subjects, name) = ([report.as_str()], "disaster-report");
+                let access = audit::DataAccess { what: "lists", about: &subjects, system: name, dataset: name, reason: &reason };
+                audit::record_access(&store, &keys, &access).await?;
             }
             lists(&found, format)?;
         }
-        Command::Check(doing) => return apply_to_reports(&config, &store, ReportAction::Check, &doing).await,
-        Command::Return(doing) => return apply_to_reports(&config, &store, ReportAction::Return, &doing).await,
-        Command::Report(doing) => return apply_to_reports(&config, &store, ReportAction::Report, &doing).await,
+        Command::Check(action_args) => return apply_to_reports(&config, &store, ReportAction::Check, &action_args).await,
+        Command::Return(action_args) => return apply_to_reports(&config, &store, ReportAction::Return, &action_args).await,
+        Command::Report(action_args) => return apply_to_reports(&config, &store, ReportAction::Report, &action_args).await,
         Command::Merge { event, into, reason } => {
-            let (who, keys) = (user(), audit::keys(&config, &store).await?);
-            let by = Actor { name: &who, keys: keys.as_ref() };
+            let (operator, keys) = (user(), audit::keys(&config, &store).await?);
+            let by = Actor { name: &operator, keys: keys.as_ref() };
             let has_reports = Box::pin(report_actions::merge(&store, &event, &into, &reason, by)).await?;
             audit::warn_if_unaudited(by.keys);
             if !has_reports {
                 eprintln!(
-                    "nothing was reported under the second number; if it is mistyped, merge the first again into the right one"
+                    "nothing was reported under the second number. If it is mistyped, merge the first event again into the \
+                     correct one"
                 );
             }
-            output::say!("the reports of the first event count for the second");
+            output::say!("the reports of the first event now count for the second");
         }
         Command::Separate { event, reason } => {
-            let (who, keys) = (user(), audit::keys(&config, &store).await?);
-            let by = Actor { name: &who, keys: keys.as_ref() };
+            let (operator, keys) = (user(), audit::keys(&config, &store).await?);
+            let by = Actor { name: &operator, keys: keys.as_ref() };
             let into = Box::pin(report_actions::separate(&store, &event, &reason, by)).await?;
             audit::warn_if_unaudited(by.keys);
             output::say!("the reports of the event no longer count for {into}");
@@ -160,13 +161,13 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 }
 
 /// Applies an action to each report independently, so that a failure for one report does not stop the others.
-async fn apply_to_reports(config: &Config, store: &Store, act: ReportAction, doing: &Doing) -> anyhow::Result<ExitCode> {
-    let at = parse_time(doing.at.as_deref())?;
+async fn apply_to_reports(config: &Config, store: &Store, action: ReportAction, args: &Doing) -> anyhow::Result<ExitCode> {
+    let at = parse_time(args.at.as_deref())?;
     let (name, keys) = (user(), audit::keys(config, store).await?);
     let officer = keys.as_ref().map(|keys| Officer { name: &name, keys, revision: None });
-    let step = Step { act, office: &doing.by, reason: &doing.reason, at, officer };
+    let step = Step { act: action, office: &args.by, reason: &args.reason, at, officer };
     let (mut done, mut faults) = (Vec::new(), Vec::new());
-    for key in &doing.reports {
+    for key in &args.reports {
         match report_actions::apply_step(store, key, &step).await {
             Ok(one) => done.push(one),
             Err(fault) => faults.push(fault),
@@ -175,7 +176,7 @@ async fn apply_to_reports(config: &Config, store: &Store, act: ReportAction, doi
     if !done.is_empty() {
         audit::warn_if_unaudited(keys.as_ref());
     }
-    if doing.format.is_json() {
+    if args.format.is_json() {
         output::json(&json!({ "done": done, "faults": faults }))?;
     } else {
         let rows = done.iter().map(|one| [one.report.clone(), one.status.clone(), one.late.to_string()]);
@@ -190,14 +191,14 @@ async fn update_figures(config: &Config, store: &Store, event: Option<&str>, fil
         Fault::new(BAD_FIGURES, format!("the file cannot be read: {error}")).in_file(file.display().to_string())
     })?;
     let (event, published) = agency_figures::read(&text, event).map_err(|fault| fault.in_file(file.display().to_string()))?;
-    let (who, keys) = (user(), audit::keys(config, store).await?);
-    let by = Actor { name: &who, keys: keys.as_ref() };
+    let (operator, keys) = (user(), audit::keys(config, store).await?);
+    let by = Actor { name: &operator, keys: keys.as_ref() };
     if remove {
         let removed = Box::pin(agency_figures::remove(store, &event, &published, by)).await?;
-        output::say!("{removed} reports of other agencies are removed from {event}");
+        output::say!("{removed} reports of other agencies were removed from {event}");
     } else {
         agency_figures::save_figures(store, &event, &published, by).await.map_err(|error| error.fault())?;
-        output::say!("{} reports of other agencies are kept for {event}", published.len());
+        output::say!("{} reports of other agencies were saved for {event}", published.len());
     }
     audit::warn_if_unaudited(by.keys);
     Ok(())

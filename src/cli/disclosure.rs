@@ -40,9 +40,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let code = division::normalise(&division).map_err(|_| Fault::new(INVALID_NOTICE_QUERY, "there is no such division"))?;
     let parts = time::macros::format_description!("[year]-[month]-[day]");
     let day = on.and_then(|day| time::Date::parse(&day, &parts).ok()).unwrap_or_else(clock::today);
-    let place = pad_division_code(&code);
-    let notices =
-        disclosure::current_notices(&store, &keys, day, stem(&place), ("", ""), limit).await.map_err(|error| error.fault())?;
+    let full_code = pad_division_code(&code);
+    let notices = disclosure::current_notices(&store, &keys, day, stem(&full_code), ("", ""), limit)
+        .await
+        .map_err(|error| error.fault())?;
     output::warn_if_limited(notices.len(), limit);
     if format.is_json() {
         output::json(&notices)?;
@@ -58,6 +59,6 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         })
     });
     output::say!("{}", output::table(["notice", "from", "to", "head", "covered", "income", "amount"], rows));
-    output::say!("{} notices stand on {}", notices.len(), clock::iso_date(day));
+    output::say!("{} notices are on display on {}", notices.len(), clock::iso_date(day));
     Ok(ExitCode::SUCCESS)
 }

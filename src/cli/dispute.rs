@@ -129,37 +129,37 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let (config, store) = global.store().await?;
     let keys = crate::cli::load_checked_keys(&config, &store).await?;
     store.migrate().await.map_err(|error| error.fault())?;
-    let desk = DisputeContext { config, books: DisputeStore { store, keys: keys.clone(), officer: Some(user()) }, keys };
+    let context = DisputeContext { config, books: DisputeStore { store, keys: keys.clone(), officer: Some(user()) }, keys };
     match args.command {
         Command::Open { delivery, system, dataset, subject, event, field, problem, proposed, format } => {
-            let what = match (delivery, system.zip(dataset).zip(subject)) {
+            let target = match (delivery, system.zip(dataset).zip(subject)) {
                 (Some(delivery), _) => DisputeTarget::Delivery(delivery),
-                (None, Some(((system, dataset), subject))) => record(&desk, &system, &dataset, subject, event)?,
+                (None, Some(((system, dataset), subject))) => record(&context, &system, &dataset, subject, event)?,
                 _ => {
-                    return Err(Fault::new(INVALID_TEXT, "nothing is named")
+                    return Err(Fault::new(INVALID_TEXT, "no delivery or record is specified")
                         .expected("--delivery, or --system, --dataset and --subject")
                         .into());
                 }
             };
-            open_dispute(&desk, &what, &Claim { pointer: field, problem, proposed: proposed.map(value) }, format).await
+            open_dispute(&context, &target, &Claim { pointer: field, problem, proposed: proposed.map(value) }, format).await
         }
         Command::List { system, state, overdue, limit, format } => {
             let state = (state != "all").then_some(state);
             let filter = Filter { system, state, overdue, limit, ..Filter::default() };
-            queue(&desk.books, &desk.config.paths.adapters, &filter, format).await
+            queue(&context.books, &context.config.paths.adapters, &filter, format).await
         }
         Command::Show { id, plain, reason, format } => {
-            show(&desk.books, &id, plain.then(|| reason.unwrap_or_default()), format).await
+            show(&context.books, &id, plain.then(|| reason.unwrap_or_default()), format).await
         }
         Command::Answer { id, uphold, reason, by, format, .. } => {
             // Drop the reason for upholding. It is likely to contain the correct value, and would stay in the ledger
             // permanently.
-            let (said, reason) = if uphold { (Answer::Upheld, None) } else { (Answer::Rejected, reason) };
-            answer_dispute(&desk, &id, said, &by, &reason.unwrap_or_default(), format).await
+            let (verdict, reason) = if uphold { (Answer::Upheld, None) } else { (Answer::Rejected, reason) };
+            answer_dispute(&context, &id, verdict, &by, &reason.unwrap_or_default(), format).await
         }
         Command::Waive { id, receiver, reason } => {
-            answer::waive(&desk.books, &id, &receiver, &reason).await?;
-            output::say!("the dispute does not wait for `{receiver}` any more");
+            answer::waive(&context.books, &id, &receiver, &reason).await?;
+            output::say!("the dispute no longer waits for `{receiver}`");
             Ok(ExitCode::SUCCESS)
         }
     }
@@ -177,27 +177,27 @@ fn value(text: String) -> Value {
 
 /// Returns the record reference without digit grouping, if its key has any. `trace` and the ledger show long numbers in
 /// groups, and users copy keys from there.
-fn ungrouped(what: &DisputeTarget) -> Option<DisputeTarget> {
-    let DisputeTarget::Record { source, dataschema, subject, event } = what else { return None };
-    let whole = without_groups(subject);
-    let is_grouped = whole != *subject && in_groups(&whole) == *subject;
+fn ungrouped(target: &DisputeTarget) -> Option<DisputeTarget> {
+    let DisputeTarget::Record { source, dataschema, subject, event } = target else { return None };
+    let plain = without_groups(subject);
+    let is_grouped = plain != *subject && in_groups(&plain) == *subject;
     is_grouped.then(|| DisputeTarget::Record {
         source: source.clone(),
         dataschema: dataschema.clone(),
-        subject: whole,
+        subject: plain,
         event: event.clone(),
     })
 }
 
 /// Builds a reference to a record from its source key and the latest schema of its dataset.
 fn record(
-    desk: &DisputeContext,
+    context: &DisputeContext,
     system: &str,
     dataset: &str,
     subject: String,
     event: Option<String>,
 ) -> anyhow::Result<DisputeTarget> {
-    let registry = hub::registry(&desk.config).map_err(Faults)?;
+    let registry = hub::registry(&context.config).map_err(Faults)?;
     let schema = registry
         .latest(&dataset.into())
         .ok_or_else(|| Fault::new(NOT_RECEIVED, "there is no such dataset").hint("`civilhub schema list` shows them"))?;
@@ -205,27 +205,27 @@ fn record(
 }
 
 async fn open_dispute(
-    desk: &DisputeContext,
-    what: &DisputeTarget,
+    context: &DisputeContext,
+    target: &DisputeTarget,
     claim: &Claim,
     format: output::Format,
 ) -> anyhow::Result<ExitCode> {
-    let days = desk.config.exchange.dispute_workdays;
-    let agreements = desk.agreements()?;
+    let days = context.config.exchange.dispute_workdays;
+    let agreements = context.agreements()?;
     // Try the key as typed first, because a system's keys may really contain spaces.
-    let mut opened = open::open(&desk.books, &agreements, &Disputant::Office, what, claim, days).await;
+    let mut opened = open::open(&context.books, &agreements, &Disputant::Office, target, claim, days).await;
     let is_unknown = opened.as_ref().is_err_and(|fault| fault.code == NOT_RECEIVED);
-    if let Some(whole) = ungrouped(what).filter(|_| is_unknown) {
-        opened = open::open(&desk.books, &agreements, &Disputant::Office, &whole, claim, days).await;
+    if let Some(plain_target) = ungrouped(target).filter(|_| is_unknown) {
+        opened = open::open(&context.books, &agreements, &Disputant::Office, &plain_target, claim, days).await;
     }
     let opened = opened.map_err(reword_for_operator)?;
-    let dispute = list::find(&desk.books.store, &opened.id).await?;
+    let dispute = list::find(&context.books.store, &opened.id).await?;
     if format.is_json() {
         output::json(&dispute_json(&dispute))?;
     } else if opened.fresh {
-        output::say!("{} lies with the desk of {} until {}", dispute.id, dispute.system, last_day(&dispute));
+        output::say!("{} is assigned to {}, due {}", dispute.id, dispute.system, last_day(&dispute));
     } else {
-        output::say!("{} is there already: {}", dispute.id, dispute.state);
+        output::say!("{} already exists: {}", dispute.id, dispute.state);
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -235,27 +235,31 @@ fn reword_for_operator(fault: Fault) -> Fault {
     if fault.code != NOT_RECEIVED {
         return fault;
     }
-    Fault::new(NOT_RECEIVED, "no such record was sent to anybody").hint("`civilhub trace` shows its system, dataset and subject")
+    Fault::new(NOT_RECEIVED, "no such record was delivered to any receiver")
+        .hint("`civilhub trace` shows its system, dataset and subject")
 }
 
 async fn answer_dispute(
-    desk: &DisputeContext,
+    context: &DisputeContext,
     id: &str,
-    said: Answer,
+    verdict: Answer,
     by: &str,
     reason: &str,
     format: output::Format,
 ) -> anyhow::Result<ExitCode> {
-    let done = answer::answer(&desk.books, &desk.agreements()?, id, said, by, reason).await?;
+    let outcome = answer::answer(&context.books, &context.agreements()?, id, verdict, by, reason).await?;
     if format.is_json() {
-        output::json(&json!({ "dispute": id, "done": done }))?;
+        output::json(&json!({ "dispute": id, "done": outcome }))?;
         return Ok(ExitCode::SUCCESS);
     }
-    match done {
+    match outcome {
         AnswerOutcome::Answered => output::say!("{id} is answered"),
-        AnswerOutcome::Awaited => output::say!("{id} is upheld: it is answered when the corrected record has come"),
+        AnswerOutcome::Awaited => output::say!("{id} is upheld: it counts as answered once the corrected record arrives"),
         AnswerOutcome::Unchanged => {
-            output::say!("{id} is upheld, but the newest record says the same: it is answered when one comes that does not")
+            output::say!(
+                "{id} is upheld, but the latest record has the same value: it counts as answered once a record with \
+                 another value arrives"
+            )
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -265,9 +269,9 @@ async fn answer_dispute(
 mod tests {
     use super::*;
 
-    /// 500.10 became 500.1, and a long number 2.2e20.
+    /// 500.10 must not become 500.1, and a long number must not become 2.2e20.
     #[test]
-    fn what_is_proposed_keeps_its_digits() {
+    fn proposed_value_keeps_its_digits() {
         for text in ["500.10", "220171197001010053", "220171197001010053123", "007", "王芳"] {
             assert_eq!(value(text.to_owned()), json!(text));
         }
@@ -275,9 +279,9 @@ mod tests {
         assert_eq!(["3", "true", "\"3\""].map(|text| value(text.to_owned())), [json!(3), json!(true), json!("3")]);
     }
 
-    /// The record was not found by the key that `trace` shows.
+    /// `trace` shows long keys in groups of four digits.
     #[test]
-    fn a_key_is_taken_as_the_ledger_shows_it() {
+    fn accepts_a_key_with_digit_grouping() {
         let other = |subject: &str| {
             ungrouped(&DisputeTarget::Record {
                 source: String::new(),
@@ -286,8 +290,8 @@ mod tests {
                 event: None,
             })
         };
-        let whole = other("220171UD2017 0701 0000 0001");
-        std::assert_matches!(whole, Some(DisputeTarget::Record { subject, .. }) if subject == "220171UD2017070100000001");
+        let plain = other("220171UD2017 0701 0000 0001");
+        std::assert_matches!(plain, Some(DisputeTarget::Record { subject, .. }) if subject == "220171UD2017070100000001");
         assert!(other("12 34").is_none() && other("1234").is_none());
     }
 }

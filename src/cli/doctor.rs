@@ -27,7 +27,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     } else {
         output::say!("{}", output::table(["status", "code", "category", "message", "what to do"], findings.iter().map(row)));
         let count = |status| findings.iter().filter(|finding| finding.status == status).count();
-        output::say!("{} good, {} warnings, {} faults", count(Status::Ok), count(Status::Warn), count(Status::Fail));
+        output::say!("{} ok, {} warnings, {} errors", count(Status::Ok), count(Status::Warn), count(Status::Fail));
     }
     Ok(output::exit_code_for(findings.iter().any(|finding| finding.status == Status::Fail)))
 }
@@ -51,26 +51,26 @@ async fn drifts(global: &Global) -> Vec<Finding> {
     let Ok((adapters, known)) = tokio::task::spawn_blocking(read).await else { return Vec::new() };
     let drifts = infer::source_drift(&store, &adapters, &known).await.unwrap_or_default();
     let finding = |(system, (object, drift)): (&String, &(String, Drift))| {
-        let how = if drift.found.is_some() { "is new" } else { "is gone" };
+        let change = if drift.found.is_some() { "is new" } else { "is gone" };
         Finding {
             code: infer::DRIFT,
             category: Category::Adapters,
             status: Status::Warn,
-            message: format!("source `{system}`, object `{object}`: {} {how}", drift.what),
-            hint: "compare a file with `civilhub adapter infer`; correct the adapter, or ask the sender".to_owned(),
+            message: format!("source `{system}`, object `{object}`: {} {change}", drift.what),
+            hint: "compare a file with `civilhub adapter infer`, then correct the adapter or ask the sender".to_owned(),
         }
     };
     drifts.iter().flat_map(|(system, drifts)| drifts.iter().map(move |drift| (system, drift))).map(finding).collect()
 }
 
 fn row(finding: &Finding) -> [String; 5] {
-    let word = |value: serde_json::Result<serde_json::Value>| {
+    let text = |value: serde_json::Result<serde_json::Value>| {
         value.ok().and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default()
     };
     [
-        word(serde_json::to_value(finding.status)),
+        text(serde_json::to_value(finding.status)),
         finding.code.to_string(),
-        word(serde_json::to_value(finding.category)),
+        text(serde_json::to_value(finding.category)),
         finding.message.clone(),
         finding.hint.clone(),
     ]

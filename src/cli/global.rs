@@ -46,8 +46,8 @@ impl Global {
             {
                 return Err(base::permissions::data_dir_error(file.parent().unwrap_or(&file), &error).into());
             }
-            let fault = Fault::new(output::NO_STORE, format!("there is no store at `{}`", file.display()))
-                .hint("give the folder of a hub with --data, or start one with `civilhub demo`");
+            let fault = Fault::new(output::NO_STORE, format!("there is no database at `{}`", file.display()))
+                .hint("pass the data folder of a hub with --data, or start one with `civilhub demo`");
             return Err(fault.into());
         }
         let archive = hub::retention::archive(&config)?;
@@ -58,20 +58,20 @@ impl Global {
     }
 }
 
-/// Awaits `work`, and calls `tell` once if it takes longer than `quiet`. There is no timeout, because a slow or restarting
+/// Awaits `work`, and calls `notify` once if it takes longer than `delay`. There is no timeout, because a slow or restarting
 /// server is worth waiting for.
-async fn notify_if_slow<T>(mut work: impl Future<Output = T> + Unpin, quiet: Duration, tell: impl FnOnce()) -> T {
-    if let Ok(done) = tokio::time::timeout(quiet, &mut work).await {
+async fn notify_if_slow<T>(mut work: impl Future<Output = T> + Unpin, delay: Duration, notify: impl FnOnce()) -> T {
+    if let Ok(done) = tokio::time::timeout(delay, &mut work).await {
         return done;
     }
-    tell();
+    notify();
     work.await
 }
 
 /// Prints a waiting notice, only on a terminal, because scripts parse standard error for errors.
 fn say_waiting() {
     if std::io::stderr().is_terminal() {
-        eprintln!("waiting for the store; `civilhub doctor` tells whether it can be reached");
+        eprintln!("waiting for the database. `civilhub doctor` checks whether it is reachable");
     }
 }
 
@@ -99,14 +99,14 @@ impl Global {
 mod tests {
     use super::*;
 
-    /// With the database away, `books` and `top` were silent for 30 s.
+    /// While the database is unavailable, commands must not stay silent for 30 s.
     #[tokio::test]
-    async fn slow_work_is_told_of_and_not_given_up() {
+    async fn slow_work_triggers_a_notice_and_still_completes() {
         let (answer, answered) = tokio::sync::oneshot::channel();
         let late = notify_if_slow(answered, Duration::from_millis(1), move || answer.send(7).unwrap());
         assert_eq!(late.await, Ok(7));
-        let mut is_told = false;
-        notify_if_slow(std::future::ready(()), WAIT_NOTICE_DELAY, || is_told = true).await;
-        assert!(!is_told);
+        let mut notified = false;
+        notify_if_slow(std::future::ready(()), WAIT_NOTICE_DELAY, || notified = true).await;
+        assert!(!notified);
     }
 }

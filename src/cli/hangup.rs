@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nohup_is_told_from_other_ignored_signals() {
+    fn distinguishes_nohup_from_other_ignored_signals() {
         let ignores = |mask: &str| is_ignored(&format!("SigBlk:\t0000000000000001\nSigIgn:\t{mask}\n"));
         assert_eq!(["0000000000001001", "0000000000001006", ""].map(ignores), [true, false, false]);
     }

@@ -38,19 +38,17 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     }
     // Check all files before writing any, to avoid mixing a partial new set with older files.
     if let Some((name, _)) = files.iter().find(|(name, _)| args.dir.join(name).exists()) {
-        return Err(fault(&args.dir.join(name), "the file is there already")
-            .hint("give an empty folder: nothing is overwritten")
+        return Err(fault(&args.dir.join(name), "the file already exists")
+            .hint("choose an empty folder, because nothing is overwritten")
             .into());
     }
     for (name, content) in &files {
         write(&args.dir.join(name), content).map_err(|error| fault(&args.dir.join(name), &error.to_string()))?;
     }
-    output::say!("{} files are in {}", files.len(), args.dir.display());
-    output::say!("civilhub.toml has every setting with its default; take the # away from those that you change.");
-    output::say!(
-        "A partner receives nothing until its file lies in config/partners: move it there from config/partners/examples."
-    );
-    output::say!("Then `civilhub check`, `civilhub doctor --pre` and `civilhub serve`, in that folder.");
+    output::say!("wrote {} files to {}", files.len(), args.dir.display());
+    output::say!("civilhub.toml lists every setting with its default. Uncomment the ones that you change.");
+    output::say!("A partner receives nothing until its file is in config/partners. Move it there from config/partners/examples.");
+    output::say!("Then run `civilhub check`, `civilhub doctor --pre` and `civilhub serve` in that folder.");
     Ok(ExitCode::SUCCESS)
 }
 
@@ -84,15 +82,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_a_configuration_and_is_not_written_twice() {
+    fn init_writes_a_valid_configuration_and_never_overwrites() {
         let dir = tempfile::tempdir().unwrap();
         let args = Args { dir: dir.path().join("hub"), all: true };
         assert_eq!(run(&args).unwrap(), ExitCode::SUCCESS);
         let config = Config::load(Some(&args.dir.join("civilhub.toml")), None).unwrap();
         assert_eq!((config.bus.partitions, config.console.separate_duties), (2, true));
         let year = Some(std::time::Duration::from_secs(400 * 86_400));
-        let kept = config.retention;
-        assert_eq!([kept.ledger, kept.receipts, kept.dead_letters, kept.files], [year; 4]);
+        let retention = config.retention;
+        assert_eq!([retention.ledger, retention.receipts, retention.dead_letters, retention.files], [year; 4]);
         assert!(args.dir.join("config/partners/examples/bank-icbc.toml").is_file());
         assert!(args.dir.join("adapters/funeral/adapter.toml").is_file());
         assert!(run(&args).unwrap_err().to_string().contains("CH-1043"));

@@ -27,12 +27,12 @@ fn open(path: &Path) -> io::Result<Box<dyn BufRead>> {
 /// that a damaged line affects only itself. The reader's first buffer contains at least the first megabyte.
 pub(super) fn records(path: &Path) -> io::Result<impl BufRead + use<>> {
     let (mut reader, mut start) = (open(path)?, Vec::new());
-    let mut goes_on = reader.by_ref().take(HEAD).read_to_end(&mut start)? as u64 == HEAD;
+    let mut has_more = reader.by_ref().take(HEAD).read_to_end(&mut start)? as u64 == HEAD;
     text_file::reject_bomless_utf16(&start)?;
     if needs_transcoding(&start) {
-        let room = MAX_TRANSCODED_BYTES - HEAD;
-        goes_on = goes_on && reader.by_ref().take(room).read_to_end(&mut start)? as u64 == room;
-        if !goes_on {
+        let limit = MAX_TRANSCODED_BYTES - HEAD;
+        has_more = has_more && reader.by_ref().take(limit).read_to_end(&mut start)? as u64 == limit;
+        if !has_more {
             start = text_file::text(&start).map_or(start, String::into_bytes);
         }
     }
@@ -40,7 +40,7 @@ pub(super) fn records(path: &Path) -> io::Result<impl BufRead + use<>> {
         start.drain(..UTF8_BOM.len());
     }
     // Do not read past the end again, because a terminal would wait for a second end-of-file.
-    Ok(Cursor::new(start).chain(reader.take(if goes_on { u64::MAX } else { 0 })))
+    Ok(Cursor::new(start).chain(reader.take(if has_more { u64::MAX } else { 0 })))
 }
 
 /// Returns whether the input looks like UTF-16 or GBK. UTF-16 is detected by its byte order mark. GBK is assumed if lines
@@ -71,13 +71,13 @@ pub(super) fn describe_io_error(error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::InvalidData { error.to_string() } else { error.kind().to_string() }
 }
 
-/// Calls `each` with every non-empty line and its line number, keeping only one line in memory. A line longer than `most`
-/// bytes is cut to `most + 1` bytes, so that the caller can reject it.
-pub(super) fn lines(path: &Path, most: u64, mut each: impl FnMut(u64, &[u8])) -> io::Result<()> {
+/// Calls `each` with every non-empty line and its line number, keeping only one line in memory. A line longer than `max_bytes` is
+/// cut to `max_bytes + 1`, so that the caller can reject it.
+pub(super) fn lines(path: &Path, max_bytes: u64, mut each: impl FnMut(u64, &[u8])) -> io::Result<()> {
     let (mut reader, mut line) = (open(path)?, Vec::new());
     for number in 1.. {
         line.clear();
-        if reader.by_ref().take(most + 1).read_until(b'\n', &mut line)? == 0 {
+        if reader.by_ref().take(max_bytes + 1).read_until(b'\n', &mut line)? == 0 {
             break;
         }
         if line.last() != Some(&b'\n') {
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_come_with_their_numbers_and_without_marks() {
+    fn lines_are_numbered_and_stripped_of_the_bom() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("lines");
         std::fs::write(&file, b"\xef\xbb\xbf{}\r\n\r\n123456789\n\xff\nlast").unwrap();
@@ -108,28 +108,28 @@ mod tests {
         assert_eq!(text(&file).unwrap_err().kind(), io::ErrorKind::InvalidData);
     }
 
-    /// What Notepad and PowerShell save was "invalid data"; of a file in GBK 郑伟, whose bytes are UTF-8 too, was read as nonsense.
+    /// Notepad saves GBK, and PowerShell saves UTF-16. The GBK bytes of 郑伟 are valid UTF-8 too.
     #[test]
-    fn what_windows_saves_is_read_and_nothing_else_is_guessed() {
+    fn transcodes_gbk_and_utf16_and_leaves_mixed_files_alone() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("people");
         let gbk = |text: &str| encoding_rs::GBK.encode(text).0.into_owned();
-        let wide = |text: &str| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
+        let utf16 = |text: &str| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
         let short = "\"郑伟\"\r\n\"王建国\"\r\n\"李桂芝\"\r\n";
         let repeated = short.repeat(50_000);
         let long = repeated.as_str();
-        for (saved, plain) in [(gbk(short), short), (wide(short), short), (gbk(long), long), (long.as_bytes().to_vec(), long)] {
+        for (saved, plain) in [(gbk(short), short), (utf16(short), short), (gbk(long), long), (long.as_bytes().to_vec(), long)] {
             std::fs::write(&file, saved).unwrap();
             assert!(bytes(&file).unwrap() == plain.as_bytes() && text(&file).unwrap() == plain);
         }
-        // Both are valid GBK too, in which Müller and 王建 are nonsense.
+        // Both are also valid GBK, which would garble Müller and 王建.
         let accents = ["\"Müller\"\n".as_bytes(), &gbk("\"王芳\"\n")].concat();
         let cut = ["\"王建".as_bytes(), b"\xe5\x9b\"\n"].concat();
         for saved in [b"\"M\xfcller\"\n".to_vec(), [gbk(short).repeat(5), short.as_bytes().to_vec()].concat(), accents, cut] {
             std::fs::write(&file, &saved).unwrap();
             assert_eq!(bytes(&file).unwrap(), saved);
         }
-        std::fs::write(&file, &wide(short)[2..]).unwrap();
+        std::fs::write(&file, &utf16(short)[2..]).unwrap();
         assert!(describe_io_error(&bytes(&file).unwrap_err()).contains("UTF-16 without a mark"));
     }
 }

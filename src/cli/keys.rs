@@ -52,52 +52,62 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let out = out.unwrap_or_else(|| file.clone());
     if !finish {
         if keys.before.is_some() {
-            let fault = Fault::new(NOT_ROTATED, "the keys were changed, and the change is not finished")
-                .in_file(file.display().to_string());
-            return Err(fault.hint("start all processes again, then `civilhub keys rotate --finish`").into());
+            let fault =
+                Fault::new(NOT_ROTATED, "a key rotation was started and is not finished").in_file(file.display().to_string());
+            return Err(fault.hint("restart all processes, then run `civilhub keys rotate --finish`").into());
         }
         keys.next()?.replace(&out)?;
         output::say!(
-            "{}: new keys for sealing and signing. Copy the file to every machine and to where the keys are kept, start all processes again, one by one; then `civilhub keys rotate --finish`",
+            "{}: new encryption and signing keys. Copy the file to every machine and to your key backup, restart all \
+             processes one by one, then run `civilhub keys rotate --finish`",
             out.display()
         );
         return Ok(ExitCode::SUCCESS);
     }
     if keys.before.is_none() {
-        return Err(Fault::new(BAD_KEYS, "no keys are on their way out").hint("`civilhub keys rotate` makes new ones").into());
+        return Err(Fault::new(BAD_KEYS, "no key rotation is in progress").hint("`civilhub keys rotate` starts one").into());
     }
     store.migrate().await.map_err(|error| error.fault())?;
     let running = process::list(&store).await.map_err(|error| error.fault())?;
-    let here = hub::digests(&config, &keys);
-    let has_these = |process: &process::Process| process.plans.get(hub::KEYS) == here.get(hub::KEYS);
-    if let Some(other) = running.iter().find(|process| !process.ended && process.silent_ms < GONE_MS && !has_these(process)) {
-        let fault =
-            Fault::new(NOT_ROTATED, format!("a process runs with other keys: `{}` on {}, {}", other.role, other.host, other.pid));
-        return Err(fault.hint("start it again first: what it seals with the old key could not be read any more. One that was killed counts for five minutes").into());
+    let local = hub::digests(&config, &keys);
+    let has_new_keys = |process: &process::Process| process.plans.get(hub::KEYS) == local.get(hub::KEYS);
+    if let Some(other) = running.iter().find(|process| !process.ended && process.silent_ms < GONE_MS && !has_new_keys(process)) {
+        let fault = Fault::new(
+            NOT_ROTATED,
+            format!("a process is running with other keys: `{}` on {}, {}", other.role, other.host, other.pid),
+        );
+        return Err(fault
+            .hint(
+                "restart it first, because data that it encrypts with the old key would become unreadable. A killed process \
+             counts as running for five minutes",
+            )
+            .into());
     }
     // Guard against an obsolete SQLite file left by a migration. Re-encrypting that file would discard the key of the
     // database that is really in use.
-    if !running.iter().any(has_these) {
-        let fault = Fault::new(NOT_ROTATED, "no process has run on this store with the new keys");
-        let hint = "start the hub again, or wait if it is starting: until `civilhub top` misses no role; is `store.url` that of the service?";
+    if !running.iter().any(has_new_keys) {
+        let fault = Fault::new(NOT_ROTATED, "no process has run on this database with the new keys");
+        let hint = "restart the hub, or wait for it to start, until `civilhub top` shows no missing role. Check that `store.url` \
+             is the one that the service uses";
         return Err(fault.hint(hint).into());
     }
-    let tell = |table: &str, texts: u64| {
-        if texts > 0 {
-            eprintln!("{table}: {texts} texts sealed anew");
+    let on_progress = |table: &str, count: u64| {
+        if count > 0 {
+            eprintln!("{table}: {count} values re-encrypted");
         }
     };
     IdentityKeys::of(&keys).begin_rotation(&store).await.map_err(|error| error.fault())?;
     // Re-sign first, because once everything is re-encrypted, the new keys pass the check without the old ones.
     let signed = reseal::resign_ledger(&store, &keys).await.map_err(|error| error.fault())?;
-    let sealed = reseal::reseal(&store, &keys, &PURPOSES, &tell).await.map_err(|error| error.fault())?;
+    let reencrypted = reseal::reseal(&store, &keys, &PURPOSES, &on_progress).await.map_err(|error| error.fault())?;
     IdentityKeys::of(&Keys { before: None, ..keys.clone() }).verify_against(&store).await.map_err(|error| error.fault())?;
-    let both = out.with_extension(format!("until-{}.toml", base::clock::millis()));
-    keys.replace(&both)?;
+    let backup_file = out.with_extension(format!("until-{}.toml", base::clock::millis()));
+    keys.replace(&backup_file)?;
     retire_old_keys(&store, &keys, &out).await?;
     output::say!(
-        "{sealed} texts and {signed} signatures are made anew. {} opens copies of the store from before: take it to where the keys are kept",
-        both.display()
+        "{reencrypted} values were re-encrypted and {signed} signatures renewed. {} is needed to read earlier database backups: \
+         add it to your key backup",
+        backup_file.display()
     );
     Ok(ExitCode::SUCCESS)
 }
@@ -122,9 +132,9 @@ mod tests {
     use super::*;
     use people::identity::keys::WRONG_KEY;
 
-    /// A machine that had kept the file from before a change made new keys of it, and said to copy them over the good ones.
+    /// A machine may still have the key file from before a rotation. Keys derived from it would be copied over the correct ones.
     #[tokio::test]
-    async fn no_keys_are_made_of_a_file_that_does_not_fit_the_store() {
+    async fn rotate_rejects_a_key_file_that_does_not_match_the_database() {
         let dir = tempfile::tempdir().unwrap();
         let global = Global { config: None, data: Some(dir.path().to_owned()) };
         let config = global.config().unwrap();
@@ -132,14 +142,14 @@ mod tests {
         let new = Keys::load_or_create(&config.key_file()).unwrap().next().unwrap();
         IdentityKeys::of(&new).begin_rotation(&store).await.unwrap();
         let args = Args { command: Command::Rotate { finish: false, out: None } };
-        let refused = Box::pin(run(&global, args)).await.unwrap_err();
-        assert_eq!(refused.downcast_ref::<Fault>().unwrap().code, WRONG_KEY);
+        let error = Box::pin(run(&global, args)).await.unwrap_err();
+        assert_eq!(error.downcast_ref::<Fault>().unwrap().code, WRONG_KEY);
         assert!(Keys::load(&config.key_file()).unwrap().before.is_none());
     }
 
-    /// A kill just after the file was written lost the row. A file that cannot be written stands for one between the two.
+    /// The ledger entry must survive a kill. An unwritable file simulates a kill between the entry and the file.
     #[tokio::test]
-    async fn each_change_has_one_row_before_the_old_keys_are_gone() {
+    async fn each_rotation_is_logged_once_before_the_old_keys_are_removed() {
         let dir = tempfile::tempdir().unwrap();
         let (store, mut keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         let file = dir.path().join("keys.toml");

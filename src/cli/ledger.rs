@@ -51,10 +51,12 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     match args.command {
         Command::Verify { root, format } => {
             let keys = Keys::load(&config.key_file())?;
-            let (keys, ever) = (keys.signers(), [keys.signers(), keys.retired.to_vec()].concat());
+            let (keys, all_signers) = (keys.signers(), [keys.signers(), keys.retired.to_vec()].concat());
             let roots = root.as_deref().map(roots).transpose()?.unwrap_or_default();
             let mut report = verify::verify_by(&store, &keys).await.map_err(|error| error.fault())?;
-            report.faults.extend(store::ledger::root::compare(&roots, &store, &ever).await.map_err(|error| error.fault())?);
+            report
+                .faults
+                .extend(store::ledger::root::compare(&roots, &store, &all_signers).await.map_err(|error| error.fault())?);
             if format.is_json() {
                 output::json(&report)?;
             } else {
@@ -84,19 +86,19 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 
 /// Reads ledger roots from a file, one per line.
 fn roots(file: &Path) -> Result<Vec<Root>, Fault> {
-    let place = file.display().to_string();
+    let path = file.display().to_string();
     let text = base::text_file::read(file)
-        .map_err(|error| Fault::new(ROOT_UNREADABLE, format!("the file cannot be read: {error}")).in_file(&place))?;
+        .map_err(|error| Fault::new(ROOT_UNREADABLE, format!("the file cannot be read: {error}")).in_file(&path))?;
     let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
-    let read = |(at, line): (usize, &str)| {
+    let read = |(index, line): (usize, &str)| {
         serde_json::from_str(line).map_err(|_| {
-            let fault = Fault::new(ROOT_UNREADABLE, "the line is no root").in_file(&place).at_row(at as u64 + 1);
+            let fault = Fault::new(ROOT_UNREADABLE, "the line is not a ledger root").in_file(&path).at_row(index as u64 + 1);
             fault.expected("lines as `civilhub ledger root` prints them")
         })
     };
     let roots: Vec<Root> = lines.map(read).collect::<Result<_, _>>()?;
     if roots.is_empty() {
-        let fault = Fault::new(ROOT_UNREADABLE, "the file has no root").in_file(&place);
+        let fault = Fault::new(ROOT_UNREADABLE, "the file has no root").in_file(&path);
         return Err(fault.expected("lines as `civilhub ledger root` prints them"));
     }
     Ok(roots)
@@ -106,32 +108,32 @@ fn roots(file: &Path) -> Result<Vec<Root>, Fault> {
 /// archive makes the export slow.
 async fn export(store: &store::Store, day: Option<full_chain::DayFilter<'_>>) -> anyhow::Result<ExitCode> {
     let wanted = |line: &LedgerRow| day.is_none_or(|day| day.has(line));
-    let (mut faults, mut is_faulty) = (Vec::new(), false);
+    let (mut faults, mut has_errors) = (Vec::new(), false);
     for chain in full_chain::chains(store).await.map_err(|error| error.fault())? {
         let mut after = i64::MIN;
         while let Some((lines, last)) =
             full_chain::read_after(store, &chain, after, day, &mut faults).await.map_err(|error| error.fault())?
         {
-            is_faulty |= !faults.is_empty();
+            has_errors |= !faults.is_empty();
             output::report(&faults);
             faults.clear();
             for line in &lines {
                 if line.is_unreadable() || (wanted(line) && print(line).is_err()) {
                     output::report(&[unreadable_row_error(line)]);
-                    is_faulty = true;
+                    has_errors = true;
                 }
             }
             after = last;
         }
     }
-    let unmet = full_chain::unreachable_errors(store).await.map_err(|error| error.fault())?;
-    output::report(&unmet);
-    Ok(output::exit_code_for(is_faulty || !unmet.is_empty()))
+    let unreachable = full_chain::unreachable_errors(store).await.map_err(|error| error.fault())?;
+    output::report(&unreachable);
+    Ok(output::exit_code_for(has_errors || !unreachable.is_empty()))
 }
 
 fn unreadable_row_error(line: &LedgerRow) -> Fault {
-    let fault = Fault::new(verify::BROKEN, "the rows that end here cannot be read and are left out").in_file(&line.chain);
-    fault.at_row(line.seq.unsigned_abs()).hint("compare with a backup of the store")
+    let fault = Fault::new(verify::BROKEN, "the rows that end here are unreadable and were skipped").in_file(&line.chain);
+    fault.at_row(line.seq.unsigned_abs()).hint("compare with a backup of the database")
 }
 
 pub(super) fn print(line: &LedgerRow) -> anyhow::Result<()> {
@@ -144,9 +146,8 @@ pub(super) fn print(line: &LedgerRow) -> anyhow::Result<()> {
 mod tests {
     use super::*;
 
-    /// The export ended there with "expected value at line 1 column 1", without the later rows and chains.
     #[tokio::test]
-    async fn an_export_goes_on_behind_a_damaged_row() {
+    async fn export_continues_after_a_damaged_row() {
         let dir = tempfile::tempdir().unwrap();
         let store = store::Store::scratch(dir.path()).await.unwrap();
         let sql = "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
@@ -154,7 +155,7 @@ mod tests {
         store.write(sql, &[]).await.unwrap();
         assert_eq!(export(&store, None).await.unwrap(), output::exit_code_for(true));
         assert_eq!(export(&store, Some(full_chain::DayFilter::OfTheBooks("2017-07-04"))).await.unwrap(), ExitCode::SUCCESS);
-        // These may be of any day.
+        // These rows could belong to any day, so every export reports them.
         for change in [
             "kind = 'pack', body = '{}'",
             "kind = 'received', bookdate = CAST(x'fd' AS TEXT)",

@@ -56,21 +56,21 @@ impl Decision {
     /// Returns the single held load that the arguments select. Fails if several match, so that nobody approves deletions that
     /// they have not reviewed.
     fn select_load<'a>(&self, loads: &'a [held::Summary]) -> Result<&'a held::Summary, Fault> {
-        let fits = |given: Option<&str>, own: &str| given.is_none_or(|given| given == own);
-        let meant: Vec<&held::Summary> = loads
+        let matches = |given: Option<&str>, actual: &str| given.is_none_or(|given| given == actual);
+        let selected: Vec<&held::Summary> = loads
             .iter()
             .filter(|load| load.id == self.id)
-            .filter(|load| fits(self.system.as_deref(), &load.system) && fits(self.object.as_deref(), &load.object))
+            .filter(|load| matches(self.system.as_deref(), &load.system) && matches(self.object.as_deref(), &load.object))
             .collect();
-        match meant[..] {
+        match selected[..] {
             [] => Err(not_held()),
             [load] => Ok(load),
             _ => {
                 let named: Vec<String> =
-                    meant.iter().map(|load| format!("`--system {} --object {}`", load.system, load.object)).collect();
+                    selected.iter().map(|load| format!("`--system {} --object {}`", load.system, load.object)).collect();
                 let fault =
-                    Fault::new(output::NOT_CONFIRMED, format!("{} held loads have this id, nothing was done", meant.len()));
-                Err(fault.hint(format!("decide each by itself, with {}", named.join(" or "))))
+                    Fault::new(output::NOT_CONFIRMED, format!("{} held loads have this id, nothing was done", selected.len()));
+                Err(fault.hint(format!("decide on each one separately, with {}", named.join(" or "))))
             }
         }
     }
@@ -93,19 +93,22 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     };
     let loads = held::list(&store, Some("held"), i64::MAX).await.map_err(|error| error.fault())?;
     let load = decision.select_load(&loads)?;
-    let (who, keys) = (user(), audit::keys(&config, &store).await?);
-    let by = Actor { name: &who, keys: keys.as_ref() };
-    let (found, done) = if releases {
+    let (operator, keys) = (user(), audit::keys(&config, &store).await?);
+    let by = Actor { name: &operator, keys: keys.as_ref() };
+    let (found, outcome) = if releases {
         warn_unless_read(&config, &store, &load.system).await?;
         if !spec::is_adapter(&config.paths.adapters.join(&load.system)) {
-            eprintln!("warning: `{}` has no adapter here; nothing is deleted before a hub reads it", load.system);
+            eprintln!("warning: `{}` has no local adapter, so nothing is deleted until a hub reads it", load.system);
         }
-        (held::release(&store, load, &decision.reason, by).await, "is released; a running hub deletes what vanished")
+        (
+            held::release(&store, load, &decision.reason, by).await,
+            "is released: a running hub will delete the records that disappeared",
+        )
     } else {
-        (held::give_up(&store, load, &decision.reason, by).await, "is dropped; nothing is deleted")
+        (held::give_up(&store, load, &decision.reason, by).await, "is dropped: nothing is deleted")
     };
     if found.map_err(|error| error.fault())? {
-        output::say!("the load {done}");
+        output::say!("the load {outcome}");
         audit::warn_if_unaudited(by.keys);
         return Ok(ExitCode::SUCCESS);
     }
@@ -133,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_that_several_loads_have_is_not_enough() {
+    fn ambiguous_load_id_needs_system_or_object() {
         let loads = [("x", "toy", "A"), ("x", "toy", "B"), ("x", "other", "A"), ("y", "toy", "C")].map(|(id, system, object)| {
             held::Summary { id: id.to_owned(), system: system.to_owned(), object: object.to_owned(), ..held::Summary::default() }
         });
@@ -148,8 +151,8 @@ mod tests {
         ] {
             let (system, object) = (system.map(str::to_owned), object.map(str::to_owned));
             let decision = Decision { id: id.to_owned(), object, system, reason: String::new() };
-            let meant = decision.select_load(&loads).map(|load| format!("{} {}", load.system, load.object));
-            assert_eq!(meant.map_err(|fault| fault.code), expected.map(str::to_owned));
+            let selected = decision.select_load(&loads).map(|load| format!("{} {}", load.system, load.object));
+            assert_eq!(selected.map_err(|fault| fault.code), expected.map(str::to_owned));
         }
     }
 }

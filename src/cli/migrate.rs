@@ -64,17 +64,17 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
     let store = Store::open(&url).await.map_err(|error| error.fault())?;
     // Ignore inspection errors, because the migration itself reports them.
-    if let Ok(look) = health::inspect(&url, INSPECT_TIMEOUT).await
-        && let Some(time) = duration_notice(&url, &look.steps).await
+    if let Ok(inspection) = health::inspect(&url, INSPECT_TIMEOUT).await
+        && let Some(notice) = duration_notice(&url, &inspection.steps).await
     {
-        eprintln!("{time}");
+        eprintln!("{notice}");
     }
     store.migrate().await.map_err(|error| error.fault())?;
     // The chart's migration pods get only the database URL. Without the hub's own files, this is left to the first start.
     if config.key_file().exists() {
         FormerFiles::read(&config).store_prefixes(&config, &store).await.map_err(|error| error.fault())?;
     }
-    output::say!("the store is up to date");
+    output::say!("the database is up to date");
     Ok(ExitCode::SUCCESS)
 }
 
@@ -89,12 +89,14 @@ async fn transfer(from: &str, to: &str) -> anyhow::Result<ExitCode> {
     let (before, after) =
         (books::confirmed_books(&old, None).await.map_err(failed)?, books::confirmed_books(&new, None).await.map_err(failed)?);
     if before != after {
-        return Err(Fault::new(transfer::NOT_MOVED, "the books differ").hint("go on with the old store, and report this").into());
+        return Err(Fault::new(transfer::NOT_MOVED, "the reconciliation differs between the two databases")
+            .hint("keep using the old database, and report this")
+            .into());
     }
     let (received, gap) = after.iter().fold((0, 0), |(received, gap), line| (received + line.received, gap + line.gap));
-    output::say!("{rows} rows are moved; the books are the same: {received} records received, gap {gap}");
+    output::say!("{rows} rows were moved, and the reconciliation matches: {received} records received, gap {gap}");
     if let Err(error) = transfer::mark_moved(&from) {
-        eprintln!("the old store cannot be marked as moved ({}): see that no hub starts on it", error.kind());
+        eprintln!("cannot mark the old database as moved ({}): make sure that no hub starts on it", error.kind());
     }
     output::say!("Set `store.url` to the new database and start the hub. The old file keeps its records.");
     Ok(ExitCode::SUCCESS)
@@ -105,8 +107,8 @@ async fn transfer(from: &str, to: &str) -> anyhow::Result<ExitCode> {
 fn source_open_error(from: &str, error: &store::Error) -> Fault {
     match (error, base::config::sqlite::file(from)) {
         (store::Error::Unreachable(_), Some(file)) if matches!(file.try_exists(), Ok(false)) => {
-            Fault::new(store::UNREACHABLE, format!("there is no store at `{}`", file.display()))
-                .hint("correct `--from`; a path from the root begins with `sqlite:///`")
+            Fault::new(store::UNREACHABLE, format!("there is no database at `{}`", file.display()))
+                .hint("correct `--from`. An absolute path starts with `sqlite:///`")
         }
         _ => error.fault(),
     }
@@ -114,20 +116,20 @@ fn source_open_error(from: &str, error: &store::Error) -> Fault {
 
 async fn plan(url: &str, format: output::Format) -> anyhow::Result<ExitCode> {
     let steps = match health::inspect(url, INSPECT_TIMEOUT).await {
-        Ok(look) => look.steps,
+        Ok(inspection) => inspection.steps,
         Err(ConnectError::NoFile) => health::fresh(),
         Err(ConnectError::Hindered(hindrance)) => return Err(hindrance.fault().into()),
-        Err(trouble) => {
-            let fault = Fault::new(store::UNREACHABLE, format!("`{}`: {trouble}", without_secrets(url)));
-            return Err(fault.hint("`civilhub doctor` says more").into());
+        Err(error) => {
+            let fault = Fault::new(store::UNREACHABLE, format!("`{}`: {error}", without_secrets(url)));
+            return Err(fault.hint("run `civilhub doctor` for details").into());
         }
     };
     if format.is_json() {
         output::json(&steps)?;
     } else {
         show(&steps);
-        if let Some(time) = duration_notice(url, &steps).await {
-            output::say!("{time}");
+        if let Some(notice) = duration_notice(url, &steps).await {
+            output::say!("{notice}");
         }
     }
     Ok(output::exit_code_for(steps.iter().any(|step| !matches!(step.state, MigrationState::Applied | MigrationState::Pending))))
@@ -139,7 +141,9 @@ async fn duration_notice(url: &str, steps: &[MigrationInfo]) -> Option<String> {
     steps.iter().find(|step| step.state == MigrationState::Applied)?;
     let seconds = health::estimate_duration(url, steps, INSPECT_TIMEOUT).await.ok()?.as_secs();
     (seconds > 0).then(|| {
-        format!("With the rows of this store the steps take some {seconds} s. If they are interrupted, those that are done stay.")
+        format!(
+            "For the size of this database, the steps take about {seconds} s. If they are interrupted, completed steps are kept."
+        )
     })
 }
 
@@ -153,5 +157,5 @@ fn show(steps: &[MigrationInfo]) {
         }
     }
     let pending = steps.iter().filter(|step| step.state == MigrationState::Pending).count();
-    output::say!("\n{pending} of {} steps would be done by `civilhub migrate`", steps.len());
+    output::say!("\n`civilhub migrate` would apply {pending} of {} steps", steps.len());
 }

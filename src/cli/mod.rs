@@ -194,10 +194,10 @@ pub fn run() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let done = runtime.block_on(dispatch(cli));
+    let result = runtime.block_on(dispatch(cli));
     // Limit the shutdown, so that a hanging DNS lookup does not delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(3));
-    match done {
+    match result {
         Ok(code) => code,
         Err(error) => output::failure(&error),
     }
@@ -256,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_released_version_understood_is_understood() {
+    fn accepts_the_abbreviations_of_the_released_version() {
         for line in [
             "migrate --data d plan",
             "migrate --config c plan -o json",
@@ -269,14 +269,14 @@ mod tests {
             "partner re x --key k --keyid i",
             "partner res x --key k --keyid i",
         ] {
-            let refused = Cli::try_parse_from(std::iter::once("civilhub").chain(line.split(' '))).err();
-            assert!(refused.is_none(), "{line}: {refused:?}");
+            let error = Cli::try_parse_from(std::iter::once("civilhub").chain(line.split(' '))).err();
+            assert!(error.is_none(), "{line}: {error:?}");
         }
     }
 
-    /// A misspelt state found nothing, and `--stop` ended more than was named.
+    /// A misspelt state would match nothing, and `--stop` would stop more than the named part.
     #[test]
-    fn what_would_be_passed_over_is_refused() {
+    fn rejects_arguments_that_would_be_ignored() {
         for (good, bad) in [
             ("supervise alerts --state closed", "supervise alerts --state opne"),
             ("service list --state SUSPENDED", "service list --state SUSPENDD"),
@@ -285,8 +285,8 @@ mod tests {
             ("adapter reread funeral --stop", "adapter reread funeral --stop --object HH"),
             ("partner backfill tax --stop", "partner backfill tax --stop --agreement a"),
         ] {
-            let is_taken = |line: &str| Cli::try_parse_from(std::iter::once("civilhub").chain(line.split(' '))).is_ok();
-            assert!(is_taken(good) && !is_taken(bad), "{bad}");
+            let is_accepted = |line: &str| Cli::try_parse_from(std::iter::once("civilhub").chain(line.split(' '))).is_ok();
+            assert!(is_accepted(good) && !is_accepted(bad), "{bad}");
         }
     }
 }

@@ -108,20 +108,20 @@ pub(crate) fn limit(text: &str) -> Result<i64, std::num::ParseIntError> {
 
 /// Parses a `yyyy-mm-dd` argument.
 pub(crate) fn day(text: &str) -> Result<String, String> {
-    base::clock::parse_day(text).map(base::clock::iso_date).ok_or_else(|| "not a day such as 2017-07-03".to_owned())
+    base::clock::parse_day(text).map(base::clock::iso_date).ok_or_else(|| "not a date such as 2017-07-03".to_owned())
 }
 
 /// Parses a division code prefix, where an empty string means all divisions. Other text is rejected, because it would match
 /// nothing and suggest that there are no problems.
 pub(crate) fn division(text: &str) -> Result<String, &'static str> {
     let is_code = text.len() <= 12 && text.bytes().all(|byte| byte.is_ascii_digit());
-    if is_code { Ok(text.to_owned()) } else { Err("not the leading digits of a division's code, such as 2201") }
+    if is_code { Ok(text.to_owned()) } else { Err("not a division code prefix such as 2201") }
 }
 
 /// Quotes a path for a printed command that users paste into a shell.
 pub(crate) fn shell_quote(path: &Path) -> String {
     let text = path.display().to_string();
-    let is_plain = !text.is_empty() && text.chars().all(|sign| sign.is_alphanumeric() || "/._-".contains(sign));
+    let is_plain = !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
     if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
@@ -182,17 +182,17 @@ pub(crate) fn exit_code_for(found: bool) -> ExitCode {
 
 #[cfg(test)]
 mod tests {
-    /// The commands that the demo printed failed for a folder with a blank.
+    /// The commands that the demo prints must work for a folder with a space.
     #[test]
-    fn a_path_is_one_word_of_a_shell() {
+    fn quotes_a_path_as_one_shell_word() {
         for (path, word) in [("./数据/hub-1", "./数据/hub-1"), ("my hub", "'my hub'"), ("li's $x", r"'li'\''s $x'")] {
             assert_eq!(super::shell_quote(std::path::Path::new(path)), word);
         }
     }
 
-    /// On PostgreSQL `--limit=-1` ended in a failure of the store.
+    /// PostgreSQL rejects a negative limit.
     #[test]
-    fn a_limit_below_zero_is_none() {
+    fn negative_limit_means_no_limit() {
         assert_eq!(["-1", "0", "50", "all"].map(|text| super::limit(text).ok()), [Some(i64::MAX), Some(0), Some(50), None]);
     }
 }

@@ -84,15 +84,15 @@ pub(super) async fn audit(global: &Global, dir: &Path, args: AuditArgs) -> anyho
     let spec = Arc::new(find(dir, &args.system)?);
     if spec.kind == SourceKind::HttpPush {
         let fault =
-            Fault::new(order::NOT_ASKED_RIGHT, format!("`{}` sends by itself: it has nothing to be held against", spec.slug));
+            Fault::new(order::NOT_ASKED_RIGHT, format!("`{}` pushes its data, so there is no source to compare with", spec.slug));
         return Err(fault.hint("ask the sender for its own count, and compare it with `civilhub books`").into());
     }
     store.migrate().await.map_err(|error| error.fault())?;
     let keys = crate::cli::load_checked_keys(&config, &store).await?;
     let context = SourceContext { store: store.clone(), inbox: config.inbox(), env: config.env.clone() };
-    let sights = adapter::again::audit::audit(&spec, args.object, &store, &keys, &context).await.map_err(Faults)?;
-    show(&sights, args.format)?;
-    Ok(output::exit_code_for(sights.iter().any(|sight| sight.missing > 0)))
+    let reports = adapter::again::audit::audit(&spec, args.object, &store, &keys, &context).await.map_err(Faults)?;
+    show(&reports, args.format)?;
+    Ok(output::exit_code_for(reports.iter().any(|report| report.missing > 0)))
 }
 
 pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Result<ExitCode> {
@@ -106,72 +106,73 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
     let slug = if is_known { args.system.clone() } else { find(dir, &args.system)?.slug.to_string() };
     let (system, keys) = (slug.as_str(), crate::cli::load_checked_keys(&config, &store).await?);
     if args.stop {
-        let who = args.by.operator_name();
-        let stopped = order::stop(&store, system, Actor::new(&who, &keys)).await.map_err(|error| error.fault())?;
+        let operator = args.by.operator_name();
+        let stopped = order::stop(&store, system, Actor::new(&operator, &keys)).await.map_err(|error| error.fault())?;
         if args.format.is_json() {
             output::json(&json!({ "system": system, "stopped": stopped }))?;
         } else {
-            output::say!("{stopped} objects are not read any further");
+            output::say!("the reread of {stopped} objects was stopped");
         }
         return Ok(ExitCode::SUCCESS);
     }
     if args.status {
-        let orders = order::list(&store, Some(system), STATUS_LIMIT).await.map_err(|error| error.fault())?;
-        output::warn_if_truncated(orders.len(), STATUS_LIMIT, "`civilhub ledger export` has every order");
-        return status(&orders, args.format);
+        let jobs = order::list(&store, Some(system), STATUS_LIMIT).await.map_err(|error| error.fault())?;
+        output::warn_if_truncated(jobs.len(), STATUS_LIMIT, "`civilhub ledger export` lists every request");
+        return status(&jobs, args.format);
     }
     let spec = Arc::new(find(dir, &args.system)?);
     let Which { object, since, file, deliver, deletions } = args.which;
-    let asked = Asked { object, since, file, deliver, deletions };
+    let request = Asked { object, since, file, deliver, deletions };
     if args.dry_run {
         let context = SourceContext { store: store.clone(), inbox: config.inbox(), env: config.env.clone() };
-        let sights = look(&spec, &asked, &store, &keys, &context).await.map_err(Faults)?;
-        return show(&sights, args.format).map(|()| ExitCode::SUCCESS);
+        let reports = look(&spec, &request, &store, &keys, &context).await.map_err(Faults)?;
+        return show(&reports, args.format).map(|()| ExitCode::SUCCESS);
     }
     warn_unless_read(&config, &store, system).await?;
-    request_reread(&store, &keys, &spec, &asked, &args.by, args.format).await
+    request_reread(&store, &keys, &spec, &request, &args.by, args.format).await
 }
 
 async fn request_reread(
     store: &Store,
     keys: &Keys,
     spec: &AdapterSpec,
-    asked: &Asked,
+    request: &Asked,
     by: &By,
     format: output::Format,
 ) -> anyhow::Result<ExitCode> {
-    let id = order::ask(store, keys, spec, asked, &by.operator_name()).await?;
+    let id = order::ask(store, keys, spec, request, &by.operator_name()).await?;
     if format.is_json() {
         output::json(&json!({ "system": spec.slug, "reread": id, "asked": id.is_some() }))?;
         return Ok(ExitCode::SUCCESS);
     }
     let slug = &spec.slug;
     match id {
-        Some(id) => output::say!(
-            "{id}: a running hub reads `{slug}` again; `civilhub adapter reread {slug} --status` tells how far it is"
-        ),
-        None => output::say!("`{slug}` is being read again already; nothing was added"),
+        Some(id) => {
+            output::say!("{id}: a running hub reads `{slug}` again. `civilhub adapter reread {slug} --status` shows the progress")
+        }
+        None => output::say!("a reread of `{slug}` is already running, so nothing was added"),
     }
     if spec.kind == SourceKind::HttpPush {
         output::say!(
-            "it sends by itself: the hub has the rows that were refused; the sender may send the others once more, under the same ids"
+            "this system pushes its data, so the hub has only the rejected rows. The sender may send the others again \
+             under the same ids"
         );
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn show(sights: &[Sight], format: output::Format) -> anyhow::Result<()> {
-    for fault in sights.iter().filter_map(below_total) {
+fn show(reports: &[Sight], format: output::Format) -> anyhow::Result<()> {
+    for fault in reports.iter().filter_map(below_total) {
         output::print_stderr(format_args!("warning {fault}"));
     }
     if format.is_json() {
-        output::json(&sights)?;
+        output::json(&reports)?;
         return Ok(());
     }
-    let cells = sights.iter().map(|sight| {
-        let [rows, changed, mended, refused, missing] =
-            [sight.rows, sight.changed, sight.mended, sight.refused, sight.missing].map(|count| count.to_string());
-        [sight.object.clone(), rows, changed, mended, refused, missing]
+    let cells = reports.iter().map(|report| {
+        let [rows, changed, resolved, rejected, missing] =
+            [report.rows, report.changed, report.mended, report.refused, report.missing].map(|count| count.to_string());
+        [report.object.clone(), rows, changed, resolved, rejected, missing]
     });
     output::say!(
         "{}",
@@ -182,34 +183,34 @@ fn show(sights: &[Sight], format: output::Format) -> anyhow::Result<()> {
 
 /// Returns a warning if a paged API returned fewer rows than its reported total. Those rows are missing from all counts. It
 /// is not an error, because some correct servers count things other than rows.
-fn below_total(sight: &Sight) -> Option<Fault> {
-    sight.is_below_total.then(|| {
-        Fault::new(BELOW_TOTAL, format!("the pages of `{}` have fewer rows than their server counts", sight.object))
+fn below_total(report: &Sight) -> Option<Fault> {
+    report.is_below_total.then(|| {
+        Fault::new(BELOW_TOTAL, format!("the pages of `{}` have fewer rows than the server's reported total", report.object))
             .hint("check `first_page`, `page_size` and the parameters")
     })
 }
 
-fn status(orders: &[Order], format: output::Format) -> anyhow::Result<ExitCode> {
+fn status(jobs: &[Order], format: output::Format) -> anyhow::Result<ExitCode> {
     if format.is_json() {
-        output::json(&orders)?;
+        output::json(&jobs)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let cells = orders.iter().map(|order| {
-        let [seen, sent, mended, refused] = [order.seen, order.sent, order.mended, order.refused].map(|count| count.to_string());
+    let cells = jobs.iter().map(|job| {
+        let [seen, sent, resolved, rejected] = [job.seen, job.sent, job.mended, job.refused].map(|count| count.to_string());
         [
-            order.id.clone(),
-            format_timestamp(order.asked_at),
-            order.object.clone(),
-            order.state.clone(),
+            job.id.clone(),
+            format_timestamp(job.asked_at),
+            job.object.clone(),
+            job.state.clone(),
             seen,
             sent,
-            mended,
-            refused,
-            order.reason.clone(),
+            resolved,
+            rejected,
+            job.reason.clone(),
         ]
     });
-    let heads = ["id", "asked", "object", "state", "rows", "sent", "dead letters closed", "refused", "held up by"];
-    output::say!("{}", output::table(heads, cells));
+    let headings = ["id", "asked", "object", "state", "rows", "sent", "dead letters closed", "refused", "blocked by"];
+    output::say!("{}", output::table(headings, cells));
     Ok(ExitCode::SUCCESS)
 }
 
@@ -217,12 +218,12 @@ fn status(orders: &[Order], format: output::Format) -> anyhow::Result<ExitCode> 
 mod tests {
     use super::*;
 
-    /// Of 23 rows that a server counted its pages had 10, and the audit said only that none was missing.
+    /// If the pages have 10 of 23 reported rows, the audit must not just say that none is missing.
     #[test]
-    fn pages_that_end_below_their_total_are_told() {
-        let mut sights = vec![Sight::default(); 2];
-        sights[1].is_below_total = true;
-        let codes: Vec<_> = sights.iter().map(|sight| below_total(sight).map(|fault| fault.code)).collect();
+    fn warns_when_pages_end_below_the_reported_total() {
+        let mut reports = vec![Sight::default(); 2];
+        reports[1].is_below_total = true;
+        let codes: Vec<_> = reports.iter().map(|report| below_total(report).map(|fault| fault.code)).collect();
         assert_eq!(codes, [None, Some(BELOW_TOTAL)]);
     }
 }

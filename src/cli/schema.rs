@@ -62,10 +62,10 @@ fn registry(global: &Global) -> anyhow::Result<SchemaRegistry> {
 /// Loads partners and adapter settings without compiling mapping scripts. The settings already name each adapter's datasets.
 fn plans(global: &Global) -> anyhow::Result<HubDefinitions> {
     let config = global.config()?;
-    let plans = HubDefinitions::of_partners(&config, &Keys::dry_run()).map_err(Faults)?;
+    let definitions = HubDefinitions::of_partners(&config, &Keys::dry_run()).map_err(Faults)?;
     match spec::list_all(&config.paths.adapters) {
         (adapters, faults) if faults.is_empty() => {
-            Ok(HubDefinitions { adapters: adapters.into_iter().map(Arc::new).collect(), ..plans })
+            Ok(HubDefinitions { adapters: adapters.into_iter().map(Arc::new).collect(), ..definitions })
         }
         (_, faults) => Err(Faults(faults).into()),
     }
@@ -93,22 +93,22 @@ pub(super) fn unreadable(file: &Path, error: &std::io::Error) -> Fault {
 
 fn validate(registry: &SchemaRegistry, schema: &str, file: &Path) -> anyhow::Result<ExitCode> {
     let (schema, limits) = (registry.require(schema)?, Limits::default());
-    let (mut good, mut bad) = (0_u64, 0_u64);
+    let (mut valid, mut invalid) = (0_u64, 0_u64);
     let read = input::lines(file, limits.bytes as u64, |row, line| {
         let faults = match json::strict(line, &limits) {
             Ok(record) => schema.validate(&record),
             Err(faults) => faults,
         };
         if faults.is_empty() {
-            good += 1
+            valid += 1
         } else {
-            bad += 1
+            invalid += 1
         }
         output::fault_lines(&faults.into_iter().map(|fault| fault.at_row(row)).collect::<Vec<_>>());
     });
     read.map_err(|error| unreadable(file, &error))?;
-    output::say!("{good} good, {bad} bad");
-    Ok(output::exit_code_for(bad > 0))
+    output::say!("{valid} good, {invalid} bad");
+    Ok(output::exit_code_for(invalid > 0))
 }
 
 fn diff(global: &Global, old: &Path, new: &Path, format: output::Format) -> anyhow::Result<ExitCode> {
@@ -120,35 +120,35 @@ fn diff(global: &Global, old: &Path, new: &Path, format: output::Format) -> anyh
     let (before, after) = (read(old)?, read(new)?);
     let dataset = before["$id"].as_str().and_then(|id| id.split('/').next()).unwrap_or_default().to_owned();
     let folder = global.config()?.paths.schemas;
-    let whole = |file: &Value| schema::inline::inlined(&folder, file).filter(|_| dataset != "common");
+    let inline = |file: &Value| schema::inline::inlined(&folder, file).filter(|_| dataset != "common");
     // Inline references in both versions or in neither, because the new one may refer to definitions added by the same
     // change.
     let changes =
-        whole(&before).zip(whole(&after)).map_or_else(|| schema::diff(&before, &after), |(old, new)| schema::diff(&old, &new));
-    let touched = touched(&plans(global)?, &dataset);
+        inline(&before).zip(inline(&after)).map_or_else(|| schema::diff(&before, &after), |(old, new)| schema::diff(&old, &new));
+    let affected = touched(&plans(global)?, &dataset);
     if format.is_json() {
-        output::json(&json!({ "dataset": dataset, "changes": changes, "adapters": touched.0, "partners": touched.1 }))?;
+        output::json(&json!({ "dataset": dataset, "changes": changes, "adapters": affected.0, "partners": affected.1 }))?;
     } else {
         for change in &changes {
             output::say!("{}", serde_json::to_string(change)?);
         }
-        output::say!("adapters: {}; partners: {}", touched.0.join(", "), touched.1.join(", "));
+        output::say!("adapters: {}; partners: {}", affected.0.join(", "), affected.1.join(", "));
     }
     if changes.iter().all(|change| change.compatible) {
         return Ok(ExitCode::SUCCESS);
     }
     let hint = schema::registry::COMPATIBILITY_HINT;
-    output::report(&[Fault::new(INCOMPATIBLE, "the new schema refuses what the old one accepted").hint(hint)]);
+    output::report(&[Fault::new(INCOMPATIBLE, "the new schema rejects records that the old one accepted").hint(hint)]);
     Ok(ExitCode::FAILURE)
 }
 
 /// Returns the adapters that produce a dataset and the partners that receive it.
-fn touched(plans: &HubDefinitions, dataset: &str) -> (Vec<String>, Vec<String>) {
-    let adapters = plans
+fn touched(definitions: &HubDefinitions, dataset: &str) -> (Vec<String>, Vec<String>) {
+    let adapters = definitions
         .adapters
         .iter()
         .filter(|spec| spec.objects.iter().any(|object| object.datasets.iter().any(|name| name.as_str() == dataset)));
-    let partners = plans
+    let partners = definitions
         .agreements
         .partners()
         .iter()

@@ -32,15 +32,15 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     set_up_process(&config, args.role)?;
     #[cfg(feature = "faults")]
     let _leak = leak();
-    let mut renewal = ReloadWatcher::of(&config);
+    let mut watcher = ReloadWatcher::of(&config);
     let hub = Hub::open_with(config, global.config.as_deref(), args.role.compiles()).await.map_err(Faults)?;
     warn_of_settings(&hub);
     if args.once && args.role != Role::All && hub.config.bus.kind == base::config::BusKind::Embedded {
-        tracing::warn!("a single run waits for the queues of all roles, and on the embedded bus no other process empties them");
+        tracing::warn!("`--once` waits for the queues of all roles, and on the embedded bus no other process drains them");
     }
     Box::pin(restore_detection::at_start(&hub.store, &hub.config.hub.data)).await.map_err(|error| Faults(vec![error.fault()]))?;
     let mut running = RunningHub::start(&hub, args.role).await.map_err(Faults)?;
-    let looking = tokio::spawn(restore_detection::watch_for_rollback(hub.store.clone(), hub.config.hub.data.clone()));
+    let rollback_watch = tokio::spawn(restore_detection::watch_for_rollback(hub.store.clone(), hub.config.hub.data.clone()));
     if let Some(listen) = running.listen {
         tracing::info!(%listen, "the hub is ready");
     }
@@ -57,10 +57,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
                     if hangup.is_of_terminal {
                         break;
                     }
-                    renewal.force_reload();
+                    watcher.force_reload();
                     continue;
                 }
-                changed = renewal.next(&running.hub) => changed,
+                changed = watcher.next(&running.hub) => changed,
             };
             running = Box::pin(running.reload(&changed)).await.map_err(Faults)?;
             if !Arc::ptr_eq(&running.hub.agreements, &changed.agreements) {
@@ -68,7 +68,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
                 continue;
             }
             warn_of_settings(&running.hub);
-            log_reload(&renewal);
+            log_reload(&watcher);
         }
         ExitCode::SUCCESS
     } else {
@@ -78,7 +78,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         }
     };
     tracing::info!("the hub is stopping");
-    looking.abort();
+    rollback_watch.abort();
     running.stop().await;
     telemetry::export::flush().await;
     Ok(code)
@@ -95,11 +95,11 @@ fn set_up_process(config: &base::config::Config, role: Role) -> anyhow::Result<(
     Ok(())
 }
 
-fn log_reload(renewal: &ReloadWatcher) {
-    if renewal.is_partial {
-        tracing::warn!("changed partner files are taken up; adapters and schemas stay as they were");
+fn log_reload(watcher: &ReloadWatcher) {
+    if watcher.is_partial {
+        tracing::warn!("changed partner files were reloaded, but adapters and schemas were not");
     } else {
-        tracing::info!("changed adapters and partners are taken up");
+        tracing::info!("changed adapters and partners were reloaded");
     }
 }
 
@@ -110,21 +110,21 @@ fn warn_of_settings(hub: &Hub) {
         tracing::warn!(code = %fault.code, reason = %fault, "a setting has no effect");
     }
     for fault in hub::doctor::shared(&hub.config, &hub.adapters, hub.agreements.partners()) {
-        tracing::warn!(code = %fault.code, reason = %fault, "two partners or adapters share what each should have alone");
+        tracing::warn!(code = %fault.code, reason = %fault, "two partners or adapters share a resource that must be exclusive");
     }
 }
 
 /// Waits until no more work can be done, and succeeds only if nothing is left over or paused. Handles termination signals
 /// explicitly, because PID 1 in a container ignores signals for which it has no handler.
 async fn run_until_done(running: &RunningHub) -> ExitCode {
-    let left = tokio::select! {
+    let unfinished = tokio::select! {
         left = Box::pin(running.finish()) => left,
         code = wait_for_signal() => return ExitCode::from(code),
     };
     // Record the database's position for restore detection, because a short run ends before the next periodic check.
     let _ = Box::pin(restore_detection::was_rolled_back(&running.hub.store, &running.hub.config.hub.data)).await;
-    for fault in &left {
-        tracing::error!(code = %fault.code, reason = %fault, "the run ends with work undone");
+    for fault in &unfinished {
+        tracing::error!(code = %fault.code, reason = %fault, "the run ends with unfinished work");
     }
     let paused = running.paused().await;
     for (subject, name) in &paused {
@@ -133,7 +133,7 @@ async fn run_until_done(running: &RunningHub) -> ExitCode {
             PauseTarget::Partner => tracing::warn!(partner = %name, "the partner is paused, and was not waited for"),
         }
     }
-    if paused.is_empty() && left.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if paused.is_empty() && unfinished.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Allocates `CIVILHUB_FAULT_MEMORY` MiB of unused memory, for tests.

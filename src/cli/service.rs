@@ -176,50 +176,50 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         let registry = hub::registry(&config).map_err(Faults)?;
         hub::agreements(&config, &keys, SecretsPolicy::Optional, &registry).map_err(Faults)?
     };
-    let desk = CommunityServices { store, keys, agreements: Arc::new(agreements), officer: Some(user()) };
+    let service = CommunityServices { store, keys, agreements: Arc::new(agreements), officer: Some(user()) };
     match args.command {
         Command::Items { .. } => Ok(ExitCode::SUCCESS),
-        Command::View { division, format } => view(&desk, &division, format).await,
+        Command::View { division, format } => view(&service, &division, format).await,
         Command::List { department, state, division, overdue, stranded, limit, format } => {
             let dept = department_number(department.as_deref())?;
             let state = if state == "all" { String::new() } else { state };
             let stem = base::domain::division::stem(&division).to_owned();
             let partners =
-                stranded.then(|| partners_with_files(&config)).flatten().map(|slugs| in_force(&config, &desk.keys, slugs));
-            matters(&desk, &list::Filter { dept, state, stem, overdue, stranded, partners, limit }, format).await
+                stranded.then(|| partners_with_files(&config)).flatten().map(|slugs| in_force(&config, &service.keys, slugs));
+            matters(&service, &list::Filter { dept, state, stem, overdue, stranded, partners, limit }, format).await
         }
-        Command::Show { matter, format } => show(&desk, &matter, format).await,
+        Command::Show { matter, format } => show(&service, &matter, format).await,
         Command::Act { matter, step, by, reason, department, decision, document, format } => {
-            let said = StepInput { step, reason, dept: department, decision, document_no: document, ..StepInput::default() };
-            act(&desk, &matter, by, &said, format).await
+            let input = StepInput { step, reason, dept: department, decision, document_no: document, ..StepInput::default() };
+            act(&service, &matter, by, &input, format).await
         }
         Command::Evaluate { matter, score, by, comment, format } => {
-            let said = StepInput { step: "evaluate".to_owned(), score, reason: comment, ..StepInput::default() };
-            act(&desk, &matter, by, &said, format).await
+            let input = StepInput { step: "evaluate".to_owned(), score, reason: comment, ..StepInput::default() };
+            act(&service, &matter, by, &input, format).await
         }
         Command::HandOver { request, to, by, reason, format } => {
-            let to = list::find_matter_for_officer(&desk.store, &to).await?.id;
-            let matter = link::move_request(&desk, &request, &to, &by, &reason).await?;
-            print_result(&matter, &format!("{request} is about {}", matter.id), format)
+            let to = list::find_matter_for_officer(&service.store, &to).await?.id;
+            let matter = link::move_request(&service, &request, &to, &by, &reason).await?;
+            print_result(&matter, &format!("{request} is linked to {}", matter.id), format)
         }
         Command::Separate { request, by, reason, format } => {
-            let matter = link::separate(&desk, &request, &by, &reason).await?;
-            print_result(&matter, &format!("{request} is about a matter of its own, {}", matter.id), format)
+            let matter = link::separate(&service, &request, &by, &reason).await?;
+            print_result(&matter, &format!("{request} now has its own service request, {}", matter.id), format)
         }
     }
 }
 
 async fn act(
-    desk: &CommunityServices,
+    service: &CommunityServices,
     name: &str,
     by: String,
-    said: &StepInput,
+    input: &StepInput,
     format: output::Format,
 ) -> anyhow::Result<ExitCode> {
-    let matter = list::find_matter_for_officer(&desk.store, name).await?;
-    let done = actions::act(desk, &matter.id, &MatterActor::Office(by), said).await?;
-    let word = if done.repeated { "is already" } else { "is now" };
-    print_result(&done.matter, &format!("{} {word} {}", done.matter.id, done.matter.state), format)
+    let matter = list::find_matter_for_officer(&service.store, name).await?;
+    let outcome = actions::act(service, &matter.id, &MatterActor::Office(by), input).await?;
+    let verb = if outcome.repeated { "is already" } else { "is now" };
+    print_result(&outcome.matter, &format!("{} {verb} {}", outcome.matter.id, outcome.matter.state), format)
 }
 
 fn print_result(matter: &Matter, text: &str, format: output::Format) -> anyhow::Result<ExitCode> {
@@ -235,9 +235,9 @@ fn print_result(matter: &Matter, text: &str, format: output::Format) -> anyhow::
 mod tests {
     use super::*;
 
-    /// Asked in another folder than the hub's, the list called every open matter stranded.
+    /// Run outside the hub's folder, the list must not report every open service request as stranded.
     #[test]
-    fn a_missing_folder_does_not_say_that_all_files_are_gone() {
+    fn missing_partners_folder_is_not_treated_as_empty() {
         let mut config = Config::load(None, None).unwrap();
         config.paths.partners = shipped::examples().unwrap();
         assert!(partners_with_files(&config).unwrap().iter().any(|slug| slug == "dept-hrss"));
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_department_whose_agreement_has_ended_has_nobody_to_work() {
+    fn department_with_an_expired_agreement_is_not_in_force() {
         let (folder, mut config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
         let office = include_str!("../../config/partners/dept-hrss.toml");
         for (slug, until) in [("old", "2017-12-31"), ("new", "2099-12-31")] {

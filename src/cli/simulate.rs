@@ -27,7 +27,7 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let today = match &args.today {
-        Some(text) => base::domain::date::cn_date(text).map_err(|refusal| refusal.fault())?,
+        Some(text) => base::domain::date::cn_date(text).map_err(|error| error.fault())?,
         None => clock::today(),
     };
     let options = simulate::Options { persons: args.persons, seed: args.seed, out: args.out, today };

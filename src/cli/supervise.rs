@@ -106,7 +106,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             store.migrate().await.map_err(|error| error.fault())?;
             let done = if all { engine.reevaluate_all().await } else { engine.drain().await };
             done.map_err(|error| error.fault())?;
-            output::say!("the rules have looked at everything");
+            output::say!("the rules have evaluated all records");
         }
         Command::Backtest { rule, format } => return backtest(global, &rule, format).await,
         Command::Alerts { rule, state, division, limit, format } => {
@@ -186,7 +186,7 @@ async fn counts(global: &Global, rules: &[Rule]) -> anyhow::Result<Vec<(String, 
         Err(error) => return Err(error),
     };
     for (rule, open) in removed::orphaned_alert_counts(&store, rules).await.unwrap_or_default() {
-        eprintln!("{REMOVED} rule `{rule}` has {open} open alerts and no file: `civilhub supervise retire` ends them");
+        eprintln!("{REMOVED} rule `{rule}` has {open} open alerts and no file: close them with `civilhub supervise retire`");
     }
     Ok(alert::counts(&store).await.map_err(|error| error.fault())?)
 }
@@ -208,17 +208,17 @@ async fn backtest(global: &Global, file: &PathBuf, format: output::Format) -> an
     }
     let id = rule.form.id.clone();
     let (_, engine) = engine(global, vec![rule]).await?;
-    let Findings { alerts, failed, looked, .. } = engine.backtest().await.map_err(|error| error.fault())?;
+    let Findings { alerts, failed, looked: evaluated, .. } = engine.backtest().await.map_err(|error| error.fault())?;
     let alerts: Vec<Alert> = alerts.into_values().collect();
     let money: i64 = alerts.iter().map(|alert| alert.amount).sum();
     let failed: Vec<&Fault> = failed.values().collect();
     if format.is_json() {
         output::json(&json!({
-            "rule": id, "looked_at": looked, "hits": alerts.len(), "money": yuan(money), "alerts": alerts, "faults": failed
+            "rule": id, "looked_at": evaluated, "hits": alerts.len(), "money": yuan(money), "alerts": alerts, "faults": failed
         }))?;
     } else {
         output::say!("{}", table(&alerts));
-        output::say!("rule {id}: {} hits in {looked} records, {} yuan concerned", alerts.len(), yuan(money));
+        output::say!("rule {id}: {} hits in {evaluated} records, {} yuan involved", alerts.len(), yuan(money));
         output::report(&failed.iter().map(|fault| (*fault).clone()).collect::<Vec<_>>());
     }
     Ok(output::exit_code_for(!failed.is_empty()))
@@ -245,7 +245,7 @@ async fn score(global: &Global, truth: &std::path::Path, format: output::Format)
 
 async fn suppress(global: &Global, id: &str, reason: &str) -> anyhow::Result<()> {
     if reason.trim().is_empty() {
-        return Err(Fault::new(NO_ALERT, "an alert is suppressed with a reason only").hint("say why with --reason").into());
+        return Err(Fault::new(NO_ALERT, "suppressing an alert requires a reason").hint("give one with --reason").into());
     }
     let (config, store) = global.store().await?;
     let keys = audit::keys(&config, &store).await?;
@@ -254,25 +254,25 @@ async fn suppress(global: &Global, id: &str, reason: &str) -> anyhow::Result<()>
         output::say!("the alert is suppressed");
         audit::warn_if_unaudited(keys.as_ref());
     } else {
-        output::say!("the alert is suppressed already, and keeps its first reason");
+        output::say!("the alert is already suppressed, and keeps its original reason");
     }
     Ok(())
 }
 
 async fn retire(global: &Global, id: &str, reason: &str) -> anyhow::Result<()> {
     if reason.is_empty() {
-        return Err(Fault::new(REMOVED, "a rule is retired with a reason only").hint("say why with --reason").into());
+        return Err(Fault::new(REMOVED, "retiring a rule requires a reason").hint("give one with --reason").into());
     }
     let (config, store) = global.store().await?;
     let rules = rule::load(&config.paths.rules).map_err(Faults)?;
     let keys = load_checked_keys(&config, &store).await?;
     store.migrate().await.map_err(|error| error.fault())?;
     if !removed::orphaned_alert_counts(&store, &rules).await.map_err(|error| error.fault())?.iter().any(|(rule, _)| rule == id) {
-        let fault = Fault::new(REMOVED, "no removed rule of this id has open alerts");
-        return Err(fault.hint("remove its file first; `civilhub supervise list` then names it").into());
+        let fault = Fault::new(REMOVED, "no removed rule with this id has open alerts");
+        return Err(fault.hint("remove its file first. `civilhub supervise list` then reports it").into());
     }
     let ended = removed::retire(&store, &keys, id, &control::user(), reason).await.map_err(|error| error.fault())?;
-    output::say!("{ended} alerts are gone");
+    output::say!("{ended} alerts were closed as `gone`");
     Ok(())
 }
 
@@ -300,15 +300,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_that_gives_away_a_person_is_not_listed() {
+    fn alert_table_masks_personal_keys() {
         let alerts = ["13800001111", "P17"].map(|subject| Alert { subject: subject.to_owned(), ..Alert::default() });
         let shown = table(&alerts).to_string();
         assert!(shown.contains("***") && shown.contains("P17") && !shown.contains("1380"), "{shown}");
     }
 
-    /// `alerts --rule r1` showed an empty table while R1 had open alerts.
+    /// `alerts --rule r1` must not show just an empty table while R1 has open alerts.
     #[test]
-    fn a_misspelt_rule_is_named() {
+    fn reports_an_unknown_rule_id() {
         let dir = tempfile::tempdir().unwrap();
         let is_unknown = |id: &str| unknown_rule(&dir.path().join("rules"), id).is_some();
         assert_eq!(["r1", "R1", "illegal-step", ""].map(is_unknown), [true, false, false, false]);

@@ -33,7 +33,7 @@ pub(super) struct Args {
 }
 
 fn time(text: &str) -> Result<Duration, String> {
-    clock::duration(text).ok_or_else(|| "not a time such as 500ms, 20s or 5m".to_owned())
+    clock::duration(text).ok_or_else(|| "not a duration such as 500ms, 20s or 5m".to_owned())
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
@@ -43,7 +43,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         && let Err(error) = Box::pin(audit_queue_access(global, &args.queue)).await
     {
         // Only warn, because operators inspect queues during database outages and on machines that reach only the broker.
-        output::print_stderr(format_args!("warning: the ledger does not say who looked: {error}"));
+        output::print_stderr(format_args!("warning: this access could not be recorded in the ledger: {error}"));
     }
     let mut shown = 0;
     match config.bus.kind {
@@ -54,9 +54,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             }
         }
         BusKind::Rabbitmq => {
-            let begun = || eprintln!("showing what comes into `{}` from now on", args.queue);
+            let on_ready = || eprintln!("showing messages that arrive in `{}` from now on", args.queue);
             let print = |id: &str, body: bytes::Bytes| show(id, &body, args.masked);
-            let tapped = tap::tap(&config.bus.url, &config.bus.prefix, &queue, args.count, args.time, begun, print);
+            let tapped = tap::tap(&config.bus.url, &config.bus.prefix, &queue, args.count, args.time, on_ready, print);
             shown = tapped.await.map_err(|error| error.fault())?;
         }
     }
@@ -65,7 +65,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 }
 
 fn no_such_queue() -> Fault {
-    Fault::new(output::NOT_FOUND, "no queue has such a name")
+    Fault::new(output::NOT_FOUND, "there is no such queue")
         .expected("records.<n>, deliver.<partner> or dead")
         .hint("`civilhub top` lists the queues")
 }
@@ -74,10 +74,10 @@ fn no_such_queue() -> Fault {
 async fn audit_queue_access(global: &Global, queue: &str) -> anyhow::Result<()> {
     let (config, store) = global.store().await?;
     let keys = super::load_checked_keys(&config, &store).await?;
-    let sight = audit::DataAccess { what: "queue", about: &[queue], system: "", dataset: "", reason: queue };
-    let noted = audit::record_access(&store, &keys, &sight).await;
+    let access = audit::DataAccess { what: "queue", about: &[queue], system: "", dataset: "", reason: queue };
+    let recorded = audit::record_access(&store, &keys, &access).await;
     store.close().await;
-    Ok(noted?)
+    Ok(recorded?)
 }
 
 fn show(id: &str, body: &[u8], masked: bool) {
@@ -101,35 +101,35 @@ async fn peek_embedded(config: &Config, queue: &Queue, count: usize) -> anyhow::
     let folder = config.bus_dir();
     if !folder.is_dir() {
         let fault = Fault::new(output::NO_STORE, format!("there is no bus at `{}`", folder.display()));
-        return Err(fault.hint("give the folder of a hub with --data").into());
+        return Err(fault.hint("pass the data folder of a hub with --data").into());
     }
-    let held = fs::File::open(folder.join("lock")).is_ok_and(|lock| lock.try_lock().is_err());
+    let is_locked = fs::File::open(folder.join("lock")).is_ok_and(|lock| lock.try_lock().is_err());
     let is_ours = fs::metadata(&folder).is_ok_and(|folder| folder.uid() == rustix::process::geteuid().as_raw());
-    if is_ours && !held {
+    if is_ours && !is_locked {
         return Ok(peek(&folder, queue, count).await?);
     }
-    let place = copy::copy_path(&config.hub.data);
-    let mut looked =
+    let copy_dir = copy::copy_path(&config.hub.data);
+    let mut result =
         Err(Fault::new(output::NO_STORE, "the bus could not be copied").hint("try again when it is less busy, or stop the hub"));
     // Retry, because the hub keeps writing and a copy may be inconsistent.
     for _ in 0..5 {
-        if let Ok((bus, _held)) = copy::make(&folder, &place) {
-            looked = peek(&bus, queue, count).await;
+        if let Ok((bus, _lock)) = copy::make(&folder, &copy_dir) {
+            result = peek(&bus, queue, count).await;
         }
-        let _ = fs::remove_dir_all(&place);
-        if looked.is_ok() {
+        let _ = fs::remove_dir_all(&copy_dir);
+        if result.is_ok() {
             break;
         }
     }
-    Ok(looked?)
+    Ok(result?)
 }
 
 async fn peek(folder: &Path, queue: &Queue, count: usize) -> Result<QueuedMessages, Fault> {
     use bus::Bus;
     let bus = EmbeddedBus::open(folder).map_err(|error| error.fault())?;
     let messages = bus.peek(queue, count).await.map_err(|error| error.fault());
-    let is_there = bus.has(queue);
+    let exists = bus.has(queue);
     bus.close().await;
     let messages = messages?.into_iter().map(|message| (message.id, message.body));
-    Ok(is_there.then(|| messages.collect()))
+    Ok(exists.then(|| messages.collect()))
 }

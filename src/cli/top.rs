@@ -21,56 +21,56 @@ pub(super) struct Args {
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let (_, store) = global.store().await?;
     let every = Duration::from_secs(args.interval);
-    let mut before = look(&store, None).await.map_err(|error| error.fault())?;
+    let mut previous = look(&store, None).await.map_err(|error| error.fault())?;
     let mut stop = std::pin::pin!(stop_signal());
     loop {
         tokio::select! {
             () = &mut stop => return Ok(ExitCode::SUCCESS),
             () = tokio::time::sleep(every) => {}
         }
-        let now = look(&store, Some(&before)).await.map_err(|error| error.fault())?;
-        let screen = compare(&before, &now);
+        let current = look(&store, Some(&previous)).await.map_err(|error| error.fault())?;
+        let report = compare(&previous, &current);
         if args.format.is_json() {
-            output::json(&screen)?;
+            output::json(&report)?;
         } else {
-            draw(&screen, !args.once);
+            draw(&report, !args.once);
         }
         if args.once {
             return Ok(ExitCode::SUCCESS);
         }
         output::exit_if_stdout_closed(false);
-        before = now;
+        previous = current;
     }
 }
 
-fn draw(screen: &ThroughputReport, again: bool) {
-    if again && std::io::stdout().is_terminal() {
+fn draw(report: &ThroughputReport, clear_screen: bool) {
+    if clear_screen && std::io::stdout().is_terminal() {
         // Move the cursor to the top left and clear the screen.
         output::say!("\x1b[H\x1b[J");
     }
-    match screen.seen_seconds {
-        Some(seconds) if seconds <= 5 => output::say!("{}", screen.at),
-        Some(seconds) => output::say!("{}; no process has counted the queues for {seconds} s", screen.at),
-        None => output::say!("{}; no process has counted the queues yet", screen.at),
+    match report.seen_seconds {
+        Some(seconds) if seconds <= 5 => output::say!("{}", report.at),
+        Some(seconds) => output::say!("{}; no process has counted the queues for {seconds} s", report.at),
+        None => output::say!("{}; no process has counted the queues yet", report.at),
     }
-    for line in screen.roles.iter().filter(|line| line.is_missing()) {
+    for line in report.roles.iter().filter(|line| line.is_missing()) {
         match line.silent_seconds {
-            Some(seconds) => output::say!("no process has the role {}; the last was heard {seconds} s ago", line.role),
+            Some(seconds) => output::say!("no process has the role {}; its last heartbeat was {seconds} s ago", line.role),
             None => output::say!("no process has the role {}", line.role),
         }
     }
-    let systems = screen
+    let systems = report
         .systems
         .iter()
         .map(|line| [line.system.clone(), line.rate.to_string(), line.received.to_string(), line.dead.to_string()]);
     output::say!("{}", output::table(["system", "records/s", "received", "dead letters"], systems));
-    let queues = screen
+    let queues = report
         .queues
         .iter()
         .map(|line| [line.queue.clone(), line.rate.to_string(), line.messages.to_string(), line.oldest_seconds.to_string()]);
     output::say!("{}", output::table(["queue", "out/s", "messages", "oldest, s"], queues));
-    let systems = screen.systems.iter().filter_map(|line| Some((&line.system, line.paused.as_ref()?)));
-    let queues = screen.queues.iter().filter_map(|line| Some((&line.queue, line.paused.as_ref()?)));
+    let systems = report.systems.iter().filter_map(|line| Some((&line.system, line.paused.as_ref()?)));
+    let queues = report.queues.iter().filter_map(|line| Some((&line.queue, line.paused.as_ref()?)));
     let cells = systems
         .chain(queues)
         .map(|(name, pause)| [name.clone(), pause.who.clone(), format_timestamp(pause.at), pause.why.clone()]);

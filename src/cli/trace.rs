@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_in_the_place_of_a_key_is_not_traced() {
+    fn trace_masks_a_name_used_as_a_key() {
         for (subject, shown) in [("王芳", "***"), ("R1", "R1")] {
             let [what, proof, system, dataset] = ["received", "", "", ""].map(str::to_owned);
             let mut step = TraceStep { at: 0, what, proof, system, dataset, detail: json!({ "subject": subject }) };

@@ -40,13 +40,16 @@ pub(super) async fn config(global: &Global, folder: &str) -> anyhow::Result<Conf
         has_run = Box::pin(has_real_hub_run(other)).await.map_err(|error| unverifiable_hub_error(&error))?;
     }
     if has_run {
-        return Err(refusal("the settings lead to a hub that has run, and invented records would get among its own").into());
+        return Err(refusal(
+            "the settings point to a hub that has already run, and fictional records would be mixed with its data",
+        )
+        .into());
     }
     // Check the folder too, because the configuration may not name that hub's database.
     let (data, partners) = (&config.hub.data, config.hub.data.join("partners"));
     let is_of_a_hub = data.join("keys.toml").exists() || is_same(&config.paths.partners, &partners);
     if !was_used_by_trial(data) && is_of_a_hub && has_partners(&partners) {
-        return Err(refusal("the data folder has the partner files of a hub, and they would be written over").into());
+        return Err(refusal("the data folder contains the partner files of a hub, which would be overwritten").into());
     }
     config.settlement.is_trial = true;
     Ok(config)
@@ -82,7 +85,7 @@ async fn no_real_addresses(global: &Global, config: &Config) -> Result<(), Fault
     if let Some(hub) = configured_hub(global, config).filter(|hub| has_addresses && is_installed(hub))
         && Box::pin(has_real_hub_run(&hub)).await.map_err(|error| unverifiable_hub_error(&error))?
     {
-        return Err(refusal("the settings are those of a hub that has run, and its systems and partners would be called"));
+        return Err(refusal("the settings belong to a hub that has already run, and its systems and partners would be called"));
     }
     Ok(())
 }
@@ -90,27 +93,30 @@ async fn no_real_addresses(global: &Global, config: &Config) -> Result<(), Fault
 /// Fails if a hub has already run on this database. Benchmarks call it before they write.
 pub(super) async fn require_unused_database(url: &str) -> Result<(), Fault> {
     if hub::doctor::has_run(url).await.map_err(|error| error.fault())? {
-        let fault =
-            Fault::new(REAL_HUB, "a hub or a measurement has run on this store, and invented records would get among its own");
-        return Err(fault.hint("give an empty database with --store"));
+        let fault = Fault::new(
+            REAL_HUB,
+            "a hub or a benchmark has already run on this database, and fictional records would be mixed with its data",
+        );
+        return Err(fault.hint("pass an empty database with --store"));
     }
     Ok(())
 }
 
-fn refusal(what: &str) -> Fault {
-    Fault::new(REAL_HUB, what)
-        .hint("start it in an empty working folder, with an empty file as --config and without the variables of the hub")
+fn refusal(message: &str) -> Fault {
+    Fault::new(REAL_HUB, message).hint(
+        "start it in an empty working directory, with an empty file as --config and without the hub's environment variables",
+    )
 }
 
 /// Builds the error for a configured database that cannot be checked. The trial never opens that database itself, so nothing
 /// else would stop it.
 fn unverifiable_hub_error(error: &store::Error) -> Fault {
-    refusal(&format!("the settings are those of a hub whose store does not tell whether it has run ({error})"))
+    refusal(&format!("the settings belong to a hub whose database cannot be checked for earlier runs ({error})"))
 }
 
 /// Returns the configuration that `serve` would use, if its database differs from the trial's.
-fn configured_hub(global: &Global, own: &Config) -> Option<Config> {
-    Config::load(global.config.as_deref(), None).ok().filter(|other| other.store_url() != own.store_url())
+fn configured_hub(global: &Global, trial: &Config) -> Option<Config> {
+    Config::load(global.config.as_deref(), None).ok().filter(|other| other.store_url() != trial.store_url())
 }
 
 fn is_same(one: &Path, other: &Path) -> bool {
@@ -136,21 +142,21 @@ async fn has_real_hub_run(config: &Config) -> Result<bool, store::Error> {
 async fn keys_fit(config: &Config) -> bool {
     let Ok(keys) = Keys::load(&config.key_file()) else { return false };
     let Ok(store) = Store::open(&config.store_url()).await else { return false };
-    let fits = IdentityKeys::of(&keys).verify_against(&store).await.is_ok();
+    let matches = IdentityKeys::of(&keys).verify_against(&store).await.is_ok();
     store.close().await;
-    fits
+    matches
 }
 
 /// Uses a sandbox's own partner files when a command targets its database, whatever the configuration says. This applies only
 /// with `--data`, because the configured folder belongs to the real hub, even if a sandbox once ran there.
 pub(super) fn follow_sandbox(global: &Global, config: &mut Config) {
-    let own = config.hub.data.join("partners");
+    let sandbox_partners = config.hub.data.join("partners");
     if global.data.is_some()
         && config.store.url.is_empty()
         && is_sandbox(&config.hub.data)
-        && !is_same(&config.paths.partners, &own)
+        && !is_same(&config.paths.partners, &sandbox_partners)
     {
-        config.paths.partners = own;
+        config.paths.partners = sandbox_partners;
         config.hub.partners.clear();
     }
 }
@@ -179,7 +185,7 @@ mod tests {
 
     use super::*;
 
-    /// The store in a folder, of a hub that waits for its first record.
+    /// Creates the database of a hub that has run but has no records yet.
     async fn has_run_in(folder: &Path) -> Store {
         let store = Store::open(&base::config::sqlite::url(&folder.join("hub.db"))).await.unwrap();
         store.migrate().await.unwrap();
@@ -197,36 +203,36 @@ mod tests {
         Box::pin(config(global, "")).await.is_err_and(|error| error.downcast_ref::<Fault>().unwrap().code == REAL_HUB)
     }
 
-    /// A second demo in its folder filled the drop folders of a real hub and migrated its store.
+    /// A demo folder alone must not allow filling a real hub's drop folders or migrating its database.
     #[tokio::test]
-    async fn a_named_store_is_a_demos_if_the_keys_in_its_folder_fit() {
+    async fn configured_database_is_the_demos_only_if_its_keys_match() {
         let dir = tempfile::tempdir().unwrap();
-        let (store, own) = (Box::pin(has_run_in(dir.path())).await, dir.path().join("own"));
+        let (store, data) = (Box::pin(has_run_in(dir.path())).await, dir.path().join("own"));
         let global = global(dir.path(), &format!("store.url = '{}'", base::config::sqlite::url(&dir.path().join("hub.db"))));
-        fs::create_dir(&own).unwrap();
-        fs::write(own.join(DEMO_LOCK), "").unwrap();
-        let keys = Keys::load_or_create(&own.join("keys.toml")).unwrap();
+        fs::create_dir(&data).unwrap();
+        fs::write(data.join(DEMO_LOCK), "").unwrap();
+        let keys = Keys::load_or_create(&data.join("keys.toml")).unwrap();
         IdentityKeys::of(&keys).begin_rotation(&store).await.unwrap();
         assert!(!is_refused(&global).await);
-        fs::remove_file(own.join("keys.toml")).unwrap();
-        Keys::load_or_create(&own.join("keys.toml")).unwrap();
+        fs::remove_file(data.join("keys.toml")).unwrap();
+        Keys::load_or_create(&data.join("keys.toml")).unwrap();
         assert!(is_refused(&global).await);
     }
 
-    /// A sandbox signed invented queries with the keys of the real hub, and gave out the real data keys of its partners.
+    /// A sandbox must not sign fictional queries with a real hub's keys or export its partners' data keys.
     #[tokio::test]
-    async fn the_key_file_of_a_hub_is_not_that_of_a_sandbox() {
+    async fn rejects_the_key_file_of_a_real_hub() {
         let dir = tempfile::tempdir().unwrap();
         Box::pin(has_run_in(dir.path())).await.close().await;
         let data = format!("hub.data = '{}'", dir.path().display());
-        assert!(!is_refused(&global(dir.path(), &data)).await, "it makes keys of its own");
+        assert!(!is_refused(&global(dir.path(), &data)).await, "the trial creates its own keys");
         let named = format!("{data}\nkeys.file = '{}'", dir.path().join("keys.toml").display());
         assert!(is_refused(&global(dir.path(), &named)).await);
     }
 
-    /// A store that gave no answer was taken for unused.
+    /// A database that cannot be checked must not count as unused.
     #[tokio::test]
-    async fn only_a_store_that_answers_or_is_not_there_is_unused() {
+    async fn only_an_empty_or_missing_database_counts_as_unused() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("hub.db");
         let url = base::config::sqlite::url(&file);
@@ -240,34 +246,34 @@ mod tests {
         assert!(Box::pin(require_unused_database(&base::config::sqlite::url(&empty))).await.is_ok(), "it has no tables yet");
     }
 
-    /// A hub that keeps its partners in its data folder was taken for a sandbox.
+    /// A hub may keep its partner files in its data folder, like a sandbox.
     #[tokio::test]
-    async fn the_partner_files_in_the_folder_of_a_hub_are_not_written_over() {
+    async fn does_not_overwrite_the_partner_files_of_a_hub() {
         let dir = tempfile::tempdir().unwrap();
-        let (global, own) = (global(dir.path(), ""), dir.path().join("own"));
-        fs::create_dir_all(own.join("partners")).unwrap();
-        fs::write(own.join("partners/finance.toml"), "").unwrap();
-        assert!(!is_refused(&global).await, "no hub has been here");
-        fs::write(dir.path().join("settings.toml"), format!("paths.partners = '{}'", own.join("partners").display())).unwrap();
-        assert!(is_refused(&global).await, "they are written for one that has yet to start");
+        let (global, data) = (global(dir.path(), ""), dir.path().join("own"));
+        fs::create_dir_all(data.join("partners")).unwrap();
+        fs::write(data.join("partners/finance.toml"), "").unwrap();
+        assert!(!is_refused(&global).await, "no hub has used this folder");
+        fs::write(dir.path().join("settings.toml"), format!("paths.partners = '{}'", data.join("partners").display())).unwrap();
+        assert!(is_refused(&global).await, "the files belong to a hub that has not started yet");
         fs::write(dir.path().join("settings.toml"), "").unwrap();
-        fs::write(own.join("keys.toml"), "").unwrap();
+        fs::write(data.join("keys.toml"), "").unwrap();
         assert!(is_refused(&global).await);
-        fs::create_dir(own.join("adapters")).unwrap();
-        assert!(!is_refused(&global).await, "a sandbox");
+        fs::create_dir(data.join("adapters")).unwrap();
+        assert!(!is_refused(&global).await, "a sandbox folder is accepted");
     }
 
-    /// Who did as CH-1045 said, beside an installed package, gave invented records to its partners.
+    /// Even with the empty configuration that CH-1045 advises, a demo would find the partners of an installed package.
     #[test]
-    fn the_partners_of_the_machine_are_never_those_of_a_demo() {
+    fn demo_never_uses_the_machine_wide_partners() {
         let (dir, mut config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
-        let (machine, own) = (dir.path().join("etc"), dir.path().join("own"));
-        for folder in [&machine.join("partners"), &machine.join("adapters"), &own] {
+        let (machine, custom) = (dir.path().join("etc"), dir.path().join("own"));
+        for folder in [&machine.join("partners"), &machine.join("adapters"), &custom] {
             fs::create_dir_all(folder).unwrap();
         }
-        // As in the folder of the service.
+        // The service's working directory has such a symlink.
         std::os::unix::fs::symlink(&machine, dir.path().join("config")).unwrap();
-        for (found, used) in [(dir.path().join("config/partners"), shipped::examples().unwrap()), (own.clone(), own)] {
+        for (found, used) in [(dir.path().join("config/partners"), shipped::examples().unwrap()), (custom.clone(), custom)] {
             config.paths.partners = found;
             choose_files(&mut config, &machine).unwrap();
             assert_eq!(config.paths.partners, used);
@@ -277,32 +283,32 @@ mod tests {
         assert_eq!(config.paths.adapters, shipped::embedded_adapters().unwrap(), "real systems would be read");
     }
 
-    /// With a department's settings a demo put invented payments into the folder of its finance office.
+    /// With a department's settings, a demo would put fictional payments into its finance office's folder.
     #[tokio::test]
-    async fn addresses_are_used_until_a_hub_has_run_with_them() {
+    async fn configured_endpoints_are_rejected_once_a_hub_has_run() {
         let dir = tempfile::tempdir().unwrap();
         let global = global(dir.path(), &format!("hub.data = '{}'\nenv.OWN_URL = 'own'", dir.path().display()));
-        let own = Box::pin(config(&global, "")).await.unwrap();
-        assert!(Box::pin(no_real_addresses(&global, &own)).await.is_ok());
+        let trial = Box::pin(config(&global, "")).await.unwrap();
+        assert!(Box::pin(no_real_addresses(&global, &trial)).await.is_ok());
         Box::pin(has_run_in(dir.path())).await.close().await;
-        assert!(Box::pin(no_real_addresses(&global, &own)).await.is_err_and(|fault| fault.code == REAL_HUB));
+        assert!(Box::pin(no_real_addresses(&global, &trial)).await.is_err_and(|fault| fault.code == REAL_HUB));
     }
 
-    /// `verify request` found nobody to ask in a sandbox with 17 banks.
+    /// For example, `verify request` must find the sandbox's 17 banks.
     #[tokio::test]
-    async fn a_command_on_the_store_of_a_sandbox_has_its_partners() {
+    async fn command_on_a_sandbox_database_uses_its_partners() {
         let dir = tempfile::tempdir().unwrap();
-        let (own, global) = (dir.path().join("own"), global(dir.path(), ""));
-        fs::create_dir_all(own.join("partners")).unwrap();
-        let _store = has_run_in(&own).await;
+        let (data, global) = (dir.path().join("own"), global(dir.path(), ""));
+        fs::create_dir_all(data.join("partners")).unwrap();
+        let _store = has_run_in(&data).await;
         let (of_hub, _) = Box::pin(global.store()).await.unwrap();
-        assert!(!is_same(&of_hub.paths.partners, &own.join("partners")));
-        fs::create_dir(own.join("adapters")).unwrap();
+        assert!(!is_same(&of_hub.paths.partners, &data.join("partners")));
+        fs::create_dir(data.join("adapters")).unwrap();
         let (of_sandbox, _) = Box::pin(global.store()).await.unwrap();
-        assert!(is_same(&of_sandbox.paths.partners, &own.join("partners")));
-        fs::write(dir.path().join("settings.toml"), format!("hub.data = '{}'", own.display())).unwrap();
+        assert!(is_same(&of_sandbox.paths.partners, &data.join("partners")));
+        fs::write(dir.path().join("settings.toml"), format!("hub.data = '{}'", data.display())).unwrap();
         let unnamed = Global { data: None, ..global };
         let (of_settings, _) = Box::pin(unnamed.store()).await.unwrap();
-        assert!(!is_same(&of_settings.paths.partners, &own.join("partners")), "a hub keeps its own");
+        assert!(!is_same(&of_settings.paths.partners, &data.join("partners")), "a hub keeps its configured partners");
     }
 }

@@ -117,45 +117,48 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     store.migrate().await.map_err(|error| error.fault())?;
     let keys = crate::cli::load_checked_keys(&config, &store).await?;
     // Only commands that create queries need the provider list. The others work without partner files.
-    let roll = if matches!(args.command, Command::Request { .. } | Command::Decide { .. }) {
+    let providers = if matches!(args.command, Command::Request { .. } | Command::Decide { .. }) {
         let registry = hub::registry(&config).map_err(Faults)?;
         ProviderRegistry::new(&hub::agreements(&config, &keys, SecretsPolicy::Optional, &registry).map_err(Faults)?)
     } else {
         ProviderRegistry::default()
     };
-    let books = VerificationStore { store, keys, roll };
+    let verifications = VerificationStore { store, keys, roll: providers };
     match args.command {
         Command::Authorise { input } => {
             let authorisation: Authorisation = read(&input)?;
-            store_authorisation(&books, &authorisation).await?;
+            store_authorisation(&verifications, &authorisation).await?;
             output::say!("{}", authorisation.no);
             Ok(ExitCode::SUCCESS)
         }
         Command::Revoke { no, reason } => {
-            let revoked = authorisation::revoke(&books, &no, &user(), &reason).await.map_err(|error| error.fault())?;
+            let revoked = authorisation::revoke(&verifications, &no, &user(), &reason).await.map_err(|error| error.fault())?;
             if !revoked {
-                let fault = Fault::new(NO_AUTHORISATION, "there is no authorisation of this number that stands");
-                return Err(fault.hint("the number is mistyped, or it was revoked before").into());
+                let fault = Fault::new(NO_AUTHORISATION, "there is no valid authorisation with this number");
+                return Err(fault.hint("the number is mistyped, or the authorisation was already revoked").into());
             }
             Ok(ExitCode::SUCCESS)
         }
-        Command::Request { input, format } => request_verification(&books, &input, format).await,
+        Command::Request { input, format } => request_verification(&verifications, &input, format).await,
         Command::Status { request, format } => {
-            let status = report::status(&books, &request).await.map_err(|error| error.fault())?;
+            let status = report::status(&verifications, &request).await.map_err(|error| error.fault())?;
             show(&status.ok_or_else(no_request)?, format)
         }
         Command::Report { request, version, format } => {
-            let report = report::version(&books, &request, version).await.map_err(|error| error.fault())?;
+            let report = report::version(&verifications, &request, version).await.map_err(|error| error.fault())?;
             show(&report.ok_or_else(no_report)?, format)
         }
         Command::Appeal { request, provider, reason, by } => {
-            output::say!("{}", appeal::file_appeal(&books, &request, &provider, AppealInput { by: &by, reason: &reason }).await?);
+            output::say!(
+                "{}",
+                appeal::file_appeal(&verifications, &request, &provider, AppealInput { by: &by, reason: &reason }).await?
+            );
             Ok(ExitCode::SUCCESS)
         }
-        Command::Appeals { request, plain, format } => appeals(&books, request.as_deref(), plain, format).await,
+        Command::Appeals { request, plain, format } => appeals(&verifications, request.as_deref(), plain, format).await,
         Command::Decide { appeal, approve, by, .. } => {
-            let queries = appeal::decide(&books, &appeal, &by, approve).await?;
-            output::say!("{queries} queries are asked again");
+            let queries = appeal::decide(&verifications, &appeal, &by, approve).await?;
+            output::say!("{queries} queries will be sent again");
             Ok(ExitCode::SUCCESS)
         }
         Command::Run { .. } => Ok(ExitCode::SUCCESS),
@@ -163,35 +166,35 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 }
 
 async fn appeals(
-    books: &VerificationStore,
+    verifications: &VerificationStore,
     request: Option<&str>,
     plain: bool,
     format: output::Format,
 ) -> anyhow::Result<ExitCode> {
-    let mut found = appeal::list(books, request).await.map_err(|error| error.fault())?;
+    let mut found = appeal::list(verifications, request).await.map_err(|error| error.fault())?;
     // Warn about an unknown request, so that a mistyped number does not look like a request without appeals.
     if found.is_empty()
         && let Some(request) = request.filter(|request| !request.is_empty())
-        && report::status(books, request).await.map_err(|error| error.fault())?.is_none()
+        && report::status(verifications, request).await.map_err(|error| error.fault())?.is_none()
     {
         output::warn_unknown(&no_request());
     }
     if plain {
-        add_reasons(books, request.unwrap_or_default(), &mut found).await?;
+        add_reasons(verifications, request.unwrap_or_default(), &mut found).await?;
     }
     output::warn_if_truncated(found.len(), appeal::MAX_LISTED, "name one request");
     if format.is_json() {
         output::json(&found)?;
     } else {
-        let heads = ["appeal", "request_no", "provider", "state", "asked_by", "decided_by", "asked_at"];
-        let cells = |row: &Value| heads.map(|head| row[head].as_str().unwrap_or_default().to_owned());
-        output::say!("{}", output::table(heads, found.iter().map(cells)));
+        let headings = ["appeal", "request_no", "provider", "state", "asked_by", "decided_by", "asked_at"];
+        let cells = |row: &Value| headings.map(|head| row[head].as_str().unwrap_or_default().to_owned());
+        output::say!("{}", output::table(headings, found.iter().map(cells)));
         if plain {
             // Replace control characters, because a partner wrote this text and it must not control the terminal.
-            let said = |row: &Value| {
+            let reason_cells = |row: &Value| {
                 ["appeal", "reason"].map(|head| row[head].as_str().unwrap_or("(destroyed)").replace(char::is_control, " "))
             };
-            output::say!("{}", output::table(["appeal", "reason"], found.iter().map(said)));
+            output::say!("{}", output::table(["appeal", "reason"], found.iter().map(reason_cells)));
         }
     }
     Ok(output::exit_code_for(found.iter().any(|row| row["state"] == "OPEN")))
@@ -199,12 +202,12 @@ async fn appeals(
 
 /// Adds the `reason` to each appeal of a request, after recording the access in the ledger. A reason that has been destroyed
 /// is null.
-async fn add_reasons(books: &VerificationStore, request: &str, found: &mut [Value]) -> Result<(), Fault> {
-    let mut reasons = appeal::reasons(books, request).await.map_err(|error| error.fault())?;
+async fn add_reasons(verifications: &VerificationStore, request: &str, found: &mut [Value]) -> Result<(), Fault> {
+    let mut reasons = appeal::reasons(verifications, request).await.map_err(|error| error.fault())?;
     if !reasons.is_empty() {
-        let sight =
+        let access =
             audit::DataAccess { what: "appeal", about: &[request], system: "exchange", dataset: "asset-query", reason: "" };
-        audit::record_access(&books.store, &books.keys, &sight).await?;
+        audit::record_access(&verifications.store, &verifications.keys, &access).await?;
     }
     for row in found {
         let reason = reasons.remove(row["appeal"].as_str().unwrap_or_default());
@@ -214,53 +217,58 @@ async fn add_reasons(books: &VerificationStore, request: &str, found: &mut [Valu
 }
 
 fn no_request() -> Fault {
-    Fault::new(NO_REQUEST, "there is no request of this number")
+    Fault::new(NO_REQUEST, "no request has this number")
 }
 
 fn no_report() -> Fault {
-    Fault::new(NO_REQUEST, "there is no request of this number, or no report of it yet")
-        .hint("`civilhub verify status` tells how far it is")
+    Fault::new(NO_REQUEST, "there is no request with this number, or it has no report yet")
+        .hint("`civilhub verify status` shows its progress")
 }
 
 fn read<T: serde::de::DeserializeOwned>(file: &Path) -> Result<T, Fault> {
     let fault = |message: String| Fault::new(UNREADABLE, message).in_file(file.display().to_string());
     let text = input::text(file).map_err(|error| fault(format!("the file cannot be read: {error}")))?;
-    if let Some(twice) = base::json::find_duplicate_key(&text) {
-        return Err(Fault { code: UNREADABLE, ..twice.in_file(file.display().to_string()) });
+    if let Some(duplicate) = base::json::find_duplicate_key(&text) {
+        return Err(Fault { code: UNREADABLE, ..duplicate.in_file(file.display().to_string()) });
     }
     serde_json::from_str(&text).map_err(|error| {
         if !error.is_data() {
-            return base::text_file::at_json(fault("the file is not JSON".to_owned()), &text, &error);
+            return base::text_file::at_json(fault("the file is not valid JSON".to_owned()), &text, &error);
         }
         // Report only the field name, because serde's message for a wrong type may quote the value.
         let field = error.to_string().split('`').nth(1).filter(|_| error.to_string().contains("field")).map(str::to_owned);
-        let fault = fault("the file is not of the expected form".to_owned()).at_row(error.line() as u64);
+        let fault = fault("the file does not have the expected structure".to_owned()).at_row(error.line() as u64);
         match field {
             Some(field) => fault.at_column(field).hint("docs/verification.md shows all fields"),
-            None => fault.hint("docs/verification.md shows one"),
+            None => fault.hint("docs/verification.md has an example"),
         }
     })
 }
 
-async fn store_authorisation(books: &VerificationStore, authorisation: &Authorisation) -> anyhow::Result<()> {
-    authorisation::submit(books, authorisation, &user()).await.map_err(|error| error.fault())??;
+async fn store_authorisation(verifications: &VerificationStore, authorisation: &Authorisation) -> anyhow::Result<()> {
+    authorisation::submit(verifications, authorisation, &user()).await.map_err(|error| error.fault())??;
     Ok(())
 }
 
-async fn request_verification(books: &VerificationStore, input: &Path, format: output::Format) -> anyhow::Result<ExitCode> {
+async fn request_verification(
+    verifications: &VerificationStore,
+    input: &Path,
+    format: output::Format,
+) -> anyhow::Result<ExitCode> {
     let mut value: Value = read(input)?;
     // The authorisation may come with the request.
     if value["authorisation"].is_object() {
-        let inner: Authorisation = serde_json::from_value(value["authorisation"].clone())
-            .map_err(|_| Fault::new(UNREADABLE, "the authorisation is not of the expected form").at_pointer("/authorisation"))?;
-        store_authorisation(books, &inner).await?;
+        let inner: Authorisation = serde_json::from_value(value["authorisation"].clone()).map_err(|_| {
+            Fault::new(UNREADABLE, "the authorisation does not have the expected structure").at_pointer("/authorisation")
+        })?;
+        store_authorisation(verifications, &inner).await?;
         value["authorisation"] = inner.no.into();
     }
     let request: Request = serde_json::from_value(value).map_err(|_| {
-        Fault::new(UNREADABLE, "the request is not of the expected form").hint("docs/verification.md shows all fields")
+        Fault::new(UNREADABLE, "the request does not have the expected structure").hint("docs/verification.md shows all fields")
     })?;
-    let begun = request::begin(books, &request, "operator").await?;
-    let answer = match &begun {
+    let outcome = request::begin(verifications, &request, "operator").await?;
+    let answer = match &outcome {
         RequestOutcome::Open { request_no, queries } => json!({ "request_no": request_no, "state": "OPEN", "queries": queries }),
         RequestOutcome::Known { request_no } => json!({ "request_no": request_no, "state": "KNOWN" }),
         RequestOutcome::Refused { request_no, fault } => {
@@ -269,12 +277,12 @@ async fn request_verification(books: &VerificationStore, input: &Path, format: o
     };
     if format.is_json() {
         output::json(&answer)?;
-    } else if let RequestOutcome::Refused { request_no, fault } = &begun {
-        output::say!("{request_no} refused: {fault}");
+    } else if let RequestOutcome::Refused { request_no, fault } = &outcome {
+        output::say!("{request_no} rejected: {fault}");
     } else {
         output::say!("{}", answer["request_no"].as_str().unwrap_or_default());
     }
-    Ok(output::exit_code_for(matches!(begun, RequestOutcome::Refused { .. })))
+    Ok(output::exit_code_for(matches!(outcome, RequestOutcome::Refused { .. })))
 }
 
 fn show(value: &Value, format: output::Format) -> anyhow::Result<ExitCode> {
@@ -306,28 +314,29 @@ mod tests {
 
     use super::*;
 
-    /// Who decided about an appeal could not read what the household had said.
+    /// The person who decides an appeal must be able to read the household's reason.
     #[tokio::test]
-    async fn the_reason_of_an_appeal_is_shown_and_the_look_is_noted() {
+    async fn appeal_reason_is_shown_and_the_access_is_logged() {
         let dir = tempfile::tempdir().unwrap();
-        let books = VerificationStore {
+        let verifications = VerificationStore {
             store: Store::scratch(dir.path()).await.unwrap(),
             keys: Keys::dry_run(),
             roll: ProviderRegistry::default(),
         };
         let sql = "INSERT INTO verification (request_no, authorisation, purpose, division, operator, asked_by, as_of, kinds, members, \
                    declared, state, version, at) VALUES ('HD1', '', '', '', '', '', '', '', '', '', '', 1, 0)";
-        books.store.write(sql, &[]).await.unwrap();
+        verifications.store.write(sql, &[]).await.unwrap();
         let sql = "INSERT INTO verification_appeal (id, request_no, provider, state, reason, asked_by, decided_by, at, decided_at) \
                    VALUES ('AP-1', 'HD1', 'ICBC', 'OPEN', $1, 'li', '', 0, 0)";
-        books.store.write(sql, &[books.seal(&"五月已销户").into()]).await.unwrap();
+        verifications.store.write(sql, &[verifications.seal(&"五月已销户").into()]).await.unwrap();
         for (state, expected) in [("REPORTED", json!("五月已销户")), ("CLOSED", Value::Null)] {
-            books.store.write("UPDATE verification SET state = $1", &[state.into()]).await.unwrap();
-            let mut found = appeal::list(&books, Some("HD1")).await.unwrap();
+            verifications.store.write("UPDATE verification SET state = $1", &[state.into()]).await.unwrap();
+            let mut found = appeal::list(&verifications, Some("HD1")).await.unwrap();
             assert!(found[0].get("reason").is_none());
-            add_reasons(&books, "HD1", &mut found).await.unwrap();
+            add_reasons(&verifications, "HD1", &mut found).await.unwrap();
             assert_eq!(found[0].get("reason"), Some(&expected));
-            let seen = books.store.read("SELECT body FROM ledger WHERE kind = 'seen' AND event_id = 'HD1'", &[]).await.unwrap();
+            let seen =
+                verifications.store.read("SELECT body FROM ledger WHERE kind = 'seen' AND event_id = 'HD1'", &[]).await.unwrap();
             assert_eq!(seen.len(), 1);
         }
     }

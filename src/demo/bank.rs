@@ -99,9 +99,9 @@ async fn receive(State(bank): State<Arc<Mutex<Bank>>>, headers: HeaderMap, body:
 mod tests {
     use super::*;
 
-    /// The service halls take fifty a second, and the end of a demo waited for them.
+    /// Rate limits, such as the service halls' fifty per second, would delay the end of the demo.
     #[test]
-    fn a_mailbox_has_no_limits_and_a_partner_that_is_called_keeps_its_own() {
+    fn lifts_mailbox_limits_and_keeps_webhook_limits() {
         let mailbox = for_the_demo("[transport]\ncapacity = 5\nkind = \"mailbox\"\nrate_per_second = 50\n", None);
         assert_eq!(mailbox, "[transport]\nkind = \"mailbox\"\ncapacity = 100_000_000");
         let called = "[transport]\nkind = \"webhook\"\nurl = \"https://bank.example\"\nrate_per_second = 50\n";

@@ -113,30 +113,30 @@ impl PartnerKeys {
         self.pseudonym.reveal(scope, pseudonym)
     }
 
-    /// Encrypts a field with AES-256-GCM and returns the base64 of nonce, ciphertext and tag. `place` (`<delivery
-    /// id>/<field>`) is the associated data.
+    /// Encrypts a field with AES-256-GCM and returns the base64 of nonce, ciphertext and tag. `aad` (`<delivery id>/<field>`) is
+    /// the associated data.
     ///
-    /// The nonce is a MAC of `place` and `text`, so a retried delivery has identical bytes and no nonce is used for two
-    /// plaintexts. Returns `None` if the text exceeds the cipher's 64 GiB limit.
-    pub fn encrypt(&self, place: &str, text: &str) -> Option<String> {
+    /// The nonce is a MAC of `aad` and `text`, so a retried delivery has identical bytes and no nonce is used for two plaintexts.
+    /// Returns `None` if the text exceeds the cipher's 64 GiB limit.
+    pub fn encrypt(&self, aad: &str, text: &str) -> Option<String> {
         let mut mac = self.nonce.clone();
-        mac.update(&(place.len() as u64).to_be_bytes());
-        mac.update(place.as_bytes());
+        mac.update(&(aad.len() as u64).to_be_bytes());
+        mac.update(aad.as_bytes());
         mac.update(text.as_bytes());
         let mut nonce = [0; NONCE];
         nonce.copy_from_slice(&mac.finalize().into_bytes()[..NONCE]);
-        self.cipher.seal_with_nonce(nonce, place.as_bytes(), text.as_bytes())
+        self.cipher.seal_with_nonce(nonce, aad.as_bytes(), text.as_bytes())
     }
 
     /// Re-encrypts a value from the associated data `from` to `to`. Returns `None` if it cannot be decrypted.
-    pub fn reencrypt(&self, sealed: &str, from: &str, to: &str) -> Option<String> {
-        self.encrypt(to, &String::from_utf8(self.cipher.open(from.as_bytes(), sealed)?).ok()?)
+    pub fn reencrypt(&self, ciphertext: &str, from: &str, to: &str) -> Option<String> {
+        self.encrypt(to, &String::from_utf8(self.cipher.open(from.as_bytes(), ciphertext)?).ok()?)
     }
 }
 
-/// Decrypts an `encrypted` field as a partner does. `key` is [`AgreementKeys::data_key`] and `place` is `<delivery id>/<field>`.
+/// Decrypts an `encrypted` field as a partner does. `key` is [`AgreementKeys::data_key`] and `aad` is `<delivery id>/<field>`.
 /// Returns `None` on any mismatch.
-pub fn decrypt(key: &SecretString, place: &str, sealed: &str) -> Option<String> {
+pub fn decrypt(key: &SecretString, aad: &str, ciphertext: &str) -> Option<String> {
     let key: [u8; 32] = STANDARD.decode(key.expose_secret()).ok()?.try_into().ok()?;
-    String::from_utf8(Cipher::new(&key).open(place.as_bytes(), sealed)?).ok()
+    String::from_utf8(Cipher::new(&key).open(aad.as_bytes(), ciphertext)?).ok()
 }

@@ -32,7 +32,7 @@ impl LastKnownGood {
         if self.text_of(file).as_deref() != Some(text)
             && let Err(error) = self.write(file, text)
         {
-            tracing::warn!(error = %error.kind(), "the last good version of a partner file could not be kept");
+            tracing::warn!(error = %error.kind(), "cannot save the last valid version of a partner file");
         }
     }
 
@@ -43,13 +43,13 @@ impl LastKnownGood {
 
     /// Deletes the copies of all removed files, except for running partners, whose files may be back in a moment.
     pub(super) fn forget_all_but(&self, files: &[PathBuf], running: &[Partner]) {
-        let stays = || files.iter().chain(running.iter().map(|partner| &partner.file.0));
-        self.forget_if(|copy| stays().all(|file| file.file_name() != copy.file_name()));
+        let retained = || files.iter().chain(running.iter().map(|partner| &partner.file.0));
+        self.forget_if(|copy| retained().all(|file| file.file_name() != copy.file_name()));
     }
 
-    fn forget_if(&self, is_over: impl Fn(&Path) -> bool) {
+    fn forget_if(&self, is_obsolete: impl Fn(&Path) -> bool) {
         for copy in crate::text_file::tomls(&self.0).unwrap_or_default() {
-            if is_over(&copy) {
+            if is_obsolete(&copy) {
                 // Another process may have deleted it already.
                 let _ = fs::remove_file(copy);
             }
@@ -60,8 +60,8 @@ impl LastKnownGood {
         let Some(name) = file.file_name().and_then(|name| name.to_str()) else { return Ok(()) };
         fs::create_dir_all(&self.0)?;
         // Several processes may start at once.
-        let fresh = self.0.join(format!(".{name}.{}", std::process::id()));
-        fs::write(&fresh, text)?;
-        fs::rename(fresh, self.0.join(name))
+        let temp_path = self.0.join(format!(".{name}.{}", std::process::id()));
+        fs::write(&temp_path, text)?;
+        fs::rename(temp_path, self.0.join(name))
     }
 }

@@ -27,9 +27,9 @@ impl Agreements {
         )
     }
 
-    /// Like [`Agreements::load`], and also checks dataset and field names against `known`.
-    pub fn load_checked(dir: &Path, keys: &AgreementKeys, known: &ValidationContext<'_>) -> Result<Self, Vec<Fault>> {
-        let (agreements, faults) = Self::load_good(dir, keys, known, None).map_err(|fault| vec![fault])?;
+    /// Like [`Agreements::load`], and also checks dataset and field names against `context`.
+    pub fn load_checked(dir: &Path, keys: &AgreementKeys, context: &ValidationContext<'_>) -> Result<Self, Vec<Fault>> {
+        let (agreements, faults) = Self::load_good(dir, keys, context, None).map_err(|fault| vec![fault])?;
         if faults.is_empty() { Ok(agreements) } else { Err(faults) }
     }
 
@@ -41,18 +41,19 @@ impl Agreements {
         Ok(files(dir)?.iter().filter_map(|path| path.file_stem()?.to_str()).map(str::to_owned).collect())
     }
 
-    /// Loads the valid partner files, using the copies in `kept` for invalid ones. Also returns the errors found.
+    /// Loads the valid partner files, using the copies in `fallback` for invalid ones. Also returns the errors found.
     ///
     /// # Errors
     /// The directory cannot be listed. This must not be treated as the end of all agreements.
     pub fn load_good(
         dir: &Path,
         keys: &AgreementKeys,
-        known: &ValidationContext<'_>,
-        kept: Option<&LastKnownGood>,
+        context: &ValidationContext<'_>,
+        fallback: Option<&LastKnownGood>,
     ) -> Result<(Self, Vec<Fault>), Fault> {
-        let before = |path: &Path| file::read(path, &file::without_unsupported_forms(&kept?.text_of(path)?), keys, known).ok();
-        Self::load_after(dir, keys, known, kept, &Self::default(), &before)
+        let previous =
+            |path: &Path| file::read(path, &file::without_unsupported_forms(&fallback?.text_of(path)?), keys, context).ok();
+        Self::load_after(dir, keys, context, fallback, &Self::default(), &previous)
     }
 
     /// Reloads the partner files of a running process. A partner whose file is invalid keeps its in-memory version, because
@@ -65,42 +66,43 @@ impl Agreements {
         &self,
         dir: &Path,
         keys: &AgreementKeys,
-        known: &ValidationContext<'_>,
-        kept: &LastKnownGood,
+        context: &ValidationContext<'_>,
+        fallback: &LastKnownGood,
     ) -> Result<(Self, Vec<Fault>), Fault> {
-        let before = |path: &Path| self.partner(path.file_stem()?.to_str()?).cloned();
-        Self::load_after(dir, keys, known, Some(kept), self, &before)
+        let previous = |path: &Path| self.partner(path.file_stem()?.to_str()?).cloned();
+        Self::load_after(dir, keys, context, Some(fallback), self, &previous)
     }
 
     fn load_after(
         dir: &Path,
         keys: &AgreementKeys,
-        known: &ValidationContext<'_>,
-        kept: Option<&LastKnownGood>,
+        context: &ValidationContext<'_>,
+        fallback: Option<&LastKnownGood>,
         running: &Self,
-        before: PreviousVersion<'_>,
+        previous: PreviousVersion<'_>,
     ) -> Result<(Self, Vec<Fault>), Fault> {
         let files = files(dir)?;
         // Each partner, with the text of its file if that is valid.
         let mut all: Vec<(Partner, Option<String>)> = Vec::new();
         let mut faults = Vec::new();
         for path in &files {
-            let good =
-                read(path).map_err(|fault| vec![fault]).and_then(|text| Ok((file::read(path, &text, keys, known)?, Some(text))));
-            all.extend(good.map_err(|found| faults.extend(found)).ok().or_else(|| Some((before(path)?, None))));
+            let parsed = read(path)
+                .map_err(|fault| vec![fault])
+                .and_then(|text| Ok((file::read(path, &text, keys, context)?, Some(text))));
+            all.extend(parsed.map_err(|found| faults.extend(found)).ok().or_else(|| Some((previous(path)?, None))));
         }
         // Loop, because a partner that reverts to its previous provider code may collide again.
-        while let Some(at) = find_duplicate_code(&all, before) {
-            let (partner, _) = all.remove(at);
+        while let Some(index) = find_duplicate_code(&all, previous) {
+            let (partner, _) = all.remove(index);
             faults.push(duplicate_code_error(&partner));
-            if let Some(former) = before(&partner.file.0).filter(|former| code(former) != code(&partner)) {
-                all.insert(at, (former, None));
+            if let Some(former) = previous(&partner.file.0).filter(|former| code(former) != code(&partner)) {
+                all.insert(index, (former, None));
             }
         }
-        if let Some(kept) = kept {
-            kept.forget_all_but(&files, running.partners());
+        if let Some(fallback) = fallback {
+            fallback.forget_all_but(&files, running.partners());
             for (partner, text) in &all {
-                text.iter().for_each(|text| kept.save_copy(&partner.file.0, text));
+                text.iter().for_each(|text| fallback.save_copy(&partner.file.0, text));
             }
         }
         let agreements = Self::new(all.into_iter().map(|(partner, _)| partner).collect(), keys);
@@ -115,27 +117,27 @@ fn code(partner: &Partner) -> Option<&str> {
 
 /// Finds two partners with the same provider code and returns the index of the one to reject: the one that did not have the
 /// code before, or else the later one. A copied file must not displace its original.
-fn find_duplicate_code(all: &[(Partner, Option<String>)], before: PreviousVersion<'_>) -> Option<usize> {
-    let had_it = |partner: &Partner| before(&partner.file.0).is_some_and(|former| code(&former) == code(partner));
+fn find_duplicate_code(all: &[(Partner, Option<String>)], previous: PreviousVersion<'_>) -> Option<usize> {
+    let had_code = |partner: &Partner| previous(&partner.file.0).is_some_and(|former| code(&former) == code(partner));
     all.iter().enumerate().find_map(|(later, (partner, _))| {
         let name = code(partner)?;
         let earlier = all[..later].iter().position(|(other, _)| code(other) == Some(name))?;
-        Some(if had_it(partner) && !had_it(&all[earlier].0) { earlier } else { later })
+        Some(if had_code(partner) && !had_code(&all[earlier].0) { earlier } else { later })
     })
 }
 
 /// Builds the error for a duplicate provider code.
 fn duplicate_code_error(partner: &Partner) -> Fault {
-    Fault::new(file::reader::INVALID, "another partner answers under this name")
+    Fault::new(file::reader::INVALID, "another partner already uses this provider code")
         .in_file(format!("{}.toml", partner.slug))
         .at_column("code")
-        .expected("a `code` of its own under [provider]")
+        .expected("a unique `code` under [provider]")
 }
 
 /// Lists the partner files, sorted by name.
 fn files(dir: &Path) -> Result<Vec<PathBuf>, Fault> {
     let unreadable = |error: std::io::Error| {
-        let message = format!("the folder of the partners cannot be read: {error}");
+        let message = format!("cannot read the partners folder: {error}");
         Fault::new(UNREADABLE, message).in_file(dir.display().to_string()).hint("check `paths.partners` in the configuration")
     };
     crate::text_file::tomls(dir).map_err(unreadable)
@@ -145,7 +147,7 @@ fn read(file: &Path) -> Result<String, Fault> {
     let fault = |message: String| Fault::new(UNREADABLE, message).in_file(file.display().to_string());
     let length = fs::metadata(file).map_err(|error| fault(format!("the file cannot be read: {error}")))?.len();
     if length > MAX_FILE_BYTES {
-        return Err(fault("the file is too long".to_owned()).expected(format!("at most {MAX_FILE_BYTES} bytes")));
+        return Err(fault("the file is too large".to_owned()).expected(format!("at most {MAX_FILE_BYTES} bytes")));
     }
     crate::text_file::read(file).map_err(|error| fault(format!("the file cannot be read: {error}")))
 }

@@ -107,8 +107,8 @@ pub(super) fn apply(form: Form, kind: FieldKind, path: &str, value: &Value, cont
         Form::Masked => Some(value.as_str().map_or_else(|| hidden().into(), |text| mask(kind, text).into())),
         Form::Hashed => Some(context.keys.hash(&plain_text(value)).into()),
         Form::Encrypted => {
-            let place = format!("{}/{path}", context.delivery);
-            context.keys.encrypt(&place, &plain_text(value)).map(Value::String)
+            let aad = format!("{}/{path}", context.delivery);
+            context.keys.encrypt(&aad, &plain_text(value)).map(Value::String)
         }
         Form::Coarse => value.as_str().and_then(|text| coarse(kind, text, context.today)).map(Value::String),
     }
@@ -118,16 +118,18 @@ pub(super) fn apply(form: Form, kind: FieldKind, path: &str, value: &Value, cont
 /// applied.
 pub(super) fn looks_like(form: Form, kind: FieldKind, value: &Value) -> bool {
     let Some(text) = value.as_str() else { return matches!(form, Form::Plain | Form::Screened) || value.is_null() };
-    let is_of = |signs: &dyn Fn(u8) -> bool| text.bytes().all(signs);
-    let is_hex = || is_of(&|sign| sign.is_ascii_hexdigit());
+    let all_bytes = |predicate: &dyn Fn(u8) -> bool| text.bytes().all(predicate);
+    let is_hex = || all_bytes(&|byte| byte.is_ascii_hexdigit());
     match form {
         Form::Plain => true,
         Form::Screened => !screen::contains_personal_number(text),
         Form::Masked => mask(kind, text) == text || mask(kind, &text.replace('*', "0")) == text,
         Form::Hashed => text.len() == 64 && is_hex(),
         // The nonce and tag alone need 40 characters.
-        Form::Encrypted => text.len() >= 40 && is_of(&|sign| sign.is_ascii_alphanumeric() || b"+/=".contains(&sign)) && !is_hex(),
-        Form::Coarse => match text.bytes().filter(|sign| !sign.is_ascii_digit()).collect::<Vec<_>>()[..] {
+        Form::Encrypted => {
+            text.len() >= 40 && all_bytes(&|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte)) && !is_hex()
+        }
+        Form::Coarse => match text.bytes().filter(|byte| !byte.is_ascii_digit()).collect::<Vec<_>>()[..] {
             [] => text.len() == 12 && text.ends_with("000000"),
             [b'-' | b'+' | b'<'] => true,
             _ => false,
@@ -241,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn masks_show_enough_to_recognise_and_no_more() {
+    fn masks_each_field_type() {
         for (field, text, expected) in [
             ("payee_name", "张三", "张*"),
             ("name", "欧阳娜娜", "欧***"),
@@ -264,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn coarse_forms() {
+    fn generalises_dates_divisions_and_amounts() {
         let today = date!(2017 - 07 - 03);
         for (field, text, expected) in [
             ("birth_date", "1970-01-01", Some("40-49")),

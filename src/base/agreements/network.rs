@@ -41,16 +41,16 @@ impl FromStr for Network {
 
     /// Parses `10.1.0.0/16`, `2001:db8::/32` or a single address. Bits set beyond the prefix are rejected as a typo.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        const FORM: &str = "a network like 10.1.0.0/16 or 2001:db8::/32, bits beyond the prefix zero";
+        const FORM: &str = "a network like 10.1.0.0/16 or 2001:db8::/32, with no bits set beyond the prefix";
         let (address, prefix) = match text.split_once('/') {
             Some((address, prefix)) => (address, Some(prefix.parse::<u8>().map_err(|_| FORM)?)),
             None => (text, None),
         };
         let address: IpAddr = address.parse().map_err(|_| FORM)?;
         let (base, v4) = widen(address);
-        let longest = if v4 { 32 } else { 128 };
-        let prefix = prefix.unwrap_or(longest);
-        if prefix > longest || base & !mask(prefix) != 0 {
+        let max_prefix = if v4 { 32 } else { 128 };
+        let prefix = prefix.unwrap_or(max_prefix);
+        if prefix > max_prefix || base & !mask(prefix) != 0 {
             return Err(FORM);
         }
         Ok(Self { base, prefix, v4 })
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_hold_their_addresses() {
+    fn network_contains_its_addresses_and_subnets() {
         let network: Network = "10.1.0.0/16".parse().unwrap();
         assert!(network.contains("10.1.255.1".parse().unwrap()));
         assert!(!network.contains("10.2.0.0".parse().unwrap()));
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn slips_are_refused() {
+    fn rejects_malformed_networks() {
         for text in ["10.1.0.0/33", "10.1.0.1/16", "10.1/16", "localhost", "", "::/129", "010.1.0.0/16"] {
             assert!(text.parse::<Network>().is_err(), "{text}");
         }

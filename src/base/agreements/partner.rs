@@ -55,7 +55,7 @@ pub struct Partner {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unreachable {
     /// The mailbox has no token configured. This is the same in every process.
-    #[error("the partner file names no token")]
+    #[error("the partner file has no token")]
     NoToken,
     /// This variable is not set in this process. Another process may have it.
     #[error("the variable `{0}` is not set")]
@@ -161,13 +161,13 @@ impl Partner {
     }
 
     /// Returns whether the partner file lists this service in `may`.
-    pub fn may(&self, what: &str) -> bool {
-        self.may.iter().any(|one| one == what)
+    pub fn may(&self, service: &str) -> bool {
+        self.may.iter().any(|one| one == service)
     }
 
     /// Returns whether a connection with this client certificate fingerprint, or without one, is accepted for the partner.
-    pub fn accepts_certificate(&self, shown: Option<&str>) -> bool {
-        self.client_certificates.is_empty() || self.client_certificates.iter().any(|agreed| Some(agreed.as_str()) == shown)
+    pub fn accepts_certificate(&self, fingerprint: Option<&str>) -> bool {
+        self.client_certificates.is_empty() || self.client_certificates.iter().any(|agreed| Some(agreed.as_str()) == fingerprint)
     }
 
     /// Returns the kind of endpoint through which the partner is reached.

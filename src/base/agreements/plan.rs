@@ -28,9 +28,9 @@ impl WithholdReason {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::NotListed => "the agreement does not list it",
-            Self::Structure => "it holds an object; list its inner fields",
-            Self::NoSuchForm => "the value has no such form",
-            Self::Deleted => "the object is deleted; only its key is delivered",
+            Self::Structure => "it holds an object, whose inner fields must be listed",
+            Self::NoSuchForm => "the value cannot be converted to this form",
+            Self::Deleted => "the object is deleted, so only its key is delivered",
         }
     }
 }
@@ -108,13 +108,13 @@ fn narrow(tree: &FxHashMap<String, Node>, value: &mut Value, prefix: &str, withh
         scalar => return scalar.is_null(),
     };
     fields.retain(|name, value| {
-        let stays = match tree.get(name) {
+        let is_allowed = match tree.get(name) {
             Some(Node::Leaf { form, kind, .. }) => has_form(*form, *kind, value),
             Some(Node::Branch(inner)) => narrow(inner, value, &join(prefix, name), withheld),
             None => false,
         };
-        withheld.extend((!stays).then(|| (join(prefix, name), WithholdReason::NotListed)));
-        stays
+        withheld.extend((!is_allowed).then(|| (join(prefix, name), WithholdReason::NotListed)));
+        is_allowed
     });
     true
 }

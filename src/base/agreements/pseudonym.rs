@@ -82,7 +82,7 @@ mod tests {
 
     /// Partners store pseudonyms for years. The value was computed with Python's `cryptography`.
     #[test]
-    fn the_format_is_stable() {
+    fn pseudonym_format_is_stable() {
         let scope = Scope::Subject { source: "/systems/tekun", dataset: "person" };
         assert_eq!(
             PseudonymKey::new(&[1; 32]).conceal(scope, "17").unwrap(),

@@ -14,7 +14,7 @@ pub fn warnings(partner: &Partner) -> Vec<String> {
     for agreement in &partner.agreements {
         for (field, form) in &agreement.fields {
             let is_number = field.ends_with("id_number");
-            let by = match form {
+            let revealed_by = match form {
                 Form::Masked if is_number => certificate.or(birth),
                 Form::Hashed if is_number => certificate,
                 // The certificate number starts with the ID number. With a birth date, its mask leaves only about ten
@@ -22,9 +22,12 @@ pub fn warnings(partner: &Partner) -> Vec<String> {
                 Form::Masked if field.ends_with("disability_no") => birth,
                 _ => None,
             };
-            if let Some((other, telling)) = by {
+            if let Some((other, revealing_field)) = revealed_by {
                 let name = format!("{}: agreement `{}`", partner.slug, agreement.id);
-                found.push(format!("{name} has `{field}` {form}, but `{telling}` of `{}` gives away what that hides", other.id));
+                found.push(format!(
+                    "{name} has `{field}` {form}, but `{revealing_field}` of `{}` reveals the hidden part",
+                    other.id
+                ));
             }
         }
     }
@@ -43,7 +46,7 @@ fn disability_no(agreement: &Agreement) -> Option<&str> {
     readable(agreement, |field| field.ends_with("disability_no"))
 }
 
-/// Returns the first field matching `is_meant` that the partner can read in full.
-fn readable(agreement: &Agreement, is_meant: impl Fn(&str) -> bool) -> Option<&str> {
-    agreement.fields.iter().find(|(field, form)| form.is_readable() && is_meant(field.as_str())).map(|(field, _)| field.as_str())
+/// Returns the first field matching `predicate` that the partner can read in full.
+fn readable(agreement: &Agreement, predicate: impl Fn(&str) -> bool) -> Option<&str> {
+    agreement.fields.iter().find(|(field, form)| form.is_readable() && predicate(field.as_str())).map(|(field, _)| field.as_str())
 }

@@ -36,8 +36,10 @@ impl Agreements {
     ) -> Result<Option<Event>, Fault> {
         let Some(partner) = self.partner(subscription.as_str()) else { return Ok(None) };
         revalidate_copy(&partner.agreements, copy, today).ok_or_else(|| {
-            Fault::new(AGREEMENT_ENDED, "the agreement ran out or was narrowed while the delivery waited")
-                .hint("if the partner is to have it, renew or widen an agreement of its purpose, then `civilhub dead replay`; else discard it")
+            Fault::new(AGREEMENT_ENDED, "the agreement expired or was narrowed while the delivery was queued").hint(
+                "to deliver it, renew or widen an agreement with the same purpose, then run `civilhub dead replay`. \
+                     Otherwise discard it",
+            )
         })
     }
 
@@ -55,33 +57,34 @@ impl Agreements {
 /// Revalidates a copy. Returns `None` if it must not be delivered, `Some(None)` if it is unchanged, or the narrowed copy.
 fn revalidate_copy<R: Serialize + Clone>(all: &[Agreement], copy: &Event<R>, today: Date) -> Option<Option<Event>> {
     let dataset = copy.dataset_name();
-    let own = all.iter().filter(|one| one.dataset == dataset && Some(one.purpose.as_str()) == copy.purpose.as_deref());
+    let candidates = all.iter().filter(|one| one.dataset == dataset && Some(one.purpose.as_str()) == copy.purpose.as_deref());
     if !matches!(copy.op(), Some(Op::Upsert | Op::Event)) {
         // A delete, or a hub event such as a merge, is delivered even if its agreement was removed from the file.
-        let is_gone = own.clone().next().is_none();
-        let in_force: Vec<&Agreement> = own.filter(|one| one.is_valid(today)).collect();
+        let is_removed = candidates.clone().next().is_none();
+        let in_force: Vec<&Agreement> = candidates.filter(|one| one.is_valid(today)).collect();
         return match copy.op() {
-            Some(Op::Delete) if is_gone => {
+            Some(Op::Delete) if is_removed => {
                 let others = all.iter().filter(|one| one.dataset == dataset && one.is_valid(today)).collect();
                 Some(narrowed(others, copy, record_value(copy)).unwrap_or_else(|| without_fields(copy)))
             }
-            _ if is_gone => Some(None),
+            _ if is_removed => Some(None),
             Some(Op::Delete) => narrowed(in_force, copy, record_value(copy)),
             _ => (!in_force.is_empty()).then_some(None),
         };
     }
     let record = record_value(copy);
     // Permission to look up one case does not cover records that were pushed.
-    let own = own.filter(|one| one.when == DisclosureMode::Recorded || is_on_request(copy));
+    let candidates = candidates.filter(|one| one.when == DisclosureMode::Recorded || is_on_request(copy));
     // Trailing zeros can be the result of truncation only as far as one of the agreements truncates the code.
-    let kept = own.clone().map(|one| one.division_digits).min().unwrap_or_default();
-    let may_cover =
-        |digits: &String| copy.division.starts_with(digits.get(..kept).unwrap_or(digits)) && may_be_below(&copy.division, digits);
-    let own = own.filter(|one| one.divisions.iter().any(may_cover));
+    let min_digits = candidates.clone().map(|one| one.division_digits).min().unwrap_or_default();
+    let may_cover = |digits: &String| {
+        copy.division.starts_with(digits.get(..min_digits).unwrap_or(digits)) && may_be_below(&copy.division, digits)
+    };
+    let candidates = candidates.filter(|one| one.divisions.iter().any(may_cover));
     let in_force: Vec<&Agreement> =
-        own.clone().filter(|one| one.is_valid(today) && one.may_want(&record) && one.may_own(&record)).collect();
+        candidates.clone().filter(|one| one.is_valid(today) && one.may_want(&record) && one.may_own(&record)).collect();
     // No copy is made before the day on which its row was read, so earlier agreements are irrelevant.
-    let mut ended = own.filter(|one| one.valid_to < today && clock::iso_date(one.valid_to) >= copy.bookdate);
+    let mut ended = candidates.filter(|one| one.valid_to < today && clock::iso_date(one.valid_to) >= copy.bookdate);
     let is_continued = |ended: &Agreement| {
         !ended.may_have_made(&record) || in_force.iter().any(|next| next.continues(ended, &copy.division, &record))
     };
@@ -167,15 +170,15 @@ impl Agreement {
     /// Returns whether this agreement certainly covers the record that `ended` made this copy of, and discloses at least as
     /// much of it.
     fn continues(&self, ended: &Self, code: &str, record: &Value) -> bool {
-        let covers = |known: &str| self.divisions.iter().any(|digits| known.starts_with(digits.as_str()));
-        let mut places = ended.divisions.iter().filter(|digits| may_be_below(code, digits));
-        let is_covered = covers(code.get(..ended.division_digits).unwrap_or(code)) || places.all(|digits| covers(digits));
+        let covers = |prefix: &str| self.divisions.iter().any(|digits| prefix.starts_with(digits.as_str()));
+        let mut divisions = ended.divisions.iter().filter(|digits| may_be_below(code, digits));
+        let is_covered = covers(code.get(..ended.division_digits).unwrap_or(code)) || divisions.all(|digits| covers(digits));
         let is_wanted = |wanted| ended.filter.contains(wanted) || ended.shows(record, wanted) == Some(true);
         let mut shown = ended.fields.iter().filter(|(field, _)| fits(record, field, &Value::Null).is_some());
         is_covered
             && self.division_digits >= ended.division_digits
             && (self.own.is_none() || self.own == ended.own)
             && self.filter.iter().all(is_wanted)
-            && shown.all(|(field, form)| self.fields.get(field).is_some_and(|own| own == form || *own == Form::Plain))
+            && shown.all(|(field, form)| self.fields.get(field).is_some_and(|current| current == form || *current == Form::Plain))
     }
 }

@@ -19,11 +19,11 @@ pub(super) fn contains_personal_number(text: &str) -> bool {
     let text = nfkc(text);
     let (_, number) = split_prefix(&text);
     let is_hash = number.len() == 64 && number.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let words = || number.split(|c: char| !c.is_ascii_alphanumeric());
+    let tokens = || number.split(|c: char| !c.is_ascii_alphanumeric());
     // Digits in other groupings are more likely a year, a day and a serial number.
-    let is_spelt = number.starts_with("+86") || words().map(str::len).eq([3, 4, 4]);
-    let mut mobiles = words().filter(|word| word.len() == 11).chain(is_spelt.then_some(number));
-    !is_hash && (has_valid_number(number) || mobiles.any(|word| phone::mobile(word).is_ok()))
+    let is_formatted = number.starts_with("+86") || tokens().map(str::len).eq([3, 4, 4]);
+    let mut mobiles = tokens().filter(|token| token.len() == 11).chain(is_formatted.then_some(number));
+    !is_hash && (has_valid_number(number) || mobiles.any(|token| phone::mobile(token).is_ok()))
 }
 
 fn split_prefix(text: &str) -> (&str, &str) {
@@ -51,18 +51,18 @@ mod tests {
     const NUMBER: &str = "220171197001010053";
 
     #[test]
-    fn the_number_of_a_person_is_found_wherever_it_stands() {
+    fn detects_personal_numbers_anywhere_in_the_text() {
         for text in [NUMBER, "220171700101005", "220171200909090027", "DB220171197001010053", "22017119700101005302"] {
             assert!(contains_personal_number(text), "{text}");
             assert!(contains_personal_number(&format!("family:{text}-2")), "{text}");
         }
         assert!(["13804310000", "visitor:13804310000-1", "低保220171197001010053号"].into_iter().all(contains_personal_number));
-        let spelt = ["+8613804310000", "visitor:138-0431-0000", "1+13804310000", "２２０１７１１９７００１０１００５３"];
-        assert!(spelt.into_iter().all(contains_personal_number));
+        let formatted = ["+8613804310000", "visitor:138-0431-0000", "1+13804310000", "２２０１７１１９７００１０１００５３"];
+        assert!(formatted.into_iter().all(contains_personal_number));
     }
 
     #[test]
-    fn numbers_of_registers_stay() {
+    fn register_numbers_are_not_personal_numbers() {
         let hash = format!("account:a{NUMBER}{}", "b".repeat(45));
         for text in [
             "",
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reference_and_a_number_still_join_but_not_those_of_two_partners() {
+    fn screened_values_join_within_one_partner_only() {
         let [lake, bank] = ["lake", "bank"].map(|slug| AgreementKeys::new([7; 32]).partner(slug));
         let hidden = screened(NUMBER, &lake);
         assert_eq!((&hidden, screened(&format!("child:{NUMBER}"), &lake)), (&lake.hash(NUMBER), format!("child:{hidden}")));

@@ -110,7 +110,7 @@ fn reason(outgoing: &Outgoing, field: &str) -> Option<WithholdReason> {
 }
 
 #[test]
-fn a_copy_holds_listed_fields_only() {
+fn copy_contains_only_listed_fields() {
     let agreements = agreements();
     let event = event("upsert", record());
     let outgoing = agreements.outgoing(&event, TODAY);
@@ -123,10 +123,10 @@ fn a_copy_holds_listed_fields_only() {
     assert_eq!(shown["members"], json!([{"name": "李*", "address": {"street": "某路"}}, {"name": "王*"}]));
     assert_eq!((&shown["payee_name"], &shown["amount"]), (&json!("张*"), &json!("200-500")));
     assert_eq!(shown["payee_id_number"].as_str().unwrap().len(), 64);
-    let place = format!("{}/account_no", copy.delivery);
-    let opened = keys::decrypt(&keys().data_key("bank-jlbank"), &place, shown["account_no"].as_str().unwrap());
-    assert_eq!(opened.as_deref(), Some("6217000010001234567"));
-    assert_eq!(keys::decrypt(&keys().data_key("bank-other"), &place, shown["account_no"].as_str().unwrap()), None);
+    let aad = format!("{}/account_no", copy.delivery);
+    let decrypted = keys::decrypt(&keys().data_key("bank-jlbank"), &aad, shown["account_no"].as_str().unwrap());
+    assert_eq!(decrypted.as_deref(), Some("6217000010001234567"));
+    assert_eq!(keys::decrypt(&keys().data_key("bank-other"), &aad, shown["account_no"].as_str().unwrap()), None);
     assert_eq!(reason(copy, "secret_note"), Some(WithholdReason::NotListed));
     assert_eq!(reason(copy, "payee_ref"), Some(WithholdReason::Structure));
     assert_eq!(reason(copy, "note"), Some(WithholdReason::NoSuchForm));
@@ -137,22 +137,22 @@ fn a_copy_holds_listed_fields_only() {
 }
 
 #[test]
-fn a_copy_names_its_delivery_and_gives_no_hash_of_the_whole() {
+fn copy_has_its_own_delivery_id_and_content_hash() {
     let agreements = agreements();
     let event = event("upsert", record());
     let first = agreements.outgoing(&event, TODAY).remove(0);
-    let again = agreements.outgoing(&event, TODAY).remove(0);
+    let second = agreements.outgoing(&event, TODAY).remove(0);
     assert_eq!(first.event.deliveryid, Some(DeliveryId::derive(&event.occurrence, &"bank-jlbank".into())));
     assert_eq!(first.event.subscription, Some("bank-jlbank".into()));
     assert_eq!(first.event.purpose.as_deref(), Some("payroll"));
     assert_ne!(first.event.contenthash, event.contenthash);
-    assert_eq!(first.event.to_bytes(), again.event.to_bytes(), "a repeat has the same bytes");
+    assert_eq!(first.event.to_bytes(), second.event.to_bytes(), "a redelivery has the same bytes");
     assert!(!String::from_utf8(first.event.to_bytes()).unwrap().contains("220171197001010053"));
 }
 
-/// A source that files families and authorisations under identity numbers gave those to the lake.
+/// Some sources use ID numbers as family and authorisation numbers. They must not reach the lake.
 #[test]
-fn a_screened_field_shows_no_number_of_a_person() {
+fn screened_field_hides_personal_numbers() {
     let (_guard, dir) = folder(&[("bank-jlbank.toml", &BANK.replace("payee_ref = \"plain", "payee_ref = \"screened"))]);
     let copy = |agreements: &Agreements, number: &str| {
         let record = json!({ "payment_no": "P1", "bank_code": "JLBANK", "payee_ref": format!("family:{number}") });
@@ -172,12 +172,12 @@ fn a_screened_field_shows_no_number_of_a_person() {
 }
 
 #[test]
-fn a_deletion_carries_the_key_alone() {
+fn delete_carries_only_the_key() {
     let agreements = agreements();
     let copy = agreements.outgoing(&event("delete", record()), TODAY).remove(0);
     assert_eq!(copy.event.data.record, json!({"payment_no": "P1"}));
     assert_eq!(reason(&copy, "payee_name"), Some(WithholdReason::Deleted));
-    // Without the field of the filter it goes out too.
+    // A delete that lacks the filter field is delivered too.
     assert_eq!(agreements.outgoing(&event("delete", json!({"payment_no": "P1"})), TODAY)[0].agreement, "jlb-pay");
 }
 
@@ -187,7 +187,10 @@ fn agreements_apply_by_day_division_and_filter() {
     let check = |event: &Event, today: Date, expected: &[&str]| {
         let ids: Vec<String> = agreements.outgoing(event, today).into_iter().map(|copy| copy.agreement).collect();
         assert_eq!(ids, expected);
-        assert!(ids.is_empty() || agreements.partners()[0].agreements[0].is_valid(today), "what waits leaves on {today} too");
+        assert!(
+            ids.is_empty() || agreements.partners()[0].agreements[0].is_valid(today),
+            "queued copies are also deliverable on {today}"
+        );
     };
     let good = event("upsert", record());
     check(&good, date!(2017 - 06 - 30), &[]);
@@ -202,7 +205,7 @@ fn agreements_apply_by_day_division_and_filter() {
     check(&other_bank, TODAY, &["jlb-pay-late"]);
     other_bank.division = "220202003001".to_owned();
     check(&other_bank, TODAY, &[]);
-    // What is placed by the province is not the city's.
+    // A province-level record is not covered by a city's agreement.
     other_bank.division = "220000000000".to_owned();
     check(&other_bank, TODAY, &[]);
     let mut other = good.clone();
@@ -211,7 +214,7 @@ fn agreements_apply_by_day_division_and_filter() {
 }
 
 #[test]
-fn explain_tells_form_and_reason() {
+fn explain_reports_form_or_withhold_reason() {
     let lines = agreements().explain(&event("upsert", record()), TODAY);
     assert_eq!(
         lines.iter().map(|line| line.verdict).collect::<Vec<_>>(),
@@ -225,7 +228,7 @@ fn explain_tells_form_and_reason() {
 }
 
 #[test]
-fn partners_have_hashes_of_their_own() {
+fn each_partner_has_its_own_hashes() {
     let master = keys();
     let (one, two) = (master.partner("one"), master.partner("two"));
     assert_eq!(one.hash("220171197001010053"), one.hash("220171197001010053"));
@@ -234,7 +237,7 @@ fn partners_have_hashes_of_their_own() {
 }
 
 #[test]
-fn every_fault_of_every_file_is_told() {
+fn reports_every_error_in_every_file() {
     let bad = BANK
         .replace("rate_per_second", "rate_per_secund")
         .replace("\"10.1.0.0/16\"", "\"10.1.0.0/99\"")
@@ -249,9 +252,9 @@ fn every_fault_of_every_file_is_told() {
         let names = ["payment_no", "payee_name", "members.name", "note"];
         (dataset == "assistance-payment").then(|| names.map(str::to_owned).to_vec())
     };
-    let known =
+    let context =
         ValidationContext { datasets: vec!["assistance-payment"], fields: &listed, required: Vec::new(), schemas: String::new() };
-    let faults = Agreements::load_checked(&dir, &keys(), &known).unwrap_err();
+    let faults = Agreements::load_checked(&dir, &keys(), &context).unwrap_err();
     let text: Vec<String> = faults.iter().map(ToString::to_string).collect();
     let all = text.join("\n");
     for (expected, row) in [
@@ -277,47 +280,47 @@ fn every_fault_of_every_file_is_told() {
 }
 
 #[test]
-fn datasets_are_checked_and_suggested() {
+fn unknown_dataset_gets_a_suggestion() {
     let bad = BANK.replacen("assistance-payment", "asistance-payment", 1);
     let (_guard, dir) = folder(&[("bank-jlbank.toml", &bad)]);
-    let known = ValidationContext {
+    let context = ValidationContext {
         datasets: vec!["assistance-payment", "person"],
         fields: &|_| None,
         required: Vec::new(),
         schemas: String::new(),
     };
-    let faults = Agreements::load_checked(&dir, &keys(), &known).unwrap_err();
+    let faults = Agreements::load_checked(&dir, &keys(), &context).unwrap_err();
     assert_eq!(faults[0].code, file::agreement::UNKNOWN_DATASET);
     assert_eq!(faults[0].hint.as_deref(), Some("did you mean `assistance-payment`?"));
     assert!(Agreements::load(Path::new("/nonexistent"), &keys()).is_err());
 }
 
 #[test]
-fn a_field_that_is_a_value_or_an_object_may_be_named() {
+fn accepts_a_field_that_may_be_a_scalar_or_an_object() {
     let text = format!("{}[sends]\nassistance-payment = \"bank_code\"\n", BANK.split("payee_name = ").next().unwrap());
     let (_guard, dir) = folder(&[("bank-jlbank.toml", text.as_str())]);
-    // `where` and `[sends]` may name what is an object alone.
+    // `where` and `[sends]` may name a field that is always an object.
     let listed = |_: &str| Some(["payment_no", "payment_no.part", "bank_code.part"].map(str::to_owned).to_vec());
-    let known = ValidationContext { datasets: Vec::new(), fields: &listed, required: Vec::new(), schemas: String::new() };
-    assert_eq!(Agreements::load_checked(&dir, &keys(), &known).err(), None);
+    let context = ValidationContext { datasets: Vec::new(), fields: &listed, required: Vec::new(), schemas: String::new() };
+    assert_eq!(Agreements::load_checked(&dir, &keys(), &context).err(), None);
 }
 
-/// Nothing of the bank's left, and the deletions of all others did.
+/// A misspelt field would block all of the bank's records and deliver the deletes of all other banks.
 #[test]
-fn a_misspelt_field_of_where_is_told() {
+fn reports_a_misspelt_where_field() {
     let (_guard, dir) = folder(&[("bank-jlbank.toml", BANK)]);
-    let known = ValidationContext {
+    let context = ValidationContext {
         datasets: Vec::new(),
         fields: &|_| Some(vec!["bank".to_owned()]),
         required: Vec::new(),
         schemas: String::new(),
     };
-    let faults = Agreements::load_checked(&dir, &keys(), &known).unwrap_err();
+    let faults = Agreements::load_checked(&dir, &keys(), &context).unwrap_err();
     assert!(faults.iter().any(|fault| fault.message.starts_with("`where` names `bank_code`")), "{faults:?}");
 }
 
 #[test]
-fn a_missing_variable_and_a_missing_token_are_states_unless_the_partner_must_be_reachable() {
+fn missing_secret_is_an_error_only_for_required_partners() {
     let mailbox = "slug = \"m\"\nname = \"m\"\n[transport]\nkind = \"mailbox\"\n";
     let (_guard, dir) = folder(&[("bank-jlbank.toml", BANK), ("m.toml", mailbox)]);
     let nothing_set = || AgreementKeys::new([7; 32]).with_lookup(|_| None);
@@ -328,15 +331,15 @@ fn a_missing_variable_and_a_missing_token_are_states_unless_the_partner_must_be_
     }
     assert_eq!(open.partners()[0].unreachable.as_ref().unwrap().to_string(), "the variable `JLBANK_SECRET` is not set");
     assert_eq!(open.partners()[1].unreachable, Some(partner::Unreachable::NoToken));
-    let known =
+    let context =
         ValidationContext { datasets: Vec::new(), fields: &|_| None, required: vec!["bank-jlbank", "m"], schemas: String::new() };
-    let faults = Agreements::load_checked(&dir, &nothing_set(), &known).unwrap_err();
+    let faults = Agreements::load_checked(&dir, &nothing_set(), &context).unwrap_err();
     assert_eq!(faults.iter().map(|fault| fault.code).collect::<Vec<_>>(), [file::SECRET, file::SECRET]);
     assert!(faults[0].message.contains("JLBANK_SECRET"));
 }
 
 #[test]
-fn divisions_may_be_padded_and_transports_keep_to_their_keys() {
+fn accepts_padded_divisions_and_rejects_keys_of_other_transports() {
     let padded = BANK.replace("[\"22\"]", "[\"220100000000\"]").replace("[\"2201\"]", "[\"220102003001\", \"222400\"]");
     let (_guard, dir) = folder(&[("bank-jlbank.toml", &padded)]);
     let agreements = Agreements::load(&dir, &keys()).unwrap();
@@ -349,14 +352,14 @@ fn divisions_may_be_padded_and_transports_keep_to_their_keys() {
 }
 
 #[test]
-fn a_hostile_record_names_a_bounded_number_of_fields() {
+fn withheld_field_list_is_bounded() {
     let fields: Map<String, Value> = (0..10_000).map(|n| (format!("f{n}"), json!(n))).collect();
     let mut wide = event("upsert", Value::Object(fields));
     wide.data.record["bank_code"] = "JLBANK".into();
     assert_eq!(agreements().outgoing(&wide, TODAY)[0].withheld.len(), 256);
 }
 
-/// A guard against quadratic walks, not a benchmark: the unoptimised build must still do thousands in a second.
+/// Guards against quadratic behaviour. Even a debug build must manage thousands of projections in a few seconds.
 #[test]
 fn projection_is_linear() {
     let agreements = agreements();
@@ -370,7 +373,7 @@ fn projection_is_linear() {
     assert!(elapsed.as_secs() < 10);
 }
 
-/// An agreement with one line more.
+/// Loads the bank with one extra line in its first agreement.
 fn bank_with(line: &str) -> Agreements {
     let text = BANK.replacen("key = [\"payment_no\"]", &format!("key = [\"payment_no\"]\n{line}"), 1);
     let text = text.replacen("name = \"吉林银行\"", "name = \"吉林银行\"\ncodes = [\"P1\", \"P2\"]", 1);
@@ -379,19 +382,19 @@ fn bank_with(line: &str) -> Agreements {
 }
 
 #[test]
-fn what_is_given_on_request_never_goes_out_by_itself() {
+fn on_request_agreement_is_never_pushed() {
     let agreements = bank_with("when = \"requested\"\ndivision_digits = 2");
     let event = event("upsert", record());
     let late = agreements.outgoing(&event, TODAY);
     assert!(late.iter().all(|outgoing| outgoing.agreement != "jlb-pay"), "{late:?}");
-    let asked = agreements.on_request("bank-jlbank", &event, TODAY).unwrap();
-    assert_eq!((asked.agreement.as_str(), asked.event.division.as_str()), ("jlb-pay", "220000000000"));
+    let requested = agreements.on_request("bank-jlbank", &event, TODAY).unwrap();
+    assert_eq!((requested.agreement.as_str(), requested.event.division.as_str()), ("jlb-pay", "220000000000"));
     assert!(agreements.on_request("bank-jlbank", &event, date!(2028 - 01 - 01)).is_none());
     assert!(agreements.on_request("nobody", &event, TODAY).is_none());
 }
 
 #[test]
-fn what_is_given_on_request_is_not_withdrawn() {
+fn rejects_withdraw_on_an_on_request_agreement() {
     let text = BANK.replacen("key = [", "when = \"requested\"\nwithdraw = true\nkey = [", 1);
     let (_guard, dir) = folder(&[("bank-jlbank.toml", &text)]);
     let faults = Agreements::load(&dir, &keys()).unwrap_err();
@@ -399,15 +402,15 @@ fn what_is_given_on_request_is_not_withdrawn() {
 }
 
 #[test]
-fn own_records_only() {
+fn own_filter_matches_only_the_partners_codes() {
     let agreements = bank_with("own = \"payment_no\"");
     let mut own = event("upsert", record());
     own.data.record["payment_no"] = "P2".into();
     assert_eq!(agreements.outgoing(&own, TODAY)[0].agreement, "jlb-pay");
     own.data.record["payment_no"] = "P3".into();
     assert!(agreements.outgoing(&own, TODAY).iter().all(|outgoing| outgoing.agreement != "jlb-pay"));
-    let judged = agreements.preview("bank-jlbank", &own, TODAY).1;
-    assert_eq!(judged[0].1, AgreementVerdict::NotOwn);
+    let verdicts = agreements.preview("bank-jlbank", &own, TODAY).1;
+    assert_eq!(verdicts[0].1, AgreementVerdict::NotOwn);
 }
 
 #[test]
@@ -429,9 +432,9 @@ fn an_agreement_warns_before_its_last_day_and_stops_after_it() {
     assert!(agreements.permit(&waiting.subscription, &waiting.event, date!(2027 - 12 - 31)).is_ok());
     let stopped = agreements.permit(&waiting.subscription, &waiting.event, date!(2028 - 01 - 01)).unwrap_err();
     assert_eq!(stopped.code, AGREEMENT_ENDED);
-    assert!(stopped.message.contains("ran out or was narrowed"), "one text tells of both");
+    assert!(stopped.message.contains("ran out or was narrowed"), "one message covers both causes");
     assert!(agreements.outgoing(&event, date!(2028 - 01 - 01)).is_empty());
-    // The agreement was taken out of the file while the delivery waited.
+    // The agreement was removed from the file while the delivery was queued.
     let mut other = waiting.event.clone();
     other.kind = "funeral-record.upsert".to_owned();
     assert_eq!(agreements.permit(&waiting.subscription, &other, date!(2027 - 12 - 31)).unwrap_err().code, AGREEMENT_ENDED);
@@ -460,7 +463,7 @@ query_no = "plain"
 "#;
 
 #[test]
-fn a_partner_file_says_what_its_partner_answers() {
+fn parses_provider_settings() {
     let of = |text: &str| {
         let (_guard, dir) = folder(&[("police.toml", text)]);
         Agreements::load(&dir, &keys()).map(|agreements| agreements.partners()[0].answers.clone())
@@ -470,7 +473,7 @@ fn a_partner_file_says_what_its_partner_answers() {
         (police.code.as_str(), police.kinds, police.within),
         ("police", vec!["VEHICLE".to_owned()], AnswerDeadline::Workdays(3))
     );
-    // A file from before there was the table: a bank is asked as it was.
+    // An older file without a `[provider]` table gets the defaults for a bank.
     let table = "[provider]\nanswers = [\"车辆\"]\nwithin = \"3 workdays\"\n";
     let bank = of(&VEHICLES.replace(table, "")).unwrap().unwrap();
     assert_eq!((bank.code.as_str(), bank.format.as_str(), bank.kinds.len()), ("ICBC", "json", 2));
@@ -483,11 +486,11 @@ fn a_partner_file_says_what_its_partner_answers() {
         ("police.toml", VEHICLES),
         ("two.toml", &VEHICLES.replace("\"police\"", "\"two\"\ncodes = []").replace("answers", "code = \"police\"\nanswers")),
     ]);
-    assert!(Agreements::load(&dir, &keys()).is_err(), "two under one name");
+    assert!(Agreements::load(&dir, &keys()).is_err(), "two partners have the same provider code");
 }
 
 #[test]
-fn an_agreement_says_what_must_have_been_signed_for() {
+fn parses_the_required_authorisation_scope() {
     let of = |text: &str, value: &str| {
         let text = text.replace("[agreement.fields]", &format!("authorisation = {value}\n[agreement.fields]"));
         let (_guard, dir) = folder(&[("police.toml", &text)]);
@@ -499,7 +502,7 @@ fn an_agreement_says_what_must_have_been_signed_for() {
     for wrong in ["[]", "['CAR']", "[1]", "'DEPOSIT'"] {
         assert_eq!(of(VEHICLES, wrong), None, "{wrong}");
     }
-    // Who forgot the brackets was told to write `true`, with which any scope will do.
+    // If the brackets are missing, the error must suggest a list. `true` would accept any scope.
     let text = VEHICLES.replace("[agreement.fields]", "authorisation = 'DEPOSIT'\n[agreement.fields]");
     let (_guard, dir) = folder(&[("police.toml", &text)]);
     let faults = Agreements::load(&dir, &keys()).err().unwrap();

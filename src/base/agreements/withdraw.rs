@@ -39,12 +39,12 @@ impl Agreements {
     /// Returns the partners that must not hold the object after this event. They receive a delete only if they were sent the
     /// object.
     pub fn withdrawal_candidates(&self, event: &Event, today: Date) -> Vec<&str> {
-        let mut left = Vec::new();
+        let mut candidates = Vec::new();
         for (index, numbers) in self.by_dataset.get(event.dataset_name()).into_iter().flatten() {
             let partner = &self.partners[*index];
             let mut agreements = numbers.iter().map(|number| &partner.agreements[*number]);
             let withdraws = agreements.clone().any(|agreement| agreement.withdraw);
-            let is_left = match event.op() {
+            let is_candidate = match event.op() {
                 Some(Op::Delete) if agreements.clone().any(|agreement| sends_everything(agreement, event, today)) => false,
                 Some(Op::Delete) => withdraws || self.fits_by_null(&partner.slug, event, today),
                 Some(Op::Upsert) => {
@@ -52,9 +52,9 @@ impl Agreements {
                 }
                 _ => false,
             };
-            left.extend(is_left.then_some(partner.slug.as_str()));
+            candidates.extend(is_candidate.then_some(partner.slug.as_str()));
         }
-        left
+        candidates
     }
 
     /// Returns whether one of the partner's withdrawing agreements may cover a stored version. Missing fields count as
@@ -71,9 +71,9 @@ impl Agreements {
     /// agreement.
     pub fn withdrawal(&self, slug: &str, under: &str, purpose: &str, deletion: &Event, today: Date) -> Option<Outgoing> {
         let receiver = self.receivers.iter().find(|receiver| receiver.subscription.as_str() == slug)?;
-        let own = self.of(slug).find(|one| one.id == under && one.purpose == purpose && one.withdraw);
-        match own.filter(|own| own.evaluate(deletion, today) == AgreementVerdict::Applies) {
-            Some(own) => Some(project(deletion, own, receiver, today)),
+        let original = self.of(slug).find(|one| one.id == under && one.purpose == purpose && one.withdraw);
+        match original.filter(|original| original.evaluate(deletion, today) == AgreementVerdict::Applies) {
+            Some(original) => Some(project(deletion, original, receiver, today)),
             None => self.for_purpose(slug, purpose, deletion, today).filter(|copy| self.withdraws_under(copy)),
         }
     }
@@ -115,8 +115,8 @@ fn carry_over(keys: &PartnerKeys, value: &mut Value, from: &str, to: &str) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(|item| carry_over(keys, item, from, to)),
         Value::String(text) => {
-            if let Some(anew) = keys.reencrypt(text, from, to) {
-                *text = anew;
+            if let Some(reencrypted) = keys.reencrypt(text, from, to) {
+                *text = reencrypted;
             }
         }
         _ => {}

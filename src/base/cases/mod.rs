@@ -89,7 +89,7 @@ pub fn steps() -> Vec<Transition> {
     let mut reader = csv::Reader::from_reader(TRANSITIONS.as_bytes());
     let rows = reader.records().filter_map(Result::ok);
     rows.filter_map(|row| {
-        let field = |at: usize| row.get(at).map(str::to_owned);
+        let field = |index: usize| row.get(index).map(str::to_owned);
         Some(Transition {
             machine: field(0)?,
             from: field(1)?,
@@ -156,16 +156,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_whole_table_is_read() {
+    fn parses_the_whole_transition_table() {
         assert_eq!(steps().len(), TRANSITIONS.lines().count() - 1);
         assert_eq!(steps().len(), 101);
         let names: Vec<&str> = machines().keys().map(String::as_str).collect();
         assert_eq!(names, ["complaint", "dibao", "disaster", "payment", "service", "settlement", "verification"]);
     }
 
-    /// Generated from the file: each of its rows is legal, and of all other pairs of states none is.
+    /// Each row of the file is legal, and no other pair of states is.
     #[test]
-    fn every_legal_and_every_illegal_step() {
+    fn classifies_every_pair_of_states() {
         let (mut legal, mut illegal) = (0, 0);
         for (name, machine) in machines() {
             for from in machine.states() {
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn ways_and_ends() {
+    fn classifies_skipped_illegal_and_unknown_transitions() {
         let dibao = &machines()["dibao"];
         assert_eq!(dibao.classify("SUBMITTED", "VERIFYING"), TransitionVerdict::Skipped(2));
         assert_eq!(dibao.classify("TERMINATED", "IN_BENEFIT"), TransitionVerdict::Illegal);

@@ -73,28 +73,28 @@ impl Flag {
     }
 }
 
-/// Checks a record's status against the previous state `known`. Returns the state to store and the violations found.
+/// Checks a record's status against the `previous` state. Returns the state to store and the violations found.
 ///
 /// `day` returns the event's date. It is called only for records that follow a state machine.
 pub fn watch(
     dataset: &str,
     record: &Value,
     day: impl FnOnce() -> Date,
-    known: Option<&CaseState>,
+    previous: Option<&CaseState>,
 ) -> (Option<CaseState>, Vec<Flag>) {
     let Some((_, name, list)) = MACHINES.iter().find(|(of, ..)| *of == dataset) else { return (None, Vec::new()) };
     let (Some(machine), Some(state)) = (machines().get(*name), record["status"].as_str()) else {
-        return (known.cloned(), Vec::new());
+        return (previous.cloned(), Vec::new());
     };
     let mut flags = Vec::new();
     if let Some((steps, step)) = list {
         flags.extend(check_history(machine, &record[*steps], step, steps));
     }
-    let mut now = CaseState { state: state.to_owned(), since: day() };
-    if let Some(known) = known.filter(|known| !is_new_application(record, known, &now)) {
-        flags.extend(step(machine, known, &now));
-        if known.state == now.state {
-            now.since = known.since;
+    let mut current = CaseState { state: state.to_owned(), since: day() };
+    if let Some(previous) = previous.filter(|previous| !is_new_application(record, previous, &current)) {
+        flags.extend(step(machine, previous, &current));
+        if previous.state == current.state {
+            current.since = previous.since;
         }
     } else if !machine.has(state) {
         flags.push(flag(UNKNOWN_STATE, "unknown-state", "medium", serde_json::json!({ "to": state })));
@@ -102,7 +102,7 @@ pub fn watch(
     if dataset == "assistance-case" {
         flags.extend(check_notice_dates(record));
     }
-    (Some(now), flags)
+    (Some(current), flags)
 }
 
 /// Returns whether the record is a new application that follows a closed case. Sources with one row per household reuse the
@@ -110,21 +110,21 @@ pub fn watch(
 ///
 /// An application dated on or after the day of the change counts only in state `SUBMITTED`, because that day is also the
 /// fallback for a missing date.
-fn is_new_application(record: &Value, before: &CaseState, now: &CaseState) -> bool {
+fn is_new_application(record: &Value, previous: &CaseState, current: &CaseState) -> bool {
     let Some(applied) = record["apply_date"].as_str().and_then(|text| date::cn_date(text).ok()) else { return false };
-    TERMINAL_STATES.contains(&before.state.as_str())
-        && applied > before.since
-        && (applied < now.since || now.state == "SUBMITTED")
+    TERMINAL_STATES.contains(&previous.state.as_str())
+        && applied > previous.since
+        && (applied < current.since || current.state == "SUBMITTED")
 }
 
 /// Checks one state change and returns its violation, if any.
-fn step(machine: &StateMachine, before: &CaseState, now: &CaseState) -> Option<Flag> {
-    let evidence = serde_json::json!({ "from": before.state, "to": now.state });
-    match machine.classify(&before.state, &now.state) {
-        TransitionVerdict::Legal(_) => check_notice_elapsed(before, now),
+fn step(machine: &StateMachine, previous: &CaseState, current: &CaseState) -> Option<Flag> {
+    let evidence = serde_json::json!({ "from": previous.state, "to": current.state });
+    match machine.classify(&previous.state, &current.state) {
+        TransitionVerdict::Legal(_) => check_notice_elapsed(previous, current),
         TransitionVerdict::Same => None,
         TransitionVerdict::Skipped(_) => {
-            check_notice_elapsed(before, now).or_else(|| Some(flag(SKIPPED_STEP, "step-skipped", "low", evidence)))
+            check_notice_elapsed(previous, current).or_else(|| Some(flag(SKIPPED_STEP, "step-skipped", "low", evidence)))
         }
         TransitionVerdict::Illegal => Some(flag(ILLEGAL_STEP, "illegal-step", "high", evidence)),
         TransitionVerdict::Unknown => Some(flag(UNKNOWN_STATE, "unknown-state", "medium", evidence)),
@@ -132,10 +132,10 @@ fn step(machine: &StateMachine, before: &CaseState, now: &CaseState) -> Option<F
 }
 
 /// Returns a flag if the case left a public notice state before the notice period ended.
-fn check_notice_elapsed(before: &CaseState, now: &CaseState) -> Option<Flag> {
-    let ends = PUBLICITIES.contains(&before.state.as_str()) && !AFTER_OBJECTION.contains(&now.state.as_str());
-    let days = (now.since - before.since).whole_days();
-    let evidence = serde_json::json!({ "from": before.state, "to": now.state, "days": days });
+fn check_notice_elapsed(previous: &CaseState, current: &CaseState) -> Option<Flag> {
+    let ends = PUBLICITIES.contains(&previous.state.as_str()) && !AFTER_OBJECTION.contains(&current.state.as_str());
+    let days = (current.since - previous.since).whole_days();
+    let evidence = serde_json::json!({ "from": previous.state, "to": current.state, "days": days });
     (ends && days < PUBLICITY_DAYS).then(|| flag(PUBLICITY_SHORT, "publicity-short", "high", evidence))
 }
 
@@ -151,8 +151,8 @@ fn check_history(machine: &StateMachine, steps: &Value, field: &str, list: &'sta
             Some(CaseState { state: step[field].as_str()?.to_owned(), since })
         })
         .collect();
-    let judged = steps.windows(2).filter_map(|pair| step(machine, &pair[0], &pair[1]));
-    judged
+    let flags = steps.windows(2).filter_map(|pair| step(machine, &pair[0], &pair[1]));
+    flags
         .filter(|flag| flag.code == ILLEGAL_STEP || flag.code == PUBLICITY_SHORT)
         .map(|flag| Flag { field: list, ..flag })
         .collect()
@@ -185,11 +185,10 @@ mod tests {
         watch(dataset, record, || date::cn_date(at).unwrap(), before).1.iter().map(|flag| flag.rule).collect()
     }
 
-    /// Generated from the file: no legal step is flagged, every other one is.
     #[test]
-    fn every_step_of_the_table_as_a_record() {
+    fn flags_exactly_the_transitions_missing_from_the_table() {
         let watched: std::collections::BTreeSet<&str> = MACHINES.iter().map(|(_, machine, _)| *machine).collect();
-        assert!(machines().keys().all(|machine| watched.contains(machine.as_str())), "a machine without records");
+        assert!(machines().keys().all(|machine| watched.contains(machine.as_str())), "every state machine needs a dataset");
         for (dataset, machine, _) in MACHINES {
             for from in machines()[machine].states() {
                 for to in machines()[machine].states() {
@@ -203,12 +202,12 @@ mod tests {
     }
 
     #[test]
-    fn a_publicity_lasts_seven_days() {
+    fn flags_a_notice_period_under_seven_days() {
         let record = json!({ "status": "COUNTY_REVIEW" });
         let before = known("REVIEW_PUBLICITY", "2017-07-01");
         assert_eq!(rules("assistance-case", &record, "2017-07-07", Some(&before)), ["publicity-short"]);
         assert!(rules("assistance-case", &record, "2017-07-08", Some(&before)).is_empty());
-        // Steps that were not seen do not hide it; an objection may end it at once.
+        // Skipped steps do not hide a short notice period. An objection may end the period at once.
         for (status, day, rule) in [
             ("IN_BENEFIT", "2017-07-03", "publicity-short"),
             ("IN_BENEFIT", "2017-07-08", "step-skipped"),
@@ -219,25 +218,25 @@ mod tests {
         let stated = |to: &str| json!({ "status": "APPROVED", "publicity_from": "2017-07-01", "publicity_to": to });
         assert_eq!(rules("assistance-case", &stated("2017-07-06"), "2017-07-20", None), ["publicity-short"]);
         assert!(rules("assistance-case", &stated("2017-07-07"), "2017-07-20", None).is_empty());
-        // The day since which it is up is kept while other fields change.
+        // The start date of the notice is kept while other fields change.
         let later = || date::cn_date("2017-07-05").unwrap();
         let (still, _) = watch("assistance-case", &json!({ "status": "REVIEW_PUBLICITY" }), later, Some(&before));
         assert_eq!(still, Some(before));
     }
 
     #[test]
-    fn what_a_record_tells_of_itself() {
+    fn checks_the_history_inside_a_record() {
         let case = |history: Value| json!({ "status": "IN_BENEFIT", "history": history });
         let step = |step: &str, day: &str| json!({ "step": step, "at": format!("2017-{day}T09:00:00+08:00") });
-        let told = |history: Value| rules("assistance-case", &case(history), "2017-07-20", None);
-        assert!(told(json!([step("SUBMITTED", "01-02"), step("IN_BENEFIT", "07-01")])).is_empty());
-        assert_eq!(told(json!([step("TERMINATED", "01-02"), step("IN_BENEFIT", "07-01")])), ["illegal-step"]);
-        assert_eq!(told(json!([step("APPROVAL_PUBLICITY", "06-29"), step("APPROVED", "07-01")])), ["publicity-short"]);
+        let flags_of = |history: Value| rules("assistance-case", &case(history), "2017-07-20", None);
+        assert!(flags_of(json!([step("SUBMITTED", "01-02"), step("IN_BENEFIT", "07-01")])).is_empty());
+        assert_eq!(flags_of(json!([step("TERMINATED", "01-02"), step("IN_BENEFIT", "07-01")])), ["illegal-step"]);
+        assert_eq!(flags_of(json!([step("APPROVAL_PUBLICITY", "06-29"), step("APPROVED", "07-01")])), ["publicity-short"]);
     }
 
-    /// A household that fell into need again had `illegal-step`.
+    /// A household that applies again must not be flagged with `illegal-step`.
     #[test]
-    fn an_application_after_the_end_is_a_new_case() {
+    fn application_after_a_terminal_state_is_a_new_case() {
         for (before, status, applied, expected) in [
             ("TERMINATED", "IN_BENEFIT", "2017-06-10", None),
             ("TERMINATED", "SUBMITTED", "2017-07-20", None),
@@ -252,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_sight_of_a_case_is_no_step() {
+    fn first_version_of_a_case_is_not_a_transition() {
         assert!(rules("assistance-case", &json!({ "status": "IN_BENEFIT" }), "2017-07-20", None).is_empty());
         assert_eq!(rules("assistance-case", &json!({ "status": "WAITING" }), "2017-07-20", None), ["unknown-state"]);
         assert!(rules("person", &json!({}), "2017-07-20", None).is_empty());

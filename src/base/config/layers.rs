@@ -22,19 +22,19 @@ pub(super) fn merged(file: Option<&Path>) -> Result<config::Config, Vec<Fault>> 
     if !faults.is_empty() {
         return Err(faults);
     }
-    let own = file.map(layer_of).transpose().map_err(|fault| vec![fault])?.unwrap_or_default();
-    let over = |defaults: &[&str]| {
+    let file_layer = file.map(layer_of).transpose().map_err(|fault| vec![fault])?.unwrap_or_default();
+    let merge_over = |defaults: &[&str]| {
         let defaults: Vec<_> = defaults.iter().map(|text| File::from_str(text, FileFormat::Toml)).collect();
-        let layers = config::Config::builder().add_source(defaults).add_source(own.clone()).add_source(environment());
+        let layers = config::Config::builder().add_source(defaults).add_source(file_layer.clone()).add_source(environment());
         layers.build().map_err(|error| vec![config_error(&error.to_string(), file)])
     };
-    over(&[DEFAULTS, &derived_defaults(&over(&[])?)])
+    merge_over(&[DEFAULTS, &derived_defaults(&merge_over(&[])?)])
 }
 
 /// Returns derived defaults as TOML. `bus.prefetch` is kept at twice `router.batch`, so that the next batch arrives while the
 /// router processes one.
-fn derived_defaults(own: &config::Config) -> String {
-    let number = |key: &str| own.get::<u64>(key).ok();
+fn derived_defaults(explicit: &config::Config) -> String {
+    let number = |key: &str| explicit.get::<u64>(key).ok();
     match (number("router.batch"), number("bus.prefetch")) {
         (Some(batch), None) => format!("bus.prefetch = {}", batch.saturating_mul(2).clamp(1, u16::MAX.into())),
         (None, Some(prefetch)) => format!("router.batch = {}", (prefetch / 2).max(1)),
@@ -62,7 +62,7 @@ pub(super) fn layer_of(path: &Path) -> Result<Vec<Box<dyn config::Source + Send 
 pub(super) fn check_utf8_variable((name, value): (OsString, OsString)) -> Option<Fault> {
     let name =
         name.into_string().ok().filter(|name| name.to_uppercase().starts_with("CIVILHUB__") && value.to_str().is_none())?;
-    Some(config_error(&format!("the variable `{name}` is no UTF-8"), None).hint("save the file that sets it as UTF-8"))
+    Some(config_error(&format!("the variable `{name}` is not valid UTF-8"), None).hint("save the file that sets it as UTF-8"))
 }
 
 /// Returns the layer of `CIVILHUB__` variables. Values stay strings until a setting needs a number, so a secret such as

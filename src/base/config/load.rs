@@ -15,8 +15,8 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// Formats a deserialization error without the offending string, which could be a URL with a password. Numbers are not secret
 /// and are shown.
 fn redacted_message(error: &config::ConfigError) -> String {
-    let said = error.to_string();
-    if said.starts_with("invalid type: string") { without_value(&said) } else { said }
+    let message = error.to_string();
+    if message.starts_with("invalid type: string") { without_value(&message) } else { message }
 }
 
 /// Settings that may contain a password, besides `*.url` and `[env]`. Some only look like one, such as the group in `Reset
@@ -26,14 +26,18 @@ const WITH_PASSWORD: [&str; 5] = ["retention.archive", "oidc.issuer", "oidc.cons
 /// Returns an error for each URL with a password in a setting that should not have one. It would be displayed, or become a
 /// directory or queue name.
 fn misplaced_passwords(values: &config::Value, file: Option<&Path>) -> Vec<Fault> {
-    let may = |key: &str| key.ends_with(".url") || key.starts_with("env.") || WITH_PASSWORD.contains(&key);
-    let has = |value: &serde_json::Value| {
+    let may_have_password = |key: &str| key.ends_with(".url") || key.starts_with("env.") || WITH_PASSWORD.contains(&key);
+    let contains_password = |value: &serde_json::Value| {
         value.as_array().into_iter().flatten().chain([value]).filter_map(serde_json::Value::as_str).any(has_password)
     };
     // A string given in place of a section is reported later as a type error.
-    let wrong = origin::flatten_settings(values).into_iter().filter(|(key, value)| key.contains('.') && !may(key) && has(value));
-    wrong
-        .map(|(key, _)| config_error(&format!("`{key}` holds an address with a password, which does not belong there"), file))
+    let misplaced = origin::flatten_settings(values)
+        .into_iter()
+        .filter(|(key, value)| key.contains('.') && !may_have_password(key) && contains_password(value));
+    misplaced
+        .map(|(key, _)| {
+            config_error(&format!("`{key}` contains a URL with a password, which is not allowed in this setting"), file)
+        })
         .collect()
 }
 
@@ -85,45 +89,47 @@ impl Config {
 
     /// Returns errors for values that have the right type but with which the hub could not work.
     fn validate_values(&self, file: Option<&Path>) -> Vec<Fault> {
-        let brief = |time: Option<Duration>| time.is_some_and(|time| time < DAY);
-        let strange = self.hub.roles.iter().any(|role| !ROLES.contains(&role.as_str()));
+        let is_under_a_day = |time: Option<Duration>| time.is_some_and(|time| time < DAY);
+        let has_unknown_role = self.hub.roles.iter().any(|role| !ROLES.contains(&role.as_str()));
         // Only a shell expands `~`. Such a path is still accepted if the hub may already have its keys there.
-        let is_astray = (self.hub.data.as_os_str().is_empty() || self.hub.data.starts_with("~")) && !self.may_have_keys();
+        let is_bad_data_path = (self.hub.data.as_os_str().is_empty() || self.hub.data.starts_with("~")) && !self.may_have_keys();
         let archive = &self.retention.archive;
         let rules = [
-            (is_astray, "hub.data", "the path of a folder, without `~` in front; `.` is the working folder"),
-            (strange, "hub.roles", "adapters, router, deliver, exchange, api"),
+            (is_bad_data_path, "hub.data", "a folder path without a leading `~` (use `.` for the working directory)"),
+            (has_unknown_role, "hub.roles", "adapters, router, deliver, exchange, api"),
             // The database URL is a string, so a non-UTF-8 path would point to a different directory.
             (self.store.url.is_empty() && self.hub.data.to_str().is_none(), "hub.data", "a path in UTF-8"),
             // This URL appears in every event sent to partners, including any password in it.
             (
                 !self.http.url.is_empty() && !multi_host_url::is_origin(&self.http.url),
                 "http.url",
-                "https://hub.example.gov.cn, without user or path: the hub cannot stand below a path",
+                "a URL like https://hub.example.gov.cn, without user or path (the hub cannot be served under a path prefix)",
             ),
             (self.bus.partitions == 0, "bus.partitions", "1 or more"),
             (self.bus.prefetch == 0, "bus.prefetch", "1 or more"),
-            (self.bus.confirm_timeout.is_zero(), "bus.confirm_timeout", "longer than nothing, such as 30s"),
+            (self.bus.confirm_timeout.is_zero(), "bus.confirm_timeout", "a duration above zero, such as 30s"),
             (self.bus.kind == BusKind::Rabbitmq && self.bus.url.is_empty(), "bus.url", "amqp://user:password@host:5672/vhost"),
             // With fewer, two long statements could block the process's heartbeat.
             (self.store.connections < 4, "store.connections", "4 or more"),
             (self.lake.batch == 0, "lake.batch", "1 or more"),
             (self.router.batch == 0, "router.batch", "1 or more"),
-            (brief(self.retention.ledger), "retention.ledger", "1d or longer, or nothing"),
+            (is_under_a_day(self.retention.ledger), "retention.ledger", "1d or longer, or empty"),
             (
                 archive.contains("://") && !archive.starts_with("s3://"),
                 "retention.archive",
-                "s3://bucket/folder, or a lasting folder that all processes share",
+                "s3://bucket/folder, or a persistent folder that all processes share",
             ),
-            (brief(self.retention.dead_letters), "retention.dead_letters", "1d or longer, or nothing"),
-            (brief(self.retention.files), "retention.files", "1d or longer, or nothing"),
-            (brief(self.retention.lake_versions), "retention.lake_versions", "1d or longer, or nothing"),
+            (is_under_a_day(self.retention.dead_letters), "retention.dead_letters", "1d or longer, or empty"),
+            (is_under_a_day(self.retention.files), "retention.files", "1d or longer, or empty"),
+            (is_under_a_day(self.retention.lake_versions), "retention.lake_versions", "1d or longer, or empty"),
             (self.exchange.detail_days == 0, "exchange.detail_days", "at least 1"),
             (!(1..=250).contains(&self.exchange.dispute_workdays), "exchange.dispute_workdays", "1 to 250"),
             (!(0.0..=1.0).contains(&self.traces.share), "traces.share", "0 to 1"),
         ];
-        let wrong = rules.into_iter().filter(|(wrong, ..)| *wrong);
-        wrong.map(|(_, key, expected)| config_error(&format!("`{key}` does not make sense"), file).expected(expected)).collect()
+        let is_invalid = rules.into_iter().filter(|(is_invalid, ..)| *is_invalid);
+        is_invalid
+            .map(|(_, key, expected)| config_error(&format!("`{key}` has an invalid value"), file).expected(expected))
+            .collect()
     }
 
     /// Returns whether the hub may have run before with these settings. An explicit key file, which is usually mounted, gives
@@ -135,9 +141,10 @@ impl Config {
     /// Returns an error if an earlier version created the SQLite database outside the data directory. The hub would otherwise
     /// start with an empty database but its old keys and bus.
     fn misplaced_store(&self) -> Option<Fault> {
-        let there = sqlite::misplaced(&self.hub.data.join("hub.db")).filter(|_| self.store.url.is_empty())?;
-        let what = format!("the data folder has no store: an earlier version put it at `{}`", there.display());
-        let hint = "stop the hub and move it into the data folder, with its `-wal` file; if it is another hub's, name the data folder without `..` and `%`";
-        Some(Fault::new(BAD_CONFIG, what).hint(hint))
+        let old_path = sqlite::misplaced(&self.hub.data.join("hub.db")).filter(|_| self.store.url.is_empty())?;
+        let message = format!("the data folder has no database: an earlier version created it at `{}`", old_path.display());
+        let hint = "stop the hub and move the database and its `-wal` file into the data folder. If it belongs to another hub, \
+             write the data folder path without `..` and `%`";
+        Some(Fault::new(BAD_CONFIG, message).hint(hint))
     }
 }

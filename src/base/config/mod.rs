@@ -109,12 +109,12 @@ impl Config {
     /// Returns the base URL under which partners fetch event schemas.
     pub fn schemas_url(&self) -> String {
         let Http { listen, hosts, url } = &self.http;
-        let own = match hosts.iter().find(|host| *host != ANY_HOST) {
+        let base_url = match hosts.iter().find(|host| *host != ANY_HOST) {
             _ if !url.is_empty() => url.trim_end_matches('/').to_owned(),
             Some(host) => format!("https://{host}"),
             None => format!("http://{listen}"),
         };
-        format!("{own}/v1/schemas")
+        format!("{base_url}/v1/schemas")
     }
 
     pub fn inbox(&self) -> PathBuf {

@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_shows_no_password() {
+    fn redacts_passwords_in_lists() {
         assert_eq!(
             shown("http.hosts", serde_json::json!(["a", "http://u:p@h"])),
             serde_json::json!(["a", "http://u:(hidden)@h"])
@@ -155,14 +155,14 @@ mod tests {
     }
 
     #[test]
-    fn numbers_of_variables_are_shown_as_numbers() {
+    fn numeric_variables_are_shown_as_numbers() {
         assert_eq!(typed("4".into(), Some(&2.into())), 4);
         assert_eq!(typed("4".into(), Some(&"".into())), "4");
         assert_eq!(typed("four".into(), Some(&2.into())), "four");
     }
 
     #[test]
-    fn each_value_has_its_layer() {
+    fn reports_the_origin_of_each_value() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("hub.toml");
         std::fs::write(&path, "[bus]\nkind = \"rabbitmq\"\nurl = \"amqp://u:p@h/v\"\n[env]\nBANK_SECRET = \"s\"").unwrap();

@@ -99,9 +99,9 @@ pub struct Paths {
 impl Paths {
     /// Points default paths that are missing from the working directory to their counterparts in `folder`.
     ///
-    /// `is_shut` means that the working directory is inaccessible, such as root's after `sudo -u`. Reading a policy there
-    /// would fail, so the policy path always moves to `folder`, where a missing policy falls back to the built-in one.
-    pub(super) fn fall_back_to(&mut self, folder: &Path, is_shut: bool) {
+    /// The working directory may be inaccessible, such as root's after `sudo -u`. Reading a policy there would fail, so the
+    /// policy path then always moves to `folder`, where a missing policy falls back to the built-in one.
+    pub(super) fn fall_back_to(&mut self, folder: &Path, is_cwd_inaccessible: bool) {
         let defaults = [
             (&mut self.adapters, "adapters"),
             (&mut self.schemas, "schemas"),
@@ -111,10 +111,10 @@ impl Paths {
             (&mut self.workdays, "config/workdays"),
         ];
         for (path, default) in defaults {
-            let there = folder.join(default.trim_start_matches("config/"));
-            let is_better = crate::text_file::may_be_folder(&there) || is_shut && default == "config/policies";
-            if path.as_path() == Path::new(default) && crate::text_file::is_missing(path) && is_better {
-                *path = there;
+            let fallback = folder.join(default.trim_start_matches("config/"));
+            let use_fallback = crate::text_file::may_be_folder(&fallback) || is_cwd_inaccessible && default == "config/policies";
+            if path.as_path() == Path::new(default) && crate::text_file::is_missing(path) && use_fallback {
+                *path = fallback;
             }
         }
     }

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 /// Returns the `sqlite://` URL of a file.
 pub fn url(file: &Path) -> String {
     let mut url = "sqlite://".to_owned();
-    for sign in file.to_string_lossy().chars() {
+    for c in file.to_string_lossy().chars() {
         // URL normalisation drops the segment before `/../`, even if it is a symlink or another `..`.
-        let goes_up = sign == '/' && url.ends_with("..");
-        if goes_up || sign.is_ascii() && !sign.is_ascii_alphanumeric() && !"/-._~".contains(sign) {
+        let goes_up = c == '/' && url.ends_with("..");
+        if goes_up || c.is_ascii() && !c.is_ascii_alphanumeric() && !"/-._~".contains(c) {
             url.push('%');
-            url.push_str(&hex::encode_upper(sign.to_string()));
+            url.push_str(&hex::encode_upper(c.to_string()));
         } else {
-            url.push(sign);
+            url.push(c);
         }
     }
     url
@@ -34,23 +34,23 @@ pub fn file(url: &str) -> Option<PathBuf> {
 /// Returns the path at which the released version created the database instead of `missing`, if it exists. That version
 /// parsed the path as a URL without escaping it.
 pub(super) fn misplaced(missing: &Path) -> Option<PathBuf> {
-    let read = ::url::Url::parse(&format!("sqlite://{}", missing.display())).ok()?;
+    let parsed = ::url::Url::parse(&format!("sqlite://{}", missing.display())).ok()?;
     // The order matters: usually both paths are the same file, which another process may be creating.
-    file(read.as_str()).filter(|there| there.is_file() && !missing.exists())
+    file(parsed.as_str()).filter(|old_path| old_path.is_file() && !missing.exists())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// With `--data ../../data` the store lay in `../data`, and with `--data "民政 数据"` nowhere.
+    /// Paths such as `../../data` and `民政 数据` must survive URL parsing.
     #[test]
-    fn an_address_that_is_read_as_a_url_names_its_file() {
+    fn path_round_trips_through_a_parsed_url() {
         for folder in ["data", "/var/lib/data", "民政 数据", "../../data", "/srv/link/../data", "a%20b", "100%", "q?x", "[x]:#@"]
         {
             let path = Path::new(folder).join("hub.db");
-            let read = ::url::Url::parse(&format!("{}?mode=rwc", url(&path))).unwrap();
-            assert_eq!(file(read.as_str()), Some(path), "{read}");
+            let parsed = ::url::Url::parse(&format!("{}?mode=rwc", url(&path))).unwrap();
+            assert_eq!(file(parsed.as_str()), Some(path), "{parsed}");
         }
         assert_eq!(file("sqlite:100%/a b.db"), Some(PathBuf::from("100%/a b.db")));
         assert_eq!(file("postgres://hub@db/hub"), None);

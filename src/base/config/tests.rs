@@ -1,4 +1,4 @@
-//! Settings as people write them.
+//! Tests of loading settings from files, variables and flags.
 
 use std::{ffi::OsString, os::unix::ffi::OsStringExt, time::Duration};
 
@@ -18,31 +18,31 @@ fn load(text: &str) -> Result<Config, Vec<Fault>> {
     Config::load(Some(&path), None)
 }
 
-/// The hub started on an empty store.
+/// Otherwise the hub would start with an empty database.
 #[test]
-fn a_store_that_an_earlier_version_put_elsewhere_is_not_left_behind() {
+fn reports_a_database_misplaced_by_an_earlier_version() {
     let dir = tempfile::tempdir().unwrap();
-    let (data, there) = (dir.path().join("a%20b"), dir.path().join("a b"));
+    let (data, old_folder) = (dir.path().join("a%20b"), dir.path().join("a b"));
     std::fs::create_dir(&data).unwrap();
-    std::fs::create_dir(&there).unwrap();
+    std::fs::create_dir(&old_folder).unwrap();
     assert!(Config::load(None, Some(&data)).is_ok());
-    std::fs::write(there.join("hub.db"), "").unwrap();
+    std::fs::write(old_folder.join("hub.db"), "").unwrap();
     let faults = Config::load(None, Some(&data)).unwrap_err();
     assert!(faults[0].to_string().contains("a b/hub.db"), "{faults:?}");
     std::fs::write(data.join("hub.db"), "").unwrap();
     assert!(Config::load(None, Some(&data)).is_ok());
 }
 
-/// As with `CIVILHUB__STORE` for `CIVILHUB__STORE__URL`: the address was printed with its password.
+/// For example, `CIVILHUB__STORE` is set instead of `CIVILHUB__STORE__URL`. The value may contain a password.
 #[test]
-fn a_value_in_the_place_of_a_section_is_not_quoted() {
-    let said = Faults(load("store = 'postgres://hub:s3cret@db/hub'").unwrap_err()).to_string();
-    assert!(said.contains("for key `store`") && !said.contains("s3cret"), "{said}");
+fn value_given_for_a_section_is_not_quoted() {
+    let message = Faults(load("store = 'postgres://hub:s3cret@db/hub'").unwrap_err()).to_string();
+    assert!(message.contains("for key `store`") && !message.contains("s3cret"), "{message}");
 }
 
-/// It was quoted as no kind of bus, no duration, no adapter, no folder; as `hub.data` it became the name of one.
+/// Other errors would quote the value, and `hub.data` would use it as a folder name.
 #[test]
-fn an_address_in_the_wrong_setting_is_refused_without_its_password() {
+fn rejects_a_misplaced_url_without_showing_its_password() {
     let (url, pairs) = ("'amqp://hub:s3cret@mq/v'", "'host=db password=s3cret'");
     for (key, value) in [
         ("bus.kind", url),
@@ -52,8 +52,8 @@ fn an_address_in_the_wrong_setting_is_refused_without_its_password() {
         ("http.listen", url),
         ("hub.systems", "['tekun', 'amqp://hub:s3cret@mq/v']"),
     ] {
-        let said = Faults(load(&format!("{key} = {value}")).unwrap_err()).to_string();
-        assert!(said.contains(&format!("`{key}` holds an address")) && !said.contains("s3cret"), "{said}");
+        let message = Faults(load(&format!("{key} = {value}")).unwrap_err()).to_string();
+        assert!(message.contains(&format!("`{key}` holds an address")) && !message.contains("s3cret"), "{message}");
     }
     let good = "oidc.role_claim = 'https://idp:8443/roles'\nkeys.file = '/run/passwords/a:b@c'\n\
                 log.level = 'info,web::console::password=debug'\noidc.roles = ['Reset Password=viewer']";
@@ -61,15 +61,15 @@ fn an_address_in_the_wrong_setting_is_refused_without_its_password() {
 }
 
 #[test]
-fn a_file_lies_over_the_defaults_and_a_flag_over_the_file() {
+fn file_overrides_defaults_and_flag_overrides_file() {
     let config = load("[hub]\ndata = \"from-file\"\n[router]\nlinger = \"1s\"\n[env]\nBANK_SECRET = \"s\"").unwrap();
     assert_eq!((config.hub.data.as_path(), config.router.linger), (Path::new("from-file"), Duration::from_secs(1)));
     assert_eq!(
         (config.router.batch, config.bus.kind),
         (2048, BusKind::Embedded),
-        "what the file does not name is as in the defaults"
+        "settings missing from the file keep their defaults"
     );
-    assert_eq!(config.env.get("BANK_SECRET").map(String::as_str), Some("s"), "names of values keep their case");
+    assert_eq!(config.env.get("BANK_SECRET").map(String::as_str), Some("s"), "variable names keep their case");
     assert_eq!(config.store_url(), "sqlite://from-file/hub.db");
     let flagged = Config::load(None, Some(Path::new("/flag"))).unwrap();
     assert_eq!((flagged.bus_dir(), flagged.key_file()), (PathBuf::from("/flag/bus"), PathBuf::from("/flag/keys.toml")));
@@ -77,18 +77,22 @@ fn a_file_lies_over_the_defaults_and_a_flag_over_the_file() {
 }
 
 #[test]
-fn folders_of_the_machine_stand_in_for_those_of_the_working_folder() {
+fn missing_default_paths_fall_back_to_the_system_folder() {
     let machine = tempfile::tempdir().unwrap();
     std::fs::create_dir(machine.path().join("partners")).unwrap();
     let mut paths = Config::load(None, None).unwrap().paths;
     paths.adapters = "elsewhere".into();
     paths.fall_back_to(machine.path(), false);
     assert_eq!(paths.partners, machine.path().join("partners"));
-    assert_eq!((paths.adapters, paths.rules), ("elsewhere".into(), "config/rules".into()), "one is named, one is nowhere");
+    assert_eq!(
+        (paths.adapters, paths.rules),
+        ("elsewhere".into(), "config/rules".into()),
+        "an explicit path and a path without a fallback are unchanged"
+    );
 }
 
 #[test]
-fn every_unknown_key_and_every_senseless_value_is_named() {
+fn reports_every_unknown_key_and_invalid_value() {
     let faults = load("[bus]\npartition = 3\n[rooter]\nbatch = 1\n[hub]\nfolder = \"x\"").unwrap_err();
     let text = Faults(faults).to_string();
     for part in
@@ -97,7 +101,7 @@ fn every_unknown_key_and_every_senseless_value_is_named() {
         assert!(text.contains(part), "{part} in {text}");
     }
     let faults = load("[retention]\nledger = \"1h\"\ndead_letters = \"1d\"\nfiles = \"\"").unwrap_err();
-    assert!(Faults(faults).to_string().contains("retention.ledger"), "what is a day old is in use");
+    assert!(Faults(faults).to_string().contains("retention.ledger"), "data younger than a day is still in use");
     let faults =
         load("[bus]\npartitions = 0\nprefetch = 0\nkind = \"rabbitmq\"\n[router]\nbatch = 0\n[lake]\nbatch = 0").unwrap_err();
     assert_eq!(faults.len(), 5, "{faults:?}");
@@ -109,7 +113,7 @@ fn every_unknown_key_and_every_senseless_value_is_named() {
 }
 
 #[test]
-fn variables_mean_what_is_written() {
+fn environment_values_are_taken_literally() {
     let set = [
         ("CIVILHUB__BUS__PREFIX", "2."),
         ("CIVILHUB__OIDC__CLIENT_SECRET", "0123"),
@@ -126,9 +130,9 @@ fn variables_mean_what_is_written() {
     assert_eq!((config.oidc.client_secret.expose_secret(), config.hub.systems), ("0123", vec!["12345".to_owned()]));
 }
 
-/// `sudo -u civilhub civilhub doctor` failed in the home folder of root. `make package` does just that.
+/// `make package` runs `sudo -u civilhub civilhub doctor` in root's home directory.
 #[test]
-fn policies_are_not_looked_for_in_a_working_folder_that_is_shut() {
+fn policies_fall_back_when_the_working_directory_is_inaccessible() {
     let policies = |text: &str| {
         let mut paths = load(text).unwrap().paths;
         paths.fall_back_to(Path::new("/machine"), true);
@@ -139,32 +143,32 @@ fn policies_are_not_looked_for_in_a_working_folder_that_is_shut() {
 }
 
 #[test]
-fn a_fault_of_the_syntax_has_its_line_and_quotes_nothing() {
+fn syntax_error_has_a_line_number_and_quotes_nothing() {
     let faults = load("[bus]\nurl = \"amqp://u:geheim@h/v\n").unwrap_err();
     assert!(faults[0].place.row.is_some(), "{faults:?}");
     assert!(!Faults(faults).to_string().contains("geheim"));
 }
 
-/// The whole address, password and all, stood in the journal.
+/// The value may be a URL with a password, which must not reach the log.
 #[test]
 fn a_variable_in_gbk_is_named_and_not_quoted() {
     let gbk = || OsString::from_vec(b"postgres://hub:geheim@db/\xc3\xf1\xd5\xfe".to_vec());
-    let said = check_utf8_variable(("CIVILHUB__STORE__URL".into(), gbk())).unwrap().to_string();
-    assert!(said.contains("`CIVILHUB__STORE__URL`") && !said.contains("geheim"), "{said}");
+    let message = check_utf8_variable(("CIVILHUB__STORE__URL".into(), gbk())).unwrap().to_string();
+    assert!(message.contains("`CIVILHUB__STORE__URL`") && !message.contains("geheim"), "{message}");
     assert!(check_utf8_variable(("OLDPWD".into(), gbk())).is_none());
     assert!(check_utf8_variable(("CIVILHUB__HUB__DATA".into(), "民政".into())).is_none());
 }
 
-/// Keys were made there, and the start ended with "check that the server runs".
+/// The path must be rejected before any keys are created in it.
 #[test]
-fn a_data_folder_with_a_name_in_gbk_is_refused() {
+fn rejects_a_non_utf8_data_folder() {
     let data = PathBuf::from(OsString::from_vec(b"/srv/\xc3\xf1\xd5\xfe".to_vec()));
     assert!(Faults(Config::load(None, Some(&data)).unwrap_err()).to_string().contains("`hub.data`"));
 }
 
-/// Keys and records went into the working folder, into one named `~`, and into one named `oss:`.
+/// These values would put keys and records into the working directory, or into a folder named `~` or `oss:`.
 #[test]
-fn what_only_looks_like_a_place_is_refused() {
+fn rejects_misleading_paths_and_urls() {
     for (text, is_good) in [
         ("hub.data = ''", false),
         ("hub.data = '~/d'", false),
@@ -184,12 +188,12 @@ fn what_only_looks_like_a_place_is_refused() {
 }
 
 #[test]
-fn a_value_of_the_wrong_kind_is_named() {
+fn reports_a_value_of_the_wrong_type() {
     for (text, part) in [
         ("[bus]\nkind = \"kafka\"", "kafka"),
         ("[router]\nlinger = \"soon\"", "soon"),
         ("[lake]\nlinger = \"soon\"", "soon"),
-        // A file that waits for its commit would pass for one that nobody needs.
+        // With such a short period, a file that awaits its commit would be deleted as unreferenced.
         ("[retention]\nlake_versions = \"1s\"", "retention.lake_versions"),
         ("[bus]\npartitions = 70000", "70000"),
         ("[bus]\npartitions = -1", "-1"),
@@ -203,7 +207,7 @@ fn a_value_of_the_wrong_kind_is_named() {
 }
 
 #[test]
-fn of_batch_and_prefetch_one_is_enough() {
+fn batch_and_prefetch_are_derived_from_each_other() {
     for (text, expected) in [
         ("", (2_048, 4_096)),
         ("[router]\nbatch = 512", (512, 1_024)),

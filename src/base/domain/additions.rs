@@ -28,8 +28,8 @@ pub(super) struct AddedRow {
 }
 
 impl AddedRow {
-    pub(super) fn row_error(&self, what: &str, expected: &str) -> Fault {
-        fault(what).at_row(self.row).expected(expected)
+    pub(super) fn row_error(&self, message: &str, expected: &str) -> Fault {
+        fault(message).at_row(self.row).expected(expected)
     }
 }
 
@@ -46,15 +46,16 @@ pub fn load(folder: &Path) -> Result<(), Vec<Fault>> {
     for (name, add) in files {
         let path = folder.join(name);
         if text_file::may_be_file(&path) {
-            let wrong = read(&path).and_then(add).err().unwrap_or_default();
-            faults.extend(wrong.into_iter().take(MAX_REPORTED_ERRORS).map(|fault| fault.in_file(path.display().to_string())));
+            let errors = read(&path).and_then(add).err().unwrap_or_default();
+            faults.extend(errors.into_iter().take(MAX_REPORTED_ERRORS).map(|fault| fault.in_file(path.display().to_string())));
         }
     }
     if faults.is_empty() { Ok(()) } else { Err(faults) }
 }
 
 fn fault(message: impl Into<String>) -> Fault {
-    Fault::new(BAD_ADDITION, message).hint("write `code,name_zh`, and below it a line for each; in a spreadsheet codes are text")
+    Fault::new(BAD_ADDITION, message)
+        .hint("write the header `code,name_zh` and then one line per entry. In a spreadsheet, format the codes as text")
 }
 
 fn read(path: &Path) -> Result<Vec<AddedRow>, Vec<Fault>> {
@@ -64,19 +65,19 @@ fn read(path: &Path) -> Result<Vec<AddedRow>, Vec<Fault>> {
     let mut rows = (1u64..).zip(text.split(['\n', '\r']));
     // A title may precede the header.
     let Some((separator, head)) = rows.find_map(|(_, line)| header(line)) else {
-        return Err(vec![fault("no line names the columns").expected("`code,name_zh`")]);
+        return Err(vec![fault("the file has no header line").expected("`code,name_zh`")]);
     };
     let (mut lines, mut faults) = (Vec::new(), Vec::new());
     let rows = rows.map(|(row, line)| (row, fields(line, separator)));
     // Spreadsheets export empty rows as lines of commas.
     for (row, cells) in rows.filter(|(_, cells)| cells.iter().any(|cell| !cell.is_empty())) {
         let cell = |name: &str| cells.get(column(&head, name)?).filter(|cell| !cell.is_empty()).cloned();
-        let figures = |name: &str| cell(name).map(|cell| cell.chars().map(half_width).collect::<String>());
-        let [old_code, since] = ["old_code", "since"].map(|name| figures(name).unwrap_or_default());
-        match figures("code").zip(cell("name_zh")) {
+        let half_width_cell = |name: &str| cell(name).map(|cell| cell.chars().map(half_width).collect::<String>());
+        let [old_code, since] = ["old_code", "since"].map(|name| half_width_cell(name).unwrap_or_default());
+        match half_width_cell("code").zip(cell("name_zh")) {
             // Ignoring a misplaced old code would leave its county without a medical assistance rule.
             Some((_, name)) if has_code(&name) || cells.iter().skip(head.len()).any(|cell| has_code(cell)) => {
-                faults.push(fault("a code stands under no column").at_row(row).expected("`code,name_zh,old_code,since`"));
+                faults.push(fault("a code is in no column of the header").at_row(row).expected("`code,name_zh,old_code,since`"));
             }
             Some((code, name)) => lines.push(AddedRow { code, name, old_code, since, row }),
             None => faults.push(fault("the line lacks a column").at_row(row).expected("a code and a name")),
@@ -104,8 +105,8 @@ fn fields(line: &str, separator: u8) -> Vec<String> {
     // Building a CSV reader is slow, and every command reads these files.
     if !line.contains('"') {
         // A line typed with a Chinese input method has only full-width commas.
-        let between = if line.contains(char::from(separator)) { char::from(separator) } else { '，' };
-        return line.split(between).map(|cell| cell.trim().to_owned()).collect();
+        let delimiter = if line.contains(char::from(separator)) { char::from(separator) } else { '，' };
+        return line.split(delimiter).map(|cell| cell.trim().to_owned()).collect();
     }
     let reader = csv::ReaderBuilder::new().has_headers(false).delimiter(separator).from_reader(line.as_bytes());
     let record = reader.into_records().next().and_then(Result::ok).unwrap_or_default();
@@ -119,16 +120,16 @@ mod tests {
     use super::*;
     use crate::config::Config;
 
-    /// Every record of a new township, and every payment through a new bank, was refused until there was a new program.
+    /// Records of a new township, and payments through a new bank, must not need a new release.
     #[test]
-    fn what_the_operator_lists_is_known_like_the_rest() {
+    fn added_divisions_and_banks_work_like_built_in_ones() {
         let dir = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
         let bank = |value: &str| codes::CodeLists::embedded().get("bank").unwrap().find(value).map(|bank| bank.code.clone());
         assert!(division::is_unlisted("220171998001") && !division::is_issuing_place("220197"));
         assert_eq!((codes::has("bank_codes", "SAMPLE"), bank("示例农商银行")), (Some(false), None));
-        let places = "220171998001,示例社区\r\n,\r\n220171998, 示例街道,220171996000,2023\r\n220197,\"示例区\"\r\n220171001,别名街道\r\n220171996,兴隆山街道,220171100,2021\r\n220184,公主岭市,220381,2020\r\n";
-        write("added-divisions.csv", &format!("\u{feff}code,name_zh,old_code,since\r\n{places}"));
+        let divisions = "220171998001,示例社区\r\n,\r\n220171998, 示例街道,220171996000,2023\r\n220197,\"示例区\"\r\n220171001,别名街道\r\n220171996,兴隆山街道,220171100,2021\r\n220184,公主岭市,220381,2020\r\n";
+        write("added-divisions.csv", &format!("\u{feff}code,name_zh,old_code,since\r\n{divisions}"));
         let banks = "新增银行,,\rname_zh,code,note\r示例银行,SAMPLE,\r示例行,SAMPLE\r示例农商银行,JLRCU,\r中国银行,BOC,\r";
         std::fs::write(dir.path().join("added-banks.csv"), encoding_rs::GBK.encode(banks).0).unwrap();
         write("hub.toml", &format!("[paths]\npolicies = {:?}\n", dir.path()));
@@ -138,7 +139,7 @@ mod tests {
         assert_eq!(division::normalise("220171998").unwrap(), "220171998000");
         assert_eq!(division::path("220171998001").unwrap()[3..], ["示例街道", "示例社区"]);
         assert_eq!(division::township("220171", "示例").unwrap(), "220171998000");
-        // Adapters make keys of it.
+        // Adapters build keys from this result, so it must not change.
         assert_eq!(division::township("220171", "兴隆山").unwrap(), "220171100000");
         assert_eq!(division::find("220171001").unwrap().name, "临河街道办事处");
         assert_eq!(
@@ -150,7 +151,7 @@ mod tests {
                 && division::is_unlisted("220171998002")
                 && !division::is_unlisted("220171998001")
         );
-        // By this a disaster counts a township once.
+        // Disaster totals rely on this to count a township once.
         for code in ["220171100000", "220171996000", "220171998000"] {
             assert_eq!([2020, 2021, 2023].map(|year| division::stem_in(code, year)), ["220171100", "220171996", "220171998"]);
             assert_eq!(division::stems(code), ["220171998", "220171996", "220171100"]);
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_line_is_named() {
+    fn reports_the_line_of_an_invalid_row() {
         for (name, text, row, part) in [
             ("added-divisions.csv", "220171997,示例镇\n", None, "no line"),
             ("added-divisions.csv", "code,name_zh\n\n220171997,\n", Some(3), "lacks"),
@@ -192,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_read_as_spreadsheets_save_it_and_as_clerks_type_it() {
+    fn reads_spreadsheet_exports_and_hand_typed_files() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("added.csv");
         for text in [

@@ -11,7 +11,7 @@ pub fn cnaps(value: &str) -> Result<String, InvalidValue> {
     const EXPECTED: &str = "a bank line number of 12 digits (CNAPS, ISO 7064 MOD 11,10)";
     let digits = text::compact_upper(text::without_apostrophe(value), 12);
     if digits.len() != 12 || !digits.bytes().all(|c| c.is_ascii_digit()) {
-        return Err(InvalidValue::new(BANK_NUMBER, "the bank line number has a wrong form", EXPECTED));
+        return Err(InvalidValue::new(BANK_NUMBER, "the bank line number has an invalid format", EXPECTED));
     }
     let mut product = 10;
     for digit in digits.bytes().take(11) {
@@ -35,11 +35,11 @@ pub fn card(value: &str) -> Result<String, InvalidValue> {
     const EXPECTED: &str = "a bank card number of 16 to 19 digits (Luhn)";
     let digits = text::compact_upper(text::without_apostrophe(value), 19);
     if !(16..=19).contains(&digits.len()) || !digits.bytes().all(|c| c.is_ascii_digit()) {
-        return Err(InvalidValue::new(BANK_NUMBER, "the bank card number has a wrong form", EXPECTED));
+        return Err(InvalidValue::new(BANK_NUMBER, "the bank card number has an invalid format", EXPECTED));
     }
     let mut sum = 0;
-    for (place, digit) in digits.bytes().rev().enumerate() {
-        let doubled = u32::from(digit - b'0') << (place % 2);
+    for (position, digit) in digits.bytes().rev().enumerate() {
+        let doubled = u32::from(digit - b'0') << (position % 2);
         sum += doubled / 10 + doubled % 10;
     }
     if sum % 10 == 0 {
@@ -55,7 +55,7 @@ mod tests {
     use crate::domain::vectors;
 
     #[test]
-    fn vectors() {
+    fn matches_the_test_vectors() {
         for number in vectors::texts("/cnaps/valid", "") {
             assert_eq!(cnaps(&number).unwrap(), number);
         }
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn spaces_and_full_width_are_put_right_and_rubbish_is_refused() {
+    fn normalises_spaces_and_rejects_malformed_numbers() {
         assert_eq!(card("6222 0202 2017 1234 564").unwrap(), "6222020220171234564");
         assert!(card("6222").is_err() && card("622202022017123456X").is_err() && cnaps("１０２").is_err());
     }

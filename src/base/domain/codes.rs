@@ -91,24 +91,24 @@ impl CodeList {
     }
 
     fn add_keys(&mut self, keys: impl Fn(&Entry) -> Vec<&String>) {
-        for (place, entry) in self.entries.iter().enumerate() {
+        for (position, entry) in self.entries.iter().enumerate() {
             for text in keys(entry).into_iter().filter(|text| !text.is_empty()) {
-                self.index.entry(text.clone()).or_insert(place);
-                self.index.entry(key(text)).or_insert(place);
+                self.index.entry(text.clone()).or_insert(position);
+                self.index.entry(key(text)).or_insert(position);
             }
         }
     }
 
     fn add_alias(&mut self, alias: &str, code: &str) -> bool {
-        let Some(place) = self.entries.iter().position(|entry| entry.code == code) else { return false };
-        self.index.entry(alias.to_owned()).or_insert(place);
-        self.index.entry(key(alias)).or_insert(place);
+        let Some(position) = self.entries.iter().position(|entry| entry.code == code) else { return false };
+        self.index.entry(alias.to_owned()).or_insert(position);
+        self.index.entry(key(alias)).or_insert(position);
         true
     }
 
     /// Looks up an entry by code, Chinese name or alias, ignoring character width, case and spaces.
     pub fn find(&self, value: &str) -> Option<&Entry> {
-        self.index_of(value).and_then(|place| self.entries.get(place))
+        self.index_of(value).and_then(|position| self.entries.get(position))
     }
 
     /// Returns the index in [`CodeList::entries`] of the entry that matches `value`.
@@ -119,12 +119,12 @@ impl CodeList {
     /// Builds the validation error for a value that is not in the list.
     pub fn refusal(&self) -> InvalidValue {
         let codes = self.entries.iter().map(|entry| &entry.code).filter(|_| self.taken.is_empty());
-        let known: Vec<&str> = self.taken.iter().chain(codes).map(String::as_str).take(12).collect();
-        let more = if self.entries.len() > known.len() { ", …" } else { "" };
+        let examples: Vec<&str> = self.taken.iter().chain(codes).map(String::as_str).take(12).collect();
+        let more = if self.entries.len() > examples.len() { ", …" } else { "" };
         InvalidValue {
             code: CODE_VALUE,
             message: format!("the value is not in the code list `{}`", self.name).into(),
-            expected: format!("a code or name of `{}` ({}{more})", self.name, known.join(", ")).into(),
+            expected: format!("a code or name of `{}` ({}{more})", self.name, examples.join(", ")).into(),
         }
     }
 }
@@ -171,11 +171,14 @@ pub(super) fn add_banks(lines: Vec<AddedRow>) -> Result<(), Vec<Fault>> {
         let is_code = line.code.bytes().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit());
         // The code must be valid as a query's `provider` and fit its field in the header of a bank file.
         if !is_code || !line.code.starts_with(|c: char| c.is_ascii_uppercase()) || !(2..=8).contains(&line.code.len()) {
-            faults.push(
-                line.row_error("the code of the bank has a wrong form", "2 to 8 of A-Z and 0-9, no digit first, like JLRCU"),
-            );
+            faults.push(line.row_error(
+                "the bank code has an invalid format",
+                "2 to 8 characters of A-Z and 0-9, starting with a letter, like JLRCU",
+            ));
         } else if [&line.code, &line.name].into_iter().any(|text| banks.find(text).is_some_and(|bank| bank.code != line.code)) {
-            faults.push(line.row_error("the code or the name leads to another bank", "a code and a name of this bank alone"));
+            faults.push(
+                line.row_error("the code or the name belongs to another bank", "a code and a name that no other bank uses"),
+            );
         } else {
             if banks.find(&line.code).is_none() {
                 banks.entries.push(Entry { code: line.code.clone(), zh: line.name.clone(), ..Entry::default() });
@@ -256,9 +259,9 @@ fn key(value: &str) -> String {
 mod tests {
     use super::*;
 
-    /// It named what they become: `10000, 10000`.
+    /// The error must not list the translated codes (`10000, 10000`).
     #[test]
-    fn a_translation_expects_the_values_of_the_source() {
+    fn translation_error_lists_the_source_values() {
         let list = CodeList::translation("unit", ["万", "万人"].map(|unit| (unit.to_owned(), "10000".to_owned())));
         assert!(list.refusal().expected.ends_with("(万, 万人)"));
     }
@@ -268,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn every_file_is_read_whole() {
+    fn parses_every_embedded_file_completely() {
         let json: BTreeMap<String, JsonList> = serde_json::from_str(LISTS).unwrap();
         assert_eq!(json.len(), 42);
         for (name, _, file) in FILES {
@@ -285,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn lookups() {
+    fn finds_entries_by_code_name_or_alias() {
         let cases = [
             ("sex", "男", "1"),
             ("sex", "男性", "1"),
@@ -315,16 +318,16 @@ mod tests {
     }
 
     #[test]
-    fn further_columns_are_kept() {
+    fn keeps_extra_columns() {
         let list = CodeLists::embedded().get("service_items").unwrap();
         assert_eq!(list.find("01001").unwrap().more["promised_workdays"], "30");
         assert_eq!(list.find("01001").unwrap().more["dept_no"], "01");
     }
 
     #[test]
-    fn a_refusal_names_the_list_and_codes() {
-        let refusal = CodeLists::embedded().get("sex").unwrap().refusal();
-        assert!(refusal.expected.contains("0, 1, 2, 9") && refusal.message.contains("`sex`"));
+    fn error_names_the_list_and_its_codes() {
+        let error = CodeLists::embedded().get("sex").unwrap().refusal();
+        assert!(error.expected.contains("0, 1, 2, 9") && error.message.contains("`sex`"));
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub fn cn_date(value: &str) -> Result<Date, InvalidValue> {
     let is_moment = |text: &str, moment: OffsetDateTime| has_zone(text) && moment.time() != Time::MIDNIGHT;
     let day = |text: &str| parse_time(text).map(|moment| if is_moment(text, moment) { day_of(moment) } else { moment.date() });
     let day = day(&text).or_else(|| day(&spelled::plain(value)?));
-    day.ok_or_else(|| refuse(&text, "the date has a wrong form or does not exist", EXPECTED_DATE))
+    day.ok_or_else(|| refuse(&text, "the date has an invalid format or does not exist", EXPECTED_DATE))
 }
 
 /// Returns the date of an instant in China, allowing for historical offsets.
@@ -45,10 +45,10 @@ pub fn cn_date(value: &str) -> Result<Date, InvalidValue> {
 /// Programs write a date as its local midnight. That was an hour earlier in the summers of 1986 to 1991 and in much of the
 /// 1940s. In older time zone tables it was nearly six minutes earlier until 1928.
 pub fn day_of(moment: OffsetDateTime) -> Date {
-    let shown = DateTime::from_timestamp(moment.unix_timestamp(), 0).map(|moment| moment.with_timezone(&Shanghai).time());
+    let local_time = DateTime::from_timestamp(moment.unix_timestamp(), 0).map(|moment| moment.with_timezone(&Shanghai).time());
     let utc = moment.checked_to_offset(UtcOffset::UTC).unwrap_or(moment);
     let is_mean_time = utc.year() < 1928 && (utc.hour(), utc.minute()) == (15, 54);
-    let ahead = Duration::hours((is_mean_time || shown == Some(NaiveTime::MIN)).into());
+    let ahead = Duration::hours((is_mean_time || local_time == Some(NaiveTime::MIN)).into());
     moment.saturating_add(ahead).checked_to_offset(CHINA).unwrap_or(moment).date()
 }
 
@@ -61,20 +61,20 @@ pub fn cn_time(value: &str) -> Result<OffsetDateTime, InvalidValue> {
     }
     let moment = unix(&text).or_else(|| serial_time(&text)).or_else(|| parse_time(&text));
     let moment = moment.or_else(|| parse_time(&spelled::plain(value)?)).and_then(|moment| moment.checked_to_offset(CHINA));
-    moment.ok_or_else(|| refuse(&text, "the time has a wrong form or does not exist", EXPECTED_TIME))
+    moment.ok_or_else(|| refuse(&text, "the time has an invalid format or does not exist", EXPECTED_TIME))
 }
 
 /// Parses a Unix timestamp counted in units of `unit` milliseconds. The unit cannot be guessed: 631123200 is in 1990 as
 /// seconds, but in 1970 as milliseconds.
 pub fn since_1970(value: &str, unit: i64) -> Result<OffsetDateTime, InvalidValue> {
-    let refuse = |message: &'static str| InvalidValue::new(DATE, message, "a whole number, counted from 1970");
-    let count: i64 = normalize_text(value).parse().map_err(|_| refuse("the time is no whole number"))?;
+    let invalid = |message: &'static str| InvalidValue::new(DATE, message, "a Unix timestamp as a whole number");
+    let count: i64 = normalize_text(value).parse().map_err(|_| invalid("the time is not a whole number"))?;
     if count == 0 {
-        return Err(refuse("the time is 0, which stands for none"));
+        return Err(invalid("the time is 0, which means no value"));
     }
     let nanos = count.checked_mul(unit).map(|millis| i128::from(millis) * 1_000_000);
     let moment = nanos.and_then(|nanos| OffsetDateTime::from_unix_timestamp_nanos(nanos).ok()?.checked_to_offset(CHINA));
-    moment.filter(|moment| (1800..2200).contains(&moment.year())).ok_or_else(|| refuse("the time is centuries away"))
+    moment.filter(|moment| (1800..2200).contains(&moment.year())).ok_or_else(|| invalid("the time is centuries out of range"))
 }
 
 /// Returns whether the value is an ambiguous `上午12点`. People mean noon by it. Programs mean midnight, and write colons or
@@ -88,20 +88,21 @@ fn is_noon_or_midnight(value: &str) -> bool {
 /// Rejects ranges that would be misparsed. In `9:00-11:00` the second time would be read as a zone offset. In `2017年1-3月` and
 /// `2017.1-3` the second month would be read as a day.
 fn reject_range(value: &str, text: &str, expected: &'static str) -> Result<(), InvalidValue> {
-    let mut signs = value.chars().take(MAX_LENGTH).map(text::half_width).filter(|c| !c.is_ascii_digit() && !c.is_whitespace());
-    let is_months = match (signs.next(), signs.next(), signs.next()) {
+    let mut separators =
+        value.chars().take(MAX_LENGTH).map(text::half_width).filter(|c| !c.is_ascii_digit() && !c.is_whitespace());
+    let is_months = match (separators.next(), separators.next(), separators.next()) {
         (Some('年' | '.' | '/'), Some('-'), None) => text.rsplit('-').next().and_then(number).is_none_or(|to| to <= 12),
         (_, Some('-' | '.' | '/'), Some('月')) => true,
         _ => false,
     };
     if is_months {
-        return Err(InvalidValue::new(DATE, "the date is a span of months", expected));
+        return Err(InvalidValue::new(DATE, "the date is a range of months", expected));
     }
     let (from, to) = text.split_once(' ').and_then(|(_, clock)| clock.split_once('-')).unwrap_or_default();
     let from = from.trim();
     let is_hour = digits(to) != Some(4) && from.contains(':') && from.trim_end_matches(':').split(':').count() <= 2;
     if is_hour && from.bytes().all(|byte| byte.is_ascii_digit() || byte == b':') {
-        return Err(InvalidValue::new(DATE, "the time is a span of hours", expected));
+        return Err(InvalidValue::new(DATE, "the time is a range of hours", expected));
     }
     Ok(())
 }
@@ -110,11 +111,11 @@ fn reject_range(value: &str, text: &str, expected: &'static str) -> Result<(), I
 /// `3/7/2017` and `03-JUL-17`.
 fn refuse(text: &str, message: &'static str, expected: &'static str) -> InvalidValue {
     if unix(text).is_some() || matches!(text.strip_prefix('-').and_then(digits), Some(9..=13)) {
-        return InvalidValue::new(DATE, "the value seems to be counted from 1970, which `unix` or `unix_ms` reads", expected);
+        return InvalidValue::new(DATE, "the value looks like a Unix timestamp, which needs `unix` or `unix_ms`", expected);
     }
     let parts: Vec<&str> = text.split(['-', '/', '.', ' ', ',']).filter(|part| !part.is_empty()).take(3).collect();
     let message = match parts.iter().map(|part| digits(part)).collect::<Vec<_>>()[..] {
-        [Some(1 | 2), Some(1 | 2), Some(4)] => "the date does not say which number is the day and which the month",
+        [Some(1 | 2), Some(1 | 2), Some(4)] => "the order of day and month in the date is ambiguous",
         [Some(1 | 2), _, Some(1 | 2)] => "the year of the date has no century",
         _ => message,
     };
@@ -138,7 +139,7 @@ pub fn yyyymm(value: &str) -> Result<String, InvalidValue> {
     let (year, month) = month
         .or_else(whole)
         .filter(|(year, month)| (1900..2100).contains(year) && (1..=12).contains(month))
-        .ok_or(InvalidValue::new(DATE, "the month has a wrong form or does not exist", EXPECTED_MONTH))?;
+        .ok_or(InvalidValue::new(DATE, "the month has an invalid format or does not exist", EXPECTED_MONTH))?;
     Ok(format!("{year:04}{month:02}"))
 }
 
@@ -205,7 +206,7 @@ mod tests {
     use crate::clock::{iso_date, rfc3339};
 
     #[test]
-    fn dates() {
+    fn parses_dates() {
         for text in [
             "20170703",
             "2017/7/3",
@@ -245,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn times() {
+    fn parses_times() {
         let cases = [
             ("20170703090005", "2017-07-03T09:00:05+08:00"),
             ("201707030900", "2017-07-03T09:00:00+08:00"),
@@ -281,7 +282,7 @@ mod tests {
 
     /// Birthdays as Java and JavaScript write them on a server in China.
     #[test]
-    fn a_day_of_summer_time_began_an_hour_earlier() {
+    fn allows_for_historical_daylight_saving_time() {
         for (text, day) in [
             ("1988-07-02T15:00:00Z", "1988-07-03"),
             ("1988-07-03T00:00+09:00", "1988-07-03"),
@@ -297,16 +298,16 @@ mod tests {
         }
     }
 
-    /// As Jackson writes every date unless it is told otherwise.
+    /// Jackson writes dates as Unix milliseconds by default.
     #[test]
-    fn a_day_that_is_counted_from_1970_is_told_its_function() {
+    fn timestamp_error_suggests_unix_ms() {
         for text in ["1499011200000", "-626083200000"] {
             assert!(cn_date(text).unwrap_err().message.contains("`unix_ms`"), "{text}");
         }
     }
 
     #[test]
-    fn months() {
+    fn parses_months() {
         for text in [
             "201707",
             "2017-07",

@@ -2,7 +2,7 @@
 
 use super::text;
 
-/// The maximum number of characters after the dot in a record. GB/T 14396 uses `NATIONAL` of them.
+/// The maximum number of characters after the dot in a record. GB/T 14396 uses `NATIONAL_SUFFIX_LENGTH` of them.
 const MAX_SUFFIX_LENGTH: usize = 6;
 const NATIONAL: usize = 3;
 const LONGEST: usize = 24;
@@ -14,15 +14,16 @@ const LONGEST: usize = 24;
 pub fn icd10(value: &str) -> Option<String> {
     let code = text::compact_upper(value, LONGEST).replace('†', "+");
     let [b'A'..=b'Z', b'0'..=b'9', b'0'..=b'9', rest @ ..] = code.as_bytes() else { return None };
-    let [b'.', places @ ..] = rest else { return rest.is_empty().then(|| code.clone()) };
-    if places.is_empty() || code.len() > LONGEST || !places.iter().all(|c| c.is_ascii_alphanumeric() || b"+*.".contains(c)) {
+    let [b'.', suffix @ ..] = rest else { return rest.is_empty().then(|| code.clone()) };
+    if suffix.is_empty() || code.len() > LONGEST || !suffix.iter().all(|c| c.is_ascii_alphanumeric() || b"+*.".contains(c)) {
         return None;
     }
-    if places.len() <= MAX_SUFFIX_LENGTH && !places.contains(&b'.') {
+    if suffix.len() <= MAX_SUFFIX_LENGTH && !suffix.contains(&b'.') {
         return Some(code);
     }
-    let own = places.iter().take(NATIONAL).take_while(|c| c.is_ascii_alphanumeric()).count();
-    (own > 0 && matches!(places.get(own), Some(b'X' | b'+'))).then(|| code[..code.len() - places.len() + own].to_owned())
+    let base_length = suffix.iter().take(NATIONAL).take_while(|c| c.is_ascii_alphanumeric()).count();
+    (base_length > 0 && matches!(suffix.get(base_length), Some(b'X' | b'+')))
+        .then(|| code[..code.len() - suffix.len() + base_length].to_owned())
 }
 
 #[cfg(test)]
@@ -30,8 +31,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_added_to_a_code_is_left_out() {
-        for (given, kept) in [
+    fn drops_extensions_that_do_not_fit() {
+        for (given, expected) in [
             ("i10", "I10"),
             ("I63.9", "I63.9"),
             ("A18.001+", "A18.001+"),
@@ -39,7 +40,7 @@ mod tests {
             ("E11.2†N08.3*", "E11.2"),
             ("E11.200x211+N08.3*", "E11.200"),
         ] {
-            assert_eq!(icd10(given).as_deref(), Some(kept));
+            assert_eq!(icd10(given).as_deref(), Some(expected));
         }
         for bad in ["", "高血压", "110", "I10.", "I10..", "I639", "I63.9000001", "I63.9,I10", "I63.+N08.3*"] {
             assert_eq!(icd10(bad), None, "{bad}");

@@ -87,8 +87,8 @@ fn add_former(table: &mut FxHashMap<u64, Division>, county: u64, name: &'static 
     let code = county * 1_000_000;
     let (level, parent) = if county.is_multiple_of(100) { (2, 220_000_000_000) } else { (3, county / 100 * 100_000_000) };
     match table.get_mut(&code) {
-        Some(known) if known.kind != "former" => {}
-        Some(known) => *known = Division { name, until, ..known.clone() },
+        Some(existing) if existing.kind != "former" => {}
+        Some(existing) => *existing = Division { name, until, ..existing.clone() },
         None => {
             table.insert(code, Division { code, level, name, parent, kind: "former", until });
         }
@@ -103,20 +103,18 @@ pub(super) fn add(lines: Vec<AddedRow>) -> Result<(), Vec<Fault>> {
     let (mut added, mut faults) = (BTreeMap::<u64, Division>::new(), Vec::new());
     for (code, line) in lines.iter().filter(|(code, _)| code.is_none_or(|code| !TABLE.contains_key(&code))) {
         let Some(code) = *code else {
-            faults.push(line.row_error("the division code has a wrong form", "6, 9 or 12 digits"));
+            faults.push(line.row_error("the division code has an invalid format", "6, 9 or 12 digits"));
             continue;
         };
         let units = [(5u8, 1_000u64), (4, 1_000_000), (3, 100_000_000)];
         let (level, unit) = units.into_iter().find(|(_, unit)| !code.is_multiple_of(*unit)).unwrap_or((2, 10_000_000_000));
         let parent = code / unit * unit;
         if TABLE.get(&parent).or_else(|| added.get(&parent)).is_none_or(|above| above.level + 1 != level) {
-            faults.push(
-                line.row_error("the division above this one is not known", "a code of Jilin, and a line for each new level"),
-            );
-        } else if let Entry::Vacant(place) = added.entry(code) {
-            place.insert(Division { code, level, name: line.name.clone().leak(), parent, kind: "added", until: None });
+            faults.push(line.row_error("the parent division is unknown", "a code of Jilin, and a line for each new level"));
+        } else if let Entry::Vacant(slot) = added.entry(code) {
+            slot.insert(Division { code, level, name: line.name.clone().leak(), parent, kind: "added", until: None });
         } else {
-            faults.push(line.row_error("the code stands twice", "one line for each division"));
+            faults.push(line.row_error("the code is listed twice", "one line for each division"));
         }
     }
     if !faults.is_empty() {
@@ -176,7 +174,7 @@ pub fn all() -> Vec<&'static Division> {
 /// accepted.
 pub fn normalise(value: &str) -> Result<String, InvalidValue> {
     let code = text::compact_upper(value, 12);
-    let number = widen(&code).ok_or_else(|| refuse("the division code has a wrong form"))?;
+    let number = widen(&code).ok_or_else(|| refuse("the division code has an invalid format"))?;
     nearest(number).map(|_| format!("{number:012}")).ok_or_else(|| refuse("no division ever had this code"))
 }
 
@@ -184,7 +182,7 @@ pub fn normalise(value: &str) -> Result<String, InvalidValue> {
 /// residence and places of origin.
 pub fn normalise_anywhere(value: &str) -> Result<String, InvalidValue> {
     let code = text::compact_upper(value, 12);
-    let number = widen(&code).ok_or_else(|| refuse("the division code has a wrong form"))?;
+    let number = widen(&code).ok_or_else(|| refuse("the division code has an invalid format"))?;
     let foreign = !code.starts_with(JILIN) && is_province(&code);
     if foreign || nearest(number).is_some() { Ok(format!("{number:012}")) } else { Err(refuse("no division ever had this code")) }
 }
@@ -192,9 +190,10 @@ pub fn normalise_anywhere(value: &str) -> Result<String, InvalidValue> {
 /// Returns the code of a county's township, looked up by name. The type suffix may be omitted if the name is still unique
 /// (`临河` for `临河街道`).
 pub fn township(county: &str, name: &str) -> Result<String, InvalidValue> {
-    let refuse = |message| InvalidValue::new(DIVISION, message, "the name of a township, town or subdistrict of the county");
+    let invalid = |message| InvalidValue::new(DIVISION, message, "the name of a township, town or subdistrict of the county");
     let county = text::compact_upper(county, 12);
-    let county = widen(&county).filter(|code| listed(*code).is_some()).ok_or_else(|| refuse("no division ever had this code"))?;
+    let county =
+        widen(&county).filter(|code| listed(*code).is_some()).ok_or_else(|| invalid("no division ever had this code"))?;
     let name = text::nfkc(name);
     let built_in: &[&'static Division] = TOWNSHIPS.get(&county).map(Vec::as_slice).unwrap_or_default();
     // Adapters build keys from the result, so additions must never change the result for a built-in name.
@@ -206,7 +205,7 @@ pub fn township(county: &str, name: &str) -> Result<String, InvalidValue> {
     });
     found
         .map(|division| format!("{:012}", division.code))
-        .ok_or_else(|| refuse("the county has no township of this name, or several"))
+        .ok_or_else(|| invalid("the county has no township of this name, or several"))
 }
 
 fn named(townships: &[&'static Division], name: &str) -> Option<&'static Division> {
@@ -231,11 +230,11 @@ pub fn full_name(value: &str) -> Result<String, InvalidValue> {
 /// Returns the known names from the province down, one per level.
 pub fn path(value: &str) -> Result<Vec<&'static str>, InvalidValue> {
     let code = text::compact_upper(value, 12);
-    let mut at = widen(&code).and_then(nearest).ok_or_else(|| refuse("no division ever had this code"))?;
-    let mut names = vec![at.name];
-    while let Some(parent) = listed(at.parent) {
+    let mut current = widen(&code).and_then(nearest).ok_or_else(|| refuse("no division ever had this code"))?;
+    let mut names = vec![current.name];
+    while let Some(parent) = listed(current.parent) {
         names.push(parent.name);
-        at = parent;
+        current = parent;
     }
     names.reverse();
     Ok(names)
@@ -289,7 +288,7 @@ mod tests {
     use crate::domain::vectors;
 
     #[test]
-    fn the_table_is_whole() {
+    fn parses_the_whole_division_table() {
         // Splitting at commas is enough only while no field is quoted.
         assert!(!CURRENT.contains('"') && !HISTORY.contains('"'));
         assert_eq!(TABLE.values().filter(|division| division.kind != "former").count(), CURRENT.lines().count() - 1);
@@ -300,9 +299,9 @@ mod tests {
         assert_eq!(counties("district") + counties("county") + counties("county-city") + counties("autonomous-county"), 60);
     }
 
-    /// `--division 22010` was taken for the whole prefecture, and made an account that saw it.
+    /// `--division 22010` must not give an account access to the whole prefecture.
     #[test]
-    fn only_a_whole_code_is_padded() {
+    fn stem_strips_padding_only_from_complete_codes() {
         assert_eq!(["2200", "220100", "220102000", "220100000000"].map(stem), ["22", "2201", "220102", "2201"]);
         for digits in ["", "22", "220", "22010", "2201020", "220110", "220102001001"] {
             assert_eq!(stem(digits), digits);
@@ -310,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn vectors() {
+    fn matches_the_test_vectors() {
         for entry in vectors::all()["division"]["valid"].as_array().unwrap() {
             let names: Vec<&str> = entry["path"].as_array().unwrap().iter().map(|name| name.as_str().unwrap()).collect();
             assert_eq!(path(entry["code"].as_str().unwrap()).unwrap(), names);
@@ -323,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_has_the_code_of_the_year() {
+    fn stem_in_returns_the_code_valid_in_that_year() {
         for entry in vectors::all()["division"]["superseded"].as_array().unwrap() {
             let [old, new] = ["old", "new"].map(|which| entry[which].as_str().unwrap());
             let year = i32::try_from(entry["year"].as_i64().unwrap()).unwrap();
@@ -335,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn forms() {
+    fn normalises_division_codes() {
         for code in ["220105004", "220105004000", " ２２０１０５００４ "] {
             assert_eq!(normalise(code).unwrap(), "220105004000");
         }
@@ -363,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn townships_by_name() {
+    fn finds_townships_by_name() {
         for name in ["临河街道办事处", "临河街道", " 临 河 ", "临河办事处"] {
             assert_eq!(township("220171", name).unwrap(), "220171001000", "{name}");
         }
@@ -381,14 +380,13 @@ mod tests {
         }
     }
 
-    /// Such a number was refused by adapters and at the hospital's window.
     #[test]
-    fn a_number_may_have_the_code_of_the_districts_of_a_city() {
+    fn id_number_may_start_with_a_city_districts_code() {
         assert_eq!(["220101", "220801", "220001", "229901"].map(is_issuing_place), [true, true, false, false]);
     }
 
     #[test]
-    fn other_provinces_by_their_first_digits() {
+    fn accepts_other_provinces_by_their_first_digits() {
         assert_eq!(normalise_anywhere("110105").unwrap(), "110105000000");
         assert!(normalise_anywhere("990105").is_err() && normalise_anywhere("220199").is_err());
         assert!(

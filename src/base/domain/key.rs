@@ -31,8 +31,8 @@ fn is_personal(key: &str) -> bool {
     }
     // One number in ten passes the Luhn check by chance, so also require the Chinese card prefix 62.
     let is_number = |part: &str| phone::mobile(part).is_ok() || (part.starts_with("62") && bank::card(part).is_ok());
-    let is_telling = |part: &str| is_number(part) || without_birth_date(part) != part;
-    has_identity_number(&key) || has_name(&key) || key.split(|c: char| !c.is_ascii_alphanumeric()).any(is_telling)
+    let is_revealing = |part: &str| is_number(part) || without_birth_date(part) != part;
+    has_identity_number(&key) || has_name(&key) || key.split(|c: char| !c.is_ascii_alphanumeric()).any(is_revealing)
 }
 
 /// Returns whether the key may contain a name: two or more consecutive ideographs that are not part of a document number.
@@ -41,22 +41,22 @@ fn has_name(key: &str) -> bool {
     let mut rest = key;
     while let Some(start) = rest.find(is_of_name) {
         let run = &rest[start..];
-        let (word, behind) = run.split_at(run.find(|c: char| !is_of_name(c)).unwrap_or(run.len()));
-        if word.chars().count() > 1 && !is_document(word, behind) {
+        let (word, after) = run.split_at(run.find(|c: char| !is_of_name(c)).unwrap_or(run.len()));
+        if word.chars().count() > 1 && !is_document(word, after) {
             return true;
         }
-        rest = behind;
+        rest = after;
     }
     false
 }
 
 /// Returns whether `word` starts an official document number such as `吉民救字[2017]1号`: office, optional year, number.
-fn is_document(word: &str, behind: &str) -> bool {
+fn is_document(word: &str, after: &str) -> bool {
     let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    let Some((counts, _)) = behind.split_once('号') else { return false };
-    let number = match counts.strip_prefix(['[', '(']).and_then(|rest| rest.split_once([']', ')'])) {
+    let Some((serial, _)) = after.split_once('号') else { return false };
+    let number = match serial.strip_prefix(['[', '(']).and_then(|rest| rest.split_once([']', ')'])) {
         Some((year, number)) if year.len() == 4 && digits(year) => number,
-        _ => counts,
+        _ => serial,
     };
     is_office(word.trim_end_matches('第')) && digits(&number.replacen('第', "", 1))
 }
@@ -68,12 +68,12 @@ fn is_office(word: &str) -> bool {
     const PLACES: [char; 7] = ['吉', '长', '四', '辽', '通', '松', '延'];
     // Given names can end in 函 too, and a long abbreviation could contain a name.
     let is_series = |rest: &str| rest.ends_with(['字', '函']) && rest.chars().count() <= 3;
-    let Some((place, rest)) = word.split_once('民') else { return false };
-    if place.strip_prefix(PLACES).unwrap_or(place).is_empty() {
+    let Some((prefix, rest)) = word.split_once('民') else { return false };
+    if prefix.strip_prefix(PLACES).unwrap_or(prefix).is_empty() {
         return is_series(rest) || ["", "发", "办发", "救"].contains(&rest);
     }
     // The leading character may be a county or a surname.
-    place.chars().count() == 1 && is_series(rest) && rest.chars().count() > 1
+    prefix.chars().count() == 1 && is_series(rest) && rest.chars().count() > 1
 }
 
 #[cfg(test)]
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_telephones_and_cards_are_told_from_numbers_of_cases() {
+    fn distinguishes_names_phones_and_cards_from_case_numbers() {
         for key in ["王芳", "王 芳", "card:阿不都·热合曼", "13800001111", "13800001111-201707", "6222 0202 2017 1234 564"]
         {
             assert!(is_personal(key), "{key}");
@@ -94,20 +94,20 @@ mod tests {
         }
     }
 
-    /// Every viewer read the birth date in it.
+    /// The number may contain the birth date.
     #[test]
-    fn the_day_in_a_number_of_extreme_poverty_support_is_not_shown() {
+    fn masks_the_date_in_an_extreme_poverty_case_number() {
         assert_eq!(without_birth_date("220171TK19500209525051"), "220171TK********525051");
         assert_eq!(for_display("case:220171TK19500209525051"), "***");
-        // A case of the subsistence allowance, a batch, a payment.
+        // A subsistence allowance case, a batch and a payment.
         for key in ["220171UD20170703000001", "220171TK20170701", "220171TK2017070100000003"] {
             assert_eq!((without_birth_date(key).as_str(), for_display(key)), (key, key));
         }
     }
 
-    /// The mark of the office was taken for a name.
+    /// The abbreviation of the issuing office must not be mistaken for a name.
     #[test]
-    fn the_number_of_a_document_is_shown() {
+    fn shows_official_document_numbers() {
         for key in ["吉民救字[2017]1号", "长民发（2017）第12号", "GS:吉民函[2017]1号-2", "吉民救字〔2017〕1号"]
         {
             assert_eq!(for_display(key), key);
@@ -115,9 +115,8 @@ mod tests {
         assert_eq!(["吉民救字[2017]1号-王芳", "王芳[2017]1号", "王建民-2017-1号", "王建民(1970)"].map(for_display), ["***"; 4]);
     }
 
-    /// A name was seen only between signs of ASCII.
     #[test]
-    fn a_name_needs_no_sign_beside_it() {
+    fn detects_a_name_without_separators() {
         for key in ["王芳2017第1号", "王芳第1号", "王芳01", "A王芳", "王芳、李明", "吉民救字2017第1号王芳", "吉民发01"]
         {
             assert_eq!(for_display(key), "***", "{key}");
@@ -127,9 +126,9 @@ mod tests {
         }
     }
 
-    /// A name with 民 or 发 passed for an office, and none was seen before the brackets that documents have.
+    /// Names may contain 民 or 发, and may precede the brackets of a document number.
     #[test]
-    fn a_name_is_no_office() {
+    fn name_is_not_mistaken_for_an_office() {
         for name in ["王建民", "李发", "白民发", "吉民生", "王芳 吉民救字", "张子函", "李民函", "王芳字", "民政局王芳函"]
         {
             for year in ["[2017]", "〔2017〕", "【2017】"] {

@@ -40,13 +40,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn vector_of_rfc_4231() {
+    fn matches_the_rfc_4231_test_vector() {
         let hash = KeyedHash::new(&[0x0b; 20]).hex("Hi There");
         assert_eq!(hash, "b0344c61d8db38535ca8afceaf0bf12b881dc200c9833da726e9376c2e32cff7");
     }
 
     #[test]
-    fn the_key_matters_and_is_not_shown() {
+    fn hash_depends_on_the_key_and_debug_hides_it() {
         assert_ne!(KeyedHash::new(b"a").hex("x"), KeyedHash::new(b"b").hex("x"));
         assert!(!format!("{:?}", KeyedHash::new(b"abc")).contains("97"));
     }

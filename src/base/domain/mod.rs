@@ -68,7 +68,7 @@ pub(crate) mod vectors {
         serde_json::from_str(include_str!("../../../tests/fixtures/test_vectors.json")).unwrap()
     }
 
-    /// The texts at a pointer: a list of strings, or of objects with the field.
+    /// Returns the strings at a JSON pointer, from a list of strings or from `field` in a list of objects.
     pub(crate) fn texts(pointer: &str, field: &str) -> Vec<String> {
         let all = all();
         let list = all.pointer(pointer).unwrap_or_else(|| panic!("no vectors at {pointer}")).as_array().unwrap();
@@ -85,7 +85,7 @@ mod tests {
 
     type Rule = fn(&str) -> Result<String, InvalidValue>;
 
-    /// Text near the edges of the rules: digits, separators, Chinese units, full-width and broken characters.
+    /// Generates edge cases for the rules: digits, separators, Chinese units, full-width and broken characters.
     fn odd_text() -> impl Strategy<Value = String> {
         let near = "[-+0-9０-９Xx./:, TZ年月日时分秒￥元A-C吉¼ª\u{fffd}\u{3000}]{0,24}";
         prop_oneof![near, "[0-9]{5,22}", any::<String>()]
@@ -93,7 +93,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_makes_a_rule_panic_and_what_is_accepted_is_accepted_again(value in odd_text()) {
+        fn rules_never_panic_and_are_idempotent(value in odd_text()) {
             let number = resident_id::ResidentId::parse(&value).map(|id| id.as_str().to_owned());
             let again = |x: &str| resident_id::ResidentId::parse(x).map(|id| id.as_str().to_owned());
             prop_assert!(number.iter().all(|x| again(x).as_ref() == Ok(x)));

@@ -23,7 +23,7 @@ pub fn repair(text: &str) -> Result<Cow<'_, str>, InvalidValue> {
         return Err(InvalidValue::new(
             MOJIBAKE,
             "the text lost characters in an earlier conversion",
-            "text in its own character set",
+            "text decoded with the correct character set",
         ));
     }
     let repaired = if looks_like_latin(text) { from_latin(text) } else { from_gbk(text) };
@@ -51,8 +51,8 @@ fn from_latin(text: &str) -> Option<String> {
     match std::str::from_utf8(&bytes) {
         Ok(utf8) if !may_be_gbk(utf8) => {
             // Legacy systems keep rare characters of given names in the private use area.
-            let is_meant = !utf8.starts_with(is_private) && is_chinese(&utf8.replace(is_private, ""));
-            return is_meant.then(|| utf8.to_owned());
+            let is_plausible = !utf8.starts_with(is_private) && is_chinese(&utf8.replace(is_private, ""));
+            return is_plausible.then(|| utf8.to_owned());
         }
         Err(error) if error.error_len().is_none() && is_truncated_utf8(&bytes[..error.valid_up_to()]) => return None,
         _ => {}
@@ -134,7 +134,7 @@ mod tests {
     use crate::domain::vectors;
 
     #[test]
-    fn the_double_encoded_vector() {
+    fn repairs_the_double_encoded_test_vector() {
         let all = vectors::all();
         let stored = hex::decode(all["encoding"]["double_encoded"]["stored_utf8_bytes"].as_str().unwrap()).unwrap();
         let stored = String::from_utf8(stored).unwrap();
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn every_accident_is_undone() {
+    fn repairs_each_kind_of_wrong_decoding() {
         for text in ["吉林省", "金哲洙", "长春市二道区东站街道", "王喆", "郑伟", "卢芸", "窦开远", "甬江", "救灾棉被200床"]
         {
             let gbk = GBK.encode(text).0.into_owned();
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn right_text_is_left_alone() {
+    fn leaves_correct_text_unchanged() {
         for text in
             ["", "abc", "吉林省", "联通", "甬江", "黏胶20kg", "José", "Müller", "阿不都·热合曼", "5°", "𠮷田", "10m²", "½"]
         {
@@ -169,9 +169,8 @@ mod tests {
         }
     }
 
-    /// Each became two other characters.
     #[test]
-    fn a_name_that_is_utf8_by_chance_stays() {
+    fn keeps_a_name_whose_gbk_bytes_are_valid_utf8() {
         for name in ["濮洪波", "琚洪波", "宓翠华", "骞存福"] {
             assert_eq!(repair(name).unwrap(), name);
         }
@@ -186,14 +185,14 @@ mod tests {
     }
 
     #[test]
-    fn a_private_character_does_not_keep_a_name_broken() {
+    fn repairs_a_name_with_a_private_use_character() {
         let broken: String = "李\u{e863}华".bytes().map(char::from).collect();
         assert_eq!(repair(&broken).unwrap(), "李\u{e863}华");
     }
 
-    /// It became 甯呭搷缇, and passed for repaired.
+    /// As GBK it would decode to 甯呭搷缇 and look repaired.
     #[test]
-    fn utf8_that_was_cut_is_not_read_as_gbk() {
+    fn truncated_utf8_is_not_read_as_gbk() {
         let broken: String = "帅响美".bytes().take(8).map(char::from).collect();
         assert_eq!(repair(&broken).unwrap(), broken);
     }

@@ -31,8 +31,8 @@ pub fn fen(value: &str) -> Result<String, InvalidValue> {
 pub fn yuan(value: &str) -> Result<String, InvalidValue> {
     const EXPECTED: &str = "an amount in yuan with at most two decimals, such as 480.00";
     let mut digits = figure(value.trim().trim_end_matches(['元', '¥', '￥']));
-    if let Some(at) = digits.find(['¥', '￥']).filter(|at| matches!(&digits[..*at], "" | "-" | "+")) {
-        digits = format!("{}{}", &digits[..at], digits[at..].trim_start_matches(['¥', '￥', ' ']));
+    if let Some(index) = digits.find(['¥', '￥']).filter(|index| matches!(&digits[..*index], "" | "-" | "+")) {
+        digits = format!("{}{}", &digits[..index], digits[index..].trim_start_matches(['¥', '￥', ' ']));
     }
     // The value was printed with a format mask such as `9999,999.99` or `0,000.00`.
     let is_masked = digits.contains(',') && digits.contains('.');
@@ -41,12 +41,13 @@ pub fn yuan(value: &str) -> Result<String, InvalidValue> {
         digits = digits.replace(' ', ",");
     }
     if !has_valid_grouping(&digits, is_masked) {
-        return Err(InvalidValue::new(MONEY, "the amount has a comma that is not between thousands", EXPECTED));
+        return Err(InvalidValue::new(MONEY, "the amount has a comma that is not a thousands separator", EXPECTED));
     }
     digits.retain(|c| c != ',');
     let unsigned = digits.strip_prefix(['-', '+']).unwrap_or(&digits);
-    let form = unsigned.contains(|c: char| c.is_ascii_digit()) && unsigned.bytes().all(|c| c.is_ascii_digit() || c == b'.');
-    let amount: Decimal = form
+    let is_well_formed =
+        unsigned.contains(|c: char| c.is_ascii_digit()) && unsigned.bytes().all(|c| c.is_ascii_digit() || c == b'.');
+    let amount: Decimal = is_well_formed
         .then_some(&digits)
         .and_then(|digits| digits.parse().ok())
         .ok_or_else(|| InvalidValue::new(MONEY, "the amount is not a decimal number", EXPECTED))?;
@@ -88,7 +89,8 @@ fn figure(value: &str) -> String {
 ///
 /// Other exponents return `None`. Spreadsheets and FoxPro round to `1.23E+07` and `1.2E+7`, and `48E0` is a typo.
 fn expand_exponent(figure: &str) -> Option<String> {
-    let are_digits = |text: &str, most: usize| (1..=most).contains(&text.len()) && text.bytes().all(|c| c.is_ascii_digit());
+    let are_digits =
+        |text: &str, max_length: usize| (1..=max_length).contains(&text.len()) && text.bytes().all(|c| c.is_ascii_digit());
     let (digits, power) = figure.strip_prefix('-').unwrap_or(figure).split_once('E')?;
     let is_exact = match digits.split_once('.') {
         Some((whole, rest)) => are_digits(whole, 1) && whole != "0" && are_digits(rest, 16) && matches!(power, "7" | "8" | "9"),
@@ -121,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fen_to_yuan() {
+    fn converts_fen_to_yuan() {
         for (from, to) in [
             ("48000", "480.00"),
             ("0000000005", "0.05"),
@@ -139,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn yuan_forms() {
+    fn normalises_yuan_amounts() {
         for (from, to) in [
             ("480", "480.00"),
             ("480.5", "480.50"),
@@ -174,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_amount_in_yuan() {
+    fn rejects_malformed_yuan_amounts() {
         for bad in [
             "",
             "0.001",
@@ -211,7 +213,7 @@ mod tests {
         }
     }
 
-    /// `300, 200` was 300,200 yuan.
+    /// `300, 200` must not be read as 300,200 yuan.
     #[test]
     fn two_amounts_never_become_one() {
         for two in ["1, 200", "1 ,200", "300， 200", "300, 200.00", "300,\n200", "300\t200.00", "300\n.5", "1,200 300.00"] {

@@ -13,10 +13,10 @@ const MAX_LENGTH: usize = 80;
 /// Returns whether a string is safe to export as a person's name: letters (including private use characters) and name
 /// punctuation. In an exported file, a line break would start a new row and a leading `=` a formula.
 pub fn is_plausible(name: &str) -> bool {
-    let letter = |letter: char| letter.is_alphabetic() || is_private(letter) || matches!(letter, '?' | '？');
-    let joins = |letter: char| letter.is_numeric() || is_dot(letter) || " .-－'’`,，、()（）\u{3000}".contains(letter);
+    let ch = |ch: char| ch.is_alphabetic() || is_private(ch) || matches!(ch, '?' | '？');
+    let joins = |ch: char| ch.is_numeric() || is_dot(ch) || " .-－'’`,，、()（）\u{3000}".contains(ch);
     let name = name.trim_matches([' ', '\u{3000}']);
-    name.chars().count() <= MAX_LENGTH && name.starts_with(letter) && name.chars().all(|one| letter(one) || joins(one))
+    name.chars().count() <= MAX_LENGTH && name.starts_with(ch) && name.chars().all(|c| ch(c) || joins(c))
 }
 
 /// Returns the toneless pinyin of a name, ignoring a bracketed remark: 王丽, 王莉 and `王丽(由监护人代领)` all give `wang li`. A
@@ -27,11 +27,11 @@ pub fn sound(name: &str) -> String {
     letters.map(syllable).collect::<Vec<_>>().join(" ")
 }
 
-fn syllable(letter: char) -> String {
-    let letter = HOMOPHONES.iter().find(|(rare, _)| *rare == letter).map_or(letter, |(_, common)| *common);
-    match letter.to_pinyin() {
+fn syllable(c: char) -> String {
+    let c = HOMOPHONES.iter().find(|(rare, _)| *rare == c).map_or(c, |(_, common)| *common);
+    match c.to_pinyin() {
         Some(reading) => reading.plain().to_owned(),
-        None if letter.is_ascii() => letter.to_ascii_lowercase().to_string(),
+        None if c.is_ascii() => c.to_ascii_lowercase().to_string(),
         None => "?".to_owned(),
     }
 }
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_table_would_take_for_something_else_is_no_name() {
+    fn rejects_names_that_are_unsafe_to_export() {
         for name in ["王丽", "阿不都·热合曼", "Mary O'Brien-Li", "王莉(由监护人王强代为领取)", "张\u{e815}", "李?", " 金哲洙 "]
         {
             assert!(is_plausible(name), "{name}");
@@ -53,9 +53,9 @@ mod tests {
         }
     }
 
-    /// No bank could be asked about their households.
+    /// Otherwise these people's households could not be verified at any bank.
     #[test]
-    fn any_rare_character_and_any_middle_dot_may_stand_in_a_name() {
+    fn accepts_rare_characters_and_middle_dots() {
         for name in ["张\u{f0001}", "李？", "阿不都\u{2027}热合曼", "阿不都\u{ff65}热合曼", "阿不都．热合曼"]
         {
             assert!(is_plausible(name), "{name}");
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_sound_alike() {
+    fn homophones_have_the_same_pinyin() {
         assert_eq!(sound("王丽"), "wang li");
         assert_eq!(sound("王莉(由监护人王强代为领取"), sound("王丽"));
         assert_eq!(sound("阿不都·热合曼"), sound("阿不都热合曼"));

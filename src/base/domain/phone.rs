@@ -12,14 +12,14 @@ pub fn mobile(value: &str) -> Result<String, InvalidValue> {
     let mut digits = text::compact_upper(text::without_apostrophe(value), 24);
     digits.retain(|c| !matches!(c, '-' | '(' | ')'));
     let number = digits.strip_prefix("+86").or_else(|| digits.strip_prefix("0086")).unwrap_or(&digits);
-    let good = number.len() == 11
+    let is_valid = number.len() == 11
         && number.bytes().all(|c| c.is_ascii_digit())
         && number.starts_with('1')
         && number.as_bytes()[1] >= b'3';
-    if good {
+    if is_valid {
         Ok(number.to_owned())
     } else {
-        Err(InvalidValue::new(MOBILE, "the mobile number has a wrong form", "11 digits beginning with 13 to 19"))
+        Err(InvalidValue::new(MOBILE, "the mobile number has an invalid format", "11 digits beginning with 13 to 19"))
     }
 }
 
@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn forms() {
+    fn normalises_mobile_numbers() {
         for text in ["13844012345", "+86 138-4401-2345", "１３８４４０１２３４５", "008613844012345"] {
             assert_eq!(mobile(text).unwrap(), "13844012345");
         }

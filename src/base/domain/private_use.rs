@@ -12,8 +12,8 @@ pub fn is_private(c: char) -> bool {
 
 /// Returns the standard equivalent of a private use character, or `c` itself if there is none.
 pub fn standard(c: char) -> char {
-    let place = u32::from(c).checked_sub(FIRST).filter(|_| is_private(c));
-    place.and_then(|place| IDEOGRAPHS.chars().nth(place as usize)).unwrap_or(c)
+    let index = u32::from(c).checked_sub(FIRST).filter(|_| is_private(c));
+    index.and_then(|index| IDEOGRAPHS.chars().nth(index as usize)).unwrap_or(c)
 }
 
 #[cfg(test)]
@@ -23,10 +23,10 @@ mod tests {
     #[test]
     fn the_table_agrees_with_the_decoder() {
         assert_eq!(IDEOGRAPHS.chars().count(), 80);
-        for (place, expected) in (0_u8..).zip(IDEOGRAPHS.chars()) {
-            let private = char::from_u32(FIRST + u32::from(place)).unwrap();
+        for (index, expected) in (0_u8..).zip(IDEOGRAPHS.chars()) {
+            let private = char::from_u32(FIRST + u32::from(index)).unwrap();
             // No second byte is 7F.
-            let second = 0x50 + place + u8::from(place >= 0x2f);
+            let second = 0x50 + index + u8::from(index >= 0x2f);
             let bytes = [0xfe, second];
             let decoded = encoding_rs::GB18030.decode(&bytes).0.chars().next().unwrap();
             assert_eq!(standard(private), expected);

@@ -192,7 +192,7 @@ pub fn has_identity_number(key: &str) -> bool {
 }
 
 fn holds_valid_number(digits: &str) -> bool {
-    (0..digits.len().saturating_sub(17)).any(|at| ResidentId::parse(&digits[at..at + 18]).is_ok())
+    (0..digits.len().saturating_sub(17)).any(|start| ResidentId::parse(&digits[start..start + 18]).is_ok())
 }
 
 #[cfg(test)]
@@ -203,7 +203,7 @@ mod tests {
     use crate::domain::vectors;
 
     #[test]
-    fn valid_vectors() {
+    fn accepts_the_valid_test_vectors() {
         for id in vectors::texts("/resident_id/valid", "id") {
             assert_eq!(ResidentId::parse(&id).unwrap().as_str(), id);
             assert_eq!(classify(&id, None), IdNumberClass::Strong);
@@ -226,7 +226,7 @@ mod tests {
 
     #[test]
     fn invalid_vectors_name_the_reason() {
-        let words = [
+        let keywords = [
             ("check_digit", "check"),
             ("date", "date"),
             ("division", "division"),
@@ -235,23 +235,23 @@ mod tests {
         ];
         for entry in vectors::all()["resident_id"]["invalid"].as_array().unwrap() {
             let (id, reason) = (entry["id"].as_str().unwrap(), entry["reason"].as_str().unwrap());
-            // The date and division vectors carry arbitrary check digits: make them good, so that the reason shows.
+            // The date and division vectors have arbitrary check digits. Correct them, so that the intended error is reported.
             let mut id = id.to_owned();
             if reason == "date" || reason == "division" {
                 let mut chars: [u8; 18] = id.as_bytes().try_into().unwrap();
                 chars[17] = check_character(&chars);
                 id = String::from_utf8(chars.to_vec()).unwrap();
             }
-            let refusal = ResidentId::parse(&id).unwrap_err();
-            let word = words.iter().find(|(start, _)| reason.starts_with(start)).unwrap().1;
-            assert!(refusal.message.contains(word), "{reason}: {refusal}");
-            assert!(!refusal.to_string().contains(&id[..8]));
+            let error = ResidentId::parse(&id).unwrap_err();
+            let keyword = keywords.iter().find(|(start, _)| reason.starts_with(start)).unwrap().1;
+            assert!(error.message.contains(keyword), "{reason}: {error}");
+            assert!(!error.to_string().contains(&id[..8]));
             assert_eq!(classify(&id, None), IdNumberClass::Bad);
         }
     }
 
     #[test]
-    fn birth_date_sex_and_odd() {
+    fn extracts_birth_date_and_sex_and_flags_a_distant_birth_date() {
         let id = ResidentId::parse("220105198003150042").unwrap();
         assert_eq!((id.birth_date(), id.sex()), (date!(1980 - 03 - 15), "2"));
         assert_eq!(classify("220105198003150042", Some(date!(1981 - 03 - 15))), IdNumberClass::Strong);
@@ -259,14 +259,14 @@ mod tests {
     }
 
     #[test]
-    fn hostile_text_is_refused_without_being_kept() {
+    fn rejects_hostile_text_and_masks_debug_output() {
         for text in ["", "x", "22010519800315004\u{0}", &"2".repeat(100_000), "𝟚𝟚0105198003150042", "-20105198003150042"] {
             assert!(ResidentId::parse(text).is_err());
         }
         assert_eq!(format!("{:?}", ResidentId::parse("220105198003150042").unwrap()), "220105********0042");
     }
     #[test]
-    fn identity_numbers_are_seen_within_keys() {
+    fn detects_identity_numbers_within_keys() {
         for key in ["220105198003150042", "tk-11010519491231002X-1", "110105491231002", "1220105198003150042"] {
             assert!(has_identity_number(key), "{key}");
         }

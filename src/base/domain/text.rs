@@ -16,7 +16,7 @@ pub fn nfkc(text: &str) -> Cow<'_, str> {
     if plain && is_nfkc_quick(text.chars()) == IsNormalized::Yes {
         return Cow::Borrowed(text);
     }
-    let kept: String = text
+    let normalised: String = text
         .chars()
         .map(|c| if is_dot(c) { MIDDLE_DOT } else { standard(c) })
         .nfkc()
@@ -24,18 +24,18 @@ pub fn nfkc(text: &str) -> Cow<'_, str> {
         // Recompose, because removing a space may put an accent next to a letter.
         .nfc()
         .collect();
-    Cow::Owned(dots_between_names(&kept))
+    Cow::Owned(dots_between_names(&normalised))
 }
 
 /// Replaces a full stop between two ideographs with the middle dot (`阿不都.热合曼`).
 fn dots_between_names(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    let mut before = ' ';
+    let mut previous = ' ';
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
-        let between = c == '.' && is_ideograph(before) && chars.peek().copied().is_some_and(is_ideograph);
+        let between = c == '.' && is_ideograph(previous) && chars.peek().copied().is_some_and(is_ideograph);
         out.push(if between { MIDDLE_DOT } else { c });
-        before = c;
+        previous = c;
     }
     out
 }
@@ -100,7 +100,7 @@ pub fn mask(text: &str) -> String {
 
 fn starred(text: &str, head: usize, tail: usize) -> String {
     let count = text.chars().count();
-    text.chars().enumerate().map(|(place, c)| if place < head || place + tail >= count { c } else { '*' }).collect()
+    text.chars().enumerate().map(|(index, c)| if index < head || index + tail >= count { c } else { '*' }).collect()
 }
 
 /// Masks a person's field for pages and commands. A birth date is masked entirely, because it is the only part that a masked
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_take_one_form() {
+    fn nfkc_normalises_names() {
         let cases = [
             ("金哲洙", "金哲洙"),
             (" 金　哲 洙 ", "金哲洙"),
@@ -196,13 +196,13 @@ mod tests {
         ];
         for (from, to) in cases {
             assert_eq!(nfkc(from), to);
-            assert_eq!(nfkc(to), to, "a second time changes nothing");
+            assert_eq!(nfkc(to), to, "normalisation is idempotent");
         }
     }
 
-    /// `220171********0053` stood beside `19******01`, which gave away century and day.
+    /// `19******01` next to `220171********0053` would reveal the century and the day.
     #[test]
-    fn masked_fields_do_not_add_up_to_an_identity_number() {
+    fn masked_fields_together_do_not_reveal_an_identity_number() {
         for (field, text, shown) in [
             ("id_number", "220171197001010053", "220171********0053"),
             ("birth_date", "1970-01-01", "**********"),
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn masks() {
+    fn masks_values_by_length() {
         let cases = [
             ("220105198003150042", "220105********0042"),
             ("13844012345", "138****2345"),
@@ -229,13 +229,13 @@ mod tests {
     }
 
     #[test]
-    fn blanks() {
+    fn detects_blank_text() {
         assert!(is_blank("") && is_blank(" \u{3000}\t") && is_blank("\0\0") && !is_blank(" 0"));
     }
 
-    /// A wide space changes nothing but the way that is taken.
+    /// A leading full-width space only forces the slow path.
     #[test]
-    fn ascii_is_made_compact_like_any_text() {
+    fn ascii_fast_path_matches_the_slow_path() {
         for c in '\0'..='\u{7f}' {
             for limit in 0..5 {
                 let text = format!("a{c}1");
@@ -251,10 +251,10 @@ mod tests {
     }
 
     #[test]
-    fn pasted_names_are_compared_as_they_are_seen_and_keys_stay() {
+    fn comparison_form_cleans_pasted_names_but_nfkc_does_not() {
         for name in ["\u{202d}马玉龙\u{202c}", "马\u{ad}玉\u{fe00}龙\0", "\u{2ee2}\u{2f5f}\u{2ef0}", "马玉\u{e0100}龙"] {
             assert_eq!(comparison_form(name), "马玉龙");
-            assert_ne!(nfkc(name), "马玉龙", "stored keys were made with it");
+            assert_ne!(nfkc(name), "马玉龙", "stored keys depend on `nfkc`");
         }
         assert_eq!(RADICALS[0].chars().count(), RADICALS[1].chars().count());
     }

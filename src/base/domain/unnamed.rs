@@ -121,14 +121,14 @@ static FIRST: LazyLock<Vec<char>> = LazyLock::new(|| {
 /// name.
 pub fn nameless(text: &str) -> Option<Unnamed> {
     let listed = |text: &str| unnamed(text).or_else(|| phrase(text));
-    listed(text).or_else(|| listed(strip_marker(text)?).filter(|why| *why == Unnamed::Somebody))
+    listed(text).or_else(|| listed(strip_marker(text)?).filter(|kind| *kind == Unnamed::Somebody))
 }
 
 fn phrase(text: &str) -> Option<Unnamed> {
     FIRST.binary_search(&text.chars().find_map(normalize_char)?).ok()?;
     let plain = text_before_bracket(text);
-    let is_one = |phrases: &[Phrase]| phrases.iter().any(|phrase| is_said(strip_serial(&plain), phrase));
-    if is_one(&OF_SOMEBODY) { Some(Unnamed::Somebody) } else { is_one(&OF_NOTHING).then_some(Unnamed::Unknown) }
+    let matches_any = |phrases: &[Phrase]| phrases.iter().any(|phrase| is_said(strip_serial(&plain), phrase));
+    if matches_any(&OF_SOMEBODY) { Some(Unnamed::Somebody) } else { matches_any(&OF_NOTHING).then_some(Unnamed::Unknown) }
 }
 
 /// Strips the suffix with which a hospital ward tells unnamed patients apart: 无名A, 新生儿-1, 无名#3.
@@ -163,11 +163,11 @@ pub fn unnamed(text: &str) -> Option<Unnamed> {
     let word = strip_serial(&plain);
     // 男男 is a name.
     let sexless = word.strip_suffix(['男', '女']).filter(|rest| rest.chars().nth(1).is_some()).unwrap_or(word);
-    let is_one = |words: &str, fits: &dyn Fn(&str) -> bool| words.split_ascii_whitespace().any(fits);
-    let is_somebody = is_one(BEGINNINGS, &|start| plain.starts_with(start))
-        || is_one(PARTS, &|part| plain.contains(part))
-        || is_one(ENDINGS, &|end| word.ends_with(end))
-        || is_one(WHOLE, &|whole| whole == word || whole == sexless || whole == plain)
+    let any_word = |words: &str, predicate: &dyn Fn(&str) -> bool| words.split_ascii_whitespace().any(predicate);
+    let is_somebody = any_word(BEGINNINGS, &|start| plain.starts_with(start))
+        || any_word(PARTS, &|part| plain.contains(part))
+        || any_word(ENDINGS, &|end| word.ends_with(end))
+        || any_word(WHOLE, &|whole| whole == word || whole == sexless || whole == plain)
         || (plain.ends_with("无名") && plain.chars().count() > 3);
     is_somebody.then_some(Unnamed::Somebody)
 }
@@ -207,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_is_named() {
+    fn unnamed_recognises_placeholders() {
         for text in ["", " ", "不详", "無", "ＮＵＬＬ", "n/a", "-", "未填写", "不祥", "(男)"] {
             assert_eq!(unnamed(text), Some(Unnamed::Unknown), "{text}");
         }
@@ -256,23 +256,23 @@ mod tests {
     }
 
     #[test]
-    fn phrases_are_no_names_for_the_index_and_change_no_key() {
+    fn phrases_affect_nameless_but_not_unnamed() {
         let somebody = "流浪者 走失老人2 被拐儿童（女） 遗弃女婴 残疾乞讨人员 盲流 来电人 小男孩 先生 哑女 未留名 暂未取名 没名字 不便透露 名字不详 \
             无名患者 无名死婴 弃男婴 车祸伤者 临时患者 独居老人 留守儿童 低保户 五保对象 家庭成员2 患儿 120患者 死者 无人认领 路人甲 无名A 无名_01 女婴Ｂ 新生儿-1 伤员#3";
         let nothing =
             "待确认 尚未核实 暂缺 查无此人 #N/A ＃REF! #DIV/0! undefined Test1 not\u{3000}known 无记录 无法辨认 测试患者";
-        for (texts, why) in [(somebody, Unnamed::Somebody), (nothing, Unnamed::Unknown)] {
+        for (texts, kind) in [(somebody, Unnamed::Somebody), (nothing, Unnamed::Unknown)] {
             for text in texts.split(' ') {
-                assert_eq!((nameless(text), unnamed(text)), (Some(why), None), "{text}");
+                assert_eq!((nameless(text), unnamed(text)), (Some(kind), None), "{text}");
             }
         }
         assert_eq!([nameless("无名氏"), nameless("不祥")], [Some(Unnamed::Somebody), Some(Unnamed::Unknown)]);
     }
 
     #[test]
-    fn names_are_names() {
+    fn real_names_are_not_placeholders() {
         let names = "王芳 无双 张无名 辛弃疾 未来 老舍 家明 男男 小孩儿 李不凡 王丽之子 Nana 婴宁 好日 爱华 同同 本山 长孙无忌 路遥 李亚男 王李氏 吴名 张浪 中年 无名小吃店 流浪动物救助站";
-        // 吴名氏 may stand on an identity card.
+        // 吴名氏 can be the real name on an identity card.
         let near =
             "吴名氏 李不祥 【低保】王李氏 【低保】张浪 【长春】顺达物流 【吉林】骨伤医院 长春市流浪汉救助协会 无主灯照明商行";
         let like_phrases =

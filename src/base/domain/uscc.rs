@@ -39,7 +39,7 @@ pub fn organisation_code(value: &str) -> Result<String, InvalidValue> {
     let mut code = text::compact_upper(text::without_apostrophe(value), 10);
     code.retain(|c| c != '-');
     if code.len() != 9 || !code.bytes().all(|c| c.is_ascii_alphanumeric()) {
-        return Err(InvalidValue::new(USCC, "the organisation code has a wrong form", EXPECTED));
+        return Err(InvalidValue::new(USCC, "the organisation code has an invalid format", EXPECTED));
     }
     let sum: u32 = code.chars().zip(ORG_WEIGHTS).map(|(c, weight)| c.to_digit(36).unwrap_or_default() * weight).sum();
     let check = match 11 - sum % 11 {
@@ -60,14 +60,14 @@ mod tests {
     use crate::domain::vectors;
 
     #[test]
-    fn vectors() {
+    fn matches_the_test_vectors() {
         for code in vectors::texts("/uscc/valid", "code") {
             assert_eq!(uscc(&format!(" {} ", code.to_lowercase())).unwrap(), code);
         }
         for entry in vectors::all()["uscc"]["invalid"].as_array().unwrap() {
-            let refusal = uscc(entry["code"].as_str().unwrap()).unwrap_err();
-            let word = if entry["reason"] == "check" { "check" } else { "alphabet" };
-            assert!(refusal.message.contains(word), "{refusal}");
+            let error = uscc(entry["code"].as_str().unwrap()).unwrap_err();
+            let keyword = if entry["reason"] == "check" { "check" } else { "alphabet" };
+            assert!(error.message.contains(keyword), "{error}");
         }
         for code in vectors::texts("/org_code_gb11714/valid", "") {
             assert_eq!(organisation_code(&code).unwrap(), code);
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn organisation_code_forms() {
+    fn validates_organisation_codes() {
         assert_eq!(organisation_code("D2143569-X").unwrap(), "D2143569X");
         assert!(organisation_code("D2143569-1").is_err());
         assert!(organisation_code("吉2143569X").is_err());

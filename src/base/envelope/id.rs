@@ -82,11 +82,10 @@ pub fn digest<P: AsRef<[u8]>>(parts: impl IntoIterator<Item = P>) -> [u8; 32] {
     sha256(&framed(&[], parts))
 }
 
-/// Hashes the parts into an id: the first 16 bytes of [`digest`] in hex, or the locality prefix `place` followed by part of
-/// the digest.
-fn derive_at(place: Option<&str>, parts: &[&[u8]]) -> String {
+/// Hashes the parts into an id: the first 16 bytes of [`digest`] in hex, or the locality `prefix` followed by part of the digest.
+fn derive_at(prefix: Option<&str>, parts: &[&[u8]]) -> String {
     let digest = digest(parts);
-    place.map_or_else(|| unlike_numbers(&digest[..16]), |place| grouped(place, &digest))
+    prefix.map_or_else(|| unlike_numbers(&digest[..16]), |prefix| grouped(prefix, &digest))
 }
 
 /// Hex-encodes a digest so that it cannot be mistaken for an ID number. While the hex has 15 consecutive decimal digits (one
@@ -110,8 +109,8 @@ pub fn in_groups(key: &str) -> String {
         let digits = rest[start..].find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len() - start);
         let (before, run) = rest[..start + digits].split_at(start);
         out.push_str(before);
-        for (at, digit) in run.chars().enumerate() {
-            if at > 0 && at % 4 == 0 && digits >= 15 {
+        for (index, digit) in run.chars().enumerate() {
+            if index > 0 && index % 4 == 0 && digits >= 15 {
                 out.push(' ');
             }
             out.push(digit);
@@ -128,14 +127,14 @@ pub fn without_groups(key: &str) -> String {
     let mut rest = key;
     while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
         let (before, number) = rest.split_at(start);
-        let (run, behind) = number.split_at(end_of_groups(number));
+        let (run, after) = number.split_at(end_of_groups(number));
         out.push_str(before);
         if run.bytes().filter(u8::is_ascii_digit).count() >= 15 {
             out.extend(run.split(' '));
         } else {
             out.push_str(run);
         }
-        rest = behind;
+        rest = after;
     }
     out + rest
 }
@@ -159,11 +158,11 @@ impl EventId {
     }
 
     /// Like [`Self::derive`], with an optional locality prefix.
-    pub fn at(place: Option<&IdPrefix>, system: &System, object: &str, key: &str, content: &ContentHash, sequence: i64) -> Self {
+    pub fn at(prefix: Option<&IdPrefix>, system: &System, object: &str, key: &str, content: &ContentHash, sequence: i64) -> Self {
         let sequence = sequence.to_be_bytes();
         let (system, content) = (system.as_str().as_bytes(), content.as_str().as_bytes());
         let parts: [&[u8]; 6] = [b"event", system, object.as_bytes(), key.as_bytes(), content, &sequence];
-        Self::new(derive_at(place.map(IdPrefix::as_str), &parts))
+        Self::new(derive_at(prefix.map(IdPrefix::as_str), &parts))
     }
 
     /// Derives the id of the withdrawal that an occurrence of this event causes for a receiver. It has the same prefix as the
@@ -194,8 +193,8 @@ impl Occurrence {
     }
 
     /// Like [`Self::derive`], but with its own locality prefix: that of the row in its file.
-    pub fn at(place: &IdPrefix, event: &EventId, origin: &str) -> Self {
-        Self::new(derive_at(Some(place.as_str()), &[b"occurrence", event.as_str().as_bytes(), origin.as_bytes()]))
+    pub fn at(prefix: &IdPrefix, event: &EventId, origin: &str) -> Self {
+        Self::new(derive_at(Some(prefix.as_str()), &[b"occurrence", event.as_str().as_bytes(), origin.as_bytes()]))
     }
 }
 
@@ -252,21 +251,21 @@ mod tests {
 
     #[test]
     fn no_id_looks_like_an_identity_number() {
-        let looks = |text: &str| text.split(|c: char| !c.is_ascii_digit()).any(|run| run.len() >= 15);
-        let plain = (0..20_000_u32).filter(|n| looks(&hex::encode(&sha256(&n.to_be_bytes())[..16]))).count();
-        assert!(plain > 50, "by chance they would: {plain}");
+        let looks_like_number = |text: &str| text.split(|c: char| !c.is_ascii_digit()).any(|run| run.len() >= 15);
+        let plain = (0..20_000_u32).filter(|n| looks_like_number(&hex::encode(&sha256(&n.to_be_bytes())[..16]))).count();
+        assert!(plain > 50, "plain hashes must often look like one by chance: {plain}");
         for n in 0..20_000 {
             let id = derive_at(None, &[b"test", n.to_string().as_bytes()]);
-            assert!(id.len() == 32 && !looks(&id), "{id}");
+            assert!(id.len() == 32 && !looks_like_number(&id), "{id}");
         }
         assert_eq!(unlike_numbers(&[0xab; 16]), "ab".repeat(16));
-        assert!(!looks(&unlike_numbers(&[0x11; 32])));
+        assert!(!looks_like_number(&unlike_numbers(&[0x11; 32])));
     }
 
-    /// Ids are kept for years: a change of their derivation would make every record new. The values were computed apart
-    /// from this code, with Python's hashlib.
+    /// Ids are kept for years, and a changed derivation would make every record new. The values were computed independently with
+    /// Python's hashlib.
     #[test]
-    fn golden() {
+    fn id_derivation_is_stable() {
         let content = ContentHash::of(&json!({ "b": [1, "张伟"], "a": null }));
         assert_eq!(content.as_str(), "c81080b9249910e8ff785fa89a39a7369570aeb9483a4d5f15d5cb6bba1b8dd9");
         let event = EventId::derive(&"tekun".into(), "person", "k1", &content, 7);
@@ -277,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_do_not_run_together() {
+    fn id_depends_on_the_boundaries_between_parts() {
         let content = ContentHash::of(&json!(1));
         let id = |system: &str, object: &str, key: &str| EventId::derive(&system.into(), object, key, &content, 7);
         assert_ne!(id("a", "bc", "d"), id("ab", "c", "d"));
@@ -286,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_members_does_not_matter() {
+    fn content_hash_ignores_member_order() {
         let (one, other): (serde_json::Value, serde_json::Value) = (
             serde_json::from_str(r#"{"a":1,"b":{"d":2,"c":3}}"#).unwrap(),
             serde_json::from_str(r#"{"b":{"c":3,"d":2},"a":1}"#).unwrap(),
@@ -309,9 +308,9 @@ mod tests {
         }
     }
 
-    /// The ledger led to an object that nobody has: who asked about the person was told of no such record.
+    /// Otherwise a lookup by such a key would find no record.
     #[test]
-    fn a_key_keeps_its_own_spaces() {
+    fn without_groups_keeps_spaces_that_belong_to_the_key() {
         for key in ["L7-2017-07-03 09:00:00", "2017 0012", "12 34 a 5", "户 07 222401000000009 09", "2017 1234 5678 90 "] {
             assert_eq!(without_groups(&in_groups(key)), key);
         }

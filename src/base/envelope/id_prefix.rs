@@ -40,16 +40,16 @@ impl IdPrefix {
         Self::new(list, month, last.iter().fold(0, |sum, digit| sum * 10 + u64::from(digit - b'0')))
     }
 
-    /// Derives the prefix of a sequentially read row from its origin, `<what>#<row>`.
+    /// Derives the prefix of a sequentially read row from its origin, `<source>#<row>`.
     pub fn of_row(origin: &str) -> Option<Self> {
-        let (what, row) = origin.rsplit_once('#')?;
-        Some(Self::new(&[what], &[], row.parse().ok()?))
+        let (source, row) = origin.rsplit_once('#')?;
+        Some(Self::new(&[source], &[], row.parse().ok()?))
     }
 
     fn new(list: &[&str], part: &[u8], number: u64) -> Self {
-        let shelf = (number / BUCKET_SIZE).to_be_bytes();
-        let shelf = digest(list.iter().map(|name| name.as_bytes()).chain([part, &shelf[..]]));
-        Self(format!("{}{}-a{:03x}", letter(shelf[31]), &hexed(&shelf[..4])[..7], number % BUCKET_SIZE))
+        let bucket = (number / BUCKET_SIZE).to_be_bytes();
+        let bucket = digest(list.iter().map(|name| name.as_bytes()).chain([part, &bucket[..]]));
+        Self(format!("{}{}-a{:03x}", letter(bucket[31]), &hexed(&bucket[..4])[..7], number % BUCKET_SIZE))
     }
 
     pub fn as_str(&self) -> &str {
@@ -64,16 +64,17 @@ fn is_month(digits: [u8; 6]) -> bool {
 /// Returns the locality prefix of an id, if it has one.
 pub(super) fn prefix_of(id: &str) -> Option<&str> {
     let bytes = id.as_bytes();
-    let is_placed =
-        bytes.len() == LENGTH && [8, PREFIX_LENGTH, PREFIX_LENGTH + 11].iter().all(|at| bytes[*at] == b'-') && bytes[9] == b'a';
-    if is_placed { id.get(..PREFIX_LENGTH) } else { None }
+    let has_prefix = bytes.len() == LENGTH
+        && [8, PREFIX_LENGTH, PREFIX_LENGTH + 11].iter().all(|index| bytes[*index] == b'-')
+        && bytes[9] == b'a';
+    if has_prefix { id.get(..PREFIX_LENGTH) } else { None }
 }
 
 /// Joins a prefix and a hash into an id. Each group starts with a letter, so that no run of digits looks like a personal
 /// number.
-pub(super) fn grouped(place: &str, digest: &[u8; 32]) -> String {
+pub(super) fn grouped(prefix: &str, digest: &[u8; 32]) -> String {
     let (text, mut id) = (hexed(&digest[..9]), String::with_capacity(LENGTH));
-    id.push_str(place);
+    id.push_str(prefix);
     for (first, group) in [(digest[30], &text[..9]), (digest[31], &text[9..])] {
         id.extend(['-', letter(first)]);
         id.push_str(group);
@@ -102,12 +103,12 @@ mod tests {
         telemetry::log::redact_numbers,
     };
 
-    fn shelf(place: &IdPrefix) -> &str {
-        &place.as_str()[..8]
+    fn shelf(prefix: &IdPrefix) -> &str {
+        &prefix.as_str()[..8]
     }
 
     #[test]
-    fn what_comes_one_after_the_other_stands_side_by_side() {
+    fn consecutive_keys_and_rows_share_a_bucket() {
         let of = |key: &str| IdPrefix::of_key(&["tekun", "person"], key);
         for (one, next) in
             [("JZ000120", "JZ000121"), ("22010000000096202607", "22010000000097202607"), ("7", "0008"), ("A-1-2", "A-1-3")]
@@ -129,12 +130,12 @@ mod tests {
     }
 
     #[test]
-    fn ids_of_one_record_begin_alike_and_look_like_no_number() {
+    fn ids_of_a_record_share_a_prefix_and_resemble_no_personal_number() {
         let content = ContentHash::of(&serde_json::json!(1));
         for number in 0..20_000 {
             let key = format!("{:08}", number * 7);
-            let place = IdPrefix::of_key(&["secret", "person"], &key);
-            let event = EventId::at(Some(&place), &"tekun".into(), "person", &key, &content, 7);
+            let prefix = IdPrefix::of_key(&["secret", "person"], &key);
+            let event = EventId::at(Some(&prefix), &"tekun".into(), "person", &key, &content, 7);
             let delivery = DeliveryId::derive(&Occurrence::derive(&event, "x"), &"bank".into());
             let object = object_of(event.as_str(), "/systems/tekun", "person/v1", &key);
             for id in [event.as_str(), delivery.as_str(), &object] {
@@ -142,20 +143,20 @@ mod tests {
                 let digits: String = id.chars().filter(|c| *c != '-').collect();
                 assert!(digits.split(|c: char| !c.is_ascii_digit()).all(|run| run.len() < 10), "{id}");
             }
-            assert!(event.as_str().starts_with(place.as_str()) && delivery.as_str().starts_with(place.as_str()));
+            assert!(event.as_str().starts_with(prefix.as_str()) && delivery.as_str().starts_with(prefix.as_str()));
             assert_eq!(objects_of("/systems/tekun", "person/v1", &key)[1], object);
         }
     }
 
-    /// Ids are kept for years. The values were computed apart from this code, with Python's hashlib.
+    /// Ids are kept for years. The values were computed independently with Python's hashlib.
     #[test]
-    fn golden() {
-        let place = IdPrefix::of_key(&["secret", "person"], "JZ004321");
-        assert_eq!(grouped(place.as_str(), &digest(["x"])), "e6413af1-a0e1-a028f0df5b-a8596fbcd1");
+    fn prefixed_id_format_is_stable() {
+        let prefix = IdPrefix::of_key(&["secret", "person"], "JZ004321");
+        assert_eq!(grouped(prefix.as_str(), &digest(["x"])), "e6413af1-a0e1-a028f0df5b-a8596fbcd1");
     }
 
     #[test]
-    fn what_has_no_place_gets_none() {
+    fn ids_derived_from_an_unprefixed_id_have_no_prefix() {
         let event = EventId::from("e09e9120ffc44b161d43fc757032d853");
         let occurrence = Occurrence::derive(&event, "file#1/0");
         assert_eq!((occurrence.as_str().len(), object_of(event.as_str(), "a", "b", "c").len()), (32, 32));

@@ -101,7 +101,7 @@ pub fn stored_id(id: &str) -> &str {
 
 /// The `<dataset>/v<major>` at the end of a delivered `dataschema`.
 pub fn schema_name(dataschema: &str) -> &str {
-    let start = dataschema.rmatch_indices('/').nth(1).map_or(0, |(at, _)| at + 1);
+    let start = dataschema.rmatch_indices('/').nth(1).map_or(0, |(index, _)| index + 1);
     &dataschema[start..]
 }
 
@@ -119,14 +119,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sequence_sorts_as_text_as_it_does_as_a_number() {
+    fn sequence_text_sorts_in_numeric_order() {
         let numbers = [i64::MIN, i64::MIN + 1, -1_000, -999, -2, -1, 0, 1, 9, 10, 1_499_043_600_000, i64::MAX];
         let texts = numbers.map(sortable);
         assert!(texts.is_sorted() && texts.iter().all(|text| text.len() == 20), "{texts:?}");
     }
 
     #[test]
-    fn the_schema_has_an_address_and_is_known_by_it() {
+    fn dataschema_becomes_a_url_and_parses_back() {
         let event = Event::new("tekun", "e1".into(), "person", json!({}));
         let attributes = Attributes::with_prefix("https://hub.example/v1/schemas/");
         let value = attributes.value(&event);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_from_before_unique_ids_keeps_its_id() {
+    fn copy_queued_before_unique_ids_keeps_its_id() {
         let copy = Event { deliveryid: Some("d1".into()), ..Event::new("tekun", "e1".into(), "person", json!({})) };
         assert_eq!(Attributes::default().value(&copy)["id"], "e1");
         let value = Attributes::default().value(&Event { uniqueid: true, ..copy });

@@ -152,14 +152,14 @@ impl Parser<'_> {
     }
 
     /// Records a recoverable error. Stops parsing only when the error limit is reached.
-    fn record_error(&mut self, fault: Fault, at: usize) -> Result<(), Stop> {
-        let fault = self.placed(fault, at);
+    fn record_error(&mut self, fault: Fault, offset: usize) -> Result<(), Stop> {
+        let fault = self.placed(fault, offset);
         self.faults.push(fault);
         if self.faults.len() >= self.limits.faults { Err(Stop::Full) } else { Ok(()) }
     }
 
-    fn placed(&self, fault: Fault, at: usize) -> Fault {
-        place(fault, self.bytes, at).at_pointer(self.pointer())
+    fn placed(&self, fault: Fault, offset: usize) -> Fault {
+        place(fault, self.bytes, offset).at_pointer(self.pointer())
     }
 
     /// Returns the JSON pointer (RFC 6901) of the current value. Names that may be data are replaced by `*`.
@@ -171,8 +171,8 @@ impl Parser<'_> {
                 Frame::Array(items) => pointer.push_str(&items.len().to_string()),
                 Frame::Object(_, name) if is_structural_name(name) => pointer.push_str(name),
                 Frame::Object(_, name) => {
-                    let known = self.items.split('/').find(|part| part.replace("~1", "/").replace("~0", "~") == *name);
-                    pointer.push_str(known.unwrap_or("*"));
+                    let configured = self.items.split('/').find(|part| part.replace("~1", "/").replace("~0", "~") == *name);
+                    pointer.push_str(configured.unwrap_or("*"));
                 }
             }
         }
@@ -188,7 +188,7 @@ fn wrong_format_hint(text: &str) -> Option<&'static str> {
         (false, [b'<', ..]) => Some("it looks like XML or a web page, such as that of a login or an error"),
         (false, [b'-', b'-', ..]) => Some("it looks like a multipart form: send the JSON itself as the body"),
         (_, [b'=' | b'%', ..]) => Some("it looks like an encoded form: send the JSON itself as the body"),
-        (true, [b'(', ..]) => Some("it looks like JSONP: ask without a callback"),
+        (true, [b'(', ..]) => Some("it looks like JSONP: send the request without a callback"),
         _ => None,
     }
 }
@@ -201,9 +201,9 @@ pub fn is_structural_name(name: &str) -> bool {
     plain && name.len() <= 64 && digits < 8
 }
 
-fn place(fault: Fault, bytes: &[u8], at: usize) -> Fault {
-    let before = &bytes[..at.min(bytes.len())];
+fn place(fault: Fault, bytes: &[u8], offset: usize) -> Fault {
+    let before = &bytes[..offset.min(bytes.len())];
     let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;
     let start = before.iter().rposition(|byte| *byte == b'\n').map_or(0, |newline| newline + 1);
-    fault.at_row(line as u64).at_column(format!("byte {}", at - start + 1))
+    fault.at_row(line as u64).at_column(format!("byte {}", offset - start + 1))
 }

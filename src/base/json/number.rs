@@ -5,28 +5,28 @@ use serde_json::{Number, Value};
 /// Length of the number at the start of `bytes` by the grammar of RFC 8259; 0 when there is none.
 pub(super) fn length(bytes: &[u8]) -> usize {
     let digits = |from: usize| bytes[from..].iter().take_while(|byte| byte.is_ascii_digit()).count();
-    let mut at = usize::from(bytes.first() == Some(&b'-'));
-    let whole = digits(at);
-    if whole == 0 || (whole > 1 && bytes[at] == b'0') {
+    let mut offset = usize::from(bytes.first() == Some(&b'-'));
+    let whole = digits(offset);
+    if whole == 0 || (whole > 1 && bytes[offset] == b'0') {
         return 0;
     }
-    at += whole;
-    if bytes.get(at) == Some(&b'.') {
-        let fraction = digits(at + 1);
+    offset += whole;
+    if bytes.get(offset) == Some(&b'.') {
+        let fraction = digits(offset + 1);
         if fraction == 0 {
             return 0;
         }
-        at += 1 + fraction;
+        offset += 1 + fraction;
     }
-    if let Some(b'e' | b'E') = bytes.get(at) {
-        let sign = usize::from(matches!(bytes.get(at + 1), Some(b'+' | b'-')));
-        let exponent = if at + 1 + sign <= bytes.len() { digits(at + 1 + sign) } else { 0 };
+    if let Some(b'e' | b'E') = bytes.get(offset) {
+        let sign = usize::from(matches!(bytes.get(offset + 1), Some(b'+' | b'-')));
+        let exponent = if offset + 1 + sign <= bytes.len() { digits(offset + 1 + sign) } else { 0 };
         if exponent == 0 {
             return 0;
         }
-        at += 1 + sign + exponent;
+        offset += 1 + sign + exponent;
     }
-    at
+    offset
 }
 
 /// Parses a number as `i64` or `f64` if that is lossless. An integer must fit 64 bits. For a float, its shortest decimal form
@@ -39,8 +39,8 @@ pub(super) fn exact(text: &str) -> Option<Value> {
     let number = Number::from_f64(float)?;
     // Near a power of two, one `f64` can have two shortest decimals, and libraries differ. For 2^-44, the standard library
     // and serde_json disagree between 5.684341886080802e-14 and …801e-14.
-    let read = normal(text)?;
-    let same = normal(&format!("{float:e}"))? == read || normal(&number.to_string())? == read;
+    let input = normal(text)?;
+    let same = normal(&format!("{float:e}"))? == input || normal(&number.to_string())? == input;
     same.then_some(Value::Number(number))
 }
 
@@ -51,9 +51,9 @@ fn normal(text: &str) -> Option<(String, i64)> {
     let mut digits: String = format!("{}{fraction}", whole.trim_start_matches('-'));
     // The exponent is untrusted input and may overflow.
     let power = exponent.parse::<i64>().ok()?.checked_sub(i64::try_from(fraction.len()).ok()?)?;
-    let kept = digits.trim_end_matches('0').len();
-    let power = power.checked_add(i64::try_from(digits.len() - kept).ok()?)?;
-    digits.truncate(kept);
+    let significant = digits.trim_end_matches('0').len();
+    let power = power.checked_add(i64::try_from(digits.len() - significant).ok()?)?;
+    digits.truncate(significant);
     let digits = digits.trim_start_matches('0').to_owned();
     if digits.is_empty() { Some((digits, 0)) } else { Some((digits, power)) }
 }

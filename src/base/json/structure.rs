@@ -61,7 +61,7 @@ impl Parser<'_> {
     fn open(&mut self, close: u8) -> Result<Option<Value>, Stop> {
         if self.stack.len() >= self.limits.depth {
             let fault = Fault::new(DEPTH, format!("arrays and objects nest deeper than {}", self.limits.depth))
-                .hint("send a flat record; the hub reads no deeper");
+                .hint("send a flatter record");
             return Err(self.stop(fault));
         }
         self.at += 1;
@@ -100,23 +100,23 @@ impl Parser<'_> {
             return Err(self.syntax("a member name in double quotes"));
         }
         let start = self.at;
-        let read = self.string()?;
+        let parsed = self.string()?;
         self.space();
         if self.peek() != Some(b':') {
             return Err(self.syntax("`:`"));
         }
         self.at += 1;
-        self.charge_memory(read.len())?;
+        self.charge_memory(parsed.len())?;
         let Some(Frame::Object(members, name)) = self.stack.last_mut() else { return Ok(()) };
-        let node = members.len() % NODE_MEMBERS == 0;
+        let needs_node = members.len() % NODE_MEMBERS == 0;
         // Members usually arrive sorted, so a name greater than the last one needs no lookup.
-        let twice = members.keys().next_back().is_some_and(|last| *last >= read) && members.contains_key(&read);
-        *name = read;
-        if twice {
-            let fault = Fault::new(DUPLICATE_KEY, "an object names this member twice").hint("send each member once");
+        let is_duplicate = members.keys().next_back().is_some_and(|last| *last >= parsed) && members.contains_key(&parsed);
+        *name = parsed;
+        if is_duplicate {
+            let fault = Fault::new(DUPLICATE_KEY, "an object has this member twice").hint("send each member once");
             self.record_error(fault, start)?;
         }
-        if node { self.charge_memory(NODE_BYTES) } else { Ok(()) }
+        if needs_node { self.charge_memory(NODE_BYTES) } else { Ok(()) }
     }
 
     /// Accounts for memory about to be allocated, and fails if the limit is exceeded.
@@ -125,8 +125,7 @@ impl Parser<'_> {
         if self.memory <= self.limits.memory {
             return Ok(());
         }
-        let fault =
-            Fault::new(TOO_LARGE, "the JSON text unfolds to more values than the hub holds").hint("send fewer rows at a time");
+        let fault = Fault::new(TOO_LARGE, "the parsed JSON exceeds the memory limit").hint("send fewer rows at a time");
         Err(self.stop(fault))
     }
 
@@ -134,17 +133,17 @@ impl Parser<'_> {
         self.space();
         if self.at < self.bytes.len() {
             let fault =
-                Fault::new(TRAILING, "something follows the end of the JSON value").expected("one JSON value and no more");
+                Fault::new(TRAILING, "unexpected data after the end of the JSON value").expected("exactly one JSON value");
             return Err(self.stop(fault));
         }
         Ok(value)
     }
 
-    fn word(&mut self, word: &str, value: Value) -> Result<Value, Stop> {
-        if !self.bytes[self.at..].starts_with(word.as_bytes()) {
+    fn word(&mut self, keyword: &str, value: Value) -> Result<Value, Stop> {
+        if !self.bytes[self.at..].starts_with(keyword.as_bytes()) {
             return Err(self.syntax("a value"));
         }
-        self.at += word.len();
+        self.at += keyword.len();
         Ok(value)
     }
 

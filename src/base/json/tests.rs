@@ -15,7 +15,7 @@ fn check(text: impl AsRef<[u8]>, code: Code, row: u64, pointer: &str) {
 }
 
 #[test]
-fn good_texts_are_the_same_as_with_serde_json() {
+fn valid_json_parses_as_with_serde_json() {
     let texts = [
         r#"{"a":[1,2.5,-3e2,{"b":null}],"名":"张\u4e09\n\ud840\udc00","c":{},"d":[]}"#,
         " [ ] ",
@@ -37,7 +37,7 @@ fn good_texts_are_the_same_as_with_serde_json() {
 }
 
 #[test]
-fn hostile_texts_are_refused_with_code_and_place() {
+fn rejects_hostile_json_with_code_and_location() {
     check("[".repeat(100_000), DEPTH, 1, &"/0".repeat(16));
     check("{\"a\":".repeat(70_000), DEPTH, 1, &"/a".repeat(16));
     check("{\"a\":1,\n \"a\":2}", DUPLICATE_KEY, 2, "/a");
@@ -56,7 +56,7 @@ fn hostile_texts_are_refused_with_code_and_place() {
 }
 
 #[test]
-fn broken_syntax_is_refused() {
+fn rejects_invalid_syntax() {
     for text in [
         "", "{", "[1,]", "{\"a\"}", "{\"a\":}", "{a:1}", "[01]", "[1.]", "[1e]", "[-]", "[+1]", "\"\\x\"", "\"\\u12", "nul",
         "[1 2]", "NaN", "'a'",
@@ -66,7 +66,7 @@ fn broken_syntax_is_refused() {
 }
 
 #[test]
-fn what_came_in_place_of_json_is_named() {
+fn hint_names_the_format_sent_instead_of_json() {
     for (text, name) in [
         ("\r\n<!DOCTYPE html>", "web page"),
         ("--b\r\nContent-Disposition: form-data", "multipart"),
@@ -81,21 +81,21 @@ fn what_came_in_place_of_json_is_named() {
 }
 
 #[test]
-fn all_faults_of_one_text_are_listed_up_to_the_limit() {
+fn collects_all_errors_up_to_the_limit() {
     let faults = refuse(r#"{"a":"\u0000","a":1.00000000000000000001,"b":"\ud800"}"#);
     assert_eq!(faults.iter().map(|fault| fault.code).collect::<Vec<_>>(), [NUL, DUPLICATE_KEY, NUMBER, SURROGATE]);
     assert_eq!(refuse(format!("[{}1e999]", "1e999,".repeat(10_000))).len(), 20);
 }
 
 #[test]
-fn a_name_that_may_be_content_is_not_in_the_pointer() {
+fn pointer_hides_names_that_may_be_data() {
     let faults = refuse(r#"{"220171197001010053":"\u0000"}"#);
     assert_eq!(faults[0].place.pointer.as_deref(), Some("/*"));
     assert!(!faults[0].to_string().contains("22017119"));
 }
 
 #[test]
-fn the_place_is_line_and_byte() {
+fn error_location_is_line_and_byte() {
     let faults = refuse("{\n  \"a\": tru\n}");
     assert_eq!((faults[0].place.row, faults[0].place.column.as_deref()), (Some(2), Some("byte 8")));
     let faults = strict(b"{}", &Limits { bytes: 1, ..Limits::default() }).unwrap_err();
@@ -115,13 +115,13 @@ fn either_shortest_text_of_a_power_of_two_is_exact() {
 
 proptest::proptest! {
     #[test]
-    fn whatever_serde_json_writes_is_read_back(text in ".*", number in proptest::num::i64::ANY, float in proptest::num::f64::NORMAL) {
+    fn parses_whatever_serde_json_writes(text in ".*", number in proptest::num::i64::ANY, float in proptest::num::f64::NORMAL) {
         let value = json!({ text.replace('\0', ""): [number, float, { "t": text.replace('\0', "") }] });
         proptest::prop_assert_eq!(strict(value.to_string().as_bytes(), &Limits::default()).unwrap(), value);
     }
 
     #[test]
-    fn whatever_it_accepts_means_the_same_to_serde_json(text in "[\\[\\]{}:,\"a-c0-3 .eE+-]{0,24}", byte in proptest::num::u8::ANY, at in 0usize..24) {
+    fn accepted_input_means_the_same_to_serde_json(text in "[\\[\\]{}:,\"a-c0-3 .eE+-]{0,24}", byte in proptest::num::u8::ANY, at in 0usize..24) {
         let mut bytes = text.into_bytes();
         if let Some(place) = bytes.get_mut(at) {
             *place = byte;

@@ -62,7 +62,7 @@ impl Parser<'_> {
     fn unicode(&mut self, start: usize) -> Result<char, Stop> {
         let unit = self.hex4()?;
         if unit == 0 {
-            let fault = Fault::new(NUL, "a text holds the character U+0000").hint("send the text without it");
+            let fault = Fault::new(NUL, "a string contains the character U+0000").hint("send the text without it");
             self.record_error(fault, start)?;
             return Ok('\u{fffd}');
         }
@@ -70,14 +70,14 @@ impl Parser<'_> {
             return Ok(character);
         }
         if (0xd800..0xdc00).contains(&unit) && self.bytes[self.at..].starts_with(b"\\u") {
-            let back = self.at;
+            let saved_offset = self.at;
             self.at += 2;
             let low = self.hex4()?;
             if (0xdc00..0xe000).contains(&low) {
                 let point = 0x1_0000 + ((unit - 0xd800) << 10) + (low - 0xdc00);
                 return Ok(char::from_u32(point).unwrap_or('\u{fffd}'));
             }
-            self.at = back;
+            self.at = saved_offset;
         }
         let fault =
             Fault::new(SURROGATE, "a `\\u` escape is half of a surrogate pair").expected("both halves, or the character itself");
@@ -104,7 +104,7 @@ impl Parser<'_> {
         if let Some(value) = super::number::exact(&self.text[start..end]) {
             return Ok(value);
         }
-        let fault = Fault::new(super::NUMBER, "a number has more digits than the hub keeps exactly")
+        let fault = Fault::new(super::NUMBER, "a number has more digits than the hub can store exactly")
             .expected("an integer of 64 bits, or a decimal of at most 15 digits")
             .hint("send long numbers, money and identifiers as text");
         self.record_error(fault, start)?;

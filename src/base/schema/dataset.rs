@@ -96,7 +96,8 @@ impl DatasetSchema {
                 if slot.stated(object).is_present() && slot.key(object).is_none() {
                     let message = format!("the person has no `{}`", slot.fields.key);
                     let fault = Fault::new(NO_PERSON_KEY, message).at_pointer(format!("{pointer}/{}", slot.fields.key));
-                    faults.push(fault.hint("the router fills it; deliver only records that have passed the router"));
+                    faults
+                        .push(fault.hint("the router fills it in, so deliver only records that have passed through the router"));
                 }
             }
         }

@@ -99,22 +99,22 @@ fn schema(old: &Value, new: &Value, pointer: &str, changes: &mut Vec<Change>) {
     let none = Map::new();
     let old = old.as_object().unwrap_or(&none);
     let new = new.as_object().unwrap_or(&none);
-    let mut note =
+    let mut record_change =
         |kind: ChangeKind| changes.push(Change { pointer: pointer.to_owned(), kind, compatible: kind.is_compatible() });
-    types(old, new, &mut note);
-    values(old, new, &mut note);
-    bounds(old, new, &mut note);
-    closed(old, new, &mut note);
+    types(old, new, &mut record_change);
+    values(old, new, &mut record_change);
+    bounds(old, new, &mut record_change);
+    closed(old, new, &mut record_change);
     // Removing `not` from a scalar only widens its range. On an object, `not` constrains which fields go together, and
     // receivers rely on that.
-    let is_value = matches!(old.get("type").and_then(Value::as_str), Some("string" | "integer" | "number"));
-    let is_lifted = is_value && old.contains_key("not") && !new.contains_key("not");
-    if is_lifted {
-        note(ChangeKind::ValuesWidened);
+    let is_scalar = matches!(old.get("type").and_then(Value::as_str), Some("string" | "integer" | "number"));
+    let is_not_removed = is_scalar && old.contains_key("not") && !new.contains_key("not");
+    if is_not_removed {
+        record_change(ChangeKind::ValuesWidened);
     }
-    let same = |keyword: &str| old.get(keyword) == new.get(keyword) || is_lifted && keyword == "not";
+    let same = |keyword: &str| old.get(keyword) == new.get(keyword) || is_not_removed && keyword == "not";
     if !same("pattern") {
-        note(if has_more_choices(old, new) { ChangeKind::ValuesWidened } else { ChangeKind::PatternChanged });
+        record_change(if has_more_choices(old, new) { ChangeKind::ValuesWidened } else { ChangeKind::PatternChanged });
     }
     let fixed: [(&[&str], ChangeKind); 7] = [
         (&["$ref"], ChangeKind::TypeChanged),
@@ -127,7 +127,7 @@ fn schema(old: &Value, new: &Value, pointer: &str, changes: &mut Vec<Change>) {
     ];
     for (keywords, kind) in fixed {
         if !keywords.iter().all(|keyword| same(keyword)) {
-            note(kind);
+            record_change(kind);
         }
     }
     properties(old, new, pointer, changes);
@@ -152,16 +152,16 @@ fn properties(old: &Map<String, Value>, new: &Map<String, Value>, pointer: &str,
     let names: BTreeSet<&str> = described.chain(was_required.union(&is_required).copied()).collect();
     for name in names {
         let pointer = format!("{pointer}/{name}");
-        let mut note =
+        let mut record_change =
             |kind: ChangeKind| changes.push(Change { pointer: pointer.clone(), kind, compatible: kind.is_compatible() });
         match (before.get(name), after.get(name)) {
-            (Some(_), None) => note(ChangeKind::PropertyRemoved),
-            (None, Some(_)) => note(ChangeKind::PropertyAdded),
+            (Some(_), None) => record_change(ChangeKind::PropertyRemoved),
+            (None, Some(_)) => record_change(ChangeKind::PropertyAdded),
             _ => {}
         }
         match (was_required.contains(name), is_required.contains(name)) {
-            (false, true) => note(ChangeKind::RequiredAdded),
-            (true, false) if after.contains_key(name) || !before.contains_key(name) => note(ChangeKind::RequiredRemoved),
+            (false, true) => record_change(ChangeKind::RequiredAdded),
+            (true, false) if after.contains_key(name) || !before.contains_key(name) => record_change(ChangeKind::RequiredRemoved),
             _ => {}
         }
         if let (Some(old), Some(new)) = (before.get(name), after.get(name)) {
@@ -170,18 +170,18 @@ fn properties(old: &Map<String, Value>, new: &Map<String, Value>, pointer: &str,
     }
 }
 
-fn types(old: &Map<String, Value>, new: &Map<String, Value>, note: &mut impl FnMut(ChangeKind)) {
+fn types(old: &Map<String, Value>, new: &Map<String, Value>, record_change: &mut impl FnMut(ChangeKind)) {
     let (before, after) = (texts(old.get("type")), texts(new.get("type")));
     if before == after {
         return;
     }
     // Only adding `null` is compatible, because a lake column and a receiver's field each have one type.
     let wider = !before.is_empty() && before.is_subset(&after) && after.difference(&before).all(|kind| *kind == "null");
-    note(if wider { ChangeKind::TypeWidened } else { ChangeKind::TypeChanged });
+    record_change(if wider { ChangeKind::TypeWidened } else { ChangeKind::TypeChanged });
 }
 
 /// Compares the allowed values of `enum` and `const`. Without either, all values are allowed.
-fn values(old: &Map<String, Value>, new: &Map<String, Value>, note: &mut impl FnMut(ChangeKind)) {
+fn values(old: &Map<String, Value>, new: &Map<String, Value>, record_change: &mut impl FnMut(ChangeKind)) {
     let allowed = |schema: &Map<String, Value>| -> Option<BTreeSet<String>> {
         match (schema.get("enum"), schema.get("const")) {
             (Some(Value::Array(values)), _) => Some(values.iter().map(Value::to_string).collect()),
@@ -191,39 +191,39 @@ fn values(old: &Map<String, Value>, new: &Map<String, Value>, note: &mut impl Fn
     };
     match (allowed(old), allowed(new)) {
         (before, after) if before == after => {}
-        (Some(_), None) => note(ChangeKind::ValuesWidened),
-        (Some(before), Some(after)) if before.is_subset(&after) => note(ChangeKind::ValuesWidened),
-        _ => note(ChangeKind::ValuesNarrowed),
+        (Some(_), None) => record_change(ChangeKind::ValuesWidened),
+        (Some(before), Some(after)) if before.is_subset(&after) => record_change(ChangeKind::ValuesWidened),
+        _ => record_change(ChangeKind::ValuesNarrowed),
     }
 }
 
-fn bounds(old: &Map<String, Value>, new: &Map<String, Value>, note: &mut impl FnMut(ChangeKind)) {
+fn bounds(old: &Map<String, Value>, new: &Map<String, Value>, record_change: &mut impl FnMut(ChangeKind)) {
     for (keywords, sign) in [(LOWER_BOUNDS, Decimal::ONE), (UPPER_BOUNDS, Decimal::NEGATIVE_ONE)] {
         for keyword in keywords {
             let bound = |schema: &Map<String, Value>| Some(schema.get(keyword)?.to_string().parse::<Decimal>().ok()? * sign);
             match (bound(old), bound(new)) {
                 // A new bound that is no plain decimal is taken as a tightening.
                 (_, None) if new.contains_key(keyword) && old.get(keyword) != new.get(keyword) => {
-                    note(ChangeKind::BoundTightened)
+                    record_change(ChangeKind::BoundTightened)
                 }
                 // None is the loosest: it is less than any bound.
-                (before, after) if after > before => note(ChangeKind::BoundTightened),
-                (before, after) if after < before => note(ChangeKind::BoundLoosened),
+                (before, after) if after > before => record_change(ChangeKind::BoundTightened),
+                (before, after) if after < before => record_change(ChangeKind::BoundLoosened),
                 _ => {}
             }
         }
     }
 }
 
-fn closed(old: &Map<String, Value>, new: &Map<String, Value>, note: &mut impl FnMut(ChangeKind)) {
+fn closed(old: &Map<String, Value>, new: &Map<String, Value>, record_change: &mut impl FnMut(ChangeKind)) {
     let is_open = |value: Option<&Value>| value.is_none() || value == Some(&Value::Bool(true));
     for keyword in ["additionalProperties", "unevaluatedProperties"] {
         let (before, after) = (old.get(keyword), new.get(keyword));
         if before != after {
             match (is_open(before), is_open(after)) {
                 (true, true) => {}
-                (_, true) => note(ChangeKind::Opened),
-                _ => note(ChangeKind::Closed),
+                (_, true) => record_change(ChangeKind::Opened),
+                _ => record_change(ChangeKind::Closed),
             }
         }
     }
@@ -255,7 +255,7 @@ mod tests {
         })
     }
 
-    /// Changes `base` at a pointer and says what `diff` finds.
+    /// Changes `base` at a pointer and asserts the changes that `diff` finds.
     #[track_caller]
     fn check(pointer: &str, value: Value, expected: &[(&str, ChangeKind, bool)]) {
         let mut new = base();
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn what_refuses_a_good_record_is_never_compatible() {
+    fn change_that_rejects_a_valid_record_is_breaking() {
         for (old, new, record) in [
             (json!({"minimum": 0}), json!({"minimum": 0.5}), json!(0)),
             (json!({"maximum": 24}), json!({"maximum": 12.0}), json!(20)),
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn tells_what_breaks_and_what_does_not() {
+    fn classifies_changes_as_compatible_or_breaking() {
         use ChangeKind as K;
         check("/title", json!("u"), &[("", K::Renamed, true)]);
         check("/required", json!(["a", "b"]), &[("/b", K::RequiredAdded, false)]);
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exception_may_go_from_a_value_and_may_not_come() {
+    fn removing_not_from_a_scalar_is_compatible_and_adding_it_is_not() {
         let (with, without) = (json!({"type": "string", "not": {"pattern": "00$"}}), json!({"type": "string"}));
         let kinds = |old: &Value, new: &Value| diff(old, new).iter().map(|change| change.kind).collect::<Vec<_>>();
         assert_eq!(kinds(&with, &without), [ChangeKind::ValuesWidened]);
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_optional_field_is_compatible_and_a_vanished_bound_is_looser() {
+    fn new_optional_field_and_removed_bound_are_compatible() {
         let mut new = base();
         new["properties"]["d"] = json!({"type": "string"});
         new["properties"]["a"].as_object_mut().unwrap().remove("maxLength");

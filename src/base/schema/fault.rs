@@ -123,7 +123,7 @@ pub(super) fn explain<'a>(errors: impl Iterator<Item = ValidationError<'a>>, nam
     }
     if more > 0 {
         faults.push(
-            Fault::new(MORE_ERRORS, format!("the record has at least {more} more faults")).hint("correct the ones listed first"),
+            Fault::new(MORE_ERRORS, format!("the record has at least {more} more errors")).hint("correct the ones listed first"),
         );
     }
     faults
@@ -155,12 +155,12 @@ fn one(error: &ValidationError<'_>, names: &SchemaNames, faults: &mut Vec<Fault>
 /// on the value's type.
 fn intended_branch<'e>(error: &'e ValidationError<'_>) -> Option<&'e Vec<ValidationError<'static>>> {
     let (Kind::AnyOf { context } | Kind::OneOfNotValid { context }) = error.kind() else { return None };
-    let here = error.instance_path().as_str();
+    let path = error.instance_path().as_str();
     let by_type =
-        |other: &ValidationError<'_>| matches!(other.kind(), Kind::Type { .. }) && other.instance_path().as_str() == here;
-    let mut meant = context.iter().filter(|branch| !branch.is_empty() && !branch.iter().any(by_type));
-    let first = meant.next();
-    if meant.next().is_none() { first } else { None }
+        |other: &ValidationError<'_>| matches!(other.kind(), Kind::Type { .. }) && other.instance_path().as_str() == path;
+    let mut candidates = context.iter().filter(|branch| !branch.is_empty() && !branch.iter().any(by_type));
+    let first = candidates.next();
+    if candidates.next().is_none() { first } else { None }
 }
 
 /// Returns the message and the `expected` text for an error kind, using only text from the schema.
@@ -175,7 +175,7 @@ fn describe_kind(kind: &Kind, subject: &str, names: &SchemaNames) -> (String, St
         Kind::FalseSchema => ("is not allowed here".to_owned(), String::new()),
         Kind::MinLength { limit } => ("is too short".to_owned(), format!("at least {limit} characters")),
         Kind::MaxLength { limit } => ("is too long".to_owned(), format!("at most {limit} characters")),
-        Kind::Pattern { pattern } => ("does not match its pattern".to_owned(), format!("text like `{pattern}`")),
+        Kind::Pattern { pattern } => ("does not match its pattern".to_owned(), format!("text matching `{pattern}`")),
         Kind::Format { format } => (format!("is not a valid `{format}`"), formats::expectation(format)),
         Kind::Enum { options } => ("is not an allowed value".to_owned(), format!("one of {options}")),
         Kind::Constant { expected_value } => ("is not the fixed value".to_owned(), expected_value.to_string()),
@@ -189,13 +189,13 @@ fn describe_kind(kind: &Kind, subject: &str, names: &SchemaNames) -> (String, St
         Kind::MinItems { limit } => ("has too few items".to_owned(), format!("at least {limit}")),
         Kind::MaxItems { limit } => ("has too many items".to_owned(), format!("at most {limit}")),
         Kind::UniqueItems => ("has an item twice".to_owned(), "each item once".to_owned()),
-        Kind::Contains => ("lacks an item it must have".to_owned(), String::new()),
-        Kind::MinContains { limit } => ("has too few items of a kind that it must have".to_owned(), format!("at least {limit}")),
+        Kind::Contains => ("lacks a required item".to_owned(), String::new()),
+        Kind::MinContains { limit } => ("has too few items of a required kind".to_owned(), format!("at least {limit}")),
         Kind::MaxContains { limit } => ("has too many items of one kind".to_owned(), format!("at most {limit}")),
         Kind::MinProperties { limit } => ("has too few fields".to_owned(), format!("at least {limit}")),
         Kind::MaxProperties { limit } => ("has too many fields".to_owned(), format!("at most {limit}")),
-        Kind::AnyOf { .. } | Kind::OneOfNotValid { .. } => ("matches none of the forms it may have".to_owned(), String::new()),
-        Kind::OneOfMultipleValid { .. } => ("matches more than one of the forms it may have".to_owned(), String::new()),
+        Kind::AnyOf { .. } | Kind::OneOfNotValid { .. } => ("matches none of the allowed alternatives".to_owned(), String::new()),
+        Kind::OneOfMultipleValid { .. } => ("matches more than one of the allowed alternatives".to_owned(), String::new()),
         Kind::Not { schema } => describe_not(schema),
         other => (format!("violates `{}`", other.keyword()), String::new()),
     };
@@ -206,8 +206,8 @@ fn describe_kind(kind: &Kind, subject: &str, names: &SchemaNames) -> (String, St
 /// combination of fields.
 fn describe_not(schema: &Value) -> (String, String) {
     let expected = match (schema["pattern"].as_str(), schema.get("const")) {
-        (Some(pattern), _) => format!("text that is not like `{pattern}`"),
-        (None, Some(value)) => format!("another value than {value}"),
+        (Some(pattern), _) => format!("text that does not match `{pattern}`"),
+        (None, Some(value)) => format!("a value other than {value}"),
         (None, None) => return ("has a combination of fields that is not allowed".to_owned(), String::new()),
     };
     ("has a value that is not allowed here".to_owned(), expected)

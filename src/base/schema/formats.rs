@@ -16,7 +16,7 @@ pub struct Format {
 pub const FORMATS: [Format; 7] = [
     Format {
         name: "resident-id",
-        expected: "an 18-character identity number with a real birth date and the check digit of GB 11643 (`X` in upper case)",
+        expected: "an 18-character identity number with a valid birth date and the check digit of GB 11643 (`X` in upper case)",
         check: resident_id,
     },
     Format {
@@ -35,7 +35,7 @@ pub const FORMATS: [Format; 7] = [
 pub fn expectation(format: &str) -> String {
     match format {
         "date" => "a calendar day as `yyyy-mm-dd`".to_owned(),
-        "date-time" => "a moment as RFC 3339 with offset, e.g. `2017-07-03T09:00:00+08:00`".to_owned(),
+        "date-time" => "an RFC 3339 timestamp with offset, e.g. `2017-07-03T09:00:00+08:00`".to_owned(),
         _ => {
             let known = FORMATS.iter().find(|known| known.name == format);
             known.map_or_else(|| format!("format `{format}`"), |known| known.expected.to_owned())
@@ -122,9 +122,9 @@ pub fn bank_card(text: &str) -> bool {
         return false;
     }
     let mut sum = 0;
-    for (place, byte) in bytes.iter().rev().enumerate() {
+    for (position, byte) in bytes.iter().rev().enumerate() {
         let digit = u32::from(byte - b'0');
-        sum += match (place % 2, digit) {
+        sum += match (position % 2, digit) {
             (0, digit) => digit,
             (_, digit) if digit > 4 => digit * 2 - 9,
             (_, digit) => digit * 2,
@@ -152,15 +152,15 @@ mod tests {
     #[track_caller]
     fn check(format: fn(&str) -> bool, good: &[&str], bad: &[&str]) {
         for text in good {
-            assert!(format(text), "{text} is good");
+            assert!(format(text), "{text} must be accepted");
         }
         for text in bad {
-            assert!(!format(text), "{text} is bad");
+            assert!(!format(text), "{text} must be rejected");
         }
     }
 
     #[test]
-    fn resident_ids() {
+    fn checks_resident_ids() {
         check(
             resident_id,
             &["11010519491231002X", "220105198003150042", "222401195607021136", "220221201001012084", "220171197001010053"],
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn social_credit_codes() {
+    fn checks_social_credit_codes() {
         check(
             uscc,
             &["91110000600037341L", "51220000500187342L", "53220000MJ0102348R", "132201055001873420"],
@@ -187,12 +187,12 @@ mod tests {
     }
 
     #[test]
-    fn divisions() {
+    fn checks_divisions() {
         check(division, &["220105001001", "110000000000"], &["2201050010", "990105001001", "22010500100a", "000000000000"]);
     }
 
     #[test]
-    fn bank_branches() {
+    fn checks_bank_branch_numbers() {
         check(
             cnaps,
             &["102100099996", "103100000026", "313241066661", "402241000015"],
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn bank_cards() {
+    fn checks_bank_cards() {
         check(
             bank_card,
             &["6222020220171234564", "6225880220171236", "622908022017123454"],
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn mobiles_and_money() {
+    fn checks_mobile_numbers_and_money() {
         check(cn_mobile, &["13800000000", "19900000001"], &["12800000000", "1380000000", "138000000000", "0431-555555"]);
         check(
             money,
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn every_format_says_what_it_wants() {
+    fn every_format_has_an_expected_text() {
         for format in &FORMATS {
             assert_eq!(expectation(format.name), format.expected);
         }

@@ -54,8 +54,8 @@ pub fn inlined(dir: &Path, schema: &Value) -> Option<Value> {
     const NAME: &str = "-/v1.json";
     let (mut folder, mut faults) = (SchemaFolder::read(dir, &mut Vec::new()), Vec::new());
     folder.files.insert(NAME.to_owned(), schema.clone());
-    let whole = folder.inline(NAME, &mut faults);
-    faults.is_empty().then_some(whole)
+    let inlined = folder.inline(NAME, &mut faults);
+    faults.is_empty().then_some(inlined)
 }
 
 /// Every JSON file under the schema folder except examples, by its path relative to the folder.
@@ -125,9 +125,10 @@ impl SchemaFolder {
         if path.contains(':') || path.starts_with('/') || path.contains('\\') {
             return Err("has a scheme or is absolute");
         }
-        let target = if path.is_empty() { file.to_owned() } else { join(file, path).ok_or("leaves the schema folder")? };
-        let root = self.files.get(&target).ok_or("names a file that is not there")?;
-        let schema = root.pointer(fragment).ok_or("names a definition that is not there")?;
+        let target =
+            if path.is_empty() { file.to_owned() } else { join(file, path).ok_or("points outside the schema folder")? };
+        let root = self.files.get(&target).ok_or("names a file that does not exist")?;
+        let schema = root.pointer(fragment).ok_or("names a definition that does not exist")?;
         Ok((target, schema))
     }
 }
@@ -183,7 +184,7 @@ impl Inliner<'_> {
     fn target(&mut self, reference: &str, file: &str) -> Value {
         let step = format!("{file} {reference}");
         let resolved = match self.folder.resolve(file, reference) {
-            Ok(_) if self.trail.contains(&step) || self.trail.len() >= MAX_REFERENCE_DEPTH => Err("leads back to itself"),
+            Ok(_) if self.trail.contains(&step) || self.trail.len() >= MAX_REFERENCE_DEPTH => Err("is circular"),
             other => other,
         };
         match resolved {
@@ -208,19 +209,19 @@ impl Inliner<'_> {
 
 /// Merges a `$ref` target with its sibling keywords. Annotations are copied onto the target. If any sibling validates, the
 /// target goes under `allOf`, because `additionalProperties` must see only its own siblings.
-fn overlay(target: Value, mut beside: Map<String, Value>) -> Value {
-    let only_remarks = beside.keys().all(|keyword| is_annotation(keyword));
+fn overlay(target: Value, mut siblings: Map<String, Value>) -> Value {
+    let only_annotations = siblings.keys().all(|keyword| is_annotation(keyword));
     match target {
-        Value::Object(mut keywords) if only_remarks => {
-            keywords.extend(beside);
+        Value::Object(mut keywords) if only_annotations => {
+            keywords.extend(siblings);
             Value::Object(keywords)
         }
         target => {
-            let all = beside.entry("allOf").or_insert_with(|| Value::Array(Vec::new()));
+            let all = siblings.entry("allOf").or_insert_with(|| Value::Array(Vec::new()));
             if let Value::Array(members) = all {
                 members.push(target);
             }
-            Value::Object(beside)
+            Value::Object(siblings)
         }
     }
 }
@@ -234,9 +235,9 @@ fn is_annotation(keyword: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Its dataset was left out without a word.
+    /// Otherwise its dataset would be omitted silently.
     #[test]
-    fn a_folder_that_cannot_be_looked_at_is_a_fault() {
+    fn reports_an_unreadable_folder() {
         let (dir, mut faults) = (tempfile::tempdir().unwrap(), Vec::new());
         std::os::unix::fs::symlink("donation", dir.path().join("donation")).unwrap();
         SchemaFolder::read(dir.path(), &mut faults);

@@ -25,17 +25,17 @@ pub(super) struct Layers<'a>(Vec<(Applicability, &'a Map<String, Value>)>);
 impl<'a> Layers<'a> {
     pub(super) fn of(schemas: impl IntoIterator<Item = (Applicability, &'a Value)>) -> Self {
         let mut layers = Vec::new();
-        for (standing, schema) in schemas {
-            collect(standing, schema, &mut layers);
+        for (applicability, schema) in schemas {
+            collect(applicability, schema, &mut layers);
         }
-        layers.sort_by_key(|(standing, _)| *standing);
+        layers.sort_by_key(|(applicability, _)| *applicability);
         Self(layers)
     }
 
     /// Returns every value of a keyword across the layers. Only the first can be `Direct`.
     pub(super) fn all(&self, keyword: &str) -> Vec<(Applicability, &'a Value)> {
-        let found = self.0.iter().filter_map(|&(standing, layer)| Some((standing, layer.get(keyword)?)));
-        found.enumerate().map(|(n, (standing, value))| (nth(n, standing), value)).collect()
+        let found = self.0.iter().filter_map(|&(applicability, layer)| Some((applicability, layer.get(keyword)?)));
+        found.enumerate().map(|(n, (applicability, value))| (nth(n, applicability), value)).collect()
     }
 
     /// Returns the first value of a keyword, as a string. Conditional branches count only if the value is defined nowhere
@@ -46,7 +46,7 @@ impl<'a> Layers<'a> {
 
     fn first(&self, keyword: &str) -> Option<&'a Value> {
         let loosest = self.0.first()?.0.max(Applicability::Sure);
-        self.all(keyword).first().filter(|(standing, _)| *standing <= loosest).map(|(_, value)| *value)
+        self.all(keyword).first().filter(|(applicability, _)| *applicability <= loosest).map(|(_, value)| *value)
     }
 
     /// Returns the first non-null type, or else the type implied by `properties` or `items`.
@@ -58,24 +58,27 @@ impl<'a> Layers<'a> {
 
     /// Whether any layer names this type.
     pub(super) fn may_be(&self, name: &str) -> bool {
-        let is_it = |said: &Value| said.as_str() == Some(name);
-        self.all("type").into_iter().any(|(_, said)| is_it(said) || said.as_array().is_some_and(|all| all.iter().any(is_it)))
+        let is_named_type = |declared: &Value| declared.as_str() == Some(name);
+        self.all("type")
+            .into_iter()
+            .any(|(_, declared)| is_named_type(declared) || declared.as_array().is_some_and(|all| all.iter().any(is_named_type)))
     }
 
-    /// Returns the same layers, with `Direct` downgraded to `Sure` unless the value is directly declared with this type.
+    /// Returns the same layers, with `Direct` downgraded to `Always` unless the value is directly declared with this type.
     pub(super) fn as_type(&self, name: &str) -> Self {
-        let is_said = matches!(self.all("type").first(), Some((Applicability::Direct, said)) if not_null(said) == Some(name));
-        let firmest = if is_said { Applicability::Direct } else { Applicability::Sure };
-        Self(self.0.iter().map(|&(standing, layer)| (standing.max(firmest), layer)).collect())
+        let is_declared = matches!(self.all("type").first(), Some((Applicability::Direct, said)) if not_null(said) == Some(name));
+        let strongest = if is_declared { Applicability::Direct } else { Applicability::Sure };
+        Self(self.0.iter().map(|&(applicability, layer)| (applicability.max(strongest), layer)).collect())
     }
 
     /// Returns the property names, once per definition. A subschema that only forbids a property does not define it.
     pub(super) fn names(&self) -> Vec<(Applicability, &'a str)> {
         let mut names = Vec::new();
-        for &(standing, layer) in &self.0 {
+        for &(applicability, layer) in &self.0 {
             let properties = layer.get("properties").and_then(Value::as_object).into_iter().flatten();
-            let defined = properties.filter(|(_, schema)| standing == Applicability::Direct || schema.as_bool() != Some(false));
-            names.extend(defined.map(|(name, _)| (standing, name.as_str())));
+            let defined =
+                properties.filter(|(_, schema)| applicability == Applicability::Direct || schema.as_bool() != Some(false));
+            names.extend(defined.map(|(name, _)| (applicability, name.as_str())));
         }
         names
     }
@@ -85,23 +88,23 @@ impl<'a> Layers<'a> {
     }
 
     pub(super) fn requires(&self, name: &str) -> bool {
-        let lists = self.all("required").into_iter().filter(|(standing, _)| *standing < Applicability::Maybe);
+        let lists = self.all("required").into_iter().filter(|(applicability, _)| *applicability < Applicability::Maybe);
         lists.filter_map(|(_, list)| list.as_array()).flatten().any(|required| required.as_str() == Some(name))
     }
 
     /// Returns the layers of one property, from `properties`, `patternProperties` and `additionalProperties`.
     pub(super) fn property(&self, name: &str) -> Self {
         let (mut named, mut unnamed) = (Vec::new(), Vec::new());
-        for &(standing, layer) in &self.0 {
+        for &(applicability, layer) in &self.0 {
             let patterns = layer.get("patternProperties").and_then(Value::as_object).into_iter().flatten();
             let mut more: Vec<&Value> =
                 patterns.filter(|(pattern, _)| matches_pattern(pattern, name)).map(|(_, schema)| schema).collect();
             match layer.get("properties").and_then(|properties| properties.get(name)) {
-                Some(schema) => named.push((nth(named.len(), standing), schema)),
+                Some(schema) => named.push((nth(named.len(), applicability), schema)),
                 None if more.is_empty() => more.extend(layer.get("additionalProperties")),
                 None => {}
             }
-            unnamed.extend(more.into_iter().map(|schema| (standing.max(Applicability::Sure), schema)));
+            unnamed.extend(more.into_iter().map(|schema| (applicability.max(Applicability::Sure), schema)));
         }
         Self::of(named.into_iter().chain(unnamed))
     }
@@ -122,12 +125,12 @@ impl<'a> Layers<'a> {
     }
 
     /// Returns these schemas and all their subschemas at any depth, except those under `not`.
-    pub(super) fn deep(mut open: Vec<&'a Value>) -> Self {
+    pub(super) fn deep(mut pending: Vec<&'a Value>) -> Self {
         let mut layers = Vec::new();
-        while let Some(schema) = open.pop() {
+        while let Some(schema) = pending.pop() {
             let Value::Object(layer) = schema else { continue };
             layers.push((Applicability::Maybe, layer));
-            open.extend(
+            pending.extend(
                 layer.iter().filter(|(keyword, _)| *keyword != "not").flat_map(|(keyword, value)| subschemas(keyword, value)),
             );
         }
@@ -144,8 +147,8 @@ impl<'a> Layers<'a> {
     }
 }
 
-fn nth(place: usize, standing: Applicability) -> Applicability {
-    if place == 0 { standing } else { standing.max(Applicability::Sure) }
+fn nth(index: usize, applicability: Applicability) -> Applicability {
+    if index == 0 { applicability } else { applicability.max(Applicability::Sure) }
 }
 
 fn not_null(types: &Value) -> Option<&str> {
@@ -161,20 +164,20 @@ fn matches_pattern(pattern: &str, name: &str) -> bool {
     validator.is_ok_and(|validator| validator.is_valid(&Value::from(name)))
 }
 
-fn collect<'a>(standing: Applicability, schema: &'a Value, layers: &mut Vec<(Applicability, &'a Map<String, Value>)>) {
+fn collect<'a>(applicability: Applicability, schema: &'a Value, layers: &mut Vec<(Applicability, &'a Map<String, Value>)>) {
     let Value::Object(keywords) = schema else { return };
-    layers.push((standing, keywords));
+    layers.push((applicability, keywords));
     let members = |keyword: &str| keywords.get(keyword).map(|value| subschemas(keyword, value)).unwrap_or_default();
     for member in members("allOf") {
-        collect(standing, member, layers);
+        collect(applicability, member, layers);
     }
     for keyword in ["anyOf", "oneOf"] {
         let mut others = members(keyword);
         others.retain(|member| member.get("type").and_then(Value::as_str) != Some("null"));
         // In "null or X", X is not conditional.
-        let standing = if others.len() == 1 { standing } else { Applicability::Maybe };
+        let applicability = if others.len() == 1 { applicability } else { Applicability::Maybe };
         for member in others {
-            collect(standing, member, layers);
+            collect(applicability, member, layers);
         }
     }
     for member in BRANCHES.into_iter().flat_map(members) {

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_record_itself_and_absent_objects() {
+    fn each_finds_the_record_itself_and_skips_absent_objects() {
         assert_eq!(slot("").each(&json!({"name": "甲"}))[0].0, "");
         assert!(slot("").each(&json!([])).is_empty());
         assert!(slot("/agent").each(&json!({"name": "甲"})).is_empty());

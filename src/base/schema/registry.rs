@@ -26,7 +26,8 @@ pub const NO_SUCCESSOR: Code = Code::new(4009);
 pub const UNKNOWN_SCHEMA: Code = Code::new(4100);
 
 /// The hint shown for an incompatible schema change.
-pub const COMPATIBILITY_HINT: &str = "a new version may add optional fields, values, and choices of a pattern (`old|more`); all else needs a dataset of another name";
+pub const COMPATIBILITY_HINT: &str = "a new version may add optional fields, values and pattern alternatives (`old|more`). Any other change needs a dataset \
+     with a new name";
 
 /// Folder of the shared definitions; not a dataset.
 const COMMON: &str = "common";
@@ -50,9 +51,9 @@ impl SchemaRegistry {
         // Most patterns come from the shared definitions.
         let patterns = PatternCache::new();
         for (file, raw) in &folder.files {
-            let wrong = meta.check(file, raw);
-            if !wrong.is_empty() {
-                faults.extend(wrong);
+            let errors = meta.check(file, raw);
+            if !errors.is_empty() {
+                faults.extend(errors);
             } else if let Some(schema) = load_one(&folder, file, raw, &codes, &patterns, &mut faults) {
                 schemas.insert(schema.id(), schema);
             }
@@ -83,15 +84,15 @@ impl SchemaRegistry {
     pub fn breaking_changes(&self, schema: &DatasetSchema) -> Vec<String> {
         let mut breaks = Vec::new();
         for step in self.versions(&schema.dataset).into_iter().filter(|step| (2..=schema.major).contains(&step.major)) {
-            let before = step.major - 1;
-            let Some(old) = self.version(&step.dataset, before) else {
-                breaks.push(format!("version {before} is missing"));
+            let previous = step.major - 1;
+            let Some(old) = self.version(&step.dataset, previous) else {
+                breaks.push(format!("version {previous} is missing"));
                 continue;
             };
             for change in diff(&old.inlined, &step.inlined).into_iter().filter(|change| !change.compatible) {
                 let kind = serde_json::to_value(change.kind).unwrap_or_default();
-                let (kind, place) = (kind.as_str().unwrap_or_default(), change.pointer.trim_start_matches('/'));
-                breaks.push(format!("version {} is not compatible with {before} (`{kind}` at `/{place}`)", step.major));
+                let (kind, path) = (kind.as_str().unwrap_or_default(), change.pointer.trim_start_matches('/'));
+                breaks.push(format!("version {} is not compatible with {previous} (`{kind}` at `/{path}`)", step.major));
             }
         }
         breaks
@@ -106,8 +107,8 @@ impl SchemaRegistry {
             .map(|change| format!("{}/", change.pointer))
             .collect();
         let is_unchanged = |field: &&Field| {
-            let own = format!("{}/", field.pointer);
-            !changed.iter().any(|place| own.starts_with(place.as_str()) || place.starts_with(own.as_str()))
+            let path = format!("{}/", field.pointer);
+            !changed.iter().any(|prefix| path.starts_with(prefix.as_str()) || prefix.starts_with(path.as_str()))
         };
         schema.fields.iter().filter(is_unchanged).collect()
     }
@@ -137,7 +138,7 @@ impl SchemaRegistry {
             let known: Vec<&str> = self.schemas.keys().map(String::as_str).collect();
             Fault::new(UNKNOWN_SCHEMA, "the event's `dataschema` names a schema that the hub does not have")
                 .expected(format!("one of {}", known.join(", ")))
-                .hint("add the schema, or correct the dataset in the adapter's program")
+                .hint("add the schema, or correct the dataset in the adapter's mapping script")
         })
     }
 
@@ -166,16 +167,16 @@ fn load_one(
     patterns: &PatternCache,
     faults: &mut Vec<Fault>,
 ) -> Option<DatasetSchema> {
-    let mut wrong = Vec::new();
-    let inlined = folder.inline(file, &mut wrong);
-    let place = file.split_once('/');
+    let mut errors = Vec::new();
+    let inlined = folder.inline(file, &mut errors);
+    let segments = file.split_once('/');
     // A shared file is compiled with the datasets that use it. On its own, only its references are checked.
-    if place.is_some_and(|(dataset, _)| dataset == COMMON) {
-        faults.extend(wrong);
+    if segments.is_some_and(|(dataset, _)| dataset == COMMON) {
+        faults.extend(errors);
         return None;
     }
     let named =
-        place.and_then(|(dataset, version)| Some((dataset, version.strip_prefix('v')?.strip_suffix(".json")?.parse().ok()?)));
+        segments.and_then(|(dataset, version)| Some((dataset, version.strip_prefix('v')?.strip_suffix(".json")?.parse().ok()?)));
     let Some((dataset, major)) = named else {
         faults.push(
             Fault::new(MISPLACED, "the file is not a version of a dataset").in_file(file).expected("`<dataset>/v<major>.json`"),
@@ -183,7 +184,7 @@ fn load_one(
         return None;
     };
     let compiled = DatasetSchema::compile(Dataset::from(dataset), major, raw.clone(), inlined, codes, patterns);
-    let compiled = compiled.map_err(|faults| wrong.extend(faults.into_iter().map(|fault| fault.in_file(file))));
-    faults.extend(wrong);
+    let compiled = compiled.map_err(|faults| errors.extend(faults.into_iter().map(|fault| fault.in_file(file))));
+    faults.extend(errors);
     compiled.ok()
 }

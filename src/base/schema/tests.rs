@@ -12,7 +12,7 @@ fn codes() -> Arc<dyn CodeSource> {
     })
 }
 
-/// The problems' codes and files of a folder with the given files.
+/// Loads a schema folder that contains the given files.
 fn load(files: &[(&str, Value)]) -> Result<SchemaRegistry, Vec<Fault>> {
     let dir = tempfile::tempdir().unwrap();
     for (name, schema) in files {
@@ -85,7 +85,7 @@ fn describes_fields_and_persons() {
 }
 
 #[test]
-fn reports_every_fault_with_its_place() {
+fn reports_every_error_with_its_pointer() {
     let registry = sample();
     let schema = registry.get("household/v1").unwrap();
     let good = json!({"household_no": "H01", "members": [{"name": "甲", "id_number": "220171197001010053", "sex": "1"}], "paid": "1.00"});
@@ -111,7 +111,7 @@ fn reports_every_fault_with_its_place() {
 }
 
 #[test]
-fn texts_say_what_was_expected_in_both_languages() {
+fn messages_give_the_expected_value_and_the_chinese_name() {
     let registry = sample();
     let schema = registry.get("household/v1").unwrap();
     let faults = schema.validate(&json!({"household_no": "H", "members": [{"name": "甲", "sex": "x"}]}));
@@ -126,22 +126,24 @@ fn texts_say_what_was_expected_in_both_languages() {
     );
 }
 
-/// An amount of 0 was said to have "a combination of fields".
 #[test]
-fn a_value_that_is_excepted_is_not_called_a_combination() {
-    let told = |not: Value| {
+fn excluded_value_is_not_reported_as_a_combination() {
+    let message_for = |not: Value| {
         let schema = object(json!({"amount": {"type": "string", "x-sensitivity": 1, "not": not}}));
         let registry = load(&[("a/v1.json", schema)]).unwrap();
         let faults = registry.get("a/v1").unwrap().validate(&json!({"amount": "0.00"}));
         faults[0].to_string()
     };
-    let said = "CH-4110 /amount: `amount` has a value that is not allowed here; expected";
-    assert_eq!(told(json!({"type": "string", "pattern": "^0+[.]00$"})), format!("{said} text that is not like `^0+[.]00$`"));
-    assert_eq!(told(json!({"const": "0.00"})), format!("{said} another value than \"0.00\""));
+    let prefix = "CH-4110 /amount: `amount` has a value that is not allowed here; expected";
+    assert_eq!(
+        message_for(json!({"type": "string", "pattern": "^0+[.]00$"})),
+        format!("{prefix} text that is not like `^0+[.]00$`")
+    );
+    assert_eq!(message_for(json!({"const": "0.00"})), format!("{prefix} another value than \"0.00\""));
 }
 
 #[test]
-fn no_fault_quotes_the_record() {
+fn no_error_quotes_the_record() {
     let registry = sample();
     let schema = registry.get("household/v1").unwrap();
     let secret = "220171197001010054";
@@ -159,7 +161,7 @@ fn no_fault_quotes_the_record() {
 }
 
 #[test]
-fn a_map_with_free_names_shows_none_of_them() {
+fn errors_hide_the_keys_of_a_map() {
     let schema = object(json!({"map": {"type": "object", "additionalProperties": {"type": "integer"}, "x-sensitivity": 2}}));
     let registry = load(&[("a/v1.json", schema)]).unwrap();
     let faults = registry.get("a/v1").unwrap().validate(&json!({"map": {"220171197001010053": "x", "张三": "x"}}));
@@ -167,7 +169,7 @@ fn a_map_with_free_names_shows_none_of_them() {
 }
 
 #[test]
-fn thousands_of_faults_are_counted_not_listed() {
+fn errors_beyond_the_limit_are_only_counted() {
     let registry = sample();
     let members: Vec<Value> = (0..5_000).map(|_| json!({"name": 1})).collect();
     let faults = registry.get("household/v1").unwrap().validate(&json!({"household_no": "H01", "members": members}));
@@ -176,7 +178,7 @@ fn thousands_of_faults_are_counted_not_listed() {
 }
 
 #[test]
-fn delivered_records_need_the_key_of_everybody_named() {
+fn delivered_records_need_a_key_for_every_named_person() {
     let registry = sample();
     let schema = registry.get("household/v1").unwrap();
     let mut record = json!({"household_no": "H01", "members": [{"name": "甲"}, {"name": "", "person_key": "k"}]});
@@ -197,7 +199,7 @@ fn folders_that_start_with_a_dot_are_not_schemas() {
 }
 
 #[test]
-fn no_reference_leaves_the_folder() {
+fn rejects_external_missing_and_circular_references() {
     for reference in [
         "https://json-schema.org/draft/2020-12/schema",
         "file:///etc/passwd",
@@ -210,26 +212,26 @@ fn no_reference_leaves_the_folder() {
         let schema = object(json!({"a": {"$ref": reference, "x-sensitivity": 0}}));
         check_refused(&[("a/v1.json", schema)], &[inline::BAD_REFERENCE]);
     }
-    let around = json!({"type": "object", "properties": {"a": {"$ref": "#/properties/a", "x-sensitivity": 0}}});
-    check_refused(&[("a/v1.json", around)], &[inline::BAD_REFERENCE]);
+    let circular = json!({"type": "object", "properties": {"a": {"$ref": "#/properties/a", "x-sensitivity": 0}}});
+    check_refused(&[("a/v1.json", circular)], &[inline::BAD_REFERENCE]);
     check_refused(&[("common/t.json", json!({"$ref": "http://x/"}))], &[inline::BAD_REFERENCE]);
 }
 
-/// The fault said that the pattern of pydantic's `Decimal` is no regex, and no more.
+/// pydantic's `Decimal` generates such a pattern.
 #[test]
-fn a_look_ahead_is_refused_with_a_cure_that_works() {
+fn look_ahead_error_suggests_a_working_pattern() {
     let with = |pattern: &str| {
         let amount = json!({"anyOf": [{"type": "number"}, {"type": "string", "pattern": pattern}], "x-sensitivity": 1});
         load(&[("a/v1.json", object(json!({"a": amount})))])
     };
     let hint = with(r"^(?!^[-+.]*$)[+-]?0*\d*\.?\d*$").unwrap_err().remove(0).hint.unwrap();
-    let cured = with(hint.rsplit('`').nth(1).unwrap()).unwrap();
-    let is_taken = |text: &str| cured.get("a/v1").unwrap().validate(&json!({"a": text})).is_empty();
-    assert_eq!(["-12.50", "3", "-.", ""].map(is_taken), [true, true, false, false]);
+    let fixed = with(hint.rsplit('`').nth(1).unwrap()).unwrap();
+    let is_accepted = |text: &str| fixed.get("a/v1").unwrap().validate(&json!({"a": text})).is_empty();
+    assert_eq!(["-12.50", "3", "-.", ""].map(is_accepted), [true, true, false, false]);
 }
 
 #[test]
-fn own_keywords_are_checked() {
+fn custom_keywords_are_checked() {
     check_refused(&[("a/v1.json", object(json!({"a": {"type": "string"}})))], &[field::NO_SENSITIVITY]);
     check_refused(&[("a/v1.json", object(json!({"a": {"type": "string", "x-sensitivity": 4}})))], &[meta::BAD_SCHEMA]);
     check_refused(&[("a/v1.json", object(json!({"a": {"type": "string", "x-sensitivty": 1}})))], &[meta::BAD_SCHEMA]);
@@ -272,8 +274,8 @@ fn broken_files_are_all_reported_at_once() {
     assert_eq!(missing[0].code, inline::UNREADABLE);
 }
 
-/// Walks `<dir>/<dataset>/examples/{valid,invalid}/*.json`; answers how many files it found. Faults of the keywords in
-/// `excused` are listed in the files but not looked for.
+/// Checks `<dir>/<dataset>/examples/{valid,invalid}/*.json` and returns the number of files. Listed errors of the keywords in
+/// `excused` need not be found.
 fn walk_examples(dir: &Path, registry: &SchemaRegistry, excused: &[&str]) -> usize {
     let mut files = 0;
     for schema in registry.newest() {
@@ -291,7 +293,7 @@ fn walk_examples(dir: &Path, registry: &SchemaRegistry, excused: &[&str]) -> usi
     files
 }
 
-/// The file lists exactly the faults that are found, by place and class of keyword.
+/// Asserts that the file lists exactly the errors found, by pointer and keyword class.
 fn check_invalid(path: &Path, schema: &DatasetSchema, excused: &[&str]) {
     let example = read(path);
     let found = schema.validate(&example["record"]);
@@ -300,7 +302,7 @@ fn check_invalid(path: &Path, schema: &DatasetSchema, excused: &[&str]) {
     let matches = |fault: &Fault, expected: &Value| {
         let pointer = fault.place.pointer.as_deref().unwrap_or_default();
         let keyword = expected["keyword"].as_str().unwrap();
-        // A missing field may be listed at its object, where JSON Schema reports it, or at its own place, as we do.
+        // A missing field may be listed at its parent object, as JSON Schema reports it, or at its own pointer, as we do.
         let at_object =
             keyword == "required" && pointer.rsplit_once('/').map(|(parent, _)| parent) == expected["pointer"].as_str();
         fault.code == code_of_keyword(keyword) && (at_object || Some(pointer) == expected["pointer"].as_str())
@@ -325,16 +327,15 @@ fn read(path: &Path) -> Value {
 }
 
 #[test]
-fn examples_of_the_fixture_are_as_they_say() {
+fn fixture_examples_validate_as_declared() {
     let dir = Path::new("../../tests/fixtures/schemas");
     let registry = SchemaRegistry::load(dir, codes()).unwrap();
     assert_eq!(walk_examples(dir, &registry, &[]), 3);
 }
 
-/// The shipped schemas. The lists themselves belong to the domain: here any code
-/// is good, and `x-codes` is tested above.
+/// Code lists belong to the domain module, so any code is accepted here. `x-codes` is tested above.
 #[test]
-fn examples_of_the_shipped_schemas_are_as_they_say() {
+fn shipped_examples_validate_as_declared() {
     let dir = Path::new("../../schemas");
     let any_code: Arc<dyn CodeSource> = Arc::new(|_: &str, _: &str| Some(true));
     let registry = SchemaRegistry::load(dir, any_code).unwrap_or_else(|faults| panic!("{faults:#?}"));
@@ -342,18 +343,18 @@ fn examples_of_the_shipped_schemas_are_as_they_say() {
     assert_eq!(registry.iter().flat_map(|schema| registry.breaking_changes(schema)).collect::<Vec<_>>(), Vec::<String>::new());
 }
 
-/// Followed to a depth, two references make billions.
+/// Expanding two self-references to the depth limit would create billions of nodes.
 #[test]
-fn a_person_with_father_and_mother_is_refused_at_once() {
+fn rejects_a_doubly_recursive_schema_quickly() {
     let person = object(json!({"father": {"$ref": "#"}, "mother": {"$ref": "#"}}));
     assert_eq!(load(&[("a/v1.json", person)]).err().unwrap()[0].code, inline::BAD_REFERENCE);
 }
 
 #[test]
-fn every_version_is_loaded_and_only_a_wider_one_is_for_adapters() {
+fn adapters_may_write_only_versions_that_widen() {
     let (first, wider) = (object(json!({"a": leaf()})), object(json!({"a": leaf(), "b": leaf()})));
-    // Whether the highest version merely widens, and which one a new adapter writes.
-    let judged = |files: &[(&str, Value)]| {
+    // Returns whether the highest version only widens, and which version a new adapter writes.
+    let compatibility = |files: &[(&str, Value)]| {
         let (registry, dataset) = (load(files).unwrap(), crate::envelope::Dataset::from("a"));
         (registry.breaking_changes(registry.latest(&dataset).unwrap()).is_empty(), registry.writable(&dataset).unwrap().major)
     };
@@ -361,13 +362,16 @@ fn every_version_is_loaded_and_only_a_wider_one_is_for_adapters() {
     required["required"] = json!(["b"]);
     let public = object(json!({"a": {"type": "string", "x-sensitivity": 0}}));
     for second in [object(json!({"b": leaf()})), required, public] {
-        assert_eq!(judged(&[("a/v1.json", first.clone()), ("a/v2.json", second.clone())]), (false, 1));
-        assert_eq!(judged(&[("a/v1.json", first.clone()), ("a/v2.json", second.clone()), ("a/v3.json", second)]), (false, 1));
+        assert_eq!(compatibility(&[("a/v1.json", first.clone()), ("a/v2.json", second.clone())]), (false, 1));
+        assert_eq!(
+            compatibility(&[("a/v1.json", first.clone()), ("a/v2.json", second.clone()), ("a/v3.json", second)]),
+            (false, 1)
+        );
     }
-    assert_eq!(judged(&[("a/v2.json", first.clone())]), (false, 2));
-    assert_eq!(judged(&[("a/v1.json", first.clone()), ("a/v3.json", first.clone())]), (false, 1));
-    assert_eq!(judged(&[("a/v1.json", first.clone()), ("a/v2.json", wider.clone())]), (true, 2));
-    assert_eq!(judged(&[("a/v1.json", first.clone()), ("a/v2.json", wider), ("a/v3.json", first)]), (false, 2));
+    assert_eq!(compatibility(&[("a/v2.json", first.clone())]), (false, 2));
+    assert_eq!(compatibility(&[("a/v1.json", first.clone()), ("a/v3.json", first.clone())]), (false, 1));
+    assert_eq!(compatibility(&[("a/v1.json", first.clone()), ("a/v2.json", wider.clone())]), (true, 2));
+    assert_eq!(compatibility(&[("a/v1.json", first.clone()), ("a/v2.json", wider), ("a/v3.json", first)]), (false, 2));
 }
 
 #[test]
@@ -377,7 +381,7 @@ fn the_tenth_version_is_newer_than_the_ninth() {
     assert_eq!(load(&files).unwrap().newest().map(DatasetSchema::id).collect::<Vec<_>>(), ["a/v10"]);
 }
 
-/// Version 1 of a marriage refuses the office of a prefecture: a copy that shows one must not bear its name.
+/// Version 1 of a marriage rejects a prefecture's office, so a copy that shows this field must not be labelled version 1.
 #[test]
 fn a_field_with_wider_values_is_not_unchanged() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../schemas");

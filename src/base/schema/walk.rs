@@ -39,14 +39,14 @@ impl<'a> SchemaWalk<'a> {
         walk.object("", &layers);
         walk.unnamed("", layers.below(&UNNAMED));
         for (_, name) in layers.names().into_iter().filter(|(_, name)| schema["properties"].get(*name).is_none()) {
-            let hint = "name it in the `properties` at the top of the file too, with its `type`";
+            let hint = "also declare it in the top-level `properties`, with its `type`";
             walk.warn_ignored(&inner("", name), "the field gets no column in the lake", hint);
         }
         walk
     }
 
-    fn report_problem(&mut self, standing: Applicability, fault: Fault) {
-        let list = if standing == Applicability::Direct { &mut self.faults } else { &mut self.warnings };
+    fn report_problem(&mut self, applicability: Applicability, fault: Fault) {
+        let list = if applicability == Applicability::Direct { &mut self.faults } else { &mut self.warnings };
         if !list.contains(&fault) {
             list.push(fault);
         }
@@ -58,42 +58,43 @@ impl<'a> SchemaWalk<'a> {
 
     /// Collects an object's person references and properties. Returns their highest sensitivity.
     fn object(&mut self, pointer: &str, layers: &Layers<'_>) -> u8 {
-        for (standing, stated) in layers.all("x-person") {
+        for (applicability, stated) in layers.all("x-person") {
             for slot in PersonSlot::of(pointer, stated) {
-                self.person(standing, slot, layers);
+                self.person(applicability, slot, layers);
             }
         }
         let mut highest = 0;
-        for (standing, name) in layers.names() {
+        for (applicability, name) in layers.names() {
             let pointer = inner(pointer, name);
             if self.fields.iter().all(|field| field.pointer != pointer) {
-                highest = highest.max(self.property(&pointer, standing, &layers.property(name), layers.requires(name)));
+                highest = highest.max(self.property(&pointer, applicability, &layers.property(name), layers.requires(name)));
             }
         }
         highest
     }
 
-    fn person(&mut self, standing: Applicability, slot: PersonSlot, layers: &Layers<'_>) {
+    fn person(&mut self, applicability: Applicability, slot: PersonSlot, layers: &Layers<'_>) {
         let missing: Vec<&String> = slot.names().filter(|name| !layers.has_property(name)).collect();
         for name in &missing {
             let message = format!("`x-person` names the field `{name}`, which the object does not have");
             let fault = Fault::new(NO_SUCH_FIELD, message).at_pointer(&slot.object);
-            self.report_problem(standing, fault.hint("add the property or correct its name"));
+            self.report_problem(applicability, fault.hint("add the property or correct its name"));
         }
-        if !missing.is_empty() || standing != Applicability::Direct && self.persons.contains(&slot) {
+        if !missing.is_empty() || applicability != Applicability::Direct && self.persons.contains(&slot) {
             return;
         }
         let key = &slot.fields.key;
         let is_taken = self.persons.iter().any(|other| other.object == slot.object && other.fields.key == *key);
-        match standing {
+        match applicability {
             // In another branch, `name` may be a company's name.
             Applicability::Maybe => {
-                let message = format!("the person of `{key}` is not reconciled: `x-person` holds for some values only");
-                let hint = "move `x-person` out of the branch, and give the person fields that mean nothing else in any branch";
+                let message = format!("the person of `{key}` is not matched: `x-person` applies to some values only");
+                let hint =
+                    "move `x-person` out of the branch, and give the person fields that have no other meaning in any branch";
                 self.warn_ignored(&slot.object, &message, hint);
             }
             Applicability::Sure if is_taken => {
-                let message = format!("a second `x-person` with the key `{key}` is passed over");
+                let message = format!("a second `x-person` with the key `{key}` is ignored");
                 self.warn_ignored(
                     &slot.object,
                     &message,
@@ -104,8 +105,8 @@ impl<'a> SchemaWalk<'a> {
         }
     }
 
-    fn property(&mut self, pointer: &str, standing: Applicability, layers: &Layers<'_>, required: bool) -> u8 {
-        let place = self.fields.len();
+    fn property(&mut self, pointer: &str, applicability: Applicability, layers: &Layers<'_>, required: bool) -> u8 {
+        let index = self.fields.len();
         self.fields.push(Field {
             pointer: pointer.to_owned(),
             name_zh: layers.text("x-name").unwrap_or_default().to_owned(),
@@ -119,26 +120,26 @@ impl<'a> SchemaWalk<'a> {
         self.lists_exist(pointer, layers);
         self.lists_exist(pointer, &items);
         let below = self.object(pointer, &object).max(self.object(&format!("{pointer}/*"), &items));
-        if object.names().into_iter().chain(items.names()).any(|(standing, _)| standing == Applicability::Direct) {
+        if object.names().into_iter().chain(items.names()).any(|(applicability, _)| applicability == Applicability::Direct) {
             self.structures.push(pointer.to_owned());
         }
         let unnamed = self.unnamed(pointer, [layers.below(&UNNAMED), items.below(&UNNAMED), items.below(&ITEMS)].concat());
         let mut stated = layers.sensitivity().max(items.sensitivity()).max(unnamed);
-        let leaf = self.fields.len() == place + 1;
+        let leaf = self.fields.len() == index + 1;
         if !leaf || layers.may_be("object") || Layers::deep(layers.below(&ITEMS)).may_be("object") {
             self.objects.push(pointer.to_owned());
         }
         if leaf && stated.is_none() {
             let fault = Fault::new(NO_SENSITIVITY, format!("the property `{pointer}` has no `x-sensitivity`"));
             self.report_problem(
-                standing,
+                applicability,
                 fault.at_pointer(pointer).expected("0 public, 1 internal, 2 personal or 3 sensitive personal"),
             );
             stated = Some(MOST_SENSITIVE);
         }
         let sensitivity = below.max(stated.unwrap_or_default());
-        self.fields[place].leaf = leaf;
-        self.fields[place].sensitivity = sensitivity;
+        self.fields[index].leaf = leaf;
+        self.fields[index].sensitivity = sensitivity;
         sensitivity
     }
 
@@ -147,19 +148,19 @@ impl<'a> SchemaWalk<'a> {
         let layers = Layers::deep(schemas);
         self.lists_exist(pointer, &layers);
         if !layers.names().is_empty() || !layers.all("x-person").is_empty() {
-            let message = "fields under free names or in a list of lists are not delivered, and their persons not reconciled";
-            self.warn_ignored(pointer, message, "make it one list of objects, with the free name as a field of each");
+            let message = "fields in a map or in a list of lists are not delivered, and their persons are not matched";
+            self.warn_ignored(pointer, message, "make it one list of objects, with the map key as a field of each");
         }
         layers.sensitivity()
     }
 
     fn lists_exist(&mut self, pointer: &str, layers: &Layers<'_>) {
-        for (standing, list) in layers.all("x-codes") {
+        for (applicability, list) in layers.all("x-codes") {
             let list = list.as_str().unwrap_or_default();
             if self.codes.has(list, "").is_none() {
                 let fault = Fault::new(NO_SUCH_LIST, format!("there is no code list `{list}`"));
                 self.report_problem(
-                    standing,
+                    applicability,
                     fault.at_pointer(pointer).hint("add the list to `config/codes/` or correct its name"),
                 );
             }
@@ -185,7 +186,7 @@ mod tests {
         json!({"type": "string", "x-sensitivity": sensitivity})
     }
 
-    /// Of a record with the one field `a`, and without a fault.
+    /// Walks a record with the single field `a`, and asserts that there is no error.
     fn of_field(schema: &Value) -> SchemaWalk<'static> {
         let walk = SchemaWalk::through(&json!({"properties": {"a": schema}}), &sex_alone);
         assert_eq!(walk.faults, [], "{schema}");
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn the_highest_sensitivity_counts_wherever_it_stands() {
+    fn highest_sensitivity_of_any_subschema_applies() {
         let (low, high) = (text(1), text(3));
         for (mut schema, pointer) in [
             (json!({"allOf": [low, high]}), "/a"),
@@ -223,12 +224,12 @@ mod tests {
             assert_eq!(walk.fields.iter().find(|field| field.pointer == pointer).unwrap().sensitivity, 3, "{schema}");
             assert_eq!(walk.warnings, [], "{schema}");
         }
-        let beside = json!({"properties": {"b": low}, "patternProperties": {"^c": high}, "additionalProperties": high});
-        assert_eq!(of_field(&beside).fields[1].sensitivity, 1);
+        let with_siblings = json!({"properties": {"b": low}, "patternProperties": {"^c": high}, "additionalProperties": high});
+        assert_eq!(of_field(&with_siblings).fields[1].sensitivity, 1);
     }
 
     #[test]
-    fn a_person_is_reconciled_or_warned_of() {
+    fn person_is_collected_or_causes_a_warning() {
         let (person, mut untyped) = (person(), person());
         untyped.as_object_mut().unwrap().remove("type");
         for (schema, object) in [
@@ -255,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn every_member_of_all_of_has_its_person() {
+    fn collects_the_person_of_every_all_of_member() {
         let member = |name: &str, key: &str| json!({"x-person": {"name": name, "key": key}});
         let members =
             [member("a", "k"), member("b", "l"), member("b", "k"), member("gone", "b"), json!({"properties": {"c": text(1)}})];
@@ -267,14 +268,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_in_a_branch_is_a_warning() {
+    fn error_in_a_branch_is_only_a_warning() {
         let (card, cash) =
             (json!({"no": {"type": "integer"}}), json!({"no": false, "desk": {"x-codes": "gone", "x-sensitivity": 1}}));
         let branches = json!([{"properties": card, "required": ["no"]}, {"properties": cash}]);
         let walk = of_field(&json!({"oneOf": branches, "x-sensitivity": 0}));
         assert_eq!(warned(&walk), [(NO_SENSITIVITY, "/a/no".to_owned()), (NO_SUCH_LIST, "/a/desk".to_owned())]);
         assert_eq!((&walk.fields[0].kind, walk.fields[0].leaf), (&Kind::Object, false));
-        assert!(walk.structures.is_empty() && of_field(&person()).structures == ["/a"], "an agreement may go on naming it");
+        assert!(walk.structures.is_empty() && of_field(&person()).structures == ["/a"], "an agreement may still name the field");
         let number = &walk.fields[1];
         assert_eq!((&number.kind, number.sensitivity, number.required), (&Kind::Integer, 3, false));
     }

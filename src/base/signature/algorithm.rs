@@ -162,7 +162,7 @@ fn written(algorithm: Algorithm, bytes: &[u8]) -> String {
 fn bad() -> Fault {
     Fault::new(BAD_KEY, "the key cannot be read")
         .expected("`ed25519:`, `ecdsa-p256-sha256:` or `sm2-sm3:` and base64, or a PEM file")
-        .hint("`civilhub partner keygen` makes a pair")
+        .hint("`civilhub partner keygen` generates a key pair")
 }
 
 fn public_of(algorithm: Algorithm, bytes: &[u8]) -> Option<Box<dyn Verify>> {

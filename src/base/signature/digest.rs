@@ -23,7 +23,7 @@ pub fn of(body: &[u8], with_sm3: bool) -> String {
 /// least one.
 pub fn check(field: &str, body: &[u8]) -> Result<(), Error> {
     let members = dictionary(field).ok_or(Error::Unreadable(FIELD))?;
-    let mut known = 0;
+    let mut verified = 0;
     for (name, member) in members {
         let expected = match name.as_str() {
             "sha-256" => Sha256::digest(body).to_vec(),
@@ -35,9 +35,9 @@ pub fn check(field: &str, body: &[u8]) -> Result<(), Error> {
         if !bool::from(given.ct_eq(&expected)) {
             return Err(Error::Digest);
         }
-        known += 1;
+        verified += 1;
     }
-    if known > 0 { Ok(()) } else { Err(Error::Digest) }
+    if verified > 0 { Ok(()) } else { Err(Error::Digest) }
 }
 
 /// SM3 in hex.
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_known_digest_must_fit() {
+    fn every_known_digest_must_match() {
         let both = of(b"{}", true);
         assert_eq!(check(&both, b"{}"), Ok(()));
         assert_eq!(check(&both, b"{ }"), Err(Error::Digest));
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn sm3_of_pieces_is_computed_only_when_asked_for() {
+    fn streaming_sm3_is_computed_only_on_request() {
         for (mut running, sm3) in [(StreamingDigest::default(), None), (StreamingDigest::with_sm3(), Some(sm3_hex(b"abc")))] {
             running.add(b"a");
             running.add(b"bc");
@@ -109,7 +109,7 @@ mod tests {
 
     /// GB/T 32905, example 1.
     #[test]
-    fn sm3_of_abc() {
+    fn sm3_matches_the_standard_example() {
         assert_eq!(sm3_hex(b"abc"), "66c7f0f462eeedd9d1f2d46bdc10e4e24167c4875cf2f7a2297da02b8f4ba8e0");
     }
 }

@@ -29,15 +29,15 @@ pub enum Error {
     #[error("a covered component is missing or not supported")]
     Component,
     /// The signature is too old, in the future or expired.
-    #[error("`created` is too far from the clock of the hub, or `expires` is over")]
+    #[error("`created` is too far from the hub's clock, or `expires` has passed")]
     Clock,
     /// The key is unknown or retired.
     #[error("the key is not known or no longer valid")]
     Key,
     /// Signed by another key, with another algorithm, or changed on the way.
-    #[error("the signature does not fit")]
+    #[error("the signature does not match")]
     Mismatch,
     /// The body is not the one that was signed.
-    #[error("the body does not fit its digest")]
+    #[error("the body does not match its digest")]
     Digest,
 }

@@ -25,15 +25,18 @@ pub(super) fn block(text: &str, label: &str) -> Option<Vec<u8>> {
 /// # Errors
 /// The key is password-protected or of an unsupported type.
 pub(super) fn read(text: &str) -> Result<(Algorithm, [u8; 32]), Fault> {
-    let wrong = |message: &str, hint: &str| Fault::new(BAD_KEY, message).hint(hint);
+    let invalid = |message: &str, hint: &str| Fault::new(BAD_KEY, message).hint(hint);
     if text.contains("ENCRYPTED") {
-        return Err(wrong("the secret key has a password", "`openssl pkey -in FILE -out PLAIN` takes it off"));
+        return Err(invalid(
+            "the secret key is password-protected",
+            "remove the password with `openssl pkey -in FILE -out PLAIN`",
+        ));
     }
     let der =
         ["PRIVATE KEY", "EC PRIVATE KEY", "SM2 PRIVATE KEY"].iter().find_map(|label| block(text, label)).unwrap_or_default();
     let found = ed25519(&der).or_else(|| p256(&der)).or_else(|| sm2(&der));
     found.ok_or_else(|| {
-        wrong("the secret key is of no kind that is known here", "`openssl genpkey -algorithm ed25519 -out FILE` makes one")
+        invalid("the secret key has an unsupported type", "generate one with `openssl genpkey -algorithm ed25519 -out FILE`")
             .expected("Ed25519, or an elliptic curve key on P-256 or SM2")
     })
 }

@@ -83,9 +83,9 @@ impl Reader<'_> {
         }
     }
 
-    fn take(&mut self, fits: impl Fn(u8) -> bool) -> String {
+    fn take(&mut self, predicate: impl Fn(u8) -> bool) -> String {
         let start = self.at;
-        while self.peek().is_some_and(&fits) {
+        while self.peek().is_some_and(&predicate) {
             self.at += 1;
         }
         String::from_utf8_lossy(&self.bytes[start..self.at]).into_owned()
@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_read_is_written_as_it_was() {
+    fn dictionary_round_trips() {
         let text = r#"("date" "@query-param";name="Pet" "x";sf);created=1618884473;keyid="a\"b";alg="ed25519";tag=tok;ok=?0"#;
         let members = dictionary(&format!("sig1={text}, other=:AQI=:")).unwrap();
         let (_, Member::List(items, parameters)) = &members[0] else { panic!("no list") };
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_the_same_without_padding_and_with_bits_left_over() {
+    fn byte_sequences_tolerate_missing_padding_and_trailing_bits() {
         let padded = dictionary("a=:AQI=:").unwrap();
         for text in ["a=:AQI:", "a=:AQJ=:"] {
             assert_eq!(dictionary(text).as_ref(), Some(&padded), "{text}");
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_dictionary_is_refused() {
+    fn rejects_malformed_dictionaries() {
         for text in [
             "=1",
             "a=",

@@ -31,7 +31,7 @@ fn request() -> HeaderMap {
     ])
 }
 
-/// The answer of the same appendix.
+/// The response in the same appendix.
 fn answer() -> HeaderMap {
     headers(&[
         ("date", "Tue, 20 Apr 2021 02:07:56 GMT"),
@@ -65,7 +65,7 @@ const B25: &str = r#"sig-b25=("date" "@authority" "content-type");created=161888
 const B26: &str = r#"sig-b26=("date" "@method" "@path" "@authority" "content-type" "content-length");created=1618884473;keyid="test-key-ed25519""#;
 
 #[test]
-fn the_bases_of_rfc_9421_b2() {
+fn builds_the_signature_bases_of_rfc_9421_b2() {
     let request = request();
     assert_eq!(base(&request, None, B21).unwrap(), format!("\"@signature-params\": {}", &B21[8..]));
     assert_eq!(
@@ -88,7 +88,7 @@ fn the_bases_of_rfc_9421_b2() {
 }
 
 #[test]
-fn the_signature_of_rfc_9421_b24_with_ecdsa_p256_fits() {
+fn verifies_the_ecdsa_p256_signature_of_rfc_9421_b24() {
     let pem = "-----BEGIN PUBLIC KEY-----\nMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEqIVYZVLCrPZHGHjP17CTW0/+D9Lf\nw0EkjqF7xB4FivAxzic30tMM4GF+hR6Dxh71Z50VGGdldkkDXZCnTNnoXQ==\n-----END PUBLIC KEY-----";
     let key = algorithm::public(pem).unwrap();
     assert_eq!(key.algorithm(), Algorithm::EcdsaP256);
@@ -99,7 +99,7 @@ fn the_signature_of_rfc_9421_b24_with_ecdsa_p256_fits() {
 }
 
 #[test]
-fn the_signature_of_rfc_9421_b25_with_hmac_fits() {
+fn reproduces_the_hmac_signature_of_rfc_9421_b25() {
     let secret =
         STANDARD.decode("uzvJfB4u3N0Jy4T7NZ75MDVcr8zSTInedJtkgcu46YW4XByzNJjxBdtjUkdJPBtbmHhIDi6pcl8jsasjlTMtDQ==").unwrap();
     let mut mac = Hmac::<sha2::Sha256>::new_from_slice(&secret).unwrap();
@@ -108,7 +108,7 @@ fn the_signature_of_rfc_9421_b25_with_hmac_fits() {
 }
 
 #[test]
-fn the_signature_of_rfc_9421_b26_with_ed25519_fits_and_is_made_again() {
+fn verifies_and_reproduces_the_ed25519_signature_of_rfc_9421_b26() {
     let pem =
         "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAJrQLj5P/89iXES9+vFgrIy29clF9CC/oPPsw3c5D0bs=\n-----END PUBLIC KEY-----";
     let key = algorithm::public(pem).unwrap();
@@ -122,7 +122,7 @@ fn the_signature_of_rfc_9421_b26_with_ed25519_fits_and_is_made_again() {
 
 /// GB/T 32918.5, annex A: the digital signature on the recommended curve, with the identity `1234567812345678`.
 #[test]
-fn the_example_of_gb_t_32918_5_fits() {
+fn verifies_the_sm2_example_of_gb_t_32918_5() {
     let point = "0409F9DF311E5421A150DD7D161E4BC5C672179FAD1833FC076BB08FF356F35020CCEA490CE26775A52DC6EA718CC1AA600AED05FBF35E084A6632F6072DA9AD13";
     let key = algorithm::public(&format!("sm2-sm3:{}", STANDARD.encode(hex::decode(point).unwrap()))).unwrap();
     let signature = hex::decode(
@@ -138,14 +138,14 @@ fn the_example_of_gb_t_32918_5_fits() {
 }
 
 #[test]
-fn bad_signatures_are_refused_by_every_algorithm() {
+fn every_algorithm_rejects_invalid_signatures() {
     for name in Algorithm::ALL {
         let (secret, public) = algorithm::generate(name).unwrap();
         let secret = algorithm::secret(&secret).unwrap();
         let good = secret.sign(b"text").unwrap();
         assert!(public.verify(b"text", &good));
         let mut bad: Vec<Vec<u8>> = (0..good.len()).map(|at| flipped(&good, at)).collect();
-        // Nothing, zeros, ones, the order of no group, halves, DER instead of the fixed form, something behind.
+        // Empty, all zeros, all ones, out of range, truncated, half zeroed, DER instead of the fixed form, and trailing bytes.
         bad.extend([vec![], vec![0; 64], vec![1; 64], vec![0xff; 64], good[..32].to_vec(), vec![0; 65]]);
         bad.push([&good[..], &[0]].concat());
         bad.push([&[0; 32], &good[32..]].concat());
@@ -166,7 +166,7 @@ fn flipped(bytes: &[u8], at: usize) -> Vec<u8> {
 }
 
 #[test]
-fn keys_that_are_none_are_refused() {
+fn rejects_invalid_keys() {
     let zeros = STANDARD.encode([0; 32]);
     for text in [
         "",
@@ -175,7 +175,7 @@ fn keys_that_are_none_are_refused() {
         "rsa:AAAA",
         "sm2-sm3:AAAA",
         &format!("ecdsa-p256-sha256:{}", STANDARD.encode([4; 65])),
-        // The neutral point, of small order: it would accept signatures nobody made.
+        // The identity point has small order and would accept forged signatures.
         "ed25519:AQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=",
         "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----",
     ] {
@@ -188,7 +188,7 @@ fn keys_that_are_none_are_refused() {
     }
 }
 
-/// A signed request and how it is judged.
+/// A signed request.
 struct Call {
     headers: HeaderMap,
     body: Vec<u8>,
@@ -219,7 +219,7 @@ fn judge(call: &Call, key: &dyn Verify, now: i64) -> Result<(), Error> {
 }
 
 #[test]
-fn a_request_is_good_within_the_window_and_as_it_was_signed() {
+fn accepts_only_unmodified_requests_within_the_clock_window() {
     for name in Algorithm::ALL {
         let (secret, public) = algorithm::generate(name).unwrap();
         let secret = algorithm::secret(&secret).unwrap();
@@ -243,12 +243,12 @@ fn a_request_is_good_within_the_window_and_as_it_was_signed() {
         let mut other = call(secret.as_ref(), "bank-icbc/1");
         other.headers.insert("content-digest", HeaderValue::from_str(&super::digest::of(b"{}", false)).unwrap());
         other.body = b"{}".to_vec();
-        assert_eq!(judge(&other, key, NOW), Err(Error::Mismatch), "a digest that was put in its place");
+        assert_eq!(judge(&other, key, NOW), Err(Error::Mismatch), "the body and its digest were both replaced");
     }
 }
 
 #[test]
-fn what_must_be_signed_is_named() {
+fn reports_uncovered_and_invalid_components() {
     let (secret, public) = algorithm::generate(Algorithm::Ed25519).unwrap();
     let secret = algorithm::secret(&secret).unwrap();
     for (from, to, error) in [
@@ -276,9 +276,9 @@ fn what_must_be_signed_is_named() {
     assert_eq!(judge(&bare, public.as_ref(), NOW), Err(Error::Unreadable("signature")));
 }
 
-/// Key and signature of Bouncy Castle 1.72, from an `ECParameterSpec` with the numbers of SM2. The key was refused.
+/// The key and signature come from Bouncy Castle 1.72, using an `ECParameterSpec` with the SM2 parameters.
 #[test]
-fn a_key_of_sm2_may_spell_out_its_curve() {
+fn accepts_an_sm2_key_with_explicit_curve_parameters() {
     let key = "MIIBMzCB7AYHKoZIzj0CATCB4AIBATAsBgcqhkjOPQEBAiEA/////v////////////////////8AAAAA//////////8wRAQg/////v//\
                //////////////////8AAAAA//////////wEICjp+p6dn140TVqeS89lCafzl4n1FauPkt28vUFNlA6TBEEEMsSuLB8ZgRlfmQRGajnJ\
                lI/jC7/yZgvhcVpFiTNMdMe8Nzai9PZ3nFm9zuNraSFT0KmHfMYqR0AC3zLlITnwoAIhAP////7///////////////9yA99rIcYFK1O7\

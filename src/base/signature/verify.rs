@@ -96,15 +96,15 @@ impl Candidate {
         }
         // Behind a proxy the original scheme is unknown, so try both, starting with the message's.
         let other = if message.scheme == "http" { "https" } else { "http" };
-        let mut before = String::new();
+        let mut previous_base = String::new();
         for scheme in [message.scheme, other] {
             let base = Message { scheme, authority: without_port(message.authority, scheme), ..message.clone() };
             let base = base.base(&self.components, &self.parameters)?;
             // Without `@target-uri` or a similar component, both bases are identical and one verification is enough.
-            if base != before && key.verify(base.as_bytes(), &self.signature) {
+            if base != previous_base && key.verify(base.as_bytes(), &self.signature) {
                 return self.body(message, body);
             }
-            before = base;
+            previous_base = base;
         }
         Err(Error::Mismatch)
     }

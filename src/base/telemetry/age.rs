@@ -43,39 +43,39 @@ struct ArrivalHistory {
 impl QueueAges {
     /// Returns the arrival time of the oldest message as of the last sample, or `None` if the queue was never sampled.
     pub fn oldest_at(&self, queue: &str) -> Option<i64> {
-        self.0.get(queue).map(|track| track.oldest_at)
+        self.0.get(queue).map(|history| history.oldest_at)
     }
 
     /// Records a sample and returns the age of the oldest message. Zero for an empty queue.
-    pub fn record_sample(&mut self, queue: &str, look: DepthSample) -> Duration {
-        let track = self.0.entry(queue.to_owned()).or_insert_with(|| ArrivalHistory::begin(look));
-        track.add_sample(look);
-        Duration::from_millis(u64::try_from(look.now - track.oldest_at).unwrap_or_default())
+    pub fn record_sample(&mut self, queue: &str, sample: DepthSample) -> Duration {
+        let history = self.0.entry(queue.to_owned()).or_insert_with(|| ArrivalHistory::begin(sample));
+        history.add_sample(sample);
+        Duration::from_millis(u64::try_from(sample.now - history.oldest_at).unwrap_or_default())
     }
 }
 
 impl ArrivalHistory {
     /// Starts tracking a queue. All messages in it count as being as old as the previously known oldest one.
-    fn begin(look: DepthSample) -> Self {
-        let at = look.oldest_at.unwrap_or(look.now).min(look.now);
-        let total = look.settled.saturating_add_unsigned(look.depth);
+    fn begin(sample: DepthSample) -> Self {
+        let at = sample.oldest_at.unwrap_or(sample.now).min(sample.now);
+        let total = sample.settled.saturating_add_unsigned(sample.depth);
         Self { arrived: VecDeque::from([(total, at)]), oldest_at: at }
     }
 
-    fn add_sample(&mut self, look: DepthSample) {
-        if look.depth == 0 {
+    fn add_sample(&mut self, sample: DepthSample) {
+        if sample.depth == 0 {
             self.arrived.clear();
-            self.oldest_at = look.now;
+            self.oldest_at = sample.now;
             return;
         }
-        let total = look.settled.saturating_add_unsigned(look.depth);
+        let total = sample.settled.saturating_add_unsigned(sample.depth);
         if self.arrived.back().is_none_or(|(last, _)| *last < total) {
-            self.push(total, look.now);
+            self.push(total, sample.now);
         }
-        while self.arrived.len() > 1 && self.arrived.front().is_some_and(|(total, _)| *total <= look.settled) {
+        while self.arrived.len() > 1 && self.arrived.front().is_some_and(|(total, _)| *total <= sample.settled) {
             self.arrived.pop_front();
         }
-        self.oldest_at = self.arrived.front().map_or(look.now, |(_, at)| *at);
+        self.oldest_at = self.arrived.front().map_or(sample.now, |(_, at)| *at);
     }
 
     fn push(&mut self, total: i64, now: i64) {
@@ -96,25 +96,25 @@ mod tests {
         DepthSample { now: second * 1000, depth, settled, oldest_at: None }
     }
 
-    fn seconds(ages: &mut QueueAges, look: DepthSample) -> u64 {
-        ages.record_sample("q", look).as_secs()
+    fn seconds(ages: &mut QueueAges, sample: DepthSample) -> u64 {
+        ages.record_sample("q", sample).as_secs()
     }
 
     #[test]
-    fn a_standing_queue_ages_and_an_empty_one_does_not() {
+    fn stalled_queue_ages_and_empty_queue_does_not() {
         let mut ages = QueueAges::default();
         assert_eq!(seconds(&mut ages, look(0, 0, 5)), 0);
         assert_eq!(seconds(&mut ages, look(10, 3, 5)), 0);
         assert_eq!(seconds(&mut ages, look(20, 4, 5)), 10);
         assert_eq!(seconds(&mut ages, look(70, 9, 5)), 60);
         assert_eq!(seconds(&mut ages, look(71, 0, 14)), 0);
-        assert_eq!(seconds(&mut ages, look(99, 1, 14)), 0, "what comes after is new");
+        assert_eq!(seconds(&mut ages, look(99, 1, 14)), 0, "a message that arrives afterwards is new");
     }
 
     #[test]
     fn a_busy_queue_that_is_never_empty_stays_young() {
         let mut ages = QueueAges::default();
-        // A hundred come and go each second, two hundred are always inside.
+        // A hundred messages arrive and leave each second, and the depth stays at two hundred.
         for second in 0..1000 {
             assert!(seconds(&mut ages, look(second, 200, second * 100)) <= 2, "at {second}");
         }
@@ -126,13 +126,13 @@ mod tests {
         for second in 0..100 {
             seconds(&mut ages, look(second, (second as u64 + 1) * 10, 0));
         }
-        // Half of what came in a hundred seconds has left: the head came at second 50.
+        // Half of the messages of a hundred seconds have left, so the head arrived at second 50.
         assert_eq!(seconds(&mut ages, look(100, 500, 500)), 50);
         assert_eq!(seconds(&mut ages, look(101, 1, 999)), 2);
     }
 
     #[test]
-    fn a_new_process_goes_on_from_what_was_known() {
+    fn new_process_resumes_from_the_recorded_oldest_time() {
         let mut ages = QueueAges::default();
         assert_eq!(seconds(&mut ages, DepthSample { oldest_at: Some(0), ..look(60, 10, 5) }), 60);
         assert_eq!(seconds(&mut ages, look(61, 12, 10)), 61);
@@ -142,24 +142,24 @@ mod tests {
     }
 
     #[test]
-    fn messages_that_vanish_make_it_too_old_only_until_the_queue_is_empty() {
+    fn purged_messages_inflate_the_age_until_the_queue_is_empty() {
         let mut ages = QueueAges::default();
         seconds(&mut ages, look(0, 100, 0));
-        // Purged by hand: ninety are gone and nobody settled them.
+        // A manual purge removed ninety messages without settling them.
         assert_eq!(seconds(&mut ages, look(50, 10, 0)), 50);
         assert_eq!(seconds(&mut ages, look(60, 0, 10)), 0);
         assert_eq!(seconds(&mut ages, look(61, 7, 10)), 0);
     }
 
     #[test]
-    fn days_of_standing_still_cost_no_memory() {
+    fn history_of_a_stalled_queue_stays_small() {
         let mut ages = QueueAges::default();
         for second in 0..100_000 {
             seconds(&mut ages, look(second, second as u64 + 1, 0));
         }
         assert!(ages.0["q"].arrived.len() < 2000);
         assert_eq!(seconds(&mut ages, look(100_000, 100_001, 0)), 100_000);
-        // The message of second 50,000 is at the head: joined looks cost less than one in a hundred.
+        // The message of second 50,000 is at the head. Merged samples cause an error below 1%.
         let age = seconds(&mut ages, look(100_000, 50_000, 50_001));
         assert!((49_600..=50_010).contains(&age), "{age}");
     }

@@ -66,9 +66,9 @@ static KNOWN: RwLock<BTreeMap<String, Vec<Label>>> = RwLock::new(BTreeMap::new()
 
 /// Registers configured slugs as allowed label values. Called when a hub starts.
 pub fn register_slugs(slugs: impl IntoIterator<Item = (Label, String)>) {
-    let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
+    let mut registered = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
     for (label, slug) in slugs {
-        let labels = known.entry(slug).or_default();
+        let labels = registered.entry(slug).or_default();
         if !labels.contains(&label) {
             labels.push(label);
         }
@@ -77,13 +77,13 @@ pub fn register_slugs(slugs: impl IntoIterator<Item = (Label, String)>) {
 
 /// Unregisters slugs that were removed from the configuration, whose gauges will not be updated again.
 pub fn forget(slugs: impl IntoIterator<Item = (Label, String)>) {
-    let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
+    let mut registered = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
     for (label, slug) in slugs {
-        if let Some(labels) = known.get_mut(&slug) {
+        if let Some(labels) = registered.get_mut(&slug) {
             labels.retain(|one| *one != label);
         }
     }
-    known.retain(|_, labels| !labels.is_empty());
+    registered.retain(|_, labels| !labels.is_empty());
 }
 
 /// Returns whether the label `name` has a slug value that is no longer registered.
@@ -103,8 +103,8 @@ pub(super) struct LabelValue {
 
 impl LabelValue {
     /// Creates a label with a constant value.
-    pub fn constant(label: Label, word: &'static str) -> Self {
-        Self { label, text: word.to_owned() }
+    pub fn constant(label: Label, value: &'static str) -> Self {
+        Self { label, text: value.to_owned() }
     }
 
     /// The label of a system.
@@ -133,8 +133,8 @@ impl LabelValue {
     }
 
     fn slug(label: Label, slug: &str) -> Self {
-        let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner).contains_key(slug);
-        Self { label, text: if known { slug } else { OTHER }.to_owned() }
+        let is_registered = KNOWN.read().unwrap_or_else(PoisonError::into_inner).contains_key(slug);
+        Self { label, text: if is_registered { slug } else { OTHER }.to_owned() }
     }
 }
 
@@ -143,16 +143,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_known_slugs_are_shown() {
+    fn only_registered_slugs_are_shown() {
         register_slugs([(Label::System, "label-test".to_owned())]);
         assert_eq!(LabelValue::system(&System::from("label-test")).text, "label-test");
         assert_eq!(LabelValue::system(&System::from("220171197001010053")).text, OTHER);
         assert_eq!(LabelValue::queue("deliver.nobody").text, OTHER);
     }
 
-    /// `econ-verify` is both: when its partner file was gone, its gauges stayed, and their alerts.
+    /// `econ-verify` is both a system and a partner. Removing its partner file must drop the partner's gauges and their alerts.
     #[test]
-    fn a_partner_is_forgotten_though_a_system_has_its_slug() {
+    fn forgets_a_partner_whose_slug_is_also_a_system() {
         let both = |label: Label| (label, "both-test".to_owned());
         register_slugs([Label::System, Label::Subscription].map(both));
         forget([both(Label::Subscription)]);

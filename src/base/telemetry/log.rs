@@ -1,7 +1,7 @@
 //! Logging: one line per event on standard error, with allow-listed fields only.
 //!
-//! The allow-list is the first guard against personal data in logs. The second redacts anything that looks like an ID number
-//! in a message, because some libraries log through here too (`voices`).
+//! The allow-list is the first guard against personal data in logs. The second redacts anything that looks like an ID number in a
+//! message, because some libraries log through here too (see `log_filter`).
 
 use std::{borrow::Cow, fmt, io::IsTerminal};
 
@@ -107,27 +107,27 @@ fn subscriber<W>(config: &Log, writer: W, ansi: bool) -> Result<Box<dyn Subscrib
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    let bad = |what: &str| {
-        Fault::new(BAD_LOG, format!("`log.{what}` is not understood"))
+    let invalid = |setting: &str| {
+        Fault::new(BAD_LOG, format!("`log.{setting}` is invalid"))
             .expected("level: error, warn, info, debug or module=level; format: text or json")
     };
     // A word that is not a level would be read as a module name, which would silence the log.
-    let understood = |part: &str| part.contains('=') || part.trim().parse::<LevelFilter>().is_ok();
-    if !config.level.split(',').all(understood) {
-        return Err(bad("level"));
+    let is_valid = |part: &str| part.contains('=') || part.trim().parse::<LevelFilter>().is_ok();
+    if !config.level.split(',').all(is_valid) {
+        return Err(invalid("level"));
     }
     // A bare level applies only to the hub, because library logs may quote payloads.
     let levels = target::levels(&config.level);
-    let own = |part: &str| if part.contains('=') { part.to_owned() } else { format!("civilhub={part}") };
-    let levels = levels.split(',').filter(|part| !part.is_empty()).map(own).collect::<Vec<_>>();
-    let filter = EnvFilter::try_new(log_filter::filter(&levels)).map_err(|_| bad("level"))?;
+    let qualify = |part: &str| if part.contains('=') { part.to_owned() } else { format!("civilhub={part}") };
+    let levels = levels.split(',').filter(|part| !part.is_empty()).map(qualify).collect::<Vec<_>>();
+    let filter = EnvFilter::try_new(log_filter::filter(&levels)).map_err(|_| invalid("level"))?;
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer).with_ansi(ansi);
     // A closed log pipe must not kill a thread.
     let builder = builder.log_internal_errors(false);
     Ok(match config.format.as_str() {
         "text" => Box::new(builder.fmt_fields(AllowList).event_format(lines::Text::new(ansi)).finish()),
         "json" => Box::new(builder.fmt_fields(AllowList).event_format(lines::Json).finish()),
-        _ => return Err(bad("format")),
+        _ => return Err(invalid("format")),
     })
 }
 
@@ -198,8 +198,8 @@ fn clean(text: &str, quoting: bool) -> String {
     let short: String = text.chars().take(MAX_FIELD_CHARS).map(|c| if c.is_control() { ' ' } else { c }).collect();
     // A number cut off by truncation would no longer be recognised, so drop it.
     let is_cut = text.chars().nth(MAX_FIELD_CHARS).is_some();
-    let blanked = redact_numbers(short.trim_end_matches(|c: char| is_cut && (c.is_numeric() || c == ' ' || c == '-')));
-    if quoting { blank_quotations(&blanked) } else { blanked }
+    let redacted = redact_numbers(short.trim_end_matches(|c: char| is_cut && (c.is_numeric() || c == ' ' || c == '-')));
+    if quoting { blank_quotations(&redacted) } else { redacted }
 }
 
 /// Redacts text in double quotes, which is how serde and sqlx quote unexpected values. The hub's own errors use backticks.

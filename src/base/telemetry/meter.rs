@@ -108,5 +108,5 @@ pub fn text() -> Result<String, Fault> {
     families.retain(|family| !family.get_metric().is_empty());
     prometheus::TextEncoder::new()
         .encode_to_string(&families)
-        .map_err(|_| Fault::new(NO_METRICS, "the metrics could not be put into text").hint("a fault of the hub: report it"))
+        .map_err(|_| Fault::new(NO_METRICS, "cannot encode the metrics").hint("this is a bug in the hub: please report it"))
 }

@@ -24,8 +24,8 @@ pub(super) fn update_gauges() {
         set(Metric::OpenDescriptors, Vec::new(), descriptors.count() as f64);
     }
     let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
-    if let Some(most) = number_after(&limits, "Max open files") {
-        set(Metric::MostDescriptors, Vec::new(), most as f64);
+    if let Some(limit) = number_after(&limits, "Max open files") {
+        set(Metric::MostDescriptors, Vec::new(), limit as f64);
     }
 }
 
@@ -40,7 +40,7 @@ mod tests {
     use super::number_after;
 
     #[test]
-    fn numbers_of_proc() {
+    fn parses_numbers_from_proc_files() {
         assert_eq!(number_after("Name:\tx\nVmRSS:\t   12345 kB\n", "VmRSS:"), Some(12345));
         assert_eq!(
             number_after("Max open files            1024                 4096                 files\n", "Max open files"),

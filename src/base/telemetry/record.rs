@@ -46,8 +46,8 @@ pub fn initialize_counters<'a>(systems: impl Iterator<Item = &'a System>, receiv
         for stage in [Stage::Decode, Stage::Map] {
             add(Metric::RowsRefused, vec![LabelValue::system(system), stage.label()], 0);
         }
-        for fate in ROUTE_OUTCOMES {
-            add(Metric::RecordsRouted, vec![LabelValue::system(system), LabelValue::constant(Label::Outcome, fate)], 0);
+        for outcome in ROUTE_OUTCOMES {
+            add(Metric::RecordsRouted, vec![LabelValue::system(system), LabelValue::constant(Label::Outcome, outcome)], 0);
         }
     }
     for receiver in receivers {
@@ -125,10 +125,10 @@ pub fn records_missing(system: &System, records: u64) {
 }
 
 /// Counts the router's outcomes for a batch, given each record's system and outcome.
-pub fn routed(fates: impl Iterator<Item = (System, &'static str)>) {
+pub fn routed(outcomes: impl Iterator<Item = (System, &'static str)>) {
     let mut counts: BTreeMap<(System, &'static str), u64> = BTreeMap::new();
-    for fate in fates {
-        *counts.entry(fate).or_default() += 1;
+    for key in outcomes {
+        *counts.entry(key).or_default() += 1;
     }
     for ((system, outcome), count) in counts {
         add(Metric::RecordsRouted, vec![LabelValue::system(&system), LabelValue::constant(Label::Outcome, outcome)], count);
@@ -203,9 +203,9 @@ pub fn alerts_open<'a>(counts: impl Iterator<Item = (&'a str, u64)>) {
 }
 
 /// Counts replayed dead letters that the bus confirmed.
-pub fn replayed(stage: Stage, letters: usize) {
-    if letters > 0 {
-        add(Metric::Replayed, vec![stage.label()], letters as u64);
+pub fn replayed(stage: Stage, count: usize) {
+    if count > 0 {
+        add(Metric::Replayed, vec![stage.label()], count as u64);
     }
 }
 
@@ -277,10 +277,10 @@ pub fn dependency(name: &'static str, up: bool) {
     set(Metric::DependencyUp, vec![LabelValue::constant(Label::Dependency, name)], f64::from(u8::from(up)));
 }
 
-fn counted(words: impl Iterator<Item = &'static str>) -> BTreeMap<&'static str, u64> {
+fn counted(values: impl Iterator<Item = &'static str>) -> BTreeMap<&'static str, u64> {
     let mut counts = BTreeMap::new();
-    for word in words {
-        *counts.entry(word).or_default() += 1;
+    for value in values {
+        *counts.entry(value).or_default() += 1;
     }
     counts
 }

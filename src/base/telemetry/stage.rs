@@ -98,17 +98,17 @@ impl StageSpan {
     /// Runs `work` inside the span and records its duration when it completes.
     pub async fn run<T>(self, work: impl Future<Output = T>) -> T {
         let began = Instant::now();
-        let done = work.instrument(self.span).await;
+        let output = work.instrument(self.span).await;
         record::batch(self.stage, began.elapsed());
-        done
+        output
     }
 
     /// Runs synchronous `work` inside the span and records its duration.
     pub fn scope<T>(self, work: impl FnOnce() -> T) -> T {
         let began = Instant::now();
-        let done = self.span.in_scope(work);
+        let output = self.span.in_scope(work);
         record::batch(self.stage, began.elapsed());
-        done
+        output
     }
 }
 

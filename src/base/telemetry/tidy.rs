@@ -68,35 +68,35 @@ fn split(text: &str) -> Vec<String> {
 /// Returns the rule that an argument violates, if any.
 fn complaint(argument: &str) -> Option<String> {
     if let Some(message) = argument.strip_prefix('"') {
-        return message.contains('{').then(|| "the message holds a value; make it a field".to_owned());
+        return message.contains('{').then(|| "the message interpolates a value: make it a field".to_owned());
     }
     let name = argument.split('=').next().unwrap_or_default().trim();
     let name =
         if argument.contains('=') { name } else { name.trim_start_matches(['%', '?']).rsplit('.').next().unwrap_or_default() };
-    (!ALLOWED.contains(&name)).then(|| format!("the field `{name}` is not on the list of `telemetry::log`"))
+    (!ALLOWED.contains(&name)).then(|| format!("the field `{name}` is not on the allow-list of `telemetry::log`"))
 }
 
 #[test]
 fn log_calls_use_listed_fields_only() {
-    let (mut complaints, mut seen) = (Vec::new(), 0);
+    let (mut violations, mut call_count) = (Vec::new(), 0);
     for file in sources() {
         let source = fs::read_to_string(&file).unwrap();
         for call in calls(&source) {
-            seen += 1;
+            call_count += 1;
             // Format arguments would follow the message. Compliant calls have none.
-            complaints.extend(
+            violations.extend(
                 call.iter()
                     .filter_map(|argument| complaint(argument))
-                    .map(|what| format!("{}: {what}: {call:?}", file.display())),
+                    .map(|problem| format!("{}: {problem}: {call:?}", file.display())),
             );
         }
     }
-    assert!(seen > 30, "the scan found only {seen} calls");
-    assert!(complaints.is_empty(), "{}", complaints.join("\n"));
+    assert!(call_count > 30, "the scan found only {call_count} calls");
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
 #[test]
-fn nothing_is_instrumented_or_printed_beside_the_log() {
+fn no_code_uses_instrument_or_prints_outside_the_cli() {
     for file in sources() {
         let source = fs::read_to_string(&file).unwrap();
         // The attribute would record every argument of a function.
@@ -111,10 +111,10 @@ fn nothing_is_instrumented_or_printed_beside_the_log() {
 }
 
 #[test]
-fn the_scan_sees_what_it_should() {
+fn scan_finds_violations() {
     let source = r#"tracing::warn!(system = %x, name, error = %f(a, "b,c"), "text, with (brackets)"); tracing::info!(%who.name, "is {who}");"#;
     let calls = calls(source);
     assert_eq!(calls[0], ["system = %x", "name", r#"error = %f(a, "b,c")"#, r#""text, with (brackets)""#]);
-    let complaints: Vec<String> = calls.iter().flatten().filter_map(|argument| complaint(argument)).collect();
-    assert_eq!(complaints.len(), 3, "{complaints:?}");
+    let violations: Vec<String> = calls.iter().flatten().filter_map(|argument| complaint(argument)).collect();
+    assert_eq!(violations.len(), 3, "{violations:?}");
 }

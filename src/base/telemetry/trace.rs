@@ -30,8 +30,8 @@ impl Context {
     pub fn parse(text: &str) -> Option<Self> {
         let (trace, rest) = text.strip_prefix(VERSION)?.strip_prefix('-')?.split_at_checked(32)?;
         let (span, rest) = rest.strip_prefix('-')?.split_at_checked(16)?;
-        let good = id(trace, 32) && id(span, 16) && hex(rest.strip_prefix('-')?, 2);
-        good.then(|| Self(text.to_owned()))
+        let is_valid = id(trace, 32) && id(span, 16) && hex(rest.strip_prefix('-')?, 2);
+        is_valid.then(|| Self(text.to_owned()))
     }
 
     /// The context that an event carries, if it is a valid one.
@@ -101,8 +101,8 @@ pub fn propagate(copy: &mut Event, delivery: &DeliveryId) {
 }
 
 /// Derives a trace or span id by hashing, so that a receiver cannot see the occurrence of another record.
-pub(super) fn derive(what: &str, from: &str, bytes: usize) -> String {
-    let hash = sha256([what, "\n", from].concat().as_bytes());
+pub(super) fn derive(purpose: &str, from: &str, bytes: usize) -> String {
+    let hash = sha256([purpose, "\n", from].concat().as_bytes());
     crate::envelope::id::unlike_numbers(&hash[..bytes])
 }
 
@@ -125,17 +125,17 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_one_trace_and_a_repeat_is_equal() {
-        let (mut first, mut again) = (batch(), batch());
+    fn batch_is_one_trace_and_a_retry_has_the_same_contexts() {
+        let (mut first, mut retried) = (batch(), batch());
         stamp(&mut first);
-        stamp(&mut again);
+        stamp(&mut retried);
         let contexts: Vec<Context> = first.iter().filter_map(Context::of).collect();
         assert_eq!(contexts.len(), 3, "all are valid");
         assert!(contexts.iter().all(|context| context.trace_id() == contexts[0].trace_id()));
         assert_ne!(contexts[0], contexts[1]);
         let parents = |events: &[Event]| events.iter().map(|event| event.traceparent.clone()).collect::<Vec<_>>();
-        assert_eq!(parents(&first), parents(&again));
-        // More rows at the end of the batch, as after a crash, change nothing for the first ones.
+        assert_eq!(parents(&first), parents(&retried));
+        // Extra rows at the end of the batch, as after a crash, do not change the first contexts.
         let mut longer = batch();
         longer.push(placeholder_event(b"d"));
         stamp(&mut longer);
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delivery_keeps_the_trace_and_points_to_itself() {
+    fn delivery_keeps_the_trace_and_uses_its_own_span_id() {
         let mut event = batch().remove(0);
         stamp(std::slice::from_mut(&mut event));
         let trace = Context::of(&event).unwrap().trace_id().to_owned();
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_context_goes_no_further() {
+    fn invalid_traceparent_is_not_propagated() {
         let good = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
         assert_eq!(
             Context::parse(good).map(|context| context.trace_id().to_owned()).as_deref(),

@@ -80,13 +80,13 @@ fn dbf_without_memos(bytes: &[u8]) -> Counted {
     dbf(&bytes)
 }
 
-/// Reads all cells of a sheet with `calamine`, skipping the first `above` rows.
-pub fn xlsx(bytes: &[u8], sheet: &str, above: usize) -> Counted {
+/// Reads all cells of a sheet with `calamine`, skipping the first `skip_rows` rows.
+pub fn xlsx(bytes: &[u8], sheet: &str, skip_rows: usize) -> Counted {
     let failed = |_| not_measured("calamine failed");
-    let mut book = calamine::Xlsx::new(Cursor::new(bytes)).map_err(failed)?;
-    let range = book.worksheet_range(sheet).map_err(failed)?;
+    let mut workbook = calamine::Xlsx::new(Cursor::new(bytes)).map_err(failed)?;
+    let range = workbook.worksheet_range(sheet).map_err(failed)?;
     let mut rows = 0;
-    for row in range.rows().skip(above) {
+    for row in range.rows().skip(skip_rows) {
         black_box(row.iter().map(ToString::to_string).collect::<Vec<String>>());
         rows += 1;
     }

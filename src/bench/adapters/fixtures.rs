@@ -61,7 +61,7 @@ pub fn fixed(sample: &[u8], rows: u64, [count, sum, amount]: [ByteRange; 3]) -> 
 /// Generates a dBase table.
 pub fn dbf(sample: &[u8], rows: u64) -> Result<File, Fault> {
     let number = |at: usize| sample.get(at..at + 2).map(|bytes| usize::from(u16::from_le_bytes([bytes[0], bytes[1]])));
-    let (Some(header), Some(length)) = (number(8), number(10)) else { return Err(not_measured("a sample is no table")) };
+    let (Some(header), Some(length)) = (number(8), number(10)) else { return Err(not_measured("a sample is not a dBase table")) };
     let body = sample.get(header..).unwrap_or_default();
     let records = &body[..body.len() - body.len() % length.max(1)];
     let times = repeat_count(records.len() / length.max(1), rows)?;
@@ -80,13 +80,13 @@ pub fn zip(table: &[u8], memos: &[u8], rows: u64) -> Result<File, Fault> {
         .filter(|division| division.level == 3 && division.until.is_none())
         .map(|county| format!("{:06}", county.code / 1_000_000))
         .collect();
-    let most = rows.div_ceil(counties.len().max(1) as u64).max(1000);
+    let rows_per_table = rows.div_ceil(counties.len().max(1) as u64).max(1000);
     let (mut archive, mut count) = (Archive::default(), 0);
     for county in counties {
         if count >= rows {
             break;
         }
-        let (bytes, more) = dbf(table, (rows - count).min(most))?;
+        let (bytes, more) = dbf(table, (rows - count).min(rows_per_table))?;
         let failed = |_| not_measured("the archive could not be written");
         archive.push(&format!("TK{county}.DBF"), &bytes).map_err(failed)?;
         archive.push(&format!("TK{county}.FPT"), memos).map_err(failed)?;
@@ -149,15 +149,15 @@ pub fn soap(sample: &[u8], operation: &str, rows: u64) -> Result<Vec<File>, Faul
 
 /// Generates JSON pages with a hundred rows each at the pointer `items`.
 pub fn pages(sample: &[u8], items: &str, rows: u64) -> Result<Vec<File>, Fault> {
-    let mut document: Value = serde_json::from_slice(sample).map_err(|_| not_measured("a sample is no JSON"))?;
+    let mut document: Value = serde_json::from_slice(sample).map_err(|_| not_measured("a sample is not JSON"))?;
     let of_sample = document.pointer(items).and_then(Value::as_array).cloned().unwrap_or_default();
     repeat_count(of_sample.len(), rows)?;
     let mut pages = Vec::new();
     for number in 0..rows.div_ceil(100) {
         let count = 100.min(rows - number * 100);
         let page = of_sample.iter().cycle().take(usize::try_from(count).unwrap_or_default()).cloned().collect();
-        if let Some(at) = document.pointer_mut(items) {
-            *at = Value::Array(page);
+        if let Some(slot) = document.pointer_mut(items) {
+            *slot = Value::Array(page);
         }
         pages.push((document.to_string().into_bytes(), count));
     }

@@ -100,36 +100,37 @@ pub fn formats() -> impl Iterator<Item = &'static str> {
 ///
 /// # Errors
 /// [`NOT_MEASURED`].
-pub fn run(adapters: &Path, folder: &Path, wish: &FormatBenchOptions) -> Result<Vec<FormatResult>, Fault> {
-    measure(&subjects::make(adapters, folder, wish)?, wish.rounds.max(1))
+pub fn run(adapters: &Path, folder: &Path, options: &FormatBenchOptions) -> Result<Vec<FormatResult>, Fault> {
+    measure(&subjects::make(adapters, folder, options)?, options.rounds.max(1))
 }
 
 fn measure(subjects: &[Subject], rounds: usize) -> Result<Vec<FormatResult>, Fault> {
     let mut speeds: Vec<[Vec<f64>; 3]> = subjects.iter().map(|_| Default::default()).collect();
     for round in 0..=rounds {
         for (subject, speeds) in subjects.iter().zip(&mut speeds) {
-            let taken = [subject.timed(Subject::bare)?, subject.timed(Subject::decoder)?, subject.timed(Subject::full_pipeline)?];
+            let measured =
+                [subject.timed(Subject::bare)?, subject.timed(Subject::decoder)?, subject.timed(Subject::full_pipeline)?];
             // The first round fills caches and starts threads.
             if round > 0 {
-                speeds.iter_mut().zip(taken).for_each(|(speeds, speed)| speeds.push(speed));
+                speeds.iter_mut().zip(measured).for_each(|(speeds, speed)| speeds.push(speed));
             }
         }
     }
-    let mut lines: Vec<FormatResult> =
+    let mut results: Vec<FormatResult> =
         subjects.iter().zip(speeds).map(|(subject, speeds)| subject.line(speeds.map(Speed::of))).collect();
-    let least = lines.iter().map(|line| line.ratio).fold(f64::INFINITY, f64::min);
-    lines.iter_mut().for_each(|line| line.slowest = line.ratio <= least);
-    Ok(lines)
+    let lowest_ratio = results.iter().map(|result| result.ratio).fold(f64::INFINITY, f64::min);
+    results.iter_mut().for_each(|result| result.slowest = result.ratio <= lowest_ratio);
+    Ok(results)
 }
 
 impl Subject {
     /// Runs one reader and returns its rows per CPU second.
-    fn timed(&self, reading: impl Fn(&Self) -> Counted) -> Result<f64, Fault> {
-        let begun = cpu_time();
-        let rows = reading(self)?;
-        let spent = cpu_time().saturating_sub(begun).max(std::time::Duration::from_nanos(1));
+    fn timed(&self, reader: impl Fn(&Self) -> Counted) -> Result<f64, Fault> {
+        let started = cpu_time();
+        let rows = reader(self)?;
+        let spent = cpu_time().saturating_sub(started).max(std::time::Duration::from_nanos(1));
         if rows != self.rows {
-            return Err(not_measured(&format!("{} of {} rows of `{}` came", rows, self.rows, self.format)));
+            return Err(not_measured(&format!("only {} of {} rows of `{}` were read", rows, self.rows, self.format)));
         }
         #[allow(clippy::cast_precision_loss, reason = "counts of a benchmark are far below 2^53")]
         let rows = rows as f64;
@@ -157,8 +158,9 @@ impl Subject {
         let mut runtime = MapRuntime::new(&hash, clock::now());
         let mut rows = 0;
         (self.decode)(&mut |row| {
-            let refused = |faults: Vec<Fault>| faults.into_iter().next().unwrap_or_else(|| not_measured("a row was refused"));
-            for mapped in self.object.mapper.run(&mut runtime, &row).map_err(refused)? {
+            let first_fault =
+                |faults: Vec<Fault>| faults.into_iter().next().unwrap_or_else(|| not_measured("a row was rejected"));
+            for mapped in self.object.mapper.run(&mut runtime, &row).map_err(first_fault)? {
                 std::hint::black_box(maker.make(mapped, &row, "2017-07-03").to_bytes());
             }
             rows += 1;
@@ -187,7 +189,7 @@ impl Subject {
 impl Speed {
     fn of(mut speeds: Vec<f64>) -> Self {
         speeds.sort_by(f64::total_cmp);
-        let at = |place: usize| speeds.get(place).copied().unwrap_or_default();
+        let at = |index: usize| speeds.get(index).copied().unwrap_or_default();
         let last = speeds.len().saturating_sub(1);
         let median = f64::midpoint(at(last / 2), at(last.div_ceil(2)));
         let (slowest, fastest) = (at(0), at(last));
@@ -195,13 +197,13 @@ impl Speed {
     }
 }
 
-fn not_measured(what: &str) -> Fault {
-    Fault::new(NOT_MEASURED, what).hint("run it in the project's folder, with the adapters and samples that came with it")
+fn not_measured(message: &str) -> Fault {
+    Fault::new(NOT_MEASURED, message).hint("run it in the project folder, with the bundled adapters and samples")
 }
 
-/// Returns a function that picks the first error, or creates one from `what` if there is none.
-fn first_or(what: &'static str) -> impl Fn(Vec<Fault>) -> Fault + Copy {
-    move |faults: Vec<Fault>| faults.into_iter().next().unwrap_or_else(|| not_measured(what))
+/// Returns a function that picks the first error, or creates one from `message` if there is none.
+fn first_or(message: &'static str) -> impl Fn(Vec<Fault>) -> Fault + Copy {
+    move |faults: Vec<Fault>| faults.into_iter().next().unwrap_or_else(|| not_measured(message))
 }
 
 #[cfg(test)]
@@ -209,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_median_is_in_the_middle() {
+    fn computes_median_and_spread() {
         let speed = Speed::of(vec![3.0, 1.0, 2.0]);
         assert_eq!((speed.median, speed.slowest, speed.fastest), (2.0, 1.0, 3.0));
         assert!((speed.spread_percent - 100.0).abs() < 1e-9);

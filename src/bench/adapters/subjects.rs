@@ -74,38 +74,38 @@ pub const ALL: &[Plan] = &[
 ///
 /// # Errors
 /// An adapter or sample is missing or has unexpected content.
-pub fn make(adapters: &Path, folder: &Path, wish: &FormatBenchOptions) -> Result<Vec<Subject>, Fault> {
-    let wanted = |plan: &&Plan| wish.formats.is_empty() || wish.formats.iter().any(|format| format == plan.format);
-    ALL.iter().filter(wanted).map(|plan| plan.subject(adapters, folder, wish.rows.max(1))).collect()
+pub fn make(adapters: &Path, folder: &Path, options: &FormatBenchOptions) -> Result<Vec<Subject>, Fault> {
+    let wanted = |plan: &&Plan| options.formats.is_empty() || options.formats.iter().any(|format| format == plan.format);
+    ALL.iter().filter(wanted).map(|plan| plan.subject(adapters, folder, options.rows.max(1))).collect()
 }
 
 impl Plan {
     fn subject(&self, adapters: &Path, folder: &Path, rows: u64) -> Result<Subject, Fault> {
-        let spec = AdapterSpec::load(&adapters.join(self.slug)).map_err(first_or("an adapter was refused"))?;
+        let spec = AdapterSpec::load(&adapters.join(self.slug)).map_err(first_or("an adapter is invalid"))?;
         let missing = || not_measured(&format!("the adapter `{}` has no object `{}`", self.slug, self.object));
         let object =
             spec.objects.iter().find(|object| object.name.eq_ignore_ascii_case(self.object)).cloned().ok_or_else(missing)?;
         let path = spec.dir.join("samples").join(self.sample);
-        let unread = |_| not_measured("a sample cannot be read").in_file(path.display().to_string());
-        let sample = fs::read(&path).map_err(unread)?;
-        let made = FixtureContext { spec: &spec, object: &object, path: path.clone(), sample, folder, rows };
-        let (rows, bytes, bare, decode) = (self.make)(&made)?;
+        let unreadable = |_| not_measured("a sample cannot be read").in_file(path.display().to_string());
+        let sample = fs::read(&path).map_err(unreadable)?;
+        let context = FixtureContext { spec: &spec, object: &object, path: path.clone(), sample, folder, rows };
+        let (rows, bytes, bare, decode) = (self.make)(&context)?;
         Ok(Subject { format: self.format, library: self.library, rows, bytes, bare, decode, spec, object })
     }
 }
 
-fn csv(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
-    let file = fixtures::csv(&made.sample, made.rows)?;
-    file_of(made, file, format(made)?, |bytes| Box::new(move || baseline::csv(&bytes)))
+fn csv(context: &FixtureContext<'_>) -> Result<Parts, Fault> {
+    let file = fixtures::csv(&context.sample, context.rows)?;
+    file_of(context, file, format(context)?, |bytes| Box::new(move || baseline::csv(&bytes)))
 }
 
-fn fixed(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
-    let place = |record: usize, field: &str| {
-        field_range(&made.object.options, record, field).ok_or_else(|| not_measured("no such field"))
+fn fixed(context: &FixtureContext<'_>) -> Result<Parts, Fault> {
+    let range = |record: usize, field: &str| {
+        field_range(&context.object.options, record, field).ok_or_else(|| not_measured("no such field"))
     };
-    let file = fixtures::fixed(&made.sample, made.rows, [place(0, "ZBS")?, place(0, "ZJE")?, place(1, "JE")?])?;
-    let fields = field_ranges(&made.object.options, 1);
-    file_of(made, file, format(made)?, |bytes| Box::new(move || baseline::fixed(&bytes, &fields)))
+    let file = fixtures::fixed(&context.sample, context.rows, [range(0, "ZBS")?, range(0, "ZJE")?, range(1, "JE")?])?;
+    let fields = field_ranges(&context.object.options, 1);
+    file_of(context, file, format(context)?, |bytes| Box::new(move || baseline::fixed(&bytes, &fields)))
 }
 
 fn field_ranges(options: &toml::Table, record: usize) -> Vec<fixtures::ByteRange> {
@@ -122,107 +122,107 @@ fn field_range(options: &toml::Table, record: usize, name: &str) -> Option<fixtu
     field_ranges(options, record).get(at).copied()
 }
 
-fn dbf(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
-    let file = fixtures::dbf(&made.sample, made.rows)?;
-    file_of(made, file, format(made)?, |bytes| Box::new(move || baseline::dbf(&bytes)))
+fn dbf(context: &FixtureContext<'_>) -> Result<Parts, Fault> {
+    let file = fixtures::dbf(&context.sample, context.rows)?;
+    file_of(context, file, format(context)?, |bytes| Box::new(move || baseline::dbf(&bytes)))
 }
 
-fn zip(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
-    let failed = |_| not_measured("the sample is no archive");
-    let mut archive = ::zip::ZipArchive::new(Cursor::new(&made.sample)).map_err(failed)?;
+fn zip(context: &FixtureContext<'_>) -> Result<Parts, Fault> {
+    let failed = |_| not_measured("the sample is not a ZIP archive");
+    let mut archive = ::zip::ZipArchive::new(Cursor::new(&context.sample)).map_err(failed)?;
     let mut member = |name: &str| -> Result<Vec<u8>, Fault> {
         let mut bytes = Vec::new();
         let mut member = archive.by_name(name).map_err(failed)?;
-        std::io::Read::read_to_end(&mut member, &mut bytes).map_err(|_| not_measured("the sample is no archive"))?;
+        std::io::Read::read_to_end(&mut member, &mut bytes).map_err(|_| not_measured("the sample is not a ZIP archive"))?;
         Ok(bytes)
     };
-    let file = fixtures::zip(&member("TK220171.DBF")?, &member("TK220171.FPT")?, made.rows)?;
-    file_of(made, file, format(made)?, |bytes| Box::new(move || baseline::zip(&bytes)))
+    let file = fixtures::zip(&member("TK220171.DBF")?, &member("TK220171.FPT")?, context.rows)?;
+    file_of(context, file, format(context)?, |bytes| Box::new(move || baseline::zip(&bytes)))
 }
 
-fn xlsx(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
-    let (rows, _) = sample::rows_of(made.spec, made.object, &made.path).map_err(first_or("the sample was refused"))?;
+fn xlsx(context: &FixtureContext<'_>) -> Result<Parts, Fault> {
+    let (rows, _) = sample::rows_of(context.spec, context.object, &context.path).map_err(first_or("the sample was rejected"))?;
     let data: Vec<Value> = rows.into_iter().map(|row| row.data.into_json()).collect();
-    let sheet = made.object.options.get("sheet").and_then(toml::Value::as_str).unwrap_or("Sheet1").to_owned();
-    let file = fixtures::xlsx(&data, &sheet, made.rows)?;
+    let sheet = context.object.options.get("sheet").and_then(toml::Value::as_str).unwrap_or("Sheet1").to_owned();
+    let file = fixtures::xlsx(&data, &sheet, context.rows)?;
     // Skip the title and header rows.
-    file_of(made, file, format(made)?, move |bytes| Box::new(move || baseline::xlsx(&bytes, &sheet, 2)))
+    file_of(context, file, format(context)?, move |bytes| Box::new(move || baseline::xlsx(&bytes, &sheet, 2)))
 }
 
-fn xml(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
-    let file = fixtures::xml(&made.sample, "EVENT", made.rows)?;
+fn xml(context: &FixtureContext<'_>) -> Result<Parts, Fault> {
+    let file = fixtures::xml(&context.sample, "EVENT", context.rows)?;
     let format =
-        decode::open("xml", &http_push::xml_options(&made.object.options)).map_err(first_or("the options were refused"))?;
-    file_of(made, file, Arc::from(format), |bytes| {
+        decode::open("xml", &http_push::xml_options(&context.object.options)).map_err(first_or("the options are invalid"))?;
+    file_of(context, file, Arc::from(format), |bytes| {
         // The library reads UTF-8 only.
         Box::new(move || baseline::xml(&encoding_rs::GB18030.decode_without_bom_handling(&bytes).0, "EVENT"))
     })
 }
 
-fn soap(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
-    let operation = made.object.options.get("operation").and_then(toml::Value::as_str).unwrap_or_default();
-    let pages = fixtures::soap(&made.sample, operation, made.rows)?;
-    let object = ObjectOptions::from(made.object);
+fn soap(context: &FixtureContext<'_>) -> Result<Parts, Fault> {
+    let operation = context.object.options.get("operation").and_then(toml::Value::as_str).unwrap_or_default();
+    let pages = fixtures::soap(&context.sample, operation, context.rows)?;
+    let object = ObjectOptions::from(context.object);
     let read =
         move |bytes: &[u8]| soap::rows_of(&object, bytes).map(|rows| rows.into_iter().map(|row| row.map_err(|bad| bad.faults)));
     let read = move |bytes: &[u8]| Ok(read(bytes)?.map(|row| row.map(|row| row.data.into_json())).collect());
-    Ok(pages_of(made, pages, |page| baseline::soap(page, "row"), read))
+    Ok(pages_of(context, pages, |page| baseline::soap(page, "row"), read))
 }
 
-fn json(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
-    let items = made.object.options.get("items").and_then(toml::Value::as_str).unwrap_or_default().to_owned();
-    let pages = fixtures::pages(&made.sample, &items, made.rows)?;
-    let object = ObjectOptions::from(made.object);
-    Ok(pages_of(made, pages, move |page| baseline::json(page, &items), move |page| http_pull::rows_of(&object, page)))
+fn json(context: &FixtureContext<'_>) -> Result<Parts, Fault> {
+    let items = context.object.options.get("items").and_then(toml::Value::as_str).unwrap_or_default().to_owned();
+    let pages = fixtures::pages(&context.sample, &items, context.rows)?;
+    let object = ObjectOptions::from(context.object);
+    Ok(pages_of(context, pages, move |page| baseline::json(page, &items), move |page| http_pull::rows_of(&object, page)))
 }
 
-fn ndjson(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
-    let file = fixtures::ndjson(&made.sample, made.rows)?;
-    let format = decode::open("ndjson", &toml::Table::new()).map_err(first_or("the options were refused"))?;
-    file_of(made, file, Arc::from(format), |bytes| Box::new(move || baseline::ndjson(&bytes)))
+fn ndjson(context: &FixtureContext<'_>) -> Result<Parts, Fault> {
+    let file = fixtures::ndjson(&context.sample, context.rows)?;
+    let format = decode::open("ndjson", &toml::Table::new()).map_err(first_or("the options are invalid"))?;
+    file_of(context, file, Arc::from(format), |bytes| Box::new(move || baseline::ndjson(&bytes)))
 }
 
-fn sql(made: &FixtureContext<'_>) -> Result<Parts, Fault> {
-    let (rows, _) = sample::rows_of(made.spec, made.object, &made.path).map_err(first_or("the sample was refused"))?;
+fn sql(context: &FixtureContext<'_>) -> Result<Parts, Fault> {
+    let (rows, _) = sample::rows_of(context.spec, context.object, &context.path).map_err(first_or("the sample was rejected"))?;
     let data: Vec<Value> = rows.into_iter().map(|row| row.data.into_json()).collect();
-    let (path, runtime) = (made.folder.join("table.sqlite"), Handle::current());
+    let (path, runtime) = (context.folder.join("table.sqlite"), Handle::current());
     let names = ["id", "updated_at"];
-    let rows = runtime.block_on(tables::create(&path, "subsidy", &data, names, made.rows))?;
+    let rows = runtime.block_on(tables::create(&path, "subsidy", &data, names, context.rows))?;
     let bytes = fs::metadata(&path).map_or(0, |file| file.len());
     let bare: Bare = {
         let (path, runtime) = (path.clone(), runtime.clone());
         Box::new(move || runtime.block_on(tables::bare(&path, "SELECT * FROM subsidy ORDER BY updated_at, id")))
     };
-    let (spec, object) = (made.spec.clone(), ObjectOptions::from(made.object));
+    let (spec, object) = (context.spec.clone(), ObjectOptions::from(context.object));
     let decode: Decode = Box::new(move |each| runtime.block_on(tables::read(&spec, &object, &path, each)));
     Ok((rows, bytes, bare, decode))
 }
 
 /// Returns the decoder of a file-based adapter object.
-fn format(made: &FixtureContext<'_>) -> Result<Arc<dyn Format>, Fault> {
-    let mut options = made.object.options.clone();
+fn format(context: &FixtureContext<'_>) -> Result<Arc<dyn Format>, Fault> {
+    let mut options = context.object.options.clone();
     load::strip(&mut options);
-    Ok(parse_file_options(&options).map_err(first_or("the options were refused"))?.format)
+    Ok(parse_file_options(&options).map_err(first_or("the options are invalid"))?.format)
 }
 
 /// Builds the readers for a file that is verified and then decoded, as in a drop folder.
 fn file_of(
-    made: &FixtureContext<'_>,
+    context: &FixtureContext<'_>,
     (bytes, rows): File,
     format: Arc<dyn Format>,
     bare: impl FnOnce(Bytes) -> Bare,
 ) -> Result<Parts, Fault> {
-    let (bytes, object) = (Bytes::from(bytes), made.object.name.clone());
-    let name = made.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let (bytes, object) = (Bytes::from(bytes), context.object.name.clone());
+    let name = context.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let (size, bare) = (bytes.len() as u64, bare(bytes.clone()));
     let decode: Decode = Box::new(move |each| {
-        let first = first_or("the file was refused");
+        let first = first_or("the file was rejected");
         let open = || -> Box<dyn Input> { Box::new(Cursor::new(bytes.clone())) };
         format.verify(&mut *open()).map_err(first)?;
         let mut rows = format.rows(open()).map_err(first)?;
         while let Some(row) = rows.next() {
-            let place = rows.member().map_or_else(|| name.clone(), |(_, member)| format!("{name}/{member}"));
-            each(row_of(&object, place, row.map_err(|bad: BadRow| first(bad.faults))?))?;
+            let file = rows.member().map_or_else(|| name.clone(), |(_, member)| format!("{name}/{member}"));
+            each(row_of(&object, file, row.map_err(|bad: BadRow| first(bad.faults))?))?;
         }
         Ok(())
     });
@@ -239,18 +239,18 @@ type PageRows = Vec<Result<Value, Vec<Fault>>>;
 
 /// Builds the readers for a service's pages, which are read in sequence.
 fn pages_of(
-    made: &FixtureContext<'_>,
+    context: &FixtureContext<'_>,
     pages: Vec<File>,
     bare: impl Fn(&[u8]) -> super::Counted + Send + 'static,
     read: impl Fn(&[u8]) -> Result<PageRows, Vec<Fault>> + Send + 'static,
 ) -> Parts {
     let rows = pages.iter().map(|(_, rows)| rows).sum();
     let size = pages.iter().map(|(bytes, _)| bytes.len() as u64).sum();
-    let (pages, object) = (Arc::new(pages), made.object.name.clone());
+    let (pages, object) = (Arc::new(pages), context.object.name.clone());
     let all = Arc::clone(&pages);
     let bare: Bare = Box::new(move || all.iter().map(|(page, _)| bare(page)).sum());
     let decode: Decode = Box::new(move |each| {
-        let first = first_or("a page was refused");
+        let first = first_or("a page was rejected");
         for (page, _) in pages.iter() {
             for (number, row) in (1..).zip(read(page).map_err(first)?) {
                 let data = row.map_err(first)?;

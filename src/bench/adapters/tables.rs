@@ -21,7 +21,7 @@ const BATCH: usize = 2048;
 
 /// Creates the table by repeating the sample's rows, each with a unique key and modification time.
 pub async fn create(path: &Path, table: &str, data: &[Value], [key, changed]: [&str; 2], rows: u64) -> Counted {
-    let failed = |_| not_measured("the database could not be made");
+    let failed = |_| not_measured("cannot create the database");
     let first = data.first().and_then(Value::as_object).ok_or_else(|| not_measured("a sample has no rows"))?;
     let columns: Vec<&str> = first.keys().map(String::as_str).collect();
     let (names, types) = (columns.join(", "), columns.join(" TEXT, "));
@@ -76,8 +76,9 @@ pub async fn read(
 ) -> Result<(), Fault> {
     let table =
         toml::Table::from_iter([("kind".into(), "sql".into()), ("url".into(), format!("sqlite://{}", path.display()).into())]);
-    let mut sources = sql::open(&spec.slug, &table, std::slice::from_ref(object)).map_err(first_or("the source was refused"))?;
-    let (_, source) = sources.first_mut().ok_or_else(|| not_measured("the source was refused"))?;
+    let mut sources =
+        sql::open(&spec.slug, &table, std::slice::from_ref(object)).map_err(first_or("the source configuration is invalid"))?;
+    let (_, source) = sources.first_mut().ok_or_else(|| not_measured("the source configuration is invalid"))?;
     let mut position = Position::default();
     loop {
         let batch = source.read(&position, BATCH).await.map_err(Error::fault)?;

@@ -37,9 +37,9 @@ pub(super) const SYSTEMS: [(&str, QualityProfile); 6] = [
     ("village-register", habits([3_500, 800, 600, 1_200, 200, 3_500, 150])),
 ];
 
-const fn habits(of: [u64; 7]) -> QualityProfile {
-    let [no_number, old_number, no_birth, lunar, no_address, no_phone, slips] = of;
-    QualityProfile { no_number, old_number, no_birth, lunar, no_address, no_phone, slips }
+const fn habits(values: [u64; 7]) -> QualityProfile {
+    let [no_number, old_number, no_birth, lunar, no_address, no_phone, error_percent] = values;
+    QualityProfile { no_number, old_number, no_birth, lunar, no_address, no_phone, slips: error_percent }
 }
 
 /// A generator of records with one system's data quality.
@@ -51,21 +51,21 @@ pub(super) struct Clerk {
 impl Clerk {
     pub(super) fn of(system: &'static str) -> Self {
         static TABLE: [(&str, QualityProfile); 6] = SYSTEMS;
-        let habits = TABLE.iter().find(|(name, _)| *name == system).map_or(&TABLE[0].1, |(_, habits)| habits);
-        Self { system, habits }
+        let quality = TABLE.iter().find(|(name, _)| *name == system).map_or(&TABLE[0].1, |(_, quality)| quality);
+        Self { system, habits: quality }
     }
 
-    /// Generates this system's record of a person. `place` is the person's index in the family.
-    pub(super) fn write(&self, person: &Person, place: usize, family: &Family, home: &Home, random: &mut Random) -> Entry {
-        let habits = self.habits;
+    /// Generates this system's record of a person. `index` is the person's index in the family.
+    pub(super) fn write(&self, person: &Person, index: usize, family: &Family, home: &Home, random: &mut Random) -> Entry {
+        let quality = self.habits;
         Entry {
             system: self.system,
             name: Some(self.name(&person.who.name, random)),
-            id_number: (!random.chance(habits.no_number)).then(|| self.number(person, place, family, random)),
-            birth_date: (!random.chance(habits.no_birth)).then(|| self.birth(person.who.birth, random)),
+            id_number: (!random.chance(quality.no_number)).then(|| self.number(person, index, family, random)),
+            birth_date: (!random.chance(quality.no_birth)).then(|| self.birth(person.who.birth, random)),
             sex: (!random.chance(1_000)).then(|| sex(person.who.man, self.system, random)),
-            address: (!random.chance(habits.no_address)).then(|| home.write(random)),
-            phone: (!random.chance(habits.no_phone)).then(|| self.phone(person, home, random)),
+            address: (!random.chance(quality.no_address)).then(|| home.write(random)),
+            phone: (!random.chance(quality.no_phone)).then(|| self.phone(person, home, random)),
             ..Entry::default()
         }
     }
@@ -91,18 +91,18 @@ impl Clerk {
         if self.makes_error(40, random) {
             let at = 1 + random.index(chars.len().saturating_sub(1).max(1));
             let other = random.character(ANY);
-            return chars.iter().enumerate().map(|(place, c)| if place == at { other } else { *c }).collect();
+            return chars.iter().enumerate().map(|(index, c)| if index == at { other } else { *c }).collect();
         }
         if self.makes_error(30, random) && chars.len() > 2 {
             let at = 1 + random.index(chars.len() - 1);
-            return chars.iter().enumerate().filter(|(place, _)| *place != at).map(|(_, c)| c).collect();
+            return chars.iter().enumerate().filter(|(index, _)| *index != at).map(|(_, c)| c).collect();
         }
         if self.makes_error(25, random) && chars.len() > 2 && !name.contains('·') {
             return chars[1..].iter().chain(&chars[..1]).collect();
         }
         if self.makes_error(30, random) && chars.len() > 2 {
             let at = 1 + random.index(chars.len() - 1);
-            return chars.iter().enumerate().map(|(place, c)| if place == at { '?' } else { *c }).collect();
+            return chars.iter().enumerate().map(|(index, c)| if index == at { '?' } else { *c }).collect();
         }
         match random.below(100) {
             0..3 if chars.len() == 2 => format!("{}　{}", chars[0], chars[1]),
@@ -112,10 +112,10 @@ impl Clerk {
         }
     }
 
-    fn number(&self, person: &Person, place: usize, family: &Family, random: &mut Random) -> String {
+    fn number(&self, person: &Person, index: usize, family: &Family, random: &mut Random) -> String {
         let number = &person.who.number;
         if self.makes_error(35, random) && family.members.len() > 1 {
-            let other = (place + 1 + random.index(family.members.len() - 1)) % family.members.len();
+            let other = (index + 1 + random.index(family.members.len() - 1)) % family.members.len();
             return family.members[other].who.number.clone();
         }
         let adult = person.who.birth.year() < 1985;
@@ -131,7 +131,7 @@ impl Clerk {
         }
         if self.makes_error(30, random) {
             let at = random.index(18);
-            return number.chars().enumerate().filter(|(place, _)| *place != at).map(|(_, c)| c).collect();
+            return number.chars().enumerate().filter(|(index, _)| *index != at).map(|(_, c)| c).collect();
         }
         if self.makes_error(60, random) {
             return format!("{}********{}", &number[..6], &number[14..]);

@@ -51,25 +51,25 @@ pub(super) struct Home {
 }
 
 impl Home {
-    pub(super) fn of(homes: &DivisionNames, places: &Geography, family: &Family, seed: u64) -> Self {
+    pub(super) fn of(homes: &DivisionNames, geography: &Geography, family: &Family, seed: u64) -> Self {
         let mut random = Random::new(seed, "home", family.no);
-        let now = AddressParts::draw(homes, family.place.code, family.place.urban, &mut random);
-        let before = random.chance(900).then(|| {
+        let current = AddressParts::draw(homes, family.place.code, family.place.urban, &mut random);
+        let previous = random.chance(900).then(|| {
             // One move in three goes to another county.
-            let place = if random.chance(3_300) { places.home(&mut random) } else { family.place };
+            let place = if random.chance(3_300) { geography.home(&mut random) } else { family.place };
             AddressParts::draw(homes, place.code, place.urban, &mut random)
         });
         let phone = family.members.first().map(|head| head.mobile.clone()).unwrap_or_default();
-        Self { now, before, phone }
+        Self { now: current, before: previous, phone }
     }
 
     /// Formats the address as a system might record it, sometimes using the previous address.
     pub(super) fn write(&self, random: &mut Random) -> String {
-        let door = match &self.before {
-            Some(before) if random.chance(4_000) => before,
+        let address = match &self.before {
+            Some(previous) if random.chance(4_000) => previous,
             _ => &self.now,
         };
-        door.write(random)
+        address.write(random)
     }
 }
 

@@ -54,25 +54,25 @@ pub struct People {
 
 /// Generates `records` records in random order.
 pub fn draw(records: usize, seed: u64) -> People {
-    let (places, homes) = (Geography::load(), DivisionNames::load());
+    let (geography, homes) = (Geography::load(), DivisionNames::load());
     let mut people = People::default();
     let mut first: HashMap<(String, time::Date), u64> = HashMap::new();
     // Request more families than needed. The loop ends when there are enough records.
-    for mut family in Population::new(&places, seed, records as u64 + 16, TODAY) {
+    for mut family in Population::new(&geography, seed, records as u64 + 16, TODAY) {
         if people.entries.len() >= records {
             break;
         }
         name_twins(&mut family);
-        let home = Home::of(&homes, &places, &family, seed);
-        for (place, person) in family.members.iter().enumerate() {
+        let home = Home::of(&homes, &geography, &family, seed);
+        for (index, person) in family.members.iter().enumerate() {
             people.persons += 1;
-            let earlier = family.members[..place].iter().filter(|other| other.who.birth == person.who.birth);
+            let earlier = family.members[..index].iter().filter(|other| other.who.birth == person.who.birth);
             people.twins.extend(earlier.map(|other| (other.who.no, person.who.no)));
-            let known = *first.entry((person.who.name.clone(), person.who.birth)).or_insert(person.who.no);
-            if known != person.who.no {
-                people.namesakes.push((known, person.who.no));
+            let first_no = *first.entry((person.who.name.clone(), person.who.birth)).or_insert(person.who.no);
+            if first_no != person.who.no {
+                people.namesakes.push((first_no, person.who.no));
             }
-            add_records(person, place, &family, &home, seed, &mut people.entries);
+            add_records(person, index, &family, &home, seed, &mut people.entries);
         }
     }
     people.entries.truncate(records);
@@ -82,8 +82,8 @@ pub fn draw(records: usize, seed: u64) -> People {
 
 /// Renames a twin who by chance got the same name as a sibling, since real parents would avoid that.
 fn name_twins(family: &mut Family) {
-    for place in 1..family.members.len() {
-        let (earlier, rest) = family.members.split_at_mut(place);
+    for index in 1..family.members.len() {
+        let (earlier, rest) = family.members.split_at_mut(index);
         let who = &mut rest[0].who;
         if earlier.iter().any(|other| other.who.birth == who.birth && other.who.name == who.name) {
             let replaced = if who.name.ends_with('宁') { '安' } else { '宁' };
@@ -93,11 +93,11 @@ fn name_twins(family: &mut Family) {
     }
 }
 
-fn add_records(person: &Person, place: usize, family: &Family, home: &Home, seed: u64, entries: &mut Vec<Entry>) {
+fn add_records(person: &Person, index: usize, family: &Family, home: &Home, seed: u64, entries: &mut Vec<Entry>) {
     let mut random = Random::new(seed, "appearances", person.who.no);
     for system in systems(&mut random) {
         let clerk = Clerk::of(system);
-        let mut entry = clerk.write(person, place, family, home, &mut random);
+        let mut entry = clerk.write(person, index, family, home, &mut random);
         entry.record_id = format!("{}-{}", system, person.who.no);
         entry.person = person.who.no;
         entries.push(entry);
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn people_are_many_and_reproducible() {
+    fn generated_people_are_plausible_and_reproducible() {
         let people = draw(3_000, 1);
         assert_eq!(people.entries.len(), 3_000);
         assert!((900..1_150).contains(&people.persons), "{}", people.persons);

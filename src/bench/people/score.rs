@@ -31,23 +31,23 @@ pub fn score<C: Copy + Eq + Hash>(people: &People, clusters: &[C]) -> Scores {
         truth.entry(entry.person).or_default().push(*cluster);
         *both.entry((entry.person, *cluster)).or_default() += 1;
     }
-    let right = pairs(both.values().copied());
-    let precision = right / pairs(members.values().map(|list| list.len() as u64)).max(1.0);
-    let recall = right / pairs(truth.values().map(|list| list.len() as u64)).max(1.0);
+    let correct = pairs(both.values().copied());
+    let precision = correct / pairs(members.values().map(|list| list.len() as u64)).max(1.0);
+    let recall = correct / pairs(truth.values().map(|list| list.len() as u64)).max(1.0);
     let together = |(one, other): &&(u64, u64)| match (truth.get(one), truth.get(other)) {
         (Some(one), Some(other)) => one.iter().any(|cluster| other.contains(cluster)),
         _ => false,
     };
-    let known =
+    let count_present =
         |pairs: &[(u64, u64)]| pairs.iter().filter(|(one, other)| truth.contains_key(one) && truth.contains_key(other)).count();
     Scores {
         precision,
         recall,
         f1: 2.0 * precision * recall / (precision + recall).max(f64::MIN_POSITIVE),
         mixed_clusters: members.values().filter(|list| list.iter().any(|person| *person != list[0])).count(),
-        twin_pairs: known(&people.twins),
+        twin_pairs: count_present(&people.twins),
         twins_merged: people.twins.iter().filter(together).count(),
-        namesake_pairs: known(&people.namesakes),
+        namesake_pairs: count_present(&people.namesakes),
         namesakes_merged: people.namesakes.iter().filter(together).count(),
     }
 }

@@ -59,7 +59,7 @@ pub(super) fn one_digit(text: &str, random: &mut Random) -> String {
     let at = digits[random.index(digits.len())];
     let step = 1 + random.below(9);
     let change = |c: char| char::from_digit(u32::try_from((u64::from(c.to_digit(10).unwrap_or(0)) + step) % 10).unwrap_or(0), 10);
-    text.char_indices().map(|(place, c)| if place == at { change(c).unwrap_or(c) } else { c }).collect()
+    text.char_indices().map(|(index, c)| if index == at { change(c).unwrap_or(c) } else { c }).collect()
 }
 
 pub(super) fn two_swapped(text: &str, random: &mut Random) -> String {

@@ -38,7 +38,7 @@ impl EmbeddedConsumer {
     /// Fetches and leases up to `max` messages that are available without waiting.
     async fn take(&self, max: usize) -> Result<Vec<Received>, Error> {
         let _reading = self.queue.reading.lock().await;
-        let ReadPlan { wanted, handed_out } = self.queue.plan(self.id, max, self.prefetch);
+        let ReadPlan { wanted, handed_out: delivery_mark } = self.queue.plan(self.id, max, self.prefetch);
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
@@ -49,7 +49,7 @@ impl EmbeddedConsumer {
             }
         })?;
         let upto = messages.last().map_or(0, |found| found.sequence + 1);
-        if upto > handed_out {
+        if upto > delivery_mark {
             self.core
                 .send_to_writer(|reply| Request::HandOut { queue: Arc::clone(&self.queue), upto: upto + MARK_AHEAD, reply })
                 .await?;
@@ -79,12 +79,12 @@ impl Consumer for EmbeddedConsumer {
         let queue = Arc::clone(&self.queue);
         loop {
             // Register for the notification before checking, so that a message arriving in between is not missed.
-            let mut bell = std::pin::pin!(queue.bell.notified());
-            bell.as_mut().enable();
+            let mut notified = std::pin::pin!(queue.bell.notified());
+            notified.as_mut().enable();
             self.core.registry.check()?;
             let received = self.take(max).await?;
-            let left = end.saturating_duration_since(Instant::now());
-            if !received.is_empty() || left.is_zero() || tokio::time::timeout(left, bell).await.is_err() {
+            let remaining = end.saturating_duration_since(Instant::now());
+            if !received.is_empty() || remaining.is_zero() || tokio::time::timeout(remaining, notified).await.is_err() {
                 return Ok(received);
             }
         }

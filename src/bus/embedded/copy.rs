@@ -22,13 +22,13 @@ pub fn copy_path(data: &Path) -> PathBuf {
 /// A file cannot be read or written, or disappeared during the copy.
 pub fn make(from: &Path, to: &Path) -> io::Result<(PathBuf, File)> {
     folder(to)?;
-    let held = File::open(to)?;
+    let lock = File::open(to)?;
     // Ignore a failure. Where folders cannot be locked, `sweep` removes nothing either.
-    let _ = held.lock();
+    let _ = lock.lock();
     // Use a subfolder, because opening a bus locks its folder too.
     let bus = to.join("bus");
     fill(from, &bus)?;
-    Ok((bus, held))
+    Ok((bus, lock))
 }
 
 /// Removes the copies left in a data folder by processes that have died, as far as permissions allow.
@@ -67,17 +67,17 @@ fn fill(from: &Path, to: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// That of a tap that was killed stayed for ever.
+    /// For example, the copy of a `tap` that was killed.
     #[test]
-    fn a_copy_goes_when_nobody_holds_it() {
+    fn sweep_removes_only_unlocked_copies() {
         let data = tempfile::tempdir().unwrap();
-        let (bus, left, used) = (data.path().join("bus"), data.path().join(".tap-0"), copy_path(data.path()));
-        for path in [&bus, &left] {
+        let (bus, abandoned, used) = (data.path().join("bus"), data.path().join(".tap-0"), copy_path(data.path()));
+        for path in [&bus, &abandoned] {
             fs::create_dir_all(path.join("keyspaces")).unwrap();
             fs::write(path.join("keyspaces/0"), "").unwrap();
         }
-        let (used, _held) = make(&bus, &used).unwrap();
+        let (used, _lock) = make(&bus, &used).unwrap();
         sweep(data.path());
-        assert_eq!([bus, left, used].map(|path| path.join("keyspaces/0").exists()), [true, false, true]);
+        assert_eq!([bus, abandoned, used].map(|path| path.join("keyspaces/0").exists()), [true, false, true]);
     }
 }

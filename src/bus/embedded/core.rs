@@ -37,8 +37,8 @@ pub(super) struct Core {
 
 impl Core {
     pub(super) fn new(registry: Arc<Registry>, requests: mpsc::Sender<Request>, storage: Storage) -> Self {
-        let room = Arc::new(Semaphore::new(WAITING_KIB as usize));
-        Self { registry, requests, storage: Mutex::new(Some(storage)), room, consumers: AtomicU64::new(0) }
+        let budget = Arc::new(Semaphore::new(WAITING_KIB as usize));
+        Self { registry, requests, storage: Mutex::new(Some(storage)), room: budget, consumers: AtomicU64::new(0) }
     }
 
     pub(super) fn next_consumer(&self) -> u64 {
@@ -48,14 +48,14 @@ impl Core {
     /// Sends a request to the writer thread and waits for its commit.
     pub(super) async fn send_to_writer(&self, request: impl FnOnce(Reply) -> Request) -> Result<(), Error> {
         self.registry.check()?;
-        let (reply, answer) = oneshot::channel();
-        self.requests.send(request(reply)).map_err(|_| Error::Storage("the writer has ended".to_owned()))?;
-        match timeout(DISK_TIMEOUT, answer).await {
+        let (reply, result) = oneshot::channel();
+        self.requests.send(request(reply)).map_err(|_| Error::Storage("the writer thread has exited".to_owned()))?;
+        match timeout(DISK_TIMEOUT, result).await {
             Ok(Ok(Ok(()))) => Ok(()),
             // Prefer the registry's error, which has the specific kind of failure.
             Ok(Ok(Err(reason))) => self.registry.check().and(Err(Error::Storage(reason))),
-            Ok(Err(_)) => Err(Error::Storage("the writer has ended".to_owned())),
-            Err(_) => Err(Error::Storage(format!("the disk did not answer within {} s", DISK_TIMEOUT.as_secs()))),
+            Ok(Err(_)) => Err(Error::Storage("the writer thread has exited".to_owned())),
+            Err(_) => Err(Error::Storage(format!("the disk did not respond within {} s", DISK_TIMEOUT.as_secs()))),
         }
     }
 
@@ -75,17 +75,17 @@ impl Core {
         let storage = storage.ok_or_else(|| Error::Storage("it is closed".to_owned()))?;
         match timeout(DISK_TIMEOUT, tokio::task::spawn_blocking(move || work(&storage))).await {
             Ok(Ok(done)) => done,
-            Ok(Err(_)) => Err(Error::Storage("a read ended early".to_owned())),
-            Err(_) => Err(Error::Storage(format!("the disk did not answer within {} s", DISK_TIMEOUT.as_secs()))),
+            Ok(Err(_)) => Err(Error::Storage("a disk read was aborted".to_owned())),
+            Err(_) => Err(Error::Storage(format!("the disk did not respond within {} s", DISK_TIMEOUT.as_secs()))),
         }
     }
 
     /// Releases this side's handle on the folder and asks the writer to close. The returned channel reports when it has.
     pub(super) fn begin_close(&self) -> oneshot::Receiver<Result<(), String>> {
         drop(self.storage.lock().unwrap_or_else(PoisonError::into_inner).take());
-        let (reply, answer) = oneshot::channel();
+        let (reply, result) = oneshot::channel();
         // If the writer has exited, it has already closed.
         let _ = self.requests.send(Request::Close { reply });
-        answer
+        result
     }
 }

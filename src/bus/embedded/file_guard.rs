@@ -30,21 +30,21 @@ impl JournalGuard {
 
     /// Returns whether the journal is still at its path. Costs one `stat`, plus one directory listing per journal rotation.
     pub(super) fn is_in_place(&mut self) -> io::Result<bool> {
-        let Some(now) = if_exists(fs::metadata(&self.path))? else { return self.follow_rotation() };
+        let Some(current) = if_exists(fs::metadata(&self.path))? else { return self.follow_rotation() };
         // An open journal only grows, so a shorter one was truncated or overwritten.
-        let holds = is_same_file(&now, &self.journal) && now.len() >= self.journal.len();
-        self.journal = now;
-        Ok(holds)
+        let is_unchanged = is_same_file(&current, &self.journal) && current.len() >= self.journal.len();
+        self.journal = current;
+        Ok(is_unchanged)
     }
 
     /// Handles a missing journal. Returns true and tracks the new one if fjall itself rotated the journal in the same folder.
     fn follow_rotation(&mut self) -> io::Result<bool> {
         let Some(next) = if_exists(Self::of(&self.dir))? else { return Ok(false) };
-        let follows = is_same_file(&next.lock, &self.lock) && journal::number(&next.path) > journal::number(&self.path);
-        if follows {
+        let is_rotated = is_same_file(&next.lock, &self.lock) && journal::number(&next.path) > journal::number(&self.path);
+        if is_rotated {
             *self = next;
         }
-        Ok(follows)
+        Ok(is_rotated)
     }
 }
 
@@ -61,12 +61,12 @@ mod tests {
         bus.publish(vec![message]).await.remove(0)
     }
 
-    /// Messages were confirmed into a journal that no start would read.
+    /// The next start would not read such a journal, so a confirmed message would be lost.
     #[tokio::test]
-    async fn nothing_is_confirmed_once_the_journal_has_left_its_place() {
+    async fn nacks_after_the_journal_is_moved_or_removed() {
         for case in ["removed", "moved", "replaced", "journal removed", "journal emptied"] {
             let data = tempfile::tempdir().unwrap();
-            let (dir, aside) = (data.path().join("bus"), data.path().join("aside"));
+            let (dir, moved) = (data.path().join("bus"), data.path().join("aside"));
             let bus = EmbeddedBus::open(&dir).unwrap();
             bus.declare(&Topology { partitions: 1, subscriptions: vec!["bank".into()] }).await.unwrap();
             assert_eq!(publish(&bus).await, Confirm::Stored);
@@ -74,42 +74,45 @@ mod tests {
                 "removed" => fs::remove_dir_all(&dir).unwrap(),
                 "journal removed" => fs::remove_file(dir.join("0.jnl")).unwrap(),
                 "journal emptied" => fs::write(dir.join("0.jnl"), "").unwrap(),
-                _ => fs::rename(&dir, &aside).unwrap(),
+                _ => fs::rename(&dir, &moved).unwrap(),
             }
             if case == "replaced" {
-                let (copied, _held) = copy::make(&aside, &data.path().join("copy")).unwrap();
+                let (copied, _lock) = copy::make(&moved, &data.path().join("copy")).unwrap();
                 fs::rename(copied, &dir).unwrap();
             }
             assert_eq!(publish(&bus).await, Confirm::Nacked, "{case}");
             std::assert_matches!(bus.takes_messages().await, Err(Error::Gone(_)), "{case}");
             bus.close().await;
             if case == "moved" {
-                fs::rename(&aside, &dir).unwrap();
+                fs::rename(&moved, &dir).unwrap();
                 let bus = EmbeddedBus::open(&dir).unwrap();
-                assert!(bus.depth(&Queue::Deliver("bank".into())).await.unwrap().ready > 0, "put back, it has what waited");
+                assert!(
+                    bus.depth(&Queue::Deliver("bank".into())).await.unwrap().ready > 0,
+                    "queued messages survive if the folder is moved back"
+                );
                 bus.close().await;
             }
         }
     }
 
     #[test]
-    fn only_a_later_journal_of_the_same_folder_is_followed() {
-        for (other, is_same_folder, holds) in [("10.jnl", true, true), ("8.jnl", true, false), ("10.jnl", false, false)] {
+    fn follows_only_a_later_journal_in_the_same_folder() {
+        for (other, is_same_folder, expected) in [("10.jnl", true, true), ("8.jnl", true, false), ("10.jnl", false, false)] {
             let data = tempfile::tempdir().unwrap();
             let at = |name: &str| data.path().join(name);
             fs::write(at("lock"), "").unwrap();
             fs::write(at("9.jnl"), "").unwrap();
-            let mut anchor = JournalGuard::of(data.path()).unwrap();
+            let mut guard = JournalGuard::of(data.path()).unwrap();
             fs::write(at(other), "").unwrap();
-            assert!(anchor.is_in_place().unwrap());
+            assert!(guard.is_in_place().unwrap());
             fs::remove_file(at("9.jnl")).unwrap();
             if !is_same_folder {
                 fs::rename(at("lock"), at("old")).unwrap();
                 fs::write(at("lock"), "").unwrap();
             }
-            assert_eq!(anchor.is_in_place().unwrap(), holds, "{other}");
+            assert_eq!(guard.is_in_place().unwrap(), expected, "{other}");
             fs::remove_file(at(other)).unwrap();
-            assert!(!anchor.is_in_place().unwrap());
+            assert!(!guard.is_in_place().unwrap());
         }
     }
 }

@@ -25,8 +25,8 @@ pub fn traces(dir: &Path) -> Vec<PathBuf> {
     let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let mut traces = Vec::new();
     for start in [dir.with_extension(DAMAGED), dir.join(DAMAGED)] {
-        let around = start.parent().and_then(|folder| entries(folder).ok()).unwrap_or_default();
-        traces.extend(around.into_iter().filter(|path| name(path).starts_with(&name(&start))));
+        let siblings = start.parent().and_then(|folder| entries(folder).ok()).unwrap_or_default();
+        traces.extend(siblings.into_iter().filter(|path| name(path).starts_with(&name(&start))));
     }
     traces
 }
@@ -53,9 +53,9 @@ mod tests {
         bus.close().await;
     }
 
-    /// Of an empty journal nothing told at all, of the others only the log.
+    /// Corruption must stay visible after the log is gone, even if the journal is empty.
     #[tokio::test]
-    async fn damage_leaves_one_trace() {
+    async fn corruption_leaves_exactly_one_trace() {
         let cases: [(&str, Option<&[u8]>, bool); 5] = [
             ("0.jnl", Some(b""), true),
             ("0.jnl", Some(&[0; 100]), true),
@@ -63,7 +63,7 @@ mod tests {
             ("0.jnl", Some(b"\xffFJL\x03"), false),
             ("version", None, true),
         ];
-        for (file, bytes, is_seen) in cases {
+        for (file, bytes, is_detected) in cases {
             let data = tempfile::tempdir().unwrap();
             let dir = data.path().join("bus");
             let state = || (damage(&dir).is_some(), traces(&dir).len());
@@ -74,7 +74,7 @@ mod tests {
             if let Some(bytes) = bytes {
                 fs::write(dir.join(file), bytes).unwrap();
             }
-            assert_eq!(state(), (is_seen, 0), "{file} {bytes:?}");
+            assert_eq!(state(), (is_detected, 0), "{file} {bytes:?}");
             for _ in 0..2 {
                 used(&salvage::open(&dir).unwrap()).await;
                 assert_eq!(state(), (false, 1), "{file} {bytes:?}");

@@ -76,9 +76,9 @@ impl Journal {
         let (bytes, path) = (self.truncated_bytes(), self.path.display());
         if bytes > 0 && self.is_committed {
             health::write_damage_marker(dir);
-            tracing::error!(bytes, %path, "the journal of the embedded bus was damaged and is cut: messages may be lost, see `civilhub books`");
+            tracing::error!(bytes, %path, "the journal of the embedded bus was damaged and has been truncated: messages may be lost, see `civilhub books`");
         } else if bytes > 0 {
-            tracing::warn!(bytes, %path, "the journal of the embedded bus broke off in a write: its end is cut");
+            tracing::warn!(bytes, %path, "the journal of the embedded bus ended in an interrupted write, which has been truncated");
         }
     }
 }
@@ -93,10 +93,10 @@ pub(super) fn number(path: &Path) -> Option<u64> {
     path.file_stem()?.to_str()?.parse().ok()
 }
 
-/// Reads up to `most` bytes that end at offset `end`.
-fn read_before(file: &mut File, end: u64, most: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = vec![0; usize::try_from(end.min(most)).map_err(io::Error::other)?];
-    file.seek(SeekFrom::Start(end.saturating_sub(most)))?;
+/// Reads up to `limit` bytes that end at offset `end`.
+fn read_before(file: &mut File, end: u64, limit: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; usize::try_from(end.min(limit)).map_err(io::Error::other)?];
+    file.seek(SeekFrom::Start(end.saturating_sub(limit)))?;
     file.read_exact(&mut bytes)?;
     Ok(bytes)
 }

@@ -48,7 +48,7 @@ pub(super) struct QueueRecord {
 }
 
 impl QueueRecord {
-    /// Serialises the record: the ID, `next`, the first unacknowledged sequence, `handed_out` and the count, then the start
+    /// Serialises the record: the ID, `next`, the first unacknowledged sequence, `delivery_mark` and the count, then the start
     /// and end of each gap.
     pub(super) fn encode(&self) -> Vec<u8> {
         let head = [self.next, self.left.first().unwrap_or(self.next), self.handed_out, self.left.count()];
@@ -59,20 +59,22 @@ impl QueueRecord {
         self.id.to_be_bytes().into_iter().chain(numbers.flat_map(u64::to_be_bytes)).collect()
     }
 
-    /// Parses a record and returns it with its stored message count. Format 1 lists no gaps, so its count may be lower than
-    /// the size of `left`.
+    /// Parses a record and returns it with its stored message count. Format 1 lists no gaps, so its count may be lower than the
+    /// size of `unacked`.
     ///
     /// Returns `None` if the bytes are not a record, which means that the folder is corrupt or belongs to another program.
     pub(super) fn decode(bytes: &[u8]) -> Option<(Self, u64)> {
         let (id, rest) = bytes.split_first_chunk::<4>()?;
         let (numbers, []) = rest.as_chunks::<8>() else { return None };
         let numbers: Vec<u64> = numbers.iter().copied().map(u64::from_be_bytes).collect();
-        let ([next, first, handed_out, count], gaps) = numbers.split_first_chunk::<4>()?;
+        let ([next, first, delivery_mark, count], gaps) = numbers.split_first_chunk::<4>()?;
         let edges = [&[*first], gaps, &[*next]].concat();
         let (ranges, []) = edges.as_chunks::<2>() else { return None };
-        let mut left = UnackedRanges::default();
-        ranges.iter().for_each(|[start, end]| left.push(*start..*end));
-        edges.is_sorted().then_some((Self { id: u32::from_be_bytes(*id), next: *next, handed_out: *handed_out, left }, *count))
+        let mut unacked = UnackedRanges::default();
+        ranges.iter().for_each(|[start, end]| unacked.push(*start..*end));
+        edges
+            .is_sorted()
+            .then_some((Self { id: u32::from_be_bytes(*id), next: *next, handed_out: *delivery_mark, left: unacked }, *count))
     }
 }
 
@@ -94,14 +96,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hash_has_the_published_vectors() {
+    fn fnv1a_matches_the_published_vectors() {
         assert_eq!(fnv1a(b""), 0xcbf2_9ce4_8422_2325);
         assert_eq!(fnv1a(b"a"), 0xaf63_dc4c_8601_ec8c);
         assert_eq!(fnv1a(b"foobar"), 0x8594_4171_f739_67e8);
     }
 
     #[test]
-    fn partitions_are_used_evenly_and_zero_has_no_answer() {
+    fn partitions_are_used_evenly_and_zero_partitions_give_none() {
         let mut counts = [0_u32; 8];
         for number in 0..8_000 {
             counts[usize::from(partition_of(&format!("case:{number}"), 8).unwrap())] += 1;
@@ -118,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_survives_the_trip_whatever_is_left() {
+    fn record_round_trips_with_any_unacked_set() {
         for settled in 0..1_u32 << 6 {
             let mut record = QueueRecord { id: 3, next: 10, handed_out: 8, left: UnackedRanges::default() };
             record.left.push(4..10);
@@ -129,11 +131,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_record_is_refused() {
+    fn decode_rejects_malformed_records() {
         let bytes = |numbers: &[u64]| [vec![0; 4], numbers.iter().flat_map(|number| number.to_be_bytes()).collect()].concat();
         assert!(QueueRecord::decode(&bytes(&[10, 4, 8, 5, 6, 7])).is_some());
-        for wrong in [b"short".to_vec(), bytes(&[10, 4, 8, 5, 6]), bytes(&[10, 4, 8, 5, 7, 6]), bytes(&[10, 11, 8, 0])] {
-            assert_eq!(QueueRecord::decode(&wrong), None);
+        for malformed in [b"short".to_vec(), bytes(&[10, 4, 8, 5, 6]), bytes(&[10, 4, 8, 5, 7, 6]), bytes(&[10, 11, 8, 0])] {
+            assert_eq!(QueueRecord::decode(&malformed), None);
         }
     }
 }

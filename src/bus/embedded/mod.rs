@@ -71,7 +71,7 @@ impl EmbeddedBus {
     /// folder is unusable or another process has it open.
     pub fn open(dir: &Path) -> Result<Arc<Self>, Error> {
         // Lock the folder itself, because a repair does not hold fjall's lock throughout and moves that file.
-        let _mending = storage::locked(dir)?;
+        let _lock = storage::locked(dir)?;
         within::finish(dir)?;
         prepare::folder(dir)?;
         let journals = Journal::all(dir).unwrap_or_default();
@@ -89,8 +89,8 @@ impl EmbeddedBus {
             records.insert(record.id, record);
         }
         let (requests, inbox) = mpsc::channel();
-        let anchor = JournalGuard::of(dir).map_err(|error| storage::io_error_at(dir, &error))?;
-        let writer = Writer::new(storage.clone(), anchor, Arc::clone(&registry), records);
+        let guard = JournalGuard::of(dir).map_err(|error| storage::io_error_at(dir, &error))?;
+        let writer = Writer::new(storage.clone(), guard, Arc::clone(&registry), records);
         std::thread::Builder::new()
             .name("bus-writer".into())
             .spawn(move || writer.run(&inbox))

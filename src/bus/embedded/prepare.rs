@@ -91,9 +91,9 @@ mod tests {
     use super::*;
     use crate::{Bus, embedded::EmbeddedBus};
 
-    /// No later start came up, or it told of damage, or the keyspace got a number whose journal is not salvaged.
+    /// The next start must succeed, report no damage, and use keyspace 1, the only one whose journal can be salvaged.
     #[tokio::test]
-    async fn a_first_start_that_died_leaves_nothing_in_the_way() {
+    async fn recovers_from_an_interrupted_first_start() {
         for version in [None, Some("FJL"), Some("FJL\x03")] {
             let data = tempfile::tempdir().unwrap();
             let dir = data.path();
@@ -104,16 +104,16 @@ mod tests {
                 fs::write(dir.join("version"), version).unwrap();
             }
             let other = locked(&dir.join("lock")).unwrap();
-            assert!(folder(dir).is_err(), "another process is making it");
+            assert!(folder(dir).is_err(), "another process is creating the folder");
             drop(other);
             EmbeddedBus::open(dir).unwrap().close().await;
             assert!(dir.join("keyspaces/1").is_dir());
         }
     }
 
-    /// The next start said that messages may be lost.
+    /// The next start must not warn that messages may be lost.
     #[tokio::test]
-    async fn a_bus_without_queues_has_lost_nothing() {
+    async fn bus_without_queues_is_not_reported_as_damaged() {
         let data = tempfile::tempdir().unwrap();
         let dir = data.path().join("bus");
         folder(&dir).unwrap();
@@ -125,9 +125,8 @@ mod tests {
         assert!(health::traces(&dir).is_empty() && !dir.join(NEW).exists());
     }
 
-    /// What was confirmed after the loss of a journal was gone at the next start.
     #[test]
-    fn what_is_written_after_a_journal_went_missing_stays() {
+    fn writes_after_a_lost_journal_survive_a_restart() {
         let data = tempfile::tempdir().unwrap();
         let open = || folder(data.path()).and_then(|()| Storage::open(data.path())).unwrap();
         let storage = open();

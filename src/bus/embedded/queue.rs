@@ -76,9 +76,9 @@ impl Queue {
             return ReadPlan::default();
         }
         let held = state.leases.values().filter(|lease| lease.holder == consumer).count();
-        let room = max.min(prefetch.saturating_sub(held));
+        let capacity = max.min(prefetch.saturating_sub(held));
         let wanted = state.returned.iter().copied().chain(state.left.within(state.cursor..u64::MAX));
-        ReadPlan { wanted: wanted.take(room).collect(), handed_out: state.handed_out }
+        ReadPlan { wanted: wanted.take(capacity).collect(), handed_out: state.handed_out }
     }
 
     pub(super) fn depth(&self) -> Depth {
@@ -126,10 +126,10 @@ pub(super) struct State {
 impl State {
     /// Leases a message to a consumer. Returns whether it may have been delivered before.
     pub(super) fn lease(&mut self, sequence: u64, run: Range<u64>, holder: u64) -> bool {
-        let came_back = self.returned.remove(&sequence);
+        let was_requeued = self.returned.remove(&sequence);
         self.leases.insert(sequence, Lease { holder, run });
         self.cursor = self.cursor.max(sequence + 1);
-        came_back || sequence < self.suspect_below
+        was_requeued || sequence < self.suspect_below
     }
 
     /// Ends a consumer's lease and returns the message's run. Returns `None` if the consumer does not hold the lease.
@@ -160,10 +160,10 @@ mod tests {
     }
 
     #[test]
-    fn what_came_back_goes_first_and_is_flagged() {
+    fn requeued_messages_go_first_and_are_flagged() {
         let queue = queue("dead");
         let flags: Vec<bool> = (0..6).map(|sequence| queue.state().lease(sequence, 0..10, 1)).collect();
-        assert_eq!(flags, [true, true, true, false, false, false], "below the mark of the last run");
+        assert_eq!(flags, [true, true, true, false, false, false], "messages below the previous delivery mark are flagged");
         queue.state().requeue(4, 1);
 
         assert_eq!(queue.plan(2, 3, 100).wanted, [4, 6, 7]);
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn prefetch_counts_what_is_held() {
+    fn prefetch_counts_leased_messages() {
         let queue = queue("deliver.lake");
         queue.state().lease(0, 0..10, 1);
         queue.state().lease(1, 0..10, 1);

@@ -80,8 +80,8 @@ impl Registry {
         self.read(|inner| inner.failure.clone()).map_or(Ok(()), Err)
     }
 
-    fn read<T>(&self, look: impl FnOnce(&Inner) -> T) -> T {
-        look(&self.inner.read().unwrap_or_else(PoisonError::into_inner))
+    fn read<T>(&self, query: impl FnOnce(&Inner) -> T) -> T {
+        query(&self.inner.read().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn write<T>(&self, change: impl FnOnce(&mut Inner) -> T) -> T {

@@ -1,4 +1,5 @@
-//! [`Remains`]: what can still be read of a damaged folder. Its tables and its journals each say much of what the other says.
+//! [`RecoveryReader`] reads the intact data of a damaged bus folder. Tables and journals largely duplicate each other, so either
+//! can fill the other's gaps.
 
 use std::{collections::BTreeMap, fs, io, ops::Range, path::Path};
 
@@ -12,29 +13,30 @@ use super::{
 };
 use crate::Error;
 
-/// What may be whole in a folder that does not open: all keyspaces, or that of the messages without fjall's list of them.
+/// The parts that may be intact in a folder that does not open: all keyspaces, or only the message keyspace without fjall's
+/// keyspace list.
 const PARTS: [&str; 2] = ["keyspaces", "keyspaces/1"];
 
-/// By their keys: the record of each queue, and how many messages it counts.
+/// Each queue's record and stored message count, by storage key.
 type Queues = BTreeMap<Vec<u8>, (QueueRecord, u64)>;
 
 pub(super) struct Remains {
-    /// The folder with its tables, then its journals alone, as far as they open.
+    /// The views that could be opened: first the folder with its tables, then its journals alone.
     readings: Vec<Reading>,
 }
 
 struct Reading {
     storage: Storage,
-    /// It has every commit that was made, or fails where it has not.
+    /// Whether this view has every commit, or reports an error where one is missing.
     is_complete: bool,
 }
 
 impl Remains {
-    /// Opens what opens. What must be changed for it is put together in `scratch`, which the caller removes.
+    /// Opens every view that can be opened. Views that need modified files are assembled in `scratch`, which the caller removes.
     pub(super) fn of(dir: &Path, scratch: &Path) -> Result<Self, Error> {
         let mut tables = opened(dir)?.map(|storage| Reading { storage, is_complete: true });
         if tables.is_none() {
-            // Some damage is found before fjall asks for its lock: a hub may be running on the folder.
+            // Some damage is detected before fjall takes its lock, so check that no hub is running on the folder.
             locked(&dir.join("lock"))?;
         }
         for (number, part) in PARTS.into_iter().enumerate() {
@@ -45,51 +47,53 @@ impl Remains {
         if has_another_keyspace(dir) {
             return Ok(Self { readings: tables.into_iter().collect() });
         }
-        // Older journals are removed when the tables have all that they say.
+        // fjall deletes older journals once they are flushed to the tables. Without the first one, the journals alone are
+        // incomplete.
         let has_first = dir.join("0.jnl").exists();
-        let alone = rebuilt(dir, None, &scratch.join("journals"))?;
-        let alone = alone.map(|reading| Reading { is_complete: reading.is_complete && has_first, ..reading });
-        Ok(Self { readings: tables.into_iter().chain(alone).collect() })
+        let journals_only = rebuilt(dir, None, &scratch.join("journals"))?;
+        let journals_only = journals_only.map(|view| Reading { is_complete: view.is_complete && has_first, ..view });
+        Ok(Self { readings: tables.into_iter().chain(journals_only).collect() })
     }
 
-    /// The queues, and whether these are known to be all and the latest.
+    /// Returns the queues, and whether they are known to be complete and up to date.
     pub(super) fn queues(&self) -> Result<(Queues, bool), Error> {
         let mut queues = Queues::new();
         for Reading { storage, is_complete } in &self.readings {
-            let mut are_all = *is_complete;
+            let mut is_exact = *is_complete;
             for entry in storage.messages.prefix(QUEUE_PREFIX) {
                 let Some((key, record)) =
                     readable(entry.into_inner())?.and_then(|(key, value)| Some((key, QueueRecord::decode(&value)?)))
                 else {
-                    are_all = false;
+                    is_exact = false;
                     break;
                 };
                 queues.entry(key.to_vec()).or_insert(record);
             }
-            if are_all {
+            if is_exact {
                 return Ok((queues, true));
             }
         }
         Ok((queues, false))
     }
 
-    /// The value of a key, from the first reading that has it.
+    /// Returns the value of a key from the first view that has it.
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Slice>, Error> {
-        for reading in &self.readings {
-            if let Some(value) = readable(reading.storage.messages.get(key))?.flatten() {
+        for view in &self.readings {
+            if let Some(value) = readable(view.storage.messages.get(key))?.flatten() {
                 return Ok(Some(value));
             }
         }
         Ok(None)
     }
 
-    /// Sequences and bytes of the run under a key, which ends with `last`.
+    /// Returns the sequence range and the bytes of the run stored under `key`, which ends with sequence `last`.
     pub(super) fn run(&self, key: &[u8], last: u64) -> Result<Option<(Range<u64>, Slice)>, Error> {
         Ok(self.get(key)?.and_then(|bytes| Some((run_of(last, &bytes)?.0, bytes))))
     }
 }
 
-/// None for what the disk does not give back. That no file can be opened now says nothing of the disk: the repair must wait.
+/// Converts a read error to `None`, because that data is lost. Running out of file descriptors stays an error: the data may be
+/// intact, so the repair must wait.
 fn readable<T>(read: fjall::Result<T>) -> Result<Option<T>, Error> {
     match read {
         Err(error) if crate::is_out_of_files(&explain(&error)) => Err(to_bus_error(&error)),
@@ -97,14 +101,14 @@ fn readable<T>(read: fjall::Result<T>) -> Result<Option<T>, Error> {
     }
 }
 
-/// Where fjall once made the keyspace anew, under another number, journals alone would be read as those of the first one: other messages
-/// under the same keys.
+/// Returns whether fjall has ever recreated the keyspace under another number. The journals alone would then be read as the first
+/// keyspace, which has different messages under the same keys.
 fn has_another_keyspace(dir: &Path) -> bool {
     let keyspaces = fs::read_dir(dir.join("keyspaces")).into_iter().flatten().flatten();
     keyspaces.filter_map(|keyspace| keyspace.file_name().to_str()?.parse::<u64>().ok()).any(|number| number > 1)
 }
 
-/// None if it is damaged.
+/// Opens the storage, or returns `None` if it is damaged.
 fn opened(dir: &Path) -> Result<Option<Storage>, Error> {
     match Storage::open(dir) {
         Err(Error::Damaged(_)) => Ok(None),
@@ -112,25 +116,27 @@ fn opened(dir: &Path) -> Result<Option<Storage>, Error> {
     }
 }
 
-/// A new folder with the journals of `old`, and a part of it in the place of its own.
+/// Builds and opens a new folder from the journals of `old` and, optionally, its subfolder `part`.
 fn rebuilt(old: &Path, part: Option<&str>, new: &Path) -> Result<Option<Reading>, Error> {
     drop(Storage::open(new)?);
     let Some(is_complete) = furnish(old, part, new).map_err(|error| io_error_at(new, &error))? else { return Ok(None) };
     Ok(opened(new)?.map(|storage| Reading { storage, is_complete }))
 }
 
-/// Answers whether all commits were whole; nothing without a journal.
+/// Copies `part` and the valid commits from `old` to `new`. Returns whether all commits were valid, or `None` if there is no
+/// journal.
 fn furnish(old: &Path, part: Option<&str>, new: &Path) -> io::Result<Option<bool>> {
     if let Some(part) = part {
         fs::remove_dir_all(new.join(part))?;
         link(&old.join(part), &new.join(part))?;
     }
     fs::remove_file(new.join("0.jnl"))?;
-    let are_all = commits::copy(old, new)?;
-    Ok((!Journal::all(new)?.is_empty()).then_some(are_all))
+    let is_complete = commits::copy(old, new)?;
+    Ok((!Journal::all(new)?.is_empty()).then_some(is_complete))
 }
 
-/// Tables may be large, and nobody writes into one: they need no room a second time.
+/// Hard-links a file or folder recursively, falling back to a copy. Tables can be large and are immutable, so links are safe and
+/// save space.
 fn link(from: &Path, to: &Path) -> io::Result<()> {
     if !from.is_dir() {
         return fs::hard_link(from, to).or_else(|_| fs::copy(from, to).map(drop));
@@ -147,11 +153,11 @@ fn link(from: &Path, to: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// Whole messages were given up for good.
+    /// Running out of file descriptors must not make the repair give up intact messages.
     #[test]
-    fn what_cannot_be_opened_just_now_is_not_lost() {
+    fn transient_open_failure_is_not_data_loss() {
         let read = |number| readable::<()>(Err(fjall::Error::Storage(fjall::LsmError::Io(io::Error::from_raw_os_error(number)))));
-        std::assert_matches!(read(5), Ok(None), "a bad sector");
+        std::assert_matches!(read(5), Ok(None), "a bad sector counts as lost data");
         assert!(read(24).unwrap_err().fault().hint.unwrap().contains("LimitNOFILE"));
 
         let dir = tempfile::tempdir().unwrap();

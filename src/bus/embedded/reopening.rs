@@ -60,7 +60,7 @@ async fn reopen_on_failure(dir: PathBuf, current: Weak<CurrentBus>, stop: Cancel
         // Do not create a new bus. It would hide the loss and obstruct an operator who is restoring the folder.
         if let Err(gone @ Error::Gone(_)) = bus.core.registry.check() {
             let fault = gone.fault();
-            tracing::error!(code = %fault.code, error = %fault, "the embedded bus takes nothing until the hub is started again");
+            tracing::error!(code = %fault.code, error = %fault, "the embedded bus accepts no messages until the hub is restarted");
             return;
         }
         let folder = dir.clone();
@@ -69,13 +69,13 @@ async fn reopen_on_failure(dir: PathBuf, current: Weak<CurrentBus>, stop: Cancel
             _ => salvage::open(&folder),
         };
         match tokio::task::spawn_blocking(open).await {
-            Ok(Ok(fresh)) if stop.is_cancelled() => fresh.close().await,
-            Ok(Ok(fresh)) => {
-                *lock(&current) = fresh;
-                tracing::info!("the embedded bus is open again");
+            Ok(Ok(reopened)) if stop.is_cancelled() => reopened.close().await,
+            Ok(Ok(reopened)) => {
+                *lock(&current) = reopened;
+                tracing::info!("the embedded bus was reopened");
             }
-            Ok(Err(error)) => tracing::warn!(%error, "the embedded bus cannot be opened again yet"),
-            Err(_) => tracing::warn!("the embedded bus cannot be opened again yet"),
+            Ok(Err(error)) => tracing::warn!(%error, "the embedded bus cannot be reopened yet"),
+            Err(_) => tracing::warn!("the embedded bus cannot be reopened yet"),
         }
     }
 }
@@ -126,7 +126,7 @@ mod tests {
     use crate::Route;
 
     #[tokio::test]
-    async fn it_works_again_after_a_failed_write() {
+    async fn reopens_after_a_failed_write() {
         let folder = tempfile::tempdir().unwrap();
         let bus = ReopeningBus::open(folder.path()).unwrap();
         bus.declare(&Topology { partitions: 1, subscriptions: vec!["bank".into()] }).await.unwrap();
@@ -147,9 +147,9 @@ mod tests {
         bus.close().await;
     }
 
-    /// A full disk that was cleared by removing the folder: an empty bus took its place without a word.
+    /// If an operator frees a full disk by removing the folder, an empty bus must not silently replace it.
     #[tokio::test]
-    async fn a_folder_that_is_gone_is_not_made_again() {
+    async fn removed_folder_is_not_recreated() {
         let case = async |was_closed: bool| {
             let data = tempfile::tempdir().unwrap();
             let folder = data.path().join("bus");
@@ -168,7 +168,7 @@ mod tests {
         tokio::join!(case(false), case(true));
     }
 
-    /// The largest file of the folder, where the messages are.
+    /// Returns the largest table file, which holds the messages.
     fn table(folder: &Path) -> PathBuf {
         let tables = std::fs::read_dir(folder.join("keyspaces/1/tables")).unwrap().map(|entry| entry.unwrap().path());
         tables.max_by_key(|path| path.metadata().unwrap().len()).unwrap()
@@ -177,7 +177,7 @@ mod tests {
     async fn filled(folder: &Path, count: u64) {
         let bus = ReopeningBus::open(folder).unwrap();
         bus.declare(&Topology { partitions: 1, subscriptions: vec!["bank".into()] }).await.unwrap();
-        // What cannot be packed, so that it fills tables.
+        // Random bodies cannot be compressed, so they fill tables.
         let mut noise = StdRng::seed_from_u64(count);
         let mut message = |n| {
             let mut body = vec![0; 2_048];
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_damaged_folder_goes_on_with_what_is_whole() {
+    async fn damaged_table_is_recovered_from_the_journal() {
         const COUNT: usize = 12_000;
         let data = tempfile::tempdir().unwrap();
         let folder = data.path().join("bus");
@@ -205,24 +205,24 @@ mod tests {
         let bus = ReopeningBus::open(&folder).unwrap();
         let (mut ids, began) = (std::collections::BTreeSet::new(), std::time::Instant::now());
         while ids.len() < COUNT && began.elapsed() < Duration::from_secs(60) {
-            // Found out in the middle, it ends; what it had goes out again.
+            // When the damage is found midway, the consumer fails and its messages are redelivered.
             let Ok(mut consumer) = bus.consume(&Queue::Deliver("bank".into()), 20_000).await else { continue };
-            while let Ok(some) = consumer.next(1_000, Duration::from_millis(300)).await {
-                if some.is_empty() {
+            while let Ok(batch) = consumer.next(1_000, Duration::from_millis(300)).await {
+                if batch.is_empty() {
                     break;
                 }
-                ids.extend(some.into_iter().map(|message| message.id));
+                ids.extend(batch.into_iter().map(|message| message.id));
             }
         }
-        assert_eq!(ids.len(), COUNT, "the journal has what the table has lost");
+        assert_eq!(ids.len(), COUNT, "the journal has the messages that the table lost");
         bus.close().await;
-        let aside = std::fs::read_dir(data.path()).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-        assert_eq!(aside.filter(|name| name.starts_with("bus.damaged-")).count(), 1, "it is kept for who wants to look");
+        let names = std::fs::read_dir(data.path()).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        assert_eq!(names.filter(|name| name.starts_with("bus.damaged-")).count(), 1, "the damaged folder is kept for inspection");
     }
 
-    /// One bit in the checksum of the last commit cost all that was in the journal.
+    /// One bit is flipped in the checksum of the last commit.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_damaged_commit_leaves_those_before_it() {
+    async fn damaged_commit_does_not_lose_earlier_ones() {
         let data = tempfile::tempdir().unwrap();
         let folder = data.path().join("bus");
         filled(&folder, 1_500).await;
@@ -236,9 +236,9 @@ mod tests {
         bus.close().await;
     }
 
-    /// All was lost, or the hub did not start, though the journal had every message.
+    /// The journal still has every message.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_file_beside_the_journal_that_is_damaged_or_gone_costs_nothing() {
+    async fn damaged_or_missing_metadata_file_loses_no_messages() {
         let files = ["version", "keyspaces/0/current", "keyspaces/0/tables/0", "keyspaces/1/current", "keyspaces/1/v0"];
         for (file, is_gone) in files.into_iter().flat_map(|file| [(file, false), (file, true)]) {
             let data = tempfile::tempdir().unwrap();
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_folder_that_does_not_open_any_more_stops_nobody() {
+    async fn unrecoverable_folder_is_replaced_by_an_empty_bus() {
         let data = tempfile::tempdir().unwrap();
         let folder = data.path().join("bus");
         filled(&folder, 500).await;

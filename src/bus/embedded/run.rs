@@ -58,7 +58,7 @@ pub(super) struct Run {
     pub(super) bytes: Vec<u8>,
 }
 
-/// Encodes messages as runs, preserving their order. Each message must [fit](Stored::fits).
+/// Encodes messages as runs, preserving their order. Each message must [fit](StoredMessage::fits).
 pub(super) fn pack(mut messages: &[StoredMessage]) -> std::io::Result<Vec<Run>> {
     let (mut runs, mut compressor) = (Vec::new(), Compressor::new(LEVEL)?);
     while !messages.is_empty() {
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_of_one_is_a_message_of_format_1() {
+    fn single_message_run_uses_format_1() {
         let bytes = b"\0\x04id-1\0\x09records.0xx";
         assert_eq!(pack(&[message("id-1", 2)]).unwrap()[0].bytes, bytes);
         assert_eq!(unpack(bytes), Some(vec![message("id-1", 2)]));
@@ -120,14 +120,14 @@ mod tests {
     }
 
     #[test]
-    fn no_id_looks_like_the_mark_of_a_packed_run() {
+    fn no_id_length_collides_with_the_packed_marker() {
         let longest = message(&"i".repeat(65_534), 1);
         assert!(longest.fits() && !message(&"i".repeat(65_535), 1).fits());
         assert_eq!(unpack(&pack(std::slice::from_ref(&longest)).unwrap()[0].bytes), Some(vec![longest]));
     }
 
     #[test]
-    fn a_cut_run_is_none() {
+    fn truncated_run_does_not_unpack() {
         let run = pack(&[message("a", 900), message("b", 900)]).unwrap().remove(0);
         assert!(run.bytes.len() < 200, "{} bytes", run.bytes.len());
         assert!((0..run.bytes.len()).all(|length| unpack(&run.bytes[..length]).is_none()));
@@ -136,7 +136,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(40))]
         #[test]
-        fn messages_of_any_size_survive_the_trip(sizes in proptest::collection::vec(prop_oneof![0_usize..3_000, 60_000_usize..140_000], 0..12)) {
+        fn messages_of_any_size_round_trip(sizes in proptest::collection::vec(prop_oneof![0_usize..3_000, 60_000_usize..140_000], 0..12)) {
             let messages: Vec<StoredMessage> = sizes.iter().enumerate().map(|(n, size)| message(&n.to_string(), *size)).collect();
             let mut again = Vec::new();
             for run in pack(&messages).unwrap() {

@@ -1,6 +1,7 @@
-//! A folder that is damaged: what is whole goes on in a new one, the old one is kept beside it, or [`within`] it.
+//! Repairs a damaged bus folder by copying the intact messages to a new one. The old folder is kept next to the new one, or
+//! inside it (see `swap_in_place`).
 //!
-//! What was lost of deliveries is found missing and sent again from the store; lost records are a gap in the books until their source is
+//! Lost deliveries are detected and sent again from the database. Lost records show as a reconciliation gap until their source is
 //! read again.
 
 use std::{
@@ -22,15 +23,15 @@ use super::{
 };
 use crate::Error;
 
-/// Runs that are written with one commit.
+/// The number of runs copied in one commit.
 const COMMIT: usize = 100;
 
-/// As [`EmbeddedBus::open`], also where the folder is damaged.
+/// Like [`EmbeddedBus::open`], but repairs the folder first if it is damaged.
 pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
-    let fresh = beside(dir, "mending");
-    if !dir.exists() && fresh.exists() {
-        // It died between the two names.
-        renamed(&fresh, dir)?;
+    let repaired = beside(dir, "mending");
+    if !dir.exists() && repaired.exists() {
+        // A repair was interrupted between its two renames.
+        renamed(&repaired, dir)?;
         within::tell_finished(dir);
     }
     match EmbeddedBus::open(dir) {
@@ -39,23 +40,24 @@ pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
     }
 }
 
-/// Whether [`open`] would find no bus, nor one that a repair was putting in its place.
+/// Returns whether [`open`] would find neither a bus nor an unfinished repair.
 pub(super) fn finds_none(dir: &Path) -> bool {
     prepare::is_empty(dir).unwrap_or(false) && !beside(dir, "mending").exists() && !within::is_begun(dir)
 }
 
-/// What a mending that died has left holds personal data, and would be taken for the bus once the folder is removed.
+/// Removes the leftovers of an interrupted repair, if possible. They contain personal data, and would be mistaken for the bus if
+/// its folder were removed.
 fn forget_attempts(dir: &Path) {
-    let Ok(_mending) = locked(dir) else { return };
-    // The next start tries again.
+    let Ok(_lock) = locked(dir) else { return };
+    // Ignore a failure, because the next start tries again.
     let _ = remove_attempts(dir);
 }
 
 fn remove_attempts(dir: &Path) -> Result<(), Error> {
-    ["mending", "remains"].into_iter().flat_map(|what| [beside(dir, what), dir.join(what)]).try_for_each(|left| removed(&left))
+    ["mending", "remains"].into_iter().flat_map(|name| [beside(dir, name), dir.join(name)]).try_for_each(|path| removed(&path))
 }
 
-/// Whether another folder can take the place of this one: not that of a link or of a mount, out of which nothing is renamed.
+/// Returns whether the folder can be replaced by a rename. A symlink or a mount point cannot.
 fn is_movable(dir: &Path) -> Result<bool, Error> {
     let (inner, outer) = (dir.join("remains"), beside(dir, "remains"));
     fs::create_dir_all(&inner).map_err(|error| io_error_at(dir, &error))?;
@@ -64,38 +66,39 @@ fn is_movable(dir: &Path) -> Result<bool, Error> {
     Ok(movable)
 }
 
-/// Puts a new folder with all that is whole in the place of a damaged one, unless somebody has it open or does the same.
+/// Replaces a damaged folder with a new one that holds all intact messages. Fails if another process has the folder open or is
+/// repairing it.
 pub(super) fn mend(dir: &Path, reason: &str) -> Result<(), Error> {
-    let _mending = locked(dir)?;
-    tracing::warn!(reason, "the embedded bus is damaged: its repair begins");
+    let _lock = locked(dir)?;
+    tracing::warn!(reason, "the embedded bus is damaged, starting its repair");
     within::finish(dir)?;
     remove_attempts(dir)?;
     let movable = is_movable(dir)?;
-    let place = |what: &str| if movable { beside(dir, what) } else { dir.join(what) };
-    let (fresh, scratch) = (place("mending"), place("remains"));
-    let copied = Remains::of(dir, &scratch).and_then(|remains| copy(&remains, &fresh));
-    // Half a bus holds personal data, and the last room of a full disk.
-    let (whole, lost, is_exact) = copied.inspect_err(|_| drop(remove_attempts(dir)))?;
+    let path_for = |name: &str| if movable { beside(dir, name) } else { dir.join(name) };
+    let (repaired, scratch) = (path_for("mending"), path_for("remains"));
+    let copied = Remains::of(dir, &scratch).and_then(|reader| copy(&reader, &repaired));
+    // Remove a partial copy, because it contains personal data and may take the last free disk space.
+    let (recovered, lost, is_exact) = copied.inspect_err(|_| drop(remove_attempts(dir)))?;
     removed(&scratch)?;
-    let aside = place(&within::damaged());
+    let damaged_path = path_for(&within::damaged());
     if movable {
-        renamed(dir, &aside)?;
-        renamed(&fresh, dir)?;
+        renamed(dir, &damaged_path)?;
+        renamed(&repaired, dir)?;
     } else {
-        within::replace(dir, &fresh, &aside)?;
+        within::replace(dir, &repaired, &damaged_path)?;
     }
-    tracing::error!(reason, path = %aside.display(), records = whole, "the embedded bus was damaged: these messages go on; the old folder is kept");
+    tracing::error!(reason, path = %damaged_path.display(), records = recovered, "the embedded bus was damaged: the intact messages were recovered, and the old folder is kept");
     match (lost, is_exact) {
         (0, true) => {}
-        (0, false) => tracing::error!("nothing says how many messages of the embedded bus are lost"),
-        (_, true) => tracing::error!(records = lost, "messages of the embedded bus are lost"),
-        (_, false) => tracing::error!(records = lost, "at least so many messages of the embedded bus are lost"),
+        (0, false) => tracing::error!("the number of messages that the embedded bus lost is unknown"),
+        (_, true) => tracing::error!(records = lost, "the embedded bus lost messages"),
+        (_, false) => tracing::error!(records = lost, "the embedded bus lost at least this many messages"),
     }
     Ok(())
 }
 
-fn beside(dir: &Path, what: &str) -> PathBuf {
-    dir.with_extension(what)
+fn beside(dir: &Path, extension: &str) -> PathBuf {
+    dir.with_extension(extension)
 }
 
 fn renamed(from: &Path, to: &Path) -> Result<(), Error> {
@@ -106,38 +109,39 @@ fn removed(dir: &Path) -> Result<(), Error> {
     if dir.exists() { fs::remove_dir_all(dir).map_err(|error| Error::Storage(error.to_string())) } else { Ok(()) }
 }
 
-/// How many messages were whole, how many are known not to be, and whether those are all.
+/// Copies all intact messages to a new folder. Returns the number recovered, the number known to be lost, and whether that loss
+/// count is exact.
 fn copy(old: &Remains, new: &Path) -> Result<(u64, u64, bool), Error> {
     let new = Storage::open(new)?;
-    let (queues, are_all) = old.queues()?;
-    let (mut whole, mut lost) = (0, 0);
-    for (key, (record, before)) in queues {
+    let (queues, is_exact) = old.queues()?;
+    let (mut recovered, mut lost) = (0, 0);
+    for (key, (record, stored_count)) in queues {
         let record = QueueRecord { left: runs(old, &new, &record)?, ..record };
         let count = record.left.count();
         new.messages.insert(key, record.encode()).map_err(|error| to_bus_error(&error))?;
-        whole += count;
-        lost += before.saturating_sub(count);
+        recovered += count;
+        lost += stored_count.saturating_sub(count);
     }
-    // Also where none are known: an empty journal would be taken for new damage.
+    // Write this even if the count is unknown, because an empty journal would be mistaken for new damage.
     let partitions = old.get(PARTITIONS_KEY)?.map_or_else(|| vec![0_u8; 2], |count| count.to_vec());
     new.messages.insert(PARTITIONS_KEY, partitions.as_slice()).map_err(|error| to_bus_error(&error))?;
     new.database.persist(PersistMode::SyncAll).map_err(|error| to_bus_error(&error))?;
-    Ok((whole, lost, are_all))
+    Ok((recovered, lost, is_exact))
 }
 
-/// Copies the runs of a queue and answers what is left in them. Each sequence is asked for by itself: a damaged block ends the reading
-/// of all behind it.
+/// Copies the runs of a queue and returns their unacknowledged messages. Each sequence is looked up separately, because a range
+/// scan stops at a damaged block.
 fn runs(old: &Remains, new: &Storage, record: &QueueRecord) -> Result<UnackedRanges, Error> {
-    let (mut batch, mut left) = (new.database.batch(), UnackedRanges::default());
+    let (mut batch, mut unacked) = (new.database.batch(), UnackedRanges::default());
     for last in record.left.first().unwrap_or(record.next)..record.next {
         let key = layout::run_key(record.id, last);
         let Some((run, bytes)) = old.run(&key, last)? else { continue };
-        record.left.within(run).for_each(|sequence| left.push(sequence..sequence + 1));
+        record.left.within(run).for_each(|sequence| unacked.push(sequence..sequence + 1));
         batch.insert(&new.messages, key.as_slice(), bytes);
         if batch.len() >= COMMIT {
             std::mem::replace(&mut batch, new.database.batch()).commit().map_err(|error| to_bus_error(&error))?;
         }
     }
     batch.commit().map_err(|error| to_bus_error(&error))?;
-    Ok(left)
+    Ok(unacked)
 }

@@ -48,7 +48,7 @@ impl Storage {
             return Err(Error::Damaged(format!("`{}`: a file is missing", dir.display())));
         }
         if commits::are_misread(dir) {
-            return Err(Error::Damaged(format!("`{}`: a commit in its journal is not as it was written", dir.display())));
+            return Err(Error::Damaged(format!("`{}`: a commit in its journal is corrupt", dir.display())));
         }
         let database = Database::builder(dir)
             .cache_size(CACHE_BYTES)
@@ -84,13 +84,13 @@ impl Storage {
     /// on acknowledgement.
     fn unacked_in_format_1(&self, record: &QueueRecord) -> Result<UnackedRanges, Error> {
         let key = |sequence| layout::run_key(record.id, sequence);
-        let mut left = UnackedRanges::default();
+        let mut unacked = UnackedRanges::default();
         for entry in self.messages.range(key(record.left.first().unwrap_or(record.next))..key(record.next)) {
             let sequence =
                 layout::sequence_of(&entry.key().map_err(|error| to_bus_error(&error))?).ok_or_else(|| damaged("a key"))?;
-            left.push(sequence..sequence + 1);
+            unacked.push(sequence..sequence + 1);
         }
-        Ok(left)
+        Ok(unacked)
     }
 
     /// Returns the number of partitions declared so far.
@@ -131,14 +131,15 @@ impl Storage {
 /// Returns whether a used folder lacks a file that fjall needs. Without it, fjall would treat the folder or a keyspace as new
 /// and delete its tables. A file that cannot be checked does not count as missing.
 pub(super) fn lacks_a_file(dir: &Path) -> bool {
-    let within = |part: &str| std::fs::read_dir(dir.join(part)).into_iter().flatten().flatten();
+    let entries_of = |part: &str| std::fs::read_dir(dir.join(part)).into_iter().flatten().flatten();
     let always = ["version", "keyspaces/0/current"].map(|file| dir.join(file));
-    let mut needed = within("keyspaces").map(|keyspace| keyspace.path().join("current")).chain(always);
+    let mut needed = entries_of("keyspaces").map(|keyspace| keyspace.path().join("current")).chain(always);
     // Keyspace 0 lists each other keyspace once that is complete.
     let lacks = needed.any(|file| matches!(file.try_exists(), Ok(false)))
         || std::fs::read_dir(dir.join("keyspaces")).is_ok_and(|keyspaces| keyspaces.count() < 2);
     lacks
-        && (within("keyspaces/0/tables").next().is_some() || Journal::all(dir).is_ok_and(|all| all.iter().any(Journal::is_used)))
+        && (entries_of("keyspaces/0/tables").next().is_some()
+            || Journal::all(dir).is_ok_and(|all| all.iter().any(Journal::is_used)))
 }
 
 /// Lists the entries of a folder. A missing folder counts as empty.
@@ -194,12 +195,12 @@ fn is_damage(error: &fjall::Error) -> bool {
 pub(super) fn explain(error: &fjall::Error) -> String {
     match error {
         fjall::Error::Locked => "another process has it open".to_owned(),
-        fjall::Error::Poisoned => "an earlier write failed; restart the process once the disk is well".to_owned(),
+        fjall::Error::Poisoned => "an earlier write failed: restart the process once the disk is healthy".to_owned(),
         fjall::Error::Io(error) | fjall::Error::Storage(fjall::LsmError::Io(error)) => error.to_string(),
         other => other.to_string(),
     }
 }
 
 pub(super) fn damaged(what: &str) -> Error {
-    Error::Damaged(format!("the stored form of {what} is not as expected"))
+    Error::Damaged(format!("the stored form of {what} is invalid"))
 }

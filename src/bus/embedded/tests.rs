@@ -1,4 +1,4 @@
-//! Tests of what only the embedded bus has; the shared behaviour is tested in `tests/it/bus.rs` on both backends.
+//! Tests specific to the embedded bus. `tests/it/bus.rs` tests the shared behaviour on both backends.
 
 use std::time::{Duration, Instant};
 
@@ -35,7 +35,7 @@ fn acks(received: &[crate::Received]) -> Vec<(Tag, Settle)> {
 }
 
 #[tokio::test]
-async fn a_second_opening_is_refused_with_a_reason() {
+async fn second_open_fails_with_a_reason() {
     let dir = tempfile::tempdir().unwrap();
     let bus = open(dir.path()).await;
     let error = EmbeddedBus::open(dir.path()).err().unwrap();
@@ -45,7 +45,7 @@ async fn a_second_opening_is_refused_with_a_reason() {
 }
 
 #[tokio::test]
-async fn a_clean_end_flags_only_what_was_out() {
+async fn clean_shutdown_flags_only_delivered_messages() {
     let dir = tempfile::tempdir().unwrap();
     let bus = open(dir.path()).await;
     bus.publish(messages(0, 10, 10)).await;
@@ -53,13 +53,13 @@ async fn a_clean_end_flags_only_what_was_out() {
     let received = consumer.next(4, WAIT).await.unwrap();
     consumer.settle(&acks(&received[..1])).await.unwrap();
     bus.close().await;
-    assert!(matches!(consumer.next(1, NOW).await, Err(Error::Storage(_))), "a closed bus says so");
+    assert!(matches!(consumer.next(1, NOW).await, Err(Error::Storage(_))), "a closed bus returns an error");
 
     let bus = open(dir.path()).await;
     let mut consumer = bus.consume(&queue(), 100).await.unwrap();
-    let again: Vec<_> = consumer.next(100, WAIT).await.unwrap().into_iter().map(|m| (m.id, m.redelivered)).collect();
+    let actual: Vec<_> = consumer.next(100, WAIT).await.unwrap().into_iter().map(|m| (m.id, m.redelivered)).collect();
     let expected: Vec<_> = (1..10).map(|n| (n.to_string(), n < 4)).collect();
-    assert_eq!(again, expected);
+    assert_eq!(actual, expected);
 }
 
 async fn ids_in(bus: &EmbeddedBus) -> Vec<u64> {
@@ -71,7 +71,7 @@ fn entries_in(dir: &Path) -> usize {
 }
 
 #[tokio::test]
-async fn a_run_stays_until_its_last_message_is_settled_and_none_comes_twice() {
+async fn run_is_kept_until_fully_acked_and_acked_messages_stay_gone() {
     let dir = tempfile::tempdir().unwrap();
     let bus = open(dir.path()).await;
     for batch in 0..3 {
@@ -82,22 +82,22 @@ async fn a_run_stays_until_its_last_message_is_settled_and_none_comes_twice() {
     received.retain(|message| !["1", "8"].contains(&message.id.as_str()));
     consumer.settle(&acks(&received)).await.unwrap();
     bus.close().await;
-    assert_eq!(entries_in(dir.path()), 2, "the run in the middle is gone");
+    assert_eq!(entries_in(dir.path()), 2, "the fully acknowledged middle run is deleted");
 
     let bus = open(dir.path()).await;
     assert_eq!(bus.depth(&queue()).await.unwrap(), Depth { ready: 4, unsettled: 0 });
     let mut consumer = bus.consume(&queue(), 100).await.unwrap();
     let received = consumer.next(100, WAIT).await.unwrap();
-    let again: Vec<_> = received.iter().map(|message| (message.id.as_str(), message.redelivered)).collect();
-    assert_eq!(again, [("1", true), ("8", true), ("10", false), ("11", false)]);
+    let actual: Vec<_> = received.iter().map(|message| (message.id.as_str(), message.redelivered)).collect();
+    assert_eq!(actual, [("1", true), ("8", true), ("10", false), ("11", false)]);
     consumer.settle(&acks(&received)).await.unwrap();
     bus.close().await;
     assert_eq!(entries_in(dir.path()), 0);
 }
 
-/// Of seven messages format 1 has removed four, and its record does not say which.
+/// Format 1 has deleted four of seven messages, and its record does not say which.
 #[tokio::test]
-async fn a_queue_of_format_1_with_gaps_goes_on() {
+async fn reads_a_format_1_queue_with_gaps() {
     let dir = tempfile::tempdir().unwrap();
     let storage = Storage::open(dir.path()).unwrap();
     let record = [1_u32.to_be_bytes().to_vec(), [7_u64, 1, 7, 3].map(u64::to_be_bytes).concat()].concat();
@@ -116,7 +116,7 @@ async fn a_queue_of_format_1_with_gaps_goes_on() {
 }
 
 #[tokio::test]
-async fn a_run_that_is_missing_is_damage_and_costs_only_itself() {
+async fn missing_run_is_damage_and_loses_only_its_own_messages() {
     let data = tempfile::tempdir().unwrap();
     let dir = data.path().join("bus");
     let bus = open(&dir).await;
@@ -136,38 +136,38 @@ async fn a_run_that_is_missing_is_damage_and_costs_only_itself() {
     assert_eq!(ids_in(&*open(&dir).await).await, [1, 4, 5]);
 }
 
-/// The folder was put aside under the first, which went on confirming messages that no start would find.
+/// Otherwise the folder would be moved while the first process keeps confirming messages that no restart would find.
 #[tokio::test]
-async fn a_folder_that_another_uses_or_mends_is_not_mended() {
+async fn does_not_repair_a_folder_that_is_in_use_or_under_repair() {
     let data = tempfile::tempdir().unwrap();
     let dir = data.path().join("bus");
-    let is_refused = || matches!(salvage::open(&dir), Err(Error::Storage(reason)) if reason.contains("another process"));
+    let is_rejected = || matches!(salvage::open(&dir), Err(Error::Storage(reason)) if reason.contains("another process"));
     let bus = open(&dir).await;
     std::fs::remove_file(dir.join("version")).unwrap();
-    assert!(is_refused());
+    assert!(is_rejected());
     bus.close().await;
-    let _mending = storage::locked(&dir).unwrap();
-    assert!(is_refused());
+    let _lock = storage::locked(&dir).unwrap();
+    assert!(is_rejected());
 }
 
-/// A `tap` or a second hub opened it, and its files were moved away under them.
+/// Otherwise the repair would move files that a `tap` or a second hub has open.
 #[test]
-fn a_folder_that_another_mends_is_not_opened() {
+fn does_not_open_a_folder_that_is_under_repair() {
     let dir = tempfile::tempdir().unwrap();
-    let _mending = storage::locked(dir.path()).unwrap();
+    let _lock = storage::locked(dir.path()).unwrap();
     assert!(matches!(EmbeddedBus::open(dir.path()), Err(Error::Storage(reason)) if reason.contains("another process")));
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
 }
 
-/// Runs of both were taken for one queue, whose record could not be read any more.
+/// Runs of the old and the new keyspace must not be mixed into one queue.
 #[tokio::test]
-async fn messages_of_a_keyspace_that_fjall_has_dropped_do_not_come_back() {
+async fn repair_does_not_revive_messages_of_a_dropped_keyspace() {
     let data = tempfile::tempdir().unwrap();
     let dir = data.path().join("bus");
     let bus = open(&dir).await;
     bus.publish(messages(0, 2, 10)).await;
     bus.close().await;
-    // As the released version opened it.
+    // Open the folder as the released version did.
     std::fs::remove_dir_all(dir.join("keyspaces/0")).unwrap();
     drop(fjall::Database::builder(&dir).open().unwrap().keyspace("bus", fjall::KeyspaceCreateOptions::default).unwrap());
     let bus = open(&dir).await;
@@ -177,9 +177,8 @@ async fn messages_of_a_keyspace_that_fjall_has_dropped_do_not_come_back() {
     assert_eq!(ids_in(&*open(&dir).await).await, [10, 11, 12]);
 }
 
-/// The bus began empty, without a word.
 #[tokio::test]
-async fn a_keyspace_that_is_gone_comes_back_from_the_journal() {
+async fn missing_keyspace_is_recovered_from_the_journal() {
     for part in ["keyspaces", "keyspaces/0", "keyspaces/1"] {
         let data = tempfile::tempdir().unwrap();
         let dir = data.path().join("bus");
@@ -195,7 +194,7 @@ async fn a_keyspace_that_is_gone_comes_back_from_the_journal() {
 }
 
 #[tokio::test]
-async fn a_folder_that_opens_keeps_nothing_of_a_mending_that_died() {
+async fn open_removes_leftovers_of_an_interrupted_repair() {
     let data = tempfile::tempdir().unwrap();
     for folder in ["bus", "bus.mending", "bus.remains"] {
         std::fs::create_dir(data.path().join(folder)).unwrap();
@@ -205,24 +204,24 @@ async fn a_folder_that_opens_keeps_nothing_of_a_mending_that_died() {
 }
 
 #[tokio::test]
-async fn what_is_cut_off_a_journal_is_known_and_its_empty_room_is_no_loss() {
+async fn counts_truncated_journal_bytes_but_not_preallocated_space() {
     let dir = tempfile::tempdir().unwrap();
     let bus = open(dir.path()).await;
     bus.publish(messages(0, 2, 10)).await;
     bus.close().await;
     let path = dir.path().join("0.jnl");
     let cases: [(&[u8], u64, bool); 3] = [(b"", 0, true), (b"\xff\xff", 2, false), (b"\xffFJL\x03", 5, true)];
-    for (tail, cut, is_committed) in cases {
-        let whole = std::fs::read(&path).unwrap();
-        std::fs::write(&path, [whole.as_slice(), tail].concat()).unwrap();
+    for (tail, truncated, is_committed) in cases {
+        let original = std::fs::read(&path).unwrap();
+        std::fs::write(&path, [original.as_slice(), tail].concat()).unwrap();
         let journals = journal::Journal::all(dir.path()).unwrap();
         drop(Storage::open(dir.path()).unwrap());
-        assert_eq!((journals[0].truncated_bytes(), journals[0].is_committed), (cut, is_committed));
+        assert_eq!((journals[0].truncated_bytes(), journals[0].is_committed), (truncated, is_committed));
     }
 }
 
 #[tokio::test]
-async fn the_ends_of_a_lease_need_its_holder() {
+async fn only_the_lease_holder_can_settle() {
     let dir = tempfile::tempdir().unwrap();
     let bus = open(dir.path()).await;
     bus.publish(messages(0, 2, 10)).await;
@@ -236,13 +235,13 @@ async fn the_ends_of_a_lease_need_its_holder() {
 }
 
 #[tokio::test]
-async fn dead_letters_tell_where_they_come_from() {
+async fn dead_letters_record_their_origin_queue() {
     let dir = tempfile::tempdir().unwrap();
     let bus = open(dir.path()).await;
     bus.publish(messages(0, 1, 10)).await;
     let mut consumer = bus.consume(&queue(), 10).await.unwrap();
     let received = consumer.next(1, WAIT).await.unwrap();
-    // Named twice in one call: still one dead letter.
+    // A tag settled twice in one call still gives one dead letter.
     consumer.settle(&[(received[0].tag, Settle::Dead), (received[0].tag, Settle::Dead)]).await.unwrap();
     let dead = bus.peek(&Queue::Dead, 10).await.unwrap();
     assert_eq!(dead.len(), 1);
@@ -252,7 +251,7 @@ async fn dead_letters_tell_where_they_come_from() {
 }
 
 #[tokio::test]
-async fn an_answer_is_bounded_in_bytes() {
+async fn fetch_is_bounded_in_bytes() {
     let dir = tempfile::tempdir().unwrap();
     let bus = open(dir.path()).await;
     bus.publish(messages(0, 12, 1 << 20)).await;
@@ -274,10 +273,10 @@ async fn a_waiting_consumer_is_woken() {
     assert!(started.elapsed() < Duration::from_secs(2));
 }
 
-/// Not a benchmark: it guards against a design that is slower by an order of magnitude (polling, a sync per message, a
-/// scan over what was deleted).
+/// Guards against a design that is an order of magnitude slower, such as polling, a sync per message, or scanning deleted
+/// entries.
 #[tokio::test(flavor = "multi_thread")]
-async fn batches_move_fast() {
+async fn batch_throughput_is_reasonable() {
     const COUNT: u64 = 20_480;
     let dir = tempfile::tempdir().unwrap();
     let bus = open(dir.path()).await;

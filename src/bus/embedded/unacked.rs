@@ -30,17 +30,17 @@ impl UnackedRanges {
     }
 
     pub(super) fn remove(&mut self, sequence: u64) {
-        let at = self.0.partition_point(|range| range.end <= sequence);
-        if let Some(range) = self.0.get(at).filter(|range| range.contains(&sequence)) {
+        let index = self.0.partition_point(|range| range.end <= sequence);
+        if let Some(range) = self.0.get(index).filter(|range| range.contains(&sequence)) {
             let sides = [range.start..sequence, sequence + 1..range.end];
-            self.0.splice(at..=at, sides.into_iter().filter(|side| !side.is_empty()));
+            self.0.splice(index..=index, sides.into_iter().filter(|side| !side.is_empty()));
         }
     }
 
     /// Iterates over the sequences within `span`, in ascending order.
     pub(super) fn within(&self, span: Range<u64>) -> impl Iterator<Item = u64> {
-        let behind = &self.0[self.0.partition_point(|range| range.end <= span.start)..];
-        let inside = behind.iter().take_while(move |range| range.start < span.end);
+        let from_start = &self.0[self.0.partition_point(|range| range.end <= span.start)..];
+        let inside = from_start.iter().take_while(move |range| range.start < span.end);
         inside.flat_map(move |range| range.start.max(span.start)..range.end.min(span.end))
     }
 }
@@ -55,7 +55,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_set(steps in proptest::collection::vec((0_u64..3, 0_u64..6, 0_u64..60), 0..40), from in 0_u64..60, to in 0_u64..90) {
+        fn behaves_like_a_set(steps in proptest::collection::vec((0_u64..3, 0_u64..6, 0_u64..60), 0..40), from in 0_u64..60, to in 0_u64..90) {
             let (mut left, mut set, mut next) = (UnackedRanges::default(), BTreeSet::new(), 0);
             for (gap, more, gone) in steps {
                 let span = next + gap..next + gap + more;

@@ -1,6 +1,8 @@
-//! A mended bus takes the place of the damaged one within its folder, where that is a link or a mount and must stay.
+//! Replaces a damaged bus with a repaired one inside the same folder. This is needed when the folder is a symlink or a mount
+//! point and cannot be renamed.
 //!
-//! That takes many renames. The name of the new bus says how far they have come, so whoever opens the folder next goes on with them.
+//! The swap takes several renames. The name of the new bus's subfolder records the progress, so the next process that opens the
+//! folder can finish it.
 
 use std::{fs, io, path::Path};
 
@@ -10,19 +12,20 @@ use super::{
 };
 use crate::Error;
 
-/// The new bus is complete; what lies around it is the old one.
+/// The subfolder name while the new bus is complete and the surrounding files still belong to the old bus.
 const WHOLE: &str = "mended";
-/// The old bus is put aside; what lies around this is the new one.
+/// The subfolder name after the old bus has been moved away. The surrounding files then belong to the new bus.
 const COMING: &str = "coming";
-/// So begins the name of what damage leaves behind.
+/// The name prefix of damaged bus folders and damage marker files.
 pub(super) const DAMAGED: &str = "damaged-";
 
-/// Moves the bus of `dir` to `aside` and that of `fresh` into `dir`. Both lie in `dir`, whose lock the caller has.
-pub(super) fn replace(dir: &Path, fresh: &Path, aside: &Path) -> Result<(), Error> {
-    fs::rename(fresh, dir.join(WHOLE)).and_then(|()| go_on(dir, aside)).map_err(|error| io_error_at(dir, &error))
+/// Moves the bus in `dir` to `damaged_path`, and the bus in `repaired` into `dir`. Both paths are inside `dir`, and the caller
+/// holds its lock.
+pub(super) fn replace(dir: &Path, repaired: &Path, damaged_path: &Path) -> Result<(), Error> {
+    fs::rename(repaired, dir.join(WHOLE)).and_then(|()| go_on(dir, damaged_path)).map_err(|error| io_error_at(dir, &error))
 }
 
-/// Ends a replacement that broke off, if there is one. The caller has the lock of `dir`.
+/// Finishes an interrupted swap, if there is one. The caller holds the lock of `dir`.
 pub(super) fn finish(dir: &Path) -> Result<(), Error> {
     if !is_begun(dir) {
         return Ok(());
@@ -36,31 +39,32 @@ pub(super) fn is_begun(dir: &Path) -> bool {
     dir.join(WHOLE).exists() || dir.join(COMING).exists()
 }
 
-/// Who died while mending has told nothing: neither of the loss nor of the personal data that is kept.
+/// Logs the possible message loss and the retained personal data, because the interrupted repair logged neither.
 pub(super) fn tell_finished(dir: &Path) {
-    tracing::error!(path = %dir.display(), "the embedded bus was damaged, and a mending that broke off is finished: messages may be lost, see `civilhub books`; the old files are kept in folders with `damaged-` in their names");
+    tracing::error!(path = %dir.display(), "the embedded bus was damaged, and an interrupted repair has now finished: messages may be lost, see `civilhub \
+         books`. The old files are kept in folders with `damaged-` in their names");
 }
 
-/// The name under which a damaged bus is kept.
+/// Returns a timestamped name under which to keep a damaged bus.
 pub(super) fn damaged() -> String {
     format!("{DAMAGED}{}", base::clock::millis())
 }
 
-fn go_on(dir: &Path, aside: &Path) -> io::Result<()> {
-    let (whole, coming) = (dir.join(WHOLE), dir.join(COMING));
-    if whole.try_exists()? {
-        fs::create_dir_all(aside)?;
-        move_bus(dir, aside)?;
-        fs::rename(&whole, &coming)?;
+fn go_on(dir: &Path, damaged_path: &Path) -> io::Result<()> {
+    let (repaired, incoming) = (dir.join(WHOLE), dir.join(COMING));
+    if repaired.try_exists()? {
+        fs::create_dir_all(damaged_path)?;
+        move_bus(dir, damaged_path)?;
+        fs::rename(&repaired, &incoming)?;
     }
-    if coming.try_exists()? {
-        move_bus(&coming, dir)?;
-        fs::remove_dir_all(&coming)?;
+    if incoming.try_exists()? {
+        move_bus(&incoming, dir)?;
+        fs::remove_dir_all(&incoming)?;
     }
     Ok(())
 }
 
-/// Only what is fjall's: a volume has `lost+found` too.
+/// Moves only fjall's files, because a volume also has `lost+found`.
 fn move_bus(from: &Path, to: &Path) -> io::Result<()> {
     for path in entries(from)? {
         let name = path.file_name().unwrap_or_default();
@@ -91,9 +95,9 @@ mod tests {
         count
     }
 
-    /// The link was put aside: the bus left its disk, and deleting the old folder deleted nothing.
+    /// Renaming the symlink would move the bus off its volume and leave the old data there.
     #[tokio::test]
-    async fn a_link_stays_a_link() {
+    async fn repair_keeps_a_symlinked_folder_in_place() {
         let data = tempfile::tempdir().unwrap();
         let (dir, volume) = (data.path().join("bus"), data.path().join("volume"));
         with_partitions(&volume, 3);
@@ -102,11 +106,11 @@ mod tests {
         assert_eq!(partitions(&dir).await, 3);
         assert!(dir.is_symlink());
         assert_eq!(fs::read_dir(data.path()).unwrap().count(), 2);
-        assert_eq!(fs::read_dir(&volume).unwrap().count(), 5, "the four parts of a bus, and the old one");
+        assert_eq!(fs::read_dir(&volume).unwrap().count(), 5, "the four parts of a bus, plus the damaged folder");
     }
 
     #[tokio::test]
-    async fn a_replacement_that_died_is_finished() {
+    async fn interrupted_swap_is_finished() {
         let data = tempfile::tempdir().unwrap();
         let (early, late) = (data.path().join("early"), data.path().join("late"));
         with_partitions(&early, 1);

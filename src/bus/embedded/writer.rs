@@ -42,11 +42,11 @@ pub(super) struct Writer {
 impl Writer {
     pub(super) fn new(
         storage: Storage,
-        anchor: JournalGuard,
+        guard: JournalGuard,
         registry: Arc<Registry>,
         records: HashMap<u32, QueueRecord>,
     ) -> Self {
-        Self { storage, anchor, registry, records, touched: HashMap::new() }
+        Self { storage, anchor: guard, registry, records, touched: HashMap::new() }
     }
 
     /// Processes requests until a close request arrives or all senders are dropped.
@@ -130,7 +130,7 @@ impl Writer {
     /// Fails the bus and all waiting requests. After a failed write the state on disk is unknown, so everything is rejected
     /// until the folder is reopened.
     fn fail_all(&self, replies: Vec<Reply>, closing: Option<Reply>, reason: &str) -> Option<Reply> {
-        tracing::error!(reason, "the embedded bus stops: a write failed");
+        tracing::error!(reason, "the embedded bus stopped because a write failed");
         self.registry.fail(reason);
         replies.into_iter().for_each(|reply| drop(reply.send(Err(reason.to_owned()))));
         closing
@@ -176,16 +176,16 @@ impl Writer {
         let mut state = queue.state();
         let mut end = |sequence: u64| Some((sequence, state.end_lease(sequence, consumer)?));
         let mut ended: Vec<(u64, Range<u64>)> = dead.into_iter().filter_map(&mut end).collect();
-        let mut buried: Vec<u64> = ended.iter().map(|(sequence, _)| *sequence).collect();
+        let mut dead_sequences: Vec<u64> = ended.iter().map(|(sequence, _)| *sequence).collect();
         ended.extend(acks.into_iter().filter_map(end));
         drop(state);
-        buried.sort_unstable();
-        self.dead_letter(batch, queue, &buried)?;
+        dead_sequences.sort_unstable();
+        self.dead_letter(batch, queue, &dead_sequences)?;
         let messages = self.storage.messages.clone();
-        let left = &mut self.record(queue).left;
+        let unacked = &mut self.record(queue).left;
         for (sequence, run) in ended {
-            left.remove(sequence);
-            if left.within(run.clone()).next().is_none() {
+            unacked.remove(sequence);
+            if unacked.within(run.clone()).next().is_none() {
                 batch.remove(&messages, layout::run_key(queue.id, run.end - 1).as_slice());
             }
         }
@@ -196,9 +196,9 @@ impl Writer {
     fn dead_letter(&mut self, batch: &mut WriteBatch, queue: &Queue, sequences: &[u64]) -> Result<(), String> {
         let Some(dead) = self.registry.queue(DEAD).filter(|_| !sequences.is_empty()) else { return Ok(()) };
         let found = self.storage.read(queue.id, sequences, usize::MAX).map_err(|error| error.to_string())?;
-        let letters: Vec<StoredMessage> =
+        let dead_letters: Vec<StoredMessage> =
             found.into_iter().map(|found| StoredMessage { origin: queue.name.clone(), ..found.message }).collect();
-        for run in run::pack(&letters).map_err(|error| error.to_string())? {
+        for run in run::pack(&dead_letters).map_err(|error| error.to_string())? {
             self.append(batch, &dead, run);
         }
         Ok(())
@@ -242,16 +242,16 @@ impl Writer {
     fn reset_delivery_marks(&mut self) {
         for queue in self.registry.all() {
             let state = queue.state();
-            let handed_out = state.cursor.max(state.suspect_below);
+            let delivery_mark = state.cursor.max(state.suspect_below);
             drop(state);
             let record = self.record(&queue);
-            record.handed_out = handed_out.min(record.next);
+            record.handed_out = delivery_mark.min(record.next);
         }
         let batch = self.storage.database.batch();
         if let Err(reason) = self.commit(batch, true) {
             tracing::warn!(
                 reason,
-                "the last marks of the embedded bus could not be written; some messages will be flagged as redelivered"
+                "cannot write the final delivery marks of the embedded bus, so some messages will be flagged as redelivered"
             );
         }
     }
@@ -266,7 +266,7 @@ impl Writer {
 impl Drop for Writer {
     /// Marks the bus as failed, also after a panic, because only a failed bus is reopened.
     fn drop(&mut self) {
-        self.registry.fail("the writer has ended");
+        self.registry.fail("the writer thread has exited");
     }
 }
 
@@ -274,13 +274,13 @@ impl Drop for Writer {
 mod tests {
     use super::*;
 
-    /// The bus refused every message until the next start of the process.
+    /// Only a failed bus is reopened. Otherwise it would reject every message until the process restarts.
     #[test]
-    fn a_writer_that_is_gone_leaves_the_bus_as_failed() {
+    fn dropping_the_writer_marks_the_bus_as_failed() {
         let (dir, registry) = (tempfile::tempdir().unwrap(), Arc::new(Registry::default()));
         drop(crate::embedded::EmbeddedBus::open(dir.path()).unwrap().core.begin_close().blocking_recv());
-        let (storage, anchor) = (Storage::open(dir.path()).unwrap(), JournalGuard::of(dir.path()).unwrap());
-        let writer = Writer::new(storage, anchor, Arc::clone(&registry), HashMap::new());
+        let (storage, guard) = (Storage::open(dir.path()).unwrap(), JournalGuard::of(dir.path()).unwrap());
+        let writer = Writer::new(storage, guard, Arc::clone(&registry), HashMap::new());
         assert!(registry.check().is_ok());
         drop(writer);
         assert!(registry.check().is_err());

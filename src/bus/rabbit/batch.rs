@@ -42,8 +42,8 @@ impl RabbitBus {
         if !Self::wait_unblocked(&live, deadline).await {
             return all(Confirm::TimedOut);
         }
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
-        let publishing = match timeout_at(deadline, live.publishing(turn)).await {
+        let slot = self.turn.fetch_add(1, Ordering::Relaxed);
+        let publishing = match timeout_at(deadline, live.publishing(slot)).await {
             Ok(Ok(publishing)) => publishing,
             Ok(Err(_)) => return all(Confirm::Closed),
             Err(_) => return all(Confirm::TimedOut),
@@ -75,8 +75,8 @@ impl RabbitBus {
             };
             repairing.store(false, Ordering::Relaxed);
             match repaired {
-                Ok(()) => tracing::warn!("messages had no queue to go to; the queues are declared again"),
-                Err(error) => tracing::warn!(%error, "messages had no queue to go to, and the queues could not be declared"),
+                Ok(()) => tracing::warn!("messages were unroutable, so the queues were declared again"),
+                Err(error) => tracing::warn!(%error, "messages were unroutable, and the queues could not be declared"),
             }
         });
     }
@@ -95,7 +95,7 @@ impl RabbitBus {
             queues.insert(format!("`{name}`"));
         }
         let queue = queues.into_iter().collect::<Vec<_>>().join(", ");
-        tracing::warn!(code = %crate::QUEUE_REFUSES, queue = queue.as_str(), "a queue refuses messages: it is full or has no leader");
+        tracing::warn!(code = %crate::QUEUE_REFUSES, queue = queue.as_str(), "a queue rejects messages: it is full or has no leader");
         *self.refusing.lock().unwrap_or_else(PoisonError::into_inner) = queue;
     }
 }

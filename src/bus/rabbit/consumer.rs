@@ -50,27 +50,35 @@ pub(super) struct RabbitConsumer {
 
 impl RabbitConsumer {
     pub(super) async fn start(
-        own: ConsumerChannel,
+        consumer_channel: ConsumerChannel,
         queue: &str,
         prefetch: u16,
         unsettled: Arc<AtomicU64>,
     ) -> Result<Self, Error> {
-        let ConsumerChannel { channel, call_limit, .. } = &own;
+        let ConsumerChannel { channel, call_limit, .. } = &consumer_channel;
         let prefetch = prefetch.max(1);
         with_timeout(*call_limit, channel.basic_qos(prefetch, BasicQosOptions::default())).await?;
         let consuming = channel.basic_consume(queue.into(), "".into(), BasicConsumeOptions::default(), FieldTable::default());
         let deliveries = with_timeout(*call_limit, consuming).await?;
-        let (sender, arriving) = mpsc::channel(usize::from(prefetch));
-        let gone = CancellationToken::new();
-        let why = Arc::new(OnceLock::new());
-        tokio::spawn(read_ahead(deliveries, sender, gone.clone(), Arc::clone(&why), Arc::clone(&unsettled)));
-        Ok(Self { own, arriving, gone, why, held: BTreeMap::new(), returned: BTreeSet::new(), unsettled })
+        let (sender, incoming) = mpsc::channel(usize::from(prefetch));
+        let closed = CancellationToken::new();
+        let close_reason = Arc::new(OnceLock::new());
+        tokio::spawn(read_ahead(deliveries, sender, closed.clone(), Arc::clone(&close_reason), Arc::clone(&unsettled)));
+        Ok(Self {
+            own: consumer_channel,
+            arriving: incoming,
+            gone: closed,
+            why: close_reason,
+            held: BTreeMap::new(),
+            returned: BTreeSet::new(),
+            unsettled,
+        })
     }
 
     fn check(&self) -> Result<(), Error> {
         if self.gone.is_cancelled() || !self.own.channel.status().connected() {
-            let why = self.why.get().map(|words| format!(": {words}")).unwrap_or_default();
-            return Err(Error::Unreachable(format!("the channel of this consumer is closed{why}")));
+            let reason = self.why.get().map(|text| format!(": {text}")).unwrap_or_default();
+            return Err(Error::Unreachable(format!("the channel of this consumer is closed{reason}")));
         }
         Ok(())
     }
@@ -94,8 +102,8 @@ impl RabbitConsumer {
 async fn read_ahead(
     mut deliveries: lapin::Consumer,
     sender: mpsc::Sender<Received>,
-    gone: CancellationToken,
-    why: Arc<OnceLock<String>>,
+    closed: CancellationToken,
+    close_reason: Arc<OnceLock<String>>,
     unsettled: Arc<AtomicU64>,
 ) {
     // The stream fails or ends when the channel is closed or the queue is deleted. Keep reading even if the receiver was
@@ -104,8 +112,8 @@ async fn read_ahead(
         let delivery = match next {
             Ok(delivery) => delivery,
             Err(error) => {
-                if let Error::Refused(words) = to_bus_error(&error) {
-                    let _ = why.set(words);
+                if let Error::Refused(reason) = to_bus_error(&error) {
+                    let _ = close_reason.set(reason);
                 }
                 break;
             }
@@ -113,7 +121,7 @@ async fn read_ahead(
         unsettled.fetch_add(1, Ordering::Relaxed);
         let _ = sender.send(received(delivery)).await;
     }
-    gone.cancel();
+    closed.cancel();
 }
 
 fn received(delivery: Delivery) -> Received {
@@ -136,13 +144,13 @@ impl Consumer for RabbitConsumer {
         let mut batch = self.take_returned(max);
         if batch.is_empty() && max > 0 {
             let deadline = Instant::now() + wait;
-            let gone = self.gone.clone();
+            let closed = self.gone.clone();
             tokio::select! {
                 biased;
-                () = gone.cancelled() => return self.check().map(|()| Vec::new()),
+                () = closed.cancelled() => return self.check().map(|()| Vec::new()),
                 first = timeout_at(deadline, self.arriving.recv()) => match first {
                     Ok(Some(first)) => batch.push(first),
-                    Ok(None) => gone.cancel(),
+                    Ok(None) => closed.cancel(),
                     Err(_) => {}
                 },
             }
@@ -226,11 +234,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_frame_covers_the_run_from_the_oldest() {
+    fn one_ack_frame_covers_the_run_from_the_oldest() {
         let acks = |tags: &[u64]| tags.iter().copied().collect::<BTreeSet<_>>();
         assert_eq!(group(1..=6, &acks(&[1, 2, 3])), (Some(3), vec![]));
-        assert_eq!(group(1..=6, &acks(&[1, 2, 4, 5])), (Some(2), vec![4, 5]), "3 is still open");
-        assert_eq!(group([1, 2, 4, 5].into_iter(), &acks(&[1, 2, 4, 5])), (Some(5), vec![]), "3 is gone");
+        assert_eq!(group(1..=6, &acks(&[1, 2, 4, 5])), (Some(2), vec![4, 5]), "3 is still unacknowledged");
+        assert_eq!(group([1, 2, 4, 5].into_iter(), &acks(&[1, 2, 4, 5])), (Some(5), vec![]), "3 is already settled");
         assert_eq!(group(1..=6, &acks(&[2, 3])), (None, vec![2, 3]));
         assert_eq!(group(std::iter::empty(), &acks(&[])), (None, vec![]));
     }

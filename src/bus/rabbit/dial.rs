@@ -29,15 +29,15 @@ pub(super) struct ConnectSettings {
 pub(super) enum BrokerUrlError {
     #[error("the URL is not of the form `amqp://user:password@host:port/vhost`")]
     Url,
-    #[error("the URL cannot be read; {}", multi_host_url::ENCODE_PASSWORD)]
+    #[error("the URL is invalid: {}", multi_host_url::ENCODE_PASSWORD)]
     Password,
     #[error("the file that `{0}` names cannot be read")]
     File(&'static str),
 }
 
 impl From<BrokerUrlError> for Error {
-    fn from(wrong: BrokerUrlError) -> Self {
-        Self::Refused(wrong.to_string())
+    fn from(error: BrokerUrlError) -> Self {
+        Self::Refused(error.to_string())
     }
 }
 
@@ -46,9 +46,9 @@ impl ConnectSettings {
         if multi_host_url::has_bare_password(url) {
             return Err(BrokerUrlError::Password);
         }
-        let each = multi_host_url::split_hosts(url);
-        let nodes = each.iter().map(|url| node(url)).collect::<Option<_>>().ok_or(BrokerUrlError::Url)?;
-        Ok(Self { nodes, tls: certificates(each.first().ok_or(BrokerUrlError::Url)?)?, name, connect_limit, call_limit })
+        let urls = multi_host_url::split_hosts(url);
+        let nodes = urls.iter().map(|url| node(url)).collect::<Option<_>>().ok_or(BrokerUrlError::Url)?;
+        Ok(Self { nodes, tls: certificates(urls.first().ok_or(BrokerUrlError::Url)?)?, name, connect_limit, call_limit })
     }
 }
 
@@ -78,14 +78,14 @@ fn certificates(url: &str) -> Result<OwnedTLSConfig, BrokerUrlError> {
         let path: Option<Cow<'_, str>> = url.query_pairs().find(|(name, _)| name == key).map(|(_, path)| path);
         path.map(|path| base::text_file::bytes(&*path).map_err(|_| BrokerUrlError::File(key))).transpose()
     };
-    let authorities = file("cacertfile")?.map(|pem| String::from_utf8(pem).map_err(|_| BrokerUrlError::File("cacertfile")));
+    let ca_bundle = file("cacertfile")?.map(|pem| String::from_utf8(pem).map_err(|_| BrokerUrlError::File("cacertfile")));
     let identity = match (file("certfile")?, file("keyfile")?) {
         (Some(pem), Some(key)) => Some(OwnedIdentity::PKCS8 { pem, key }),
         (None, None) => None,
         (None, Some(_)) => return Err(BrokerUrlError::File("certfile")),
         (Some(_), None) => return Err(BrokerUrlError::File("keyfile")),
     };
-    Ok(OwnedTLSConfig { identity, cert_chain: authorities.transpose()? })
+    Ok(OwnedTLSConfig { identity, cert_chain: ca_bundle.transpose()? })
 }
 
 #[cfg(test)]
@@ -93,30 +93,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_of_an_address_are_read_or_named() {
+    fn reads_certificate_files_or_names_the_unreadable_one() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("a b.pem");
         std::fs::write(&file, "text").unwrap();
         let file = file.display().to_string().replace(' ', "%20");
-        let dial = |query: &str| {
+        let tls_of = |query: &str| {
             let url = format!("amqps://hub:secret@a:5671,b:5671/v{query}");
-            ConnectSettings::new(&url, String::new(), Duration::ZERO, Duration::ZERO).map(|dial| dial.tls)
+            ConnectSettings::new(&url, String::new(), Duration::ZERO, Duration::ZERO).map(|tls_of| tls_of.tls)
         };
-        assert_eq!(dial(""), Ok(OwnedTLSConfig::default()));
-        assert_eq!(dial(&format!("?heartbeat=5&cacertfile={file}")).unwrap().cert_chain.as_deref(), Some("text"));
-        assert!(dial(&format!("?certfile={file}&keyfile={file}")).unwrap().identity.is_some());
-        assert_eq!(dial(&format!("?certfile={file}")), Err(BrokerUrlError::File("keyfile")));
-        assert_eq!(dial("?cacertfile=/no/such/file"), Err(BrokerUrlError::File("cacertfile")));
+        assert_eq!(tls_of(""), Ok(OwnedTLSConfig::default()));
+        assert_eq!(tls_of(&format!("?heartbeat=5&cacertfile={file}")).unwrap().cert_chain.as_deref(), Some("text"));
+        assert!(tls_of(&format!("?certfile={file}&keyfile={file}")).unwrap().identity.is_some());
+        assert_eq!(tls_of(&format!("?certfile={file}")), Err(BrokerUrlError::File("keyfile")));
+        assert_eq!(tls_of("?cacertfile=/no/such/file"), Err(BrokerUrlError::File("cacertfile")));
     }
 
-    /// It was read as port 12 of a host `hub`.
+    /// Otherwise the URL would be parsed as port 12 of the host `hub`.
     #[test]
-    fn a_password_that_is_not_encoded_is_refused() {
-        let dial = ConnectSettings::new("amqp://hub:12#cd@127.0.0.1/v", String::new(), Duration::ZERO, Duration::ZERO);
-        assert!(dial.err().unwrap().to_string().contains("%23"));
+    fn rejects_an_unencoded_password() {
+        let settings = ConnectSettings::new("amqp://hub:12#cd@127.0.0.1/v", String::new(), Duration::ZERO, Duration::ZERO);
+        assert!(settings.err().unwrap().to_string().contains("%23"));
     }
 
-    /// It was `localhost`.
+    /// The library alone would connect to `localhost`.
     #[test]
     fn a_node_may_have_an_ipv6_address() {
         let url = "amqp://hub:secret@[2001:db8::1]:5673,192.0.2.1,b/v";
@@ -125,9 +125,9 @@ mod tests {
         assert_eq!(servers, [("2001:db8::1", 5673), ("192.0.2.1", 5672), ("b", 5672)]);
     }
 
-    /// The broker was asked for the empty vhost, and had none.
+    /// The broker has no vhost with an empty name.
     #[test]
-    fn a_slash_at_the_end_is_the_default_vhost() {
+    fn trailing_slash_means_the_default_vhost() {
         for (end, name) in [("", "/"), ("/", "/"), ("/?heartbeat=5", "/"), ("/%2f", "/"), ("/v", "v")] {
             assert_eq!(vhost(&format!("amqp://hub:secret@a:5672,b:5672{end}")).as_deref(), Some(name), "{end}");
         }

@@ -31,23 +31,23 @@ pub enum BrokerProblem {
     Url,
     #[error("the file that `{0}` names cannot be read")]
     File(&'static str),
-    #[error("its address cannot be used: {0}")]
+    #[error("its URL is unusable: {0}")]
     Unusable(&'static str),
-    #[error("its certificate is not accepted: {0}")]
+    #[error("its certificate was rejected: {0}")]
     Certificate(String),
-    #[error("it cannot be reached")]
+    #[error("it is unreachable")]
     Unreachable,
-    #[error("it does not let the user in: wrong user or password")]
+    #[error("authentication failed: wrong user or password")]
     Credentials,
     #[error("it has no such vhost, or the user has no access to it")]
     Vhost,
-    #[error("it allows the vhost or the user no more connections")]
+    #[error("the connection limit of the vhost or the user is reached")]
     Limit,
     #[error("the plugin `rabbitmq_consistent_hash_exchange` is not enabled")]
     Plugin,
     #[error("the user may not declare, write and read exchanges and queues in the vhost")]
     Permission,
-    #[error("it takes no messages: too little memory or disk")]
+    #[error("it is not accepting messages: it is low on memory or disk space")]
     Blocked,
 }
 
@@ -65,36 +65,36 @@ pub struct BrokerWarnings {
 /// # Errors
 /// The problem that makes the broker unusable.
 pub async fn check_broker(url: &str, prefix: &str, queues: &[Queue], limit: Duration) -> Result<BrokerWarnings, BrokerProblem> {
-    let dial = ConnectSettings::new(url, "civilhub doctor".to_owned(), limit, limit).map_err(|wrong| match wrong {
+    let settings = ConnectSettings::new(url, "civilhub doctor".to_owned(), limit, limit).map_err(|error| match error {
         BrokerUrlError::Url | BrokerUrlError::Password => BrokerProblem::Url,
         BrokerUrlError::File(key) => BrokerProblem::File(key),
     })?;
-    let (live, _blocked) = connect(&dial, 0, true).await.map_err(|error| classify_connect_error(&error))?;
-    let seen = examine(&live, &Names::new(prefix), queues, limit).await;
+    let (live, _blocked) = connect(&settings, 0, true).await.map_err(|error| classify_connect_error(&error))?;
+    let result = examine(&live, &Names::new(prefix), queues, limit).await;
     live.close().await;
-    seen
+    result
 }
 
 /// Returns how many more queues the vhost allows, if that is fewer than `wanted`. AMQP does not expose `max-queues`, so it is
 /// probed with exclusive queues that end with the connection.
 pub async fn queue_capacity(url: &str, prefix: &str, wanted: usize, limit: Duration) -> Option<usize> {
-    let dial = ConnectSettings::new(url, "civilhub doctor".to_owned(), limit, limit).ok()?;
-    let (live, _blocked) = connect(&dial, 0, true).await.ok()?;
-    let room = fill(&live, &Names::new(prefix).queue(&Queue::Dead), wanted, limit).await;
+    let settings = ConnectSettings::new(url, "civilhub doctor".to_owned(), limit, limit).ok()?;
+    let (live, _blocked) = connect(&settings, 0, true).await.ok()?;
+    let capacity = fill(&live, &Names::new(prefix).queue(&Queue::Dead), wanted, limit).await;
     live.close().await;
-    room
+    capacity
 }
 
 async fn fill(live: &LiveConnection, prefix: &str, wanted: usize, limit: Duration) -> Option<usize> {
     let channel = live.channel().await.ok()?;
-    for made in 0..wanted {
-        let name = format!("{prefix}.doctor-{}-{made}", std::process::id());
+    for count in 0..wanted {
+        let name = format!("{prefix}.doctor-{}-{count}", std::process::id());
         let options = QueueDeclareOptions { exclusive: true, ..QueueDeclareOptions::default() };
         // Override the vhost's default queue type, because only classic queues can be exclusive.
         let mut arguments = FieldTable::default();
         arguments.insert("x-queue-type".into(), AMQPValue::LongString("classic".into()));
         if let Err(error) = with_timeout(limit, channel.queue_declare(name.as_str().into(), options, arguments)).await {
-            return is_limit(&error.to_string()).then_some(made);
+            return is_limit(&error.to_string()).then_some(count);
         }
     }
     None
@@ -103,10 +103,10 @@ async fn fill(live: &LiveConnection, prefix: &str, wanted: usize, limit: Duratio
 /// Classifies a connection error by its text. The broker's messages have not changed in ten years.
 fn classify_connect_error(error: &Error) -> BrokerProblem {
     let text = error.to_string();
-    if let Some(why) = multi_host_url::certificate_rejection(&text) {
-        BrokerProblem::Certificate(why.to_owned())
-    } else if let Some(why) = multi_host_url::explain_tls_error(&text) {
-        BrokerProblem::Unusable(why)
+    if let Some(reason) = multi_host_url::certificate_rejection(&text) {
+        BrokerProblem::Certificate(reason.to_owned())
+    } else if let Some(reason) = multi_host_url::explain_tls_error(&text) {
+        BrokerProblem::Unusable(reason)
     } else if is_limit(&text) {
         BrokerProblem::Limit
     } else if text.contains("ACCESS_REFUSED") || text.contains("Login was refused") {
@@ -138,8 +138,8 @@ async fn examine(
     for exchange in [names.records(), names.deliver()] {
         may_publish(live, &exchange, limit).await?;
     }
-    let small = probe_publishing(live, &names.queue(&Queue::Dead), limit).await?;
-    Ok(BrokerWarnings { queues: missing, small })
+    let rejects_large = probe_publishing(live, &names.queue(&Queue::Dead), limit).await?;
+    Ok(BrokerWarnings { queues: missing, small: rejects_large })
 }
 
 /// Checks the read and write permissions by removing a binding that does not exist. This changes nothing, but the broker
@@ -159,8 +159,8 @@ async fn may_publish(live: &LiveConnection, exchange: &str, limit: Duration) -> 
     )
 }
 
-fn is_allowed(answer: &Result<(), Error>) -> Result<(), BrokerProblem> {
-    match answer {
+fn is_allowed(result: &Result<(), Error>) -> Result<(), BrokerProblem> {
+    match result {
         Err(Error::Refused(text)) if text.starts_with("ACCESS_REFUSED") => Err(BrokerProblem::Permission),
         _ => Ok(()),
     }
@@ -173,8 +173,9 @@ async fn probe_publishing(live: &LiveConnection, prefix: &str, limit: Duration) 
     let name = format!("{prefix}.doctor-{}", std::process::id());
     let kind = ExchangeKind::Custom("x-consistent-hash".into());
     let options = ExchangeDeclareOptions { auto_delete: true, ..ExchangeDeclareOptions::default() };
-    let made = with_timeout(limit, channel.exchange_declare(name.as_str().into(), kind, options, FieldTable::default())).await;
-    made.map_err(|error| match error {
+    let declared =
+        with_timeout(limit, channel.exchange_declare(name.as_str().into(), kind, options, FieldTable::default())).await;
+    declared.map_err(|error| match error {
         // RabbitMQ 4 rejects an unknown exchange type. Earlier versions close the connection.
         Error::Refused(text) | Error::Unreachable(text) if text.contains("exchange type") => BrokerProblem::Plugin,
         Error::Refused(_) => BrokerProblem::Permission,
@@ -192,9 +193,9 @@ async fn probe_publishing(live: &LiveConnection, prefix: &str, limit: Duration) 
     if live.is_blocked() {
         return Err(BrokerProblem::Blocked);
     }
-    let small = refuses_large(live, &name, limit).await;
+    let rejects_large = refuses_large(live, &name, limit).await;
     let _ = with_timeout(limit, channel.exchange_delete(name.as_str().into(), ExchangeDeleteOptions::default())).await;
-    Ok(small)
+    Ok(rejects_large)
 }
 
 /// Returns whether the broker rejects a large message. AMQP does not expose `max_message_size`, so it is probed on a separate
@@ -207,17 +208,17 @@ async fn refuses_large(live: &LiveConnection, exchange: &str, limit: Duration) -
         let (options, properties) = (BasicPublishOptions::default(), BasicProperties::default());
         channel.basic_publish(exchange.into(), "".into(), options, &body, properties).await?.await
     };
-    let answer = with_timeout(limit, sent).await;
-    matches!(answer, Err(Error::Refused(text)) if text.contains("message size"))
+    let result = with_timeout(limit, sent).await;
+    matches!(result, Err(Error::Refused(text)) if text.contains("message size"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The vhost was said not to be there, and permissions were blamed. The words are those of versions 3.10 and 4.2.
+    /// The error texts are those of RabbitMQ 3.10 and 4.2.
     #[test]
-    fn a_limit_is_no_missing_vhost_or_right() {
+    fn limit_is_not_reported_as_a_missing_vhost_or_permission() {
         let refused = |text: &str| Error::Refused(text.to_owned());
         for text in [
             "NOT_ALLOWED - access to vhost 'v' refused for user 'hub': connection limit (1) is reached",
@@ -233,17 +234,16 @@ mod tests {
         assert!(queues.fault().to_string().contains("list_vhost_limits"));
     }
 
-    /// Host, port and network were to be checked.
     #[test]
-    fn a_key_that_cannot_be_used_is_no_broker_that_is_away() {
-        for (text, said) in [
+    fn unusable_key_is_not_reported_as_an_unreachable_broker() {
+        for (text, expected) in [
             ("no items found", "encrypted"),
             ("base64 decode error: InvalidCharacter(45)", "encrypted"),
             ("keys may not be consistent: KeyMismatch", "does not belong"),
             ("Too many open files in system (os error 23)", "cannot be reached"),
         ] {
-            let trouble = classify_connect_error(&Error::Unreachable(format!("IO error: {text}")));
-            assert!(trouble.to_string().contains(said), "{text}: {trouble}");
+            let problem = classify_connect_error(&Error::Unreachable(format!("IO error: {text}")));
+            assert!(problem.to_string().contains(expected), "{text}: {problem}");
         }
     }
 }

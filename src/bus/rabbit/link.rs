@@ -44,12 +44,12 @@ enum State {
 impl Link {
     /// Returns a link and the supervisor future that keeps it connected. `restore` is declared on every new connection.
     pub(super) fn start(
-        dial: ConnectSettings,
+        settings: ConnectSettings,
         restore: Option<SavedTopology>,
         stop: CancellationToken,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
         let (publish, state) = watch::channel(State::Down("not connected yet".to_owned()));
-        (Self { state }, supervise(dial, restore, stop, publish))
+        (Self { state }, supervise(settings, restore, stop, publish))
     }
 
     /// Starts an optional connection, which connects only once `needed` is cancelled.
@@ -57,31 +57,31 @@ impl Link {
     /// It stops permanently when it or one of the `others` hits the broker's connection limit, because it may have taken the
     /// slot of a lost connection.
     pub(super) fn start_spare(
-        dial: ConnectSettings,
+        settings: ConnectSettings,
         needed: CancellationToken,
         others: [&Self; 2],
         stop: &CancellationToken,
         tasks: &TaskTracker,
     ) -> Self {
         let stop = stop.child_token();
-        let (link, supervisor) = Self::start(dial, None, stop.clone());
+        let (link, supervisor) = Self::start(settings, None, stop.clone());
         let supervisor = Box::pin(supervisor);
-        let [one, other, own] = [others[0], others[1], &link].map(|link| link.clone().wait_for_connection_limit());
+        let [one, other, spare] = [others[0], others[1], &link].map(|link| link.clone().wait_for_connection_limit());
         tasks.spawn(async move {
             stop.run_until_cancelled(needed.cancelled()).await;
-            let give_way = async {
+            let stop_at_limit = async {
                 tokio::select! {
                     () = one => {}
                     () = other => {}
-                    () = own => {}
+                    () = spare => {}
                     () = stop.cancelled() => {}
                 }
                 if !stop.is_cancelled() {
-                    tracing::warn!("the broker's limit of connections is reached: large batches have none of their own");
+                    tracing::warn!("the broker's connection limit is reached, so large batches share the publishing connection");
                     stop.cancel();
                 }
             };
-            tokio::join!(give_way, supervisor);
+            tokio::join!(stop_at_limit, supervisor);
         });
         link
     }
@@ -128,17 +128,22 @@ impl SavedTopology {
     }
 }
 
-async fn supervise(dial: ConnectSettings, restore: Option<SavedTopology>, stop: CancellationToken, state: watch::Sender<State>) {
+async fn supervise(
+    settings: ConnectSettings,
+    restore: Option<SavedTopology>,
+    stop: CancellationToken,
+    state: watch::Sender<State>,
+) {
     let mut pause = FIRST_PAUSE;
     // With several nodes, a protocol probe quickly shows which are up.
-    let mut failed = dial.nodes.len() > 1;
+    let mut failed = settings.nodes.len() > 1;
     let mut from = 0;
     while !stop.is_cancelled() {
-        match connect_and_declare(&dial, from, failed, restore.as_ref()).await {
+        match connect_and_declare(&settings, from, failed, restore.as_ref()).await {
             Ok((live, blocked)) => {
                 let live = Arc::new(live);
                 (pause, failed) = (FIRST_PAUSE, true);
-                tracing::info!(connection = dial.name, place = live.node + 1, "connected to the broker");
+                tracing::info!(connection = settings.name, place = live.node + 1, "connected to the broker");
                 // After a disconnect, try the lost node last.
                 from = live.node + 1;
                 state.send_replace(State::Live(Arc::clone(&live)));
@@ -147,11 +152,11 @@ async fn supervise(dial: ConnectSettings, restore: Option<SavedTopology>, stop: 
                 if !stop.is_cancelled() {
                     live.lost.cancel();
                 }
-                retire(live, &stop, dial.call_limit).await;
+                retire(live, &stop, settings.call_limit).await;
             }
             Err(error) => {
                 failed = true;
-                tracing::warn!(connection = dial.name, %error, "the broker is not reachable");
+                tracing::warn!(connection = settings.name, %error, "the broker is not reachable");
                 state.send_replace(match error {
                     Error::Refused(reason) => State::Refused(reason),
                     Error::Unreachable(reason)
@@ -174,12 +179,12 @@ async fn supervise(dial: ConnectSettings, restore: Option<SavedTopology>, stop: 
 /// Fails if the declaration closes the connection, as RabbitMQ before version 4 does for an unknown exchange type. Users of
 /// that connection would otherwise learn only that it is closed.
 async fn connect_and_declare(
-    dial: &ConnectSettings,
+    settings: &ConnectSettings,
     from: usize,
-    greet_first: bool,
+    probe_first: bool,
     restore: Option<&SavedTopology>,
 ) -> Result<(LiveConnection, watch::Sender<bool>), Error> {
-    let (live, blocked) = connect(dial, from, greet_first).await?;
+    let (live, blocked) = connect(settings, from, probe_first).await?;
     if let Some(restore) = restore
         && let Err(error) = restore.declare(&live).await
     {
@@ -196,19 +201,19 @@ async fn monitor_connection(live: &LiveConnection, blocked: &watch::Sender<bool>
     let mut events = pin!(live.connection.events_listener());
     loop {
         let status = live.connection.status();
-        blocked.send_if_modified(|known| std::mem::replace(known, status.blocked()) != status.blocked());
+        blocked.send_if_modified(|is_blocked| std::mem::replace(is_blocked, status.blocked()) != status.blocked());
         if !status.connected() {
             return "the connection was lost".to_owned();
         }
         tokio::select! {
             event = events.next() => match event {
-                Some(Event::ConnectionBlocked(reason)) => tracing::warn!(reason, "the broker takes no messages for now"),
-                Some(Event::ConnectionUnblocked) => tracing::info!("the broker takes messages again"),
+                Some(Event::ConnectionBlocked(reason)) => tracing::warn!(reason, "the broker has blocked publishing"),
+                Some(Event::ConnectionUnblocked) => tracing::info!("the broker has unblocked publishing"),
                 Some(_) => {}
                 None => sleep(STATUS_INTERVAL).await,
             },
             () = sleep(STATUS_INTERVAL) => {}
-            () = live.suspect.notified() => return "the broker does not answer".to_owned(),
+            () = live.suspect.notified() => return "the broker does not respond".to_owned(),
             () = stop.cancelled() => return "the bus is closed".to_owned(),
         }
     }
@@ -236,17 +241,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_spare_connection_gives_way_at_the_limit() {
+    async fn spare_connection_stops_at_the_connection_limit() {
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let (url, short) = (format!("amqp://{}/hub", silent.local_addr().unwrap()), Duration::from_millis(100));
-        let dial = ConnectSettings::new(&url, String::new(), short, short).unwrap();
+        let settings = ConnectSettings::new(&url, String::new(), short, short).unwrap();
         let (_lost, down) = watch::channel(State::Down("the connection was lost".to_owned()));
         let (_full, refused) = watch::channel(State::Refused("connection limit (2) is reached".to_owned()));
         let (needed, stop, tasks) = (CancellationToken::new(), CancellationToken::new(), TaskTracker::new());
-        let spare = Link::start_spare(dial, needed.clone(), [&Link { state: down }, &Link { state: refused }], &stop, &tasks);
+        let spare = Link::start_spare(settings, needed.clone(), [&Link { state: down }, &Link { state: refused }], &stop, &tasks);
         needed.cancel();
         tasks.close();
-        timeout(Duration::from_secs(30), tasks.wait()).await.expect("it dials no more");
-        assert!(spare.try_live().is_none() && !stop.is_cancelled(), "the others go on");
+        timeout(Duration::from_secs(30), tasks.wait()).await.expect("the spare link stops reconnecting");
+        assert!(spare.try_live().is_none() && !stop.is_cancelled(), "the other links keep running");
     }
 }

@@ -64,11 +64,11 @@ impl LiveConnection {
     }
 
     /// Takes a confirm channel from the pool for one batch. It is released when the returned guard is dropped.
-    pub(super) async fn publishing(&self, turn: usize) -> Result<Publishing<'_>, Error> {
+    pub(super) async fn publishing(&self, slot_hint: usize) -> Result<Publishing<'_>, Error> {
         let free = self.publishing.iter().find_map(|slot| slot.try_lock().ok());
         let mut slot = match free {
             Some(slot) => slot,
-            None => self.publishing[turn % self.publishing.len()].lock().await,
+            None => self.publishing[slot_hint % self.publishing.len()].lock().await,
         };
         if !slot.as_ref().is_some_and(|channel| channel.status().connected()) {
             let channel = self.channel().await?;
@@ -96,13 +96,13 @@ impl Publishing<'_> {
 /// Tries each node, starting at index `from`, until one accepts the connection. If none does, a rejection is reported in
 /// preference to a timeout.
 pub(super) async fn connect(
-    dial: &ConnectSettings,
+    settings: &ConnectSettings,
     from: usize,
-    greet_first: bool,
+    probe_first: bool,
 ) -> Result<(LiveConnection, watch::Sender<bool>), Error> {
     let mut reason = Error::Unreachable("no node".to_owned());
-    for turn in 0..dial.nodes.len() {
-        match connect_to(dial, (from + turn) % dial.nodes.len(), greet_first).await {
+    for offset in 0..settings.nodes.len() {
+        match connect_to(settings, (from + offset) % settings.nodes.len(), probe_first).await {
             Ok(done) => return Ok(done),
             Err(error) if matches!(reason, Error::Refused(_)) => drop(error),
             Err(error) => reason = error,
@@ -111,23 +111,23 @@ pub(super) async fn connect(
     Err(reason)
 }
 
-/// Connects to one node. With `greet_first`, used after a failure, a cheap protocol probe comes first, because a suspended
-/// broker would block a lapin thread indefinitely.
+/// Connects to one node. With `probe_first`, used after a failure, a cheap protocol probe comes first, because a suspended broker
+/// would block a lapin thread indefinitely.
 async fn connect_to(
-    dial: &ConnectSettings,
+    settings: &ConnectSettings,
     node: usize,
-    greet_first: bool,
+    probe_first: bool,
 ) -> Result<(LiveConnection, watch::Sender<bool>), Error> {
-    let uri = &dial.nodes[node];
+    let uri = &settings.nodes[node];
     // Split the timeout among the nodes, so that one that is silent or stalls while starting does not keep us from the next.
-    let share = dial.connect_limit / u32::try_from(dial.nodes.len()).unwrap_or(u32::MAX);
-    if greet_first && uri.scheme == AMQPScheme::AMQP {
+    let share = settings.connect_limit / u32::try_from(settings.nodes.len()).unwrap_or(u32::MAX);
+    if probe_first && uri.scheme == AMQPScheme::AMQP {
         probe_protocol(uri, share).await.map_err(|error| Error::Unreachable(error.to_string()))?;
     }
-    let properties = ConnectionProperties::default().with_connection_name(dial.name.as_str().into());
+    let properties = ConnectionProperties::default().with_connection_name(settings.name.as_str().into());
     let runtime = lapin::runtime::default_runtime().map_err(|error| to_bus_error(&error))?;
-    let (limit, tls) = (share.max(MIN_NODE_TIMEOUT).min(dial.connect_limit), dial.tls.clone());
-    let dialled = Connection::connector(
+    let (limit, tls) = (share.max(MIN_NODE_TIMEOUT).min(settings.connect_limit), settings.tls.clone());
+    let connecting = Connection::connector(
         uri.clone(),
         runtime,
         async move |uri, runtime| {
@@ -137,10 +137,10 @@ async fn connect_to(
         properties,
     );
     // The handshake gets a slightly longer timeout than the socket connect inside it.
-    let connection = Opaque::new(with_timeout(limit + limit / 2, dialled).await?);
+    let connection = Opaque::new(with_timeout(limit + limit / 2, connecting).await?);
     let (changed, blocked) = watch::channel(false);
     let (suspect, lost, publishing) = Default::default();
-    Ok((LiveConnection { connection, node, blocked, suspect, lost, call_limit: dial.call_limit, publishing }, changed))
+    Ok((LiveConnection { connection, node, blocked, suspect, lost, call_limit: settings.call_limit, publishing }, changed))
 }
 
 /// Sends the protocol header and waits for the first byte of the answer.
@@ -161,7 +161,7 @@ pub(super) fn with_timeout<'a, T>(
     Box::pin(async move {
         match timeout(limit, request).await {
             Ok(done) => done.map_err(|error| to_bus_error(&error)),
-            Err(_) => Err(Error::Unreachable(format!("no answer within {} s", limit.as_secs()))),
+            Err(_) => Err(Error::Unreachable(format!("timed out after {} s", limit.as_secs()))),
         }
     })
 }

@@ -84,7 +84,7 @@ pub struct RabbitBus {
     names: Names,
     publishing: Link,
     consuming: Link,
-    /// The connection for large batches. It connects once `has_load` is cancelled.
+    /// The connection for large batches. It connects once `bulk_needed` is cancelled.
     loading: Link,
     has_load: CancellationToken,
     restore: SavedTopology,
@@ -104,29 +104,29 @@ pub struct RabbitBus {
 impl RabbitBus {
     /// Connects to the broker. Fails on a timeout, or if the broker rejects the user or the vhost.
     pub async fn connect(options: RabbitOptions) -> Result<Arc<Self>, Error> {
-        let mut dial =
+        let mut settings =
             ConnectSettings::new(options.url.expose_secret(), String::new(), options.connect_timeout, options.call_timeout)?;
-        for node in &mut dial.nodes {
+        for node in &mut settings.nodes {
             node.query.heartbeat = Some(u16::try_from(options.heartbeat.as_secs()).unwrap_or(u16::MAX).max(1));
         }
         let names = Names::new(&options.prefix);
         let restore = SavedTopology { names: names.clone(), topology: Arc::default() };
         let (stop, supervisors) = (CancellationToken::new(), TaskTracker::new());
         let start = |name: &str, restore: Option<SavedTopology>| {
-            let dial = ConnectSettings { name: format!("civilhub {name}"), ..dial.clone() };
-            let (link, supervisor) = Link::start(dial, restore, stop.clone());
+            let settings = ConnectSettings { name: format!("civilhub {name}"), ..settings.clone() };
+            let (link, supervisor) = Link::start(settings, restore, stop.clone());
             supervisors.spawn(supervisor);
             link
         };
         let (publishing, consuming) = (start("publish", None), start("consume", Some(restore.clone())));
-        let has_load = CancellationToken::new();
-        let of_loads = ConnectSettings { name: "civilhub load".to_owned(), ..dial.clone() };
-        let loading = Link::start_spare(of_loads, has_load.clone(), [&publishing, &consuming], &stop, &supervisors);
+        let bulk_needed = CancellationToken::new();
+        let bulk_settings = ConnectSettings { name: "civilhub load".to_owned(), ..settings.clone() };
+        let bulk = Link::start_spare(bulk_settings, bulk_needed.clone(), [&publishing, &consuming], &stop, &supervisors);
         let bus = Self {
             publishing,
             consuming,
-            loading,
-            has_load,
+            loading: bulk,
+            has_load: bulk_needed,
             options,
             names,
             restore,
@@ -181,11 +181,11 @@ impl RabbitBus {
 impl Bus for RabbitBus {
     async fn declare(&self, topology: &Topology) -> Result<(), Error> {
         {
-            let mut known = self.restore.topology.lock().unwrap_or_else(PoisonError::into_inner);
-            known.partitions = known.partitions.max(topology.partitions);
+            let mut saved = self.restore.topology.lock().unwrap_or_else(PoisonError::into_inner);
+            saved.partitions = saved.partitions.max(topology.partitions);
             for subscription in &topology.subscriptions {
-                if !known.subscriptions.contains(subscription) {
-                    known.subscriptions.push(subscription.clone());
+                if !saved.subscriptions.contains(subscription) {
+                    saved.subscriptions.push(subscription.clone());
                 }
             }
         }
@@ -211,8 +211,8 @@ impl Bus for RabbitBus {
     async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, Error> {
         let name = self.names.queue(queue);
         let channel = self.link().await?.channel().await?;
-        let own = ConsumerChannel::new(channel, self.options.call_timeout, self.closing.clone());
-        Ok(Box::new(RabbitConsumer::start(own, &name, prefetch, self.count_for(&name)).await?))
+        let consumer_channel = ConsumerChannel::new(channel, self.options.call_timeout, self.closing.clone());
+        Ok(Box::new(RabbitConsumer::start(consumer_channel, &name, prefetch, self.count_for(&name)).await?))
     }
 
     /// `unsettled` counts only this process's consumers, because AMQP does not report those of others.
@@ -226,18 +226,18 @@ impl Bus for RabbitBus {
     async fn takes_messages(&self) -> Result<(), Error> {
         let deadline = self.deadline_after(PROBE_TIMEOUT);
         let live = self.publishing.live(deadline).await?;
-        let blocked = || Error::Blocked("too little memory or disk".to_owned());
+        let blocked = || Error::Blocked("the broker is low on memory or disk space".to_owned());
         if live.is_blocked() {
             return Err(blocked());
         }
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
-        let publishing = timeout_at(deadline, live.publishing(turn)).await.map_err(|_| blocked())??;
+        let slot = self.turn.fetch_add(1, Ordering::Relaxed);
+        let publishing = timeout_at(deadline, live.publishing(slot)).await.map_err(|_| blocked())??;
         let Some(channel) = publishing.channel() else { return Err(Error::Unreachable("the channel is closed".to_owned())) };
-        let answer = publish::publish_probe(channel, &self.names, deadline).boxed().await;
-        if answer.is_err() {
+        let result = publish::publish_probe(channel, &self.names, deadline).boxed().await;
+        if result.is_err() {
             publishing.forget();
         }
-        if live.is_blocked() { Err(blocked()) } else { answer }
+        if live.is_blocked() { Err(blocked()) } else { result }
     }
 
     fn refusal(&self) -> Error {
@@ -250,7 +250,7 @@ impl Bus for RabbitBus {
         self.stop.cancel();
         self.supervisors.close();
         if timeout(self.options.call_timeout * 2, self.supervisors.wait()).await.is_err() {
-            tracing::warn!("the broker did not say goodbye in time");
+            tracing::warn!("the broker connections did not close in time");
         }
     }
 }

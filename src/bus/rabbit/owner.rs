@@ -39,8 +39,8 @@ impl RabbitBus {
             return Ok(());
         }
         let fault = Fault::new(FOREIGN, format!("the queues `{}…` are in use by a hub with other keys", self.options.prefix));
-        let hint =
-            "give each hub a `bus.prefix` or a vhost of its own; if they are this hub's, stop the other and delete the exchange";
+        let hint = "give each hub its own `bus.prefix` or vhost. If the queues belong to this hub, stop the other hub and delete \
+             the exchange";
         Err(fault.hint(format!("{hint} `{}`", self.names.owner())))
     }
 

@@ -28,31 +28,31 @@ type PendingPublish<'a> = Pin<Box<dyn Future<Output = lapin::Result<PublisherCon
 
 /// Publishes a batch in order and waits for all confirms until `deadline`.
 pub(super) async fn publish(channel: &Channel, names: &Names, batch: &[Message], deadline: Instant) -> Vec<Confirm> {
-    let mut leaving: Vec<PendingPublish<'_>> = Vec::with_capacity(batch.len());
+    let mut pending: Vec<PendingPublish<'_>> = Vec::with_capacity(batch.len());
     for message in batch {
         let mut future: PendingPublish<'_> = Box::pin(send(channel, names, message));
         // The first poll enqueues the frames. Polling each future once in turn preserves the order of the batch.
         let first = poll_fn(|context| Poll::Ready(future.as_mut().poll(context))).await;
-        leaving.push(match first {
+        pending.push(match first {
             Poll::Ready(done) => Box::pin(std::future::ready(done)),
             Poll::Pending => future,
         });
     }
     let mut confirms = Vec::with_capacity(batch.len());
-    let (mut returned, mut refusal) = (FxHashSet::default(), None);
-    for future in leaving {
-        let answer = timeout_at(deadline, async { future.await?.await }).await;
-        if let Ok(Err(error)) = &answer
-            && refusal.is_none()
+    let (mut returned, mut rejection) = (FxHashSet::default(), None);
+    for future in pending {
+        let result = timeout_at(deadline, async { future.await?.await }).await;
+        if let Ok(Err(error)) = &result
+            && rejection.is_none()
         {
-            refusal = Some(to_bus_error(error)).filter(|error| matches!(error, Error::Refused(_)));
+            rejection = Some(to_bus_error(error)).filter(|error| matches!(error, Error::Refused(_)));
         }
-        confirms.push(answer.map_or(Confirm::TimedOut, |answer| read(answer, &mut returned)));
+        confirms.push(result.map_or(Confirm::TimedOut, |result| read(result, &mut returned)));
     }
     // A retry does not fix a rejection, and only the broker's text gives the cause, such as an oversized message or a missing
     // permission.
-    let limit = refusal.as_ref().and_then(size_limit);
-    if let Some(error) = refusal {
+    let limit = rejection.as_ref().and_then(size_limit);
+    if let Some(error) = rejection {
         tracing::warn!(%error, "the broker closed the channel of a batch");
     }
     for (confirm, message) in confirms.iter_mut().zip(batch) {
@@ -77,9 +77,9 @@ pub(super) async fn publish_probe(channel: &Channel, names: &Names, deadline: In
     let sent = channel.basic_publish(names.deliver().into(), NOWHERE_KEY.into(), options, b"", properties);
     match timeout_at(deadline, async { sent.await?.await }).await {
         Ok(Ok(Confirmation::Ack(_))) => Ok(()),
-        Ok(Ok(_)) => Err(Error::Blocked("the broker refuses messages".to_owned())),
+        Ok(Ok(_)) => Err(Error::Blocked("the broker rejects messages".to_owned())),
         Ok(Err(error)) => Err(to_bus_error(&error)),
-        Err(_) => Err(Error::Blocked("no answer to a message".to_owned())),
+        Err(_) => Err(Error::Blocked("a probe message was not confirmed".to_owned())),
     }
 }
 
@@ -106,14 +106,14 @@ async fn send(channel: &Channel, names: &Names, message: &Message) -> lapin::Res
 ///
 /// lapin attaches the oldest returned message to whichever confirm arrives next, so returns must be matched by ID. The
 /// channel must therefore serve one batch at a time, or the ID could show up in another batch.
-fn read(answer: lapin::Result<Confirmation>, returned: &mut FxHashSet<String>) -> Confirm {
-    let (confirm, back) = match answer {
-        Ok(Confirmation::Ack(back)) => (Confirm::Stored, back),
-        Ok(Confirmation::Nack(back)) => (Confirm::Nacked, back),
+fn read(result: lapin::Result<Confirmation>, returned: &mut FxHashSet<String>) -> Confirm {
+    let (confirm, bounced) = match result {
+        Ok(Confirmation::Ack(bounced)) => (Confirm::Stored, bounced),
+        Ok(Confirmation::Nack(bounced)) => (Confirm::Nacked, bounced),
         // The channel failed or was not in confirm mode, so the outcome is unknown.
         Ok(Confirmation::NotRequested) | Err(_) => (Confirm::Closed, None),
     };
-    let id = back.and_then(|back| back.properties.message_id().as_ref().map(ToString::to_string));
+    let id = bounced.and_then(|bounced| bounced.properties.message_id().as_ref().map(ToString::to_string));
     returned.extend(id);
     confirm
 }
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_is_read_from_the_refusal() {
+    fn parses_the_size_limit_from_the_rejection() {
         for (text, limit) in [
             ("PRECONDITION_FAILED - message size 2000 is larger than configured max size 1500", Some(1500)),
             ("PRECONDITION_FAILED - message size 536870913 is larger than max size 536870912", Some(512 << 20)),

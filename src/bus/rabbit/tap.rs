@@ -29,8 +29,8 @@ const TAP_QUEUE_LENGTH: i32 = 1000;
 /// Timeout for each broker request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Passes messages arriving at `queue` to `show`, until `most` are shown or `time` has passed. Returns the number shown.
-/// `begun` is called as soon as no new message can be missed.
+/// Passes messages arriving at `queue` to `show`, until `limit` are shown or `time` has passed. Returns the number shown.
+/// `on_ready` is called as soon as no new message can be missed.
 ///
 /// # Errors
 /// The broker is unavailable, rejects a request, or has no such queue.
@@ -38,13 +38,13 @@ pub async fn tap(
     url: &str,
     prefix: &str,
     queue: &Queue,
-    most: usize,
+    limit: usize,
     time: Duration,
-    begun: impl FnOnce(),
+    on_ready: impl FnOnce(),
     mut show: impl FnMut(&str, Bytes),
 ) -> Result<usize, Error> {
-    let dial = ConnectSettings::new(url, "civilhub tap".to_owned(), REQUEST_TIMEOUT, REQUEST_TIMEOUT)?;
-    let (live, _blocked) = connect(&dial, 0, true).await?;
+    let settings = ConnectSettings::new(url, "civilhub tap".to_owned(), REQUEST_TIMEOUT, REQUEST_TIMEOUT)?;
+    let (live, _blocked) = connect(&settings, 0, true).await?;
     let names = Names::new(prefix);
     let channel = live.channel().await?;
     // Require the real queue. Otherwise only the tap would receive messages, and publishers would believe that they were
@@ -52,10 +52,10 @@ pub async fn tap(
     let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
     with_timeout(REQUEST_TIMEOUT, channel.queue_declare(names.queue(queue).as_str().into(), passive, FieldTable::default()))
         .await?;
-    let own = QueueDeclareOptions { exclusive: true, auto_delete: true, ..QueueDeclareOptions::default() };
+    let temporary = QueueDeclareOptions { exclusive: true, auto_delete: true, ..QueueDeclareOptions::default() };
     let mut arguments = FieldTable::default();
     arguments.insert("x-max-length".into(), AMQPValue::LongInt(TAP_QUEUE_LENGTH));
-    let copy = with_timeout(REQUEST_TIMEOUT, channel.queue_declare("".into(), own, arguments)).await?;
+    let copy = with_timeout(REQUEST_TIMEOUT, channel.queue_declare("".into(), temporary, arguments)).await?;
     let (exchange, key) = source(&names, queue);
     let bind = channel.queue_bind(
         copy.name().clone(),
@@ -69,9 +69,9 @@ pub async fn tap(
     let mut consumer =
         with_timeout(REQUEST_TIMEOUT, channel.basic_consume(copy.name().clone(), "tap".into(), options, FieldTable::default()))
             .await?;
-    begun();
+    on_ready();
     let (deadline, mut shown) = (Instant::now() + time, 0);
-    while shown < most {
+    while shown < limit {
         let Ok(Some(delivery)) = timeout_at(deadline, consumer.next()).await else { break };
         let delivery = delivery.map_err(|error| Error::Unreachable(error.to_string()))?;
         let id = delivery.properties.message_id().as_ref().map(ToString::to_string).unwrap_or_default();

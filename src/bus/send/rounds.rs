@@ -55,8 +55,8 @@ impl Rounds {
     }
 
     fn assign_round(&mut self, key: impl Hash, objects: &[u64], version: u64) -> usize {
-        let known = objects.iter().filter_map(|object| self.objects.get(object));
-        let mut round = known.map(|(last, round)| round + usize::from(*last != version)).max().unwrap_or_default();
+        let previous = objects.iter().filter_map(|object| self.objects.get(object));
+        let mut round = previous.map(|(last, round)| round + usize::from(*last != version)).max().unwrap_or_default();
         // Keys need no tracking while everything is in round 0.
         if round > 0 || !self.keys.is_empty() {
             let key = FxBuildHasher.hash_one(key);

@@ -12,18 +12,18 @@ use store::{dead::Filter, ledger};
 
 /// Prints the reconciliation, the accuracy of error detection, three rejected records, the trace of one record, and the lake
 /// tables.
-pub(super) async fn summary(running: &RunningHub, took: Duration, dir: &Path) -> anyhow::Result<()> {
+pub(super) async fn summary(running: &RunningHub, elapsed: Duration, dir: &Path) -> anyhow::Result<()> {
     let hub = &running.hub;
     let lines = ledger::books::books(&hub.store, None, 0).await.map_err(|error| error.fault())?;
-    output::say!("\nThe books after {:.1} s\n{}", took.as_secs_f32(), books::table(&lines));
+    output::say!("\nReconciliation after {:.1} s\n{}", elapsed.as_secs_f32(), books::table(&lines));
     let verdicts = verdict::score_detection(hub, dir).await.map_err(|error| failed(&error))?;
-    output::say!("\nWhat the hub refused against what the simulator planted\n{}", verdict_table(&verdicts));
+    output::say!("\nRejected rows compared with the errors that the simulator planted\n{}", verdict_table(&verdicts));
     let filter = Filter { state: Some("rejected".to_owned()), limit: 3, ..Filter::default() };
-    let letters = store::dead::list(&hub.store, &filter).await.map_err(|error| error.fault())?;
+    let dead_letters = store::dead::list(&hub.store, &filter).await.map_err(|error| error.fault())?;
     output::say!(
         "\nThree rejected records and why (civilhub dead list --data {})\n{}",
         output::shell_quote(&hub.config.hub.data),
-        dead::table(&letters)
+        dead::table(&dead_letters)
     );
     show_trace(hub).await?;
     show_lake(hub).await
@@ -64,7 +64,7 @@ async fn show_trace(hub: &Hub) -> anyhow::Result<()> {
     if let Some(event) = example(&hub.store).await.map_err(|error| error.fault())? {
         let steps = ledger::trace::trace(&hub.store, &event).await.map_err(|error| error.fault())?;
         output::say!(
-            "\nOne record's life (civilhub trace {event} --data {})\n{}",
+            "\nTrace of one record (civilhub trace {event} --data {})\n{}",
             output::shell_quote(&hub.config.hub.data),
             trace::table(&steps)
         );

@@ -17,7 +17,7 @@ use store::Store;
 pub(super) fn parse_time(text: Option<&str>) -> Result<i64, Fault> {
     let Some(text) = text else { return Ok(clock::millis()) };
     let parsed = OffsetDateTime::parse(text, &Rfc3339).map(|moment| moment.unix_timestamp() * 1000);
-    parsed.map_err(|_| Fault::new(NO_EVENT, "the time is not understood").expected("2017-07-15T10:00:00+08:00"))
+    parsed.map_err(|_| Fault::new(NO_EVENT, "the time is invalid").expected("2017-07-15T10:00:00+08:00"))
 }
 
 /// Normalises the code of a current or former division to twelve digits.
@@ -27,7 +27,7 @@ fn full_division_code(code: &str) -> Result<String, Fault> {
 }
 
 fn not_reported() -> Fault {
-    Fault::new(NO_EVENT, "nothing was reported of this event there").hint("`civilhub disaster list` shows the events")
+    Fault::new(NO_EVENT, "there are no reports of this event for this division").hint("`civilhub disaster list` shows the events")
 }
 
 pub(super) async fn list(store: &Store, format: output::Format) -> anyhow::Result<()> {
@@ -75,8 +75,10 @@ pub(super) async fn show(
     let mut table = comfy_table::Table::new();
     table.set_header(head);
     for code in codes {
-        let own = std::iter::once(text(view.totals.get(code)));
-        table.add_row(std::iter::once(code.clone()).chain(own).chain(published.iter().map(|one| text(one.figures.get(code)))));
+        let hub_total = std::iter::once(text(view.totals.get(code)));
+        table.add_row(
+            std::iter::once(code.clone()).chain(hub_total).chain(published.iter().map(|one| text(one.figures.get(code)))),
+        );
     }
     output::say!("{} as of {}", view.name, view.as_of);
     output::say!("{table}");
@@ -92,8 +94,8 @@ pub(super) fn lists(ledgers: &[PersonList], format: output::Format) -> anyhow::R
     let rows = ledgers.iter().flat_map(|ledger| {
         ledger.persons.iter().map(|person| {
             let fields = ["name", "id_number", "division_code", "note"].map(|field| text(person, field));
-            let [name, number, place, note] = fields;
-            [ledger.kind.clone(), name, number, place, note]
+            let [name, number, division_code, note] = fields;
+            [ledger.kind.clone(), name, number, division_code, note]
         })
     });
     output::say!("{}", output::table(["list", "name", "identity number", "place", "note"], rows));
@@ -103,7 +105,7 @@ pub(super) fn lists(ledgers: &[PersonList], format: output::Format) -> anyhow::R
 fn status_summary(view: &View) -> String {
     let places = &view.places;
     let mut text = format!(
-        "{} of {} townships count; {} silent, {} stale, {} late, {} returned, {} refused, {} asked",
+        "{} of {} townships counted; {} not reporting, {} stale, {} late, {} returned, {} rejected, {} with open questions",
         places.counted,
         places.townships,
         places.silent.len(),
@@ -114,11 +116,11 @@ fn status_summary(view: &View) -> String {
         places.asked.len()
     );
     if let Some(level) = view.emergency_level {
-        text.push_str(&format!("; the figures are of emergency level {level}"));
+        text.push_str(&format!("; the figures correspond to emergency level {level}"));
     }
     for one in &places.higher {
         text.push_str(&format!(
-            "; {} itself reported {} dead and missing, the places below it {}",
+            "; {} itself reported {} dead and missing, its subdivisions {}",
             one.division, one.typed, one.counted
         ));
     }
@@ -143,13 +145,13 @@ pub(super) async fn reports(store: &Store, event: &str, of: &str, format: output
     }
     let minutes = |seconds: i64| (seconds + 59).div_euclid(60);
     let questions = plausibility::questions(&reports);
-    let asked = |report: &disaster::Report| questions.get(report.key.as_str()).map_or(&[][..], Vec::as_slice);
+    let questions_of = |report: &disaster::Report| questions.get(report.key.as_str()).map_or(&[][..], Vec::as_slice);
     if format.is_json() {
         let lines = reports.iter().map(|report| {
             json!({
                 "report": report.key, "type": report.report_type, "status": report.status, "as_of": clock::rfc3339_of(report.as_of),
                 "submitted_at": clock::rfc3339_of(report.submitted_at), "late_minutes": minutes(report.seconds_late()), "reason": report.reason,
-                "questions": asked(report),
+                "questions": questions_of(report),
             })
         });
         return output::json(&lines.collect::<Vec<_>>());
@@ -165,9 +167,9 @@ pub(super) async fn reports(store: &Store, event: &str, of: &str, format: output
             report.reason.clone(),
         ]
     });
-    output::say!("{}", output::table(["report", "type", "state", "figures of", "minutes late", "reason"], rows));
+    output::say!("{}", output::table(["report", "type", "state", "figures as of", "minutes late", "reason"], rows));
     for report in &reports {
-        for question in asked(report) {
+        for question in questions_of(report) {
             output::say!("{}: {question}", report.key);
         }
     }

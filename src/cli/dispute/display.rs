@@ -18,20 +18,20 @@ pub(super) fn dispute_json(dispute: &Dispute) -> Value {
     with_days(dispute, dispute.workdays_left())
 }
 
-fn with_days(dispute: &Dispute, left: i64) -> Value {
+fn with_days(dispute: &Dispute, workdays_left: i64) -> Value {
     let mut line = json!(dispute);
     line["overdue"] = json!(dispute.is_overdue());
-    line["workdays_left"] = json!(left);
+    line["workdays_left"] = json!(workdays_left);
     line
 }
 
 pub(super) async fn queue(
-    books: &DisputeStore,
+    dispute_store: &DisputeStore,
     adapters: &Path,
     filter: &Filter,
     format: output::Format,
 ) -> anyhow::Result<ExitCode> {
-    let disputes = list::list(&books.store, filter).await.map_err(|error| error.fault())?;
+    let disputes = list::list(&dispute_store.store, filter).await.map_err(|error| error.fault())?;
     // Warn about an unknown system. With a misspelt name, a scheduled check would never report an overdue dispute.
     if disputes.is_empty()
         && let Some(system) = filter.system.as_deref().filter(|system| !system.is_empty())
@@ -43,13 +43,13 @@ pub(super) async fn queue(
     let overdue = disputes.iter().any(Dispute::is_overdue);
     let counted = disputes.iter().zip(list::workdays_left(&disputes));
     if format.is_json() {
-        output::json(&counted.map(|(one, left)| with_days(one, left)).collect::<Vec<_>>())?;
+        output::json(&counted.map(|(one, workdays_left)| with_days(one, workdays_left)).collect::<Vec<_>>())?;
         return Ok(output::exit_code_for(overdue));
     }
-    let rows = counted.map(|(one, left)| {
+    let rows = counted.map(|(one, workdays_left)| {
         let time = match one.state.as_str() {
-            "opened" | "sent" if one.is_overdue() => format!("OVERDUE by {}", -left),
-            "opened" | "sent" => format!("{left} workdays"),
+            "opened" | "sent" if one.is_overdue() => format!("OVERDUE by {}", -workdays_left),
+            "opened" | "sent" => format!("{workdays_left} workdays"),
             _ => String::new(),
         };
         let (system, record) = (one.system.clone(), format!("{} {}", one.dataset, key::for_display(&one.subject)));
@@ -66,24 +66,24 @@ pub(super) fn last_day(dispute: &Dispute) -> String {
 fn state(dispute: &Dispute) -> String {
     let note = match (dispute.state.as_str(), dispute.promised_at > 0, dispute.newer_record.as_str()) {
         ("answered" | "closed", ..) => dispute.outcome.as_str(),
-        (_, _, "unchanged") => "a newer record says the same",
-        (_, _, "unknown") => "a newer record cannot be compared: answer it",
-        (_, true, _) => "upheld, record awaited",
+        (_, _, "unchanged") => "a newer record has the same value",
+        (_, _, "unknown") => "a newer record cannot be compared: answer manually",
+        (_, true, _) => "upheld, awaiting the corrected record",
         _ => "",
     };
     if note.is_empty() { dispute.state.clone() } else { format!("{}, {note}", dispute.state) }
 }
 
 pub(super) async fn show(
-    books: &DisputeStore,
+    dispute_store: &DisputeStore,
     id: &str,
-    why: Option<String>,
+    reason: Option<String>,
     format: output::Format,
 ) -> anyhow::Result<ExitCode> {
-    let dispute = list::find(&books.store, id).await?;
-    let receivers = list::receivers(&books.store, id).await.map_err(|error| error.fault())?;
-    let plain = match why {
-        Some(why) => Some(list::reveal_claim(books, id, &user(), &why).await?),
+    let dispute = list::find(&dispute_store.store, id).await?;
+    let receivers = list::receivers(&dispute_store.store, id).await.map_err(|error| error.fault())?;
+    let plain = match reason {
+        Some(reason) => Some(list::reveal_claim(dispute_store, id, &user(), &reason).await?),
         None => None,
     };
     if format.is_json() {
@@ -108,6 +108,6 @@ pub(super) async fn show(
         let at = if one.state == "received" { format_timestamp(one.at) } else { String::new() };
         [one.subscription.clone(), one.kind.clone(), one.state.clone(), at, one.delivery_id.clone()]
     });
-    output::say!("{}", output::table(["receiver", "gets", "state", "receipt of", "delivery"], rows));
+    output::say!("{}", output::table(["receiver", "gets", "state", "received at", "delivery"], rows));
     Ok(ExitCode::SUCCESS)
 }

@@ -77,9 +77,9 @@ fn indexing_table(indexing: &Indexing) -> comfy_table::Table {
         ["F1".to_owned(), format!("{:.5}", scores.f1)],
         ["twins merged".to_owned(), format!("{} of {}", scores.twins_merged, scores.twin_pairs)],
         ["namesakes merged".to_owned(), format!("{} of {}", scores.namesakes_merged, scores.namesake_pairs)],
-        ["bytes a person, hot index".to_owned(), indexing.bytes_per_person.to_string()],
+        ["bytes per person, in-memory index".to_owned(), indexing.bytes_per_person.to_string()],
         ["open reviews".to_owned(), indexing.open_reviews.to_string()],
-        ["persons joined later".to_owned(), indexing.merges.to_string()],
+        ["persons merged later".to_owned(), indexing.merges.to_string()],
     ];
     output::table(["", "index"], facts.into_iter().chain(split).chain(quality))
 }
@@ -98,12 +98,12 @@ pub(in crate::cli) async fn run(args: &Args) -> anyhow::Result<ExitCode> {
         None => Model::built_in()?,
     };
     if !args.grow.is_empty() {
-        let tell = |records: usize| eprintln!("{records} records linked");
-        let growth = linking::grow(&rules, &model, &args.grow, args.seed, &tell)?;
+        let on_progress = |records: usize| eprintln!("{records} records linked");
+        let growth = linking::grow(&rules, &model, &args.grow, args.seed, &on_progress)?;
         if args.format.is_json() {
             output::json(&growth)?;
         } else {
-            let columns = ["records", "CPU µs a record", "of the last 100,000", "bytes a person"];
+            let columns = ["records", "CPU µs per record", "of the last 100,000", "bytes per person"];
             output::say!("{}", output::table(columns, growth.iter().map(growth_row)));
         }
         return Ok(ExitCode::SUCCESS);
@@ -126,24 +126,25 @@ fn seeds(args: &Args, rules: &Rules, model: &Model) -> anyhow::Result<ExitCode> 
     for seed in &args.seeds {
         let linking = linking::run(rules, model, args.records, *seed)?;
         rows.extend(
-            [("one by one", &linking.stream), ("whole file", &linking.batch)].map(|(way, part)| seed_row(*seed, way, part)),
+            [("one by one", &linking.stream), ("whole file", &linking.batch)].map(|(mode, part)| seed_row(*seed, mode, part)),
         );
         all.push(json!({"seed": seed, "linking": linking}));
     }
     if args.format.is_json() {
         output::json(&all)?;
     } else {
-        let heads = ["seed", "way", "precision", "recall", "F1", "mixed", "twins", "namesakes", "asked %", "other order F1"];
-        output::say!("{}", output::table(heads, rows.into_iter()));
+        let headings =
+            ["seed", "way", "precision", "recall", "F1", "mixed", "twins", "namesakes", "review %", "reverse order F1"];
+        output::say!("{}", output::table(headings, rows.into_iter()));
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn seed_row(seed: u64, way: &str, part: &ModeResult) -> [String; 10] {
+fn seed_row(seed: u64, mode: &str, part: &ModeResult) -> [String; 10] {
     let scores = &part.scores;
     [
         seed.to_string(),
-        way.to_owned(),
+        mode.to_owned(),
         format!("{:.5}", scores.precision),
         format!("{:.5}", scores.recall),
         format!("{:.5}", scores.f1),
@@ -166,13 +167,13 @@ fn table(linking: &Linking) -> comfy_table::Table {
         ["records".to_owned(), records.to_string(), records.to_string()],
         ["persons".to_owned(), persons.to_string(), persons.to_string()],
         ["model".to_owned(), model.clone(), model.clone()],
-        ["bytes a person".to_owned(), bytes_per_person.to_string(), String::new()],
-        ["left out of full keys".to_owned(), overflow.to_string(), String::new()],
+        ["bytes per person".to_owned(), bytes_per_person.to_string(), String::new()],
+        ["omitted from full blocking keys".to_owned(), overflow.to_string(), String::new()],
     ];
     let rows = [
         row("records per CPU-second", stream, batch, |part| format!("{:.0}", part.records_per_cpu_second)),
-        row("comparisons a record", stream, batch, |part| format!("{:.1}", part.comparisons_per_record)),
-        row("questions, % of records", stream, batch, |part| format!("{:.2}", part.questions_percent)),
+        row("comparisons per record", stream, batch, |part| format!("{:.1}", part.comparisons_per_record)),
+        row("review tasks, % of records", stream, batch, |part| format!("{:.2}", part.questions_percent)),
         row("precision", stream, batch, |part| format!("{:.5}", part.scores.precision)),
         row("recall", stream, batch, |part| format!("{:.5}", part.scores.recall)),
         row("F1", stream, batch, |part| format!("{:.5}", part.scores.f1)),
@@ -181,13 +182,13 @@ fn table(linking: &Linking) -> comfy_table::Table {
         row("namesakes merged", stream, batch, |part| {
             format!("{} of {}", part.scores.namesakes_merged, part.scores.namesake_pairs)
         }),
-        row("F1 with the opposite order", stream, batch, |part| format!("{:.5}", part.order_f1)),
+        row("F1 with the reverse order", stream, batch, |part| format!("{:.5}", part.order_f1)),
     ];
     output::table(["", "one by one", "whole file"], facts.into_iter().chain(rows))
 }
 
-fn row(what: &str, stream: &ModeResult, batch: &ModeResult, value: impl Fn(&ModeResult) -> String) -> [String; 3] {
-    [what.to_owned(), value(stream), value(batch)]
+fn row(label: &str, stream: &ModeResult, batch: &ModeResult, value: impl Fn(&ModeResult) -> String) -> [String; 3] {
+    [label.to_owned(), value(stream), value(batch)]
 }
 
 fn write_test_data(folder: &Path, people: &people::People) -> anyhow::Result<()> {

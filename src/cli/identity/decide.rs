@@ -64,44 +64,44 @@ pub(super) struct Home {
 }
 
 pub(super) async fn merge(global: &Global, args: Merge) -> anyhow::Result<ExitCode> {
-    let desk = global.identity_service().await?;
+    let service = global.identity_service().await?;
     let (one, other) = (args.one.as_str().into(), args.other.as_str().into());
-    let merged = desk.merge(&one, &other, &with_user(&args.reason), args.despite).await?;
+    let merged = service.merge(&one, &other, &with_user(&args.reason), args.despite).await?;
     if args.format.is_json() {
         output::json(&merged)?;
     } else {
-        output::say!("{} is the person; {} leads to it", merged.person_key, merged.retired_key);
+        output::say!("{} is the surviving key, and {} redirects to it", merged.person_key, merged.retired_key);
     }
     Ok(ExitCode::SUCCESS)
 }
 
 pub(super) async fn split(global: &Global, args: Split) -> anyhow::Result<ExitCode> {
-    let desk = global.identity_service().await?;
-    let parted = desk.split(&args.key.as_str().into(), &args.records, &with_user(&args.reason)).await?;
+    let service = global.identity_service().await?;
+    let result = service.split(&args.key.as_str().into(), &args.records, &with_user(&args.reason)).await?;
     if args.format.is_json() {
-        output::json(&parted)?;
+        output::json(&result)?;
     } else {
-        let how = if parted.revived { "has its key back" } else { "is a person of its own" };
-        output::say!("{} keeps its key; {} with {} records {how}", parted.person_key, parted.split_key, parted.records);
+        let outcome = if result.revived { "has its former key back" } else { "is now a separate person" };
+        output::say!("{} keeps its key; {} with {} records {outcome}", result.person_key, result.split_key, result.records);
     }
     Ok(ExitCode::SUCCESS)
 }
 
 pub(super) async fn changes(global: &Global, args: Changes) -> anyhow::Result<ExitCode> {
-    let desk = global.identity_service().await?;
+    let service = global.identity_service().await?;
     let key: PersonKey = args.key.as_str().into();
-    let changes = desk.index.changes(&key).await.map_err(|error| error.fault())?;
-    if changes.is_empty() && desk.index.person(&key).await.map_err(|error| error.fault())?.is_none() {
+    let changes = service.index.changes(&key).await.map_err(|error| error.fault())?;
+    if changes.is_empty() && service.index.person(&key).await.map_err(|error| error.fault())?.is_none() {
         return Err(no_person(&key).into());
     }
     if args.format.is_json() {
         output::json(&changes)?;
     } else {
         let row = |change: &Change| {
-            let what = if change.is_merge() { "merged" } else { "split" };
+            let kind = if change.is_merge() { "merged" } else { "split" };
             let keys = [change.person_key.as_str(), change.other_key.as_str()].join("\n");
-            let state = if change.undone.is_empty() { "stands" } else { "taken back" };
-            [change.id.clone(), what.to_owned(), keys, format_timestamp(change.at), state.to_owned()]
+            let state = if change.undone.is_empty() { "stands" } else { "undone" };
+            [change.id.clone(), kind.to_owned(), keys, format_timestamp(change.at), state.to_owned()]
         };
         output::say!("{}", output::table(["id", "what", "persons", "at", "state"], changes.iter().map(row)));
     }
@@ -109,14 +109,14 @@ pub(super) async fn changes(global: &Global, args: Changes) -> anyhow::Result<Ex
 }
 
 pub(super) async fn undo(global: &Global, args: Undo) -> anyhow::Result<ExitCode> {
-    let desk = global.identity_service().await?;
-    let undone = desk.undo(&args.id, &with_user(&args.reason)).await?;
+    let service = global.identity_service().await?;
+    let undone = service.undo(&args.id, &with_user(&args.reason)).await?;
     if args.format.is_json() {
         output::json(&undone)?;
     } else if undone.kind == "person.merged" {
         output::say!("{} has its {} records back; {} keeps the others", undone.other_key, undone.records, undone.person_key);
     } else {
-        output::say!("{} is the person again; {} leads to it", undone.person_key, undone.other_key);
+        output::say!("{} is one person again, and {} redirects to it", undone.person_key, undone.other_key);
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -124,15 +124,21 @@ pub(super) async fn undo(global: &Global, args: Undo) -> anyhow::Result<ExitCode
 pub(super) async fn household(global: &Global, args: Home) -> anyhow::Result<ExitCode> {
     let (_, store) = global.store().await?;
     let found = household::one(&store, &args.key).await.map_err(|error| error.fault())?;
-    let Some(home) = found else {
+    let Some(entry) = found else {
         let fault = Fault::new(output::NOT_FOUND, "there is no such household");
         return Err(fault.hint("`civilhub citizen KEY` shows the households of a person").into());
     };
     if args.format.is_json() {
-        output::json(&home)?;
+        output::json(&entry)?;
     } else {
-        output::say!("household {} in {}, head {}, by {}", home.household_key, home.division, home.head, home.systems.join(", "));
-        let rows = home.members.iter().map(|member| [member.person_key.clone(), member.relation.clone()]);
+        output::say!(
+            "household {} in {}, head {}, reported by {}",
+            entry.household_key,
+            entry.division,
+            entry.head,
+            entry.systems.join(", ")
+        );
+        let rows = entry.members.iter().map(|member| [member.person_key.clone(), member.relation.clone()]);
         output::say!("{}", output::table(["member", "relation"], rows));
     }
     Ok(ExitCode::SUCCESS)

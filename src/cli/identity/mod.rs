@@ -143,11 +143,11 @@ fn link(args: &Match) -> anyhow::Result<()> {
     if args.explain {
         write::explanations(&args.output, &raws, &clusters)?;
     }
-    let (persons, questions) = (clusters.members().len(), clusters.engine.questions.len());
+    let (persons, review_tasks) = (clusters.members().len(), clusters.engine.questions.len());
     let rate = 1e6 / measure.cpu_seconds_per_million;
     let records = raws.len();
     eprintln!(
-        "{records} records, {persons} persons, {questions} questions; {rate:.0} records per CPU-second; model {}",
+        "{records} records, {persons} persons, {review_tasks} review tasks; {rate:.0} records per CPU-second; model {}",
         model.version
     );
     Ok(())
@@ -158,11 +158,12 @@ impl Match {
     fn check_files(&self) -> Result<(), Fault> {
         let explanations = self.explain.then(|| write::explanations_beside(&self.output));
         let results: Vec<&PathBuf> = [&self.output].into_iter().chain(&self.review).chain(&explanations).collect();
-        for (place, result) in results.iter().enumerate() {
+        for (index, result) in results.iter().enumerate() {
             self.source.check_not_overwritten(self.model.as_deref(), result)?;
-            if results[..place].iter().any(|earlier| write::will_be_same(earlier, result)) {
-                let fault = Fault::new(FILE, "two results would be written to one file").in_file(result.display().to_string());
-                return Err(fault.hint("give each a file of its own"));
+            if results[..index].iter().any(|earlier| write::will_be_same(earlier, result)) {
+                let fault =
+                    Fault::new(FILE, "two outputs would be written to the same file").in_file(result.display().to_string());
+                return Err(fault.hint("give each output its own file"));
             }
         }
         Ok(())
@@ -173,10 +174,10 @@ impl Source {
     /// Fails if `output` would overwrite the input records, the rules or the model.
     fn check_not_overwritten(&self, model: Option<&Path>, output: &Path) -> Result<(), Fault> {
         let input = if self.input == Path::new("-") { Path::new("/dev/stdin") } else { self.input.as_path() };
-        for (what, read) in [("input", Some(input)), ("rules", self.rules.as_deref()), ("model", model)] {
-            if read.is_some_and(|read| write::is_same(read, output)) {
-                let fault = Fault::new(FILE, format!("the result would be written over the {what}"));
-                return Err(fault.in_file(output.display().to_string()).hint("give another file for it"));
+        for (kind, source) in [("input", Some(input)), ("rules", self.rules.as_deref()), ("model", model)] {
+            if source.is_some_and(|source| write::is_same(source, output)) {
+                let fault = Fault::new(FILE, format!("the output would overwrite the {kind}"));
+                return Err(fault.in_file(output.display().to_string()).hint("choose another output file"));
             }
         }
         Ok(())
@@ -202,7 +203,7 @@ impl Source {
             eprintln!("{}", fault.in_file(&file));
         }
         if input.left_out > 0 {
-            eprintln!("{} lines were left out; the others are linked", input.left_out);
+            eprintln!("{} lines were skipped, and the others are matched", input.left_out);
         }
         Ok((rules, input.raws))
     }

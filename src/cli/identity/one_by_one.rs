@@ -26,9 +26,9 @@ pub(super) async fn run(
     review: Option<&Path>,
 ) -> anyhow::Result<()> {
     if rules.version != Rules::built_in()?.version {
-        let fault =
-            Fault::new(BAD_NAMES, "a hub does not compare the fields of this file").expected(RawAttributes::FIELDS.join(", "));
-        return Err(fault.hint("leave `--one-by-one` out").into());
+        let fault = Fault::new(BAD_NAMES, "a running hub does not compare the fields in this file")
+            .expected(RawAttributes::FIELDS.join(", "));
+        return Err(fault.hint("omit `--one-by-one`").into());
     }
     let private = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir();
     let folder = private.map_err(|error| fault(&std::env::temp_dir(), &error))?;
@@ -46,7 +46,7 @@ pub(super) async fn run(
     if let Some(path) = review {
         write::lines(path, questions.iter().map(|item| question(item, &members)))?;
     }
-    eprintln!("{} records, {} persons, {} questions", raws.len(), members.len(), questions.len());
+    eprintln!("{} records, {} persons, {} review tasks", raws.len(), members.len(), questions.len());
     Ok(())
 }
 

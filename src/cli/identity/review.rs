@@ -93,27 +93,27 @@ struct Joining {
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
-    let desk = global.identity_service().await?;
+    let service = global.identity_service().await?;
     match args.command {
         None => {
-            let asks = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-            if asks && args.list.is_for_answers() {
-                return review_interactively(&desk, args.list.about.as_deref(), args.list.plain).await;
+            let is_terminal = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
+            if is_terminal && args.list.is_for_answers() {
+                return review_interactively(&service, args.list.about.as_deref(), args.list.plain).await;
             }
-            list(&desk, &args.list).await
+            list(&service, &args.list).await
         }
-        Some(Command::List(args)) => list(&desk, &args).await,
-        Some(Command::Show { id, plain, format }) => show(&desk, &id, plain, format).await,
-        Some(Command::Accept(Joining { decision, despite })) => decide(&desk, decision, Answer::Accept, despite).await,
-        Some(Command::Reject(decision)) => decide(&desk, decision, Answer::Reject, false).await,
-        Some(Command::Correct(Joining { decision, despite })) => decide(&desk, decision, Answer::Correct, despite).await,
-        Some(Command::Later(decision)) => decide(&desk, decision, Answer::Later, false).await,
+        Some(Command::List(args)) => list(&service, &args).await,
+        Some(Command::Show { id, plain, format }) => show(&service, &id, plain, format).await,
+        Some(Command::Accept(Joining { decision, despite })) => decide(&service, decision, Answer::Accept, despite).await,
+        Some(Command::Reject(decision)) => decide(&service, decision, Answer::Reject, false).await,
+        Some(Command::Correct(Joining { decision, despite })) => decide(&service, decision, Answer::Correct, despite).await,
+        Some(Command::Later(decision)) => decide(&service, decision, Answer::Later, false).await,
     }
 }
 
-async fn list(desk: &StewardshipService, args: &List) -> anyhow::Result<ExitCode> {
+async fn list(service: &StewardshipService, args: &List) -> anyhow::Result<ExitCode> {
     let state = (args.state != "all").then_some(args.state.as_str());
-    let items = desk.index.reviews(state, args.about.as_deref(), args.limit).await.map_err(|error| error.fault())?;
+    let items = service.index.reviews(state, args.about.as_deref(), args.limit).await.map_err(|error| error.fault())?;
     output::warn_if_limited(items.len(), args.limit);
     if args.format.is_json() {
         output::json(&items)?;
@@ -141,29 +141,30 @@ fn table(items: &[ReviewTask]) -> comfy_table::Table {
     output::table(["id", "about", "at stake", "bits", "persons", "by", "state", "opened"], items.iter().map(row))
 }
 
-async fn show(desk: &StewardshipService, id: &str, plain: bool, format: output::Format) -> anyhow::Result<ExitCode> {
-    let sides = desk.index.review(id).await?;
+async fn show(service: &StewardshipService, id: &str, plain: bool, format: output::Format) -> anyhow::Result<ExitCode> {
+    let sides = service.index.review(id).await?;
     if plain {
-        audit_review_access(desk, &sides.item).await?;
+        audit_review_access(service, &sides.item).await?;
     }
-    let lapse = desk.obsolete_reason(id).await;
+    let obsolete = service.obsolete_reason(id).await;
     if format.is_json() {
-        let records =
-            |side: &[people::identity::person::SourceRecord]| side.iter().map(|filed| record(filed, plain)).collect::<Vec<_>>();
+        let records = |side: &[people::identity::person::SourceRecord]| {
+            side.iter().map(|source_record| record(source_record, plain)).collect::<Vec<_>>()
+        };
         let (person, other) = (records(&sides.person), records(&sides.other));
-        output::json(&json!({"review": sides.item, "person": person, "other": other, "lapse": lapse}))?;
+        output::json(&json!({"review": sides.item, "person": person, "other": other, "lapse": obsolete}))?;
     } else {
-        print(&sides, lapse, plain);
+        print(&sides, obsolete, plain);
     }
     Ok(ExitCode::SUCCESS)
 }
 
 /// Records the access in the audit log. Must be called before the two sides are shown unmasked.
-async fn audit_review_access(desk: &StewardshipService, item: &ReviewTask) -> anyhow::Result<()> {
+async fn audit_review_access(service: &StewardshipService, item: &ReviewTask) -> anyhow::Result<()> {
     let keys = [item.person_key.as_str(), item.other_key.as_str()];
-    let about = if item.is_about_one() { &keys[..1] } else { &keys[..] };
-    let sight = audit::DataAccess { what: "review", about, system: &item.system, dataset: "person", reason: "" };
-    Ok(audit::record_access(&desk.store, &desk.keys, &sight).await?)
+    let subjects = if item.is_about_one() { &keys[..1] } else { &keys[..] };
+    let access = audit::DataAccess { what: "review", about: subjects, system: &item.system, dataset: "person", reason: "" };
+    Ok(audit::record_access(&service.store, &service.keys, &access).await?)
 }
 
 /// Formats a weight in tenths of a bit as signed bits, such as `+1.5`.
@@ -173,7 +174,7 @@ fn tenths(tenths: i64) -> String {
 }
 
 /// Prints a review task field by field: both values, the comparison result and its weight.
-fn print(sides: &ReviewSides, lapse: Option<ObsoleteReason>, plain: bool) {
+fn print(sides: &ReviewSides, obsolete: Option<ObsoleteReason>, plain: bool) {
     let item = &sides.item;
     output::say!("Review {}: {}, {:.1} bits ({})", item.id, item.reason, item.bits, item.model);
     output::say!("{} Benefits, payments and cases at stake: {}.", item.why, item.stake);
@@ -187,41 +188,42 @@ fn print(sides: &ReviewSides, lapse: Option<ObsoleteReason>, plain: bool) {
     ];
     output::say!("{}", output::table(["field", &names[0], &names[1], "comparison", "bits"], rows));
     for (name, side) in names.iter().zip([&sides.person, &sides.other]) {
-        let records: Vec<_> = side.iter().map(|filed| record(filed, plain)).collect();
+        let records: Vec<_> = side.iter().map(|source_record| record(source_record, plain)).collect();
         output::say!("{name}\n{}", citizen::records(&records));
     }
-    if let Some(word) = sides.renumbered.as_ref().filter(|_| !item.is_about_one()) {
-        output::say!("a record of {} says now\n{}", names[1], citizen::records(&[record(word, plain)]));
+    if let Some(latest) = sides.renumbered.as_ref().filter(|_| !item.is_about_one()) {
+        output::say!("a record of {} now reads\n{}", names[1], citizen::records(&[record(latest, plain)]));
     }
-    if let Some(lapse) = lapse {
-        output::say!("warning {}", lapse.fault());
+    if let Some(obsolete) = obsolete {
+        output::say!("warning {}", obsolete.fault());
     }
 }
 
-async fn decide(desk: &StewardshipService, decision: Decision, answer: Answer, despite: bool) -> anyhow::Result<ExitCode> {
-    let lapse = if matches!(answer, Answer::Accept | Answer::Correct) { desk.obsolete_reason(&decision.id).await } else { None };
-    Box::pin(desk.answer_despite(&decision.id, answer, &audit::with_user(&decision.reason), despite)).await?;
-    if let Some(lapse) = lapse {
-        output::print_stderr(format_args!("warning {}", lapse.fault()));
+async fn decide(service: &StewardshipService, decision: Decision, answer: Answer, despite: bool) -> anyhow::Result<ExitCode> {
+    let obsolete =
+        if matches!(answer, Answer::Accept | Answer::Correct) { service.obsolete_reason(&decision.id).await } else { None };
+    Box::pin(service.answer_despite(&decision.id, answer, &audit::with_user(&decision.reason), despite)).await?;
+    if let Some(obsolete) = obsolete {
+        output::print_stderr(format_args!("warning {}", obsolete.fault()));
     }
     output::say!("the review is {}", answer.as_str());
     Ok(ExitCode::SUCCESS)
 }
 
 /// Prompts for a decision on each open review task in turn.
-async fn review_interactively(desk: &StewardshipService, about: Option<&str>, plain: bool) -> anyhow::Result<ExitCode> {
-    let items = desk.index.reviews(Some("open"), about, i64::MAX).await.map_err(|error| error.fault())?;
-    output::say!("{} questions are open", items.len());
+async fn review_interactively(service: &StewardshipService, about: Option<&str>, plain: bool) -> anyhow::Result<ExitCode> {
+    let items = service.index.reviews(Some("open"), about, i64::MAX).await.map_err(|error| error.fault())?;
+    output::say!("{} review tasks are open", items.len());
     for item in items {
-        let sides = desk.index.review(&item.id).await?;
+        let sides = service.index.review(&item.id).await?;
         // Another decision may have closed this task in the meantime.
         if sides.item.state != "open" {
             continue;
         }
         if plain {
-            audit_review_access(desk, &sides.item).await?;
+            audit_review_access(service, &sides.item).await?;
         }
-        print(&sides, desk.obsolete_reason(&item.id).await, plain);
+        print(&sides, service.obsolete_reason(&item.id).await, plain);
         let answer = match prompt_line(&format!("{}, (l)ater, (s)kip, (q)uit? ", choices(&sides.item)))?.as_deref() {
             Some("a" | "accept") => Answer::Accept,
             Some("r" | "reject") => Answer::Reject,
@@ -231,7 +233,7 @@ async fn review_interactively(desk: &StewardshipService, about: Option<&str>, pl
             Some(_) => continue,
         };
         let Some(reason) = prompt_line("reason: ")? else { break };
-        match desk.answer_if_unchanged(&item.id, answer, &audit::with_user(&reason), &sides.stamp).await {
+        match service.answer_if_unchanged(&item.id, answer, &audit::with_user(&reason), &sides.stamp).await {
             Ok(_) => output::say!("{}", answer.as_str()),
             Err(fault) => output::report(&[fault]),
         }
@@ -243,11 +245,11 @@ fn choices(item: &ReviewTask) -> &'static str {
     if item.is_number_cleared() {
         "(r)eject: the earlier number was right, (c)orrect: it was a mistake"
     } else if item.is_renumbering() {
-        "(a)ccept: one person, (r)eject: two, (c)orrect: the earlier number was a mistake"
+        "(a)ccept: same person, (r)eject: different persons, (c)orrect: the earlier number was a mistake"
     } else if item.is_claim() {
-        "(a)ccept: one person, (r)eject: two, (c)orrect: two, and the number is the first one's"
+        "(a)ccept: same person, (r)eject: different persons, (c)orrect: different persons, and the number belongs to the first"
     } else {
-        "(a)ccept: one person, (r)eject: two"
+        "(a)ccept: same person, (r)eject: different persons"
     }
 }
 
@@ -264,9 +266,9 @@ fn prompt_line(prompt: &str) -> anyhow::Result<Option<String>> {
 mod tests {
     use super::*;
 
-    /// `--state closed` on a terminal began to ask the open questions.
+    /// `--state closed` must not start prompting for the open review tasks.
     #[test]
-    fn closed_questions_are_listed_on_a_terminal_too() {
+    fn only_open_review_tasks_are_interactive() {
         let format = output::Format { output: output::Kind::Table };
         let of = |state: &str| List { state: state.to_owned(), about: None, limit: 50, list: false, plain: false, format };
         assert_eq!(["open", "closed", "all"].map(|state| of(state).is_for_answers()), [true, false, false]);

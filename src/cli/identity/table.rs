@@ -59,14 +59,14 @@ impl Table {
         // Without a known field, every row would become an empty person. The error does not quote the header, because the
         // first line may be personal data.
         if names.parse(self.full_record().as_bytes(), 1)?.texts.iter().all(Option::is_none) {
-            let fault = Fault::new(BAD_LINE, "no header of a table names a known field").expected("a line like `姓名,身份证号`");
-            return Err(fault.hint("say which column is what, as in --fields name=XM,id_number=SFZH"));
+            let fault = Fault::new(BAD_LINE, "the table header has no known field").expected("a line like `姓名,身份证号`");
+            return Err(fault.hint("map the columns to fields, as in --fields name=XM,id_number=SFZH"));
         }
         // Buffer the input, because the decoder reads it twice and a pipe cannot be rewound.
         let mut bytes = Vec::new();
         reader
             .read_to_end(&mut bytes)
-            .map_err(|error| Fault::new(BAD_LINE, format!("the input cannot be read: {}", error.kind())))?;
+            .map_err(|error| Fault::new(BAD_LINE, format!("cannot read the input: {}", error.kind())))?;
         let (format, mut bytes) = (decode::open("csv", &self.form.options).map_err(first_error)?, Cursor::new(bytes));
         format.verify(&mut bytes).map_err(first_error)?;
         let (mut rows, mut input) = (format.rows(Box::new(bytes)).map_err(first_error)?, Input::default());
@@ -90,6 +90,6 @@ fn record(row: &DecodedRow) -> String {
 
 /// Returns the decoder's first error without its hint, which would refer to adapter options.
 fn first_error(faults: Vec<Fault>) -> Fault {
-    let fault = faults.into_iter().next().unwrap_or_else(|| Fault::new(BAD_LINE, "the row is no record"));
+    let fault = faults.into_iter().next().unwrap_or_else(|| Fault::new(BAD_LINE, "the row is not a record"));
     Fault { code: BAD_LINE, hint: None, ..fault }
 }

@@ -72,11 +72,11 @@ pub(super) fn is_same(one: &Path, other: &Path) -> bool {
 
 /// Returns whether two paths refer to the same file, even if it does not exist yet.
 pub(super) fn will_be_same(one: &Path, other: &Path) -> bool {
-    let place = |path: &Path| {
-        let new = std::path::absolute(path).ok().filter(|whole| !whole.exists() && path != Path::new("-"))?;
+    let resolved = |path: &Path| {
+        let new = std::path::absolute(path).ok().filter(|absolute| !absolute.exists() && path != Path::new("-"))?;
         Some(new.parent()?.canonicalize().ok()?.join(new.file_name()?))
     };
-    is_same(one, other) || place(one).is_some_and(|one| place(other) == Some(one))
+    is_same(one, other) || resolved(one).is_some_and(|one| resolved(other) == Some(one))
 }
 
 /// Returns the path of the explanation file for an output file.
@@ -145,13 +145,13 @@ pub(super) fn explanations(output: &Path, raws: &[RawRecord], clusters: &Cluster
     let path = explanations_beside(output);
     let ids = clusters.ids(raws);
     let lines = raws.iter().zip(&clusters.linked).zip(ids).map(|((raw, linked), cluster)| {
-        let way = match linked.way {
+        let method = match linked.way {
             MatchMethod::Number => "number",
             MatchMethod::Evidence => "evidence",
             MatchMethod::New => "new",
         };
         let score = linked.score.as_ref().filter(|_| linked.way == MatchMethod::Evidence);
-        json!({"record_id": raw.id, "cluster_id": cluster, "way": way, "bits": score.map(|score| bits(score.bits)),
+        json!({"record_id": raw.id, "cluster_id": cluster, "way": method, "bits": score.map(|score| bits(score.bits)),
             "fields": score.map(|score| fields(clusters, score))})
     });
     self::lines(&path, lines)
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_that_looks_like_a_formula_stays_text() {
+    fn escapes_an_id_that_looks_like_a_formula() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("clusters.csv");
         rows(&path, CLUSTERS, [["=1+1", "'=1+1"], ["-7", "'a"]].into_iter()).unwrap();
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_input_is_known_under_another_name() {
+    fn recognises_the_input_file_through_a_symlink() {
         let folder = tempfile::tempdir().unwrap();
         let [input, link, new] = ["input", "link", "new"].map(|name| folder.path().join(name));
         std::fs::write(&input, "").unwrap();
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_synced_takes_a_result() {
+    fn writes_to_a_file_that_cannot_be_synced() {
         text(Path::new("/dev/null"), "x").unwrap();
     }
 }

@@ -56,20 +56,25 @@ impl SigningClient {
         Sha256::new().chain_update(purpose).chain_update([0]).chain_update(self.secret.expose_secret().trim()).finalize().into()
     }
 
-    /// Sends a signed request and returns the JSON response. Retryable errors are retried with the same Idempotency-Key,
-    /// which is `name`.
-    pub async fn signed_request(&self, method: &str, path: &str, body: Option<&Value>, name: &str) -> Result<Value, Fault> {
-        let url = self.hub.join(path).map_err(|_| fault("the address of the hub cannot be used"))?;
-        let mut tried = 1;
+    /// Sends a signed request and returns the JSON response. Retryable errors are retried with the same `idempotency_key`.
+    pub async fn signed_request(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<&Value>,
+        idempotency_key: &str,
+    ) -> Result<Value, Fault> {
+        let url = self.hub.join(path).map_err(|_| fault("the hub URL is invalid"))?;
+        let mut attempt = 1;
         loop {
-            let (status, wait, answer) = self.send_once(method, &url, body, name).await?;
+            let (status, wait, response) = self.send_once(method, &url, body, idempotency_key).await?;
             if (200..300).contains(&status) {
-                return Ok(answer);
+                return Ok(response);
             }
-            if answer["retryable"] != true || tried == TRIES {
-                return Err(response_error(status, &answer));
+            if response["retryable"] != true || attempt == TRIES {
+                return Err(response_error(status, &response));
             }
-            tried += 1;
+            attempt += 1;
             tokio::time::sleep(wait).await;
         }
     }
@@ -79,32 +84,33 @@ impl SigningClient {
         method: &str,
         url: &url::Url,
         body: Option<&Value>,
-        name: &str,
+        idempotency_key: &str,
     ) -> Result<(u16, Duration, Value), Fault> {
         let body = body.map(Value::to_string).unwrap_or_default().into_bytes();
         let mut headers = HeaderMap::new();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
         if method == "POST" {
-            let name = HeaderValue::from_str(name).map_err(|_| fault("the Idempotency-Key is no header"))?;
-            headers.insert("idempotency-key", name);
+            let idempotency_key =
+                HeaderValue::from_str(idempotency_key).map_err(|_| fault("the Idempotency-Key is not a valid header value"))?;
+            headers.insert("idempotency-key", idempotency_key);
         }
         let signer = Signer { key: self.key.as_ref(), keyid: &self.keyid };
         let signed = signer.sign(url, method, &body, clock::now().unix_timestamp(), &mut headers);
         signed.map_err(|error| fault(error.to_string()))?;
         let method = reqwest::Method::from_bytes(method.as_bytes()).map_err(|_| fault("there is no such method"))?;
         let sent = self.client.request(method, url.clone()).headers(headers).body(body).send().await;
-        let answer = sent.map_err(|_| fault("the hub cannot be reached").hint("check the address and that the hub runs"))?;
-        let status = answer.status().as_u16();
+        let response = sent.map_err(|_| fault("the hub cannot be reached").hint("check the URL and that the hub is running"))?;
+        let status = response.status().as_u16();
         let wait =
-            answer.headers().get(header::RETRY_AFTER).and_then(|value| clock::retry_after(value.to_str().ok()?, clock::now()));
-        let text = answer.text().await.map_err(|_| fault("the answer broke off"))?;
+            response.headers().get(header::RETRY_AFTER).and_then(|value| clock::retry_after(value.to_str().ok()?, clock::now()));
+        let text = response.text().await.map_err(|_| fault("the answer broke off"))?;
         Ok((status, wait.unwrap_or(Duration::from_secs(1)), serde_json::from_str(&text).unwrap_or_default()))
     }
 }
 
 /// Converts an error response from the hub into an error that includes the hub's code.
-fn response_error(status: u16, answer: &Value) -> Fault {
-    let text = |name: &str| answer[name].as_str().unwrap_or_default();
-    fault(format!("the hub answers {status}: {} {} (trace {})", text("code"), text("detail"), text("trace_id")))
+fn response_error(status: u16, response: &Value) -> Fault {
+    let text = |name: &str| response[name].as_str().unwrap_or_default();
+    fault(format!("the hub responded with {status}: {} {} (trace {})", text("code"), text("detail"), text("trace_id")))
         .hint(text("hint"))
 }

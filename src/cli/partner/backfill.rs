@@ -52,8 +52,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         ensure_partner_exists(global, slug)?;
     }
     if args.stop {
-        let (who, keys) = (args.by.operator_name(), Box::pin(audit::keys(&config, &store)).await?);
-        let by = Actor { name: &who, keys: keys.as_ref() };
+        let (operator, keys) = (args.by.operator_name(), Box::pin(audit::keys(&config, &store)).await?);
+        let by = Actor { name: &operator, keys: keys.as_ref() };
         let stopped = backfill::stop(&store, slug, by).await.map_err(|error| error.fault())?;
         if stopped > 0 {
             audit::warn_if_unaudited(by.keys);
@@ -61,85 +61,87 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         if args.format.is_json() {
             output::json(&json!({ "partner": slug, "stopped": stopped }))?;
         } else {
-            output::say!("{stopped} back-fills of `{slug}` have ended");
+            output::say!("{stopped} backfills of `{slug}` were stopped");
         }
         return Ok(ExitCode::SUCCESS);
     }
     if args.status {
-        let orders = backfill::list(&store, Some(slug)).await.map_err(|error| error.fault())?;
-        output::warn_if_truncated(orders.len(), backfill::MAX_LISTED, "`civilhub ledger export` has every order");
-        return status(&orders, args.format);
+        let jobs = backfill::list(&store, Some(slug)).await.map_err(|error| error.fault())?;
+        output::warn_if_truncated(jobs.len(), backfill::MAX_LISTED, "`civilhub ledger export` lists every request");
+        return status(&jobs, args.format);
     }
-    let (keys, plans) = (crate::cli::load_checked_keys(&config, &store).await?, plans(&config, slug)?);
-    let partner = plans.agreements.partner(slug).ok_or_else(|| no_such_partner(slug, &plans.agreements))?;
+    let (keys, definitions) = (crate::cli::load_checked_keys(&config, &store).await?, plans(&config, slug)?);
+    let partner = definitions.agreements.partner(slug).ok_or_else(|| no_such_partner(slug, &definitions.agreements))?;
     let in_force = partner.agreements.iter().filter(|one| one.when == DisclosureMode::Recorded && one.is_valid(clock::today()));
     let known: Vec<&str> = in_force.map(|one| one.id.as_str()).collect();
     let wanted = args.agreement.unwrap_or_default();
     if known.is_empty() || !wanted.is_empty() && !known.contains(&wanted.as_str()) {
         let fault =
-            Fault::new(NOT_FILLED, format!("`{slug}` has no such agreement in force by which records go out by themselves"));
+            Fault::new(NOT_FILLED, format!("`{slug}` has no such agreement in force that delivers records automatically"));
         let fault = if known.is_empty() { fault } else { fault.expected(format!("one of {}", known.join(", "))) };
         return Err(fault.hint("`civilhub partner list` shows the agreements").into());
     }
-    let asked = BackfillRequest { partner: slug.to_owned(), agreement: wanted, since: args.since.unwrap_or_default() };
+    let request = BackfillRequest { partner: slug.to_owned(), agreement: wanted, since: args.since.unwrap_or_default() };
     if args.dry_run {
-        let preview = backfill::preview(&store, &keys, &plans.agreements, &asked).await;
-        let (counts, unkept) = preview.map_err(|error| error.fault())?;
-        return print_preview(&counts, unkept, args.format);
+        let preview = backfill::preview(&store, &keys, &definitions.agreements, &request).await;
+        let (counts, hash_only) = preview.map_err(|error| error.fault())?;
+        return print_preview(&counts, hash_only, args.format);
     }
-    let id = backfill::create_job(&store, &keys, &asked, &args.by.operator_name()).await.map_err(|error| error.fault())?;
+    let id = backfill::create_job(&store, &keys, &request, &args.by.operator_name()).await.map_err(|error| error.fault())?;
     if args.format.is_json() {
         output::json(&json!({ "partner": slug, "backfill": id, "asked": id.is_some() }))?;
         return Ok(ExitCode::SUCCESS);
     }
     match id {
         Some(id) => output::say!(
-            "{id}: a running hub sends `{slug}` what is known, behind what is new; `civilhub partner backfill {slug} --status` tells how far it is"
+            "{id}: a running hub sends the existing records to `{slug}`, after any new ones. `civilhub partner backfill \
+             {slug} --status` shows the progress"
         ),
         None => output::say!(
-            "the same is under way already; nothing was added. It does not go back: if an agreement has changed since it began, \
-             say `civilhub partner backfill {slug} --stop` and ask again"
+            "the same backfill is already running, so nothing was added. It does not revisit records: if an agreement has \
+             changed since it started, run `civilhub partner backfill {slug} --stop` and request it again"
         ),
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn print_preview(counts: &Counts, unkept: i64, format: output::Format) -> anyhow::Result<ExitCode> {
+fn print_preview(counts: &Counts, hash_only: i64, format: output::Format) -> anyhow::Result<ExitCode> {
     if format.is_json() {
         let rows: Vec<Value> = counts
             .iter()
             .map(|((dataset, agreement), records)| json!({ "dataset": dataset, "agreement": agreement, "records": records }))
             .collect();
-        output::json(&json!({ "records": rows, "known_by_hash_only": unkept }))?;
+        output::json(&json!({ "records": rows, "known_by_hash_only": hash_only }))?;
         return Ok(ExitCode::SUCCESS);
     }
     let rows = counts.iter().map(|((dataset, agreement), records)| [dataset.clone(), agreement.clone(), records.to_string()]);
     output::say!("{}", output::table(["dataset", "agreement", "records"], rows));
-    if unkept > 0 {
+    if hash_only > 0 {
         output::say!(
-            "{unkept} objects are from before the hub kept records: `civilhub adapter reread <system>` brings them in, and delivers nothing twice"
+            "{hash_only} objects date from before the hub stored records. `civilhub adapter reread <system>` loads them \
+             without delivering anything twice"
         );
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn status(orders: &[BackfillJob], format: output::Format) -> anyhow::Result<ExitCode> {
+fn status(jobs: &[BackfillJob], format: output::Format) -> anyhow::Result<ExitCode> {
     if format.is_json() {
-        output::json(&orders)?;
+        output::json(&jobs)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let rows = orders.iter().map(|order| {
-        let agreement = if order.agreement.is_empty() { "all" } else { &order.agreement };
+    let rows = jobs.iter().map(|job| {
+        let agreement = if job.agreement.is_empty() { "all" } else { &job.agreement };
         [
-            order.id.clone(),
+            job.id.clone(),
             agreement.to_owned(),
-            order.since.clone(),
-            order.state.clone(),
-            order.seen.to_string(),
-            order.sent.to_string(),
-            format_timestamp(order.asked_at),
+            job.since.clone(),
+            job.state.clone(),
+            job.seen.to_string(),
+            job.sent.to_string(),
+            format_timestamp(job.asked_at),
         ]
     });
-    output::say!("{}", output::table(["back-fill", "agreement", "since", "state", "seen", "sent", "asked for"], rows));
+    output::say!("{}", output::table(["back-fill", "agreement", "since", "state", "seen", "sent", "requested at"], rows));
     Ok(ExitCode::SUCCESS)
 }

@@ -55,8 +55,11 @@ pub(super) async fn run(args: Args) -> anyhow::Result<ExitCode> {
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
     }
     if method == "POST" {
-        let own = args.idempotency_key.unwrap_or_else(nonce);
-        headers.insert("idempotency-key", HeaderValue::from_str(&own).map_err(|_| fault("the Idempotency-Key is no header"))?);
+        let idempotency_key = args.idempotency_key.unwrap_or_else(nonce);
+        headers.insert(
+            "idempotency-key",
+            HeaderValue::from_str(&idempotency_key).map_err(|_| fault("the Idempotency-Key is not a valid header value"))?,
+        );
     }
     let signer = Signer { key: key.as_ref(), keyid: &args.keyid };
     signer
@@ -68,7 +71,7 @@ pub(super) async fn run(args: Args) -> anyhow::Result<ExitCode> {
 /// Builds the HTTP client. It does not follow redirects, because a signature is valid for only one URL.
 pub(super) fn http() -> Result<reqwest::Client, Fault> {
     let builder = reqwest::Client::builder().timeout(Duration::from_secs(60)).redirect(reqwest::redirect::Policy::none());
-    builder.no_proxy().build().map_err(|_| fault("there is no HTTP client"))
+    builder.no_proxy().build().map_err(|_| fault("cannot create the HTTP client"))
 }
 
 async fn send(method: &str, url: url::Url, headers: HeaderMap, body: Vec<u8>) -> anyhow::Result<ExitCode> {
@@ -80,7 +83,7 @@ async fn send(method: &str, url: url::Url, headers: HeaderMap, body: Vec<u8>) ->
         .body(body)
         .send()
         .await
-        .map_err(|_| fault("the hub cannot be reached").hint("check the address and that the hub runs"))?;
+        .map_err(|_| fault("the hub cannot be reached").hint("check the URL and that the hub is running"))?;
     let status = response.status();
     let text = response.text().await.map_err(|_| fault("the answer broke off"))?;
     eprintln!("{status}");

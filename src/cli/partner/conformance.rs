@@ -47,8 +47,8 @@ struct Check {
 }
 
 impl Check {
-    async fn count(&self, store: &Store, of: &str, now: i64) -> Result<i64, Error> {
-        let args: [Arg; 2] = [of.into(), now.into()];
+    async fn count(&self, store: &Store, subject: &str, now: i64) -> Result<i64, Error> {
+        let args: [Arg; 2] = [subject.into(), now.into()];
         let used = if self.sql.contains("$2") { 2 } else { 1 };
         Ok(store.read(self.sql, &args[..used]).await?.first().map_or(0, |row| row.int(0)))
     }
@@ -84,7 +84,7 @@ const CHECKS: [Check; 10] = [
     Check {
         name: "idempotency",
         what: "a POST with an Idempotency-Key was done",
-        hint: "acknowledge an event by /v1/events/ack",
+        hint: "acknowledge an event with /v1/events/ack",
         sql: "SELECT COUNT(*) FROM api_answer WHERE partner = $1 AND state <> 'open'",
         of: CheckScope::Fetching,
         none: false,
@@ -124,7 +124,7 @@ const CHECKS: [Check; 10] = [
     Check {
         name: "refusal",
         what: "an answer was refused, and a right one followed",
-        hint: "send one that lacks a balance, read which field is wrong, answer again",
+        hint: "send an answer without a balance, read which field is wrong, then answer again",
         sql: "SELECT COUNT(*) FROM verification_refusal r JOIN verification_query q ON q.query_no = r.query_no \
               WHERE r.provider = $1 AND q.state = 'ANSWERED' AND q.answered_at >= r.at",
         of: CheckScope::Provider,
@@ -187,19 +187,19 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-async fn run_checks(store: &Store, roll: &ProviderRegistry, partner: &str, now: i64) -> Result<Vec<Value>, Error> {
-    let provider = roll.of_partner(partner);
-    let boxed = "SELECT cursor FROM mailbox_head WHERE partner = $1 AND cursor > skipped";
-    let fetches = provider.is_none() || !store.read(boxed, &[partner.into()]).await?.is_empty();
+async fn run_checks(store: &Store, providers: &ProviderRegistry, partner: &str, now: i64) -> Result<Vec<Value>, Error> {
+    let provider = providers.of_partner(partner);
+    let mailbox_sql = "SELECT cursor FROM mailbox_head WHERE partner = $1 AND cursor > skipped";
+    let fetches = provider.is_none() || !store.read(mailbox_sql, &[partner.into()]).await?.is_empty();
     let mut checks = Vec::new();
     for check in &CHECKS {
-        let of = match (&provider, check.of) {
+        let subject = match (&provider, check.of) {
             (Some(provider), CheckScope::Provider) => provider.code(),
             (None, CheckScope::Provider) => continue,
             (_, CheckScope::Fetching) if !fetches => continue,
             _ => partner,
         };
-        let count = check.count(store, of, now).await?;
+        let count = check.count(store, subject, now).await?;
         let passed = (count == 0) == check.none;
         let mut line = json!({ "check": check.name, "what": check.what, "passed": passed, "count": count });
         if !passed {
@@ -227,9 +227,9 @@ fn show(value: &Value, format: output::Format) -> anyhow::Result<()> {
 mod tests {
     use super::*;
 
-    /// After `trigger clock 100d` one refused answer stood between a bank and its certificate for ever.
+    /// After `trigger clock 100d`, a rejected answer of a closed request must not block the certificate forever.
     #[tokio::test]
-    async fn a_refused_answer_counts_while_a_right_one_can_follow() {
+    async fn rejected_answer_counts_only_while_it_can_be_corrected() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(&format!("sqlite://{}/hub.db", dir.path().display())).await.unwrap();
         for sql in [
@@ -245,7 +245,7 @@ mod tests {
         }
     }
 
-    /// Every check was passed, and no certificate came.
+    /// Otherwise every check would pass although no certificate can be issued.
     #[tokio::test]
     async fn a_retired_key_does_not_count() {
         let dir = tempfile::tempdir().unwrap();

@@ -38,13 +38,14 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let (config, store) = global.store().await?;
     store.migrate().await.map_err(failed)?;
     let keys = crate::cli::load_checked_keys(&config, &store).await?;
-    let (slug, plans) = (args.partner.as_str(), plans(&config, &args.partner)?);
-    let current = &plans.agreements.partner(slug).ok_or_else(|| no_such_partner(slug, &plans.agreements))?.schemas_url;
+    let (slug, definitions) = (args.partner.as_str(), plans(&config, &args.partner)?);
+    let current =
+        &definitions.agreements.partner(slug).ok_or_else(|| no_such_partner(slug, &definitions.agreements))?.schemas_url;
     FormerFiles::read(&config).store_prefixes(&config, &store).await.map_err(failed)?;
     let wanted = if args.move_to_current { Some(current) } else { args.set.as_ref() };
     if let Some(prefix) = wanted {
-        let who = args.by.operator_name();
-        dataschema::set(&store, slug, prefix, Actor::new(&who, &keys)).await.map_err(failed)?;
+        let operator = args.by.operator_name();
+        dataschema::set(&store, slug, prefix, Actor::new(&operator, &keys)).await.map_err(failed)?;
     }
     let stored = dataschema::stored(&store, slug).await.map_err(failed)?;
     if args.format.is_json() {

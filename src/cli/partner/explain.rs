@@ -32,19 +32,19 @@ pub(super) struct ExplainRequest {
     pub on: Option<String>,
 }
 
-pub(super) fn run(plans: &HubDefinitions, question: &ExplainRequest, format: output::Format) -> anyhow::Result<ExitCode> {
-    let Some(partner) = plans.agreements.partner(&question.partner) else {
-        return Err(no_such_partner(&question.partner, &plans.agreements).into());
+pub(super) fn run(definitions: &HubDefinitions, request: &ExplainRequest, format: output::Format) -> anyhow::Result<ExitCode> {
+    let Some(partner) = definitions.agreements.partner(&request.partner) else {
+        return Err(no_such_partner(&request.partner, &definitions.agreements).into());
     };
-    let day = question.on.as_deref().and_then(clock::parse_day);
+    let day = request.on.as_deref().and_then(clock::parse_day);
     let today = day.unwrap_or_else(clock::today);
-    let records = records(&question.record)?;
-    let many = records.len() > 1;
+    let records = records(&request.record)?;
+    let is_batch = records.len() > 1;
     let (mut explained, mut faults) = (Vec::new(), Vec::new());
-    for (place, record) in (1..).zip(records) {
-        match record.and_then(|record| event(plans, partner, record, question.dataset.as_deref())) {
-            Ok(event) => explained.push(explain(plans, partner, &event, today)),
-            Err(fault) => faults.push(if many { fault.at_row(place) } else { fault }),
+    for (row, record) in (1..).zip(records) {
+        match record.and_then(|record| event(definitions, partner, record, request.dataset.as_deref())) {
+            Ok(event) => explained.push(explain(definitions, partner, &event, today)),
+            Err(fault) => faults.push(if is_batch { fault.at_row(row) } else { fault }),
         }
     }
     if explained.is_empty() {
@@ -52,7 +52,7 @@ pub(super) fn run(plans: &HubDefinitions, question: &ExplainRequest, format: out
     }
     if format.is_json() {
         // Print an object for a single record, and an array for several.
-        output::json(&if many { Value::Array(explained) } else { explained.remove(0) })?;
+        output::json(&if is_batch { Value::Array(explained) } else { explained.remove(0) })?;
     } else {
         explained.iter().for_each(print);
     }
@@ -60,14 +60,15 @@ pub(super) fn run(plans: &HubDefinitions, question: &ExplainRequest, format: out
     Ok(output::exit_code_for(!faults.is_empty()))
 }
 
-fn explain(plans: &HubDefinitions, partner: &Partner, event: &Event, today: Date) -> Value {
-    let (outgoing, judged) = plans.agreements.preview(&partner.slug, event, today);
+fn explain(definitions: &HubDefinitions, partner: &Partner, event: &Event, today: Date) -> Value {
+    let (outgoing, evaluated) = definitions.agreements.preview(&partner.slug, event, today);
     let dataset = event.dataset().as_str().to_owned();
-    let of_dataset: Vec<_> = judged.iter().filter(|(_, verdict)| *verdict != AgreementVerdict::OtherDataset).collect();
-    let chosen = outgoing.as_ref().and_then(|outgoing| judged.iter().find(|(agreement, _)| agreement.id == outgoing.agreement));
+    let of_dataset: Vec<_> = evaluated.iter().filter(|(_, verdict)| *verdict != AgreementVerdict::OtherDataset).collect();
+    let chosen =
+        outgoing.as_ref().and_then(|outgoing| evaluated.iter().find(|(agreement, _)| agreement.id == outgoing.agreement));
     let verdicts: Vec<Value> =
         of_dataset.iter().map(|(agreement, verdict)| json!({ "agreement": agreement.id, "verdict": verdict.as_str() })).collect();
-    let mut answer = json!({
+    let mut result = json!({
         "partner": partner.slug,
         "endpoint": partner.endpoint().as_str(),
         "dataset": dataset,
@@ -79,25 +80,25 @@ fn explain(plans: &HubDefinitions, partner: &Partner, event: &Event, today: Date
         "legal_basis": chosen.map(|(agreement, _)| agreement.legal_basis.clone()),
         "agreements": verdicts,
     });
-    let refusal = refusal(&of_dataset, &dataset);
+    let reason = refusal(&of_dataset, &dataset);
     let (shown, withheld) = match (&outgoing, chosen) {
-        (Some(outgoing), Some((agreement, _))) => describe_fields(plans, &dataset, outgoing, agreement),
-        _ => (Vec::new(), all_withheld(plans, &dataset, &event.data.record, &refusal)),
+        (Some(outgoing), Some((agreement, _))) => describe_fields(definitions, &dataset, outgoing, agreement),
+        _ => (Vec::new(), all_withheld(definitions, &dataset, &event.data.record, &reason)),
     };
-    answer["fields"] = Value::Array(shown);
-    answer["withheld"] = Value::Array(withheld);
-    answer["record"] = outgoing.map_or(Value::Null, |outgoing| outgoing.event.data.record);
+    result["fields"] = Value::Array(shown);
+    result["withheld"] = Value::Array(withheld);
+    result["record"] = outgoing.map_or(Value::Null, |outgoing| outgoing.event.data.record);
     if chosen.is_none() {
-        answer["reason"] = refusal.into();
+        result["reason"] = reason.into();
     }
-    answer
+    result
 }
 
 /// Explains why no agreement allows the record to be delivered.
-fn refusal(judged: &[&(&Agreement, AgreementVerdict)], dataset: &str) -> String {
-    match judged {
+fn refusal(evaluated: &[&(&Agreement, AgreementVerdict)], dataset: &str) -> String {
+    match evaluated {
         [] => format!("the partner has no agreement on `{dataset}`"),
-        judged => judged
+        evaluated => evaluated
             .iter()
             .map(|(agreement, verdict)| format!("agreement `{}` does not apply: {}", agreement.id, verdict.as_str()))
             .collect::<Vec<_>>()
@@ -107,7 +108,7 @@ fn refusal(judged: &[&(&Agreement, AgreementVerdict)], dataset: &str) -> String 
 
 /// Returns the delivered fields with their form and value, and the withheld fields with the reason.
 fn describe_fields(
-    plans: &HubDefinitions,
+    definitions: &HubDefinitions,
     dataset: &str,
     outgoing: &Outgoing,
     agreement: &Agreement,
@@ -115,35 +116,35 @@ fn describe_fields(
     let record = &outgoing.event.data.record;
     let shown = agreement.fields.iter().filter_map(|(field, form)| {
         let value = look_up(record, field)?;
-        Some(json!({ "field": field, "name": name_zh(plans, dataset, field), "form": form.as_str(), "value": value }))
+        Some(json!({ "field": field, "name": name_zh(definitions, dataset, field), "form": form.as_str(), "value": value }))
     });
     let withheld = outgoing.withheld.iter().map(|(field, reason)| {
-        let because = match reason {
+        let text = match reason {
             WithholdReason::NotListed => format!("agreement `{}` does not list it", agreement.id),
             other => other.as_str().to_owned(),
         };
-        withheld_field(plans, dataset, field, &because)
+        withheld_field(definitions, dataset, field, &text)
     });
     (shown.collect(), withheld.collect())
 }
 
-fn all_withheld(plans: &HubDefinitions, dataset: &str, record: &Value, reason: &str) -> Vec<Value> {
+fn all_withheld(definitions: &HubDefinitions, dataset: &str, record: &Value, reason: &str) -> Vec<Value> {
     let fields = record.as_object().into_iter().flatten().map(|(field, _)| field);
-    fields.map(|field| withheld_field(plans, dataset, field, reason)).collect()
+    fields.map(|field| withheld_field(definitions, dataset, field, reason)).collect()
 }
 
-fn withheld_field(plans: &HubDefinitions, dataset: &str, field: &str, reason: &str) -> Value {
-    let sensitivity = schema_field(plans, dataset, field).map(|found| format!("S{}", found.sensitivity));
-    json!({ "field": field, "name": name_zh(plans, dataset, field), "sensitivity": sensitivity, "reason": reason })
+fn withheld_field(definitions: &HubDefinitions, dataset: &str, field: &str, reason: &str) -> Value {
+    let sensitivity = schema_field(definitions, dataset, field).map(|found| format!("S{}", found.sensitivity));
+    json!({ "field": field, "name": name_zh(definitions, dataset, field), "sensitivity": sensitivity, "reason": reason })
 }
 
-fn schema_field<'a>(plans: &'a HubDefinitions, dataset: &str, field: &str) -> Option<&'a Field> {
-    let schema = plans.registry.latest(&Dataset::from(dataset))?;
+fn schema_field<'a>(definitions: &'a HubDefinitions, dataset: &str, field: &str) -> Option<&'a Field> {
+    let schema = definitions.registry.latest(&Dataset::from(dataset))?;
     schema.fields.iter().find(|found| found.pointer.trim_start_matches('/').replace("/*/", ".").replace('/', ".") == field)
 }
 
-fn name_zh(plans: &HubDefinitions, dataset: &str, field: &str) -> Option<String> {
-    schema_field(plans, dataset, field).map(|found| found.name_zh.clone()).filter(|name| !name.is_empty())
+fn name_zh(definitions: &HubDefinitions, dataset: &str, field: &str) -> Option<String> {
+    schema_field(definitions, dataset, field).map(|found| found.name_zh.clone()).filter(|name| !name.is_empty())
 }
 
 /// Returns the value at a dotted path. For arrays, returns the values from all elements.
@@ -164,15 +165,15 @@ fn print(explained: &Value) {
     };
     let (partner, dataset) = (text(&explained["partner"]), text(&explained["dataset"]));
     if explained["leaves"] == true {
-        let occasion = if explained["when"] == "requested" { "on a request only" } else { "with every record" };
+        let occasion = if explained["when"] == "requested" { "on request only" } else { "with every record" };
         output::say!(
-            "{dataset} to {partner}: leaves {occasion}, under agreement {} for {} ({})",
+            "{dataset} to {partner}: delivered {occasion}, under agreement {} for {} ({})",
             text(&explained["agreement"]),
             text(&explained["purpose"]),
             text(&explained["legal_basis"])
         );
     } else {
-        output::say!("{dataset} to {partner}: nothing leaves: {}", text(&explained["reason"]));
+        output::say!("{dataset} to {partner}: nothing is delivered: {}", text(&explained["reason"]));
     }
     let empty = Vec::new();
     let list = |name: &str| explained[name].as_array().unwrap_or(&empty).clone();

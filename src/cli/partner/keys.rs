@@ -79,7 +79,7 @@ pub(super) fn generate(out: &Path, name: &str) -> anyhow::Result<ExitCode> {
 
 fn unwritable(out: &Path, error: &std::io::Error) -> Fault {
     let fault = Fault::new(BAD_KEY, format!("the secret key cannot be written: {}", error.kind()));
-    fault.in_file(out.display().to_string()).hint("give --out a new file in a folder that is yours")
+    fault.in_file(out.display().to_string()).hint("pass --out a new file in a writable folder")
 }
 
 /// Creates a new file that only its owner can access.
@@ -102,13 +102,14 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 /// file that cannot be created leaves no ledger entry, and no key is exported without one.
 async fn data_key(global: &Global, partner: &str, out: &Path) -> anyhow::Result<ExitCode> {
     // Opening the identity service rejects another hub's key file, which would yield a key that decrypts nothing.
-    let (desk, mut config) = (global.identity_service().await?, global.config()?);
+    let (service, mut config) = (global.identity_service().await?, global.config()?);
     sandbox::use_sandbox_partners(&mut config);
-    let plans = plans(&config, partner)?;
-    plans.agreements.partner(partner).ok_or_else(|| no_such_partner(partner, &plans.agreements))?;
-    let (file, who) = (create(out)?, user());
-    let noted = record_key_export(&desk.store, Actor::new(&who, &desk.keys), partner).await.map_err(|error| error.fault());
-    let written = noted.and_then(|()| write(&file, out, &hub::govern_keys(&desk.keys).data_key(partner)));
+    let definitions = plans(&config, partner)?;
+    definitions.agreements.partner(partner).ok_or_else(|| no_such_partner(partner, &definitions.agreements))?;
+    let (file, operator) = (create(out)?, user());
+    let recorded =
+        record_key_export(&service.store, Actor::new(&operator, &service.keys), partner).await.map_err(|error| error.fault());
+    let written = recorded.and_then(|()| write(&file, out, &hub::govern_keys(&service.keys).data_key(partner)));
     if written.is_err() {
         // Remove the file, because it would block a retry.
         let _ = fs::remove_file(out);
@@ -134,20 +135,21 @@ async fn public_keys(global: &Global, command: Public) -> anyhow::Result<ExitCod
     if keys::load_all(&store, &partner).await.map_err(|error| error.fault())?.is_empty() {
         ensure_partner_exists(global, &partner)?;
     }
-    let (who, signing) = (user(), audit::keys(&config, &store).await?);
-    let by = Actor { name: &who, keys: signing.as_ref() };
+    let (operator, signing) = (user(), audit::keys(&config, &store).await?);
+    let by = Actor { name: &operator, keys: signing.as_ref() };
     match command {
         Public::Add { public, certificate, format, .. } => {
-            let plans = plans(&config, &partner)?;
-            let known = plans.agreements.partner(&partner).ok_or_else(|| no_such_partner(&partner, &plans.agreements))?;
+            let definitions = plans(&config, &partner)?;
+            let settings =
+                definitions.agreements.partner(&partner).ok_or_else(|| no_such_partner(&partner, &definitions.agreements))?;
             let text = base::text_file::read(&public).unwrap_or(public);
             let key = algorithm::public(&text)?;
-            if let Some(signer) = &known.conformance {
+            if let Some(signer) = &settings.conformance {
                 conformance::check(&certificate.unwrap_or_default(), &partner, &key.write(), signer)?;
             }
             let added = keys::add(&store, &partner, key.as_ref(), by).await.map_err(|error| error.fault())?;
             let added = added.ok_or_else(|| {
-                Fault::new(BAD_KEY, "the key was retired before, or four keys are good already").hint("retire one of them")
+                Fault::new(BAD_KEY, "the key was retired earlier, or four keys are already valid").hint("retire one of them")
             })?;
             audit::warn_if_unaudited(by.keys);
             if format.is_json() {
@@ -163,7 +165,7 @@ async fn public_keys(global: &Global, command: Public) -> anyhow::Result<ExitCod
         Public::Retire { serial, .. } => {
             let retired = keys::retire(&store, &partner, serial, by).await.map_err(|error| error.fault())?;
             if !retired {
-                let fault = Fault::new(BAD_KEY, format!("`{partner}` has no good key {serial}; nothing was retired"));
+                let fault = Fault::new(BAD_KEY, format!("`{partner}` has no valid key {serial}, so nothing was retired"));
                 return Err(fault.hint("`civilhub partner key list` shows its keys").into());
             }
             audit::warn_if_unaudited(by.keys);
@@ -194,6 +196,6 @@ fn list(found: &[keys::Key], format: output::Format) -> anyhow::Result<()> {
             if key.is_valid(now) { "good" } else { "over" }.to_owned(),
         ]
     });
-    output::say!("{}", output::table(["keyid", "public key", "added", "good until", "state"], rows));
+    output::say!("{}", output::table(["keyid", "public key", "added", "valid until", "state"], rows));
     Ok(())
 }

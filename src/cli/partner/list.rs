@@ -12,17 +12,17 @@ use base::{
 };
 use hub::HubDefinitions;
 
-pub(super) fn run(plans: &HubDefinitions, format: output::Format) -> anyhow::Result<()> {
+pub(super) fn run(definitions: &HubDefinitions, format: output::Format) -> anyhow::Result<()> {
     let today = clock::today();
-    let partners = plans.agreements.partners();
+    let partners = definitions.agreements.partners();
     if format.is_json() {
         output::json(&partners.iter().map(|partner| row(partner, today)).collect::<Vec<_>>())?;
         return Ok(());
     }
-    let heads = ["partner", "name", "endpoint", "datasets", "agreements", "runs out"];
-    output::say!("{}", output::table(heads, partners.iter().map(|partner| cells(partner, today))));
+    let headings = ["partner", "name", "endpoint", "datasets", "agreements", "expires"];
+    output::say!("{}", output::table(headings, partners.iter().map(|partner| cells(partner, today))));
     for partner in partners {
-        for warning in warnings(partner, today).into_iter().chain(hub::doctor::unmet(partner, &plans.registry)) {
+        for warning in warnings(partner, today).into_iter().chain(hub::doctor::unmet(partner, &definitions.registry)) {
             eprintln!("warning {warning}");
         }
     }
@@ -32,23 +32,23 @@ pub(super) fn run(plans: &HubDefinitions, format: output::Format) -> anyhow::Res
 /// Returns a partner's warnings: agreements that have expired or expire within thirty days, hidden numbers that other fields
 /// reveal, and reasons why queries cannot be answered.
 pub(in crate::cli) fn warnings(partner: &Partner, today: Date) -> Vec<String> {
-    let sentence = |agreement: &Agreement| {
-        let (left, last) = (agreement.days_left(today), clock::iso_date(agreement.valid_to));
+    let expiry_warning = |agreement: &Agreement| {
+        let (days_left, last) = (agreement.days_left(today), clock::iso_date(agreement.valid_to));
         let name = format!("{}: agreement `{}`", partner.slug, agreement.id);
-        if left < 0 {
-            return Some(format!("{name} ran out on {last}; nothing is delivered under it"));
+        if days_left < 0 {
+            return Some(format!("{name} expired on {last}, so nothing is delivered under it"));
         }
         agreement.warning(today)?;
-        Some(match left {
-            0 => format!("{name} runs out today ({last})"),
-            1 => format!("{name} runs out in 1 day ({last})"),
-            _ => format!("{name} runs out in {left} days ({last})"),
+        Some(match days_left {
+            0 => format!("{name} expires today ({last})"),
+            1 => format!("{name} expires in 1 day ({last})"),
+            _ => format!("{name} expires in {days_left} days ({last})"),
         })
     };
     partner
         .agreements
         .iter()
-        .filter_map(sentence)
+        .filter_map(expiry_warning)
         .chain(reidentification::warnings(partner))
         .chain(hub::doctor::unanswerable(partner).iter().map(ToString::to_string))
         .collect()
@@ -56,8 +56,8 @@ pub(in crate::cli) fn warnings(partner: &Partner, today: Date) -> Vec<String> {
 
 /// Returns the current or future agreement that expires first.
 fn next_to_expire(partner: &Partner, today: Date) -> Option<&Agreement> {
-    let lasting = partner.agreements.iter().filter(|agreement| agreement.days_left(today) >= 0);
-    lasting.min_by_key(|agreement| agreement.valid_to)
+    let unexpired = partner.agreements.iter().filter(|agreement| agreement.days_left(today) >= 0);
+    unexpired.min_by_key(|agreement| agreement.valid_to)
 }
 
 fn cells(partner: &Partner, today: Date) -> [String; 6] {
@@ -104,9 +104,9 @@ mod tests {
     use super::*;
     use base::agreements::{Agreements, keys::AgreementKeys};
 
-    /// Such a file passed every check, and no query of that bank could be answered.
+    /// The bank could not answer any query from such a file.
     #[test]
-    fn what_is_encrypted_in_a_file_of_queries_is_warned_of() {
+    fn warns_about_encrypted_fields_in_a_query_file() {
         let shipped = Path::new(env!("CARGO_MANIFEST_DIR")).join("config/partners");
         for (bank, form, expected) in [
             ("bank-ceb", "encrypted", 1),

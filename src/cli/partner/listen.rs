@@ -60,26 +60,26 @@ pub(super) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let partner = args.access.open()?;
     let secret = format!("whsec_{}", STANDARD.encode(partner.derived("civilhub/listen")));
     // Allow only loopback addresses, so that personal data stays on this machine.
-    let here: Vec<Network> = ["127.0.0.0/8", "::1/128"].iter().filter_map(|text| text.parse().ok()).collect();
-    let program = LocalReceiver {
-        client: Client::new(&args.forward_to, &here, Limits::within(FORWARD_TIMEOUT), None)?,
+    let loopback: Vec<Network> = ["127.0.0.0/8", "::1/128"].iter().filter_map(|text| text.parse().ok()).collect();
+    let receiver = LocalReceiver {
+        client: Client::new(&args.forward_to, &loopback, Limits::within(FORWARD_TIMEOUT), None)?,
         signer: Signer::new(Signing::HmacSha256, &[SecretString::from(secret.clone())])?,
     };
     eprintln!("events are signed with {secret}");
     tokio::select! {
-        ended = forward_events(&partner, &program, args.once) => ended?,
+        ended = forward_events(&partner, &receiver, args.once) => ended?,
         () = crate::cli::serve::stop_signal() => {}
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn forward_events(partner: &SigningClient, program: &LocalReceiver, once: bool) -> Result<(), Fault> {
+async fn forward_events(partner: &SigningClient, receiver: &LocalReceiver, once: bool) -> Result<(), Fault> {
     let mut after = 0;
     loop {
         let page = partner.signed_request("GET", &format!("/v1/events?after={after}&limit=100"), None, "").await?;
         let entries = page["events"].as_array().map(Vec::as_slice).unwrap_or_default();
         for entry in entries {
-            forward_event(program, entry).await;
+            forward_event(receiver, entry).await;
             after = entry["cursor"].as_i64().unwrap_or(after);
             // Acknowledge each event separately, so that after an interruption exactly the processed events are acknowledged.
             partner.signed_request("POST", "/v1/events/ack", Some(&json!({ "cursor": after })), &nonce()).await?;
@@ -97,31 +97,31 @@ async fn forward_events(partner: &SigningClient, program: &LocalReceiver, once: 
 }
 
 /// Posts an event to the local program, retrying with exponential backoff until it is accepted.
-async fn forward_event(program: &LocalReceiver, entry: &Value) {
+async fn forward_event(receiver: &LocalReceiver, entry: &Value) {
     let event = &entry["event"];
     let text = |name: &str| event[name].as_str().unwrap_or_default();
     if event.is_null() {
-        let why = if entry["withheld"]["code"] == json!(pipeline::deliver::mailbox::DAMAGED) {
+        let reason = if entry["withheld"]["code"] == json!(pipeline::deliver::mailbox::DAMAGED) {
             "it is damaged"
         } else {
             "its agreement or authorisation has ended"
         };
-        output::say!("{} withheld: {why}", entry["cursor"]);
+        output::say!("{} withheld: {reason}", entry["cursor"]);
         return;
     }
     let (body, mut pause) = (event.to_string(), POLL_INTERVAL);
     loop {
-        let mut headers = program.signer.headers(text("deliveryid"), clock::now().unix_timestamp(), body.as_bytes());
+        let mut headers = receiver.signer.headers(text("deliveryid"), clock::now().unix_timestamp(), body.as_bytes());
         headers.insert(header::CONTENT_TYPE, content_type(MEDIA_TYPE));
-        let (good, said) = match program.client.post(headers, body.clone().into()).await {
-            Ok(answer) if answer.status.is_success() && pipeline::deliver::webhook::body::reports_failure(&answer.body) => {
-                (false, format!("{} with a failure in the body", answer.status.as_u16()))
+        let (is_accepted, outcome) = match receiver.client.post(headers, body.clone().into()).await {
+            Ok(response) if response.status.is_success() && pipeline::deliver::webhook::body::reports_failure(&response.body) => {
+                (false, format!("{} with a failure in the body", response.status.as_u16()))
             }
-            Ok(answer) => (answer.status.is_success(), answer.status.as_u16().to_string()),
+            Ok(response) => (response.status.is_success(), response.status.as_u16().to_string()),
             Err(error) => (false, error.to_string()),
         };
-        output::say!("{} {} {} {said}", entry["cursor"], text("type"), text("deliveryid"));
-        if good {
+        output::say!("{} {} {} {outcome}", entry["cursor"], text("type"), text("deliveryid"));
+        if is_accepted {
             return;
         }
         output::exit_if_stdout_closed(true);

@@ -129,19 +129,19 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Resend(args) => trigger::resend(args).await,
         Command::List(format) => {
             let config = global.config()?;
-            let (plans, faults) = HubDefinitions::of_good_partners(&config, &keys_if_any(&config)?).map_err(Faults)?;
-            list::run(&plans, format)?;
+            let (definitions, faults) = HubDefinitions::of_good_partners(&config, &keys_if_any(&config)?).map_err(Faults)?;
+            list::run(&definitions, format)?;
             output::report(&faults);
             Ok(output::exit_code_for(!faults.is_empty()))
         }
         Command::Explain { partner, record, dataset, on, format } => {
             let config = global.config()?;
-            let mut plans = plans(&config, &partner)?;
+            let mut definitions = plans(&config, &partner)?;
             match hub::doctor::stored_schemes(&config).await {
-                Ok(schemes) => plans.agreements = plans.agreements.with_schemes(schemes),
+                Ok(schemes) => definitions.agreements = definitions.agreements.with_schemes(schemes),
                 Err(error) => eprintln!("warning: keys are shown as a new partner would receive them: {}", error.fault()),
             }
-            explain::run(&plans, &explain::ExplainRequest { partner, record, dataset, on }, format)
+            explain::run(&definitions, &explain::ExplainRequest { partner, record, dataset, on }, format)
         }
     }
 }
@@ -151,8 +151,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 fn ensure_partner_exists(global: &Global, name: &str) -> anyhow::Result<()> {
     let config = global.config()?;
     if name.contains('/') || !config.paths.partners.join(format!("{name}.toml")).is_file() {
-        let plans = plans(&config, name)?;
-        plans.agreements.partner(name).ok_or_else(|| no_such_partner(name, &plans.agreements))?;
+        let definitions = plans(&config, name)?;
+        definitions.agreements.partner(name).ok_or_else(|| no_such_partner(name, &definitions.agreements))?;
     }
     Ok(())
 }
@@ -173,7 +173,7 @@ fn no_such_partner(name: &str, agreements: &Agreements) -> Fault {
     let fault = Fault::new(NO_SUCH_PARTNER, format!("there is no partner `{name}`"));
     match base::error::nearest(name, &known) {
         Some(near) => fault.hint(format!("did you mean `{near}`?")),
-        None if known.is_empty() => fault.hint("there is no partner file at all: give their folder with paths.partners"),
+        None if known.is_empty() => fault.hint("there are no partner files: set their folder with paths.partners"),
         None => fault.expected(format!("one of {}", known.join(", "))),
     }
 }

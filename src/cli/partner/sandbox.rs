@@ -44,7 +44,7 @@ pub(super) struct Args {
 
 fn failed(error: &dyn std::fmt::Display) -> Fault {
     Fault::new(NO_SANDBOX, format!("the sandbox cannot start: {error}"))
-        .hint("give an empty folder with --data and a free --listen")
+        .hint("pass an empty folder with --data and a free address with --listen")
 }
 
 pub(super) async fn run(global: &Global, mut args: Args) -> anyhow::Result<ExitCode> {
@@ -58,7 +58,7 @@ pub(super) async fn run(global: &Global, mut args: Args) -> anyhow::Result<ExitC
     let key = keys::add(&hub.store, &args.partner, public.as_ref(), store::control::Actor::unrecorded("sandbox"))
         .await
         .map_err(|error| error.fault())?;
-    let key = key.ok_or_else(|| failed(&"the key was retired, or four keys are good already"))?;
+    let key = key.ok_or_else(|| failed(&"the key was retired, or four keys are already valid"))?;
     let running = RunningHub::start(&hub, Role::All).await.map_err(Faults)?;
     sandbox::seed_household(&hub, &args.partner).await?;
     sandbox::records(&hub, &args.partner).await;
@@ -74,9 +74,9 @@ pub(super) async fn run(global: &Global, mut args: Args) -> anyhow::Result<ExitC
 
 /// Uses the partner files in the data folder if there are any, as is the case for a sandbox.
 pub(super) fn use_sandbox_partners(config: &mut Config) {
-    let own = config.hub.data.join("partners");
-    if own.is_dir() {
-        config.paths.partners = own;
+    let folder = config.hub.data.join("partners");
+    if folder.is_dir() {
+        config.paths.partners = folder;
     }
 }
 
@@ -94,12 +94,12 @@ fn copy_partner_files(config: &Config, partners: &Path, args: &mut Args) -> anyh
     }
     for file in all {
         let mut text = base::agreements::example::renewed(&base::text_file::read(&file).map_err(|error| failed(&error))?);
-        let own = file.file_stem().is_some_and(|stem| stem == args.partner.as_str());
-        if own && text.parse::<Table>().is_ok_and(|file| !file.contains_key("may")) {
+        let is_under_test = file.file_stem().is_some_and(|stem| stem == args.partner.as_str());
+        if is_under_test && text.parse::<Table>().is_ok_and(|file| !file.contains_key("may")) {
             text = format!("may = [\"verification\"]\n{text}");
         }
         let name = file.file_name().unwrap_or_default();
-        if !own {
+        if !is_under_test {
             let example = base::text_file::read(examples.join(name)).unwrap_or_default();
             text = strip_real_endpoints(&text, &example).unwrap_or(text);
         }
@@ -137,25 +137,26 @@ async fn prepare(config: &mut Config, args: &mut Args) -> anyhow::Result<Sandbox
     config.paths.adapters = adapters;
     copy_partner_files(config, &partners, args)?;
     config.paths.partners.clone_from(&partners);
-    let plans = HubDefinitions::load_with(config, &base::config::keys::Keys::dry_run(), SecretsPolicy::Optional, hub::AT_START)
-        .map_err(Faults)?;
-    if plans.agreements.partner(&args.partner).is_none() {
-        return Err(no_such_partner(&args.partner, &plans.agreements).into());
+    let definitions =
+        HubDefinitions::load_with(config, &base::config::keys::Keys::dry_run(), SecretsPolicy::Optional, hub::AT_START)
+            .map_err(Faults)?;
+    if definitions.agreements.partner(&args.partner).is_none() {
+        return Err(no_such_partner(&args.partner, &definitions.agreements).into());
     }
     config.hub.systems.clear();
     // The other partners have no URL here, which would prevent the hub from starting.
     config.hub.partners.retain(|slug| *slug == args.partner);
     config.http.listen.clone_from(&args.listen);
     let mut sandbox = Sandbox::default();
-    let roll = ProviderRegistry::new(&plans.agreements);
-    let own = roll.of_partner(&args.partner).map(|source| source.code().to_owned());
-    for bank in mock_banks::banks().into_iter().filter(|bank| own.as_deref() != Some(bank.code.as_str())) {
-        let (folder, speech) = (data.join("banks"), BankProtocol::of(&bank.transport));
-        let manner: Arc<BankBehaviour> = Arc::default();
-        let started = mock_banks::start(&folder, &bank.code, speech, Arc::clone(&manner)).await;
+    let providers = ProviderRegistry::new(&definitions.agreements);
+    let tested_code = providers.of_partner(&args.partner).map(|source| source.code().to_owned());
+    for bank in mock_banks::banks().into_iter().filter(|bank| tested_code.as_deref() != Some(bank.code.as_str())) {
+        let (folder, protocol) = (data.join("banks"), BankProtocol::of(&bank.transport));
+        let behaviour: Arc<BankBehaviour> = Arc::default();
+        let started = mock_banks::start(&folder, &bank.code, protocol, Arc::clone(&behaviour)).await;
         // The lower-case name replaces the bank's real URL under `[env]`.
         config.env.insert(format!("BANK_{}_QUERY_URL", bank.code).to_lowercase(), started.map_err(|error| failed(&error))?);
-        sandbox.banks.insert(bank.code, Box::new(move |name| manner.set_mode(name)));
+        sandbox.banks.insert(bank.code, Box::new(move |name| behaviour.set_mode(name)));
     }
     Ok(sandbox)
 }
@@ -164,9 +165,9 @@ async fn prepare(config: &mut Config, args: &mut Args) -> anyhow::Result<Sandbox
 mod tests {
     use super::*;
 
-    /// Started beside the department's files, it wrote over a real bank's queries and removed its answers.
+    /// With the department's files, the sandbox would otherwise overwrite a real bank's queries and delete its answers.
     #[tokio::test]
-    async fn only_the_partner_that_tries_is_reached_at_its_address() {
+    async fn only_the_partner_under_test_keeps_its_real_url() {
         let (dir, mut config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
         let real = format!("file://{}/real", dir.path().display());
         let department = dir.path().join("department");
@@ -188,23 +189,23 @@ mod tests {
         let mut args = Args { partner: "bank-ceb".to_owned(), public: String::new(), listen: String::new() };
         prepare(&mut config, &mut args).await.unwrap();
 
-        let plans =
+        let definitions =
             HubDefinitions::load_with(&config, &base::config::keys::Keys::dry_run(), SecretsPolicy::Required, hub::AT_START)
                 .unwrap();
-        let partner = |slug: &str| plans.agreements.partner(slug).unwrap();
+        let partner = |slug: &str| definitions.agreements.partner(slug).unwrap();
         for (slug, is_real) in [("bank-citic", false), ("bank-cib", false), ("bank-ceb", true)] {
             assert_eq!(partner(slug).query.as_ref().unwrap().url == real, is_real, "{slug}");
         }
         std::assert_matches!(partner("finance").transport, base::agreements::partner::Transport::Mailbox(_));
     }
 
-    /// It got a second `may`, and the sandbox refused it as no TOML.
+    /// A second `may` key would make the file invalid TOML.
     #[test]
-    fn a_file_keeps_its_rights_however_they_are_spaced() {
+    fn existing_may_is_kept_whatever_its_spacing() {
         let (dir, config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
         let (file, partners) = (dir.path().join("new.toml"), dir.path().join("partners"));
         std::fs::create_dir(&partners).unwrap();
-        for (text, right) in [
+        for (text, permission) in [
             ("may = ['settlement']", "settlement"),
             ("slug = 'new'\nmay  = ['settlement']", "settlement"),
             ("slug = 'new'", "verification"),
@@ -213,7 +214,7 @@ mod tests {
             let mut args = Args { partner: file.display().to_string(), public: String::new(), listen: String::new() };
             copy_partner_files(&config, &partners, &mut args).unwrap();
             let written: Table = std::fs::read_to_string(partners.join("new.toml")).unwrap().parse().unwrap();
-            assert_eq!(written["may"][0].as_str(), Some(right), "{text}");
+            assert_eq!(written["may"][0].as_str(), Some(permission), "{text}");
         }
     }
 }

@@ -49,12 +49,12 @@ pub(super) struct Again {
 }
 
 pub(super) async fn run(args: Args) -> anyhow::Result<ExitCode> {
-    let which = args.which;
+    let target = args.which;
     let body = match args.what {
-        What::Event => json!({ "event": which }),
-        What::Outcome => json!({ "outcome": which }),
-        What::Clock => json!({ "forward": which }),
-        What::Bank => json!({ "bank": which, "manner": args.manner }),
+        What::Event => json!({ "event": target }),
+        What::Outcome => json!({ "outcome": target }),
+        What::Clock => json!({ "forward": target }),
+        What::Bank => json!({ "bank": target, "manner": args.manner }),
     };
     post(args.access, "/v1/sandbox/trigger", &body).await
 }
@@ -71,7 +71,7 @@ pub(super) async fn resend(args: Again) -> anyhow::Result<ExitCode> {
 }
 
 async fn post(access: Access, path: &str, body: &Value) -> anyhow::Result<ExitCode> {
-    let answer = access.open()?.signed_request("POST", path, Some(body), &nonce()).await?;
-    output::json(&answer)?;
+    let response = access.open()?.signed_request("POST", path, Some(body), &nonce()).await?;
+    output::json(&response)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -30,9 +30,10 @@ pub(super) fn items(department: Option<&str>, format: output::Format) -> anyhow:
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) async fn view(desk: &CommunityServices, division: &str, format: output::Format) -> anyhow::Result<ExitCode> {
-    let lines =
-        list::department_summaries(&desk.store, base::domain::division::stem(division)).await.map_err(|error| error.fault())?;
+pub(super) async fn view(service: &CommunityServices, division: &str, format: output::Format) -> anyhow::Result<ExitCode> {
+    let lines = list::department_summaries(&service.store, base::domain::division::stem(division))
+        .await
+        .map_err(|error| error.fault())?;
     let overdue = lines.iter().any(|line| line.overdue > 0);
     if format.is_json() {
         output::json(&lines)?;
@@ -40,10 +41,10 @@ pub(super) async fn view(desk: &CommunityServices, division: &str, format: outpu
     }
     let rows = lines.iter().map(|line| {
         let name = format!("{} {}", line.dept, line.name_zh);
-        let [items, open, due, over, ended, judged] =
+        let [items, open, due, overdue_count, ended, evaluated] =
             [i64::try_from(line.items).unwrap_or(0), line.open, line.due, line.overdue, line.ended, line.evaluated]
                 .map(|n| n.to_string());
-        [name, items, open, due, over, ended, judged, line.average_score.clone().unwrap_or_default()]
+        [name, items, open, due, overdue_count, ended, evaluated, line.average_score.clone().unwrap_or_default()]
     });
     output::say!(
         "{}",
@@ -52,8 +53,12 @@ pub(super) async fn view(desk: &CommunityServices, division: &str, format: outpu
     Ok(output::exit_code_for(overdue))
 }
 
-pub(super) async fn matters(desk: &CommunityServices, filter: &list::Filter, format: output::Format) -> anyhow::Result<ExitCode> {
-    let found = list::list(&desk.store, filter).await.map_err(|error| error.fault())?;
+pub(super) async fn matters(
+    service: &CommunityServices,
+    filter: &list::Filter,
+    format: output::Format,
+) -> anyhow::Result<ExitCode> {
+    let found = list::list(&service.store, filter).await.map_err(|error| error.fault())?;
     output::warn_if_limited(found.len(), filter.limit);
     if format.is_json() {
         output::json(&found.iter().map(list::summary_json).collect::<Vec<_>>())?;
@@ -61,36 +66,37 @@ pub(super) async fn matters(desk: &CommunityServices, filter: &list::Filter, for
     }
     let rows = found.iter().map(|one| {
         let item = items::item(&one.item).map_or_else(|| one.item.clone(), |item| format!("{} {}", item.code, item.name_zh));
-        let light = match one.light() {
+        let deadline = match one.light() {
             DeadlineStatus::Red => "OVERDUE",
             DeadlineStatus::Yellow => "due",
             DeadlineStatus::Green => "",
         };
-        let with = if one.partner.is_empty() { one.dept.clone() } else { one.partner.clone() };
-        [one.id.clone(), one.number.clone(), item, with, one.state.clone(), one.due_on.clone(), light.to_owned()]
+        let assignee = if one.partner.is_empty() { one.dept.clone() } else { one.partner.clone() };
+        [one.id.clone(), one.number.clone(), item, assignee, one.state.clone(), one.due_on.clone(), deadline.to_owned()]
     });
     output::say!("{}", output::table(["matter", "number", "item", "with", "state", "last day", ""], rows));
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) async fn show(desk: &CommunityServices, name: &str, format: output::Format) -> anyhow::Result<ExitCode> {
-    let matter = list::find_matter_for_officer(&desk.store, name).await?;
-    let whole = list::detail_json(desk, &matter).await.map_err(|error| error.fault())?;
+pub(super) async fn show(service: &CommunityServices, name: &str, format: output::Format) -> anyhow::Result<ExitCode> {
+    let matter = list::find_matter_for_officer(&service.store, name).await?;
+    let detail = list::detail_json(service, &matter).await.map_err(|error| error.fault())?;
     if format.is_json() {
-        output::json(&whole)?;
+        output::json(&detail)?;
         return Ok(ExitCode::SUCCESS);
     }
     let last = workday::describe_deadline(clock::today(), &matter.due_on);
     output::say!("{}: item {}, {}, last day {last}", matter.id, matter.item, matter.state);
     let text = |value: &serde_json::Value| value.as_str().unwrap_or_default().to_owned();
     let table = |list: &str, names: [&str; 5]| -> Vec<[String; 5]> {
-        whole[list].as_array().into_iter().flatten().map(|line| names.map(|name| text(&line[name]))).collect()
+        detail[list].as_array().into_iter().flatten().map(|line| names.map(|name| text(&line[name]))).collect()
     };
     let requests = table("requests", ["system", "request_no", "status", "link", "first_at"]);
-    output::say!("{}", output::table(["platform", "number", "it says", "link", "asked"], requests));
-    let course = table("course", ["at", "act", "state", "dept", "by"]);
-    output::say!("{}", output::table(["time", "step", "state", "department", "by"], course));
-    let told = table("told", ["at", "partner", "state", "", ""]).into_iter().map(|[at, partner, state, ..]| [at, partner, state]);
-    output::say!("{}", output::table(["time", "told to", "state"], told));
+    output::say!("{}", output::table(["platform", "number", "reported status", "link", "asked"], requests));
+    let history = table("course", ["at", "act", "state", "dept", "by"]);
+    output::say!("{}", output::table(["time", "step", "state", "department", "by"], history));
+    let notifications =
+        table("told", ["at", "partner", "state", "", ""]).into_iter().map(|[at, partner, state, ..]| [at, partner, state]);
+    output::say!("{}", output::table(["time", "notified", "state"], notifications));
     Ok(ExitCode::SUCCESS)
 }

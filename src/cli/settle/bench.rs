@@ -46,7 +46,7 @@ pub(in crate::cli) async fn run(global: &Global, args: &Args, folder: &Path) -> 
     store.migrate().await.map_err(|error| error.fault())?;
     // Use the same pre-opened connections that a hub reserves for the hospital API.
     store.open_reserve().await;
-    let desk = SettlementService::new(store.high_priority(), Keys::dry_run(), Arc::new(policy(global)?));
+    let service = SettlementService::new(store.high_priority(), Keys::dry_run(), Arc::new(policy(global)?));
     let load = LoadProfile {
         rate: args.rate,
         seconds: args.seconds,
@@ -55,7 +55,7 @@ pub(in crate::cli) async fn run(global: &Global, args: &Args, folder: &Path) -> 
         resumed: args.run.is_some(),
     };
     let run_no = args.run.clone().unwrap_or_else(|| format!("b{}", clock::millis()));
-    let measured = bench::run(&desk, load, &run_no).await;
+    let measured = bench::run(&service, load, &run_no).await;
     store.close().await;
     let measured = measured?;
     if args.format.is_json() {
@@ -73,17 +73,17 @@ fn table(measured: &BenchResult) -> comfy_table::Table {
     let rows = [
         ["settlements".to_owned(), measured.settlements.to_string()],
         ["reversals".to_owned(), measured.reversals.to_string()],
-        ["settlements a second".to_owned(), format!("{:.1}", measured.rate)],
+        ["settlements per second".to_owned(), format!("{:.1}", measured.rate)],
         ["quote, ms, p50".to_owned(), quote.0],
         ["quote, ms, p99".to_owned(), quote.1],
         ["settle, ms, p50".to_owned(), settle.0],
         ["settle, ms, p99".to_owned(), settle.1],
-        ["cut by the cap".to_owned(), measured.capped.to_string()],
-        ["given up waiting, then asked".to_owned(), measured.abandoned.to_string()],
+        ["limited by the cap".to_owned(), measured.capped.to_string()],
+        ["timed out, then queried".to_owned(), measured.abandoned.to_string()],
         ["differences planted, found".to_owned(), format!("{}, {}", measured.planted, measured.found)],
         ["visits without exactly one settlement".to_owned(), measured.not_once.to_string()],
-        ["differences missed or invented".to_owned(), measured.unexpected.to_string()],
-        ["above a cap, or not the sum".to_owned(), measured.wrong.to_string()],
+        ["differences missed or falsely reported".to_owned(), measured.unexpected.to_string()],
+        ["above a cap, or wrong total".to_owned(), measured.wrong.to_string()],
     ];
     output::table(["what", "measured"], rows)
 }

@@ -41,13 +41,13 @@ pub(super) fn records(bytes: &[u8]) -> Result<Box<dyn Iterator<Item = Record> + 
 
 fn listed(mut value: Value, faults: Vec<Fault>) -> impl Iterator<Item = Record> {
     let cases = value.get_mut("cases").and_then(Value::as_array_mut).map(std::mem::take);
-    let (list, at) = match (value, cases) {
+    let (list, pointer) = match (value, cases) {
         (Value::Array(list), _) => (list, Some("")),
         (_, Some(list)) => (list, Some("/cases")),
         (value, None) => (vec![value], None),
     };
-    let mut broken = by_record(faults, at);
-    list.into_iter().enumerate().map(move |(place, value)| (value, broken.remove(&place)))
+    let mut broken = by_record(faults, pointer);
+    list.into_iter().enumerate().map(move |(index, value)| (value, broken.remove(&index)))
 }
 
 /// Returns the first error of each element of the array at JSON pointer `at`, with its location relative to that element.
@@ -58,12 +58,12 @@ fn by_record(faults: Vec<Fault>, at: Option<&str>) -> BTreeMap<usize, Fault> {
         let found = match at {
             None => Some((0, pointer.as_str())),
             Some(at) => pointer.strip_prefix(at).and_then(|rest| rest.strip_prefix('/')).and_then(|rest| {
-                let (place, rest) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-                Some((place.parse::<usize>().ok()?, rest))
+                let (index, rest) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+                Some((index.parse::<usize>().ok()?, rest))
             }),
         };
-        if let Some((place, rest)) = found {
-            first.entry(place).or_insert_with(|| fault.at_pointer(rest));
+        if let Some((index, rest)) = found {
+            first.entry(index).or_insert_with(|| fault.at_pointer(rest));
         }
     }
     first
@@ -96,14 +96,14 @@ fn is_ndjson(bytes: &[u8]) -> bool {
 mod tests {
     use super::*;
 
-    /// The values of `n`, and 0 for what is broken.
+    /// Returns each record's `n`, or 0 for an invalid record.
     fn read(text: &str) -> Option<Vec<i64>> {
         let found = records(text.as_bytes()).ok()?;
         Some(found.map(|(value, fault)| if fault.is_some() { 0 } else { value["n"].as_i64().unwrap() }).collect())
     }
 
     #[test]
-    fn a_broken_line_costs_only_itself_wherever_it_stands() {
+    fn invalid_line_affects_only_itself() {
         for broken in ["{\"n\":", "no JSON", "{\"n\": 1, \"n\": 2}", "}{", "{\"n\": 1},"] {
             assert_eq!(read(&format!("{broken}\r\n{{\"n\": 2}}\n\n{{\"n\": 3}}")), Some(vec![0, 2, 3]), "{broken}");
             assert_eq!(read(&format!("{{\"n\": 1}}\n{broken}\n{{\"n\": 3}}\n")), Some(vec![1, 0, 3]), "{broken}");
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_read_whole() {
+    fn parses_arrays_and_rejects_malformed_ones() {
         assert_eq!(read("[{\"n\": 1}, {\"n\": 1, \"n\": 2}, {\"n\": 3}]"), Some(vec![1, 0, 3]));
         assert_eq!(read("{\"cases\": [{\"n\": 1, \"n\": 2}, {\"n\": 3}]}"), Some(vec![0, 3]));
         assert_eq!((read("{\"n\": 7}"), read("[]")), (Some(vec![7]), Some(vec![])));

@@ -95,11 +95,11 @@ fn month(text: &str) -> Result<String, String> {
 }
 
 pub(super) async fn difference(global: &Global, args: Difference) -> anyhow::Result<ExitCode> {
-    let desk = open(global).await?;
+    let service = open(global).await?;
     match args.command {
         Differences::List { institution, format } => {
-            let found = desk.differences(institution.as_deref()).await.map_err(|error| error.fault())?;
-            output::warn_if_truncated(found.len(), dispute::MAX_LISTED, "decide these, or name one --institution");
+            let found = service.differences(institution.as_deref()).await.map_err(|error| error.fault())?;
+            output::warn_if_truncated(found.len(), dispute::MAX_LISTED, "resolve these, or filter with --institution");
             if format.is_json() {
                 output::json(&found)?;
             } else {
@@ -107,9 +107,9 @@ pub(super) async fn difference(global: &Global, args: Difference) -> anyhow::Res
             }
             Ok(output::exit_code_for(!found.is_empty()))
         }
-        Differences::Decide { idem_key, right, reason } => {
-            let right = if matches!(right, Side::Hub) { Ruling::Hub } else { Ruling::Site };
-            output::json(&desk.decide(&idem_key, right, &reason).await.map_err(|error| error.fault())?)?;
+        Differences::Decide { idem_key, right: ruling, reason } => {
+            let ruling = if matches!(ruling, Side::Hub) { Ruling::Hub } else { Ruling::Site };
+            output::json(&service.decide(&idem_key, ruling, &reason).await.map_err(|error| error.fault())?)?;
             Ok(ExitCode::SUCCESS)
         }
     }
@@ -117,19 +117,19 @@ pub(super) async fn difference(global: &Global, args: Difference) -> anyhow::Res
 
 fn differences(found: &[dispute::Difference]) -> comfy_table::Table {
     let rows = found.iter().map(|one| {
-        let said = one.claim.clone().unwrap_or_default();
-        [one.date.clone(), one.idem_key.clone(), one.result.clone(), one.hub_aid.clone(), one.site_aid.clone(), said]
+        let comment = one.claim.clone().unwrap_or_default();
+        [one.date.clone(), one.idem_key.clone(), one.result.clone(), one.hub_aid.clone(), one.site_aid.clone(), comment]
     });
-    output::table(["day", "line", "result", "hub", "site", "the institution says"], rows)
+    output::table(["day", "line", "result", "hub", "site", "institution's comment"], rows)
 }
 
 pub(super) async fn clearing(global: &Global, args: &Clearing) -> anyhow::Result<ExitCode> {
     if args.issue && Some(args.month.as_str()) > base::clock::iso_date(base::clock::today()).get(..7) {
         let fault = base::error::Fault::new(affairs::settlement::BAD_DAY, "the month has not begun");
-        return Err(fault.hint("look at the year: a statement that is issued never changes").into());
+        return Err(fault.hint("check the year, because an issued statement cannot be changed").into());
     }
-    let desk = open(global).await?;
-    let found = if args.issue { desk.issue(&args.month).await } else { desk.clearing(&args.month).await };
+    let service = open(global).await?;
+    let found = if args.issue { service.issue(&args.month).await } else { service.clearing(&args.month).await };
     show(&found.map_err(|error| error.fault())?, args.format)
 }
 
@@ -161,19 +161,19 @@ fn show(statements: &[clearing::ClearingStatement], format: output::Format) -> a
             one.waiting_aid,
         ]
     });
-    let headings = ["statement", "state", "lines", "aid", "taken back", "off-line loss", "to pay", "waiting", "aid of these"];
+    let headings = ["statement", "state", "lines", "aid", "reversed", "off-line loss", "to pay", "waiting", "waiting aid"];
     output::say!("{}", output::table(headings, rows));
     Ok(ExitCode::SUCCESS)
 }
 
 pub(super) async fn reverse_or_adjust(global: &Global, args: &TakeBack, adjust: bool) -> anyhow::Result<ExitCode> {
-    let desk = open(global).await?;
+    let service = open(global).await?;
     let on = args.date.as_deref().and_then(base::clock::parse_day);
-    let twin = if adjust {
-        desk.adjust(&args.settle_no, &args.reason, on).await
+    let reversal = if adjust {
+        service.adjust(&args.settle_no, &args.reason, on).await
     } else {
-        desk.reverse(&args.settle_no, &args.reason, true, on).await
+        service.reverse(&args.settle_no, &args.reason, true, on).await
     };
-    output::json(&twin.map_err(|error| error.fault())?)?;
+    output::json(&reversal.map_err(|error| error.fault())?)?;
     Ok(ExitCode::SUCCESS)
 }

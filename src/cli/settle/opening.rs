@@ -51,8 +51,8 @@ pub(super) async fn run(global: &Global, args: &Args) -> anyhow::Result<ExitCode
         output::print_stderr(format_args!("nothing was imported"));
         return Err(Faults(faults).into());
     }
-    let desk = open(global).await?;
-    let report = Box::pin(desk.import_opening_balances(&balances)).await.map_err(|error| match error {
+    let service = open(global).await?;
+    let report = Box::pin(service.import_opening_balances(&balances)).await.map_err(|error| match error {
         Error::Unknown(_) => error.fault().hint("run the same command again: the import is idempotent"),
         Error::Refused(fault) => fault,
     })?;

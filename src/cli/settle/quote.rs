@@ -51,18 +51,18 @@ pub(super) fn run(global: &Global, args: &Args) -> anyhow::Result<ExitCode> {
     };
     if policy.is_example() {
         output::print_stderr(format_args!(
-            "these quotes use the example policy `{}`, by which nothing is settled",
+            "these quotes use the example policy `{}`, which is never used for settlements",
             policy.version
         ));
     }
     let (bytes, today) = (read(&args.input)?, clock::today());
-    let mut bad = false;
-    for (index, (case, broken)) in records(&bytes)?.enumerate() {
-        let quoted = broken.map_or_else(|| AidCase::read(&case, &policy)?.quote(&policy, today), Err);
-        bad |= quoted.is_err();
+    let mut has_errors = false;
+    for (index, (case, parse_error)) in records(&bytes)?.enumerate() {
+        let quoted = parse_error.map_or_else(|| AidCase::read(&case, &policy)?.quote(&policy, today), Err);
+        has_errors |= quoted.is_err();
         let name = case.get("name").and_then(Value::as_str);
         let line = QuoteLine { case: index + 1, name, quote: quoted.as_ref().ok(), error: quoted.as_ref().err() };
         output::say!("{}", serde_json::to_string(&line)?);
     }
-    Ok(output::exit_code_for(bad))
+    Ok(output::exit_code_for(has_errors))
 }

@@ -68,12 +68,12 @@ pub(super) async fn open(global: &Global) -> anyhow::Result<SettlementService> {
     config.settlement.is_trial = crate::cli::trial::is_trial_folder(global, &config);
     let is_new = sqlite::file(&config.store_url()).is_some_and(|file| !file.is_file());
     // Make a new data folder private to its owner, as `serve` does.
-    let made = if is_new {
+    let created = if is_new {
         permissions::secure_data_dir(&config.hub.data, &config.inbox())
     } else {
         std::fs::create_dir_all(&config.hub.data)
     };
-    made.map_err(|error| permissions::data_dir_error(&config.hub.data, &error))?;
+    created.map_err(|error| permissions::data_dir_error(&config.hub.data, &error))?;
     // Create the key file if this is a new hub.
     Box::pin(hub::load_hub_keys(&config)).await?;
     let store = Store::open_with(&config.store_url(), config.store.connections).await.map_err(|error| error.fault())?;
@@ -86,18 +86,18 @@ pub(super) async fn open(global: &Global) -> anyhow::Result<SettlementService> {
 pub(super) async fn run(global: &Global, args: &Run) -> anyhow::Result<ExitCode> {
     let bytes = read(&args.input)?;
     let requests = records(&bytes)?;
-    let window = InstitutionApi::new(open(global).await?, 0);
-    let mut bad = false;
-    for (index, (request, broken)) in requests.enumerate() {
-        let done = match broken {
+    let api = InstitutionApi::new(open(global).await?, 0);
+    let mut has_errors = false;
+    for (index, (request, parse_error)) in requests.enumerate() {
+        let result = match parse_error {
             Some(fault) => Err(fault),
-            None => execute_request(&window, &request).await,
+            None => execute_request(&api, &request).await,
         };
-        bad |= !done.as_ref().is_ok_and(all_sales_recorded);
-        let (answer, error) = done.map_or_else(|fault| (None, Some(fault)), |answer| (Some(answer), None));
+        has_errors |= !result.as_ref().is_ok_and(all_sales_recorded);
+        let (answer, error) = result.map_or_else(|fault| (None, Some(fault)), |answer| (Some(answer), None));
         output::say!("{}", serde_json::to_string(&ResponseLine { request: index + 1, answer, error })?);
     }
-    Ok(output::exit_code_for(bad))
+    Ok(output::exit_code_for(has_errors))
 }
 
 /// Returns whether every sale in a batch was recorded. A sale rejected now is not paid. Sales that were rejected originally
@@ -110,52 +110,50 @@ fn to_json(value: &impl Serialize) -> Value {
     serde_json::to_value(value).unwrap_or_default()
 }
 
-async fn execute_request(window: &InstitutionApi, request: &Value) -> Result<Value, Fault> {
+async fn execute_request(api: &InstitutionApi, request: &Value) -> Result<Value, Fault> {
     let object = request.as_object().ok_or_else(|| Fault::new(BAD_REQUEST, "the request is not an object"))?;
-    let desk = &window.desk;
+    let service = &api.desk;
     let text = |field: &str| text(object, field);
     let day = |field: &str| {
-        date::cn_date(&text(field)?).map_err(|refusal| {
-            Fault::new(affairs::settlement::BAD_DAY, refusal.message).at_pointer(format!("/{field}")).expected(refusal.expected)
+        date::cn_date(&text(field)?).map_err(|error| {
+            Fault::new(affairs::settlement::BAD_DAY, error.message).at_pointer(format!("/{field}")).expected(error.expected)
         })
     };
-    let bill = async || Box::pin(window.manual_request(object)).await.map_err(|error| error.fault());
+    let bill = async || Box::pin(api.manual_request(object)).await.map_err(|error| error.fault());
     Ok(match object.get("op").and_then(Value::as_str).unwrap_or_default() {
-        "quote" => to_json(&desk.quote(&SettlementRequest::read(object)?).await.map_err(|error| error.fault())?),
-        "preSettle" | "presettle" => to_json(&desk.presettle(&bill().await?).await.map_err(|error| error.fault())?),
-        "settle" => to_json(&desk.settle(&bill().await?).await.map_err(|error| error.fault())?),
-        "register" => Box::pin(window.register_for_institution(object)).await.map_err(|error| error.fault())?,
-        "reenter" => to_json(&Box::pin(window.reenter(object)).await.map_err(|error| error.fault())?),
-        "reenterSales" => Box::pin(window.reenter_sales(object)).await.map_err(|error| error.fault())?,
+        "quote" => to_json(&service.quote(&SettlementRequest::read(object)?).await.map_err(|error| error.fault())?),
+        "preSettle" | "presettle" => to_json(&service.presettle(&bill().await?).await.map_err(|error| error.fault())?),
+        "settle" => to_json(&service.settle(&bill().await?).await.map_err(|error| error.fault())?),
+        "register" => Box::pin(api.register_for_institution(object)).await.map_err(|error| error.fault())?,
+        "reenter" => to_json(&Box::pin(api.reenter(object)).await.map_err(|error| error.fault())?),
+        "reenterSales" => Box::pin(api.reenter_sales(object)).await.map_err(|error| error.fault())?,
         "reverse" => {
             let approved = object.get("approved") == Some(&Value::Bool(true));
             // Clients send null or an empty string in unused fields.
             let on = match object.get("reversed_on") {
                 None | Some(Value::Null) => None,
-                Some(Value::String(said)) if said.trim().is_empty() => None,
+                Some(Value::String(given)) if given.trim().is_empty() => None,
                 Some(_) => Some(day("reversed_on")?),
             };
             let (number, reason) = (text("settle_no")?, text("reason")?);
-            if let Some(settlement) = desk.find(&number).await.map_err(|error| error.fault())? {
+            if let Some(settlement) = service.find(&number).await.map_err(|error| error.fault())? {
                 reject_partial_reversal(object, &settlement)?;
             }
-            let twin = desk.reverse(&number, &reason, approved, on).await;
-            to_json(&twin.map_err(|error| error.fault())?)
+            let reversal = service.reverse(&number, &reason, approved, on).await;
+            to_json(&reversal.map_err(|error| error.fault())?)
         }
         "checkEligibility" => {
             let day = day("date")?;
-            to_json(&desk.eligibility(&text("id_number")?, day).await.map_err(|error| error.fault())?)
+            to_json(&service.eligibility(&text("id_number")?, day).await.map_err(|error| error.fault())?)
         }
         "query" => {
-            let found = desk.query(&text("idem_key")?).await.map_err(|error| error.fault())?;
+            let found = service.query(&text("idem_key")?).await.map_err(|error| error.fault())?;
             to_json(&found.ok_or_else(|| {
-                Fault::new(NOT_FOUND, "nothing was done under this key")
-                    .at_pointer("/idem_key")
-                    .hint("send the same request again")
+                Fault::new(NOT_FOUND, "no settlement has this key").at_pointer("/idem_key").hint("send the same request again")
             })?)
         }
         _ => {
-            let fault = Fault::new(BAD_REQUEST, "the operation is not known").at_pointer("/op");
+            let fault = Fault::new(BAD_REQUEST, "unknown operation").at_pointer("/op");
             return Err(
                 fault.expected("checkEligibility, register, quote, preSettle, settle, reenter, reenterSales, reverse or query")
             );
@@ -167,16 +165,17 @@ fn text(object: &Map<String, Value>, field: &str) -> Result<String, Fault> {
     let given = object.get(field).and_then(Value::as_str).filter(|text| !text.trim().is_empty());
     given
         .map(str::to_owned)
-        .ok_or_else(|| Fault::new(affairs::settlement::MISSING, "a needed field is missing").at_pointer(format!("/{field}")))
+        .ok_or_else(|| Fault::new(affairs::settlement::MISSING, "a required field is missing").at_pointer(format!("/{field}")))
 }
 
 /// Parses the lines of a daily file. Errors give only the location, because serde_json's messages may quote a value.
 fn day_file(value: &Value) -> Result<Vec<SiteLine>, Fault> {
-    let wrong = |expected: &str| Fault::new(BAD_REQUEST, "the day file is not understood").expected(expected);
-    let lines = value.as_array().ok_or_else(|| wrong("an array of {idem_key, aid_pay, status}"))?;
-    let read = |(at, line): (usize, &Value)| {
-        SiteLine::deserialize(line)
-            .map_err(|_| wrong("idem_key and status as texts, aid_pay as an amount like 1200.50").at_pointer(format!("/{at}")))
+    let invalid = |expected: &str| Fault::new(BAD_REQUEST, "the daily file is invalid").expected(expected);
+    let lines = value.as_array().ok_or_else(|| invalid("an array of {idem_key, aid_pay, status}"))?;
+    let read = |(index, line): (usize, &Value)| {
+        SiteLine::deserialize(line).map_err(|_| {
+            invalid("idem_key and status as strings, aid_pay as an amount like 1200.50").at_pointer(format!("/{index}"))
+        })
     };
     lines.iter().enumerate().map(read).collect()
 }
@@ -184,8 +183,8 @@ fn day_file(value: &Value) -> Result<Vec<SiteLine>, Fault> {
 pub(super) async fn reconcile(global: &Global, args: &Reconcile) -> anyhow::Result<ExitCode> {
     let value = json::strict(&read(&args.input)?, &LIMITS).map_err(Faults)?;
     let site = day_file(&value)?;
-    let desk = open(global).await?;
-    let report = desk.reconcile(&args.institution, &args.date, &site).await.map_err(|error| error.fault())?;
+    let service = open(global).await?;
+    let report = service.reconcile(&args.institution, &args.date, &site).await.map_err(|error| error.fault())?;
     if args.format.is_json() {
         output::json(&report)?;
     } else {
@@ -195,7 +194,7 @@ pub(super) async fn reconcile(global: &Global, args: &Reconcile) -> anyhow::Resu
         });
         output::say!("{}", output::table(["line", "result", "hub", "site"], rows));
         output::say!(
-            "{} of {}: {} lines, {} yuan here; {} lines, {} yuan there",
+            "{} on {}: {} lines, {} yuan at the hub; {} lines, {} yuan at the institution",
             report.institution,
             report.date,
             report.hub_lines,
@@ -217,69 +216,69 @@ mod tests {
     use base::config::keys::Keys;
     use people::identity::{IdentityKeys, keys::WRONG_KEY};
 
-    /// The options of a command on the folder of a demo, where the example policy applies.
+    /// Returns the options for a command in a demo folder, where the example policy applies.
     fn demo_in(folder: &std::path::Path) -> Global {
         fs::write(folder.join(crate::cli::trial::DEMO_LOCK), "").unwrap();
         Global { config: None, data: Some(folder.to_owned()) }
     }
 
-    /// A machine that had kept the file from before a change of keys settled and reversed, under a seal that no hub could open.
+    /// A machine with the key file from before a rotation would encrypt settlements that no hub can decrypt.
     #[tokio::test]
-    async fn the_desk_refuses_keys_that_do_not_fit_the_store() {
+    async fn open_rejects_keys_that_do_not_match_the_database() {
         let dir = tempfile::tempdir().unwrap();
         let global = Global { config: None, data: Some(dir.path().to_owned()) };
         Box::pin(open(&global)).await.unwrap();
         let (config, store) = Box::pin(global.store()).await.unwrap();
         let new = Keys::load(&config.key_file()).unwrap().next().unwrap();
         IdentityKeys::of(&new).begin_rotation(&store).await.unwrap();
-        let refused = Box::pin(open(&global)).await.err().unwrap();
-        assert_eq!(refused.downcast_ref::<Fault>().unwrap().code, WRONG_KEY);
+        let error = Box::pin(open(&global)).await.err().unwrap();
+        assert_eq!(error.downcast_ref::<Fault>().unwrap().code, WRONG_KEY);
         new.replace(&config.key_file()).unwrap();
         Box::pin(open(&global)).await.unwrap();
     }
 
-    /// Every user of the machine could read what `settle run` had settled, until a hub started there.
+    /// Other users must not be able to read settlements, even before a hub has started in the folder.
     #[tokio::test]
-    async fn the_store_that_the_desk_makes_is_closed_to_others() {
+    async fn new_data_folder_is_private_to_its_owner() {
         let dir = tempfile::tempdir().unwrap();
         fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
         Box::pin(open(&Global { config: None, data: Some(dir.path().to_owned()) })).await.unwrap();
         assert_eq!(fs::metadata(dir.path()).unwrap().permissions().mode() & 0o777, 0o700);
     }
 
-    /// A reversal with `"reversed_on": null` was refused for a missing field.
+    /// `"reversed_on": null` means that no date is given.
     #[tokio::test]
-    async fn a_reversal_need_not_name_its_day() {
+    async fn reversal_date_is_optional() {
         let dir = tempfile::tempdir().unwrap();
-        let desk = Box::pin(open(&demo_in(dir.path()))).await.unwrap();
-        let window = InstitutionApi::new(desk, 0);
+        let service = Box::pin(open(&demo_in(dir.path()))).await.unwrap();
+        let api = InstitutionApi::new(service, 0);
         for (day, code) in [(Value::Null, NOT_FOUND), (json!(" "), NOT_FOUND), (json!("soon"), affairs::settlement::BAD_DAY)] {
             let request = json!({ "op": "reverse", "settle_no": "JS1", "reason": "wrong", "reversed_on": day });
-            assert_eq!(Box::pin(execute_request(&window, &request)).await.unwrap_err().code, code, "{request}");
+            assert_eq!(Box::pin(execute_request(&api, &request)).await.unwrap_err().code, code, "{request}");
         }
     }
 
-    /// A refund of 5 yuan took all 50 back; and the key, by which a hospital may name a settlement, found none.
+    /// A refund of 5 yuan must not reverse all 50. The idempotency key must identify the settlement too.
     #[tokio::test]
-    async fn a_reversal_is_judged_as_that_of_a_hospital() {
+    async fn reversal_follows_the_rules_of_the_hospital_api() {
         let dir = tempfile::tempdir().unwrap();
-        let desk = Box::pin(open(&demo_in(dir.path()))).await.unwrap();
-        let window = InstitutionApi::new(desk, 0);
+        let service = Box::pin(open(&demo_in(dir.path()))).await.unwrap();
+        let api = InstitutionApi::new(service, 0);
         let bill = json!({ "op": "settle", "institution": "H1", "visit_no": "V1", "id_number": "220171197001010053", "category": "TK",
             "service": "pharmacy", "division": "220105", "admit_date": "2017-07-03", "total": 50, "in_scope": 50 });
-        let settled = Box::pin(execute_request(&window, &bill)).await.unwrap();
+        let settled = Box::pin(execute_request(&api, &bill)).await.unwrap();
         let part = json!({ "op": "reverse", "settle_no": settled["settle_no"], "reason": "refund", "amount": 5 });
-        assert_eq!(Box::pin(execute_request(&window, &part)).await.unwrap_err().code, BAD_REQUEST);
+        assert_eq!(Box::pin(execute_request(&api, &part)).await.unwrap_err().code, BAD_REQUEST);
         let all = json!({ "op": "reverse", "settle_no": settled["idem_key"], "reason": "refund", "amount": 50 });
-        assert_eq!(Box::pin(execute_request(&window, &all)).await.unwrap()["reverses"], settled["settle_no"]);
+        assert_eq!(Box::pin(execute_request(&api, &all)).await.unwrap()["reverses"], settled["settle_no"]);
     }
 
-    /// A till lost each batch with that sale, a number stood in plain in the key, and another patient's stay counted as settled.
+    /// A visit number must not be an offline sale's number, an ID number, or another patient's visit.
     #[tokio::test]
-    async fn a_bill_takes_no_number_that_is_anothers() {
+    async fn rejects_a_reserved_personal_or_taken_visit_number() {
         let dir = tempfile::tempdir().unwrap();
-        let desk = Box::pin(open(&demo_in(dir.path()))).await.unwrap();
-        let window = InstitutionApi::new(desk, 0);
+        let service = Box::pin(open(&demo_in(dir.path()))).await.unwrap();
+        let api = InstitutionApi::new(service, 0);
         let bill = |visit: &str| {
             json!({ "op": "settle", "institution": "H1", "visit_no": visit, "id_number": "220171197001010053", "category": "TK",
                 "service": "pharmacy", "division": "220105", "admit_date": "2017-07-03", "total": 50, "in_scope": 50 })
@@ -288,42 +287,42 @@ mod tests {
         let site = "INSERT INTO aid_site (institution, partner, networks, secret, old_secret, old_until, added_at, ended_at) \
                     VALUES ('H1', 'p', '', '', '', 0, 0, 0)";
         store.write(site, &[]).await.unwrap();
-        let mut hers = bill("V1");
+        let mut other_patient = bill("V1");
         let more = json!({ "op": "reenter", "id_number": "220171197001019015", "settled_on": "2017-07-03", "aid_pay": "50.00" });
-        hers.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-        Box::pin(execute_request(&window, &hers)).await.unwrap();
+        other_patient.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        Box::pin(execute_request(&api, &other_patient)).await.unwrap();
         for (visit, code) in
             [("OFFLINE-1-1", BAD_REQUEST), ("220171197001019015", BAD_REQUEST), ("V1", affairs::settlement::ADMITTED)]
         {
             let mut bill = bill(visit);
             bill["seq"] = json!(2);
-            assert_eq!(Box::pin(execute_request(&window, &bill)).await.unwrap_err().code, code, "{visit}");
+            assert_eq!(Box::pin(execute_request(&api, &bill)).await.unwrap_err().code, code, "{visit}");
         }
-        assert_eq!(Box::pin(execute_request(&window, &bill("门诊_7"))).await.unwrap()["status"], "SETTLED");
+        assert_eq!(Box::pin(execute_request(&api, &bill("门诊_7"))).await.unwrap()["status"], "SETTLED");
     }
 
-    /// Money was taken back and paid in nobody's name.
+    /// Every reversal and payment must name the operator.
     #[tokio::test]
-    async fn what_an_officer_decides_stands_in_the_ledger_once() {
+    async fn each_operator_decision_is_recorded_once() {
         use affairs::settlement::processing::{clearing::ClearingStep, dispute::Ruling};
         let dir = tempfile::tempdir().unwrap();
         let global = demo_in(dir.path());
-        let window = InstitutionApi::new(Box::pin(open(&global)).await.unwrap(), 0);
+        let api = InstitutionApi::new(Box::pin(open(&global)).await.unwrap(), 0);
         let bill = json!({ "op": "settle", "institution": "H1", "visit_no": "V1", "id_number": "220171197001010053", "category": "TK",
             "service": "pharmacy", "division": "220105", "admit_date": "2017-07-03", "total": 50, "in_scope": 50 });
-        let (desk, settled) = (&window.desk, Box::pin(execute_request(&window, &bill)).await.unwrap());
-        let line = Box::pin(desk.find(settled["settle_no"].as_str().unwrap())).await.unwrap().unwrap();
-        Box::pin(desk.reconcile("H1", &line.settled_on, &[])).await.unwrap();
+        let (service, settled) = (&api.desk, Box::pin(execute_request(&api, &bill)).await.unwrap());
+        let line = Box::pin(service.find(settled["settle_no"].as_str().unwrap())).await.unwrap().unwrap();
+        Box::pin(service.reconcile("H1", &line.settled_on, &[])).await.unwrap();
         let (month, mut statement) = (&line.settled_on[..7], String::new());
         for _ in 0..2 {
-            Box::pin(desk.decide(&line.idem_key, Ruling::Hub, "she was treated")).await.unwrap();
-            statement = Box::pin(desk.issue(month)).await.unwrap().remove(0).clearing_no;
-            Box::pin(desk.step(&statement, ClearingStep::Confirm, None)).await.unwrap();
-            Box::pin(desk.adjust(&line.settle_no, "she was not", None)).await.unwrap();
+            Box::pin(service.decide(&line.idem_key, Ruling::Hub, "she was treated")).await.unwrap();
+            statement = Box::pin(service.issue(month)).await.unwrap().remove(0).clearing_no;
+            Box::pin(service.step(&statement, ClearingStep::Confirm, None)).await.unwrap();
+            Box::pin(service.adjust(&line.settle_no, "she was not", None)).await.unwrap();
         }
         let (_, store) = Box::pin(global.store()).await.unwrap();
         let rows = store.read("SELECT body FROM ledger WHERE chain = 'operator' ORDER BY seq", &[]).await.unwrap();
-        let said: Vec<Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
+        let entries: Vec<Value> = rows.iter().map(|row| serde_json::from_str(row.str(0)).unwrap()).collect();
         let row = |decision: &str, of: &str| json!({ "decision": decision, "of": of, "who": user() });
         let expected = [
             row("settle-enter", &line.settle_no),
@@ -333,19 +332,19 @@ mod tests {
             row("statement-confirmed", &statement),
             row("settle-adjust", &line.settle_no),
         ];
-        assert_eq!(said, expected);
+        assert_eq!(entries, expected);
     }
 
-    /// The exit code was 0, and a script took the repair for done.
+    /// The exit code depends on this, and scripts rely on it.
     #[test]
-    fn a_batch_with_a_sale_that_was_not_entered_is_not_whole() {
+    fn batch_with_an_unrecorded_sale_is_incomplete() {
         let with = |sale: Value| all_sales_recorded(&json!({ "results": [{ "state": "settled" }, sale], "missing": [] }));
         assert!(with(json!({ "state": "loss" })) && all_sales_recorded(&json!({ "status": "SETTLED" })));
         assert!(!with(json!({ "error": { "code": "CH-7210" } })) && !with(json!({ "state": "refused" })));
     }
 
     #[test]
-    fn the_line_of_a_day_file_that_is_not_understood_is_named() {
+    fn daily_file_error_points_to_the_invalid_line() {
         let line = |aid: &str| json!({ "idem_key": "H1-1", "aid_pay": aid, "status": "SETTLED" });
         assert_eq!(day_file(&json!([line("12.50")])).unwrap()[0].aid_pay, 1250);
         let fault = day_file(&json!([line("12.50"), line("合计")])).unwrap_err();

@@ -44,7 +44,7 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn failed(error: &dyn std::fmt::Display) -> Fault {
     Fault::new(NOT_CONNECTED, format!("the sandbox cannot start: {error}"))
-        .hint("give an empty folder with --data and a free --listen")
+        .hint("pass an empty folder with --data and a free address with --listen")
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
@@ -78,9 +78,9 @@ fn prepare(config: &mut Config, args: &Args) -> anyhow::Result<()> {
         std::fs::create_dir_all(folder).map_err(|error| failed(&error))?;
     }
     for name in ["bigdata-platform.toml", "hospitals.toml", "pharmacies.toml"] {
-        let own = config.paths.partners.join(name);
+        let configured = config.paths.partners.join(name);
         // Fall back to the example, because `init` activates no partner files.
-        let file = if own.exists() { own } else { shipped::examples()?.join(name) };
+        let file = if configured.exists() { configured } else { shipped::examples()?.join(name) };
         base::agreements::example::copy(file, partners.join(name)).map_err(|error| failed(&error))?;
     }
     config.hub.systems.clear();
@@ -115,7 +115,7 @@ async fn publish(hub: &Hub) -> anyhow::Result<()> {
         institutions.into_iter().chain(cases).map(|(dataset, key, record)| message(dataset, &key, &record)).collect();
     let count = messages.len();
     let stored = hub.bus.publish(messages).await.into_iter().filter(|confirm| *confirm == Confirm::Stored).count();
-    if stored == count { Ok(()) } else { Err(failed(&"the bus does not take the records").into()) }
+    if stored == count { Ok(()) } else { Err(failed(&"the bus does not accept the records").into()) }
 }
 
 fn message(dataset: &str, key: &str, record: &Value) -> Message {
@@ -134,12 +134,12 @@ async fn wait_for_patients(hub: &Hub) -> anyhow::Result<()> {
     for (_, number, _) in PATIENTS {
         loop {
             // Create a new service for each try, because it caches eligibility results, including negative ones.
-            let desk = SettlementService::new(hub.store.clone(), hub.keys.clone(), Policy::built_in()?.into());
-            if desk.eligibility(number, clock::today()).await.map_err(|error| error.fault())?.eligible {
+            let service = SettlementService::new(hub.store.clone(), hub.keys.clone(), Policy::built_in()?.into());
+            if service.eligibility(number, clock::today()).await.map_err(|error| error.fault())?.eligible {
                 break;
             }
             if began.elapsed() > STARTUP_TIMEOUT {
-                return Err(failed(&"the patients did not arrive").into());
+                return Err(failed(&"the patients' records did not arrive in time").into());
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
@@ -151,9 +151,9 @@ async fn wait_for_patients(hub: &Hub) -> anyhow::Result<()> {
 mod tests {
     use super::*;
 
-    /// It did not start for want of a partner that it leaves out itself, nor in a folder without partners.
+    /// The sandbox must start even if `hub.partners` names a partner that it omits, or the folder has no partner files.
     #[test]
-    fn the_partners_of_the_settings_are_not_asked_for() {
+    fn sandbox_does_not_require_the_configured_partners() {
         let (dir, mut config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
         (config.hub.data, config.paths.partners) = (dir.path().join("data"), dir.path().to_owned());
         config.hub.partners = vec!["finance".to_owned()];

@@ -55,9 +55,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let sites = InstitutionConnections { store, keys };
     match args.command {
         Command::Connect { institution, partner, network, public } => {
-            let plans = HubDefinitions::of_partner(&config, &sites.keys, &partner).map_err(Faults)?;
-            if !plans.agreements.partner(&partner).is_some_and(|one| one.may("settlement")) {
-                let fault = Fault::new(NOT_CONNECTED, format!("`{partner}` is no partner that may settle"));
+            let definitions = HubDefinitions::of_partner(&config, &sites.keys, &partner).map_err(Faults)?;
+            if !definitions.agreements.partner(&partner).is_some_and(|one| one.may("settlement")) {
+                let fault = Fault::new(NOT_CONNECTED, format!("`{partner}` is not a partner that may settle"));
                 return Err(fault.expected("hospitals, pharmacies or a partner whose file has `may = [\"settlement\"]`").into());
             }
             // Query first, because an error after the secret is stored would force another rotation.
@@ -65,7 +65,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             connect(&sites, &institution, &partner, &network, public.as_deref(), show).await?;
             for (holder, serial) in others {
                 output::print_stderr(format_args!(
-                    "the key {holder}/{serial} stays good; `civilhub partner key retire {holder} {serial}` ends it"
+                    "the key {holder}/{serial} stays valid. Retire it with `civilhub partner key retire {holder} {serial}`"
                 ));
             }
         }
@@ -101,22 +101,23 @@ pub(super) async fn connect(
     public: Option<&str>,
     show: fn(&Value) -> std::io::Result<()>,
 ) -> anyhow::Result<Value> {
-    let plain = (2..=32).contains(&institution.len()) && institution.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'_');
-    if !plain {
-        return Err(Fault::new(NOT_CONNECTED, "this is no code of an institution").expected("2 to 32 letters and digits").into());
+    let is_valid_code =
+        (2..=32).contains(&institution.len()) && institution.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'_');
+    if !is_valid_code {
+        return Err(Fault::new(NOT_CONNECTED, "this is not an institution code").expected("2 to 32 letters and digits").into());
     }
     let networks: Vec<String> = networks.iter().map(ToString::to_string).collect();
-    let mut answer = json!({ "institution": institution, "partner": partner, "networks": networks });
+    let mut credentials = json!({ "institution": institution, "partner": partner, "networks": networks });
     if let Some(public) = public {
         let text = base::text_file::read(public).unwrap_or_else(|_| public.to_owned());
         let key = algorithm::public(&text)?;
         let added = add(sites, &format!("{partner}:{institution}"), key.as_ref()).await?;
-        answer["keyid"] = added.id().into();
+        credentials["keyid"] = added.id().into();
     }
     let secret = fresh_secret();
-    answer["secret"] = secret.as_str().into();
-    show(&answer).map_err(|error| {
-        Fault::new(NOT_CONNECTED, format!("the secret cannot be shown: {}", error.kind())).hint("give the command again")
+    credentials["secret"] = secret.as_str().into();
+    show(&credentials).map_err(|error| {
+        Fault::new(NOT_CONNECTED, format!("the secret cannot be shown: {}", error.kind())).hint("run the command again")
     })?;
     // Store the secret last. If nobody saw it, another rotation would be needed, which would immediately invalidate the
     // secret in use.
@@ -124,7 +125,7 @@ pub(super) async fn connect(
         output::print_stderr(format_args!("{}", after_failure(&error)));
         error.fault()
     })?;
-    Ok(answer)
+    Ok(credentials)
 }
 
 /// Returns advice for the operator after storing a secret failed. An unreachable database may have committed it, and another
@@ -132,15 +133,17 @@ pub(super) async fn connect(
 fn after_failure(error: &store::Error) -> &'static str {
     match error {
         store::Error::Unreachable(_) => {
-            "keep this secret: it holds if the ledger has a `site-connect` of now, and only otherwise give the command again"
+            "keep this secret: it is valid if the ledger has a `site-connect` entry for this time. Run the command again \
+             only if it has none"
         }
-        _ => "do not hand this secret on: give the command again",
+        _ => "do not pass this secret on: run the command again",
     }
 }
 
 async fn add(sites: &InstitutionConnections, holder: &str, key: &dyn algorithm::Verify) -> anyhow::Result<keys::Key> {
     let added = keys::add(&sites.store, holder, key, Actor::new(&user(), &sites.keys)).await.map_err(|error| error.fault())?;
-    let full = Fault::new(NOT_CONNECTED, "the key was retired before, or four keys are good already").hint("retire one of them");
+    let full =
+        Fault::new(NOT_CONNECTED, "the key was retired earlier, or four keys are already valid").hint("retire one of them");
     Ok(added.ok_or(full)?)
 }
 
@@ -159,13 +162,13 @@ async fn list(sites: &InstitutionConnections, format: output::Format) -> anyhow:
 
 async fn end(sites: &InstitutionConnections, institution: &str) -> anyhow::Result<ExitCode> {
     // Retire the keys even if the institution is not connected, because the partner API checks only the key.
-    let who = user();
-    let retired = keys::retire_institution(&sites.store, institution, Actor::new(&who, &sites.keys))
+    let operator = user();
+    let retired = keys::retire_institution(&sites.store, institution, Actor::new(&operator, &sites.keys))
         .await
         .map_err(|error| error.fault())?;
-    let ended = sites.end(institution, &who).await.map_err(|error| error.fault())?;
+    let ended = sites.end(institution, &operator).await.map_err(|error| error.fault())?;
     if !ended && !retired {
-        let fault = Fault::new(NOT_CONNECTED, "no institution of this code is connected; nothing was ended");
+        let fault = Fault::new(NOT_CONNECTED, "no institution with this code is connected, so nothing was ended");
         return Err(fault.hint("`civilhub settle site list` shows them").into());
     }
     Ok(ExitCode::SUCCESS)
@@ -178,9 +181,9 @@ mod tests {
 
     use super::*;
 
-    /// `connect` used up the secret that the hospital had; `end` left its keys good, also when it was given again.
+    /// A failed `connect` must keep the hospital's secret valid. A repeated `end` must retire its keys.
     #[tokio::test]
-    async fn a_command_that_fails_halfway_can_be_given_again() {
+    async fn command_that_fails_halfway_can_be_retried() {
         let dir = tempfile::tempdir().unwrap();
         let sites = InstitutionConnections { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run() };
         let public = algorithm::generate(Algorithm::Ed25519).unwrap().1.write();
@@ -200,9 +203,9 @@ mod tests {
         assert_eq!(decisions, ["key-add", "site-connect", "key-retire", "site-end"]);
     }
 
-    /// A key that was given under the wrong partner went on settling, and nothing led to it.
+    /// A key registered under the wrong partner can still settle, so the operator must learn about it.
     #[tokio::test]
-    async fn keys_under_other_partners_are_named_and_stay_good() {
+    async fn keys_under_other_partners_are_reported_and_stay_valid() {
         let dir = tempfile::tempdir().unwrap();
         let sites = InstitutionConnections { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run() };
         let public = algorithm::generate(Algorithm::Ed25519).unwrap().1.write();
@@ -214,9 +217,9 @@ mod tests {
         assert!(keys_elsewhere(&sites, "H1", "hospitals").await.unwrap().is_empty());
     }
 
-    /// Keys stayed good after a `connect` that failed, and under an earlier partner; no command could end them.
+    /// This includes keys from a failed `connect` and keys under an earlier partner.
     #[tokio::test]
-    async fn an_end_finds_every_key_of_the_institution_and_no_other() {
+    async fn end_retires_every_key_of_the_institution_and_no_other() {
         let dir = tempfile::tempdir().unwrap();
         let sites = InstitutionConnections { store: Store::scratch(dir.path()).await.unwrap(), keys: Keys::dry_run() };
         let public = algorithm::generate(Algorithm::Ed25519).unwrap().1;
@@ -225,7 +228,7 @@ mod tests {
         for (holder, _) in holders {
             add(&sites, holder, public.as_ref()).await.unwrap();
         }
-        assert!(end(&sites, "H2").await.is_err(), "a mistyped code ended without a word, as a good one does");
+        assert!(end(&sites, "H2").await.is_err(), "a mistyped code must be an error");
         assert_eq!(end(&sites, "H1").await.unwrap(), ExitCode::SUCCESS);
         for (holder, is_ended) in holders {
             assert_eq!(keys::load_all(&sites.store, holder).await.unwrap()[0].valid_to != 0, is_ended, "{holder}");

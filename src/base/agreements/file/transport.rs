@@ -49,7 +49,7 @@ pub(super) fn transport(root: &Section<'_>, lookup: &SecretResolver<'_>) -> Opti
         return None;
     }
     let kind = root.open_section("transport")?.text("kind")?;
-    let known: &[&str] = match kind.as_str() {
+    let allowed_keys: &[&str] = match kind.as_str() {
         "webhook" => &WEBHOOK_KEYS,
         "mailbox" => &MAILBOX_KEYS,
         "file" => &FILE_KEYS,
@@ -57,10 +57,10 @@ pub(super) fn transport(root: &Section<'_>, lookup: &SecretResolver<'_>) -> Opti
     };
     if !KINDS.contains(&kind.as_str()) {
         let expected = format!("one of {}", KINDS.join(", "));
-        root.open_section("transport")?.report_error(INVALID, "kind", format!("no transport is called `{kind}`"), &expected);
+        root.open_section("transport")?.report_error(INVALID, "kind", format!("unknown transport `{kind}`"), &expected);
         return None;
     }
-    let section = root.section("transport", known)?;
+    let section = root.section("transport", allowed_keys)?;
     let rate = NonZeroU32::new(section.number("rate_per_second", 0..=100_000, 0));
     let transport = match kind.as_str() {
         "webhook" => Transport::Webhook(webhook(&section, lookup)?),
@@ -69,8 +69,8 @@ pub(super) fn transport(root: &Section<'_>, lookup: &SecretResolver<'_>) -> Opti
         _ => Transport::Lake,
     };
     if section.get("charset").is_some_and(|value| value.get_ref().as_bool() != Some(true)) {
-        let cure = "no `charset` line: check that the partner accepts the parameter, then remove the line";
-        section.report_error(UNSUPPORTED_FORM, "charset", "`Content-Type` always ends with `; charset=utf-8`", cure);
+        let remedy = "no `charset` line: check that the partner accepts the parameter, then remove the line";
+        section.report_error(UNSUPPORTED_FORM, "charset", "`Content-Type` always ends with `; charset=utf-8`", remedy);
     }
     Some((transport, rate))
 }
@@ -79,18 +79,13 @@ fn webhook(section: &Section<'_>, lookup: &SecretResolver<'_>) -> Option<Webhook
     let url = section.text("url").map(|url| address(section, lookup, url));
     let allow = networks(section, "allow");
     if allow.is_empty() {
-        section.report_error(
-            INVALID,
-            "allow",
-            "a webhook needs the networks it may be reached in",
-            "a list like [\"10.1.0.0/16\"]",
-        );
+        section.report_error(INVALID, "allow", "a webhook needs a list of allowed networks", "a list like [\"10.1.0.0/16\"]");
     }
     let signing = match section.optional_text("signing").as_deref() {
         None | Some("ed25519") => Signing::Ed25519,
         Some("hmac-sha256") => Signing::HmacSha256,
         Some(_) => {
-            section.report_error(INVALID, "signing", "no such signature scheme", "ed25519 or hmac-sha256");
+            section.report_error(INVALID, "signing", "unknown signature scheme", "ed25519 or hmac-sha256");
             Signing::Ed25519
         }
     };
@@ -122,7 +117,12 @@ fn webhook(section: &Section<'_>, lookup: &SecretResolver<'_>) -> Option<Webhook
 fn files(section: &Section<'_>, lookup: &SecretResolver<'_>) -> Option<Files> {
     let url = address(section, lookup, section.text("url")?);
     if !url.is_empty() && !url.starts_with("file:///") && !url.starts_with("sftp://") {
-        section.report_error(INVALID, "url", "files go into a folder", "file:///folder or sftp://user@host/folder");
+        section.report_error(
+            INVALID,
+            "url",
+            "the file transport needs a folder URL",
+            "file:///folder or sftp://user@host/folder",
+        );
     }
     let (public_key, next_public_key) = public_keys(section);
     let folder = QueryEndpoint {
@@ -152,8 +152,8 @@ fn mailbox(section: &Section<'_>, lookup: &SecretResolver<'_>) -> Mailbox {
         Vec::new()
     };
     if tokens.iter().any(|token| token.expose_secret().len() < SHORTEST_TOKEN) {
-        let expected = format!("at least {SHORTEST_TOKEN} characters, like `openssl rand -hex 32` gives");
-        section.report_error(SECRET, "token", "a token of the mailbox is too short to be safe", &expected);
+        let expected = format!("at least {SHORTEST_TOKEN} characters, such as the output of `openssl rand -hex 32`");
+        section.report_error(SECRET, "token", "a mailbox token is too short to be safe", &expected);
     }
     let capacity = section.number("capacity", 1..=100_000_000, CAPACITY);
     Mailbox { tokens, capacity }

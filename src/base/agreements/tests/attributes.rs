@@ -1,18 +1,18 @@
-//! The attributes of a copy, which a receiver reads with a library for CloudEvents.
+//! The attributes of a copy, which receivers parse with a CloudEvents library.
 
 use super::*;
 
-/// What a system published for itself went on as it was: no library took it, and free text passed by the agreement.
+/// A publisher may send any text as `time`. CloudEvents libraries reject it, and free text would bypass the agreement.
 #[test]
-fn the_time_of_a_copy_is_one_of_rfc_3339() {
+fn copy_time_is_rfc_3339() {
     let (_guard, dir) = folder(&[("bank-jlbank.toml", BANK)]);
     let agreements = Agreements::load(&dir, &keys()).unwrap();
-    for (told, sent) in [
+    for (published, sent) in [
         ("2017-07-03T01:00:00.5Z", "2017-07-03T01:00:00.5Z"),
         ("2017-07-03 09:00:00", "2017-07-03T09:00:00+08:00"),
         ("王丽来电时", "2017-07-04T00:00:00+08:00"),
     ] {
-        let said = Event { time: told.to_owned(), bookdate: "2017-07-04".to_owned(), ..event("upsert", record()) };
-        assert_eq!(agreements.outgoing(&said, TODAY)[0].event.time, sent);
+        let original = Event { time: published.to_owned(), bookdate: "2017-07-04".to_owned(), ..event("upsert", record()) };
+        assert_eq!(agreements.outgoing(&original, TODAY)[0].event.time, sent);
     }
 }

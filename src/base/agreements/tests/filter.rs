@@ -1,10 +1,9 @@
-//! Which values `where` and `own` let pass.
+//! Which values match the `where` and `own` filters.
 
 use super::*;
 
-/// A partner kept a record whose deletion had null in the field, and never got one that said `1.0`.
 #[test]
-fn null_in_a_deletion_tells_nothing_and_a_whole_number_may_have_a_point() {
+fn null_in_a_delete_matches_and_1_0_equals_1() {
     let text = BANK.replacen(r#"bank_code = "JLBANK""#, r#""basis.grade" = 1"#, 1);
     let (_guard, dir) = folder(&[("bank-jlbank.toml", &text)]);
     let agreements = Agreements::load(&dir, &keys()).unwrap();
@@ -21,27 +20,27 @@ fn null_in_a_deletion_tells_nothing_and_a_whole_number_may_have_a_point() {
     }
 }
 
-/// Every bank heard of the deletion of a payment that had no bank.
+/// A delete of a payment without a bank must not go to every bank.
 #[test]
-fn a_deletion_that_fits_by_null_is_for_who_has_the_record() {
+fn delete_matching_by_null_goes_only_to_holders_of_the_record() {
     let text = BANK.replace("\npurpose = ", "\nwithdraw = false\npurpose = ");
     let (_guard, dir) = folder(&[("bank-jlbank.toml", &text)]);
     let agreements = Agreements::load(&dir, &keys()).unwrap();
-    for (op, division, record, asked) in [
+    for (op, division, record, is_candidate) in [
         ("delete", "220202000000", json!({ "bank_code": null }), true),
         ("delete", "220202000000", json!({ "bank_code": "JLBANK" }), false),
         ("delete", "220202000000", json!({ "bank_code": "ICBC" }), false),
         ("delete", "220202000000", json!({}), false),
         ("upsert", "220202000000", json!({ "bank_code": null }), false),
-        // There its second agreement applies, which has no `where`.
+        // In this division the second agreement applies, which has no `where`.
         ("delete", "220102000000", json!({ "bank_code": null }), false),
     ] {
-        let word = Event { division: division.to_owned(), ..event(op, record.clone()) };
-        assert_eq!(!agreements.withdrawal_candidates(&word, TODAY).is_empty(), asked, "{op} {division} {record}");
+        let version = Event { division: division.to_owned(), ..event(op, record.clone()) };
+        assert_eq!(!agreements.withdrawal_candidates(&version, TODAY).is_empty(), is_candidate, "{op} {division} {record}");
     }
 }
 
-/// The deletion fitted an earlier agreement of the same purpose by a field that it lacks, and the partner kept the record.
+/// A delete that lacks the filter field also matches an earlier agreement with the same purpose. That agreement must not decide.
 #[test]
 fn a_record_is_withdrawn_under_the_agreement_that_sent_it() {
     let text =
@@ -58,9 +57,9 @@ fn a_record_is_withdrawn_under_the_agreement_that_sent_it() {
     }
 }
 
-/// Remarks about inner fields, and about fields that the record lacks, went with a deletion.
+/// Remarks about inner or absent fields must not be sent with a delete.
 #[test]
-fn a_deletion_has_remarks_about_its_key_alone() {
+fn delete_keeps_only_remarks_about_its_key() {
     for record in [record(), json!({ "payment_no": "P1" })] {
         let mut deletion = event("delete", record);
         let about_key = Quality { rule: "trimmed".to_owned(), level: QualityLevel::Fix, field: "payment_no".to_owned() };

@@ -1,4 +1,4 @@
-//! Agreements that give both halves of an identity number.
+//! Agreements whose fields together reveal an ID number.
 
 use super::*;
 
@@ -15,7 +15,7 @@ fn warnings_of(all: &[(&str, &str)]) -> Vec<String> {
 }
 
 #[test]
-fn a_hidden_number_beside_what_gives_it_away_is_warned_of() {
+fn warns_when_another_field_reveals_a_hidden_number() {
     for (dataset, fields, count) in [
         ("person", "id_number = 'masked', birth_date = 'plain'", 1),
         ("person", "id_number = 'masked', birth_date = 'coarse'", 0),
@@ -28,23 +28,27 @@ fn a_hidden_number_beside_what_gives_it_away_is_warned_of() {
     ] {
         assert_eq!(warnings_of(&[(dataset, fields)]).len(), count, "{fields}");
     }
-    let apart = warnings_of(&[("assistance-payment", "payee_id_number = 'masked'"), ("person", "birth_date = 'plain'")]);
-    assert_eq!(apart, ["bank: agreement `a0` has `payee_id_number` masked, but `birth_date` of `a1` gives away what that hides"]);
+    let across_agreements =
+        warnings_of(&[("assistance-payment", "payee_id_number = 'masked'"), ("person", "birth_date = 'plain'")]);
+    assert_eq!(
+        across_agreements,
+        ["bank: agreement `a0` has `payee_id_number` masked, but `birth_date` of `a1` gives away what that hides"]
+    );
 }
 
-/// Who followed the advice to take another form, and took `encrypted`, was rid of the warning alone.
+/// The partner can decrypt an `encrypted` field, so switching to that form must not silence the warning.
 #[test]
-fn a_field_that_the_partner_can_open_gives_the_number_away_too() {
+fn warns_when_an_encrypted_field_reveals_the_number() {
     for fields in ["id_number = 'masked', birth_date = 'encrypted'", "id_number = 'hashed', disability_no = 'encrypted'"] {
         assert_eq!(warnings_of(&[("person", fields)]).len(), 1, "{fields}");
     }
     assert!(warnings_of(&[("person", "id_number = 'encrypted', disability_no = 'encrypted'")]).is_empty());
 }
 
-/// Only a birth date was looked for in the other agreements.
 #[test]
-fn a_disability_certificate_of_another_agreement_gives_the_number_away_too() {
-    let apart = warnings_of(&[("assistance-payment", "payee_id_number = 'masked'"), ("person", "disability_no = 'plain'")]);
-    assert_eq!(apart.len(), 1);
-    assert!(apart[0].contains("`disability_no` of `a1`"), "{apart:?}");
+fn warns_about_a_disability_number_in_another_agreement() {
+    let across_agreements =
+        warnings_of(&[("assistance-payment", "payee_id_number = 'masked'"), ("person", "disability_no = 'plain'")]);
+    assert_eq!(across_agreements.len(), 1);
+    assert!(across_agreements[0].contains("`disability_no` of `a1`"), "{across_agreements:?}");
 }

@@ -1,4 +1,4 @@
-//! What holds while a partner file has a fault.
+//! Which agreements apply while a partner file is invalid.
 
 use std::fs;
 
@@ -18,37 +18,40 @@ fn provider(slug: &str, code: &str) -> String {
 }
 
 #[test]
-fn the_last_good_version_holds_while_a_file_has_a_fault() {
+fn last_good_version_applies_while_a_file_is_invalid() {
     let (_guard, dir) = folder(&[("bank-jlbank.toml", BANK)]);
-    let kept = LastKnownGood::in_data(&dir);
-    let known = known();
-    let load = || Agreements::load_good(&dir, &keys(), &known, Some(&kept)).unwrap();
+    let fallback = LastKnownGood::in_data(&dir);
+    let context = known();
+    let load = || Agreements::load_good(&dir, &keys(), &context, Some(&fallback)).unwrap();
     assert_eq!((load().0.partners().len(), load().1.len()), (1, 0));
     let file = dir.join("bank-jlbank.toml");
     fs::write(&file, BANK.replace("rate_per_second", "rate_per_secund")).unwrap();
     let (agreements, faults) = load();
     assert_eq!((agreements.partners()[0].slug.as_str(), faults.len()), ("bank-jlbank", 1));
-    let (fresh, _) = Agreements::load_good(&dir, &keys(), &known, None).unwrap();
-    assert!(fresh.partners().is_empty(), "off line it is a fault and nothing else");
+    let (offline, _) = Agreements::load_good(&dir, &keys(), &context, None).unwrap();
+    assert!(offline.partners().is_empty(), "without a fallback, an invalid file yields no partner");
     fs::remove_file(&file).unwrap();
-    assert!(load().0.partners().is_empty(), "a file that was taken away ends its partner");
+    assert!(load().0.partners().is_empty(), "removing the file removes the partner");
     fs::write(&file, "unfinished").unwrap();
-    assert!(load().0.partners().is_empty(), "a draft brought the ended agreements back");
-    assert!(Agreements::load_good(&dir.join("away"), &keys(), &known, Some(&kept)).is_err(), "a listing that fails ends none");
+    assert!(load().0.partners().is_empty(), "an invalid draft must not revive removed agreements");
+    assert!(
+        Agreements::load_good(&dir.join("away"), &keys(), &context, Some(&fallback)).is_err(),
+        "a failed listing is an error and ends no agreements"
+    );
 }
 
-/// The file with the earlier name won, and the partner that had answered so far was away.
+/// A new file must not take over a provider code just because its name sorts first.
 #[test]
-fn a_name_stays_with_the_provider_that_has_it() {
+fn provider_code_stays_with_its_current_owner() {
     let (_guard, dir) = folder(&[("b.toml", &provider("b", "B")), ("c.toml", &provider("c", "C"))]);
-    let kept = LastKnownGood::in_data(&dir);
-    let start = || Agreements::load_good(&dir, &keys(), &known(), Some(&kept)).unwrap();
+    let fallback = LastKnownGood::in_data(&dir);
+    let start = || Agreements::load_good(&dir, &keys(), &known(), Some(&fallback)).unwrap();
     let (running, _) = start();
     for (codes, expected, faults) in [(["B", "C", "C"], "b B, c C", 2), (["A", "C", "B"], "a A, b C, c B", 0)] {
         for (slug, code) in ["a", "b", "c"].into_iter().zip(codes) {
             fs::write(dir.join(format!("{slug}.toml")), provider(slug, code)).unwrap();
         }
-        for (agreements, found) in [running.reload(&dir, &keys(), &known(), &kept).unwrap(), start()] {
+        for (agreements, found) in [running.reload(&dir, &keys(), &known(), &fallback).unwrap(), start()] {
             let partners = agreements.partners().iter();
             let names: Vec<String> = partners.map(|one| format!("{} {}", one.slug, one.answers.as_ref().unwrap().code)).collect();
             assert_eq!((names.join(", ").as_str(), found.len()), (expected, faults), "{found:?}");

@@ -2,27 +2,27 @@
 
 use super::*;
 
-/// A partner took the cancellation of a marriage for another object than the marriage, which it had as version 1.
+/// A partner that has a marriage as version 1 must recognise its cancellation as the same object.
 #[test]
-fn a_copy_names_a_later_version_only_to_who_sees_something_of_it() {
+fn copy_names_a_later_version_only_if_it_has_fields_of_it() {
     let text = BANK.split("payee_name = ").next().unwrap().to_owned();
     let listed = |name: &str| {
         let later = (name != "assistance-payment/v1").then(|| "note".to_owned());
         Some(["payment_no", "bank_code"].map(str::to_owned).into_iter().chain(later).collect::<Vec<_>>())
     };
-    let known =
+    let context =
         ValidationContext { datasets: vec!["assistance-payment"], fields: &listed, required: Vec::new(), schemas: String::new() };
     let load = |text: &str| {
         let (_guard, dir) = folder(&[("bank-jlbank.toml", text)]);
-        Agreements::load_checked(&dir, &keys(), &known)
+        Agreements::load_checked(&dir, &keys(), &context)
     };
     for (more, widens, named) in [("", true, ("v1", false)), ("note = 'plain'", true, ("v2", true)), ("", false, ("v2", false))] {
-        let said = Event { dataschema: "assistance-payment/v2".to_owned(), widens, ..event("upsert", record()) };
+        let original = Event { dataschema: "assistance-payment/v2".to_owned(), widens, ..event("upsert", record()) };
         let agreements = load(&format!("{text}{more}")).unwrap();
-        let copy = agreements.outgoing(&said, TODAY)[0].event.clone();
+        let copy = agreements.outgoing(&original, TODAY)[0].event.clone();
         assert_eq!((copy.dataschema.trim_start_matches("assistance-payment/"), copy.widens), named);
         // The subject is a pseudonym, which does not depend on the version.
-        assert_eq!(copy.object_id(), Event { subject: copy.subject.clone(), ..said }.object_id());
+        assert_eq!(copy.object_id(), Event { subject: copy.subject.clone(), ..original }.object_id());
         assert_eq!(copy.subject, agreements.outgoing(&event("upsert", record()), TODAY)[0].event.subject);
     }
     assert!(load(&text.replace("assistance-payment", "assistance-payment/v1")).is_err());

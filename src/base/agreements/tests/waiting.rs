@@ -1,4 +1,4 @@
-//! Copies that wait while their partner's agreements end or change.
+//! Copies that are queued while their partner's agreements expire or change.
 
 use super::*;
 use crate::agreements::masking::MaskingContext;
@@ -7,12 +7,12 @@ const LAST_DAY: Date = date!(2017 - 07 - 03);
 const DAY_AFTER: Date = date!(2017 - 07 - 04);
 const FIELDS: &str = "fields = { payment_no = 'plain', payee_name = 'masked' }";
 
-/// A bank whose agreements have one dataset and purpose: each with its last day, its divisions and the rest.
+/// Builds a bank whose agreements share one dataset and purpose. Each tuple is the last day, the division and extra TOML.
 fn bank(all: &[(&str, &str, &str)]) -> Agreements {
     bank_of("", all)
 }
 
-/// The same with its own codes.
+/// Like `bank`, with the partner's own codes.
 fn bank_of(codes: &str, all: &[(&str, &str, &str)]) -> Agreements {
     let mut text = format!("slug = 'bank'\nname = '银行'\ncodes = [{codes}]\n[transport]\nkind = 'mailbox'\n");
     for (number, (until, division, rest)) in all.iter().enumerate() {
@@ -29,9 +29,9 @@ fn leaves(agreements: &Agreements, copy: &Outgoing) -> bool {
     agreements.permit(&copy.subscription, &copy.event.clone().into_raw(), DAY_AFTER).is_ok()
 }
 
-/// Any agreement of the same purpose let it leave.
+/// Sharing the purpose is not enough.
 #[test]
-fn a_copy_of_an_ended_agreement_leaves_only_under_one_that_allows_as_much() {
+fn copy_of_expired_agreement_needs_a_successor_that_allows_as_much() {
     let with = |more: &str| format!("{FIELDS}\n{more}");
     let (own_bank, other_bank) = (with("where = { bank_code = 'JLBANK' }"), with("where = { bank_code = 'ICBC' }"));
     let (short, amount) = (with("division_digits = 4"), "fields = { payment_no = 'plain', amount = 'plain' }");
@@ -43,7 +43,7 @@ fn a_copy_of_an_ended_agreement_leaves_only_under_one_that_allows_as_much() {
         (("22", FIELDS), ("22", "fields = { payment_no = 'plain' }"), false),
         (("22", FIELDS), ("22", "fields = { payment_no = 'plain', payee_name = 'hashed' }"), false),
         (("22", FIELDS), ("22", "fields = { payment_no = 'plain', payee_name = 'plain', amount = 'plain' }"), true),
-        // The copy does not show the bank, nor the county.
+        // The copy shows neither the bank nor the county.
         (("22", &own_bank), ("22", &own_bank), true),
         (("22", &own_bank), ("22", &other_bank), false),
         (("22", amount), ("22", &by_amount), true),
@@ -57,7 +57,7 @@ fn a_copy_of_an_ended_agreement_leaves_only_under_one_that_allows_as_much() {
 }
 
 #[test]
-fn the_end_of_one_agreement_holds_back_nothing_of_another() {
+fn expired_agreement_does_not_block_copies_of_another() {
     let (own_bank, other_bank) =
         (format!("{FIELDS}\nwhere = {{ bank_code = 'JLBANK' }}"), format!("{FIELDS}\nwhere = {{ bank_code = 'ICBC' }}"));
     for ended in [
@@ -72,36 +72,36 @@ fn the_end_of_one_agreement_holds_back_nothing_of_another() {
 }
 
 #[test]
-fn what_was_taken_out_of_the_file_leaves_no_more() {
+fn blocks_copies_whose_agreement_was_removed() {
     let before = bank(&[("2027-12-31", "22", FIELDS)]);
     let copy = |op: &str| before.outgoing(&event(op, record()), LAST_DAY).remove(0);
     for (now, expected) in [(("2027-12-31", "2201", FIELDS), true), (("2027-12-31", "2202", FIELDS), false)] {
         assert_eq!(["upsert", "event"].map(|op| leaves(&bank(&[now]), &copy(op))), [expected; 2], "{now:?}");
-        assert!(leaves(&bank(&[now]), &copy("delete")), "it takes back what the partner has");
+        assert!(leaves(&bank(&[now]), &copy("delete")), "a delete removes what the partner already has");
     }
     let mut of_another_dataset = copy("event");
     of_another_dataset.event.kind = "funeral-record.event".to_owned();
     assert!(!leaves(&before, &of_another_dataset));
 }
 
-/// All records of an audit went on under an agreement for the care of some, and a deletion kept its plain number.
+/// The delete must also lose a key that the remaining agreement does not show in plain form.
 #[test]
-fn an_agreement_of_another_purpose_lets_only_a_deletion_leave() {
+fn agreement_of_another_purpose_permits_only_deletes() {
     let agreements = bank(&[("2027-12-31", "22", &format!("key = ['payment_no']\n{FIELDS}"))]);
-    let less = |op: &str, now: &Agreements| {
+    let revalidate = |op: &str, now: &Agreements| {
         let made = agreements.outgoing(&event(op, record()), LAST_DAY).remove(0).event;
         now.permit(&"bank".into(), &Event { purpose: Some("audit".to_owned()), ..made }, DAY_AFTER)
     };
-    assert_eq!(less("upsert", &agreements).unwrap_err().code, AGREEMENT_ENDED);
-    assert_eq!(less("delete", &agreements).unwrap(), None);
+    assert_eq!(revalidate("upsert", &agreements).unwrap_err().code, AGREEMENT_ENDED);
+    assert_eq!(revalidate("delete", &agreements).unwrap(), None);
     for now in [("2027-12-31", "22", "fields = { payment_no = 'hashed' }"), ("2017-07-03", "22", FIELDS)] {
-        assert_eq!(less("delete", &bank(&[now])).unwrap().unwrap().data.record, json!({}), "{now:?}");
+        assert_eq!(revalidate("delete", &bank(&[now])).unwrap().unwrap().data.record, json!({}), "{now:?}");
     }
 }
 
-/// Its zeros were taken for those of a shortened code.
+/// The trailing zeros of a province code must not be mistaken for truncation.
 #[test]
-fn a_record_of_the_province_does_not_leave_for_a_county() {
+fn county_agreement_does_not_permit_a_province_record() {
     let of_province = Event { division: "220000000000".to_owned(), ..event("upsert", record()) };
     let copy = bank(&[("2027-12-31", "22", FIELDS)]).outgoing(&of_province, LAST_DAY).remove(0);
     for (digits, expected) in [(12, false), (4, false), (2, true)] {
@@ -110,13 +110,13 @@ fn a_record_of_the_province_does_not_leave_for_a_county() {
     }
 }
 
-/// An institution that had gone over to another partner was still shown to the first.
+/// For example, an institution has moved to another partner.
 #[test]
-fn what_is_not_its_own_any_more_does_not_leave() {
+fn blocks_records_that_the_partner_no_longer_owns() {
     for (form, codes, expected) in [
         ("plain", "'ICBC', 'JLBANK'", true),
         ("plain", "'ICBC'", false),
-        // The copy does not tell whose it is.
+        // The copy does not show its owner.
         ("hashed", "'ICBC'", true),
         ("hashed", "", false),
     ] {
@@ -127,52 +127,52 @@ fn what_is_not_its_own_any_more_does_not_leave() {
     }
 }
 
-/// The whole queue of an agreement that was taken out of the file went on under the right to ask about one case.
+/// Permission to look up one case must not release the queue of a removed push agreement.
 #[test]
-fn an_agreement_for_requests_lets_only_its_own_copies_leave() {
-    let asking = bank(&[("2027-12-31", "22", &format!("when = 'requested'\n{FIELDS}"))]);
-    let mut copy = asking.on_request("bank", &event("upsert", record()), LAST_DAY).unwrap();
-    assert!(!leaves(&asking, &copy), "the record of a source was sent unasked");
+fn on_request_agreement_permits_only_its_own_copies() {
+    let on_request = bank(&[("2027-12-31", "22", &format!("when = 'requested'\n{FIELDS}"))]);
+    let mut copy = on_request.on_request("bank", &event("upsert", record()), LAST_DAY).unwrap();
+    assert!(!leaves(&on_request, &copy), "a source record must not be pushed without a request");
     "/systems/community-services".clone_into(&mut copy.event.source);
-    assert!(leaves(&asking, &copy));
+    assert!(leaves(&on_request, &copy));
     copy.event.purpose = Some("statistics".to_owned());
-    assert!(!leaves(&asking, &copy));
+    assert!(!leaves(&on_request, &copy));
 }
 
-/// It left with the plain number that had been in the file by mistake.
+/// For example, a number was listed as `plain` by mistake.
 #[test]
-fn what_an_agreement_shows_no_more_is_taken_out_of_a_copy() {
+fn removes_fields_that_the_agreement_no_longer_shows() {
     let of = |more: &str| bank(&[("2027-12-31", "22", &format!("[agreement.fields]\npayment_no = 'plain'\n{more}"))]);
     let copy = |agreements: &Agreements| agreements.outgoing(&event("upsert", record()), LAST_DAY).remove(0).event;
-    let less = |now: &Agreements, copy: &Event| now.permit(&"bank".into(), &copy.clone().into_raw(), DAY_AFTER).unwrap();
+    let revalidate = |now: &Agreements, copy: &Event| now.permit(&"bank".into(), &copy.clone().into_raw(), DAY_AFTER).unwrap();
     let bare = copy(&of(""));
     for field in ["payee_name", "account_no", "amount"] {
         let forms = Form::ALL.map(|form| (form, of(&format!("{field} = '{form}'"))));
         for (before, made) in forms.iter().map(|(form, agreements)| (form, copy(agreements))).filter(|(_, made)| *made != bare) {
-            assert_eq!(less(&of(""), &made).as_ref(), Some(&bare), "{field} {before}");
+            assert_eq!(revalidate(&of(""), &made).as_ref(), Some(&bare), "{field} {before}");
             for (form, now) in &forms {
                 let stays = form == before || matches!(form, Form::Plain | Form::Screened);
-                assert_eq!(less(now, &made).as_ref(), (!stays).then_some(&bare), "{field}: {before}, then {form}");
+                assert_eq!(revalidate(now, &made).as_ref(), (!stays).then_some(&bare), "{field}: {before}, then {form}");
             }
         }
     }
     let county = bank(&[("2027-12-31", "22", "division_digits = 6\nfields = { payment_no = 'plain' }")]);
-    assert_eq!((less(&county, &bare), less(&county, &copy(&county))), (Some(copy(&county)), None));
+    assert_eq!((revalidate(&county, &bare), revalidate(&county, &copy(&county))), (Some(copy(&county)), None));
     let others =
         bank(&[("2027-12-31", "22", "where = { amount = '1.00' }\nfields = { payment_no = 'plain', amount = 'plain' }")]);
     assert!(others.permit(&"bank".into(), &copy(&of("amount = 'plain'")), DAY_AFTER).is_err());
 }
 
 #[test]
-fn a_deletion_loses_a_key_that_is_shown_in_another_form_now() {
+fn delete_loses_a_key_whose_form_has_changed() {
     let of = |form: &str| bank(&[("2027-12-31", "22", &format!("key = ['account_no']\nfields = {{ account_no = '{form}' }}"))]);
     let made = of("plain").outgoing(&event("delete", record()), LAST_DAY).remove(0).event;
-    let less = |form| of(form).permit(&"bank".into(), &made, DAY_AFTER).unwrap().map(|less| less.data.record);
-    assert_eq!([less("plain"), less("hashed")], [None, Some(json!({}))]);
+    let revalidate = |form| of(form).permit(&"bank".into(), &made, DAY_AFTER).unwrap().map(|revalidate| revalidate.data.record);
+    assert_eq!([revalidate("plain"), revalidate("hashed")], [None, Some(json!({}))]);
 }
 
 #[test]
-fn a_copy_in_which_the_field_of_where_was_hidden_still_leaves() {
+fn permits_a_copy_whose_where_field_was_hidden() {
     let wanted = format!("where = {{ account_no = {} }}", record()["account_no"]);
     let of = |form: Form| bank(&[("2027-12-31", "22", &format!("{wanted}\nfields = {{ account_no = '{form}' }}"))]);
     for form in [Form::Masked, Form::Hashed, Form::Encrypted] {
@@ -181,7 +181,7 @@ fn a_copy_in_which_the_field_of_where_was_hidden_still_leaves() {
 }
 
 #[test]
-fn inner_fields_are_taken_out_of_every_element() {
+fn removes_inner_fields_from_every_element() {
     let of = |more: &str| bank(&[("2027-12-31", "22", &format!("fields = {{ 'members.name' = 'masked'{more} }}"))]);
     let family = event("upsert", json!({ "members": [{ "name": "张三", "age": 3 }, null, { "name": "李四", "age": 4 }] }));
     let [wide, narrow] = [", 'members.age' = 'plain'", ""].map(|more| of(more).outgoing(&family, LAST_DAY).remove(0).event);
@@ -189,9 +189,9 @@ fn inner_fields_are_taken_out_of_every_element() {
 }
 
 proptest::proptest! {
-    /// Else a field would be taken out of a copy whose agreement has not changed.
+    /// Otherwise a copy would lose fields although its agreement has not changed.
     #[test]
-    fn a_fresh_copy_leaves_as_it_is(text in "\\PC{0,20}|[0-9X*]{0,20}|-?[0-9]{1,11}\\.[0-9]{2}|(19|20)[0-9]{2}-0[1-9]-1[0-9].{0,3}") {
+    fn narrowing_leaves_a_new_copy_unchanged(text in "\\PC{0,20}|[0-9X*]{0,20}|-?[0-9]{1,11}\\.[0-9]{2}|(19|20)[0-9]{2}-0[1-9]-1[0-9].{0,3}") {
         let names = ["name", "account_no", "mobile", "case_no", "birth_date", "note"];
         let record = Value::Object(names.iter().map(|name| ((*name).to_owned(), json!([text, 7, true, null]))).collect());
         let scalar = Value::Object(names.iter().map(|name| ((*name).to_owned(), json!(text))).collect());

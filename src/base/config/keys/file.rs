@@ -37,9 +37,8 @@ impl Keys {
     /// Reads the key file. If it does not exist, creates it with random keys, readable only by its owner.
     pub fn load_or_create(path: &Path) -> Result<Self, Fault> {
         match text_file::read(path) {
-            Ok(text) => Self::parse(&text).ok_or_else(|| {
-                fault(path, "the key file is not as expected").expected("hmac, aes and ledger, 64 hex digits each")
-            }),
+            Ok(text) => Self::parse(&text)
+                .ok_or_else(|| fault(path, "the key file is malformed").expected("hmac, aes and ledger, 64 hex digits each")),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Self::create(path),
             Err(error) => Err(fault(path, &error.to_string())),
         }
@@ -61,11 +60,13 @@ impl Keys {
     pub fn replace(&self, path: &Path) -> Result<(), Fault> {
         // Write through a symlink instead of replacing it, because others read its target.
         let real = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-        let written = write_temporary(&real, &self.text()).and_then(|fresh| fs::rename(fresh, &real));
+        let written = write_temporary(&real, &self.text()).and_then(|temp_path| fs::rename(temp_path, &real));
         written.and_then(|()| durable::flush_name(&real)).map_err(|error| {
             // Do not suggest restoring a backup: it may lack keys that already encrypt data in the database.
-            fault(path, &format!("the key file cannot be written: {error}"))
-                .hint("make room or give the right to write there, or give `--out`, and repeat the command; keep the key file that is in use")
+            fault(path, &format!("the key file cannot be written: {error}")).hint(
+                "free disk space, grant write permission or pass `--out`, then run the command again. Keep the key \
+                     file that is in use",
+            )
         })
     }
 
@@ -83,11 +84,11 @@ impl Keys {
             let public: Vec<String> = self.retired.iter().map(|key| hex::encode(key.as_bytes())).collect();
             text.push_str(&format!("\n# Public keys by which older roots of the ledger are known.\nretired = {public:?}\n"));
         }
-        if let Some(before) = &self.before {
+        if let Some(previous) = &self.before {
             text.push_str(&format!(
                 "\n# Until `civilhub keys rotate --finish` has sealed and signed everything anew.\n[before]\naes = \"{}\"\nledger = \"{}\"\n",
-                hex::encode(before.aes),
-                hex::encode(before.ledger.as_bytes())
+                hex::encode(previous.aes),
+                hex::encode(previous.ledger.as_bytes())
             ));
         }
         text
@@ -96,11 +97,11 @@ impl Keys {
     fn parse(text: &str) -> Option<Self> {
         let file: KeyFile = toml::from_str(text).ok()?;
         let bytes = |hex_digits: &str| -> Option<[u8; 32]> { hex::decode(hex_digits).ok()?.try_into().ok() };
-        let before = |file: &PreviousKeysSection| {
+        let previous = |file: &PreviousKeysSection| {
             Some(PreviousKeys { aes: bytes(&file.aes)?, ledger: VerifyingKey::from_bytes(&bytes(&file.ledger)?).ok()? })
         };
-        let before = match &file.before {
-            Some(file) => Some(before(file)?),
+        let previous = match &file.before {
+            Some(file) => Some(previous(file)?),
             None => None,
         };
         let ids = match file.ids {
@@ -113,7 +114,7 @@ impl Keys {
             hmac: bytes(&file.hmac)?,
             aes: bytes(&file.aes)?,
             ledger: Arc::new(SigningKey::from_bytes(&bytes(&file.ledger)?)),
-            before,
+            before: previous,
             retired: file.retired.iter().map(|key| VerifyingKey::from_bytes(&bytes(key)?).ok()).collect::<Option<_>>()?,
         })
     }
@@ -123,7 +124,7 @@ impl Keys {
         write_private(path, &keys.text()).map_err(|error| fault(path, &error.to_string()))?;
         // Read the file back: if another process created it concurrently, that process's keys win.
         let text = fs::read_to_string(path).map_err(|error| fault(path, &error.to_string()))?;
-        Self::parse(&text).ok_or_else(|| fault(path, "the key file is not as expected"))
+        Self::parse(&text).ok_or_else(|| fault(path, "the key file is malformed"))
     }
 }
 
@@ -136,31 +137,31 @@ fn write_temporary(path: &Path, text: &str) -> std::io::Result<PathBuf> {
     if let Some(folder) = path.parent() {
         fs::create_dir_all(folder)?;
     }
-    let fresh = path.with_extension(format!("new-{}", std::process::id()));
+    let temp_path = path.with_extension(format!("new-{}", std::process::id()));
     // A leftover temporary file would keep its owner and permissions.
-    let _ = fs::remove_file(&fresh);
-    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&fresh)?;
+    let _ = fs::remove_file(&temp_path);
+    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temp_path)?;
     file.write_all(text.as_bytes())?;
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."));
     let owner = fs::metadata(path).or_else(|_| fs::metadata(folder));
     if let (0, Ok(owner)) = (file.metadata()?.uid(), owner) {
-        chown(&fresh, Some(owner.uid()), Some(owner.gid()))?;
+        chown(&temp_path, Some(owner.uid()), Some(owner.gid()))?;
     }
     // Preserve the group, because the service may read the file through group permission.
     if let Ok(old) = fs::metadata(path)
-        && chown(&fresh, None, Some(old.gid())).is_ok()
+        && chown(&temp_path, None, Some(old.gid())).is_ok()
     {
         file.set_permissions(fs::Permissions::from_mode(old.mode() & 0o640))?;
     }
     file.sync_all()?;
-    Ok(fresh)
+    Ok(temp_path)
 }
 
 /// Creates the file atomically. An existing file is left unchanged.
 fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
-    let fresh = write_temporary(path, text)?;
-    let linked = fs::hard_link(&fresh, path);
-    fs::remove_file(&fresh)?;
+    let temp_path = write_temporary(path, text)?;
+    let linked = fs::hard_link(&temp_path, path);
+    fs::remove_file(&temp_path)?;
     match linked {
         Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => Err(error),
         // Make the file durable, because the database is bound to these keys next.
@@ -169,7 +170,7 @@ fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
 }
 
 fn fault(path: &Path, message: &str) -> Fault {
-    Fault::new(BAD_KEYS, message).in_file(path.display().to_string()).hint("restore it from a copy, or give `keys.file`")
+    Fault::new(BAD_KEYS, message).in_file(path.display().to_string()).hint("restore it from a backup, or set `keys.file`")
 }
 
 #[cfg(test)]
@@ -177,12 +178,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_file_is_made_once_and_for_its_owner_only() {
+    fn load_or_create_writes_an_owner_only_key_file() {
         use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("deep/keys.toml");
         assert_eq!(Keys::load(&path).map(|_| ()).unwrap_err().code, BAD_KEYS);
-        assert!(!path.exists(), "looking makes nothing");
+        assert!(!path.exists(), "`load` must not create the file");
         let first = Keys::load_or_create(&path).unwrap();
         let second = Keys::load_or_create(&path).unwrap();
         assert_eq!((first.hmac, first.aes, first.ledger.to_bytes()), (second.hmac, second.aes, second.ledger.to_bytes()));
@@ -190,17 +191,17 @@ mod tests {
         let text = fs::read_to_string(&path).unwrap();
         fs::write(&path, text.replace("ids = 2\n", "")).unwrap();
         let old = Keys::load(&path).unwrap();
-        assert_eq!((old.ids, old.next().unwrap().ids), (IdScheme::Hashed, IdScheme::Hashed), "a hub keeps the way it began with");
+        assert_eq!((old.ids, old.next().unwrap().ids), (IdScheme::Hashed, IdScheme::Hashed), "a rotation keeps the id scheme");
         assert_ne!(first.hmac, first.aes);
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(fs::read_dir(path.parent().unwrap()).unwrap().count(), 1, "no half-written file is left");
     }
 
     #[test]
-    fn what_root_writes_is_the_hub_s() {
+    fn key_file_written_by_root_belongs_to_the_folder_owner() {
         use std::os::unix::fs::{MetadataExt, chown};
         let dir = tempfile::tempdir().unwrap();
-        // Only root may give a folder away; for anybody else both are his own.
+        // Only root can change the owner. For any other user, the folder and the file are both that user's.
         let _ = chown(dir.path(), Some(65_534), Some(65_534));
         let (file, folder) = (dir.path().join("keys.toml"), dir.path().metadata().unwrap());
         Keys::load_or_create(&file).unwrap();
@@ -208,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn new_keys_are_where_the_old_ones_were_read() {
+    fn replace_follows_a_symlink_and_keeps_permissions() {
         use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
         let dir = tempfile::tempdir().unwrap();
         let (shared, link) = (dir.path().join("shared.toml"), dir.path().join("keys.toml"));
@@ -220,31 +221,31 @@ mod tests {
         assert_eq!(shared.metadata().unwrap().mode() & 0o777, 0o640);
     }
 
-    /// On a full disk `keys rotate --finish` had sealed all anew, and advised to restore the only file with the new keys from a copy.
+    /// After `keys rotate --finish` on a full disk, the file in use may be the only one with the new keys.
     #[test]
-    fn a_file_that_cannot_be_written_is_not_to_be_restored() {
+    fn write_error_does_not_advise_restoring_a_backup() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("keys.toml");
         let fault = Keys::load_or_create(&path).unwrap().replace(&path.join("below-a-file.toml")).unwrap_err().to_string();
         assert!(fault.contains("cannot be written") && !fault.contains("restore"), "{fault}");
     }
 
-    /// A copy that came back from a Windows machine was "invalid data", to be restored from a copy.
+    /// A copy of the file may have been saved on Windows.
     #[test]
-    fn a_file_is_read_as_editors_save_it() {
+    fn reads_a_key_file_in_utf16_or_gbk() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("keys.toml");
         let text = format!("\u{feff}{}", Keys::dry_run().text());
-        let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let gbk = [b"# \xd5\xc5\xc8\xfd\r\n".as_slice(), Keys::dry_run().text().as_bytes()].concat();
-        for bytes in [wide, gbk] {
+        for bytes in [utf16, gbk] {
             fs::write(&path, bytes).unwrap();
             assert_eq!(Keys::load(&path).unwrap().aes, Keys::dry_run().aes);
         }
     }
 
     #[test]
-    fn a_damaged_file_is_refused_and_kept() {
+    fn rejects_a_damaged_key_file_and_keeps_it() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("keys.toml");
         for text in ["", "hmac = 1", "hmac = \"00\"\naes = \"00\"\nledger = \"00\"", "x = \"\"", "\u{feff}"] {

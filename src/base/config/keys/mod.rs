@@ -86,10 +86,10 @@ impl Keys {
     /// `None` if the previous key cannot decrypt it.
     pub fn reseal(&self, sealed: &str, purposes: &[&str]) -> Option<String> {
         // Nonce and tag alone are 28 bytes.
-        let before = Cipher::new(&self.before.as_ref().filter(|_| sealed.len() >= 40)?.aes);
+        let previous = Cipher::new(&self.before.as_ref().filter(|_| sealed.len() >= 40)?.aes);
         let mut purposes = purposes.iter().chain([&""]).map(|purpose| purpose.as_bytes());
         purposes.find_map(|purpose| {
-            let plain = before.open(purpose, sealed)?;
+            let plain = previous.open(purpose, sealed)?;
             Cipher::new(&self.aes).seal(purpose, &plain)
         })
     }
@@ -97,7 +97,7 @@ impl Keys {
     /// Returns the public keys whose ledger signatures are accepted: the current key and, during a rotation, the previous
     /// key.
     pub fn signers(&self) -> Vec<VerifyingKey> {
-        [self.ledger.verifying_key()].into_iter().chain(self.before.as_ref().map(|before| before.ledger)).collect()
+        [self.ledger.verifying_key()].into_iter().chain(self.before.as_ref().map(|previous| previous.ledger)).collect()
     }
 
     fn fresh() -> Result<Self, String> {
@@ -122,10 +122,10 @@ impl Keys {
     /// # Errors
     /// The system's random number generator failed.
     pub fn next(&self) -> Result<Self, Fault> {
-        let fresh = Self::fresh().map_err(|text| Fault::new(BAD_KEYS, text))?;
-        let before = Some(PreviousKeys { aes: self.aes, ledger: self.ledger.verifying_key() });
+        let generated = Self::fresh().map_err(|text| Fault::new(BAD_KEYS, text))?;
+        let previous = Some(PreviousKeys { aes: self.aes, ledger: self.ledger.verifying_key() });
         let retired = self.retired.iter().copied().chain([self.ledger.verifying_key()]).collect();
-        Ok(Self { hmac: self.hmac, ids: self.ids, before, retired, ..fresh })
+        Ok(Self { hmac: self.hmac, ids: self.ids, before: previous, retired, ..generated })
     }
 }
 
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_keys_before_sealed_is_read_and_sealed_anew_once() {
+    fn decrypts_and_reencrypts_values_of_the_previous_key() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("keys.toml");
         let old = Keys::load_or_create(&path).unwrap();
@@ -145,23 +145,23 @@ mod tests {
         let new = Keys::load(&path).unwrap();
         assert!(new.hmac == old.hmac && new.aes != old.aes && new.signers().len() == 2);
         assert_eq!(new.open(&sealed).as_deref(), Some("张伟".as_bytes()));
-        let anew = new.reseal(&sealed, &["said"]).unwrap();
-        assert_eq!((new.reseal(&anew, &["said"]), old.open(&anew)), (None, None));
+        let reencrypted = new.reseal(&sealed, &["said"]).unwrap();
+        assert_eq!((new.reseal(&reencrypted, &["said"]), old.open(&reencrypted)), (None, None));
         for text in ["", "short", &"x".repeat(80), "220171197001010053220171197001010053220171197001"] {
             assert_eq!(new.reseal(text, &[]), None);
         }
         Keys { before: None, ..new.clone() }.replace(&path).unwrap();
-        let alone = Keys::load(&path).unwrap();
-        assert_eq!((alone.open(&anew).is_some(), alone.open(&sealed)), (true, None));
-        assert_eq!((&alone.retired[..], alone.signers().len()), (&[old.ledger.verifying_key()][..], 1));
+        let finished = Keys::load(&path).unwrap();
+        assert_eq!((finished.open(&reencrypted).is_some(), finished.open(&sealed)), (true, None));
+        assert_eq!((&finished.retired[..], finished.signers().len()), (&[old.ledger.verifying_key()][..], 1));
     }
 
     #[test]
-    fn what_is_sealed_opens_with_the_same_key_and_unchanged_only() {
+    fn decrypts_only_unmodified_values_with_the_same_key() {
         let keys = Keys::dry_run();
         let sealed = keys.seal("张伟".as_bytes());
         assert_eq!(keys.open(&sealed).as_deref(), Some("张伟".as_bytes()));
-        assert_ne!(sealed, keys.seal("张伟".as_bytes()), "a fresh nonce every time");
+        assert_ne!(sealed, keys.seal("张伟".as_bytes()), "every encryption uses a new nonce");
         let other = Keys { aes: [8; 32], ..keys.clone() };
         assert_eq!(other.open(&sealed), None);
         let mut bytes = STANDARD.decode(&sealed).unwrap();

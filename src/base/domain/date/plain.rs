@@ -11,7 +11,7 @@ pub(super) fn parse_time(text: &str) -> Option<OffsetDateTime> {
         return compact(text, length);
     }
     let (day, clock) = match text.find([' ', 'T', 't']) {
-        Some(place) => (&text[..place], text[place + 1..].trim()),
+        Some(index) => (&text[..index], text[index + 1..].trim()),
         None => (text, ""),
     };
     let day = separated(day)
@@ -55,16 +55,16 @@ pub(super) fn split_zone(clock: &str) -> Option<(&str, UtcOffset)> {
     if let Some(clock) = clock.strip_suffix(['Z', 'z']) {
         return Some((clock.trim(), UtcOffset::UTC));
     }
-    let Some(place) = clock.rfind(['+', '-']) else { return Some((clock, CHINA)) };
-    let zone: String = clock[place + 1..].chars().filter(|c| *c != ':').collect();
+    let Some(index) = clock.rfind(['+', '-']) else { return Some((clock, CHINA)) };
+    let zone: String = clock[index + 1..].chars().filter(|c| *c != ':').collect();
     let (hours, minutes) = match digits(&zone)? {
         2 => (number(&zone)?, 0),
         4 => (number(&zone[..2])?, number(&zone[2..])?),
         _ => return None,
     };
-    let sign: i8 = if clock.as_bytes()[place] == b'-' { -1 } else { 1 };
+    let sign: i8 = if clock.as_bytes()[index] == b'-' { -1 } else { 1 };
     let (hours, minutes) = (i8::try_from(hours).ok().filter(|hours| *hours <= 14)?, i8::try_from(minutes).ok()?);
-    Some((clock[..place].trim(), UtcOffset::from_hms(sign * hours, sign * minutes, 0).ok()?))
+    Some((clock[..index].trim(), UtcOffset::from_hms(sign * hours, sign * minutes, 0).ok()?))
 }
 
 /// Parses `h:mm` or `hh:mm:ss`, with optional fractional seconds.

@@ -86,23 +86,23 @@ fn in_digits(text: &str) -> String {
         _ => text.to_owned(),
     };
     let digit = |c: char| {
-        "〇○零一二三四五六七八九".chars().zip("000123456789".chars()).find(|(sign, _)| *sign == c).map_or(c, |pair| pair.1)
+        "〇○零一二三四五六七八九".chars().zip("000123456789".chars()).find(|(numeral, _)| *numeral == c).map_or(c, |pair| pair.1)
     };
-    let (mut written, mut chars) = (String::new(), text.chars().map(digit).peekable());
+    let (mut converted, mut chars) = (String::new(), text.chars().map(digit).peekable());
     while let Some(c) = chars.next() {
         if c == '十' {
-            written.extend((!written.ends_with(|c: char| c.is_ascii_digit())).then_some('1'));
-            written.extend((!chars.peek().is_some_and(char::is_ascii_digit)).then_some('0'));
+            converted.extend((!converted.ends_with(|c: char| c.is_ascii_digit())).then_some('1'));
+            converted.extend((!chars.peek().is_some_and(char::is_ascii_digit)).then_some('0'));
         } else {
-            written.push(c);
+            converted.push(c);
         }
     }
-    written
+    converted
 }
 
-/// Returns the 1-based index of the name that starts with `word`, which must have at least three letters.
-fn name_index(names: &[&str], word: &str) -> Option<u32> {
-    (1..).zip(names).find(|(_, name)| word.len() >= 3 && name.starts_with(word)).map(|(place, _)| place)
+/// Returns the 1-based index of the name that starts with `token`, which must have at least three letters.
+fn name_index(names: &[&str], token: &str) -> Option<u32> {
+    (1..).zip(names).find(|(_, name)| token.len() >= 3 && name.starts_with(token)).map(|(index, _)| index)
 }
 
 #[derive(Default)]
@@ -115,49 +115,49 @@ struct Parts<'a> {
 }
 
 impl<'a> Parts<'a> {
-    fn with(mut self, word: &'a str) -> Option<Self> {
-        let offset = word.strip_prefix("gmt").or_else(|| word.strip_prefix("utc"));
-        let zone = match word {
+    fn with(mut self, token: &'a str) -> Option<Self> {
+        let offset = token.strip_prefix("gmt").or_else(|| token.strip_prefix("utc"));
+        let zone = match token {
             "gmt" | "utc" => Some("z"),
-            "cst" | "cdt" => Some(word),
-            _ => offset.or_else(|| self.clock.and(Some(word))).filter(|offset| offset.starts_with(['+', '-'])),
+            "cst" | "cdt" => Some(token),
+            _ => offset.or_else(|| self.clock.and(Some(token))).filter(|offset| offset.starts_with(['+', '-'])),
         };
         // Go writes `+0800 CST`.
-        if self.zone.is_some() && matches!(word, "cst" | "utc") || word == "at" || name_index(&WEEKDAYS, word).is_some() {
+        if self.zone.is_some() && matches!(token, "cst" | "utc") || token == "at" || name_index(&WEEKDAYS, token).is_some() {
             return Some(self);
         }
         // ISO 8601 has a `T` between date and time, and Db2 has a dash.
-        let joint = word.find('t').or_else(|| word.match_indices('-').nth(2).map(|(at, _)| at));
-        if let Some(at) = joint.filter(|at| *at >= 8 && word.get(..4).and_then(digits).is_some()) {
-            return self.with(&word[..at])?.with(&word[at + 1..]);
+        let separator = token.find('t').or_else(|| token.match_indices('-').nth(2).map(|(index, _)| index));
+        if let Some(index) = separator.filter(|index| *index >= 8 && token.get(..4).and_then(digits).is_some()) {
+            return self.with(&token[..index])?.with(&token[index + 1..]);
         }
-        let is_first = match (zone, word) {
+        let is_first = match (zone, token) {
             (Some(zone), _) => self.zone.replace(zone).is_none(),
-            (_, "am" | "pm") => self.is_afternoon.replace(word == "pm").is_none(),
-            _ if word.contains(':') || self.day.len() == 3 => {
-                let (clock, zone) = word.split_at(word.find(['+', '-', 'z']).unwrap_or(word.len()));
+            (_, "am" | "pm") => self.is_afternoon.replace(token == "pm").is_none(),
+            _ if token.contains(':') || self.day.len() == 3 => {
+                let (clock, zone) = token.split_at(token.find(['+', '-', 'z']).unwrap_or(token.len()));
                 self.clock.replace(clock).is_none() && (zone.is_empty() || self.zone.replace(zone).is_none())
             }
-            _ => return self.with_day(word),
+            _ => return self.with_day(token),
         };
         is_first.then_some(self)
     }
 
-    fn with_day(mut self, word: &'a str) -> Option<Self> {
+    fn with_day(mut self, token: &'a str) -> Option<Self> {
         // Oracle pads the month: `03-7月 -2017`.
-        let word = word.strip_prefix('-').filter(|_| self.day.len() == 2).unwrap_or(word);
-        match digits(word) {
-            Some(8) => self.day.extend([&word[..4], &word[4..6], &word[6..]]),
-            _ => self.day.extend(word.trim_end_matches('.').split(['-', '/', '.'])),
+        let token = token.strip_prefix('-').filter(|_| self.day.len() == 2).unwrap_or(token);
+        match digits(token) {
+            Some(8) => self.day.extend([&token[..4], &token[4..6], &token[6..]]),
+            _ => self.day.extend(token.trim_end_matches('.').split(['-', '/', '.'])),
         }
         (self.day.len() <= 3).then_some(self)
     }
 
     fn plain(self) -> Option<String> {
-        let named = |word: &str| word.strip_suffix('月').and_then(number).or_else(|| name_index(&MONTHS, word));
+        let month_number = |token: &str| token.strip_suffix('月').and_then(number).or_else(|| name_index(&MONTHS, token));
         let (year, month, day) = match self.day[..] {
-            [year, month, day] if digits(year) == Some(4) => (year, named(month).or_else(|| number(month))?, day),
-            [day, month, year] | [month, day, year] if named(month).is_some() => (year, named(month)?, day),
+            [year, month, day] if digits(year) == Some(4) => (year, month_number(month).or_else(|| number(month))?, day),
+            [day, month, year] | [month, day, year] if month_number(month).is_some() => (year, month_number(month)?, day),
             _ => return None,
         };
         let zone = match self.zone.unwrap_or_default() {
@@ -203,21 +203,21 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_is_not_understood_is_not_passed_over() {
-        // Behind an offset stands the name of its zone, whatever it is.
+    fn rejects_unrecognised_tokens() {
+        // Any text after an offset is accepted as the zone name.
         for (_, text) in table().filter(|(_, text)| !text.contains('[') && !text.contains(" (")) {
-            for (at, _) in text.char_indices() {
-                let about = format!("{}约{}", &text[..at], &text[at..]);
+            for (index, _) in text.char_indices() {
+                let about = format!("{}约{}", &text[..index], &text[index..]);
                 assert!(cn_date(&about).is_err(), "{about}");
             }
         }
     }
 
     #[test]
-    fn each_spelling_is_its_moment_or_is_refused() {
+    fn parses_or_rejects_each_spelling_in_the_table() {
         for (expected, text) in table() {
             let read = if expected.len() == 10 { cn_date(text).map(iso_date) } else { cn_time(text).map(rfc3339) };
-            let read = read.unwrap_or_else(|refusal| refusal.message.into_owned());
+            let read = read.unwrap_or_else(|error| error.message.into_owned());
             assert!(read.contains(expected), "{text}: {read}");
         }
     }

@@ -27,9 +27,7 @@ pub(super) fn add<'l>(lines: impl Iterator<Item = &'l AddedRow>, is_known: impl 
         let (old, new) = (stem(&line.old_code), stem(&line.code));
         let is_pair = widen(&line.old_code).is_some_and(&is_known) && old != new && old.len() == new.len();
         let Some(since) = line.since.parse::<i32>().ok().filter(|year| (1949..=2999).contains(year)) else {
-            faults.push(
-                line.row_error("the old code has no year beside it", "the first year of the new code under `since`, like 2020"),
-            );
+            faults.push(line.row_error("the old code has no year", "the first year of the new code under `since`, like 2020"));
             continue;
         };
         // If two divisions shared a successor, the figures of one would be lost. Increasing years rule out cycles.
@@ -37,15 +35,17 @@ pub(super) fn add<'l>(lines: impl Iterator<Item = &'l AddedRow>, is_known: impl 
             from == old || to == new || (to == old && year >= since) || (from == new && year <= since)
         };
         if !is_pair || !matches!(old.len(), 6 | 9) {
-            faults.push(
-                line.row_error("the old code does not fit", "another code of the same county or township, known or listed"),
-            );
+            faults.push(line.row_error(
+                "the old code is not valid for this division",
+                "another code of the same county or township, known or listed",
+            ));
         } else if !all.iter().any(contradicts) {
             all.push((&*old.to_owned().leak(), &*new.to_owned().leak(), since));
         } else if !all.iter().any(|&(from, to, _)| from == old && to == new) {
-            faults.push(
-                line.row_error("the change contradicts another", "one old code for one new code, a later change in a later year"),
-            );
+            faults.push(line.row_error(
+                "the code change contradicts another one",
+                "one old code for each new code, and a later year for each later change",
+            ));
         }
     }
     if !faults.is_empty() {
@@ -95,13 +95,13 @@ fn changes() -> &'static [CodeChange] {
 mod tests {
     use super::{super::normalise, *};
 
-    /// Of two places under one successor, the figures of one would be lost.
+    /// If two divisions shared a successor, the figures of one would be lost.
     #[test]
-    fn a_change_leads_from_one_known_place_to_one_other() {
+    fn code_changes_are_one_to_one_between_known_divisions() {
         assert_eq!(CHANGES.len(), SUCCESSORS.lines().count() - 1);
-        for (at, &(old, new, since)) in CHANGES.iter().enumerate() {
+        for (index, &(old, new, since)) in CHANGES.iter().enumerate() {
             assert!(normalise(old).is_ok() && normalise(new).is_ok() && old.len() == new.len(), "{old}");
-            assert!(CHANGES[..at].iter().all(|before| before.0 != old && before.1 != new && before.2 <= since), "{old}");
+            assert!(CHANGES[..index].iter().all(|before| before.0 != old && before.1 != new && before.2 <= since), "{old}");
         }
     }
 }

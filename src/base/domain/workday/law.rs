@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn a_holiday_on_a_weekend_is_made_up() {
+    fn holiday_on_a_weekend_gets_a_substitute_day() {
         // 1 October 2028 is a Sunday, and the Mid-autumn Festival falls on the 3rd.
         let october: Vec<Date> = days_off(2028).iter().filter(|day| day.month() == Month::October).copied().collect();
         let (first, last) = (date!(2028 - 10 - 01), date!(2028 - 10 - 05));

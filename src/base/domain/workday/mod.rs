@@ -66,16 +66,16 @@ fn is_weekend(day: Date) -> bool {
 
 /// The day `count` workdays after `day`, which itself does not count: the rule of administrative deadlines.
 pub fn add_workdays(day: Date, count: u32) -> Date {
-    let mut at = day;
-    let mut left = count;
-    while left > 0 {
-        let Some(next) = at.next_day() else { return at };
-        at = next;
-        if is_workday(at) {
-            left -= 1;
+    let mut current = day;
+    let mut remaining = count;
+    while remaining > 0 {
+        let Some(next) = current.next_day() else { return current };
+        current = next;
+        if is_workday(current) {
+            remaining -= 1;
         }
     }
-    at
+    current
 }
 
 /// Returns the first year whose notice should exist by `today` but is missing. Next year's notice is expected from the start
@@ -96,7 +96,9 @@ pub fn days_left(today: Date) -> i64 {
 /// Formats a deadline such as `2028-01-05`, adding a remark if it is provisional.
 pub fn describe_deadline(today: Date, last: &str) -> String {
     if is_provisional(today, last) {
-        return format!("{last} (provisional, by the statutory holidays: the State Council's notice is not here yet)");
+        return format!(
+            "{last} (provisional: based on statutory holidays, because the State Council's notice is not loaded yet)"
+        );
     }
     last.to_owned()
 }
@@ -108,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn holidays_and_make_up_days() {
+    fn knows_holidays_and_make_up_days() {
         assert!(!is_workday(date!(2015 - 01 - 01)) && is_workday(date!(2015 - 01 - 04)));
         assert!(is_workday(date!(2017 - 07 - 03)) && !is_workday(date!(2017 - 07 - 02)));
         // The National Day week of 2017: 1 to 8 October off, 30 September (a Saturday) worked.
@@ -120,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_year_without_a_notice_has_the_days_of_the_law_and_says_so() {
+    fn year_without_a_notice_uses_statutory_holidays_provisionally() {
         // 1 May 2028 is a Monday; Spring Festival is on 26 January, and its eve is off.
         assert_eq!(add_workdays(date!(2028 - 04 - 28), 1), date!(2028 - 05 - 03));
         assert_eq!(add_workdays(date!(2028 - 01 - 24), 1), date!(2028 - 01 - 31));
@@ -132,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_the_operator_goes_before() {
+    fn operator_file_overrides_the_built_in_calendar() {
         let dir = tempfile::tempdir().unwrap();
         load(&dir.path().join("none")).unwrap();
         let text = "[[holidays]]\nname = \"元旦\"\nfrom = 2029-01-01\nto = 2029-01-03\nworked = [2029-01-06]\n";
@@ -141,13 +143,13 @@ mod tests {
         std::fs::write(dir.path().join("2029.toml"), [text, &rest.concat()].concat()).unwrap();
         load(dir.path()).unwrap();
         assert!(!is_workday(date!(2029 - 01 - 03)) && is_workday(date!(2029 - 01 - 06)) && has_notice(2029));
-        assert!(is_provisional(date!(2027 - 12 - 30), "2029-01-05"), "2028 lies between");
+        assert!(is_provisional(date!(2027 - 12 - 30), "2029-01-05"), "2028 is in between and has no notice");
         assert!(!is_provisional(date!(2029 - 01 - 02), "2029-01-05"));
         for (name, text, part) in [
             ("2030.toml", "[[holidays]]\nname = \"x\"\nfrom = 2029-12-31\nto = 2030-01-03\n", "2030"),
             ("2030.toml", "[[holidays]]\nname = \"x\"\nfrom = 2030-01-03\nto = 2030-01-01\n", "from"),
             ("2030.toml", "[[holidays]]\nname = \"x\"\nfrom = 2030-01-01\nto = 2030-01-03\nworked = [2030-01-07]\n", "weekend"),
-            // It was taken for the whole year, and the National Day was worked.
+            // A partial file must not count as the whole year, or National Day would be a workday.
             ("2030.toml", "[[holidays]]\nname = \"x\"\nfrom = 2030-01-01\nto = 2030-01-03\n", "2030-05-01, 2030-10-01"),
             ("2030.toml", "", "holidays"),
             ("next.toml", "", "2027.toml"),
@@ -158,7 +160,7 @@ mod tests {
             assert!(faults[0].code == BAD_YEAR && faults[0].to_string().contains(part), "{part}: {faults:?}");
             std::fs::remove_file(file).unwrap();
         }
-        assert!(has_notice(2029), "what held goes on");
+        assert!(has_notice(2029), "a failed load keeps the previous calendar");
         load(&dir.path().join("none")).unwrap();
     }
 }

@@ -57,7 +57,7 @@ pub(super) fn read(folder: &Path) -> Result<Years, Vec<Fault>> {
         let file = path.display().to_string();
         let year = path.file_stem().and_then(|name| name.to_str()?.parse().ok()).filter(|year| (2015..2200).contains(year));
         let parsed = match (year, crate::text_file::read(&path)) {
-            (None, _) => Err(vec![fault("the name of the file is no year").expected("`2027.toml`")]),
+            (None, _) => Err(vec![fault("the file name is not a year").expected("`2027.toml`")]),
             (_, Err(error)) => Err(vec![fault(format!("the file cannot be read: {error}"))]),
             (Some(year), Ok(text)) => parse(year, &text).map(|days| drop(years.insert(year, days))),
         };
@@ -67,12 +67,13 @@ pub(super) fn read(folder: &Path) -> Result<Years, Vec<Fault>> {
 }
 
 fn fault(message: impl Into<String>) -> Fault {
-    Fault::new(BAD_YEAR, message).hint("write it as config/workdays/2027.toml is: each holiday as the notice has it")
+    Fault::new(BAD_YEAR, message).hint("use config/workdays/2027.toml as a template, and copy each holiday from the notice")
 }
 
 fn parse(year: i32, text: &str) -> Result<Year, Vec<Fault>> {
-    let file: File = toml::from_str(text)
-        .map_err(|error| vec![crate::text_file::at_toml(fault(format!("not understood: {}", error.message())), text, &error)])?;
+    let file: File = toml::from_str(text).map_err(|error| {
+        vec![crate::text_file::at_toml(fault(format!("cannot parse the file: {}", error.message())), text, &error)]
+    })?;
     if file.holidays.is_empty() {
         return Err(vec![fault("`holidays` is empty")]);
     }
@@ -93,27 +94,27 @@ fn check_complete(year: i32, days: Year) -> Result<Year, Vec<Fault>> {
     if missing.is_empty() {
         return Ok(days);
     }
-    let lacks = fault(format!("no holiday has {}", missing.join(", ")));
-    Err(vec![lacks.expected("all holidays of the year, also those that the program has")])
+    let error = fault(format!("no holiday includes {}", missing.join(", ")));
+    Err(vec![error.expected("all holidays of the year, including the built-in ones")])
 }
 
 /// Adds a holiday's days off and exchanged workdays to `days`.
 fn add_holiday(holiday: &Holiday, year: i32, days: &mut Year) -> Result<(), Fault> {
-    let wrong = |what: &str, expected: String| fault(format!("{what} of `{}` cannot be", holiday.name)).expected(expected);
-    let day = |value: &Datetime, what: &str| {
+    let invalid = |field: &str, expected: String| fault(format!("invalid {field} in `{}`", holiday.name)).expected(expected);
+    let day = |value: &Datetime, field: &str| {
         let day = cn_date(&value.to_string()).ok().filter(|day| day.year() == year);
-        day.ok_or_else(|| wrong(what, format!("a day of {year} as {year}-01-31")))
+        day.ok_or_else(|| invalid(field, format!("a date in {year}, like {year}-01-31")))
     };
     let (from, to) = (day(&holiday.from, "`from`")?, day(&holiday.to, "`to`")?);
     if to < from || (to - from).whole_days() > 20 {
-        return Err(wrong("`from` and `to`", "the first and the last day off".to_owned()));
+        return Err(invalid("`from` and `to`", "the first and the last day off".to_owned()));
     }
     let off = std::iter::successors(Some(from), |day: &Date| day.next_day()).take_while(|day| *day <= to);
     days.extend(off.map(|day| (day, false)));
     for worked in &holiday.worked {
         let worked = day(worked, "`worked`")?;
         if !is_weekend(worked) {
-            return Err(wrong("`worked`", "days of a weekend on which offices are open".to_owned()));
+            return Err(invalid("`worked`", "weekend days on which offices are open".to_owned()));
         }
         days.insert(worked, true);
     }
@@ -125,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_year_of_the_program_is_understood() {
+    fn every_built_in_year_parses() {
         for (year, text) in BUILT_IN {
             let days = parse(year, text).unwrap();
             assert!(days.len() > 15, "{year}");
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slip_of_the_keyboard_is_named_with_its_line() {
+    fn syntax_error_reports_its_line() {
         let faults = parse(2027, "[[holidays]]\nname = “元旦”\n").unwrap_err();
         assert_eq!((faults[0].place.row, faults[0].hint.as_deref()), (Some(2), Some(crate::text_file::FULL_WIDTH_HINT)));
     }

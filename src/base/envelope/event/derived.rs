@@ -91,8 +91,8 @@ impl<R> Event<R> {
     /// The router accepts any string as `time`. A time without a zone is taken as China time. An unparsable time falls back
     /// to `bookdate`, which stays the same on redelivery.
     pub fn moment(&self) -> OffsetDateTime {
-        let told = OffsetDateTime::parse(&self.time, &Rfc3339).ok().or_else(|| date::cn_time(&self.time).ok());
-        told.or_else(|| date::cn_time(&self.bookdate).ok()).map_or_else(clock::now, clock::in_china)
+        let stated = OffsetDateTime::parse(&self.time, &Rfc3339).ok().or_else(|| date::cn_time(&self.time).ok());
+        stated.or_else(|| date::cn_time(&self.bookdate).ok()).map_or_else(clock::now, clock::in_china)
     }
 
     /// Returns `time` if it is valid RFC 3339, or else the formatted [moment](Self::moment). Receivers' libraries accept only
@@ -111,12 +111,12 @@ impl<R> Event<R> {
         if self.is_deletion() { 0 } else { self.division.parse().unwrap_or(0) }
     }
 
-    /// Returns whether the event moves its object out of the previous [area](Self::area) `before`, so that other partners and
-    /// offices may need it. An ancestor of the previous division is only less precise and is not a move.
-    pub fn moves_from(&self, before: i64) -> bool {
+    /// Returns whether the event moves its object out of its `previous` [area](Self::area), so that other partners and offices
+    /// may need it. An ancestor of the previous division is only less precise and is not a move.
+    pub fn moves_from(&self, previous: i64) -> bool {
         let area = self.area();
         let level = [10_000_000_000, 100_000_000, 1_000_000, 1_000].into_iter().find(|level| area % level == 0).unwrap_or(1);
-        before != 0 && area != 0 && area / level != before / level
+        previous != 0 && area != 0 && area / level != previous / level
     }
 
     /// Returns whether this is a delete in the county that the object has left, given the [area](Self::area) and sequence of

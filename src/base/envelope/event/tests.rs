@@ -1,10 +1,10 @@
-//! Events as they come from the bus, and what comes in their place.
+//! Tests of parsing events from the bus, and of placeholders for unreadable messages.
 
 use serde_json::json;
 
 use super::*;
 
-/// An event as text, with some attributes put in place of others.
+/// Returns an event as JSON, with the attributes in `change` overridden.
 fn body(change: Value) -> Vec<u8> {
     let mut event = json!({
         "specversion": "1.0", "id": "e1", "source": "/systems/tekun", "type": "person.upsert", "subject": "k1",
@@ -17,7 +17,7 @@ fn body(change: Value) -> Vec<u8> {
 }
 
 #[test]
-fn parts_of_type_and_source() {
+fn derives_system_dataset_and_op_from_type_and_source() {
     let event: Event = serde_json::from_slice(&body(json!({}))).unwrap();
     assert_eq!((event.system().as_str(), event.dataset().as_str(), event.op()), ("tekun", "person", Some(Op::Upsert)));
     assert_eq!(event.routing_key(), "person.220171.upsert");
@@ -27,25 +27,25 @@ fn parts_of_type_and_source() {
     assert_eq!(odd.routing_key(), "person.000000.event");
 }
 
-/// Stores hold objects under the later version that their publisher named.
+/// Existing databases store objects under the later version that their publisher named.
 #[test]
-fn only_a_version_that_widens_speaks_of_the_object_of_the_first() {
+fn only_a_widening_version_shares_the_object_id_of_version_1() {
     let event = |change: Value| serde_json::from_slice::<Event>(&body(change)).unwrap();
     let hashed = |schema: &str| hex::encode(&crate::envelope::id::digest(["/systems/tekun", schema, "k1"])[..16]);
-    let (own, wider) =
+    let (separate, wider) =
         (event(json!({ "dataschema": "person/v2" })), event(json!({ "dataschema": "person/v10", "widens": true })));
-    assert_eq!([own.object_id(), wider.object_id()], [hashed("person/v2"), hashed("person/v1")]);
-    assert!(!String::from_utf8(own.to_bytes()).unwrap().contains("widens"));
+    assert_eq!([separate.object_id(), wider.object_id()], [hashed("person/v2"), hashed("person/v1")]);
+    assert!(!String::from_utf8(separate.to_bytes()).unwrap().contains("widens"));
     assert_eq!(serde_json::from_slice::<Event>(&wider.to_bytes()).unwrap(), wider);
 }
 
 #[test]
-fn another_version_of_cloudevents_is_refused() {
+fn rejects_other_cloudevents_versions() {
     assert!(serde_json::from_slice::<Event>(&body(json!({ "specversion": "0.3" }))).is_err());
 }
 
 #[test]
-fn attributes_without_a_look_into_the_data() {
+fn attributes_of_does_not_parse_the_data() {
     let text = String::from_utf8(body(json!({}))).unwrap();
     let deep = format!("{}1{}", "[".repeat(10_000), "]".repeat(10_000));
     let event = attributes_of(text.replace(r#"{"record":{"name":"张伟"}}"#, r#""not an object""#).as_bytes()).unwrap();
@@ -64,7 +64,7 @@ fn attributes_without_a_look_into_the_data() {
 }
 
 #[test]
-fn a_stand_in_is_the_same_for_the_same_bytes_and_shows_none_of_them() {
+fn placeholder_event_is_deterministic_and_hides_the_body() {
     let (one, other) = (placeholder_event(b"\xff\x00 secret"), placeholder_event(b"other"));
     assert_eq!(one.id, placeholder_event(b"\xff\x00 secret").id);
     assert_ne!((&one.id, &one.occurrence), (&other.id, &other.occurrence));

@@ -15,16 +15,16 @@ use crate::{error::Fault, signature::pem};
 pub fn public(text: &str) -> Result<Box<dyn Verify>, Fault> {
     let text = text.trim();
     if pem::is_secret(text) {
-        let fault = Fault::new(BAD_KEY, "this is the secret key: nothing of it was kept");
+        let fault = Fault::new(BAD_KEY, "this is the secret key, and it was not stored");
         return Err(fault
             .expected("the public key")
-            .hint("others may have seen it on its way: make a new pair, and send its public key"));
+            .hint("it may have been exposed in transit: generate a new key pair and send its public key"));
     }
     if let Some(der) = pem::block(text, "PUBLIC KEY") {
         return from_der(&der).ok_or_else(bad);
     }
     if pem::block(text, "CERTIFICATE").is_some() {
-        return Err(bad().hint("this is a certificate: `openssl x509 -in FILE -pubkey -noout` gives its key"));
+        return Err(bad().hint("this is a certificate: extract its key with `openssl x509 -in FILE -pubkey -noout`"));
     }
     let (name, encoded) = text.split_once(':').ok_or_else(bad)?;
     let algorithm = Algorithm::parse(name).ok_or_else(bad)?;
@@ -89,7 +89,7 @@ pub fn generate(algorithm: Algorithm) -> Result<(SecretString, Box<dyn Verify>),
     // Random bytes exceed the curve order with a probability of at most 2^-32.
     for _ in 0..8 {
         let mut bytes = [0; 32];
-        SysRng.try_fill_bytes(&mut bytes).map_err(|_| Fault::new(BAD_KEY, "the machine gives no random numbers"))?;
+        SysRng.try_fill_bytes(&mut bytes).map_err(|_| Fault::new(BAD_KEY, "the system's random number generator failed"))?;
         if let Some(key) = secret_of(algorithm, &bytes) {
             let text = format!("{}-secret:{}", algorithm.as_str(), STANDARD.encode(bytes));
             return Ok((SecretString::from(text), key.public()));

@@ -110,17 +110,14 @@ pub fn is_on() -> bool {
 pub fn start(traces: &Traces, role: &str) -> Result<(), Fault> {
     let Some(url) = collector(&traces.url).filter(|_| !otel::is_disabled()) else { return Ok(()) };
     if let Some(protocol) = otel::unsupported_protocol() {
-        tracing::warn!(
-            reason = protocol,
-            "no traces are exported: OTEL_EXPORTER_OTLP_PROTOCOL names another protocol than http/protobuf"
-        );
+        tracing::warn!(reason = protocol, "no traces are exported: OTEL_EXPORTER_OTLP_PROTOCOL is not http/protobuf");
         return Ok(());
     }
     let url = parsed(&url)?;
-    let (spans, orders) = mpsc::channel(QUEUE_CAPACITY);
-    let below = (traces.share.clamp(0.0, 1.0) * u64::MAX as f64) as u64;
-    if EXPORTER.set(Exporter { spans, below }).is_ok() {
-        tokio::spawn(sender::run(url, otel::headers(), otel::resource(role), orders));
+    let (spans, commands) = mpsc::channel(QUEUE_CAPACITY);
+    let sample_threshold = (traces.share.clamp(0.0, 1.0) * u64::MAX as f64) as u64;
+    if EXPORTER.set(Exporter { spans, below: sample_threshold }).is_ok() {
+        tokio::spawn(sender::run(url, otel::headers(), otel::resource(role), commands));
     }
     Ok(())
 }
@@ -135,9 +132,9 @@ pub fn config_error(traces: &Traces) -> Option<Fault> {
 pub fn check_url_scheme(traces: &Traces) -> Option<Fault> {
     let url = parsed(&used(traces)?).ok()?;
     (!matches!(url.scheme(), "http" | "https")).then(|| {
-        Fault::new(BAD_COLLECTOR, "`traces.url` is no address of HTTP, so every span is dropped")
+        Fault::new(BAD_COLLECTOR, "`traces.url` is not an HTTP URL, so every span is dropped")
             .expected("http://collector:4318")
-            .hint("begin it with `http://` or `https://`; where it is empty, the address in `OTEL_EXPORTER_OTLP_ENDPOINT`")
+            .hint("start it with `http://` or `https://`. If it is empty, correct `OTEL_EXPORTER_OTLP_ENDPOINT` instead")
     })
 }
 
@@ -147,20 +144,22 @@ fn used(traces: &Traces) -> Option<String> {
 
 fn parsed(url: &str) -> Result<url::Url, Fault> {
     url::Url::parse(url).map_err(|_| {
-        Fault::new(BAD_COLLECTOR, "`traces.url` is no URL")
+        Fault::new(BAD_COLLECTOR, "`traces.url` is not a valid URL")
             .expected("http://collector:4318")
             .hint("leave it empty to export no traces")
     })
 }
 
 /// Returns the traces endpoint from `traces.url`, or else from the standard OpenTelemetry variables.
-fn collector(own: &str) -> Option<String> {
+fn collector(configured: &str) -> Option<String> {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let whole = variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT");
-    if own.is_empty() && whole.is_some() {
-        return whole;
+    let traces_endpoint = variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT");
+    if configured.is_empty() && traces_endpoint.is_some() {
+        return traces_endpoint;
     }
-    let base = Some(own.to_owned()).filter(|own| !own.is_empty()).or_else(|| variable("OTEL_EXPORTER_OTLP_ENDPOINT"))?;
+    let base = Some(configured.to_owned())
+        .filter(|configured| !configured.is_empty())
+        .or_else(|| variable("OTEL_EXPORTER_OTLP_ENDPOINT"))?;
     let (base, query) = base.split_at(base.find('?').unwrap_or(base.len()));
     let base = base.trim_end_matches('/');
     Some(format!("{}/v1/traces{query}", base.strip_suffix("/v1/traces").unwrap_or(base)))
@@ -169,9 +168,9 @@ fn collector(own: &str) -> Option<String> {
 /// Sends the queued spans. Called at shutdown.
 pub async fn flush() {
     let Some(exporter) = EXPORTER.get() else { return };
-    let (done, heard) = tokio::sync::oneshot::channel();
+    let (done, flushed) = tokio::sync::oneshot::channel();
     if exporter.spans.send(sender::SenderCommand::Flush(done)).await.is_ok() {
-        let _ = tokio::time::timeout(sender::SEND_TIMEOUT, heard).await;
+        let _ = tokio::time::timeout(sender::SEND_TIMEOUT, flushed).await;
     }
 }
 
@@ -193,17 +192,16 @@ mod tests {
     use super::collector;
 
     #[test]
-    fn the_address_gets_its_path_once() {
+    fn collector_url_gets_the_traces_path_once() {
         assert_eq!(collector("http://c:4318").as_deref(), Some("http://c:4318/v1/traces"));
         assert_eq!(collector("http://c:4318/").as_deref(), Some("http://c:4318/v1/traces"));
         assert_eq!(collector("http://c:4318/x/v1/traces").as_deref(), Some("http://c:4318/x/v1/traces"));
     }
 
-    /// The path became part of the last parameter.
     #[test]
-    fn the_path_stands_before_a_query() {
-        for own in ["http://c/x?key=a/", "http://c/x/?key=a/", "http://c/x/v1/traces?key=a/"] {
-            assert_eq!(collector(own).as_deref(), Some("http://c/x/v1/traces?key=a/"), "{own}");
+    fn traces_path_is_inserted_before_the_query() {
+        for configured in ["http://c/x?key=a/", "http://c/x/?key=a/", "http://c/x/v1/traces?key=a/"] {
+            assert_eq!(collector(configured).as_deref(), Some("http://c/x/v1/traces?key=a/"), "{configured}");
         }
     }
 }

@@ -38,20 +38,20 @@ pub(super) fn headers() -> HeaderMap {
 
 /// Returns the resource attributes of this process. The operator's values override the hub's defaults.
 pub(super) fn resource(role: &str) -> Vec<(String, String)> {
-    let mut said = pairs(&variable("OTEL_RESOURCE_ATTRIBUTES").unwrap_or_default());
-    said.extend(variable("OTEL_SERVICE_NAME").map(|name| ("service.name".to_owned(), name)));
-    let own = [("service.name", "civilhub"), ("service.version", env!("CARGO_PKG_VERSION")), ("civilhub.role", role)];
-    merge_attributes(own.map(|(key, value)| (key.to_owned(), value.to_owned())).into(), said)
+    let mut configured = pairs(&variable("OTEL_RESOURCE_ATTRIBUTES").unwrap_or_default());
+    configured.extend(variable("OTEL_SERVICE_NAME").map(|name| ("service.name".to_owned(), name)));
+    let defaults = [("service.name", "civilhub"), ("service.version", env!("CARGO_PKG_VERSION")), ("civilhub.role", role)];
+    merge_attributes(defaults.map(|(key, value)| (key.to_owned(), value.to_owned())).into(), configured)
 }
 
-fn merge_attributes(mut own: Vec<(String, String)>, said: Vec<(String, String)>) -> Vec<(String, String)> {
-    for (key, value) in said {
-        match own.iter_mut().find(|(known, _)| *known == key) {
-            Some(known) => known.1 = value,
-            None => own.push((key, value)),
+fn merge_attributes(mut merged: Vec<(String, String)>, overrides: Vec<(String, String)>) -> Vec<(String, String)> {
+    for (key, value) in overrides {
+        match merged.iter_mut().find(|(existing, _)| *existing == key) {
+            Some(existing) => existing.1 = value,
+            None => merged.push((key, value)),
         }
     }
-    own
+    merged
 }
 
 /// Parses `key=value,key=value` with percent-encoded values.
@@ -70,14 +70,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pairs_are_read_as_the_specification_has_them() {
+    fn parses_pairs_as_specified() {
         let read = pairs("api-key=a%20b+c , deployment.environment=test,broken, =x");
         let expected = [("api-key", "a b+c"), ("deployment.environment", "test")];
         assert_eq!(read, expected.map(|(key, value)| (key.to_owned(), value.to_owned())));
     }
 
     #[test]
-    fn the_operator_has_the_last_word_about_a_process() {
+    fn operator_attributes_override_the_defaults() {
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
         let all = merge_attributes(vec![pair("service.name", "civilhub")], vec![pair("service.name", "jl"), pair("zone", "a")]);
         assert_eq!(all, [pair("service.name", "jl"), pair("zone", "a")]);

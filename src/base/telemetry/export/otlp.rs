@@ -11,10 +11,10 @@ const BYTES: u64 = 2;
 /// The status code of a failed span.
 const ERROR: u64 = 2;
 
-/// Encodes an export request with the resource attributes `about` and these spans.
-pub(super) fn request(about: &[(String, String)], spans: &[Span]) -> Vec<u8> {
+/// Encodes an export request with these resource attributes and spans.
+pub(super) fn request(attributes: &[(String, String)], spans: &[Span]) -> Vec<u8> {
     let mut resource = Message::default();
-    for (key, value) in about {
+    for (key, value) in attributes {
         resource.message(1, &attribute(key, &Attribute::Text(value.clone())));
     }
     resource.message(1, &attribute("process.pid", &Attribute::Number(std::process::id().into())));
@@ -108,9 +108,8 @@ impl Message {
 mod tests {
     use super::Message;
 
-    /// The examples of the protobuf documentation.
     #[test]
-    fn as_documented() {
+    fn encodes_the_protobuf_documentation_examples() {
         let mut message = Message::default();
         message.number(1, 150);
         assert_eq!(message.0, [0x08, 0x96, 0x01]);

@@ -18,13 +18,13 @@ pub fn mapped(system: &System, rows: usize, events: &[Event], read: SpanTiming, 
         return;
     }
     let system = ("civilhub.system", Attribute::Text(LabelValue::system(system).text));
-    let span = |name: &'static str, id: String, parent: String, kind, lap, attributes| Span {
+    let span = |name: &'static str, id: String, parent: String, kind, timing, attributes| Span {
         trace: trace.clone(),
         id,
         parent,
         name,
         kind,
-        lap,
+        lap: timing,
         attributes,
         fault: None,
     };
@@ -55,7 +55,7 @@ pub fn mapped(system: &System, rows: usize, events: &[Event], read: SpanTiming, 
 }
 
 /// Exports the `route` span of a record with its outcome.
-pub fn routed(event: &Event, outcome: &'static str, fault: Option<Code>, lap: SpanTiming) {
+pub fn routed(event: &Event, outcome: &'static str, fault: Option<Code>, timing: SpanTiming) {
     let Some(context) = wanted(event) else { return };
     let mut attributes = of(event);
     attributes.push(("civilhub.system", Attribute::Text(LabelValue::system(&event.system()).text)));
@@ -66,7 +66,7 @@ pub fn routed(event: &Event, outcome: &'static str, fault: Option<Code>, lap: Sp
         parent: context.span_id().to_owned(),
         name: "route",
         kind: SpanKind::Consumer,
-        lap,
+        lap: timing,
         attributes,
         fault,
     });
@@ -79,7 +79,7 @@ pub fn delivered<R>(
     event: &Event<R>,
     delivery: &DeliveryId,
     fault: Option<Code>,
-    lap: SpanTiming,
+    timing: SpanTiming,
 ) {
     let Some(context) = wanted(event) else { return };
     send(Span {
@@ -88,7 +88,7 @@ pub fn delivered<R>(
         parent: derive("route", event.occurrence.as_str(), 8),
         name: "deliver",
         kind: SpanKind::Client,
-        lap,
+        lap: timing,
         attributes: for_receiver(subscription, event, delivery),
         fault,
     });
@@ -97,13 +97,13 @@ pub fn delivered<R>(
 /// Exports a `receipt` span for each delivery whose receipt is in the database and the ledger.
 pub fn receipts<'a, R: 'a>(
     subscription: &SubscriptionId,
-    proven: impl Iterator<Item = (&'a Event<R>, &'a DeliveryId)>,
-    lap: SpanTiming,
+    recorded: impl Iterator<Item = (&'a Event<R>, &'a DeliveryId)>,
+    timing: SpanTiming,
 ) {
     if !is_on() {
         return;
     }
-    for (event, delivery) in proven {
+    for (event, delivery) in recorded {
         let Some(context) = wanted(event) else { continue };
         send(Span {
             trace: context.trace_id().to_owned(),
@@ -111,7 +111,7 @@ pub fn receipts<'a, R: 'a>(
             parent: context.at_delivery(delivery).span_id().to_owned(),
             name: "receipt",
             kind: SpanKind::Internal,
-            lap,
+            lap: timing,
             attributes: for_receiver(subscription, event, delivery),
             fault: None,
         });

@@ -29,22 +29,22 @@ pub(super) async fn run(
     url: Url,
     headers: HeaderMap,
     resource: Vec<(String, String)>,
-    mut orders: mpsc::Receiver<SenderCommand>,
+    mut commands: mpsc::Receiver<SenderCommand>,
 ) {
     let Ok(http) =
         reqwest::Client::builder().default_headers(headers).redirect(Policy::none()).no_proxy().timeout(SEND_TIMEOUT).build()
     else {
-        tracing::warn!("no traces are exported: TLS cannot start");
+        tracing::warn!("no traces are exported: TLS cannot be initialised");
         return;
     };
-    let mut well = true;
-    while let Some(first) = orders.recv().await {
+    let mut is_available = true;
+    while let Some(first) = commands.recv().await {
         let (mut spans, mut flushes) = (Vec::new(), Vec::new());
         take(first, &mut spans, &mut flushes);
         let deadline = tokio::time::Instant::now() + LINGER;
         while spans.len() < MAX_BATCH && flushes.is_empty() {
-            match tokio::time::timeout_at(deadline, orders.recv()).await {
-                Ok(Some(order)) => take(order, &mut spans, &mut flushes),
+            match tokio::time::timeout_at(deadline, commands.recv()).await {
+                Ok(Some(command)) => take(command, &mut spans, &mut flushes),
                 _ => break,
             }
         }
@@ -52,9 +52,13 @@ pub(super) async fn run(
         if !sent {
             record::spans_dropped(spans.len() as u64);
         }
-        if sent != well {
-            well = sent;
-            tracing::warn!(records = spans.len(), state = if sent { "back" } else { "away" }, "the collector of traces");
+        if sent != is_available {
+            is_available = sent;
+            tracing::warn!(
+                records = spans.len(),
+                state = if sent { "back" } else { "away" },
+                "the availability of the trace collector changed"
+            );
         }
         for flushed in flushes {
             let _ = flushed.send(());
@@ -62,8 +66,8 @@ pub(super) async fn run(
     }
 }
 
-fn take(order: SenderCommand, spans: &mut Vec<Span>, flushes: &mut Vec<oneshot::Sender<()>>) {
-    match order {
+fn take(command: SenderCommand, spans: &mut Vec<Span>, flushes: &mut Vec<oneshot::Sender<()>>) {
+    match command {
         SenderCommand::Span(span) => spans.push(*span),
         SenderCommand::Flush(done) => flushes.push(done),
     }
@@ -71,5 +75,5 @@ fn take(order: SenderCommand, spans: &mut Vec<Span>, flushes: &mut Vec<oneshot::
 
 async fn post(http: &reqwest::Client, url: &Url, body: Vec<u8>) -> bool {
     let request = http.post(url.clone()).header(CONTENT_TYPE, HeaderValue::from_static("application/x-protobuf")).body(body);
-    request.send().await.is_ok_and(|answer| answer.status().is_success())
+    request.send().await.is_ok_and(|response| response.status().is_success())
 }

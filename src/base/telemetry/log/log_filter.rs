@@ -29,7 +29,7 @@ const SILENT: &str = "lapin::returned_messages=off,odbc_api::handles::logging=of
 pub(super) fn filter(levels: &[String]) -> String {
     // The longer target wins in a filter, so the default `sqlx::query=warn` would override the operator's `sqlx=debug` or
     // `sqlx=off`.
-    let is_set = |heard: &str| levels.iter().filter_map(|level| level.split_once('=')).any(|(name, _)| heard.starts_with(name));
-    let unasked = DEFAULT_TARGETS.iter().filter(|heard| !is_set(heard)).map(|heard| format!("{heard}=warn"));
-    unasked.chain(levels.iter().cloned()).chain([SILENT.to_owned()]).collect::<Vec<_>>().join(",")
+    let is_set = |target: &str| levels.iter().filter_map(|level| level.split_once('=')).any(|(name, _)| target.starts_with(name));
+    let defaults = DEFAULT_TARGETS.iter().filter(|target| !is_set(target)).map(|target| format!("{target}=warn"));
+    defaults.chain(levels.iter().cloned()).chain([SILENT.to_owned()]).collect::<Vec<_>>().join(",")
 }

@@ -62,8 +62,9 @@ fn is_short_hash(word: &str) -> bool {
 /// long run.
 fn is_settlement(word: &str) -> bool {
     let Some((day, hash)) = word.strip_prefix("JS20").and_then(|rest| rest.split_at_checked(6)) else { return false };
-    let holds = |length: usize| (2..10).filter_map(|at| word.get(at..at + length)).any(|run| ResidentId::parse(run).is_ok());
-    day.bytes().all(|byte| byte.is_ascii_digit()) && is_short_hash(hash) && !holds(18) && !holds(15)
+    let has_id_number =
+        |length: usize| (2..10).filter_map(|at| word.get(at..at + length)).any(|run| ResidentId::parse(run).is_ok());
+    day.bytes().all(|byte| byte.is_ascii_digit()) && is_short_hash(hash) && !has_id_number(18) && !has_id_number(15)
 }
 
 /// Returns whether the text ends with the first four groups of a UUID. Only the last group is long enough to look like a
@@ -80,8 +81,8 @@ fn blank_word(word: &str, out: &mut String) {
             run.push(c);
             continue;
         }
-        let inland = run.strip_prefix("86").unwrap_or(&run);
-        let mobile = inland.len() == 11 && inland.starts_with('1') && inland.as_bytes()[1] >= b'3';
+        let national = run.strip_prefix("86").unwrap_or(&run);
+        let mobile = national.len() == 11 && national.starts_with('1') && national.as_bytes()[1] >= b'3';
         out.push_str(if run.len() >= 15 || mobile { "***" } else { &run });
         run.clear();
         out.push(c);

@@ -38,7 +38,7 @@ fn named(name: &str) -> String {
 
 /// Returns the log target shown for a Rust module path.
 pub(super) fn display_name(module: &str) -> String {
-    let found = NAMES.iter().find_map(|(own, name)| Some(named(name) + within(module, own)?));
+    let found = NAMES.iter().find_map(|(path, name)| Some(named(name) + within(module, path)?));
     found.unwrap_or_else(|| module.to_owned())
 }
 
@@ -52,12 +52,12 @@ pub(super) fn levels(setting: &str) -> String {
         if within(name, PROGRAM).is_none_or(str::is_empty) {
             continue;
         }
-        for (own, called) in NAMES {
-            let called = named(called);
-            if let Some(rest) = within(name, &called) {
-                levels.push(format!("{own}{rest}{level}"));
-            } else if within(&called, name).is_some() {
-                levels.push(format!("{own}{level}"));
+        for (path, target) in NAMES {
+            let target = named(target);
+            if let Some(rest) = within(name, &target) {
+                levels.push(format!("{path}{rest}{level}"));
+            } else if within(&target, name).is_some() {
+                levels.push(format!("{path}{level}"));
             }
         }
     }
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_module_has_the_name_that_settings_know() {
+    fn module_path_maps_to_its_documented_target() {
         for (module, name) in [
             ("civilhub_bus::rabbit::consumer", "civilhub::bus::rabbit::consumer"),
             ("civilhub_people::identity::link", "civilhub::identity::link"),
@@ -84,12 +84,12 @@ mod tests {
     }
 
     #[test]
-    fn a_level_reaches_its_module_and_those_within() {
-        let reached = |setting: &str| levels(setting).split(',').map(str::to_owned).collect::<Vec<_>>();
-        assert_eq!(reached("info,lapin=warn"), ["info", "lapin=warn"]);
-        assert!(reached("info, civilhub::bus=debug").contains(&"civilhub_bus=debug".to_owned()));
-        assert!(reached("civilhub::identity::link=debug").contains(&"civilhub_people::identity::link=debug".to_owned()));
-        let adapter = reached("civilhub::adapter=debug");
+    fn level_applies_to_its_module_and_submodules() {
+        let expanded = |setting: &str| levels(setting).split(',').map(str::to_owned).collect::<Vec<_>>();
+        assert_eq!(expanded("info,lapin=warn"), ["info", "lapin=warn"]);
+        assert!(expanded("info, civilhub::bus=debug").contains(&"civilhub_bus=debug".to_owned()));
+        assert!(expanded("civilhub::identity::link=debug").contains(&"civilhub_people::identity::link=debug".to_owned()));
+        let adapter = expanded("civilhub::adapter=debug");
         assert!(adapter.contains(&"civilhub_adapter=debug".to_owned()) && adapter.contains(&"civilhub_map=debug".to_owned()));
         assert!(!adapter.iter().any(|level| level.starts_with("civilhub_bus")));
     }

@@ -21,7 +21,7 @@ impl io::Write for Buffer {
     }
 }
 
-/// What `work` logs in a format.
+/// Returns the log output of `work` in the given format.
 fn logged(format: &str, work: impl FnOnce()) -> String {
     logged_at("debug", format, work)
 }
@@ -41,7 +41,7 @@ fn both(work: impl Fn()) -> [String; 2] {
 }
 
 #[test]
-fn a_field_that_is_not_listed_is_dropped() {
+fn drops_fields_that_are_not_allow_listed() {
     for line in both(|| tracing::warn!(name = "李明", payee_name = ?"王芳", records = 3, "a batch")) {
         assert!(!line.contains("李明") && !line.contains("王芳") && !line.contains("name"), "{line}");
         assert!(line.contains("a batch") && line.contains("records"), "{line}");
@@ -49,14 +49,14 @@ fn a_field_that_is_not_listed_is_dropped() {
 }
 
 #[test]
-fn a_field_of_a_span_that_is_not_listed_is_dropped() {
+fn drops_span_fields_that_are_not_allow_listed() {
     let [text, json] = both(|| tracing::info_span!("route", name = "李明", records = 3).in_scope(|| tracing::info!("inside")));
     assert!(!text.contains("李明") && text.contains("route{records=3}"), "{text}");
     assert!(!json.contains("李明") && json.contains(r#""spans":["route records=3"]"#), "{json}");
 }
 
 #[test]
-fn numbers_of_persons_are_blanked_wherever_they_stand() {
+fn redacts_personal_numbers_in_every_field() {
     let work = || {
         tracing::warn!(reason = "220171197001010053", error = %"row 22017119700101007X", rows = 220_171_197_001_010_053_u64, "of 220171197001010053");
     };
@@ -67,13 +67,13 @@ fn numbers_of_persons_are_blanked_wherever_they_stand() {
 }
 
 #[test]
-fn what_a_library_quotes_is_emptied() {
+fn redacts_quoted_text_in_library_errors() {
     for line in both(|| tracing::warn!(reason = "no column `姓名`: invalid type: string \"李明\", expected i64", "failed")) {
         assert!(!line.contains("李明") && line.contains("`姓名`") && line.contains("expected i64"), "{line}");
     }
     assert_eq!(blank_quotations(r#"a "b" c "open"#), r#"a "***" c "***"#);
     assert_eq!(blank_quotations("none"), "none");
-    // JSON that was encoded twice, as serde quotes it: its names and values stood between the quotations.
+    // serde quotes doubly encoded JSON with escaped quotes, which puts its names and values outside the quote pairs.
     assert_eq!(blank_quotations(r#"string "{\"name\":\"李明\"}", expected a map"#), r#"string "***""#);
 }
 
@@ -87,14 +87,14 @@ fn one_event_is_one_line_of_bounded_length() {
 }
 
 #[test]
-fn no_part_of_a_number_stays_at_the_cut() {
+fn truncation_leaves_no_partial_number() {
     let before = "长".repeat(MAX_FIELD_CHARS - 14);
     assert_eq!(clean(&format!("{before}220171197001010053"), false), before);
     assert_eq!(clean("row 12", false), "row 12");
 }
 
 #[test]
-fn json_is_json_with_numbers_and_china_time() {
+fn json_format_keeps_numbers_and_uses_china_time() {
     let line = logged("json", || {
         StageSpan::new(Stage::Publish).records(2).scope(|| tracing::warn!(records = 2, pause_ms = 100_u64, "again"))
     });
@@ -107,7 +107,7 @@ fn json_is_json_with_numbers_and_china_time() {
 }
 
 #[test]
-fn unknown_settings_are_told() {
+fn rejects_invalid_level_and_format() {
     for (level, format) in [("info", "xml"), ("civilhub=loud=very", "text"), ("wran", "text"), ("info,loud", "json")] {
         let config = Log { level: level.to_owned(), format: format.to_owned() };
         let fault = subscriber(&config, io::sink, false).err().expect("refused");
@@ -116,7 +116,7 @@ fn unknown_settings_are_told() {
 }
 
 #[test]
-fn no_level_lets_returned_messages_or_texts_of_drivers_through() {
+fn no_level_logs_returned_messages_or_driver_notices() {
     for level in ["debug", "lapin=debug", "info,lapin::returned_messages=warn", "odbc_api=debug", "sqlx=debug"] {
         let text = logged_at(level, "text", || {
             tracing::warn!(target: "lapin::returned_messages", "the whole body");
@@ -144,13 +144,13 @@ fn a_library_is_silent_unless_it_is_named() {
         ("error,sqlx=off,lapin=off", ""),
     ] {
         let text = logged_at(level, "text", work);
-        let heard: String = text.lines().filter_map(|line| line.rsplit(' ').next()).collect();
-        assert_eq!(heard, expected, "{level}");
+        let messages: String = text.lines().filter_map(|line| line.rsplit(' ').next()).collect();
+        assert_eq!(messages, expected, "{level}");
     }
 }
 
 #[test]
-fn identity_numbers_are_blanked() {
+fn redacts_identity_numbers() {
     assert_eq!(redact_numbers("number 22017119700101005X refused"), "number *** refused");
     assert_eq!(redact_numbers("220171197001010053"), "***");
     assert_eq!(redact_numbers("ID220171197001010053号"), "ID***号");
@@ -159,7 +159,7 @@ fn identity_numbers_are_blanked() {
     assert_eq!(redact_numbers("电话13904310000。"), "电话***。");
     assert_eq!(redact_numbers("at 1499040000000 ms"), "at 1499040000000 ms");
     assert_eq!(redact_numbers("deliver.bank took 250 ms"), "deliver.bank took 250 ms");
-    // A run of digits within a derived id is no number of a person; digits alone are.
+    // A run of digits inside a derived id is not a personal number. A value of digits alone is redacted.
     let id = "4bf9123456789012345678ad0e0e4736";
     assert_eq!(redact_numbers(id), id);
     assert_eq!(redact_numbers(&"1".repeat(32)), "***");
@@ -171,9 +171,10 @@ fn identity_numbers_are_blanked() {
     assert_eq!(redact_numbers(""), "");
 }
 
-/// One number of a settlement in 27 lost its middle, one id of an alert in 1,000, and one key of a person in 3,000.
+/// One settlement number in 27, one alert id in 1,000 and one person key in 3,000 contain digits that look like a personal
+/// number.
 #[test]
-fn ids_of_the_hub_stay_whatever_digits_they_have() {
+fn hub_ids_are_never_redacted() {
     for id in [
         "JS202612301234567abc0def12",
         "JS202612301234567abc0def12-R",
@@ -184,7 +185,7 @@ fn ids_of_the_hub_stay_whatever_digits_they_have() {
         let text = format!("见 {id}。");
         assert_eq!(redact_numbers(&text), text);
     }
-    for (text, blanked) in [
+    for (text, redacted) in [
         ("JS220171197001010053abcdef", "JS***abcdef"),
         ("JS20220171197001010053abcd", "JS***abcd"),
         ("JS20261230220171700101005a", "JS***a"),
@@ -193,19 +194,19 @@ fn ids_of_the_hub_stay_whatever_digits_they_have() {
         ("0431-8000-a000-13904310000a", "0431-8000-a000-***a"),
         ("3f2ac139-0431-8000-a000-13904310000", "3f2ac139-0431-8000-a000-***"),
     ] {
-        assert_eq!(redact_numbers(text), blanked);
+        assert_eq!(redact_numbers(text), redacted);
     }
 }
 
 #[test]
-fn a_line_names_its_module_as_settings_do() {
+fn log_line_shows_the_documented_target() {
     let [text, json] = both(|| tracing::info!(target: "civilhub_bus::rabbit", "connected"));
     assert!(text.contains(" civilhub::bus::rabbit: connected"), "{text}");
     assert!(json.contains(r#""target":"civilhub::bus::rabbit""#), "{json}");
 }
 
 #[test]
-fn a_level_for_one_module_is_for_it_alone() {
+fn module_level_applies_only_to_that_module() {
     let buffer = Buffer::default();
     let writer = buffer.clone();
     let config = Log { level: "info,civilhub::bus=debug".to_owned(), format: "text".to_owned() };
@@ -220,7 +221,7 @@ fn a_level_for_one_module_is_for_it_alone() {
 }
 
 #[test]
-fn a_level_behind_that_of_a_module_wakes_no_library() {
+fn bare_level_after_a_module_level_does_not_enable_libraries() {
     let buffer = Buffer::default();
     let (writer, config) = (buffer.clone(), Log { level: "civilhub::bus=info,debug".to_owned(), format: "text".to_owned() });
     tracing::subscriber::with_default(subscriber(&config, move || writer.clone(), false).unwrap(), || {

@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::telemetry::{label, metric::Kind, text};
 
-/// Does everything once.
+/// Updates every metric once.
 fn everything(system: &System, subscription: &SubscriptionId) {
     rows_read(system, 7);
     rows_refused(system, Stage::Map, 2);
@@ -14,8 +14,8 @@ fn everything(system: &System, subscription: &SubscriptionId) {
     loads_held(system, 1);
     source_schedule(system, Duration::from_secs(900));
     spans_dropped(3);
-    let fates = ["dispatched", "dispatched", "rejected", "parked", "superseded", "duplicate", "seen"];
-    routed(fates.into_iter().map(|fate| (system.clone(), fate)));
+    let outcomes = ["dispatched", "dispatched", "rejected", "parked", "superseded", "duplicate", "seen"];
+    routed(outcomes.into_iter().map(|outcome| (system.clone(), outcome)));
     deliveries(subscription, ["delivered", "refused", "delivered"].into_iter());
     circuit(subscription, 2);
     agreement_days(subscription, 12);
@@ -76,9 +76,9 @@ fn names(line: &str) -> BTreeSet<&str> {
     labels.split("\",").filter_map(|label| label.trim_start().split_once('=')).map(|(name, _)| name).collect()
 }
 
-/// The first burst must be a growth.
+/// Prometheus must see the first burst as an increase.
 #[test]
-fn counters_are_there_before_anything_is_counted() {
+fn counters_start_at_zero() {
     label::register_slugs([(Label::System, "begin-test".to_owned()), (Label::Subscription, "begin-bank".to_owned())]);
     initialize_counters([System::from("begin-test")].iter(), &[SubscriptionId::from("begin-bank")]);
     let text = text().unwrap();
@@ -94,7 +94,7 @@ fn counters_are_there_before_anything_is_counted() {
 }
 
 #[test]
-fn a_source_that_calls_itself_by_a_number_makes_no_series() {
+fn unregistered_source_name_creates_no_series() {
     routed(["220171197001010053", "22017119700101007X"].into_iter().map(|source| (System::from(source), "rejected")));
     let text = text().unwrap();
     assert!(!text.contains("2201711970"), "{text}");
@@ -102,7 +102,7 @@ fn a_source_that_calls_itself_by_a_number_makes_no_series() {
 }
 
 #[test]
-fn the_gauges_of_who_is_gone_are_gone() {
+fn gauges_of_a_removed_slug_disappear() {
     let slugs = [(Label::System, "gone-test".to_owned())];
     label::register_slugs(slugs.clone());
     records_missing(&System::from("gone-test"), 3);

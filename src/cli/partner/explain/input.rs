@@ -28,7 +28,7 @@ pub(super) fn records(path: &Path) -> Result<Vec<Result<Value, Fault>>, Fault> {
     };
     done.map_err(|error| fault(format!("the record cannot be read: {}", error.kind())))?;
     if bytes.len() as u64 > MOST_BYTES {
-        return Err(fault("the file is too long".to_owned()).expected(format!("at most {MOST_BYTES} bytes")));
+        return Err(fault("the file is too large".to_owned()).expected(format!("at most {MOST_BYTES} bytes")));
     }
     let text = &base::text_file::text(&bytes).map_err(|error| fault(error.to_string()))?;
     let mut records: Vec<Result<Value, Fault>> = Vec::new();
@@ -41,7 +41,7 @@ pub(super) fn records(path: &Path) -> Result<Vec<Result<Value, Fault>>, Fault> {
                 let broken = |_| fault("the line is not JSON".to_owned());
                 records = lines.map(|line| serde_json::from_str(line).map_err(broken)).collect();
                 if !records.iter().flatten().any(Value::is_object) {
-                    return Err(base::text_file::at_json(fault("the file is not JSON".to_owned()), text, &error));
+                    return Err(base::text_file::at_json(fault("the file is not valid JSON".to_owned()), text, &error));
                 }
                 break;
             }
@@ -54,11 +54,16 @@ pub(super) fn records(path: &Path) -> Result<Vec<Result<Value, Fault>>, Fault> {
 }
 
 /// Parses the value as a CloudEvent, or wraps a plain record in one.
-pub(super) fn event(plans: &HubDefinitions, partner: &Partner, value: Value, dataset: Option<&str>) -> Result<Event, Fault> {
+pub(super) fn event(
+    definitions: &HubDefinitions,
+    partner: &Partner,
+    value: Value,
+    dataset: Option<&str>,
+) -> Result<Event, Fault> {
     let fault = |message: &str| Fault::new(NOT_EXPLAINED, message);
     if value.get("specversion").is_some() {
-        let wrong = |_| fault("the CloudEvent cannot be read").hint("docs/partners.md shows one");
-        return serde_json::from_value(value).map_err(wrong);
+        let invalid = |_| fault("the CloudEvent cannot be read").hint("docs/partners.md has an example");
+        return serde_json::from_value(value).map_err(invalid);
     }
     let named = value.get("dataset").and_then(Value::as_str).map(str::to_owned);
     let record = match value {
@@ -70,11 +75,11 @@ pub(super) fn event(plans: &HubDefinitions, partner: &Partner, value: Value, dat
     };
     let dataset = match dataset.map(str::to_owned).or(named) {
         Some(dataset) => dataset,
-        None => guess_dataset(plans, partner, &record).ok_or_else(|| {
-            fault("the dataset of the record is not clear").hint("name it with --dataset; `civilhub schema list` shows them")
+        None => guess_dataset(definitions, partner, &record).ok_or_else(|| {
+            fault("cannot determine the dataset of the record").hint("name it with --dataset (see `civilhub schema list`)")
         })?,
     };
-    let Some(schema) = plans.registry.latest(&Dataset::from(dataset.as_str())) else {
+    let Some(schema) = definitions.registry.latest(&Dataset::from(dataset.as_str())) else {
         return Err(fault("there is no such dataset").hint("`civilhub schema list` shows them"));
     };
     Ok(as_event(schema.id(), &dataset, record))
@@ -94,8 +99,8 @@ fn as_event(dataschema: String, dataset: &str, record: Value) -> Event {
 
 /// Guesses a record's dataset. Prefers a schema that the record satisfies, starting with the partner's datasets. Otherwise
 /// picks the schema that has the most of its fields, if that is more than half.
-fn guess_dataset(plans: &HubDefinitions, partner: &Partner, record: &Value) -> Option<String> {
-    let schemas: Vec<_> = plans.registry.iter().collect();
+fn guess_dataset(definitions: &HubDefinitions, partner: &Partner, record: &Value) -> Option<String> {
+    let schemas: Vec<_> = definitions.registry.iter().collect();
     let agreed = |name: &str| partner.agreements.iter().any(|agreement| agreement.dataset == name);
     let valid: Vec<&str> =
         schemas.iter().filter(|schema| schema.validate(record).is_empty()).map(|schema| schema.dataset.as_str()).collect();
@@ -103,10 +108,10 @@ fn guess_dataset(plans: &HubDefinitions, partner: &Partner, record: &Value) -> O
         return Some((*name).to_owned());
     }
     let names: Vec<&String> = record.as_object()?.keys().collect();
-    let known = |schema: &&DatasetSchema| {
+    let matching_fields = |schema: &&DatasetSchema| {
         let has = |name: &str| schema.fields.iter().any(|field| field.pointer == format!("/{name}"));
         names.iter().filter(|name| has(name)).count()
     };
-    let best = schemas.iter().max_by_key(|schema| (known(schema), agreed(schema.dataset.as_str())))?;
-    (known(best) * 2 > names.len()).then(|| best.dataset.as_str().to_owned())
+    let best = schemas.iter().max_by_key(|schema| (matching_fields(schema), agreed(schema.dataset.as_str())))?;
+    (matching_fields(best) * 2 > names.len()).then(|| best.dataset.as_str().to_owned())
 }
