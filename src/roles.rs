@@ -131,7 +131,7 @@ impl RunningHub {
             // not wait for them.
             order::after_restore(&hub.store, &hub.keys, &hub.adapters).await.map_err(|error| vec![error.fault()])?;
         }
-        let (orders, watch) = ControlView::of(&hub.store).await.map_err(|error| vec![error.fault()])?;
+        let (control, watch) = ControlView::of(&hub.store).await.map_err(|error| vec![error.fault()])?;
         let mut running = Self {
             hub: Arc::clone(hub),
             role,
@@ -148,7 +148,7 @@ impl RunningHub {
             serves: false,
             lakes: Vec::new(),
             engine: None,
-            orders,
+            orders: control,
             hands: BatchLimiter::with_batch_size(hub.config.router.batch),
         };
         running.spawn_loop(move |_, cancel| {
@@ -187,7 +187,7 @@ impl RunningHub {
         // Skip only the invalid provider. A fatal error would block every agreement change, including terminations.
         let (providers, faults) = self.hub.usable_providers();
         if !faults.is_empty() {
-            tracing::error!(error = %Faults(faults), "a provider is away: its address or keys cannot be used");
+            tracing::error!(error = %Faults(faults), "skipping a provider: its URL or keys are invalid");
         }
         self.spawn_loop(move |hub, cancel| exchange::run(hub, providers.clone(), cancel));
         self.spawn_loop(|hub, cancel| publish::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));
@@ -204,12 +204,12 @@ impl RunningHub {
     }
 
     /// Spawns a background loop on the given runtime that restarts after a panic.
-    fn spawn_loop_on<F>(&mut self, threads: &Handle, begin: impl Fn(Arc<Hub>, CancellationToken) -> F + Send + 'static)
+    fn spawn_loop_on<F>(&mut self, runtime: &Handle, begin: impl Fn(Arc<Hub>, CancellationToken) -> F + Send + 'static)
     where
         F: Future<Output = ()> + Send + 'static,
     {
         let hub = Arc::clone(&self.hub);
-        self.tasks.spawn_on(restart::run(self.cancel.clone(), move |cancel| begin(Arc::clone(&hub), cancel)), threads);
+        self.tasks.spawn_on(restart::run(self.cancel.clone(), move |cancel| begin(Arc::clone(&hub), cancel)), runtime);
     }
 
     /// Reloads adapters and partners: all tasks finish their batch and restart on the same listen addresses.
@@ -227,32 +227,36 @@ impl RunningHub {
         // Run both concurrently, because both wait during a broker outage and health probes go unanswered meanwhile.
         let ((), declared) = tokio::join!(self.halt(), outage::declare(hub));
         declared?;
-        let (before, role, bulk) = (Arc::clone(&self.hub), self.role, Arc::clone(&self.bulk));
-        let (places, certificates) = ((self.listen, self.secured), self.certificates.take());
+        let (previous, role, bulk) = (Arc::clone(&self.hub), self.role, Arc::clone(&self.bulk));
+        let (addresses, certificates) = ((self.listen, self.secured), self.certificates.take());
         drop(self);
         let mut started =
-            Box::pin(Self::start_on(&with_listen_addresses(hub, places), role, Arc::clone(&bulk), certificates.clone())).await;
+            Box::pin(Self::start_on(&with_listen_addresses(hub, addresses), role, Arc::clone(&bulk), certificates.clone())).await;
         if let Err(faults) = &started
             && !outage::is_database_outage(faults)
-            && let Some(alone) = reload::with_partners_alone(&before, hub).await
+            && let Some(partners_only) = reload::with_partners_alone(&previous, hub).await
         {
-            tracing::error!(error = %Faults(faults.clone()), "the changes do not start; the partner files are tried alone");
-            outage::declare(&alone).await?;
-            started =
-                Box::pin(Self::start_on(&with_listen_addresses(&alone, places), role, Arc::clone(&bulk), certificates.clone()))
-                    .await;
+            tracing::error!(error = %Faults(faults.clone()), "the changed configuration failed to start, trying the partner files alone");
+            outage::declare(&partners_only).await?;
+            started = Box::pin(Self::start_on(
+                &with_listen_addresses(&partners_only, addresses),
+                role,
+                Arc::clone(&bulk),
+                certificates.clone(),
+            ))
+            .await;
         }
         match started {
             Ok(running) => {
-                label::forget(before.slugs().filter(|slug| running.hub.slugs().all(|now| now != *slug)));
+                label::forget(previous.slugs().filter(|slug| running.hub.slugs().all(|now| now != *slug)));
                 Ok(running)
             }
             // Do not fall back. If the database recovered for that attempt, terminated agreements would stay in force
             // indefinitely.
             Err(faults) if outage::is_database_outage(&faults) => Err(faults),
             Err(faults) => {
-                tracing::error!(error = %Faults(faults), "the changed adapters and partners do not start; the hub goes on with those it had");
-                Box::pin(Self::start_on(&with_listen_addresses(&before, places), role, bulk, certificates)).await
+                tracing::error!(error = %Faults(faults), "the changed adapters and partners failed to start, keeping the previous configuration");
+                Box::pin(Self::start_on(&with_listen_addresses(&previous, addresses), role, bulk, certificates)).await
             }
         }
     }
@@ -269,7 +273,7 @@ impl RunningHub {
         self.cancel.cancel();
         let limit = Duration::from_secs(25);
         if tokio::time::timeout(limit, async { while self.tasks.join_next().await.is_some() {} }).await.is_err() {
-            tracing::warn!("some tasks did not end in time");
+            tracing::warn!("some tasks did not stop in time");
         } else {
             let took = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
             tracing::info!(duration_ms = took, "the hub has drained");
@@ -280,25 +284,25 @@ impl RunningHub {
 /// Deregisters the process and closes the bus and database by a deadline. A pool waits for all its connections, and one to an
 /// unresponsive server never returns.
 async fn close(hub: &Arc<Hub>, role: Role, deadline: Instant) {
-    let signed_off = timeout_at(deadline.into(), Box::pin(Watch::new(hub, role.name()).record_shutdown())).await;
+    let deregistered = timeout_at(deadline.into(), Box::pin(Watch::new(hub, role.name()).record_shutdown())).await;
     let (disconnected, closed) =
         tokio::join!(timeout_at((deadline + STOP_BUS).into(), hub.bus.close()), timeout_at(deadline.into(), hub.store.close()));
     if disconnected.is_err() {
         tracing::warn!("the bus did not close in time");
     }
-    if signed_off.is_err() || closed.is_err() {
-        tracing::warn!("the store did not close in time");
+    if deregistered.is_err() || closed.is_err() {
+        tracing::warn!("the database did not close in time");
     }
 }
 
 /// Returns the hub configured with its current listen addresses, so that OS-assigned ports stay the same after a reload.
-fn with_listen_addresses(hub: &Arc<Hub>, (listen, secured): (Option<SocketAddr>, Option<SocketAddr>)) -> Arc<Hub> {
+fn with_listen_addresses(hub: &Arc<Hub>, (listen, tls_listen): (Option<SocketAddr>, Option<SocketAddr>)) -> Arc<Hub> {
     let mut config = hub.config.clone();
     if let Some(listen) = listen {
         config.http.listen = listen.to_string();
     }
-    if let Some(secured) = secured {
-        config.tls.listen = secured.to_string();
+    if let Some(tls_listen) = tls_listen {
+        config.tls.listen = tls_listen.to_string();
     }
     Arc::new(hub.with_definitions(config, Arc::clone(&hub.registry), Arc::clone(&hub.agreements), hub.adapters.clone()))
 }
@@ -313,7 +317,7 @@ mod tests {
 
     use super::*;
 
-    /// Without adapters, partners and policies of its own.
+    /// Builds a configuration with empty adapter, partner and policy folders.
     pub(super) fn bare(dir: &Path) -> Config {
         let mut config = Config::load(None, Some(dir)).unwrap();
         let paths = &mut config.paths;
@@ -326,23 +330,28 @@ mod tests {
         config
     }
 
-    /// A change of a partner brought a policy with a fault into force, and the process told others that it had every file as it lay there.
+    /// A partner change must not activate an invalid policy, and the heartbeat must list only the files that were really
+    /// reloaded.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_renewal_leaves_the_policy_and_says_what_it_has_read() {
+    async fn reload_keeps_the_policy_and_reports_only_the_changed_partners() {
         let dir = tempfile::tempdir().unwrap();
         let config = bare(dir.path());
         let partner = config.paths.partners.join("bank.toml");
         fs::write(&partner, "unfinished").unwrap();
-        let mut renewal = ReloadWatcher::of(&config);
+        let mut watcher = ReloadWatcher::of(&config);
         let hub = Hub::open(config, None).await.unwrap();
         fs::write(hub.config.paths.policies.join("medical-aid.json"), "{").unwrap();
         fs::remove_file(partner).unwrap();
-        let renewed = tokio::time::timeout(Duration::from_secs(60), renewal.next(&hub)).await.unwrap();
-        assert!(renewed.policies.aid.is_ok());
-        let (before, after) = (&hub.process.plans, &renewed.process.plans);
+        let reloaded = tokio::time::timeout(Duration::from_secs(60), watcher.next(&hub)).await.unwrap();
+        assert!(reloaded.policies.aid.is_ok());
+        let (before, after) = (&hub.process.plans, &reloaded.process.plans);
         let changed: Vec<&str> = before.keys().filter(|part| before[*part] != after[*part]).map(String::as_str).collect();
         assert_eq!(changed, ["partners"]);
-        assert_eq!(&with_listen_addresses(&hub, (None, None)).process.plans, before, "as when the changed ones do not start");
+        assert_eq!(
+            &with_listen_addresses(&hub, (None, None)).process.plans,
+            before,
+            "a fallback to the previous configuration must keep its digests"
+        );
         hub.bus.close().await;
     }
 
@@ -371,9 +380,9 @@ mod tests {
         }
     }
 
-    /// With a server that had fallen silent the process never ended. Here a transaction holds the only writer.
+    /// An open transaction holds the only writer, so the database cannot close.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_store_and_a_bus_that_give_no_answer_do_not_hold_up_the_stop() {
+    async fn unresponsive_database_and_bus_do_not_block_shutdown() {
         let dir = tempfile::tempdir().unwrap();
         let opened = Hub::open(bare(dir.path()), None).await.unwrap();
         let mut hub = opened.with_definitions(
@@ -390,47 +399,47 @@ mod tests {
         opened.bus.close().await;
     }
 
-    /// The threads ended with every renewal, and with them whatever store and bus had begun there.
+    /// The database and the bus start tasks on that runtime, which must survive a reload.
     #[tokio::test(flavor = "multi_thread")]
-    async fn what_runs_on_the_threads_of_bulk_loads_outlives_a_renewal() {
+    async fn bulk_runtime_tasks_survive_a_reload() {
         let dir = tempfile::tempdir().unwrap();
         let hub = Hub::open(bare(dir.path()), None).await.unwrap();
         let running = RunningHub::start(&hub, Role::Deliver).await.unwrap();
-        let renewed = CancellationToken::new();
-        let task = running.bulk.handle.spawn(renewed.clone().cancelled_owned());
+        let reloaded = CancellationToken::new();
+        let task = running.bulk.handle.spawn(reloaded.clone().cancelled_owned());
         let running = Box::pin(running.reload(&hub)).await.unwrap();
-        renewed.cancel();
+        reloaded.cancel();
         assert!(task.await.is_ok());
         running.stop().await;
     }
 
-    /// The hub went back to the partners that it had: it went on calling the address that was no longer allowed, and delivering
-    /// under agreements of others that had been ended.
+    /// Falling back to the previous partners would keep calling a URL that is no longer allowed, and keep terminated agreements
+    /// in force.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_provider_that_cannot_be_asked_holds_back_no_change() {
+    async fn invalid_provider_does_not_block_a_reload() {
         let dir = tempfile::tempdir().unwrap();
         let config = bare(dir.path());
-        let mut renewal = ReloadWatcher::of(&config);
+        let mut watcher = ReloadWatcher::of(&config);
         let hub = Hub::open(config, None).await.unwrap();
         let running = RunningHub::start(&hub, Role::Exchange).await.unwrap();
         let file = bank().replace("${BANK_ICBC_QUERY_URL}", "http://127.0.0.1:1/").replace("127.0.0.0/8", "127.0.0.2/32");
         fs::write(hub.config.paths.partners.join("bank-icbc.toml"), file).unwrap();
-        let changed = tokio::time::timeout(Duration::from_secs(60), renewal.next(&hub)).await.unwrap();
+        let changed = tokio::time::timeout(Duration::from_secs(60), watcher.next(&hub)).await.unwrap();
         let running = Box::pin(running.reload(&changed)).await.unwrap();
         assert!(Arc::ptr_eq(&running.hub.agreements, &changed.agreements));
         let (providers, faults) = running.hub.usable_providers();
-        assert_eq!((providers.len(), faults.len()), (0, 1), "nor do its queries go into a mailbox");
+        assert_eq!((providers.len(), faults.len()), (0, 1), "its queries must not go into a mailbox either");
         running.stop().await;
     }
 
-    /// A schema that the lake refused kept every agreement from ending. Here it is a certificate that is not there.
+    /// An unrelated failure, here a missing certificate, must not keep an agreement from ending.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_partner_ends_though_the_other_changes_do_not_start() {
+    async fn partner_is_removed_even_if_the_other_changes_fail_to_start() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = bare(dir.path());
         let file = config.paths.partners.join("bank-icbc.toml");
         fs::write(&file, bank()).unwrap();
-        let mut renewal = ReloadWatcher::of(&config);
+        let mut watcher = ReloadWatcher::of(&config);
         let hub = Hub::open(config.clone(), None).await.unwrap();
         let running = RunningHub::start(&hub, Role::Api).await.unwrap();
         assert!(running.hub.agreements.partner("bank-icbc").is_some());
@@ -440,8 +449,8 @@ mod tests {
             Arc::new(hub.with_definitions(config.clone(), Arc::clone(&hub.registry), Arc::clone(&hub.agreements), Vec::new()))
         };
         let running = Box::pin(running.reload(&failing(&hub))).await.unwrap();
-        assert!(running.hub.agreements.partner("bank-icbc").is_some(), "its file may be away for a moment");
-        let changed = tokio::time::timeout(Duration::from_secs(60), renewal.next(&running.hub)).await.unwrap();
+        assert!(running.hub.agreements.partner("bank-icbc").is_some(), "its file may be missing only briefly");
+        let changed = tokio::time::timeout(Duration::from_secs(60), watcher.next(&running.hub)).await.unwrap();
         let running = Box::pin(running.reload(&failing(&changed))).await.unwrap();
         assert!(running.secured.is_none() && running.hub.agreements.partners().is_empty());
         running.stop().await;

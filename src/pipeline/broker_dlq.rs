@@ -29,7 +29,7 @@ const PAUSE: Duration = Duration::from_secs(5);
 pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) {
     while !cancel.is_cancelled() {
         if let Err(reason) = session(bus.as_ref(), &store, &keys, &cancel).await {
-            tracing::debug!(reason, "the dead-letter queue is looked at again later");
+            tracing::debug!(reason, "cannot consume the dead-letter queue, will retry");
             base::clock::pause(PAUSE, &cancel).await;
         }
     }
@@ -44,12 +44,12 @@ async fn session(bus: &dyn Bus, store: &Store, keys: &Keys, cancel: &Cancellatio
         }
         // Keep the consumer during a database outage. Closing it counts as a delivery of each message, and RabbitMQ 4 drops
         // messages from this queue after twenty deliveries.
-        let filed = store_dead_letters(store, keys, &batch).await;
-        let verdict = if filed.is_ok() { Settle::Ack } else { Settle::Requeue };
+        let stored = store_dead_letters(store, keys, &batch).await;
+        let verdict = if stored.is_ok() { Settle::Ack } else { Settle::Requeue };
         let verdicts: Vec<_> = batch.iter().map(|received| (received.tag, verdict)).collect();
         consumer.settle(&verdicts).await.map_err(|error| error.to_string())?;
-        if let Err(error) = filed {
-            tracing::warn!(records = batch.len(), %error, "what the broker gave up is filed later");
+        if let Err(error) = stored {
+            tracing::warn!(records = batch.len(), %error, "cannot store messages dead-lettered by the broker, will retry");
             base::clock::pause(PAUSE, cancel).await;
         }
     }
@@ -59,27 +59,27 @@ async fn session(bus: &dyn Bus, store: &Store, keys: &Keys, cancel: &Cancellatio
 /// Stores the messages as parked dead letters. It is idempotent: a message stored before a crash is not stored or counted
 /// again.
 async fn store_dead_letters(store: &Store, keys: &Keys, batch: &[Received]) -> Result<(), Error> {
-    let mut given_up: Vec<(Event, DeadLetter)> = Vec::with_capacity(batch.len());
+    let mut entries: Vec<(Event, DeadLetter)> = Vec::with_capacity(batch.len());
     for received in batch {
         let event = attributes_of(&received.body).unwrap_or_else(|| placeholder_event(&received.body));
         let subscription = event.subscription.as_ref().map_or("", |subscription| subscription.as_str()).to_owned();
         let stage = if subscription.is_empty() { "route" } else { "deliver" };
-        let message = "the broker gave the message up: too many deliveries without an answer, or a limit of its queue";
-        let hint = "take `message-ttl`, `max-length` and `delivery-limit` out of the broker's policies, or see the log; \
-                    then `civilhub dead replay`";
+        let message = "the broker dead-lettered the message: too many unacknowledged deliveries, or a queue limit";
+        let hint = "remove `message-ttl`, `max-length` and `delivery-limit` from the broker's policies, or check the log, then \
+             run `civilhub dead replay`";
         let fault = Fault::new(BROKER_DEAD_LETTERED, message).hint(hint);
-        let letter = DeadLetter::of_event(&event, stage, &subscription, State::Parked, vec![fault], &received.body);
-        given_up.push((event, letter));
+        let dead_letter = DeadLetter::of_event(&event, stage, &subscription, State::Parked, vec![fault], &received.body);
+        entries.push((event, dead_letter));
     }
-    let letters: Vec<DeadLetter> = given_up.iter().map(|(_, letter)| letter.clone()).collect();
+    let dead_letters: Vec<DeadLetter> = entries.iter().map(|(_, dead_letter)| dead_letter.clone()).collect();
     let mut tx = store.begin().await?;
-    let filed = file(&mut tx, keys, &letters).await?;
+    let stored = file(&mut tx, keys, &dead_letters).await?;
     // A record that was never routed must be counted as open here. A delivery has been counted as open since its dispatch.
-    let open = |letter: &DeadLetter| i64::from(letter.stage == "route");
-    let fresh: Vec<&(Event, DeadLetter)> = given_up.iter().filter(|(_, letter)| filed.ids.contains(&letter.id)).collect();
-    let ended = fresh.iter().filter(|(_, letter)| letter.stage == "deliver");
-    outstanding::add(&mut tx, &ended.map(|(_, letter)| (letter.subscription.as_str(), -1)).collect::<Vec<_>>()).await?;
-    let changes: Vec<arrival::Change<'_>> = fresh.iter().map(|(event, letter)| (event, (open(letter), 1))).collect();
+    let open = |dead_letter: &DeadLetter| i64::from(dead_letter.stage == "route");
+    let new: Vec<&(Event, DeadLetter)> = entries.iter().filter(|(_, dead_letter)| stored.ids.contains(&dead_letter.id)).collect();
+    let ended = new.iter().filter(|(_, dead_letter)| dead_letter.stage == "deliver");
+    outstanding::add(&mut tx, &ended.map(|(_, dead_letter)| (dead_letter.subscription.as_str(), -1)).collect::<Vec<_>>()).await?;
+    let changes: Vec<arrival::Change<'_>> = new.iter().map(|(event, dead_letter)| (event, (open(dead_letter), 1))).collect();
     arrival::add(&mut tx, &changes).await?;
     tx.commit().await
 }
@@ -93,7 +93,7 @@ mod tests {
 
     use super::*;
 
-    /// A queue with one message; the first verdict about it stops the task.
+    /// A queue with one message. Settling it cancels the task.
     #[derive(Clone, Default)]
     struct One {
         verdicts: Arc<Mutex<Vec<(Tag, Settle)>>>,
@@ -134,14 +134,14 @@ mod tests {
         }
     }
 
-    /// The consumer went away every five seconds: after two minutes RabbitMQ 4 had thrown away all that it had held.
+    /// Closing the consumer counts as a delivery, and RabbitMQ 4 drops a message after twenty.
     #[tokio::test]
-    async fn a_store_that_fails_costs_no_delivery() {
+    async fn database_failure_requeues_without_closing_the_consumer() {
         let dir = tempfile::tempdir().unwrap();
-        // It has no tables.
+        // The database has no tables.
         let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
-        let one = One::default();
-        assert_eq!(session(&one, &store, &Keys::dry_run(), &one.cancel).await, Ok(()));
-        assert_eq!(*one.verdicts.lock().unwrap(), [(Tag(1), Settle::Requeue)]);
+        let queue = One::default();
+        assert_eq!(session(&queue, &store, &Keys::dry_run(), &queue.cancel).await, Ok(()));
+        assert_eq!(*queue.verdicts.lock().unwrap(), [(Tag(1), Settle::Requeue)]);
     }
 }

@@ -17,8 +17,15 @@ use hub::{Hub, retention};
 impl RunningHub {
     pub(super) fn shared(&self) -> AdapterContext {
         let hub = &self.hub;
-        let (bus, cancel, orders) = (Arc::clone(&hub.bus), self.cancel.clone(), self.orders.clone());
-        AdapterContext { bus, store: hub.store.clone(), keys: hub.keys.clone(), cancel, orders, hands: self.hands.clone() }
+        let (bus, cancel, control) = (Arc::clone(&hub.bus), self.cancel.clone(), self.orders.clone());
+        AdapterContext {
+            bus,
+            store: hub.store.clone(),
+            keys: hub.keys.clone(),
+            cancel,
+            orders: control,
+            hands: self.hands.clone(),
+        }
     }
 
     /// Starts a poller for each adapter. An adapter with invalid options or missing variables is skipped without affecting
@@ -36,24 +43,24 @@ impl RunningHub {
                     if !objects.is_empty() {
                         record::source_schedule(&spec.slug, spec.every);
                     }
-                    let again = Again::new(context(&self.hub));
-                    self.stalls.insert(spec.slug.to_string(), again.stall.clone());
+                    let reread = Again::new(context(&self.hub));
+                    self.stalls.insert(spec.slug.to_string(), reread.stall.clone());
                     if !objects.is_empty() {
                         let (dir, shared) = (spec.dir.clone(), self.shared());
                         Box::pin(audit::missed_list(&spec, &shared)).await;
                         self.spawn_loop(move |hub, _| audit::nightly(dir.clone(), context(&hub), shared.clone()));
                     }
                     let (shared, every) = (self.shared(), spec.every);
-                    let poller = Poller { objects, spec: Arc::clone(&spec), shared, every, idle, again: Some(again) };
+                    let poller = Poller { objects, spec: Arc::clone(&spec), shared, every, idle, again: Some(reread) };
                     self.tasks.spawn_on(poller.run(), &self.bulk.handle);
                 }
-                Err(found) => {
+                Err(faults) => {
                     // A system listed in `hub.systems` is expected to be read. Publish its schedule, which the alert for
                     // unread sources depends on.
                     if !self.hub.config.hub.systems.is_empty() && spec.kind != SourceKind::HttpPush {
                         record::source_schedule(&spec.slug, spec.every);
                     }
-                    report_skipped_source(&spec, &found);
+                    report_skipped_source(&spec, &faults);
                     unopened.push(spec.slug.to_string());
                 }
             }
@@ -66,7 +73,7 @@ impl RunningHub {
 pub(super) fn report_skipped_source(spec: &AdapterSpec, faults: &[Fault]) {
     record::source_failed(&spec.slug);
     for fault in faults {
-        tracing::error!(system = %spec.slug, reason = %fault, "the source is left out");
+        tracing::error!(system = %spec.slug, reason = %fault, "skipping the source");
     }
 }
 
@@ -82,17 +89,17 @@ mod tests {
     use crate::roles::{Role, tests::bare};
     use store::control::{self, PauseTarget};
 
-    /// Their orders stayed open, for nobody reads them; and a source was gone through as soon as its pause ended.
+    /// Such rereads would stay open, because nothing reads the source, and would all start as soon as its pause ends.
     #[tokio::test(flavor = "multi_thread")]
-    async fn no_list_is_made_up_for_a_source_that_is_paused_or_left_out() {
+    async fn no_catch_up_listing_is_created_for_a_paused_or_skipped_source() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = bare(dir.path());
         for system in ["temp-aid", "econ-verify"] {
-            let own = config.paths.adapters.join(system);
-            std::fs::create_dir(&own).unwrap();
+            let folder = config.paths.adapters.join(system);
+            std::fs::create_dir(&folder).unwrap();
             let shipped = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("adapters").join(system)).unwrap();
             for file in shipped.map(|entry| entry.unwrap().path()).filter(|file| file.is_file()) {
-                std::fs::copy(&file, own.join(file.file_name().unwrap())).unwrap();
+                std::fs::copy(&file, folder.join(file.file_name().unwrap())).unwrap();
             }
         }
         config.env.insert("TEMP_AID_URL".to_owned(), format!("sqlite://{}", dir.path().join("none.db").display()));
@@ -105,7 +112,7 @@ mod tests {
         control::pause(&hub.store, &hub.keys.ledger, PauseTarget::Adapter, "temp-aid", ("li", "")).await.unwrap();
         let running = Box::pin(RunningHub::start(&hub, Role::Adapters)).await.unwrap();
         assert!(listed().await.is_empty());
-        // Its row stays as it is only while nobody reads it.
+        // Stop polling, so that its row stays unchanged.
         running.cancel.cancel();
         control::resume(&hub.store, &hub.keys.ledger, PauseTarget::Adapter, "temp-aid", ("li", "")).await.unwrap();
         let running = Box::pin(running.reload(&hub)).await.unwrap();

@@ -28,9 +28,9 @@ impl RunningHub {
                 }
                 // A lake error is fatal, because the lake belongs to the hub. Any other partner is just skipped, and its
                 // deliveries wait in its queue.
-                Err(found) if matches!(partner.transport, Transport::Lake) => faults.extend(found),
-                Err(found) => {
-                    tracing::error!(subscription = partner.slug, error = %Faults(found), "a partner is away: its address or keys cannot be used");
+                Err(errors) if matches!(partner.transport, Transport::Lake) => faults.extend(errors),
+                Err(errors) => {
+                    tracing::error!(subscription = partner.slug, error = %Faults(errors), "skipping a partner: its URL or keys are invalid");
                 }
             }
         }
@@ -51,9 +51,9 @@ impl RunningHub {
             let folder = Arc::new(FileTarget::open(&self.hub, &partner.slug, &settings.folder)?);
             self.spawn_loop(move |_, cancel| Arc::clone(&folder).listen(cancel));
         }
-        let boxed = matches!(partner.transport, Transport::Mailbox(_) | Transport::Files(_));
+        let uses_mailbox = matches!(partner.transport, Transport::Mailbox(_) | Transport::Files(_));
         let lane = Arc::new(with_batches(&self.hub, partner, live.second_lane(target), "resend"));
-        self.spawn_loop(move |hub, cancel| resend::run(hub, Arc::clone(&lane), boxed, cancel));
+        self.spawn_loop(move |hub, cancel| resend::run(hub, Arc::clone(&lane), uses_mailbox, cancel));
         Ok(())
     }
 }

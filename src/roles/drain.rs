@@ -77,9 +77,9 @@ impl RunningHub {
             if !self.orders.is_paused(PauseTarget::Partner, &name) {
                 continue;
             }
-            let orders = backfill::list(&self.hub.store, Some(name.as_str())).await;
-            let is_filled = orders.is_ok_and(|orders| orders.iter().all(|order| order.state != "open"));
-            if !is_filled || !self.is_empty(&Queue::Deliver(partner)).await {
+            let jobs = backfill::list(&self.hub.store, Some(name.as_str())).await;
+            let is_backfilled = jobs.is_ok_and(|jobs| jobs.iter().all(|job| job.state != "open"));
+            if !is_backfilled || !self.is_empty(&Queue::Deliver(partner)).await {
                 paused.push((PauseTarget::Partner, name));
             }
         }
@@ -106,26 +106,26 @@ mod tests {
     use hub::Hub;
     use store::control;
 
-    /// `serve --once` waited until somebody resumed the partner; later it failed beside one for which nothing waited.
+    /// `serve --once` must neither wait for a paused partner nor fail for one that has no pending work.
     #[tokio::test(flavor = "multi_thread")]
-    async fn the_queue_of_a_paused_partner_is_not_waited_for() {
+    async fn drain_does_not_wait_for_a_paused_partners_queue() {
         let dir = tempfile::tempdir().unwrap();
         let config = bare(dir.path());
         std::fs::write(config.paths.partners.join("bank-icbc.toml"), bank()).unwrap();
         let hub = Hub::open(config, None).await.unwrap();
         let partner = hub.agreements.subscriptions().remove(0);
         let left = [(PauseTarget::Partner, partner.as_str().to_owned())];
-        // A role that takes nothing out of the queue.
+        // This role consumes nothing from the queue.
         let mut running = RunningHub::start(&hub, Role::Api).await.unwrap();
         control::pause(&hub.store, &hub.keys.ledger, PauseTarget::Partner, partner.as_str(), ("li", "")).await.unwrap();
         running.orders = ControlView::of(&hub.store).await.unwrap().0;
-        assert!(running.paused().await.is_empty(), "nothing waits for it");
-        let asked = backfill::BackfillRequest { partner: partner.as_str().to_owned(), ..backfill::BackfillRequest::default() };
-        backfill::create_job(&hub.store, &hub.keys, &asked, "li").await.unwrap();
+        assert!(running.paused().await.is_empty(), "the partner has no pending work");
+        let request = backfill::BackfillRequest { partner: partner.as_str().to_owned(), ..backfill::BackfillRequest::default() };
+        backfill::create_job(&hub.store, &hub.keys, &request, "li").await.unwrap();
         assert_eq!(running.paused().await, left);
         backfill::stop(&hub.store, partner.as_str(), control::Actor::new("wang", &hub.keys)).await.unwrap();
-        let noted = "SELECT body ->> 'who' FROM ledger WHERE chain = 'operator' AND kind = 'decided'";
-        assert_eq!(hub.store.read(noted, &[]).await.unwrap()[0].str(0), "wang", "the ledger says who stopped it");
+        let sql = "SELECT body ->> 'who' FROM ledger WHERE chain = 'operator' AND kind = 'decided'";
+        assert_eq!(hub.store.read(sql, &[]).await.unwrap()[0].str(0), "wang", "the ledger says who stopped it");
         let message = Message { route: Route::Deliver(partner.clone()), id: "a".to_owned(), body: b"{}".as_slice().into() };
         assert_eq!(hub.bus.publish(vec![message]).await, [Confirm::Stored]);
         assert!(running.drained().await);
@@ -135,9 +135,9 @@ mod tests {
         running.stop().await;
     }
 
-    /// After a change of its watermark `serve --once` could end with success before the rows of a table were read.
+    /// After a watermark change, `serve --once` must not succeed before the table has been reread.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_reading_that_nobody_has_heard_of_yet_is_waited_for() {
+    async fn drain_waits_for_a_reread_that_the_source_has_not_noticed() {
         let dir = tempfile::tempdir().unwrap();
         let hub = Hub::open(bare(dir.path()), None).await.unwrap();
         let mut running = RunningHub::start(&hub, Role::Api).await.unwrap();

@@ -33,7 +33,7 @@ impl RunningHub {
             let context = SourceContext { store: hub.store.high_priority(), ..context(hub) };
             match http_push::open(&spec.slug, &spec.source, &options_of(spec), &context) {
                 Ok(source) => sources.push(source),
-                Err(found) => report_skipped_source(spec, &found),
+                Err(faults) => report_skipped_source(spec, &faults),
             }
         }
         // Use the priority database connections, because a pushing system waits for the response.
@@ -43,8 +43,8 @@ impl RunningHub {
             mailbox::routes::routes(hub.mailboxes(), Tokens::new(hub.agreements.partners()), Arc::clone(&hub.agreements));
         let mailboxes = mailboxes.layer(axum::middleware::map_request(with_certificate));
         let (app, partners) = web::routes(Arc::clone(hub), mailboxes.merge(http_push::routes(sources, Arc::new(intake))));
-        let secured = if hub.config.tls.partners_only { partners } else { app.clone() };
-        self.listen_tls(secured).await.map_err(|fault| vec![fault])?;
+        let tls_app = if hub.config.tls.partners_only { partners } else { app.clone() };
+        self.listen_tls(tls_app).await.map_err(|fault| vec![fault])?;
         self.listen(app).await.map_err(|error| failed(format!("cannot listen on `{}`: {error}", self.hub.config.http.listen)))
     }
 
@@ -52,7 +52,7 @@ impl RunningHub {
     /// role runs without them.
     pub(super) async fn start_probes(&mut self) {
         if let Err(error) = self.listen(web::probes(Arc::clone(&self.hub))).await {
-            tracing::warn!(%error, "no probes and metrics: choose another `http.listen` for this process");
+            tracing::warn!(%error, "health probes and metrics are unavailable: choose another `http.listen` for this process");
         }
     }
 
@@ -60,7 +60,7 @@ impl RunningHub {
     pub(super) async fn start_unavailable(&mut self) {
         let later = || async { axum::http::StatusCode::SERVICE_UNAVAILABLE };
         if let Err(error) = self.listen(web::probes(Arc::clone(&self.hub)).fallback(later)).await {
-            tracing::warn!(%error, "no probes and metrics until the next start");
+            tracing::warn!(%error, "health probes and metrics are unavailable until the next start");
         }
     }
 
@@ -91,8 +91,8 @@ impl RunningHub {
 /// Passes the caller's TLS client certificate to the mailbox routes.
 async fn with_certificate(mut request: axum::extract::Request) -> axum::extract::Request {
     let peer = request.extensions().get::<axum::extract::ConnectInfo<Peer>>();
-    if let Some(shown) = peer.and_then(|peer| peer.0.certificate.clone()) {
-        request.extensions_mut().insert(mailbox::routes::Certificate(shown));
+    if let Some(certificate) = peer.and_then(|peer| peer.0.certificate.clone()) {
+        request.extensions_mut().insert(mailbox::routes::Certificate(certificate));
     }
     request
 }

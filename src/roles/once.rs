@@ -34,7 +34,7 @@ impl RunningHub {
         if let Some(engine) = &self.engine
             && let Err(error) = Box::pin(engine.drain()).await
         {
-            tracing::warn!(%error, "supervision goes on with the next run");
+            tracing::warn!(%error, "supervision failed and will continue in the next run");
         }
         if self.role.covers(Role::Deliver) {
             Box::pin(maintenance::round(&self.lakes, &hub.store, &self.cancel)).await;
@@ -45,17 +45,17 @@ impl RunningHub {
         }
         // Wait again, because the maintenance may have taken minutes during which sources were polled.
         for system in self.wait_for_readings().await {
-            let fault = Fault::new(LEFT_UNDONE, format!("the list of `{system}`, or another reading of it, has not ended"));
-            left.push(fault.hint("the warnings before this one say why; the next run goes on with it"));
+            let fault = Fault::new(LEFT_UNDONE, format!("the listing or another reread of `{system}` has not finished"));
+            left.push(fault.hint("see the earlier warnings for the cause: the next run continues it"));
         }
         let is_read = |system: &String| {
-            self.idle.iter().any(|(own, _)| own == system) && !self.orders.is_paused(PauseTarget::Adapter, system)
+            self.idle.iter().any(|(polled, _)| polled == system) && !self.orders.is_paused(PauseTarget::Adapter, system)
         };
         for system in
             source_status::systems_failing_with(&hub.store, FOLDER).await.unwrap_or_default().into_iter().filter(is_read)
         {
-            let fault = Fault::new(LEFT_UNDONE, format!("a file of `{system}` may not be read"));
-            left.push(fault.hint("correct its rights; the next run reads it"));
+            let fault = Fault::new(LEFT_UNDONE, format!("a file of `{system}` is not readable"));
+            left.push(fault.hint("fix its permissions, and the next run will read it"));
         }
         left.extend(self.unstarted_work_errors());
         left
@@ -64,11 +64,14 @@ impl RunningHub {
     /// Returns errors for work that never started: configured systems that were skipped, and invalid supervision rules.
     fn unstarted_work_errors(&self) -> Vec<Fault> {
         let named = self.hub.config.hub.systems.iter().filter(|_| self.role.covers(Role::Adapters));
-        let unread = named.filter(|system| self.idle.iter().all(|(own, _)| own != *system));
-        let unread = unread.map(|system| format!("`{system}` was left out, and nothing of it was read"));
-        let is_unjudged = self.role.covers(Role::Router) && self.hub.policies.rules.is_err();
-        let all = unread.chain(is_unjudged.then(|| "the rules have faults, and nothing was held against them".to_owned()));
-        all.map(|message| Fault::new(LEFT_UNDONE, message).hint("`civilhub doctor` says why; the next run catches up")).collect()
+        let unread = named.filter(|system| self.idle.iter().all(|(polled, _)| polled != *system));
+        let unread = unread.map(|system| format!("`{system}` was skipped, so none of its data was read"));
+        let rules_invalid = self.role.covers(Role::Router) && self.hub.policies.rules.is_err();
+        let all = unread.chain(
+            rules_invalid.then(|| "the supervision rules are invalid, so no records were checked against them".to_owned()),
+        );
+        all.map(|message| Fault::new(LEFT_UNDONE, message).hint("run `civilhub doctor` for the cause: the next run catches up"))
+            .collect()
     }
 
     /// Waits until the hub is drained, and returns the systems whose rereads keep failing. A newly requested reread is
@@ -93,14 +96,15 @@ impl RunningHub {
         let (before, drained_at) = (self.failed_searches.load(Ordering::Relaxed), clock::millis());
         while self.has_outstanding(drained_at).await {
             if self.failed_searches.load(Ordering::Relaxed) >= before + MAX_FAILED_SEARCHES {
-                let fault = Fault::new(LEFT_UNDONE, "deliveries are in no queue, and the search for them keeps failing");
-                return Some(fault.hint("the warnings before this one say why; the next run searches again"));
+                let fault =
+                    Fault::new(LEFT_UNDONE, "some deliveries are missing from all queues, and the search for them keeps failing");
+                return Some(fault.hint("see the earlier warnings for the cause: the next run searches again"));
             }
             self.wait_until_drained().await;
         }
         let quiet = self.unpaused();
         if let Err(error) = outstanding::merge_rows(&self.hub.store, &quiet.iter().collect::<Vec<_>>()).await {
-            tracing::debug!(%error, "what receivers are still to get could not be summed up");
+            tracing::debug!(%error, "cannot compact the outstanding delivery counts");
         }
         None
     }
@@ -132,15 +136,15 @@ mod tests {
     use affairs::supervise::{engine::RuleEngine, rule::Rule};
     use hub::Hub;
 
-    /// `serve --once` ended with success before lost deliveries were looked for and rules had looked, and never forgot anything.
+    /// Before it succeeds, `serve --once` must search for lost deliveries, run the rules and apply retention.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_single_run_leaves_nothing_to_the_loops() {
+    async fn single_run_completes_the_periodic_work() {
         let dir = tempfile::tempdir().unwrap();
         let config = bare(dir.path());
         std::fs::write(config.paths.partners.join("bank-icbc.toml"), bank()).unwrap();
         let hub = Hub::open(config, None).await.unwrap();
         let partner = hub.agreements.subscriptions().remove(0);
-        // It has none of the loops, so what gets done is the work of its end.
+        // This role runs none of the loops, so all work is done by `finish`.
         let mut running = RunningHub::start(&hub, Role::Api).await.unwrap();
         running.role = Role::All;
         running.engine = Some(Arc::new(RuleEngine::new(hub.store.clone(), hub.keys.clone(), Vec::<Rule>::new())));
@@ -149,7 +153,7 @@ mod tests {
         assert!(running.drained().await && running.has_outstanding(0).await);
         let delivered = "INSERT INTO owed (subscription, messages) VALUES ($1, -1)";
         hub.store.write(delivered, &[partner.as_str().into()]).await.unwrap();
-        assert!(!running.has_outstanding(0).await, "nobody waits for a partner that has left");
+        assert!(!running.has_outstanding(0).await, "a removed partner must not be waited for");
         hub.store.write("INSERT INTO unrouted (occurrence, place, at, sealed) VALUES ('o', 1, 1, '')", &[]).await.unwrap();
         assert!(running.has_outstanding(2).await, "a settlement is in no queue");
         let counted =
@@ -161,7 +165,7 @@ mod tests {
         ] {
             hub.store.write(sql, &[]).await.unwrap();
         }
-        // Work that comes in the midst of the round.
+        // New work arrives in the middle of the maintenance round.
         running.idle.push(("toy".to_owned(), Arc::new(AtomicBool::new(true))));
         let comes = "CREATE TRIGGER comes AFTER DELETE ON push_seen BEGIN INSERT INTO reread (id, system, object, turn, since, file, \
                      deliver, listing, state, position, seen, sent, mended, refused, reason, asked_at, at) \
@@ -169,7 +173,7 @@ mod tests {
         hub.store.write(comes, &[]).await.unwrap();
         let finishing = async {
             assert!(Box::pin(running.finish()).await.is_empty());
-            assert!(running.drained().await, "it has ended with work in hand");
+            assert!(running.drained().await, "finished with work still pending");
         };
         let reading = async {
             while hub.store.read("SELECT bytes FROM held", &[]).await.unwrap().is_empty() {
@@ -191,9 +195,8 @@ mod tests {
         running.stop().await;
     }
 
-    /// `serve --once` never ended beside a list or a search that kept failing.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_single_run_gives_up_what_keeps_failing_and_says_so() {
+    async fn single_run_gives_up_on_work_that_keeps_failing_and_reports_it() {
         let dir = tempfile::tempdir().unwrap();
         let config = bare(dir.path());
         std::fs::write(config.paths.partners.join("bank-icbc.toml"), bank()).unwrap();
@@ -209,7 +212,7 @@ mod tests {
         running.idle.push(("toy".to_owned(), Arc::new(AtomicBool::new(true))));
         running.stalls.insert("toy".to_owned(), stall.clone());
         stall.note(Some(Instant::now()));
-        assert!(!running.drained().await, "one failure may pass");
+        assert!(!running.drained().await, "a single failure may be temporary");
         stall.note(Some(Instant::now() + Duration::from_secs(600)));
         let failures = Arc::clone(&running.failed_searches);
         let failing = tokio::spawn(async move {
@@ -225,9 +228,9 @@ mod tests {
         running.stop().await;
     }
 
-    /// A nightly job stayed green while it read nothing.
+    /// Otherwise a nightly job would succeed while reading nothing.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_single_run_tells_of_a_named_system_and_of_rules_that_never_began() {
+    async fn single_run_reports_a_skipped_system_and_invalid_rules() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = bare(dir.path());
         (config.paths.adapters, config.hub.systems) = ("adapters".into(), vec!["funeral".to_owned(), "urban-dibao".to_owned()]);

@@ -11,10 +11,10 @@ use hub::Hub;
 use store::{Backend, Store};
 
 impl RunningHub {
-    /// Stops the roles but keeps the process alive. If the database file [is gone](is_gone), this process may hold the only
-    /// copy of the latest changes.
+    /// Stops the roles but keeps the process alive. If the database file [is gone](is_database_file_gone), this process may hold
+    /// the only copy of the latest changes.
     pub(super) async fn suspend_roles(&mut self) {
-        tracing::error!(code = %store::UNREACHABLE, "the store takes nothing: no role runs until the hub is started again");
+        tracing::error!(code = %store::UNREACHABLE, "the database no longer accepts writes: all roles are suspended until the hub is restarted");
         self.halt().await;
         (self.cancel, self.tasks) = (CancellationToken::new(), JoinSet::new());
         self.hub = with_listen_addresses(&self.hub, (self.listen, self.secured));
@@ -39,7 +39,7 @@ pub(super) fn is_database_outage(faults: &[Fault]) -> bool {
 pub(super) async fn declare(hub: &Hub) -> Result<(), Vec<Fault>> {
     match hub.bus.declare(&hub.topology()).await {
         Err(error @ bus::Error::Unreachable(_)) if hub.config.bus.kind == BusKind::Rabbitmq => {
-            tracing::warn!(%error, "new queues are declared when the broker is back");
+            tracing::warn!(%error, "the broker is unavailable, new queues will be declared when it is back");
             Ok(())
         }
         done => done.map_err(|error| vec![error.fault()]),
@@ -71,9 +71,10 @@ mod tests {
         hub.with_definitions(hub.config.clone(), Arc::clone(&hub.registry), Arc::clone(&hub.agreements), Vec::new())
     }
 
-    /// A store that was back for the last try left the hub with the agreements that it had. Here only the changed hub lacks it.
+    /// If the database recovered just for the fallback, the old agreements would stay in force. Here only the changed hub has no
+    /// database.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_store_that_is_away_brings_no_former_agreements_back() {
+    async fn reload_does_not_fall_back_during_a_database_outage() {
         let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let hub = Box::pin(Hub::open(bare(dir.path()), None)).await.unwrap();
         let running = Box::pin(RunningHub::start(&hub, Role::Api)).await.unwrap();
@@ -86,9 +87,9 @@ mod tests {
         hub.bus.close().await;
     }
 
-    /// The process ended without closing the store.
+    /// The process must stay alive, so that it can close the database.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_change_does_not_end_the_process_whose_log_was_removed() {
+    async fn reload_suspends_the_roles_if_the_wal_file_was_removed() {
         let dir = tempfile::tempdir().unwrap();
         let hub = Box::pin(Hub::open(bare(dir.path()), None)).await.unwrap();
         let running = Box::pin(RunningHub::start(&hub, Role::Api)).await.unwrap();
@@ -130,9 +131,9 @@ mod tests {
         async fn close(&self) {}
     }
 
-    /// The process ended, and with it the settlements, which need no broker.
+    /// Settlements need no broker, so the process must keep running.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_change_does_not_wait_for_the_broker() {
+    async fn reload_succeeds_while_the_broker_is_unavailable() {
         let dir = tempfile::tempdir().unwrap();
         let hub = Box::pin(Hub::open(bare(dir.path()), None)).await.unwrap();
         let running = Box::pin(RunningHub::start(&hub, Role::Api)).await.unwrap();

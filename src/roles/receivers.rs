@@ -23,7 +23,7 @@ use store::control::ControlView;
 /// Number of small batches that the lake commits at one-second intervals, before it slows to one per minute.
 const QUICK_COMMITS: u32 = 3_600;
 
-pub(super) fn worker(hub: &Arc<Hub>, partner: &Partner, target: Box<dyn Target>, linger: Linger, orders: ControlView) -> Worker {
+pub(super) fn worker(hub: &Arc<Hub>, partner: &Partner, target: Box<dyn Target>, linger: Linger, control: ControlView) -> Worker {
     Worker {
         lane: with_batches(hub, partner, lane_to(partner, target), "deliver"),
         subscription: SubscriptionId::new(partner.slug.as_str()),
@@ -34,7 +34,7 @@ pub(super) fn worker(hub: &Arc<Hub>, partner: &Partner, target: Box<dyn Target>,
         child: hub.child.clone(),
         prefetch: hub.config.bus.prefetch.max(u16::try_from(hub.config.lake.batch).unwrap_or(u16::MAX)),
         linger,
-        orders,
+        orders: control,
     }
 }
 
@@ -52,19 +52,19 @@ pub(super) fn with_batches(hub: &Hub, partner: &Partner, lane: Lane, role: &str)
     }
 }
 
-/// Builds a partner's target and its batching policy. A lake target is also added to `upkeep` for maintenance.
+/// Builds a partner's target and its batching policy. A lake target is also added to `lakes` for maintenance.
 pub(super) async fn target(
     hub: &Arc<Hub>,
     partner: &Partner,
-    upkeep: &mut Vec<Arc<LakeTarget>>,
+    lakes: &mut Vec<Arc<LakeTarget>>,
 ) -> Result<(Box<dyn Target>, Linger), Vec<Fault>> {
     let at_once = Linger::fixed(Duration::ZERO);
     Ok(match &partner.transport {
         Transport::Lake => {
             let lake = Arc::new(hub.lake(LakeOptions::default()).await.map_err(|fault| vec![fault])?);
-            upkeep.push(Arc::clone(&lake));
-            let sparing = || Linger::rate_limited(Duration::from_secs(1), QUICK_COMMITS, Duration::from_secs(60));
-            (Box::new(SharedLakeTarget(lake)), hub.config.lake.linger.map_or_else(sparing, Linger::fixed))
+            lakes.push(Arc::clone(&lake));
+            let rate_limited = || Linger::rate_limited(Duration::from_secs(1), QUICK_COMMITS, Duration::from_secs(60));
+            (Box::new(SharedLakeTarget(lake)), hub.config.lake.linger.map_or_else(rate_limited, Linger::fixed))
         }
         Transport::Mailbox(settings) => {
             let mailbox = Mailbox::new(hub.mailboxes(), partner.slug.as_str(), settings.capacity);

@@ -13,26 +13,26 @@ use pipeline::{backfill, broker_dlq, replay, router::Router};
 impl RunningHub {
     /// Loads the person index and only then consumes the partitions, so that other routers can serve them in the meantime.
     async fn start_partitions(&mut self) {
-        let (hub, read, bulk) = (Arc::clone(&self.hub), self.cancel.child_token(), self.bulk.handle.clone());
-        let told = read.clone();
-        self.spawn_loop_on(&bulk, move |hub, cancel| persons::run(hub, told.clone(), cancel));
+        let (hub, loaded, bulk) = (Arc::clone(&self.hub), self.cancel.child_token(), self.bulk.handle.clone());
+        let loaded_signal = loaded.clone();
+        self.spawn_loop_on(&bulk, move |hub, cancel| persons::run(hub, loaded_signal.clone(), cancel));
         let router = Arc::new(hub.router());
         for partition in 0..hub.config.bus.partitions {
-            let (router, read, cancel) = (Arc::clone(&router), read.clone(), self.cancel.clone());
+            let (router, loaded, cancel) = (Arc::clone(&router), loaded.clone(), self.cancel.clone());
             let run = async move {
-                read.cancelled().await;
+                loaded.cancelled().await;
                 router.run(partition, cancel).await;
             };
             self.tasks.spawn_on(run, &bulk);
         }
-        let _ = tokio::time::timeout(persons::STARTUP_WAIT, read.cancelled()).await;
+        let _ = tokio::time::timeout(persons::STARTUP_WAIT, loaded.cancelled()).await;
     }
 
     pub(super) async fn start_router(&mut self) {
         self.start_partitions().await;
         let (hub, bulk) = (Arc::clone(&self.hub), self.bulk.handle.clone());
-        let hurried = Router { store: hub.store.high_priority(), ..hub.router() };
-        self.tasks.spawn(Arc::new(hurried).run(PRIORITY, self.cancel.clone()));
+        let priority_router = Router { store: hub.store.high_priority(), ..hub.router() };
+        self.tasks.spawn(Arc::new(priority_router).run(PRIORITY, self.cancel.clone()));
         match hub.policies.rules.clone() {
             Ok(rules) => {
                 let engine = Arc::new(supervise::engine::RuleEngine::new(hub.store.clone(), hub.keys.clone(), rules));
@@ -40,7 +40,7 @@ impl RunningHub {
                 self.spawn_loop_on(&bulk, move |_, cancel| Arc::clone(&engine).run(cancel));
             }
             // Keep routing without supervision. Unevaluated facts wait in the database.
-            Err(faults) => tracing::error!(error = %Faults(faults), "no supervision: the rules have faults"),
+            Err(faults) => tracing::error!(error = %Faults(faults), "supervision is disabled: the rules are invalid"),
         }
         self.replays = true;
         self.spawn_loop(|hub, cancel| replay::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));
@@ -53,7 +53,7 @@ impl RunningHub {
             correction::worker::run(Arc::clone(&hub.bus), hub.disputes(), Arc::clone(&hub.agreements), cancel)
         });
         self.spawn_loop(|hub, cancel| {
-            let late = backfill::BackfillSender {
+            let sender = backfill::BackfillSender {
                 bus: Arc::clone(&hub.bus),
                 bus_kind: hub.config.bus.kind,
                 store: hub.store.clone(),
@@ -61,7 +61,7 @@ impl RunningHub {
                 agreements: Arc::clone(&hub.agreements),
                 process: hub.process.clone(),
             };
-            late.run(cancel)
+            sender.run(cancel)
         });
         let failures = Arc::clone(&self.failed_searches);
         self.spawn_loop(move |hub, cancel| astray::run(hub, Arc::clone(&failures), cancel));

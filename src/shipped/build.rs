@@ -11,9 +11,9 @@ use std::{
 const FOLDERS: [&str; 6] = ["adapters", "schemas", "config/partners", "config/policies", "config/rules", "config/workdays"];
 
 fn main() -> io::Result<()> {
-    let missing = |name: &str| io::Error::other(format!("cargo does not say {name}"));
-    let root = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").ok_or_else(|| missing("where the crate is"))?).join("../..");
-    let out = PathBuf::from(env::var_os("OUT_DIR").ok_or_else(|| missing("where to write"))?);
+    let missing = |name: &str| io::Error::other(format!("cargo did not provide {name}"));
+    let root = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").ok_or_else(|| missing("the crate directory"))?).join("../..");
+    let out = PathBuf::from(env::var_os("OUT_DIR").ok_or_else(|| missing("the output directory"))?);
     let mut files = Vec::new();
     for folder in FOLDERS {
         writeln!(io::stdout(), "cargo::rerun-if-changed={}", root.join(folder).display())?;

@@ -41,13 +41,13 @@ pub fn use_embedded_defaults(config: &mut Config) -> Result<(), Fault> {
         (&mut paths.schemas, "schemas", "schemas"),
         (&mut paths.partners, "config/partners", EMPTY_PARTNERS),
     ];
-    let is_lacking = |path: &Path, default: &str| path == Path::new(default) && base::text_file::is_missing(path);
-    let lacking: Vec<_> = folders.into_iter().filter(|(path, default, _)| is_lacking(path, default)).collect();
-    if !lacking.is_empty() {
+    let is_missing = |path: &Path, default: &str| path == Path::new(default) && base::text_file::is_missing(path);
+    let missing: Vec<_> = folders.into_iter().filter(|(path, default, _)| is_missing(path, default)).collect();
+    if !missing.is_empty() {
         // Extract once for all folders, because each call checks every file of the set.
         let root = extract_to_temp()?;
-        for (path, _, own) in lacking {
-            *path = root.join(own);
+        for (path, _, embedded) in missing {
+            *path = root.join(embedded);
         }
     }
     Ok(())
@@ -93,8 +93,8 @@ pub fn embedded_adapters() -> Result<PathBuf, Fault> {
 /// # Errors
 /// The embedded files could not be extracted.
 pub fn writable_adapters(dir: PathBuf) -> Result<PathBuf, Fault> {
-    let (own, here) = (extract_to_temp()?, Path::new("adapters"));
-    if !dir.starts_with(&own) {
+    let (embedded, local) = (extract_to_temp()?, Path::new("adapters"));
+    if !dir.starts_with(&embedded) {
         return Ok(dir);
     }
     let write = |(name, content): &(&str, &[u8])| {
@@ -103,11 +103,10 @@ pub fn writable_adapters(dir: PathBuf) -> Result<PathBuf, Fault> {
         fs::write(file, content)
     };
     let done: io::Result<()> = FILES.iter().filter(|(name, _)| name.starts_with("adapters/")).try_for_each(write);
-    let unwritable = |error: io::Error| {
-        Fault::new(EXTRACT_FAILED, format!("the adapters of the program could not be written out: {error}")).in_file("adapters")
-    };
+    let unwritable =
+        |error: io::Error| Fault::new(EXTRACT_FAILED, format!("cannot write the built-in adapters: {error}")).in_file("adapters");
     done.map_err(unwritable)?;
-    Ok(here.to_owned())
+    Ok(local.to_owned())
 }
 
 /// Extracts the embedded files again if the configuration uses them and they are missing. A hub runs for months, and many
@@ -133,9 +132,9 @@ fn extract_to_temp() -> Result<PathBuf, Fault> {
 
 fn extract_below(folder: &Path) -> Result<PathBuf, Fault> {
     try_extract(folder).map_err(|error| {
-        Fault::new(EXTRACT_FAILED, format!("the files of the program could not be written out: {error}"))
+        Fault::new(EXTRACT_FAILED, format!("cannot extract the built-in files: {error}"))
             .in_file(folder.display().to_string())
-            .hint("name another folder for temporary files in TMPDIR, or write the files out with `civilhub init --all`")
+            .hint("set TMPDIR to another folder, or write the files out with `civilhub init --all`")
     })
 }
 
@@ -147,7 +146,7 @@ fn try_extract(below: &Path) -> io::Result<PathBuf> {
     let root = below.join(name());
     if let Ok(metadata) = fs::symlink_metadata(&root) {
         if !metadata.is_dir() || metadata.uid() != user || metadata.mode() & 0o022 != 0 {
-            return Err(io::Error::other(format!("`{}` belongs to somebody else", root.display())));
+            return Err(io::Error::other(format!("`{}` is owned or writable by another user", root.display())));
         }
         if is_complete(&root) {
             return Ok(root);
@@ -155,11 +154,11 @@ fn try_extract(below: &Path) -> io::Result<PathBuf> {
         // The folder is incomplete, probably because of a temporary file cleaner.
         fs::remove_dir_all(&root)?;
     }
-    let fresh = below.join(format!("{}.{}", name(), std::process::id()));
-    let _ = fs::remove_dir_all(&fresh);
-    DirBuilder::new().mode(0o700).create(&fresh)?;
-    let written = fill(&fresh).and_then(|()| fs::rename(&fresh, &root));
-    let _ = fs::remove_dir_all(&fresh);
+    let staging = below.join(format!("{}.{}", name(), std::process::id()));
+    let _ = fs::remove_dir_all(&staging);
+    DirBuilder::new().mode(0o700).create(&staging)?;
+    let written = fill(&staging).and_then(|()| fs::rename(&staging, &root));
+    let _ = fs::remove_dir_all(&staging);
     match written {
         // Ignore the error if another process completed the folder first.
         Err(error) if !is_complete(&root) => Err(error),
@@ -178,9 +177,9 @@ fn fill(folder: &Path) -> io::Result<()> {
 }
 
 fn is_complete(root: &Path) -> bool {
-    let there =
+    let exists =
         |(name, content): &(&str, &[u8])| fs::metadata(root.join(name)).is_ok_and(|file| file.len() == content.len() as u64);
-    root.join(EMPTY_PARTNERS).is_dir() && FILES.iter().all(there)
+    root.join(EMPTY_PARTNERS).is_dir() && FILES.iter().all(exists)
 }
 
 #[cfg(test)]
@@ -190,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_files_are_written_once_and_again_when_some_are_gone() {
+    fn extracts_once_and_again_when_files_are_missing() {
         let dir = tempfile::tempdir().unwrap();
         let root = try_extract(dir.path()).unwrap();
         let file = root.join("adapters/funeral/adapter.toml");
@@ -204,23 +203,23 @@ mod tests {
         assert!(try_extract(dir.path()).is_err(), "others may have written into it");
     }
 
-    /// A running hub took up no change of a partner any more: it found no adapter for its systems.
+    /// Without its adapters, a running hub could not reload any partner change.
     #[test]
-    fn what_was_removed_under_a_running_hub_is_put_back() {
+    fn restores_files_removed_while_the_hub_is_running() {
         let dir = tempfile::tempdir().unwrap();
         let root = try_extract(dir.path()).unwrap();
         fs::remove_dir_all(&root).unwrap();
         let mut config = Config::load(None, None).unwrap();
         config.paths.adapters = dir.path().join("adapters");
         extract_if_missing(&config).unwrap();
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "a folder of the operator stays as it is");
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "an operator's own folder must stay untouched");
         config.paths.schemas = root.join("schemas");
         extract_if_missing(&config).unwrap();
         assert!(config.paths.schemas.join("common/v1.json").is_file());
     }
 
     #[test]
-    fn a_folder_that_is_named_or_there_is_not_replaced() {
+    fn configured_or_existing_folder_is_not_replaced() {
         let mut config = Config::load(None, None).unwrap();
         config.paths.adapters = "/nowhere/adapters".into();
         use_embedded_defaults(&mut config).unwrap();
@@ -232,10 +231,10 @@ mod tests {
         assert!(config.paths.partners.join("bank-icbc.toml").is_file());
     }
 
-    /// Each start on a full disk left one more folder.
+    /// Otherwise each start on a full disk would leave another folder.
     #[test]
-    fn what_cannot_be_written_out_leaves_nothing() {
-        // Of the 4,096 bytes of a path enough are left for the folder, and too few for its files.
+    fn failed_extraction_leaves_nothing_behind() {
+        // Within the 4,096-byte path limit, this leaves room for the folder but not for its files.
         const LENGTH: usize = 4_030;
         let dir = tempfile::tempdir().unwrap();
         let mut below = dir.path().to_owned();

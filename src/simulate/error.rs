@@ -52,7 +52,7 @@ impl Error {
     /// Returns a function that wraps an I/O error with its path.
     pub fn file(path: &Path) -> impl FnOnce(std::io::Error) -> Self + use<'_> {
         move |source| {
-            let fault = Fault::new(FILE_FAILED, format!("file failed: {source}"))
+            let fault = Fault::new(FILE_FAILED, format!("file operation failed: {source}"))
                 .in_file(path.display().to_string())
                 .hint("check that the folder exists, is writable and has space");
             Self::File { fault: Box::new(fault), source }

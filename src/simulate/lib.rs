@@ -65,16 +65,16 @@ pub async fn write(options: &Options, progress: &(dyn Fn(u64) + Send + Sync)) ->
     let mut truth = truth::GroundTruth::create(&options.out)?;
     let mut systems = systems::open(options).await?;
     let mut written = 0;
-    let mut told = 0;
+    let mut reported = 0;
     for family in population::Population::new(&places, options.seed, options.persons, options.today) {
         truth.next_family();
         for system in &mut systems {
             system.family(&family, &mut truth).await?;
         }
         written += family.members.len() as u64;
-        if written - told >= PROGRESS_STEP {
+        if written - reported >= PROGRESS_STEP {
             progress(written);
-            told = written;
+            reported = written;
         }
     }
     for system in systems {
@@ -96,14 +96,14 @@ fn check(options: &Options) -> Result<(), Error> {
     }
     if !(2010..=2060).contains(&options.today.year()) {
         let message = format!("`today` is {}", iso_date(options.today));
-        faults.push(Fault::new(error::OPTION_OUT_OF_RANGE, message).expected("a day of 2010 to 2060"));
+        faults.push(Fault::new(error::OPTION_OUT_OF_RANGE, message).expected("a date from 2010 to 2060"));
     }
     if let Ok(mut entries) = std::fs::read_dir(&options.out)
         && entries.next().is_some()
     {
         let fault = Fault::new(error::OUTPUT_NOT_EMPTY, "the output folder is not empty")
             .in_file(options.out.display().to_string())
-            .hint("name a new folder, or remove the old export first");
+            .hint("choose a new folder, or remove the old export first");
         faults.push(fault);
     }
     if faults.is_empty() { Ok(()) } else { Err(Error::Options(Faults(faults))) }

@@ -50,7 +50,7 @@ impl Ethnicity {
     }
 }
 
-// Lists read better in rows than one name a line.
+// Surnames with their weights.
 #[rustfmt::skip]
 const SURNAMES: [(&str, u64); 43] = [
     ("王", 90), ("李", 88), ("张", 85), ("刘", 70), ("赵", 40), ("孙", 36), ("于", 28), ("杨", 27), ("陈", 26), ("徐", 24),
@@ -88,8 +88,8 @@ const HOMOPHONES: [(char, char); 16] = [
 ];
 
 /// Picks a surname for the ethnic group. Mongols use none, so it is empty for them.
-pub fn surname(people: Ethnicity, random: &mut Random) -> &'static str {
-    match people {
+pub fn surname(ethnicity: Ethnicity, random: &mut Random) -> &'static str {
+    match ethnicity {
         Ethnicity::Han => random.weighted(&SURNAMES),
         Ethnicity::Korean => random.weighted(&KOREAN_SURNAMES),
         Ethnicity::Manchu if random.chance(5_000) => random.weighted(&MANCHU_SURNAMES),
@@ -100,8 +100,15 @@ pub fn surname(people: Ethnicity, random: &mut Random) -> &'static str {
 
 /// Generates a full name. `birth_year` selects the naming style. `shared` is a given-name character shared with a twin or
 /// sibling.
-pub fn full(people: Ethnicity, surname: &str, man: bool, birth_year: i32, shared: Option<char>, random: &mut Random) -> String {
-    match people {
+pub fn full(
+    ethnicity: Ethnicity,
+    surname: &str,
+    man: bool,
+    birth_year: i32,
+    shared: Option<char>,
+    random: &mut Random,
+) -> String {
+    match ethnicity {
         Ethnicity::Mongol => mongol(random),
         Ethnicity::Korean => {
             let last = if man { KOREAN_LAST_MEN } else { KOREAN_LAST_WOMEN };
@@ -113,8 +120,8 @@ pub fn full(people: Ethnicity, surname: &str, man: bool, birth_year: i32, shared
 }
 
 fn mongol(random: &mut Random) -> String {
-    let own = random.pick(&MONGOL_NAMES);
-    if random.chance(4_000) { format!("{}·{own}", random.pick(&MONGOL_NAMES)) } else { own.to_owned() }
+    let given = random.pick(&MONGOL_NAMES);
+    if random.chance(4_000) { format!("{}·{given}", random.pick(&MONGOL_NAMES)) } else { given.to_owned() }
 }
 
 fn given(man: bool, birth_year: i32, shared: Option<char>, random: &mut Random) -> String {
@@ -181,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn yanbian_is_korean_by_a_third() {
+    fn a_third_of_yanbian_is_korean() {
         let mut random = Random::new(1, "people", 0);
         let koreans = (0..10_000).filter(|_| Ethnicity::draw("222401", &mut random) == Ethnicity::Korean).count();
         assert!((3_200..3_800).contains(&koreans), "{koreans}");

@@ -61,9 +61,9 @@ pub fn card(bin: &str, length: usize, owner: u64, random: &mut Random) -> String
 /// Computes the Luhn check digit (ISO/IEC 7812-1).
 pub fn luhn_check(body: &str) -> u32 {
     let mut sum = 0;
-    for (place, digit) in body.chars().rev().enumerate() {
+    for (index, digit) in body.chars().rev().enumerate() {
         let digit = digit.to_digit(10).unwrap_or(0);
-        let doubled = if place % 2 == 0 { digit * 2 } else { digit };
+        let doubled = if index % 2 == 0 { digit * 2 } else { digit };
         sum += doubled / 10 + doubled % 10;
     }
     (10 - sum % 10) % 10
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn credit_codes_and_uuids_have_their_form() {
+    fn generates_valid_credit_codes_and_uuids() {
         assert_eq!(uscc_check("51220000500187342"), 'L');
         let code = uscc('2', "220105", 77);
         assert!(base::domain::uscc::uscc(&code).is_ok(), "{code}");

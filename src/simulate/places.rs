@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_division_file_gives_places_of_every_kind() {
+    fn loads_every_kind_of_place_from_the_division_file() {
         let places = Geography::load();
         assert_eq!(places.communities.len(), 1_987);
         assert_eq!(places.villages.len(), 9_308);

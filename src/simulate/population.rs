@@ -120,9 +120,10 @@ impl<'a> Population<'a> {
         let no = self.persons;
         let adult = calendar::age(role.birth, self.today) >= 18;
         let namesake = if family.is_empty() && random.chance(NAMESAKE_RATE) { self.namesake(random) } else { None };
-        let Namesake { name, birth, man, people } = namesake.unwrap_or_else(|| generate_identity(role, place, family, random));
+        let Namesake { name, birth, man, people: ethnicity } =
+            namesake.unwrap_or_else(|| generate_identity(role, place, family, random));
         if adult {
-            self.remember(&name, birth, man, people);
+            self.remember(&name, birth, man, ethnicity);
         }
         let number = self.number(birth, man, role.twin.then_some(family).and_then(<[_]>::last), random);
         let bank = banks::draw(random);
@@ -130,15 +131,15 @@ impl<'a> Population<'a> {
         let died = benefits::death(birth, self.today, random);
         let senior = benefits::senior(birth, died, self.today, random);
         let who = TrueIdentity { no, name, number, birth, man };
-        Person { who, people, relation: role.relation, mobile: numbers::mobile(no), bank, account, died, senior }
+        Person { who, people: ethnicity, relation: role.relation, mobile: numbers::mobile(no), bank, account, died, senior }
     }
 
     fn namesake(&self, random: &mut Random) -> Option<Namesake> {
         (!self.elders.is_empty()).then(|| self.elders[random.index(self.elders.len())].clone())
     }
 
-    fn remember(&mut self, name: &str, birth: Date, man: bool, people: Ethnicity) {
-        let namesake = Namesake { name: name.to_owned(), birth, man, people };
+    fn remember(&mut self, name: &str, birth: Date, man: bool, ethnicity: Ethnicity) {
+        let namesake = Namesake { name: name.to_owned(), birth, man, people: ethnicity };
         let slot = usize::try_from(self.persons % NAMESAKES as u64).unwrap_or(0);
         if self.elders.len() < NAMESAKES {
             self.elders.push(namesake);
@@ -189,19 +190,19 @@ fn slot(birth: Date, zone: u32, order: u32) -> u32 {
 const FIRST_DAY: i32 = 2_415_021;
 
 fn generate_identity(role: &Role, place: Locality, family: &[Person], random: &mut Random) -> Namesake {
-    let people = match family.first() {
+    let ethnicity = match family.first() {
         Some(head) if !random.chance(500) => head.people,
         _ => Ethnicity::draw(place.county(), random),
     };
     let child = matches!(role.relation, "20" | "30");
     let parent_name = family.iter().find(|person| person.who.man || family.len() == 1).filter(|_| child);
     let surname = match parent_name {
-        Some(parent) if parent.people == people => surname_of(&parent.who.name),
-        _ => names::surname(people, random).to_owned(),
+        Some(parent) if parent.people == ethnicity => surname_of(&parent.who.name),
+        _ => names::surname(ethnicity, random).to_owned(),
     };
     let shared = family.last().filter(|_| role.twin).and_then(|twin| given_first(&twin.who.name, &surname));
-    let name = names::full(people, &surname, role.man, role.birth.year(), shared, random);
-    Namesake { name, birth: role.birth, man: role.man, people }
+    let name = names::full(ethnicity, &surname, role.man, role.birth.year(), shared, random);
+    Namesake { name, birth: role.birth, man: role.man, people: ethnicity }
 }
 
 /// Returns the surname of a name: up to a middle dot, two characters for a compound surname, and otherwise one.
@@ -230,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_valid_unique_and_of_functional_zones() {
+    fn id_numbers_are_valid_unique_and_from_functional_zones() {
         let mut seen = FxHashSet::default();
         for person in draw(5_000, 1).iter().flat_map(|family| &family.members) {
             let number = &person.who.number;
@@ -245,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn there_are_twins_namesakes_and_elders() {
+    fn population_has_twins_namesakes_and_elders() {
         let families = draw(20_000, 2);
         let twins =
             families.iter().flat_map(|family| family.members.windows(2)).filter(|pair| pair[0].who.birth == pair[1].who.birth);
@@ -261,11 +262,11 @@ mod tests {
     }
 
     #[test]
-    fn children_bear_a_parents_surname() {
+    fn children_have_a_parents_surname() {
         for family in draw(2_000, 3) {
             for child in family.members.iter().filter(|person| matches!(person.relation, "20" | "30")) {
-                let own = surname_of(&child.who.name);
-                let same = family.members.iter().any(|parent| surname_of(&parent.who.name) == own);
+                let surname = surname_of(&child.who.name);
+                let same = family.members.iter().any(|parent| surname_of(&parent.who.name) == surname);
                 assert!(same || child.people != family.members[0].people || child.people == Ethnicity::Mongol);
             }
         }

@@ -74,9 +74,9 @@ impl Random {
     /// Picks an index with a probability proportional to its weight.
     pub fn weighted_index(&mut self, weights: &[u64]) -> usize {
         let mut left = self.below(weights.iter().sum());
-        for (place, weight) in weights.iter().enumerate() {
+        for (index, weight) in weights.iter().enumerate() {
             if left < *weight {
-                return place;
+                return index;
             }
             left -= weight;
         }

@@ -180,18 +180,18 @@ mod tests {
 
     #[test]
     fn nobody_is_covered_twice() {
-        let (mut kept, mut rurals) = (0, 0);
+        let (mut tekun_count, mut rurals) = (0, 0);
         for family in families() {
             let covers = [family.dibao.is_some(), rural(4, &family, TODAY).is_some(), tekun(4, &family, TODAY).is_some()];
             assert!(covers.iter().filter(|cover| **cover).count() <= 1);
-            kept += u64::from(covers[2]);
+            tekun_count += u64::from(covers[2]);
             rurals += u64::from(covers[1]);
         }
-        assert!(kept > 200 && rurals > 600, "{kept} kept, {rurals} rural");
+        assert!(tekun_count > 200 && rurals > 600, "{tekun_count} tekun, {rurals} rural");
     }
 
     #[test]
-    fn facts_suit_the_person() {
+    fn statuses_fit_the_person() {
         let (mut veterans, mut couples) = (0, 0);
         for family in families() {
             for person in &family.members {

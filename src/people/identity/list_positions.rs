@@ -43,45 +43,45 @@ struct MemberList<'a> {
 /// Finds the queries whose member is filed under a different list position. Returns each one's batch index, and the query
 /// normalised with the filed position.
 pub(super) async fn kept(
-    (store, lore): (&Store, &MatchContext),
+    (store, context): (&Store, &MatchContext),
     batch: &[PersonQuery],
-    asked: &[NormalisedQuery],
-    files: &StoredRecords,
+    normalised: &[NormalisedQuery],
+    stored: &StoredRecords,
 ) -> Result<Vec<(usize, NormalisedQuery)>, Error> {
-    let lists = changed(lore, batch, asked, files);
-    let places: Vec<String> = lists.iter().flat_map(|list| list.ids.clone()).collect();
-    let mut words = source_records::words(store, lore, &places).await?;
-    let named: Vec<String> = lists.iter().flat_map(|list| list.named(lore, &words)).map(|(_, id)| id).collect();
-    let more = source_records::words(store, lore, &named).await?;
-    words.extend(more);
-    let mut kept = Vec::new();
+    let lists = changed(context, batch, normalised, stored);
+    let ids: Vec<String> = lists.iter().flat_map(|list| list.ids.clone()).collect();
+    let mut statements = source_records::words(store, context, &ids).await?;
+    let named: Vec<String> = lists.iter().flat_map(|list| list.named(context, &statements)).map(|(_, id)| id).collect();
+    let more = source_records::words(store, context, &named).await?;
+    statements.extend(more);
+    let mut repositioned = Vec::new();
     for list in &lists {
-        for (at, place) in list.moved(lore, &words) {
-            let query = PersonQuery { reference: list.reference(place), ..batch[at].clone() };
-            kept.push((at, NormalisedQuery::of(&query, &lore.keys)));
+        for (at, position) in list.moved(context, &statements) {
+            let query = PersonQuery { reference: list.reference(position), ..batch[at].clone() };
+            repositioned.push((at, NormalisedQuery::of(&query, &context.keys)));
         }
     }
-    Ok(kept)
+    Ok(repositioned)
 }
 
 /// Returns the member lists in which someone is not filed at their current position.
 fn changed<'a>(
-    lore: &MatchContext,
+    context: &MatchContext,
     batch: &'a [PersonQuery],
-    asked: &'a [NormalisedQuery],
-    files: &StoredRecords,
+    normalised: &'a [NormalisedQuery],
+    stored: &StoredRecords,
 ) -> Vec<MemberList<'a>> {
     let mut all: BTreeMap<(&str, &str), Vec<Member<'a>>> = BTreeMap::new();
-    for (at, (query, asked)) in batch.iter().zip(asked).enumerate() {
-        if let Some((path, place)) = split_reference(&query.reference) {
-            all.entry((query.system.as_str(), path)).or_default().push(Member { at, place, asked });
+    for (at, (query, normalised)) in batch.iter().zip(normalised).enumerate() {
+        if let Some((path, position)) = split_reference(&query.reference) {
+            all.entry((query.system.as_str(), path)).or_default().push(Member { at, place: position, asked: normalised });
         }
     }
     let mut lists = Vec::new();
     for ((system, path), members) in all {
-        if !members.iter().all(|member| files.has_name_of(member.asked)) {
+        if !members.iter().all(|member| stored.has_name_of(member.asked)) {
             let mut list = MemberList { system, path, members, ids: Vec::new() };
-            list.ids = (0..MAX_MEMBERS).map(|place| lore.keys.reference_id(system, &list.reference(place))).collect();
+            list.ids = (0..MAX_MEMBERS).map(|position| context.keys.reference_id(system, &list.reference(position))).collect();
             lists.push(list);
         }
     }
@@ -91,21 +91,21 @@ fn changed<'a>(
 /// Splits a member reference such as `household:F1#/members/2/person_key` into prefix and position. Other lists are ignored,
 /// because unrelated persons may share a name.
 fn split_reference(reference: &str) -> Option<(&str, usize)> {
-    let (path, place) = reference.strip_suffix("/person_key")?.rsplit_once('/')?;
-    (path.starts_with("household:") && path.ends_with("#/members")).then_some((path, place.parse().ok()?))
+    let (path, position) = reference.strip_suffix("/person_key")?.rsplit_once('/')?;
+    (path.starts_with("household:") && path.ends_with("#/members")).then_some((path, position.parse().ok()?))
 }
 
 impl MemberList<'_> {
-    fn reference(&self, place: usize) -> String {
-        format!("{}/{place}/person_key", self.path)
+    fn reference(&self, position: usize) -> String {
+        format!("{}/{position}/person_key", self.path)
     }
 
     /// Returns, for each occupied position, the record IDs that this list's members would have as its later occupants.
-    fn named(&self, lore: &MatchContext, words: &StatementsByRecord) -> Vec<(usize, String)> {
+    fn named(&self, context: &MatchContext, statements: &StatementsByRecord) -> Vec<(usize, String)> {
         let mut named = Vec::new();
-        for place in (0..MAX_MEMBERS).filter(|place| words.contains_key(&self.ids[*place])) {
+        for position in (0..MAX_MEMBERS).filter(|position| statements.contains_key(&self.ids[*position])) {
             for name in self.members.iter().filter_map(|member| member.asked.said.name.as_deref()) {
-                named.push((place, lore.keys.named_id(self.system, &self.reference(place), name)));
+                named.push((position, context.keys.named_id(self.system, &self.reference(position), name)));
             }
         }
         named
@@ -113,21 +113,21 @@ impl MemberList<'_> {
 
     /// Returns the batch index and filed position of each member who has moved. The name must occur once in the list and be
     /// filed at only that position.
-    fn moved(&self, lore: &MatchContext, words: &StatementsByRecord) -> Vec<(usize, usize)> {
-        let ids = self.ids.iter().cloned().enumerate().chain(self.named(lore, words));
+    fn moved(&self, context: &MatchContext, statements: &StatementsByRecord) -> Vec<(usize, usize)> {
+        let ids = self.ids.iter().cloned().enumerate().chain(self.named(context, statements));
         let mut filed: Vec<(usize, Arc<Statement>)> =
-            ids.filter_map(|(place, id)| Some((place, Arc::clone(words.get(&id)?)))).collect();
+            ids.filter_map(|(position, id)| Some((position, Arc::clone(statements.get(&id)?)))).collect();
         let mut moved = Vec::new();
         for member in &self.members {
-            let now = lore.of(member.asked);
+            let now = context.of(member.asked);
             let namesakes: Vec<_> = filed.iter().filter(|(_, before)| before.said.name == now.said.name).collect();
-            let is_hers = |place: &usize| namesakes.iter().all(|(other, before)| other == place && fits(before, &now));
-            let former = namesakes.first().map(|(place, _)| *place).filter(is_hers);
-            let place = former.filter(|_| self.is_alone(member)).unwrap_or(member.place);
-            moved.extend((place != member.place).then_some((member.at, place)));
+            let is_hers = |position: &usize| namesakes.iter().all(|(other, before)| other == position && fits(before, &now));
+            let former = namesakes.first().map(|(position, _)| *position).filter(is_hers);
+            let position = former.filter(|_| self.is_alone(member)).unwrap_or(member.place);
+            moved.extend((position != member.place).then_some((member.at, position)));
             // The list's next version may be in this batch too, and is compared with this one.
-            filed.retain(|(other, before)| *other != place || before.said.name != now.said.name);
-            filed.push((place, now));
+            filed.retain(|(other, before)| *other != position || before.said.name != now.said.name);
+            filed.push((position, now));
         }
         moved
     }
@@ -142,10 +142,10 @@ impl MemberList<'_> {
 /// Returns whether two statements with the same name are about the same member. Descriptions such as 新生儿 or 王丽之子 do not
 /// count, because the next baby has them too. If both give an ID number, the number decides instead.
 fn fits(before: &Statement, now: &Statement) -> bool {
-    let is_own =
+    let is_real_name =
         |value: &Value| matches!(value, Value::Name(name) if name.kin.is_own() && !name.is_partial() && !name.is_surname());
     let differ = |pair: (&Option<Value>, &Option<Value>)| matches!(pair, (Some(one), Some(other)) if one.term() != other.term());
     (before.number.is_none() || now.number.is_none())
-        && now.record.values.iter().flatten().any(is_own)
+        && now.record.values.iter().flatten().any(is_real_name)
         && !before.record.values.iter().zip(now.record.values.iter()).any(differ)
 }

@@ -46,50 +46,50 @@ const SELECT_SURNAMES: &str =
 /// Builds a batch with all persons that its queries may refer to.
 pub(super) async fn load<'a>(
     tx: &mut Tx,
-    (lore, hot): (&'a MatchContext, &MemoryIndex),
-    asked: &[(&NormalisedQuery, Arc<Statement>)],
-    files: &StoredRecords,
+    (context, index): (&'a MatchContext, &MemoryIndex),
+    queries: &[(&NormalisedQuery, Arc<Statement>)],
+    stored: &StoredRecords,
 ) -> Result<Batch<'a>, Error> {
-    let mut statements = distinct_statements(lore, asked, files);
-    let filed = files.persons(tx).await?;
-    let mut persons: BTreeSet<u32> = filed.values().map(|person| hot.root(*person)).collect();
-    persons.extend(asked.iter().filter_map(|(asked, _)| hot.holder(&asked.evidence()?.hash)));
-    let mut seats = BTreeMap::new();
-    seat(tx, (lore, hot), persons, &mut seats).await?;
-    statements.extend(disputed(hot, &statements, &seats));
-    let near = neighbours(hot, &statements, &seats);
-    seat(tx, (lore, hot), near, &mut seats).await?;
+    let mut statements = distinct_statements(context, queries, stored);
+    let filed = stored.persons(tx).await?;
+    let mut persons: BTreeSet<u32> = filed.values().map(|person| index.root(*person)).collect();
+    persons.extend(queries.iter().filter_map(|(queries, _)| index.holder(&queries.evidence()?.hash)));
+    let mut states = BTreeMap::new();
+    seat(tx, (context, index), persons, &mut states).await?;
+    statements.extend(disputed(index, &statements, &states));
+    let near = neighbours(index, &statements, &states);
+    seat(tx, (context, index), near, &mut states).await?;
     // A number ending in 000 links only if no twin has it too, so load everyone who gives it.
     let (crowded, others): (Vec<u64>, Vec<u64>) =
-        uncut(&lore.rules, &statements, &seats).into_iter().partition(|number| hot.is_crowded(*number));
-    seat(tx, (lore, hot), hot.persons_with_numbers(others.into_iter()), &mut seats).await?;
-    let mut batch = Batch::new(lore, hot.last);
+        uncut(&context.rules, &statements, &states).into_iter().partition(|number| index.is_crowded(*number));
+    seat(tx, (context, index), index.persons_with_numbers(others.into_iter()), &mut states).await?;
+    let mut batch = Batch::new(context, index.last);
     batch.engine.crowded.extend(crowded);
     // Add persons oldest first, because the older one keeps the key in a merge.
-    let places: FxHashMap<u32, PersonNo> =
-        seats.into_iter().map(|(person, seat)| (person, batch.add_person(PersonState::clone(&seat)))).collect();
-    let at = |person: u32| places.get(&hot.root(person)).copied();
-    fill(&mut batch, hot, &statements, at);
-    for (asked, _) in asked {
-        if let Some(number) = asked.evidence()
-            && let Some(person) = hot.holder(&number.hash).and_then(at)
+    let numbers: FxHashMap<u32, PersonNo> =
+        states.into_iter().map(|(person, state)| (person, batch.add_person(PersonState::clone(&state)))).collect();
+    let at = |person: u32| numbers.get(&index.root(person)).copied();
+    fill(&mut batch, index, &statements, at);
+    for (queries, _) in queries {
+        if let Some(number) = queries.evidence()
+            && let Some(person) = index.holder(&number.hash).and_then(at)
         {
             batch.by_number.insert(number.hash.clone(), person);
         }
     }
-    for (reference, StoredRecord { remarks, said, said_id, key }) in &files.by_reference {
+    for (reference, StoredRecord { remarks, said, said_id, key }) in &stored.by_reference {
         if let Some(person) = filed.get(key).copied().and_then(at) {
-            let statement = said.as_ref().map(|said| lore.statement(said_id, said));
-            let known = LinkedRecord { person, statement, remarks: remarks.clone() };
-            batch.by_reference.insert(reference.clone(), known);
+            let statement = said.as_ref().map(|said| context.statement(said_id, said));
+            let linked = LinkedRecord { person, statement, remarks: remarks.clone() };
+            batch.by_reference.insert(reference.clone(), linked);
         }
     }
-    batch.count_names(asked.iter().map(|(_, statement)| &**statement), &hot.names);
-    batch.record_member_names(asked.iter().map(|(asked, _)| *asked));
+    batch.count_names(queries.iter().map(|(_, statement)| &**statement), &index.names);
+    batch.record_member_names(queries.iter().map(|(queries, _)| *queries));
     load_surnames(tx, &mut batch, &statements).await?;
-    let seated = batch.seats.iter().map(|seat| seat.key.as_str()).zip(0..).collect();
-    load_cannot_links(tx, &mut batch.engine, &seated).await?;
-    answers::load_rejected_numbers(tx, lore, &mut batch, asked).await?;
+    let by_key = batch.seats.iter().map(|state| state.key.as_str()).zip(0..).collect();
+    load_cannot_links(tx, &mut batch.engine, &by_key).await?;
+    answers::load_rejected_numbers(tx, context, &mut batch, queries).await?;
     Ok(batch)
 }
 
@@ -106,35 +106,35 @@ async fn load_surnames(tx: &mut Tx, batch: &mut Batch<'_>, statements: &[Arc<Sta
 
 /// Returns the distinct statements of the queries. For a stored record, the statement combines its stored and new attributes.
 fn distinct_statements(
-    lore: &MatchContext,
-    asked: &[(&NormalisedQuery, Arc<Statement>)],
-    files: &StoredRecords,
+    context: &MatchContext,
+    queries: &[(&NormalisedQuery, Arc<Statement>)],
+    stored: &StoredRecords,
 ) -> Vec<Arc<Statement>> {
-    let mut spoken = BTreeMap::new();
-    for (asked, statement) in asked {
-        let on_file = |id: &str| files.by_reference.get(id)?.said.as_ref();
-        let before = on_file(&asked.reference_id);
+    let mut distinct = BTreeMap::new();
+    for (queries, statement) in queries {
+        let on_file = |id: &str| stored.by_reference.get(id)?.said.as_ref();
+        let before = on_file(&queries.reference_id);
         // The reference may belong to someone else.
-        if before.is_none_or(|before| before.name != asked.said.name) {
-            spoken.insert(statement.id.clone(), Arc::clone(statement));
+        if before.is_none_or(|before| before.name != queries.said.name) {
+            distinct.insert(statement.id.clone(), Arc::clone(statement));
         }
-        for before in [before, on_file(&asked.named_id)].into_iter().flatten() {
-            let statement = lore.followed_by(before, asked);
-            spoken.insert(statement.id.clone(), statement);
+        for before in [before, on_file(&queries.named_id)].into_iter().flatten() {
+            let statement = context.followed_by(before, queries);
+            distinct.insert(statement.id.clone(), statement);
         }
     }
-    spoken.into_values().collect()
+    distinct.into_values().collect()
 }
 
 /// Returns the holders' own statements for ID numbers that the batch gives under another name. Without the number, a holder
 /// may match someone else.
-fn disputed(hot: &MemoryIndex, statements: &[Arc<Statement>], seats: &BTreeMap<u32, Arc<PersonState>>) -> Vec<Arc<Statement>> {
-    let word = |statement: &Arc<Statement>| {
+fn disputed(index: &MemoryIndex, statements: &[Arc<Statement>], states: &BTreeMap<u32, Arc<PersonState>>) -> Vec<Arc<Statement>> {
+    let holder_statement = |statement: &Arc<Statement>| {
         let (number, (name, _)) = statement.number.as_ref().zip(statement.name)?;
-        let holder = seats.get(&hot.holder(&number.hash)?).filter(|holder| !holder.has_name(name))?;
+        let holder = states.get(&index.holder(&number.hash)?).filter(|holder| !holder.has_name(name))?;
         holder.best_statement_with(&number.hash).cloned()
     };
-    statements.iter().filter_map(word).collect()
+    statements.iter().filter_map(holder_statement).collect()
 }
 
 /// Returns the candidates who share the most blocking keys with each statement.
@@ -142,60 +142,60 @@ fn disputed(hot: &MemoryIndex, statements: &[Arc<Statement>], seats: &BTreeMap<u
 /// In a province, everyone shares a birth month or a syllable with a dozen others. If both sides have their own strong ID
 /// numbers, the engine does not compare them, so they are not loaded. Namesakes are loaded if either has a record without a
 /// number, which may have been linked to the wrong one.
-fn neighbours(hot: &MemoryIndex, statements: &[Arc<Statement>], seats: &BTreeMap<u32, Arc<PersonState>>) -> BTreeSet<u32> {
-    let undisputed = undisputed(hot, statements, seats);
+fn neighbours(index: &MemoryIndex, statements: &[Arc<Statement>], states: &BTreeMap<u32, Arc<PersonState>>) -> BTreeSet<u32> {
+    let undisputed = undisputed(index, statements, states);
     let (mut persons, mut ranking) = (BTreeSet::new(), Ranking::default());
     for statement in statements {
         let is_numbered =
             statement.number.as_ref().is_some_and(|number| number.class == Class::Strong && undisputed(&number.hash));
-        let near = hot.rank_candidates(&statement.found.keys, &mut ranking).iter().take(MAX_CANDIDATES);
-        let is_stranger = |near: &RankedCandidate| hot.is_stranger(near.person, statement.found.sound);
+        let near = index.rank_candidates(&statement.found.keys, &mut ranking).iter().take(MAX_CANDIDATES);
+        let is_stranger = |near: &RankedCandidate| index.is_stranger(near.person, statement.found.sound);
         // The statement's likely person has no movable record that could go to a namesake.
-        let is_settled = near.clone().all(|near| near.shared < NEAR_ENOUGH || is_stranger(near) || hot.is_settled(near.person));
-        let is_left_out = |near: &RankedCandidate| match is_stranger(near) {
+        let is_settled = near.clone().all(|near| near.shared < NEAR_ENOUGH || is_stranger(near) || index.is_settled(near.person));
+        let is_skipped = |near: &RankedCandidate| match is_stranger(near) {
             true => near.shared <= ONE_BIRTHDAY,
-            false => near.shared < NEAR_ENOUGH && is_settled && hot.is_settled(near.person),
+            false => near.shared < NEAR_ENOUGH && is_settled && index.is_settled(near.person),
         };
-        persons.extend(near.filter(|near| !(is_numbered && is_left_out(near))).map(|near| near.person));
+        persons.extend(near.filter(|near| !(is_numbered && is_skipped(near))).map(|near| near.person));
     }
     persons
 }
 
 /// Returns the terms of the valid ID numbers ending in 000 that the statements or loaded persons give.
-fn uncut(rules: &Rules, statements: &[Arc<Statement>], seats: &BTreeMap<u32, Arc<PersonState>>) -> BTreeSet<u64> {
-    let said = statements.iter().filter_map(|statement| linkable_number(rules, &*statement.record));
-    let seated = seats.values().filter_map(|seat| linkable_number(rules, &*seat.profile));
-    said.chain(seated).map(|number| number.term()).collect()
+fn uncut(rules: &Rules, statements: &[Arc<Statement>], states: &BTreeMap<u32, Arc<PersonState>>) -> BTreeSet<u64> {
+    let stated = statements.iter().filter_map(|statement| linkable_number(rules, &*statement.record));
+    let loaded = states.values().filter_map(|state| linkable_number(rules, &*state.profile));
+    stated.chain(loaded).map(|number| number.term()).collect()
 }
 
 /// Returns a predicate for undisputed ID number hashes: all statements give the number under one name, which is also its
 /// holder's. Under another name it may be a relative's.
 fn undisputed<'s>(
-    hot: &MemoryIndex,
+    index: &MemoryIndex,
     statements: &'s [Arc<Statement>],
-    seats: &BTreeMap<u32, Arc<PersonState>>,
+    states: &BTreeMap<u32, Arc<PersonState>>,
 ) -> impl Fn(&str) -> bool + use<'s> {
     let mut names: FxHashMap<&str, Option<u64>> = FxHashMap::default();
     for (number, statement) in statements.iter().filter_map(|statement| Some((statement.number.as_ref()?, statement))) {
-        let holder = hot.holder(&number.hash).and_then(|holder| seats.get(&holder));
+        let holder = index.holder(&number.hash).and_then(|holder| states.get(&holder));
         let name = statement.name.map(|(name, _)| name).filter(|name| holder.is_none_or(|holder| holder.has_name(*name)));
-        names.entry(&number.hash).and_modify(|known| *known = known.filter(|_| *known == name)).or_insert(name);
+        names.entry(&number.hash).and_modify(|existing| *existing = existing.filter(|_| *existing == name)).or_insert(name);
     }
     move |number| names.get(number).is_some_and(Option::is_some)
 }
 
 /// Indexes the blocking keys and ID numbers of the loaded persons in the batch.
-fn fill(batch: &mut Batch<'_>, hot: &MemoryIndex, statements: &[Arc<Statement>], at: impl Fn(u32) -> Option<PersonNo>) {
+fn fill(batch: &mut Batch<'_>, index: &MemoryIndex, statements: &[Arc<Statement>], at: impl Fn(u32) -> Option<PersonNo>) {
     let mut keys: Vec<u64> = statements.iter().flat_map(|statement| &statement.found.keys).copied().collect();
     keys.sort_unstable();
     keys.dedup();
     for key in keys {
-        for person in hot.blocks.get(key).iter().copied().filter_map(&at) {
+        for person in index.blocks.get(key).iter().copied().filter_map(&at) {
             batch.engine.put(key, person);
         }
     }
-    for (person, seat) in (0..).zip(&batch.seats) {
-        batch.by_number.extend(seat.numbers.iter().map(|number| (number.clone(), person)));
+    for (person, state) in (0..).zip(&batch.seats) {
+        batch.by_number.extend(state.numbers.iter().map(|number| (number.clone(), person)));
     }
 }
 

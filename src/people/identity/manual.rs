@@ -90,21 +90,29 @@ impl StoreIndex {
     ///
     /// # Errors
     /// A person is unknown, the keys are the same person, a reviewer marked the two as different, or the database failed.
-    pub async fn merge(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey, why: &DecisionContext) -> Result<Merged, Fault> {
+    pub async fn merge(
+        &self,
+        tx: &mut Tx,
+        one: &PersonKey,
+        other: &PersonKey,
+        decision: &DecisionContext,
+    ) -> Result<Merged, Fault> {
         let (one, other) = (self.lock_person(tx, one).await?, self.lock_person(tx, other).await?);
         if one.0 == other.0 {
-            let fault = Fault::new(ALREADY_MERGED, "the two keys are one person's already");
+            let fault = Fault::new(ALREADY_MERGED, "the two keys already belong to the same person");
             return Err(fault.hint("`civilhub citizen KEY` shows every key of a person"));
         }
-        if !why.despite && self.are_marked_different(tx, &one.0, &other.0).await? {
-            let fault = Fault::new(MARKED_DIFFERENT, "the two persons were told apart by a human");
-            return Err(fault.hint("`identity merge`, `review accept` and `review correct` lift that decision with `--despite`"));
+        if !decision.despite && self.are_marked_different(tx, &one.0, &other.0).await? {
+            let fault = Fault::new(MARKED_DIFFERENT, "a reviewer marked the two persons as different");
+            return Err(
+                fault.hint("`identity merge`, `review accept` and `review correct` override that decision with `--despite`")
+            );
         }
         self.lift_cannot_link(tx, &one.0, &other.0).await?;
         pin(tx, &one.0, &other.0).await?;
         let (new, old) = if one.1 < other.1 { (one, other) } else { (other, one) };
         let at = decision_lock::next_timestamp(tx).await.map_err(|error| error.fault())?;
-        let row = write::retired_row(old.0.as_str(), new.0.as_str(), "hand", &why.event, at);
+        let row = write::retired_row(old.0.as_str(), new.0.as_str(), "hand", &decision.event, at);
         let change = row["id"].as_str().unwrap_or_default().to_owned();
         write::retire(tx, vec![row]).await.map_err(|error| error.fault())?;
         self.rebuild(tx, &[&new.0]).await?;
@@ -170,16 +178,15 @@ fn pair() -> String {
 /// Builds the error for an unknown person key. Digits are redacted, because the user may have typed a citizen's ID number.
 pub fn no_person(key: &PersonKey) -> Fault {
     Fault::new(NO_PERSON, format!("no person has the key `{}`", redact_numbers(key.as_str())))
-        .hint("keys stand in deliveries, and `civilhub trace` shows them")
+        .hint("person keys appear in deliveries, and `civilhub trace` shows them")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The fault repeated it.
     #[test]
-    fn an_identity_number_in_the_place_of_a_key_is_not_shown() {
+    fn id_number_given_as_a_key_is_redacted() {
         let key = "0190a1b2-1234-7000-8000-138001380001";
         assert!(no_person(&key.into()).message.contains(key));
         assert_eq!(no_person(&"220171197001010053".into()).message, "no person has the key `***`");

@@ -29,7 +29,7 @@ pub(super) const STATEMENT_PURPOSE: &str = "said";
 pub(super) fn unseal(keys: &IdentityKeys, sealed: &str) -> Result<RawAttributes, store::Error> {
     let plain = keys.open(STATEMENT_PURPOSE, sealed)?;
     // Do not include the parser's message, which could quote personal data.
-    serde_json::from_str(&plain).map_err(|_| store::Error::Failed("a statement of the person index is damaged".to_owned()))
+    serde_json::from_str(&plain).map_err(|_| store::Error::Failed("a statement in the person index is corrupt".to_owned()))
 }
 
 /// A record's attributes of a person, parsed for comparison.
@@ -87,8 +87,8 @@ impl MatchContext {
         let weights = Weights::new(&rules, model)?;
         let counted = rules.fields.iter().position(|field| field.terms);
         let number = rules.of_kind(Kind::Number);
-        let read = Cache::builder().max_capacity(CACHE).eviction_policy(EvictionPolicy::lru()).build();
-        Ok(Self { rules, weights, keys, counted, number, read })
+        let cache = Cache::builder().max_capacity(CACHE).eviction_policy(EvictionPolicy::lru()).build();
+        Ok(Self { rules, weights, keys, counted, number, read: cache })
     }
 
     /// Creates an empty linking engine.
@@ -100,19 +100,19 @@ impl MatchContext {
     }
 
     /// Returns the parsed statement of a query.
-    pub(super) fn of(&self, asked: &NormalisedQuery) -> Arc<Statement> {
-        self.statement(&asked.said_id, &asked.said)
+    pub(super) fn of(&self, query: &NormalisedQuery) -> Arc<Statement> {
+        self.statement(&query.said_id, &query.said)
     }
 
     /// Returns the statement that results from applying a query's attributes to a record's earlier ones.
-    pub(super) fn followed_by(&self, before: &RawAttributes, asked: &NormalisedQuery) -> Arc<Statement> {
-        let said = before.updated_with(&asked.said);
-        self.statement(&said.id(&self.keys), &Arc::new(said))
+    pub(super) fn followed_by(&self, previous: &RawAttributes, query: &NormalisedQuery) -> Arc<Statement> {
+        let attributes = previous.updated_with(&query.said);
+        self.statement(&attributes.id(&self.keys), &Arc::new(attributes))
     }
 
     /// Returns the parsed statement with this ID, from the cache if possible.
-    pub(super) fn statement(&self, id: &str, said: &Arc<RawAttributes>) -> Arc<Statement> {
-        self.read.get_with_by_ref(id, || Arc::new(self.make(id, Arc::clone(said))))
+    pub(super) fn statement(&self, id: &str, attributes: &Arc<RawAttributes>) -> Arc<Statement> {
+        self.read.get_with_by_ref(id, || Arc::new(self.make(id, Arc::clone(attributes))))
     }
 
     /// Decrypts and parses a stored statement. It bypasses the statement cache, because it is cached with its person if at
@@ -136,39 +136,46 @@ impl MatchContext {
     pub(super) fn held_number_statement(&self, hash: &str, sealed: &str, is_old: bool) -> Result<Arc<Statement>, store::Error> {
         let id = format!("number:{is_old}:{hash}");
         let number = Some(self.keys.open(NUMBER, sealed)?);
-        let mut made = self.make(&id, Arc::new(RawAttributes { number, ..RawAttributes::default() }));
+        let mut statement = self.make(&id, Arc::new(RawAttributes { number, ..RawAttributes::default() }));
         if is_old {
-            if let Some(Some(Value::Number(number))) = self.number.map(|place| &mut Arc::make_mut(&mut made.record).values[place])
+            if let Some(Some(Value::Number(number))) =
+                self.number.map(|field| &mut Arc::make_mut(&mut statement.record).values[field])
             {
                 number.class = Class::Old;
             }
-            made.number.iter_mut().for_each(|number| number.class = Class::Old);
+            statement.number.iter_mut().for_each(|number| number.class = Class::Old);
         }
-        Ok(Arc::new(made))
+        Ok(Arc::new(statement))
     }
 
-    pub(super) fn seal(&self, said: &RawAttributes) -> Result<String, store::Error> {
-        self.keys.seal(STATEMENT_PURPOSE, &serde_json::to_string(said).unwrap_or_default())
+    pub(super) fn seal(&self, attributes: &RawAttributes) -> Result<String, store::Error> {
+        self.keys.seal(STATEMENT_PURPOSE, &serde_json::to_string(attributes).unwrap_or_default())
     }
 
-    fn record_of(&self, said: &RawAttributes) -> Record {
-        let texts: Vec<Option<String>> = self.rules.fields.iter().map(|field| said.get(&field.name).map(str::to_owned)).collect();
+    fn record_of(&self, attributes: &RawAttributes) -> Record {
+        let texts: Vec<Option<String>> =
+            self.rules.fields.iter().map(|field| attributes.get(&field.name).map(str::to_owned)).collect();
         Record::of(&self.rules, &texts)
     }
 
     fn index_entry_of(&self, record: &Record) -> IndexEntry {
-        let mut found = Vec::new();
-        keys::keys(&self.rules.keys, record, &mut found);
-        found.sort_unstable();
-        found.dedup();
-        let is_tied = |place: usize| record.values[place].as_ref().is_some_and(Value::is_good_number);
-        let uncut = trailing_zeros::stated_number(&self.rules, record).map(|number| number.term());
-        IndexEntry { keys: found, sound: PhoneticDigest::of(record), is_loose: !self.number.is_some_and(is_tied), uncut }
+        let mut blocking_keys = Vec::new();
+        keys::keys(&self.rules.keys, record, &mut blocking_keys);
+        blocking_keys.sort_unstable();
+        blocking_keys.dedup();
+        let is_tied = |field: usize| record.values[field].as_ref().is_some_and(Value::is_good_number);
+        let zero_number = trailing_zeros::stated_number(&self.rules, record).map(|number| number.term());
+        IndexEntry {
+            keys: blocking_keys,
+            sound: PhoneticDigest::of(record),
+            is_loose: !self.number.is_some_and(is_tied),
+            uncut: zero_number,
+        }
     }
 
-    fn make(&self, id: &str, said: Arc<RawAttributes>) -> Statement {
-        let mut record = self.record_of(&said);
-        let number = self.number.and_then(|place| match &record.values[place] {
+    fn make(&self, id: &str, attributes: Arc<RawAttributes>) -> Statement {
+        let mut record = self.record_of(&attributes);
+        let number = self.number.and_then(|field| match &record.values[field] {
             Some(Value::Number(number)) if number.class.is_evidence() => {
                 let text = number.text().to_owned();
                 Some(Number { hash: self.keys.number_hash(&text), text, class: number.class })
@@ -178,14 +185,14 @@ impl MatchContext {
         if number.is_none() {
             record.id = movable(id);
         }
-        let name = self.counted.and_then(|place| record.values[place].as_ref()).map(Value::term);
+        let name = self.counted.and_then(|field| record.values[field].as_ref()).map(Value::term);
         Statement {
             id: id.to_owned(),
             name: name.map(|term| (term, self.stored_term_hash("name", term))),
             found: self.index_entry_of(&record),
             number,
             record: Arc::new(record),
-            said,
+            said: attributes,
         }
     }
 
@@ -221,20 +228,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_person_key_is_a_uuid() {
-        let lore = MatchContext::new(IdentityKeys::new([1; 32], [2; 32]), &Model::built_in().unwrap()).unwrap();
-        let key = lore.person_key(&["r"]);
+    fn person_key_is_a_uuid() {
+        let context = MatchContext::new(IdentityKeys::new([1; 32], [2; 32]), &Model::built_in().unwrap()).unwrap();
+        let key = context.person_key(&["r"]);
         assert_eq!((key.as_str().len(), &key.as_str()[14..15]), (36, "8"));
-        assert_ne!(key, lore.person_key(&["s"]));
+        assert_ne!(key, context.person_key(&["s"]));
     }
 
     #[test]
-    fn sealed_statements_open_as_they_were() {
-        let lore = MatchContext::new(IdentityKeys::new([1; 32], [2; 32]), &Model::built_in().unwrap()).unwrap();
-        let said = RawAttributes { name: Some("王喆".to_owned()), ..RawAttributes::default() };
-        let sealed = lore.seal(&said).unwrap();
+    fn encrypted_statement_round_trips() {
+        let context = MatchContext::new(IdentityKeys::new([1; 32], [2; 32]), &Model::built_in().unwrap()).unwrap();
+        let attributes = RawAttributes { name: Some("王喆".to_owned()), ..RawAttributes::default() };
+        let sealed = context.seal(&attributes).unwrap();
         assert!(!sealed.contains("王喆"));
-        assert!(*lore.open("x", &sealed).unwrap().said == said);
-        assert!(lore.open("y", "AAAA").is_err());
+        assert!(*context.open("x", &sealed).unwrap().said == attributes);
+        assert!(context.open("y", "AAAA").is_err());
     }
 }

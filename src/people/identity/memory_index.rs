@@ -1,8 +1,8 @@
 //! The in-memory candidate index of each router, which finds persons by blocking key and ID number.
 //!
-//! It is a cache built from the statements in the database. After a commit it applies this router's decisions. Before a
-//! decision it catches up on those of other processes ([`MemoryIndex::turn`]). Full statements are cached only for recently used
-//! persons. The others are cold and are reloaded on demand.
+//! It is a cache built from the statements in the database. After a commit it applies this router's decisions. Before a decision
+//! it catches up on those of other processes ([`MemoryIndex::revision`]). Full statements are cached only for recently used
+//! persons. The others are reloaded on demand.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -62,7 +62,7 @@ struct PersonSummary {
 
 impl MemoryIndex {
     pub(super) fn new(rules: &Rules) -> Self {
-        let weight = |_: &u32, seat: &Arc<PersonState>| u32::try_from(1 + seat.heard.len()).unwrap_or(u32::MAX);
+        let weight = |_: &u32, state: &Arc<PersonState>| u32::try_from(1 + state.heard.len()).unwrap_or(u32::MAX);
         Self {
             turn: None,
             blocks: BlockingIndex::new(rules.decide.block),
@@ -95,7 +95,7 @@ impl MemoryIndex {
         self.holders.get(&short_hash(hash)).map(|person| self.root(*person))
     }
 
-    /// Returns the persons who give or gave the [uncut](Self::uncut) numbers with these terms.
+    /// Returns the persons who give or gave the numbers ending in 000 with these terms.
     pub(super) fn persons_with_numbers(&self, numbers: impl Iterator<Item = u64>) -> BTreeSet<u32> {
         numbers.filter_map(|number| self.uncut.get(&number)).flatten().map(|person| self.root(*person)).collect()
     }
@@ -107,7 +107,7 @@ impl MemoryIndex {
             .get(&number)
             .into_iter()
             .flatten()
-            .any(|giver| persons.insert(self.root(*giver)) && persons.len() == PLACEHOLDER_PERSONS)
+            .any(|person| persons.insert(self.root(*person)) && persons.len() == PLACEHOLDER_PERSONS)
     }
 
     /// Returns all pairs of a number that ends in 000 and a person who gives it.
@@ -119,23 +119,22 @@ impl MemoryIndex {
         all
     }
 
-    /// Returns whether a person is known to hold a strong resident ID number and to have a name that does not sound like
-    /// `called`.
-    pub(super) fn is_stranger(&self, person: u32, called: PhoneticDigest) -> bool {
-        self.briefs.get(person as usize).is_some_and(|brief| brief.is_numbered && brief.sound.differs(called))
+    /// Returns whether a person is known to hold a strong resident ID number and to have a name that does not sound like `sound`.
+    pub(super) fn is_stranger(&self, person: u32, sound: PhoneticDigest) -> bool {
+        self.briefs.get(person as usize).is_some_and(|summary| summary.is_numbered && summary.sound.differs(sound))
     }
 
     /// Returns whether a person holds a strong resident ID number and all their statements give a number.
     pub(super) fn is_settled(&self, person: u32) -> bool {
-        self.briefs.get(person as usize).is_some_and(|brief| brief.is_numbered && !brief.is_loose)
+        self.briefs.get(person as usize).is_some_and(|summary| summary.is_numbered && !summary.is_loose)
     }
 
     fn brief(&mut self, person: u32) -> &mut PersonSummary {
-        let place = person as usize;
-        if place >= self.briefs.len() {
-            self.briefs.resize(place + 1, PersonSummary::default());
+        let index = person as usize;
+        if index >= self.briefs.len() {
+            self.briefs.resize(index + 1, PersonSummary::default());
         }
-        &mut self.briefs[place]
+        &mut self.briefs[index]
     }
 
     /// Returns a person's state if it is cached.
@@ -143,25 +142,25 @@ impl MemoryIndex {
         self.seats.get(&person)
     }
 
-    pub(super) fn cache_person(&self, seat: &Arc<PersonState>) {
-        self.seats.insert(seq_index(seat.seq), Arc::clone(seat));
+    pub(super) fn cache_person(&self, state: &Arc<PersonState>) {
+        self.seats.insert(seq_index(state.seq), Arc::clone(state));
     }
 
     /// Updates the index with a person whom another process has changed in the database.
-    pub(super) fn update_person(&mut self, seat: &Arc<PersonState>) {
-        let person = seq_index(seat.seq);
+    pub(super) fn update_person(&mut self, state: &Arc<PersonState>) {
+        let person = seq_index(state.seq);
         self.redirects.remove(&person);
-        self.index_statements(person, seat.heard.iter().map(|heard| &*heard.statement));
-        self.reindex_numbers(seat);
-        self.last = self.last.max(seat.seq);
-        self.cache_person(seat);
+        self.index_statements(person, state.heard.iter().map(|sourced| &*sourced.statement));
+        self.reindex_numbers(state);
+        self.last = self.last.max(state.seq);
+        self.cache_person(state);
     }
 
     /// Indexes all ID numbers of a person again, because the person may have lost one.
-    fn reindex_numbers(&mut self, seat: &PersonState) {
-        self.brief(seq_index(seat.seq)).is_numbered = false;
-        for number in &seat.numbers {
-            self.set_holder(number, seq_index(seat.seq), seat.gives_strong(number));
+    fn reindex_numbers(&mut self, state: &PersonState) {
+        self.brief(seq_index(state.seq)).is_numbered = false;
+        for number in &state.numbers {
+            self.set_holder(number, seq_index(state.seq), state.gives_strong(number));
         }
     }
 
@@ -170,14 +169,14 @@ impl MemoryIndex {
         statements.for_each(|statement| self.put(&statement.found, person));
     }
 
-    pub(super) fn put(&mut self, found: &IndexEntry, person: u32) {
-        found.keys.iter().for_each(|key| self.blocks.put(*key, person));
-        if let Some(number) = found.uncut {
+    pub(super) fn put(&mut self, entry: &IndexEntry, person: u32) {
+        entry.keys.iter().for_each(|key| self.blocks.put(*key, person));
+        if let Some(number) = entry.uncut {
             self.uncut.entry(number).or_default().insert(person);
         }
-        let brief = self.brief(person);
-        brief.sound = brief.sound.and(found.sound);
-        brief.is_loose |= found.is_loose;
+        let summary = self.brief(person);
+        summary.sound = summary.sound.and(entry.sound);
+        summary.is_loose |= entry.is_loose;
     }
 
     pub(super) fn set_holder(&mut self, hash: &str, person: u32, is_strong: bool) {
@@ -196,8 +195,8 @@ impl MemoryIndex {
         self.last = self.last.max(i64::from(old));
     }
 
-    /// Applies a committed batch to the index. `turn` is the decision counter after the commit.
-    pub(super) fn apply_batch(&mut self, batch: &Batch<'_>, rules: &Rules, turn: i64) {
+    /// Applies a committed batch to the index. `revision` is the decision counter after the commit.
+    pub(super) fn apply_batch(&mut self, batch: &Batch<'_>, rules: &Rules, revision: i64) {
         let at = |person: PersonNo| seq_index(batch.person(person).seq);
         for (person, number, _) in &batch.numbers {
             self.set_holder(&number.hash, at(*person), number.class == Class::Strong);
@@ -221,18 +220,18 @@ impl MemoryIndex {
         for (retired, _) in batch.merges.iter().filter(|(retired, _)| !batch.seats[*retired as usize].is_new) {
             self.redirect(seq_index(batch.seats[*retired as usize].seq), at(*retired));
             if survivors.insert(at(*retired)) {
-                self.index_statements(at(*retired), batch.person(*retired).heard.iter().map(|heard| &*heard.statement));
+                self.index_statements(at(*retired), batch.person(*retired).heard.iter().map(|sourced| &*sourced.statement));
             }
         }
         let touched: BTreeMap<u32, &PersonState> =
             batch.touched.iter().map(|person| (at(*person), batch.person(*person))).collect();
-        for (person, seat) in touched {
+        for (person, state) in touched {
             if stale.contains(&person) {
                 self.seats.invalidate(&person);
             } else {
-                let mut seat = PersonState { is_new: false, ..seat.clone() };
-                seat.rebuild_profile(rules);
-                self.seats.insert(person, Arc::new(seat));
+                let mut state = PersonState { is_new: false, ..state.clone() };
+                state.rebuild_profile(rules);
+                self.seats.insert(person, Arc::new(state));
             }
         }
         for (_, name) in batch.links.iter().filter_map(|link| link.statement.name) {
@@ -240,7 +239,7 @@ impl MemoryIndex {
             *self.names.entry(0).or_default() += 1;
         }
         self.last = self.last.max(batch.last);
-        self.turn = Some(turn);
+        self.turn = Some(revision);
     }
 
     /// Estimates the memory of the index in bytes, without the cache of person states.

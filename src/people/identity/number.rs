@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_of_every_class() {
+    fn normalises_and_classifies_numbers() {
         check(" １１０１０５１９４９１２３１００２ｘ ", None, "11010519491231002X", Class::Strong);
         check("220105800315004", None, "220105198003150042", Class::Old);
         check("110105491231002", Some("1949-12-31"), "11010519491231002X", Class::Old);
@@ -130,9 +130,9 @@ mod tests {
         assert_eq!(classify("11010519491231002X", None, Some("王丽之子")).1, Class::Odd);
     }
 
-    /// A mapping upgrades them, and with a check digit they joined strangers.
+    /// A mapping may upgrade them to 18 digits, and the valid check digit must not link strangers.
     #[test]
-    fn fifteen_ones_are_no_number_when_they_are_upgraded() {
+    fn fifteen_ones_stay_invalid_after_upgrading() {
         for (old, class) in [("111111111111111", Class::Bad), ("220171111111111", Class::Bad), ("220171111111012", Class::Strong)]
         {
             let upgraded = base::domain::resident_id::ResidentId::parse(old).unwrap();
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_beside_a_description_is_anothers() {
+    fn number_beside_a_description_is_borrowed() {
         let is = |name: &str, birth: Option<&str>| is_borrowed_number("220171197001010053", birth, name);
         assert!(is("李杨宝宝", Some("1970-01-01")) && is("王丽之子", None) && is("哑巴", None));
         assert!(!is("王丽", Some("1980-05-05")) && !is("不详", None) && !is("王丽(夫)", None));

@@ -36,7 +36,7 @@ pub struct SourceRecord {
 
 impl SourceRecord {
     /// Creates an entry for attributes that are not yet linked as a record.
-    pub(super) fn unlinked(id: String, system: String, reference: String, said: RawAttributes) -> Self {
+    pub(super) fn unlinked(id: String, system: String, reference: String, attributes: RawAttributes) -> Self {
         Self {
             id,
             system,
@@ -46,7 +46,7 @@ impl SourceRecord {
             event_id: String::new(),
             linked_at: 0,
             remarks: String::new(),
-            said,
+            said: attributes,
             history: Vec::new(),
         }
     }
@@ -86,13 +86,13 @@ impl StoreIndex {
         let former = "SELECT old_key, at FROM person_redirect WHERE new_key = $1 ORDER BY at, old_key";
         let former = self.store.read(former, &[key.as_str().into()]).await?;
         let former_keys: Vec<(PersonKey, i64)> = former.iter().map(|row| (row.text(0).into(), row.int(1))).collect();
-        let told_apart = self.marked_different(&key, &former_keys).await?;
+        let different = self.marked_different(&key, &former_keys).await?;
         let reviews =
             "SELECT id FROM review_item WHERE state = 'open' AND (person_key = $1 OR other_key = $1) ORDER BY opened_at, id";
         let reviews = self.store.read(reviews, &[key.as_str().into()]).await?;
         let numbers = self.numbers(&key, &golden).await?;
         let open_reviews = reviews.iter().map(|row| row.text(0)).collect();
-        Ok(Some(Person { key, former_keys, golden, numbers, records, told_apart, open_reviews }))
+        Ok(Some(Person { key, former_keys, golden, numbers, records, told_apart: different, open_reviews }))
     }
 
     async fn numbers(&self, key: &PersonKey, golden: &GoldenRecord) -> Result<Vec<(String, String, i64)>, Error> {
@@ -103,11 +103,11 @@ impl StoreIndex {
             numbers.push((self.lore.keys.open(match_context::NUMBER, &row.text(0))?, row.text(1), row.int(2)));
         }
         numbers.retain(|(number, ..)| !is_dummy(number));
-        if let Some((number, word)) = zeros::of_golden(golden).zip(golden.0.get("id_number"))
+        if let Some((number, value)) = zeros::of_golden(golden).zip(golden.0.get("id_number"))
             && numbers.iter().all(|(held, ..)| held != number.text())
             && self.by_number(number.text()).await?.as_ref() == Some(key)
         {
-            numbers.push((number.text().to_owned(), Class::Strong.as_str().to_owned(), word.at));
+            numbers.push((number.text().to_owned(), Class::Strong.as_str().to_owned(), value.at));
         }
         Ok(numbers)
     }
@@ -128,29 +128,29 @@ impl StoreIndex {
     pub async fn records(&self, key: &PersonKey) -> Result<Vec<SourceRecord>, Error> {
         let mut history: BTreeMap<String, Vec<(i64, RawAttributes)>> = BTreeMap::new();
         for row in self.store.read(HISTORY, &[key.as_str().into()]).await? {
-            let said = self.lore.unseal(&row.text(2))?;
-            history.entry(row.text(0)).or_default().push((row.int(1), said));
+            let attributes = self.lore.unseal(&row.text(2))?;
+            history.entry(row.text(0)).or_default().push((row.int(1), attributes));
         }
         let mut records = Vec::new();
         for row in self.store.read(RECORDS, &[key.as_str().into()]).await? {
-            let said = match row.optional_text(8) {
+            let attributes = match row.optional_text(8) {
                 Some(sealed) => self.lore.unseal(&sealed)?,
                 None => RawAttributes::default(),
             };
-            let mut filed = SourceRecord::unlinked(row.text(0), row.text(1), row.text(2), said);
-            (filed.first_key, filed.evidence, filed.event_id) = (row.text(3), row.text(4), row.text(5));
-            (filed.linked_at, filed.remarks) = (row.int(6), row.text(7));
-            filed.history = history.remove(&filed.id).unwrap_or_default();
-            records.push(filed);
+            let mut record = SourceRecord::unlinked(row.text(0), row.text(1), row.text(2), attributes);
+            (record.first_key, record.evidence, record.event_id) = (row.text(3), row.text(4), row.text(5));
+            (record.linked_at, record.remarks) = (row.int(6), row.text(7));
+            record.history = history.remove(&record.id).unwrap_or_default();
+            records.push(record);
         }
         Ok(records)
     }
 }
 
 /// Returns a statement's values by field for display. They are masked unless `plain` is set.
-pub fn shown(said: &RawAttributes, plain: bool) -> BTreeMap<&'static str, String> {
+pub fn shown(attributes: &RawAttributes, plain: bool) -> BTreeMap<&'static str, String> {
     let show = |field: &str, text: &str| if plain { text.to_owned() } else { mask_field(field, text) };
-    RawAttributes::FIELDS.into_iter().filter_map(|field| Some((field, show(field, said.get(field)?)))).collect()
+    RawAttributes::FIELDS.into_iter().filter_map(|field| Some((field, show(field, attributes.get(field)?)))).collect()
 }
 
 #[cfg(test)]
@@ -159,10 +159,10 @@ mod tests {
     use crate::identity::{IdentityKeys, PersonIndex, PersonQuery};
     use store::Store;
 
-    /// Both words had one time: the history, and an answer that was taken back, had either for the last.
+    /// Both statements arrive in one batch, and the history must still keep their order.
     #[tokio::test]
-    async fn the_last_word_of_a_batch_is_the_last_of_the_history() {
-        let says = |address: &str| PersonQuery {
+    async fn last_statement_of_a_batch_is_last_in_the_history() {
+        let query = |address: &str| PersonQuery {
             system: "a".into(),
             reference: "1".to_owned(),
             name: Some("王芳".to_owned()),
@@ -177,9 +177,9 @@ mod tests {
             let folder = tempfile::tempdir().unwrap();
             let store = Store::scratch(folder.path()).await.unwrap();
             let index = StoreIndex::new(store, IdentityKeys::new([1; 32], [2; 32])).unwrap();
-            let key = index.resolve(&homes.map(says)).await.unwrap().remove(1).key;
+            let key = index.resolve(&homes.map(query)).await.unwrap().remove(1).key;
             let record = index.records(&key).await.unwrap().remove(0);
-            let history: Vec<_> = record.history.iter().map(|(_, said)| said.get("address")).collect();
+            let history: Vec<_> = record.history.iter().map(|(_, attributes)| attributes.get("address")).collect();
             assert_eq!(history, homes.map(Some));
         }
     }

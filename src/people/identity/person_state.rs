@@ -33,8 +33,18 @@ pub(super) struct PersonState {
 impl PersonState {
     /// Creates the empty state of a person who exists in the database.
     pub(super) fn existing(key: PersonKey, seq: i64) -> Self {
-        let (numbers, heard, kept, loose) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        Self { key, seq, is_new: false, numbers, awarded: Vec::new(), heard, kept, profile: Arc::default(), loose }
+        let (numbers, statements, retained, movable) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        Self {
+            key,
+            seq,
+            is_new: false,
+            numbers,
+            awarded: Vec::new(),
+            heard: statements,
+            kept: retained,
+            profile: Arc::default(),
+            loose: movable,
+        }
     }
 
     /// Creates the state of a new person.
@@ -56,37 +66,39 @@ impl PersonState {
             }
             is_same
         });
-        let kept = std::mem::take(&mut self.kept);
-        self.kept = kept.into_iter().filter(|kept| kept.number.as_ref().is_some_and(|number| !self.states(number))).collect();
+        let retained = std::mem::take(&mut self.kept);
+        self.kept =
+            retained.into_iter().filter(|retained| retained.number.as_ref().is_some_and(|number| !self.states(number))).collect();
         let mut profile = Profile::default();
         self.loose.clear();
         // Identical statements from two systems count once and move together, so they do not support each other.
         for same in self.heard.chunk_by(|one, other| one.statement.id == other.statement.id) {
-            let heard = &same[0];
-            if heard.statement.record.id != 0 {
-                self.loose.push(Arc::clone(&heard.statement.record));
+            let sourced = &same[0];
+            if sourced.statement.record.id != 0 {
+                self.loose.push(Arc::clone(&sourced.statement.record));
             }
-            match heard.doubted {
-                true => profile.absorb(&heard.statement.without_number(rules)),
-                false => profile.absorb(&heard.statement.record),
+            match sourced.doubted {
+                true => profile.absorb(&sourced.statement.without_number(rules)),
+                false => profile.absorb(&sourced.statement.record),
             };
         }
         self.kept.sort_by(|one, other| one.id.cmp(&other.id));
-        for kept in &self.kept {
-            profile.absorb(&kept.record);
+        for retained in &self.kept {
+            profile.absorb(&retained.record);
         }
         self.profile = Arc::new(profile);
     }
 
     /// Removes one record of `system` from a statement. The statement's ID number stays with the person.
     pub(super) fn remove_statement(&mut self, id: &str, system: &str, doubted: bool) {
-        let is_it = |heard: &SourcedStatement| heard.statement.id == id && *heard.system == *system && heard.doubted == doubted;
-        let Some(place) = self.heard.iter().position(is_it) else { return };
-        self.heard[place].records -= 1;
-        if self.heard[place].records == 0 {
-            let gone = self.heard.remove(place);
-            let is_last = gone.statement.number.as_ref().is_some_and(|number| !self.states(number));
-            self.kept.extend((!doubted && is_last).then_some(gone.statement));
+        let is_target =
+            |sourced: &SourcedStatement| sourced.statement.id == id && *sourced.system == *system && sourced.doubted == doubted;
+        let Some(index) = self.heard.iter().position(is_target) else { return };
+        self.heard[index].records -= 1;
+        if self.heard[index].records == 0 {
+            let removed = self.heard.remove(index);
+            let is_last = removed.statement.number.as_ref().is_some_and(|number| !self.states(number));
+            self.kept.extend((!doubted && is_last).then_some(removed.statement));
         }
     }
 
@@ -99,29 +111,31 @@ impl PersonState {
 
     /// Returns whether an undoubted record of the person gives this ID number with at least the same strength.
     fn states(&self, held: &Number) -> bool {
-        let is_it = |number: &Number| number.hash == held.hash && (number.class == held.class || held.class == Class::Old);
-        self.heard.iter().any(|heard| !heard.doubted && heard.statement.number.as_ref().is_some_and(is_it))
+        let is_same = |number: &Number| number.hash == held.hash && (number.class == held.class || held.class == Class::Old);
+        self.heard.iter().any(|sourced| !sourced.doubted && sourced.statement.number.as_ref().is_some_and(is_same))
     }
 
-    /// Returns whether the person has this as a strong resident ID number, from a record or among the kept numbers.
+    /// Returns whether the person has this as a strong resident ID number, from a record or among the retained numbers.
     pub(super) fn gives_strong(&self, hash: &str) -> bool {
-        let said = self.heard.iter().filter(|heard| !heard.doubted).map(|heard| &heard.statement).chain(&self.kept);
-        said.filter_map(|statement| statement.number.as_ref()).any(|number| number.class == Class::Strong && number.hash == hash)
+        let statements = self.heard.iter().filter(|sourced| !sourced.doubted).map(|sourced| &sourced.statement).chain(&self.kept);
+        statements
+            .filter_map(|statement| statement.number.as_ref())
+            .any(|number| number.class == Class::Strong && number.hash == hash)
     }
 
     /// Returns the person's statements that give this ID number, doubted or not.
     pub(super) fn giving(&self, hash: &str) -> impl Iterator<Item = &SourcedStatement> {
-        self.heard.iter().filter(move |heard| heard.statement.gives(hash))
+        self.heard.iter().filter(move |sourced| sourced.statement.gives(hash))
     }
 
     /// Returns whether no record of the person gives any other ID number.
     pub(super) fn gives_only(&self, hash: &str) -> bool {
-        self.heard.iter().all(|heard| heard.statement.number.is_none() || heard.statement.gives(hash))
+        self.heard.iter().all(|sourced| sourced.statement.number.is_none() || sourced.statement.gives(hash))
     }
 
     /// Returns the most complete statement that gives this ID number.
     pub(super) fn best_statement_with(&self, hash: &str) -> Option<&Arc<Statement>> {
-        self.giving(hash).map(|heard| &heard.statement).max_by_key(|statement| (statement.record.filled(), &statement.id))
+        self.giving(hash).map(|sourced| &sourced.statement).max_by_key(|statement| (statement.record.filled(), &statement.id))
     }
 
     /// Returns the number of source systems that give the ID number. Systems are counted because a mistake appears in all
@@ -129,8 +143,8 @@ impl PersonState {
     ///
     /// The result is at least one. A correction from another number to this one adds one.
     pub(super) fn sources(&self, hash: &str) -> usize {
-        let systems: BTreeSet<_> = self.giving(hash).map(|heard| &heard.system).collect();
-        systems.len().max(1) + usize::from(self.kept.iter().any(|kept| !kept.gives(hash)))
+        let systems: BTreeSet<_> = self.giving(hash).map(|sourced| &sourced.system).collect();
+        systems.len().max(1) + usize::from(self.kept.iter().any(|retained| !retained.gives(hash)))
     }
 
     /// Returns whether a reviewer assigned the ID number and the person has no other. No record can then take it away.
@@ -140,27 +154,27 @@ impl PersonState {
 
     /// Returns a copy of the person in which the ID number is treated as someone else's.
     pub(super) fn without(&self, hash: &str, rules: &Rules) -> Self {
-        let mut seat = self.clone();
-        seat.numbers.retain(|number| number != hash);
-        seat.awarded.retain(|number| number != hash);
-        seat.kept.retain(|kept| !kept.gives(hash));
-        seat.heard.iter_mut().for_each(|heard| heard.doubted |= heard.statement.gives(hash));
-        seat.rebuild_profile(rules);
-        seat
+        let mut state = self.clone();
+        state.numbers.retain(|number| number != hash);
+        state.awarded.retain(|number| number != hash);
+        state.kept.retain(|retained| !retained.gives(hash));
+        state.heard.iter_mut().for_each(|sourced| sourced.doubted |= sourced.statement.gives(hash));
+        state.rebuild_profile(rules);
+        state
     }
 
     /// Returns whether an undoubted record of the person has exactly this name.
     pub(super) fn has_name(&self, term: u64) -> bool {
-        self.heard.iter().any(|heard| !heard.doubted && heard.statement.name.is_some_and(|(name, _)| name == term))
+        self.heard.iter().any(|sourced| !sourced.doubted && sourced.statement.name.is_some_and(|(name, _)| name == term))
     }
 
     /// Returns the candidate values of the person's records for the golden record.
     pub(super) fn candidate_values<'s>(&'s self) -> Vec<CandidateValues<'s>> {
-        let voice = |heard: &'s SourcedStatement| {
-            let Statement { said, record, .. } = &*heard.statement;
-            CandidateValues { said, record, system: &heard.system, at: heard.at, doubted: heard.doubted }
+        let candidate = |sourced: &'s SourcedStatement| {
+            let Statement { said: attributes, record, .. } = &*sourced.statement;
+            CandidateValues { said: attributes, record, system: &sourced.system, at: sourced.at, doubted: sourced.doubted }
         };
-        self.heard.iter().map(voice).collect()
+        self.heard.iter().map(candidate).collect()
     }
 }
 

@@ -59,15 +59,15 @@ const RELEASED: &str = "SELECT i.number_hash FROM person p CROSS JOIN person_ide
 const CHANGED_NAMES: &str = "SELECT hash, records FROM name_count WHERE turn > $1 AND turn <= $2";
 
 impl StoreIndex {
-    /// Builds the in-memory index from the database. Call it before first use, or the first batch waits for it. `tell`
-    /// receives the progress as records done and total.
+    /// Builds the in-memory index from the database. Call it before first use, or the first batch waits for it. `progress`
+    /// receives the number of records done and the total.
     ///
     /// # Errors
     /// The cryptographic keys do not match, or the database failed.
-    pub async fn prepare(&self, tell: &(dyn Fn(u64, u64) + Send + Sync)) -> Result<(), Error> {
+    pub async fn prepare(&self, progress: &(dyn Fn(u64, u64) + Send + Sync)) -> Result<(), Error> {
         self.keys_checked.get_or_try_init(|| self.check_keys()).await?;
         self.is_preparing.store(true, Ordering::Relaxed);
-        drop(self.lock_memory_index(tell).await?);
+        drop(self.lock_memory_index(progress).await?);
         Box::pin(self.file_bearers()).await?;
         self.refresh().await?;
         self.is_preparing.store(false, Ordering::Relaxed);
@@ -80,15 +80,15 @@ impl StoreIndex {
     /// # Errors
     /// The database failed.
     pub async fn refresh(&self) -> Result<(), Error> {
-        let Ok(mut hot) = self.hot.try_lock() else { return Ok(()) };
-        let turn = decision_lock::current_revision(&self.store).await?;
-        if forget_if_ahead(&self.lore, &mut hot, turn) {
-            drop(hot);
+        let Ok(mut index) = self.hot.try_lock() else { return Ok(()) };
+        let revision = decision_lock::current_revision(&self.store).await?;
+        if forget_if_ahead(&self.lore, &mut index, revision) {
+            drop(index);
             return self.lock_memory_index(&|_, _| {}).await.map(drop);
         }
-        if hot.turn.is_some_and(|known| known < turn) {
-            catch_up(&mut self.store.begin().await?, &self.lore, &mut hot, turn).await?;
-            self.bytes.store(hot.bytes(), Ordering::Relaxed);
+        if index.turn.is_some_and(|applied| applied < revision) {
+            catch_up(&mut self.store.begin().await?, &self.lore, &mut index, revision).await?;
+            self.bytes.store(index.bytes(), Ordering::Relaxed);
         }
         Ok(())
     }
@@ -96,14 +96,14 @@ impl StoreIndex {
     /// Locks the in-memory index, building it first if necessary.
     pub(super) async fn lock_memory_index(
         &self,
-        tell: &(dyn Fn(u64, u64) + Send + Sync),
+        progress: &(dyn Fn(u64, u64) + Send + Sync),
     ) -> Result<MutexGuard<'_, MemoryIndex>, Error> {
-        let mut hot = self.hot.lock().await;
-        if hot.turn.is_none() {
-            *hot = build(&self.store, &self.lore, tell).await?;
-            self.bytes.store(hot.bytes(), Ordering::Relaxed);
+        let mut index = self.hot.lock().await;
+        if index.turn.is_none() {
+            *index = build(&self.store, &self.lore, progress).await?;
+            self.bytes.store(index.bytes(), Ordering::Relaxed);
         }
-        Ok(hot)
+        Ok(index)
     }
 
     /// Returns whether [`Self::prepare`] has started and not yet succeeded.
@@ -119,66 +119,66 @@ impl StoreIndex {
 
     /// Estimates the size of the in-memory index in bytes per person.
     pub async fn bytes_per_person(&self) -> usize {
-        let hot = self.hot.lock().await;
-        hot.bytes() / usize::try_from(hot.last).unwrap_or_default().max(1)
+        let index = self.hot.lock().await;
+        index.bytes() / usize::try_from(index.last).unwrap_or_default().max(1)
     }
 }
 
 /// Reads the whole index without a lock. Concurrent changes are picked up later by their decision counter.
-async fn build(store: &Store, lore: &MatchContext, tell: &(dyn Fn(u64, u64) + Send + Sync)) -> Result<MemoryIndex, Error> {
-    let mut hot = MemoryIndex::new(&lore.rules);
+async fn build(store: &Store, context: &MatchContext, progress: &(dyn Fn(u64, u64) + Send + Sync)) -> Result<MemoryIndex, Error> {
+    let mut index = MemoryIndex::new(&context.rules);
     let all = Slices::new(store, RECORDS, &[]).sum().await?.unsigned_abs();
     let rows = store.read(SELECT_REVISION, &[]).await?;
-    let (turn, last) = rows.first().map_or((0, 0), |row| (row.int(0), row.int(1)));
-    hot.last = last;
+    let (revision, last) = rows.first().map_or((0, 0), |row| (row.int(0), row.int(1)));
+    index.last = last;
     let mut done = 0;
     pages(store, STATEMENTS, "", |rows| {
         for row in rows {
             // The oldest records have no statement.
             if let Some(sealed) = row.optional_str(1) {
-                hot.put(&lore.open_index_entry(sealed)?, seq_index(row.int(2)));
+                index.put(&context.open_index_entry(sealed)?, seq_index(row.int(2)));
             }
             done += row.int(3).unsigned_abs();
         }
-        tell(done, all.max(done));
+        progress(done, all.max(done));
         Ok(())
     })
     .await?;
-    index_moved_statements(store, lore, &mut hot).await?;
+    index_moved_statements(store, context, &mut index).await?;
     let is_strong = |row: &Row| row.text(2) == Class::Strong.as_str();
-    pages(store, NUMBERS, "", |rows| each(rows, |row| hot.set_holder(&row.text(0), seq_index(row.int(1)), is_strong(row))))
+    pages(store, NUMBERS, "", |rows| each(rows, |row| index.set_holder(&row.text(0), seq_index(row.int(1)), is_strong(row))))
         .await?;
-    pages(store, REDIRECTS, "", |rows| each(rows, |row| hot.redirect(seq_index(row.int(1)), seq_index(row.int(2))))).await?;
+    pages(store, REDIRECTS, "", |rows| each(rows, |row| index.redirect(seq_index(row.int(1)), seq_index(row.int(2))))).await?;
     pages(store, NAMES, FIRST_NAME, |rows| {
-        hot.names.extend(rows.iter().map(|row| (row.int(2), count(row))));
+        index.names.extend(rows.iter().map(|row| (row.int(2), count(row))));
         Ok(())
     })
     .await?;
-    hot.turn = Some(turn);
-    Ok(hot)
+    index.turn = Some(revision);
+    Ok(index)
 }
 
 /// Indexes the moved statements under their previous persons. Paged separately, because their key has two columns.
-async fn index_moved_statements(store: &Store, lore: &MatchContext, hot: &mut MemoryIndex) -> Result<(), Error> {
-    let (mut said, mut person) = (String::new(), String::new());
+async fn index_moved_statements(store: &Store, context: &MatchContext, index: &mut MemoryIndex) -> Result<(), Error> {
+    let (mut statement_id, mut person) = (String::new(), String::new());
     loop {
-        let rows = store.read(MOVED, &[Arg::Text(said), Arg::Text(person), Arg::Int(PAGE)]).await?;
+        let rows = store.read(MOVED, &[Arg::Text(statement_id), Arg::Text(person), Arg::Int(PAGE)]).await?;
         let Some(last) = rows.last() else { return Ok(()) };
-        (said, person) = (last.text(0), last.text(3));
+        (statement_id, person) = (last.text(0), last.text(3));
         for row in &rows {
-            hot.put(&lore.open_index_entry(&row.text(1))?, seq_index(row.int(2)));
+            index.put(&context.open_index_entry(&row.text(1))?, seq_index(row.int(2)));
         }
     }
 }
 
 /// Builds a minimal in-memory index with only the holders of the queries' ID numbers.
-pub(super) async fn of_holders(tx: &mut Tx, lore: &MatchContext, asked: &[&NormalisedQuery]) -> Result<MemoryIndex, Error> {
-    let mut hot = MemoryIndex::new(&lore.rules);
-    let numbers = Arg::rows(asked.iter().filter_map(|asked| Some(&asked.evidence()?.hash)));
+pub(super) async fn of_holders(tx: &mut Tx, context: &MatchContext, queries: &[&NormalisedQuery]) -> Result<MemoryIndex, Error> {
+    let mut index = MemoryIndex::new(&context.rules);
+    let numbers = Arg::rows(queries.iter().filter_map(|queries| Some(&queries.evidence()?.hash)));
     for row in tx.read(HOLDERS, &[numbers]).await? {
-        hot.set_holder(&row.text(0), seq_index(row.int(1)), false);
+        index.set_holder(&row.text(0), seq_index(row.int(1)), false);
     }
-    Ok(hot)
+    Ok(index)
 }
 
 fn each(rows: &[Row], act: impl FnMut(&Row)) -> Result<(), Error> {
@@ -201,45 +201,45 @@ async fn pages(store: &Store, sql: &str, first: &str, mut act: impl FnMut(&[Row]
 /// did.
 ///
 /// Otherwise it would return keys that do not exist, and map ID numbers to sequence numbers that other persons get next.
-pub(super) fn forget_if_ahead(lore: &MatchContext, hot: &mut MemoryIndex, turn: i64) -> bool {
-    let is_ahead = hot.turn.is_some_and(|known| known > turn);
+pub(super) fn forget_if_ahead(context: &MatchContext, index: &mut MemoryIndex, revision: i64) -> bool {
+    let is_ahead = index.turn.is_some_and(|applied| applied > revision);
     if is_ahead {
-        tracing::error!("the store has lost decisions about persons: the person index is read once more");
-        *hot = MemoryIndex::new(&lore.rules);
+        tracing::error!("the database has lost identity decisions, rebuilding the in-memory person index");
+        *index = MemoryIndex::new(&context.rules);
     }
     is_ahead
 }
 
-/// Applies other processes' decisions up to the counter `turn`. A person changed again since then is picked up by that later
+/// Applies other processes' decisions up to the counter `revision`. A person changed again since then is picked up by that later
 /// decision.
-pub(super) async fn catch_up(tx: &mut Tx, lore: &MatchContext, hot: &mut MemoryIndex, turn: i64) -> Result<(), Error> {
-    let Some(mut known) = hot.turn.filter(|known| *known != turn) else { return Ok(()) };
-    while known < turn {
-        let next = turn.min(known + REVISIONS_PER_STEP);
-        apply_changes(tx, lore, hot, &[Arg::Int(known), Arg::Int(next)]).await?;
-        known = next;
+pub(super) async fn catch_up(tx: &mut Tx, context: &MatchContext, index: &mut MemoryIndex, revision: i64) -> Result<(), Error> {
+    let Some(mut applied) = index.turn.filter(|applied| *applied != revision) else { return Ok(()) };
+    while applied < revision {
+        let next = revision.min(applied + REVISIONS_PER_STEP);
+        apply_changes(tx, context, index, &[Arg::Int(applied), Arg::Int(next)]).await?;
+        applied = next;
     }
-    hot.turn = Some(turn);
+    index.turn = Some(revision);
     Ok(())
 }
 
-async fn apply_changes(tx: &mut Tx, lore: &MatchContext, hot: &mut MemoryIndex, turns: &[Arg]) -> Result<(), Error> {
+async fn apply_changes(tx: &mut Tx, context: &MatchContext, index: &mut MemoryIndex, revisions: &[Arg]) -> Result<(), Error> {
     let mut active = Vec::new();
-    for row in tx.read(CHANGED, turns).await? {
+    for row in tx.read(CHANGED, revisions).await? {
         match row.int(1) {
             0 => active.push(seq_index(row.int(0))),
-            new => hot.redirect(seq_index(row.int(0)), seq_index(new)),
+            new => index.redirect(seq_index(row.int(0)), seq_index(new)),
         }
     }
     for page in active.chunks(load::PAGE) {
-        load::read(tx, lore, page).await?.iter().for_each(|seat| hot.update_person(seat));
+        load::read(tx, context, page).await?.iter().for_each(|state| index.update_person(state));
     }
-    tx.read(RELEASED, turns).await?.iter().for_each(|row| hot.release(row.str(0)));
-    for row in tx.read(CHANGED_MOVED, turns).await? {
-        hot.put(&lore.open_index_entry(&row.text(1))?, seq_index(row.int(2)));
+    tx.read(RELEASED, revisions).await?.iter().for_each(|row| index.release(row.str(0)));
+    for row in tx.read(CHANGED_MOVED, revisions).await? {
+        index.put(&context.open_index_entry(&row.text(1))?, seq_index(row.int(2)));
     }
-    for row in tx.read(CHANGED_NAMES, turns).await? {
-        hot.names.insert(row.int(0), count(&row));
+    for row in tx.read(CHANGED_NAMES, revisions).await? {
+        index.names.insert(row.int(0), count(&row));
     }
     Ok(())
 }

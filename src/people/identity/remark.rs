@@ -40,8 +40,8 @@ pub(super) fn quality(rule: &str) -> Quality {
 }
 
 /// Returns a warning if the query has an ID number that is invalid or unreliable.
-pub(super) fn on_number(asked: &NormalisedQuery) -> Option<Quality> {
-    let number = asked.number.as_ref()?;
+pub(super) fn on_number(query: &NormalisedQuery) -> Option<Quality> {
+    let number = query.number.as_ref()?;
     match number.class {
         Class::Odd => Some(quality("number-odd")),
         Class::Bad => uncut(&number.text).is_none().then(|| quality("number-bad")),

@@ -87,10 +87,10 @@ impl ReviewTask {
         #[allow(clippy::cast_precision_loss, reason = "tenths of a bit are small")]
         let bits = row.int(7) as f64 / 10.0;
         let (reason, fields) = (row.text(1), serde_json::from_str::<Value>(&row.text(8)).unwrap_or_default());
-        let weighed = fields.as_array().into_iter().flatten();
-        let weighed =
-            weighed.filter_map(|field| Some((field["field"].as_str()?, field["level"].as_str()?, field["tenths"].as_i64()? > 0)));
-        let why = why(&reason, weighed);
+        let scored = fields.as_array().into_iter().flatten();
+        let scored =
+            scored.filter_map(|field| Some((field["field"].as_str()?, field["level"].as_str()?, field["tenths"].as_i64()? > 0)));
+        let why = why(&reason, scored);
         Self {
             id: row.text(0),
             reason,
@@ -178,26 +178,25 @@ impl StoreIndex {
         self.ranked_by_stake(["open", "", division], ("opened_at", limit), limit).await
     }
 
-    /// Takes the `many` matching tasks that sort first by the SQL order `first`, ranks them by stake, and returns up to
-    /// `limit`.
+    /// Takes the first `candidates` matching tasks by the SQL `order`, ranks them by stake, and returns up to `limit`.
     async fn ranked_by_stake(
         &self,
         [state, reason, division]: [&str; 3],
-        (first, many): (&str, i64),
+        (order, candidates): (&str, i64),
         limit: i64,
     ) -> Result<Vec<ReviewTask>, Error> {
         let sql = format!(
             "SELECT {COLUMNS}, {STAKE} AS stake FROM (SELECT * FROM review_item WHERE (state = $1 OR $1 = '') AND (reason = $2 OR $2 = '') \
-             AND substr(division, 1, length($3)) = $3 ORDER BY {first}, id LIMIT $4) AS review_item \
+             AND substr(division, 1, length($3)) = $3 ORDER BY {order}, id LIMIT $4) AS review_item \
              ORDER BY postponed_at, stake DESC, tenths DESC, opened_at, id LIMIT $5"
         );
-        let args = [state.into(), reason.into(), division.into(), many.into(), limit.into()];
+        let args = [state.into(), reason.into(), division.into(), candidates.into(), limit.into()];
         Ok(self.store.read(&sql, &args).await?.iter().map(ReviewTask::of).collect())
     }
 }
 
 fn no_review() -> Fault {
-    Fault::new(NO_REVIEW, "there is no such review").hint("`civilhub identity review` shows the open ones")
+    Fault::new(NO_REVIEW, "there is no such review task").hint("`civilhub identity review` lists the open tasks")
 }
 
 #[cfg(test)]
@@ -206,9 +205,9 @@ mod tests {
     use crate::identity::IdentityKeys;
     use store::Store;
 
-    /// The list of work by last days was made of the strongest questions, and lacked those that were late.
+    /// The list by due date must include overdue tasks that have a low score.
     #[tokio::test]
-    async fn the_oldest_question_is_found_behind_stronger_ones() {
+    async fn oldest_reviews_are_listed_despite_higher_scores() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let sql = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \

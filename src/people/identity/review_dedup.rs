@@ -24,36 +24,36 @@ const CLOSE: &str = "UPDATE review_item SET state = 'closed', decision = 'parted
 /// number.
 pub(super) async fn sift<'b, 'a>(tx: &mut Tx, batch: &'b Batch<'a>) -> Result<(Vec<&'b PendingReview<'a>>, Vec<String>), Error> {
     let touched = batch.touched.iter().map(|person| batch.person(*person));
-    let keys: BTreeSet<_> = touched.filter(|seat| !seat.is_new).map(|seat| &seat.key).collect();
+    let keys: BTreeSet<_> = touched.filter(|state| !state.is_new).map(|state| &state.key).collect();
     let open = if keys.is_empty() { Vec::new() } else { tx.read(OPEN, &[Arg::rows(keys)]).await? };
-    let places: FxHashMap<&str, PersonNo> = batch.seats.iter().map(|seat| seat.key.as_str()).zip(0..).collect();
-    let (mut answered, mut asked) = (Vec::new(), BTreeSet::new());
+    let numbers: FxHashMap<&str, PersonNo> = batch.seats.iter().map(|state| state.key.as_str()).zip(0..).collect();
+    let (mut answered, mut seen) = (Vec::new(), BTreeSet::new());
     for row in &open {
-        let (reason, [one, other]) = (row.str(1), [2, 3].map(|side| places.get(row.str(side)).copied()));
-        let is_weighed = row.str(4) != "[]";
-        if is_weighed && row.str(2) != row.str(3) && one.is_some_and(|one| are_distinct(batch, reason, one, other)) {
+        let (reason, [one, other]) = (row.str(1), [2, 3].map(|side| numbers.get(row.str(side)).copied()));
+        let is_scored = row.str(4) != "[]";
+        if is_scored && row.str(2) != row.str(3) && one.is_some_and(|one| are_distinct(batch, reason, one, other)) {
             answered.push(row);
         } else {
-            asked.extend(one.zip(other).map(|(one, other)| (reason, pair(batch, one, other))));
+            seen.extend(one.zip(other).map(|(one, other)| (reason, pair(batch, one, other))));
         }
     }
     if !answered.is_empty() {
         tx.execute(CLOSE, &[Arg::rows(answered.iter().map(|row| row.str(0))), batch.now.into()]).await?;
     }
     let parted = answered.into_iter().filter_map(shared::pair).flatten().map(str::to_owned).collect();
-    let is_new = |ask: &&PendingReview<'_>| {
-        let two = pair(batch, ask.person, ask.other);
+    let is_new = |review: &&PendingReview<'_>| {
+        let persons = pair(batch, review.person, review.other);
         let is_answered = || {
-            two.0 == two.1
-                || batch.engine.are_marked_different(two.0, two.1)
-                || are_distinct(batch, ask.reason, ask.person, Some(ask.other))
+            persons.0 == persons.1
+                || batch.engine.are_marked_different(persons.0, persons.1)
+                || are_distinct(batch, review.reason, review.person, Some(review.other))
         };
         // An unscored task is about one record's statement, which takes effect only if a reviewer accepts it.
-        if ask.score.is_none() {
-            asked.insert((ask.reason, two));
+        if review.score.is_none() {
+            seen.insert((review.reason, persons));
             return true;
         }
-        !is_answered() && asked.insert((ask.reason, two))
+        !is_answered() && seen.insert((review.reason, persons))
     };
     Ok((batch.asks.iter().filter(is_new).collect(), parted))
 }

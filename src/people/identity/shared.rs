@@ -46,25 +46,25 @@ const CROWDED: &str = "SELECT k FROM (SELECT r.person_key AS k FROM {rows} CROSS
 /// The database failed.
 pub async fn pairs(store: &Store, persons: &[String]) -> Result<Vec<[String; 2]>, Error> {
     let mut open = store.read(OPEN, &[Arg::rows(persons)]).await?;
-    open.retain(|question| pair(question).is_some());
+    open.retain(|task| pair(task).is_some());
     if !open.is_empty() {
         let sides = Arg::rows(open.iter().filter_map(pair).flatten().collect::<BTreeSet<_>>());
         let crowds: BTreeSet<String> =
             store.read(CROWDED, &[sides, MAX_OPEN_REVIEWS.into()]).await?.iter().map(|row| row.text(0)).collect();
-        open.retain(|question| pair(question).into_iter().flatten().all(|side| !crowds.contains(side)));
+        open.retain(|task| pair(task).into_iter().flatten().all(|side| !crowds.contains(side)));
     }
     if !open.is_empty() {
-        let ids: Vec<String> = open.iter().map(|question| question.text(0)).collect();
+        let ids: Vec<String> = open.iter().map(|task| task.text(0)).collect();
         let apart: BTreeSet<String> = store.read(APART, &[Arg::rows(&ids)]).await?.iter().map(|row| row.text(0)).collect();
-        open.retain(|question| !apart.contains(question.str(0)));
+        open.retain(|task| !apart.contains(task.str(0)));
     }
     Ok(open.iter().filter_map(pair).map(|two| two.map(str::to_owned)).collect())
 }
 
 /// Returns the two person keys of an [`OPEN`] row if they give the same ID number. For a 15-digit number, that shows only in
 /// the scored fields.
-pub(super) fn pair(question: &Row) -> Option<[&str; 2]> {
+pub(super) fn pair(task: &Row) -> Option<[&str; 2]> {
     let is_equal = |field: &Value| field["field"] == "id_number" && field["level"] == "equal";
-    let was_weighed = || serde_json::from_str::<Vec<Value>>(question.str(4)).is_ok_and(|fields| fields.iter().any(is_equal));
-    (question.str(1) == OTHER_NAME || was_weighed()).then(|| [question.str(2), question.str(3)])
+    let was_scored_equal = || serde_json::from_str::<Vec<Value>>(task.str(4)).is_ok_and(|fields| fields.iter().any(is_equal));
+    (task.str(1) == OTHER_NAME || was_scored_equal()).then(|| [task.str(2), task.str(3)])
 }

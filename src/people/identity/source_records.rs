@@ -48,59 +48,59 @@ pub(super) struct StoredRecords {
 
 impl StoredRecords {
     /// Reads the stored records of the queries without taking a lock.
-    pub(super) async fn read(store: &Store, lore: &MatchContext, asked: &[&NormalisedQuery]) -> Result<Self, Error> {
-        let references = references(asked);
-        let mut files = Self::of(&store.read(SELECT_RECORDS, &[rows(&references)]).await?, &references, lore)?;
-        if let Some(names) = files.other_names(asked) {
-            files.add(Self::of(&store.read(SELECT_RECORDS, &[rows(&names)]).await?, &names, lore)?);
+    pub(super) async fn read(store: &Store, context: &MatchContext, queries: &[&NormalisedQuery]) -> Result<Self, Error> {
+        let references = references(queries);
+        let mut stored = Self::of(&store.read(SELECT_RECORDS, &[rows(&references)]).await?, &references, context)?;
+        if let Some(names) = stored.other_names(queries) {
+            stored.add(Self::of(&store.read(SELECT_RECORDS, &[rows(&names)]).await?, &names, context)?);
         }
-        Ok(files)
+        Ok(stored)
     }
 
     /// Reads the stored records of the queries inside the decision transaction.
-    pub(super) async fn read_again(tx: &mut Tx, lore: &MatchContext, asked: &[&NormalisedQuery]) -> Result<Self, Error> {
-        let references = references(asked);
-        let mut files = Self::of(&tx.read(SELECT_RECORDS, &[rows(&references)]).await?, &references, lore)?;
-        if let Some(names) = files.other_names(asked) {
-            files.add(Self::of(&tx.read(SELECT_RECORDS, &[rows(&names)]).await?, &names, lore)?);
+    pub(super) async fn read_again(tx: &mut Tx, context: &MatchContext, queries: &[&NormalisedQuery]) -> Result<Self, Error> {
+        let references = references(queries);
+        let mut stored = Self::of(&tx.read(SELECT_RECORDS, &[rows(&references)]).await?, &references, context)?;
+        if let Some(names) = stored.other_names(queries) {
+            stored.add(Self::of(&tx.read(SELECT_RECORDS, &[rows(&names)]).await?, &names, context)?);
         }
-        Ok(files)
+        Ok(stored)
     }
 
     /// Returns the sequence numbers of the persons that these records are linked to.
     pub(super) async fn persons(&self, tx: &mut Tx) -> Result<FxHashMap<PersonKey, u32>, Error> {
-        let keys: BTreeSet<&PersonKey> = self.by_reference.values().map(|on_file| &on_file.key).collect();
+        let keys: BTreeSet<&PersonKey> = self.by_reference.values().map(|stored| &stored.key).collect();
         let rows = if keys.is_empty() { Vec::new() } else { tx.read(SELECT_PERSON_SEQS, &[Arg::rows(keys)]).await? };
         Ok(rows.iter().map(|row| (row.str(0).into(), seq_index(row.int(1)))).collect())
     }
 
     /// Returns whether the query's record is stored with exactly the same name.
-    pub(super) fn has_name_of(&self, asked: &NormalisedQuery) -> bool {
-        let mut said = asked.ids().into_iter().filter_map(|id| self.by_reference.get(id)?.said.as_ref());
-        said.any(|said| said.name == asked.said.name)
+    pub(super) fn has_name_of(&self, query: &NormalisedQuery) -> bool {
+        let mut attributes = query.ids().into_iter().filter_map(|id| self.by_reference.get(id)?.said.as_ref());
+        attributes.any(|attributes| attributes.name == query.said.name)
     }
 
     /// Drops all records except those of the `open` queries, so that one new record does not load the persons of thousands.
     pub(super) fn retain_for_queries(&mut self, open: &[&NormalisedQuery]) {
-        let ids: FxHashSet<&str> = open.iter().flat_map(|asked| asked.ids()).collect();
+        let ids: FxHashSet<&str> = open.iter().flat_map(|query| query.ids()).collect();
         self.by_reference.retain(|id, _| ids.contains(id.as_str()));
     }
 
     /// Returns the reference-and-name IDs that must be looked up too. These belong to queries with a known reference whose
     /// attributes differ from the stored ones or from another query of the batch.
-    fn other_names<'a>(&self, asked: &[&'a NormalisedQuery]) -> Option<QueriesByRecord<'a>> {
-        let (mut first, mut turning) = (FxHashMap::default(), FxHashSet::default());
-        for asked in asked {
-            if *first.entry(&asked.reference_id).or_insert(&asked.said_id) != &asked.said_id {
-                turning.insert(&asked.reference_id);
+    fn other_names<'a>(&self, query: &[&'a NormalisedQuery]) -> Option<QueriesByRecord<'a>> {
+        let (mut first, mut changing) = (FxHashMap::default(), FxHashSet::default());
+        for query in query {
+            if *first.entry(&query.reference_id).or_insert(&query.said_id) != &query.said_id {
+                changing.insert(&query.reference_id);
             }
         }
-        let has_other = |asked: &&&NormalisedQuery| {
-            let on_file = self.by_reference.get(&asked.reference_id).filter(|_| asked.said.name.is_some());
-            let is_other = |on_file: &StoredRecord| !on_file.said.as_ref().is_some_and(|said| said.covers(&asked.said));
-            on_file.is_some_and(|on_file| is_other(on_file) || turning.contains(&asked.reference_id))
+        let has_other = |query: &&&NormalisedQuery| {
+            let stored = self.by_reference.get(&query.reference_id).filter(|_| query.said.name.is_some());
+            let is_other = |stored: &StoredRecord| !stored.said.as_ref().is_some_and(|attributes| attributes.covers(&query.said));
+            stored.is_some_and(|stored| is_other(stored) || changing.contains(&query.reference_id))
         };
-        let names: QueriesByRecord<'a> = asked.iter().filter(has_other).map(|asked| (asked.named_id.as_str(), *asked)).collect();
+        let names: QueriesByRecord<'a> = query.iter().filter(has_other).map(|query| (query.named_id.as_str(), *query)).collect();
         (!names.is_empty()).then_some(names)
     }
 
@@ -110,49 +110,52 @@ impl StoredRecords {
         self.by_reference.extend(more.by_reference);
     }
 
-    fn of(rows: &[Row], wanted: &QueriesByRecord<'_>, lore: &MatchContext) -> Result<Self, Error> {
-        let mut files = Self::default();
-        files.by_reference.reserve(rows.len());
+    fn of(rows: &[Row], wanted: &QueriesByRecord<'_>, context: &MatchContext) -> Result<Self, Error> {
+        let mut stored = Self::default();
+        stored.by_reference.reserve(rows.len());
         for row in rows {
-            let Some(asked) = wanted.get(row.str(0)) else {
+            let Some(query) = wanted.get(row.str(0)) else {
                 // No decision has the number 0, so the default makes the caller read everything again.
-                files.turn = row.str(1).parse().unwrap_or_default();
+                stored.turn = row.str(1).parse().unwrap_or_default();
                 continue;
             };
-            let (said_id, said) = match row.optional_str(3).map(|other| other.split_once(' ')) {
-                Some(Some((id, sealed))) => (id.to_owned(), Some(Arc::new(lore.unseal(sealed)?))),
-                Some(None) => (asked.said_id.clone(), Some(Arc::clone(&asked.said))),
+            let (statement_id, attributes) = match row.optional_str(3).map(|other| other.split_once(' ')) {
+                Some(Some((id, sealed))) => (id.to_owned(), Some(Arc::new(context.unseal(sealed)?))),
+                Some(None) => (query.said_id.clone(), Some(Arc::clone(&query.said))),
                 None => (String::new(), None),
             };
-            files.by_reference.insert(row.text(0), StoredRecord { key: row.str(1).into(), remarks: row.text(2), said, said_id });
+            stored.by_reference.insert(
+                row.text(0),
+                StoredRecord { key: row.str(1).into(), remarks: row.text(2), said: attributes, said_id: statement_id },
+            );
         }
-        Ok(files)
+        Ok(stored)
     }
 }
 
 /// Returns the stored statements of the given record IDs. Unknown records are omitted.
 pub(super) async fn words(
     store: &Store,
-    lore: &MatchContext,
+    context: &MatchContext,
     ids: &[String],
 ) -> Result<FxHashMap<String, Arc<Statement>>, Error> {
-    let mut words = FxHashMap::default();
+    let mut statements = FxHashMap::default();
     if ids.is_empty() {
-        return Ok(words);
+        return Ok(statements);
     }
     let wanted = Arg::rows(ids.iter().map(|id| (id, "")));
     for row in store.read(SELECT_RECORDS, &[wanted]).await? {
         if let Some((id, sealed)) = row.optional_str(3).and_then(|other| other.split_once(' ')) {
-            words.insert(row.text(0), lore.statement(id, &Arc::new(lore.unseal(sealed)?)));
+            statements.insert(row.text(0), context.statement(id, &Arc::new(context.unseal(sealed)?)));
         }
     }
-    Ok(words)
+    Ok(statements)
 }
 
-fn references<'a>(asked: &[&'a NormalisedQuery]) -> QueriesByRecord<'a> {
-    asked.iter().map(|asked| (asked.reference_id.as_str(), *asked)).collect()
+fn references<'a>(query: &[&'a NormalisedQuery]) -> QueriesByRecord<'a> {
+    query.iter().map(|query| (query.reference_id.as_str(), *query)).collect()
 }
 
 fn rows(wanted: &QueriesByRecord<'_>) -> Arg {
-    Arg::rows(wanted.iter().map(|(id, asked)| (id, &asked.said_id)))
+    Arg::rows(wanted.iter().map(|(id, query)| (id, &query.said_id)))
 }

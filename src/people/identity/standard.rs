@@ -121,7 +121,7 @@ pub struct NormalisedQuery {
     /// The ID number that was given, of any class.
     pub number: Option<Number>,
     pub said: Arc<RawAttributes>,
-    /// The statement ID: a keyed hash of `said`.
+    /// The statement ID: a keyed hash of `attributes`.
     pub said_id: String,
     pub event: EventId,
 }
@@ -136,7 +136,7 @@ impl NormalisedQuery {
             Number { hash: keys.number_hash(&text), text, class }
         });
         let named_id = keys.named_id(query.system.as_str(), query.reference.trim(), query.name.as_deref().unwrap_or_default());
-        let said = RawAttributes {
+        let attributes = RawAttributes {
             name: filled(&query.name),
             number: filled(&query.number),
             birth_date,
@@ -149,14 +149,14 @@ impl NormalisedQuery {
         let is_account = reference.starts_with("account:");
         let reference_id = match has_reference {
             true => keys.reference_id(query.system.as_str(), reference),
-            false => mention_id(query, number.as_ref(), &said, keys),
+            false => mention_id(query, number.as_ref(), &attributes, keys),
         };
         let reference = match (has_reference, may_hold_a_number(reference)) {
             (true, true) => format!("hash:{reference_id}"),
             (true, false) => reference.to_owned(),
             (false, _) => format!("event:{}", query.event),
         };
-        let said_id = said.id(keys);
+        let statement_id = attributes.id(keys);
         let (system, event) = (query.system.clone(), query.event.clone());
         Self {
             system,
@@ -167,8 +167,8 @@ impl NormalisedQuery {
             is_account,
             named_id,
             number,
-            said: Arc::new(said),
-            said_id,
+            said: Arc::new(attributes),
+            said_id: statement_id,
             event,
         }
     }
@@ -186,9 +186,9 @@ impl NormalisedQuery {
 
 /// Derives the record ID for a mention without a reference. Two persons in one event with equal attributes and no ID number
 /// get the same ID, because nothing distinguishes them.
-fn mention_id(query: &PersonQuery, number: Option<&Number>, said: &RawAttributes, keys: &IdentityKeys) -> String {
+fn mention_id(query: &PersonQuery, number: Option<&Number>, attributes: &RawAttributes, keys: &IdentityKeys) -> String {
     let text = |text: &Option<String>| text.clone().unwrap_or_default();
-    let RawAttributes { name, birth_date, sex, phone, .. } = said;
+    let RawAttributes { name, birth_date, sex, phone, .. } = attributes;
     let number = number.map_or("", |number| &number.hash);
     let parts = [query.system.as_str(), query.event.as_str(), number, &text(name), &text(birth_date), &text(sex), &text(phone)];
     hexed(keys.hash(b"mention", &parts))
@@ -239,10 +239,10 @@ mod tests {
         assert!(hidden.number.is_none());
     }
 
-    /// A household named its head by the corrected number. That was filed as odd, and no answer freed the wrong one.
+    /// The birth date came from the wrong number. If it were kept, the corrected number would be classified as odd.
     #[test]
-    fn a_birthday_goes_with_the_number_that_it_is_in() {
-        let said = |number: &str, born: Option<&str>| RawAttributes {
+    fn birth_date_is_dropped_with_the_number_it_came_from() {
+        let attributes = |number: &str, born: Option<&str>| RawAttributes {
             number: Some(number.to_owned()),
             birth_date: born.map(str::to_owned),
             ..RawAttributes::default()
@@ -253,25 +253,25 @@ mod tests {
             ("1935-06-20", "220171193506200065", true),
             ("1935-06-20", "220171201001010109", true),
         ] {
-            let now = said("220171193506200081", Some(born)).updated_with(&said(number, None));
-            assert!(now == said(number, stays.then_some(born)), "{born} {number}");
+            let now = attributes("220171193506200081", Some(born)).updated_with(&attributes(number, None));
+            assert!(now == attributes(number, stays.then_some(born)), "{born} {number}");
         }
     }
 
     #[test]
-    fn a_statement_is_known_by_all_that_it_says() {
+    fn statement_id_depends_on_all_attributes() {
         let keys = IdentityKeys::new([1; 32], [2; 32]);
-        let said = |name: Option<&str>, phone: Option<&str>| RawAttributes {
+        let attributes = |name: Option<&str>, phone: Option<&str>| RawAttributes {
             name: name.map(str::to_owned),
             phone: phone.map(str::to_owned),
             ..RawAttributes::default()
         };
-        let id = said(Some("王喆"), None).id(&keys);
-        assert_eq!(id, said(Some("王喆"), None).id(&keys));
-        assert_ne!(id, said(Some("王喆"), Some("")).id(&keys));
-        assert_ne!(said(Some("1"), None).id(&keys), said(None, Some("1")).id(&keys));
-        let (full, part) = (said(Some("王喆"), Some("1")), said(Some("王喆"), None));
-        assert!(full.covers(&part) && !part.covers(&full) && !full.covers(&said(Some("王哲"), None)));
-        assert!(full.updated_with(&said(None, Some("2"))) == said(Some("王喆"), Some("2")));
+        let id = attributes(Some("王喆"), None).id(&keys);
+        assert_eq!(id, attributes(Some("王喆"), None).id(&keys));
+        assert_ne!(id, attributes(Some("王喆"), Some("")).id(&keys));
+        assert_ne!(attributes(Some("1"), None).id(&keys), attributes(None, Some("1")).id(&keys));
+        let (full, part) = (attributes(Some("王喆"), Some("1")), attributes(Some("王喆"), None));
+        assert!(full.covers(&part) && !part.covers(&full) && !full.covers(&attributes(Some("王哲"), None)));
+        assert!(full.updated_with(&attributes(None, Some("2"))) == attributes(Some("王喆"), Some("2")));
     }
 }

@@ -32,14 +32,14 @@ impl Phase {
     /// Returns the label of the phase in reports.
     pub fn as_str(self) -> &'static str {
         match self {
-            Self::Standard => "standard forms",
-            Self::Known => "known already",
-            Self::Wait => "waiting for others",
+            Self::Standard => "normalising",
+            Self::Known => "looking up known",
+            Self::Wait => "waiting for the lock",
             Self::Load => "loading candidates",
             Self::Decide => "comparing",
             Self::Write => "writing",
             Self::Commit => "commit",
-            Self::Follow => "hot index",
+            Self::Follow => "memory index",
         }
     }
 }
@@ -54,15 +54,15 @@ impl Timings {
     }
 
     /// Adds the time since `from` to a phase, and returns the current instant.
-    pub(super) fn lap(&self, part: Phase, from: Instant) -> Instant {
+    pub(super) fn lap(&self, phase: Phase, from: Instant) -> Instant {
         let now = Instant::now();
-        let passed = u64::try_from((now - from).as_nanos()).unwrap_or(u64::MAX);
-        self.0[part as usize].fetch_add(passed, Ordering::Relaxed);
+        let elapsed = u64::try_from((now - from).as_nanos()).unwrap_or(u64::MAX);
+        self.0[phase as usize].fetch_add(elapsed, Ordering::Relaxed);
         now
     }
 
     /// Returns the total time spent in a phase.
-    pub fn of(&self, part: Phase) -> Duration {
-        Duration::from_nanos(self.0[part as usize].load(Ordering::Relaxed))
+    pub fn of(&self, phase: Phase) -> Duration {
+        Duration::from_nanos(self.0[phase as usize].load(Ordering::Relaxed))
     }
 }

@@ -100,14 +100,14 @@ pub(super) const ADD_REVIEWS: &str = "INSERT INTO review_item (id, reason, state
      OR review_item.decision = 'parted' AND excluded.reason = 'number-held-by-other-name' AND excluded.fields <> '[]'";
 
 /// Writes a batch and increments the decision counter. Does not commit.
-pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &MatchContext) -> Result<(), Error> {
+pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, context: &MatchContext) -> Result<(), Error> {
     assign_sequence_numbers(batch);
     lock_and_increment(tx).await?;
     let now = [Arg::Int(batch.now)];
-    execute_rows(tx, ADD_PERSONS, persons(batch, lore, true)?, &now).await?;
-    execute_rows(tx, CHANGE_PERSONS, persons(batch, lore, false)?, &[]).await?;
-    execute_rows(tx, zeros::CLAIM, claims(batch, lore), &[]).await?;
-    execute_rows(tx, ADD_STATEMENTS, statements(batch, lore)?, &[]).await?;
+    execute_rows(tx, ADD_PERSONS, persons(batch, context, true)?, &now).await?;
+    execute_rows(tx, CHANGE_PERSONS, persons(batch, context, false)?, &[]).await?;
+    execute_rows(tx, zeros::CLAIM, claims(batch, context), &[]).await?;
+    execute_rows(tx, ADD_STATEMENTS, statements(batch, context)?, &[]).await?;
     execute_rows(tx, ADD_LINKS, links(batch, false), &now).await?;
     execute_rows(tx, ADD_HISTORY, history_rows(batch), &[]).await?;
     execute_rows(tx, COUNT_NAMES, names(batch), &[]).await?;
@@ -121,14 +121,20 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &MatchContex
         execute_json_rows(tx, statement, moved(batch), "i", &[]).await?;
     }
     execute_rows(tx, CHANGE_LINKS, links(batch, true), &now).await?;
-    execute_rows(tx, PIN, batch.pins.iter().map(|(person, said)| (&batch.person(*person).key, said)).collect(), &[]).await?;
+    execute_rows(
+        tx,
+        PIN,
+        batch.pins.iter().map(|(person, statement_id)| (&batch.person(*person).key, statement_id)).collect(),
+        &[],
+    )
+    .await?;
     execute_rows(tx, SET_NUMBER_REMARK, number_remark_rows(batch), &[OTHER_NAME.into()]).await?;
-    execute_rows(tx, ADD_NUMBERS, numbers(batch, lore)?, &now).await?;
-    let handed: BTreeMap<_, _> = batch.handed.iter().map(|(number, [_, to])| (number, &batch.person(*to).key)).collect();
-    execute_rows(tx, TRANSFER_NUMBERS, handed.into_iter().collect(), &[]).await?;
-    let (asks, parted) = sift(tx, batch).await?;
-    reassign_moved_records(tx, batch, lore, &parted).await?;
-    let reviews = asks.into_iter().map(|ask| review_row(batch, ask, lore));
+    execute_rows(tx, ADD_NUMBERS, numbers(batch, context)?, &now).await?;
+    let transfers: BTreeMap<_, _> = batch.handed.iter().map(|(number, [_, to])| (number, &batch.person(*to).key)).collect();
+    execute_rows(tx, TRANSFER_NUMBERS, transfers.into_iter().collect(), &[]).await?;
+    let (pending, parted) = sift(tx, batch).await?;
+    reassign_moved_records(tx, batch, context, &parted).await?;
+    let reviews = pending.into_iter().map(|review| review_row(batch, review, context));
     let mut ids = BTreeSet::new();
     let reviews = reviews.filter(|row| ids.insert(row["id"].to_string())).collect();
     execute_json_rows(tx, ADD_REVIEWS, reviews, "id", &now).await?;
@@ -137,15 +143,15 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, lore: &MatchContex
 
 /// Reassigns the events and facts of moved records, and reruns the supervision rules for the `parted` persons, who turned out
 /// to be different.
-async fn reassign_moved_records(tx: &mut Tx, batch: &Batch<'_>, lore: &MatchContext, parted: &[String]) -> Result<(), Error> {
-    let way = |moved: &Move<'_>| [moved.from, moved.to].map(|person| batch.person(person).key.as_str());
-    let ways: BTreeMap<_, _> = batch.moves_on_file().map(|moved| (way(moved), moved.asked.event.as_str())).collect();
-    if !ways.is_empty() {
-        let persons: Rows = ways.keys().flatten().copied().chain(parted.iter().map(String::as_str)).collect();
+async fn reassign_moved_records(tx: &mut Tx, batch: &Batch<'_>, context: &MatchContext, parted: &[String]) -> Result<(), Error> {
+    let direction = |moved: &Move<'_>| [moved.from, moved.to].map(|person| batch.person(person).key.as_str());
+    let directions: BTreeMap<_, _> = batch.moves_on_file().map(|moved| (direction(moved), moved.asked.event.as_str())).collect();
+    if !directions.is_empty() {
+        let persons: Rows = directions.keys().flatten().copied().chain(parted.iter().map(String::as_str)).collect();
         store::facts::lock_for_persons(tx, persons).await?;
     }
-    for (way, shown_by) in ways {
-        reassign::reassign_and_announce(tx, &lore.keys, way, shown_by).await?;
+    for (direction, event_id) in directions {
+        reassign::reassign_and_announce(tx, &context.keys, direction, event_id).await?;
     }
     store::facts::mark_due(tx, parted.iter().collect()).await
 }

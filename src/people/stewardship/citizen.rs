@@ -122,40 +122,40 @@ impl StewardshipService {
     /// Fills in agreements and deliveries, from the ledger.
     async fn fill_disclosures(&self, citizen: &mut CitizenReport) -> Result<(), Error> {
         let keys = citizen.former_keys.iter().chain([&citizen.person_key]).map(PersonKey::as_str);
-        let mut lines: Vec<LedgerRow> = line::of_persons(&self.store, keys).await?.into_iter().map(|(_, line)| line).collect();
-        let told = Box::pin(holders::withdrawals(&self.store, &lines)).await?;
-        let by_routers: BTreeSet<String> = told.iter().map(LedgerRow::proof).collect();
-        let withdraws = |line: &&LedgerRow| line.is(Kind::Received) && line.body_json()["withdraws"].is_string();
-        let by_disputes: BTreeSet<String> = lines.iter().filter(withdraws).map(|line| line.event_id.clone()).collect();
-        lines.extend(told);
-        lines.sort_by(|one, other| (one.at, &one.chain, one.seq).cmp(&(other.at, &other.chain, other.seq)));
+        let mut rows: Vec<LedgerRow> = line::of_persons(&self.store, keys).await?.into_iter().map(|(_, row)| row).collect();
+        let withdrawals = Box::pin(holders::withdrawals(&self.store, &rows)).await?;
+        let by_routers: BTreeSet<String> = withdrawals.iter().map(LedgerRow::proof).collect();
+        let withdraws = |row: &&LedgerRow| row.is(Kind::Received) && row.body_json()["withdraws"].is_string();
+        let by_disputes: BTreeSet<String> = rows.iter().filter(withdraws).map(|row| row.event_id.clone()).collect();
+        rows.extend(withdrawals);
+        rows.sort_by(|one, other| (one.at, &one.chain, one.seq).cmp(&(other.at, &other.chain, other.seq)));
         // A ledger entry that names the person under two keys counts once.
-        lines.dedup();
-        let delivery = |line: &LedgerRow| line.body_json()["delivery"].to_string();
-        let mut listed: BTreeSet<String> = lines.iter().filter(|line| line.is(Kind::Delivered)).map(delivery).collect();
+        rows.dedup();
+        let delivery = |row: &LedgerRow| row.body_json()["delivery"].to_string();
+        let mut listed: BTreeSet<String> = rows.iter().filter(|row| row.is(Kind::Delivered)).map(delivery).collect();
         let mut agreements: BTreeMap<(String, String, String), (BTreeSet<String>, usize)> = BTreeMap::new();
-        for line in lines {
-            let (body, proof) = (line.body_json(), line.proof());
+        for row in rows {
+            let (body, proof) = (row.body_json(), row.proof());
             let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
             // List an unconfirmed delivery once, and only if it has no receipt.
-            let unconfirmed = line.is(Kind::Parked) && body["unconfirmed"] == true && listed.insert(delivery(&line));
-            if line.is(Kind::Delivered) || unconfirmed {
+            let unconfirmed = row.is(Kind::Parked) && body["unconfirmed"] == true && listed.insert(delivery(&row));
+            if row.is(Kind::Delivered) || unconfirmed {
                 citizen.deliveries.push(Delivery {
                     unconfirmed,
-                    withdrawal: by_routers.contains(&proof) || by_disputes.contains(&line.event_id),
-                    at: line.at,
+                    withdrawal: by_routers.contains(&proof) || by_disputes.contains(&row.event_id),
+                    at: row.at,
                     receiver: text(&body["subscription"]),
                     purpose: text(&body["purpose"]),
-                    system: line.system,
-                    dataset: line.dataset,
-                    event_id: line.event_id,
+                    system: row.system,
+                    dataset: row.dataset,
+                    event_id: row.event_id,
                     delivery_id: text(&body["delivery"]),
                     proof,
                 });
-            } else if line.is(Kind::Received) {
+            } else if row.is(Kind::Received) {
                 for to in body["to"].as_array().into_iter().flatten() {
                     let slot = agreements.entry((text(&to[0]), text(&to[1]), text(&to[2]))).or_default();
-                    slot.0.insert(line.dataset.clone());
+                    slot.0.insert(row.dataset.clone());
                     slot.1 += 1;
                 }
             }
@@ -170,8 +170,9 @@ impl StewardshipService {
 fn build_report(person: Person, households: Vec<Household>, plain: bool) -> CitizenReport {
     let show = |field: &str, text: &str| if plain { text.to_owned() } else { mask_field(field, text) };
     let golden = person.golden.0.iter();
-    let golden = golden
-        .map(|(field, word)| (field.clone(), json!({"value": show(field, &word.value), "system": word.system, "at": word.at})));
+    let golden = golden.map(|(field, value)| {
+        (field.clone(), json!({"value": show(field, &value.value), "system": value.system, "at": value.at}))
+    });
     CitizenReport {
         golden: golden.collect(),
         numbers: person
@@ -179,7 +180,7 @@ fn build_report(person: Person, households: Vec<Household>, plain: bool) -> Citi
             .iter()
             .map(|(text, class, since)| Number { number: show("id_number", text), class: class.clone(), since: *since })
             .collect(),
-        records: person.records.iter().map(|filed| record(filed, plain)).collect(),
+        records: person.records.iter().map(|source| record(source, plain)).collect(),
         former_keys: person.former_keys.into_iter().map(|(key, _)| key).collect(),
         person_key: person.key,
         households,
@@ -191,15 +192,19 @@ fn build_report(person: Person, households: Vec<Household>, plain: bool) -> Citi
 }
 
 /// Converts a stored source record for display. Values are masked unless `plain` is set.
-pub fn record(filed: &SourceRecord, plain: bool) -> Record {
+pub fn record(source: &SourceRecord, plain: bool) -> Record {
     Record {
-        id: filed.id.get(..16).unwrap_or(&filed.id).to_owned(),
-        system: filed.system.clone(),
-        reference: filed.reference.clone(),
-        evidence: serde_json::from_str(&filed.evidence).unwrap_or_default(),
-        since: filed.linked_at,
-        remarks: filed.remarks.split(' ').filter(|word| !word.is_empty()).map(str::to_owned).collect(),
-        says: shown(&filed.said, plain),
-        history: filed.history.iter().map(|(at, said)| RecordVersion { at: *at, says: shown(said, plain) }).collect(),
+        id: source.id.get(..16).unwrap_or(&source.id).to_owned(),
+        system: source.system.clone(),
+        reference: source.reference.clone(),
+        evidence: serde_json::from_str(&source.evidence).unwrap_or_default(),
+        since: source.linked_at,
+        remarks: source.remarks.split(' ').filter(|remark| !remark.is_empty()).map(str::to_owned).collect(),
+        says: shown(&source.said, plain),
+        history: source
+            .history
+            .iter()
+            .map(|(at, attributes)| RecordVersion { at: *at, says: shown(attributes, plain) })
+            .collect(),
     }
 }

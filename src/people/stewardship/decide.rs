@@ -40,12 +40,12 @@ impl StewardshipService {
     /// # Errors
     /// The reason is empty, or [`StoreIndex::merge`] failed.
     pub async fn merge(&self, one: &PersonKey, other: &PersonKey, reason: &str, despite: bool) -> Result<Merged, Fault> {
-        let why = DecisionContext { event: decision_id("merge", &[one.as_str(), other.as_str()]), despite };
+        let decision = DecisionContext { event: decision_id("merge", &[one.as_str(), other.as_str()]), despite };
         let mut tx = self.begin(reason).await?;
-        let merged = self.index.merge(&mut tx, one, other, &why).await?;
+        let merged = self.index.merge(&mut tx, one, other, &decision).await?;
         let persons = [&merged.person_key, &merged.retired_key];
         let body = json!({"decision": "merged", "change": merged.change, "persons": persons, "reason": redact_numbers(reason)});
-        self.end(tx, &[entry(why.event, body)]).await?;
+        self.end(tx, &[entry(decision.event, body)]).await?;
         Ok(merged)
     }
 
@@ -54,13 +54,13 @@ impl StewardshipService {
     /// # Errors
     /// The reason is empty, or [`StoreIndex::split`] failed.
     pub async fn split(&self, key: &PersonKey, records: &[String], reason: &str) -> Result<SplitResult, Fault> {
-        let why = DecisionContext { event: decision_id("split", &[key.as_str()]), despite: false };
+        let decision = DecisionContext { event: decision_id("split", &[key.as_str()]), despite: false };
         let mut tx = self.begin(reason).await?;
-        let parted = self.index.split(&mut tx, key, records, true, &why).await?;
-        Box::pin(self.index.open_followup_reviews(&mut tx, &[&parted.person_key, &parted.split_key], None)).await?;
-        let body = split(&parted, reason);
-        self.end(tx, &[entry(why.event, body)]).await?;
-        Ok(parted)
+        let result = self.index.split(&mut tx, key, records, true, &decision).await?;
+        Box::pin(self.index.open_followup_reviews(&mut tx, &[&result.person_key, &result.split_key], None)).await?;
+        let body = split(&result, reason);
+        self.end(tx, &[entry(decision.event, body)]).await?;
+        Ok(result)
     }
 
     /// Undoes a merge or a split. Receivers that were notified of the original change are notified again.
@@ -68,13 +68,13 @@ impl StewardshipService {
     /// # Errors
     /// The reason is empty, or [`StoreIndex::undo`] failed.
     pub async fn undo(&self, change: &str, reason: &str) -> Result<Undone, Fault> {
-        let why = DecisionContext { event: decision_id("undo", &[change]), despite: true };
+        let decision = DecisionContext { event: decision_id("undo", &[change]), despite: true };
         let mut tx = self.begin(reason).await?;
-        let undone = self.index.undo(&mut tx, change, &why).await?;
+        let undone = self.index.undo(&mut tx, change, &decision).await?;
         let persons = [&undone.person_key, &undone.other_key];
         let body = json!({"decision": "undone", "change": undone.change, "undone": undone.undone, "what": undone.kind,
             "persons": persons, "records": undone.records, "reason": redact_numbers(reason)});
-        self.end(tx, &[entry(why.event, body)]).await?;
+        self.end(tx, &[entry(decision.event, body)]).await?;
         Ok(undone)
     }
 
@@ -180,7 +180,7 @@ impl StewardshipService {
             let last =
                 self.store.read("SELECT said, event_id FROM fence WHERE object_id = $1", &[object.as_str().into()]).await?;
             let Some(last) = last.first() else { continue };
-            let lapse = if last.str(0).starts_with("delete:") {
+            let reason = if last.str(0).starts_with("delete:") {
                 Some(ObsoleteReason::Withdrawn)
             } else if one.is_about_a_value() && last.str(1) != one.event_id {
                 let version = latest::of(&self.store, &self.keys, std::slice::from_ref(object)).await?.pop();
@@ -188,8 +188,8 @@ impl StewardshipService {
             } else {
                 None
             };
-            if let Some(lapse) = lapse {
-                stale.insert(one.id.clone(), lapse);
+            if let Some(reason) = reason {
+                stale.insert(one.id.clone(), reason);
             }
         }
         Ok(stale)
@@ -197,7 +197,7 @@ impl StewardshipService {
 
     async fn begin(&self, reason: &str) -> Result<Tx, Fault> {
         if reason.trim().is_empty() {
-            return Err(Fault::new(NO_REASON, "a decision about persons needs a reason").hint("say it with --reason"));
+            return Err(Fault::new(NO_REASON, "a decision about persons needs a reason").hint("pass it with --reason"));
         }
         let failed = |error: store::Error| error.fault();
         self.index.check_keys().await.map_err(failed)?;
@@ -217,9 +217,9 @@ fn answer_entry(item: &ReviewTask, answer: Answer, reason: &str) -> Entry {
     entry(item.event_id.clone(), body)
 }
 
-fn split(parted: &SplitResult, reason: &str) -> Value {
-    let persons = [&parted.person_key, &parted.split_key];
-    json!({"decision": "split", "change": parted.change, "persons": persons, "records": parted.records,
+fn split(result: &SplitResult, reason: &str) -> Value {
+    let persons = [&result.person_key, &result.split_key];
+    json!({"decision": "split", "change": result.change, "persons": persons, "records": result.records,
         "reason": redact_numbers(reason)})
 }
 

@@ -56,17 +56,17 @@ where
     F: Future<Output = Result<Vec<SubscriptionId>, Error>>,
 {
     while !cancel.is_cancelled() {
-        let go = async {
+        let pass = async {
             if !pending(&store).await? {
                 return Ok(0);
             }
             let subscriptions = entitled().await?;
             publish_pending(bus.as_ref(), &store, &keys, &subscriptions).await
         };
-        match Box::pin(go).await {
+        match Box::pin(pass).await {
             Ok(0) => {}
-            Ok(told) => tracing::info!(deliveries = told, "receivers are told of changed person keys"),
-            Err(error) => tracing::warn!(%error, "changes of person keys could not be told yet"),
+            Ok(count) => tracing::info!(deliveries = count, "notified receivers of changed person keys"),
+            Err(error) => tracing::warn!(%error, "cannot publish person key changes yet, will retry"),
         }
         clock::pause(PAUSE, &cancel).await;
     }
@@ -93,34 +93,34 @@ pub async fn publish_pending(
     subscriptions: &[SubscriptionId],
 ) -> Result<usize, Error> {
     // A failure to reassign one person's late records must not block the notifications about all other persons.
-    let followed = late::follow(store, &IdentityKeys::of(keys)).await;
-    let (outbox, needless) = due(store).await?;
-    if outbox.is_empty() && needless.is_empty() {
-        return followed.map(|()| 0);
+    let reassigned = late::follow(store, &IdentityKeys::of(keys)).await;
+    let (outbox, redundant) = due(store).await?;
+    if outbox.is_empty() && redundant.is_empty() {
+        return reassigned.map(|()| 0);
     }
     let mut chain = Chain::open(store, "person-index", Arc::clone(&keys.ledger)).await?;
     let mut holders = KeyHolders::of(store, &outbox).await?;
-    let mut told = Vec::new();
+    let mut notifications = Vec::new();
     for event in outbox {
         let receivers = holders.receivers_to_notify(&event, subscriptions);
-        told.push((event, receivers));
+        notifications.push((event, receivers));
     }
-    let batch = deliveries(bus, &told, &holders);
+    let batch = deliveries(bus, &notifications, &holders);
     // A returned message means that the queue is gone and has no receiver. Any other failure is retried.
     if !send::try_once(bus, batch, &[Confirm::Stored, Confirm::Returned]).await.is_empty() {
-        return Err(Error::Unreachable("the bus has not confirmed the deliveries".to_owned()));
+        return Err(Error::Unreachable("the bus did not confirm the deliveries".to_owned()));
     }
-    mark_published(store, &mut chain, &told, &needless).await?;
-    followed.map(|()| told.iter().map(|(_, receivers)| receivers.len()).sum())
+    mark_published(store, &mut chain, &notifications, &redundant).await?;
+    reassigned.map(|()| notifications.iter().map(|(_, receivers)| receivers.len()).sum())
 }
 
 /// Builds the delivery messages in publishing order.
 ///
 /// A receiver's next message about a key is sent only after the previous one is confirmed. Otherwise a broker could reject a
 /// merge and store the split that undoes it. All messages share one ordering key, because all are retried if one fails.
-fn deliveries(bus: &dyn Bus, told: &[(IdentityEvent, Receivers)], holders: &KeyHolders) -> Vec<Ordered> {
-    let (mut rounds, mut batch) = (Rounds::on(bus, told.len()), Vec::new());
-    for (event, receivers) in told {
+fn deliveries(bus: &dyn Bus, notifications: &[(IdentityEvent, Receivers)], holders: &KeyHolders) -> Vec<Ordered> {
+    let (mut rounds, mut batch) = (Rounds::on(bus, notifications.len()), Vec::new());
+    for (event, receivers) in notifications {
         for (name, sent) in receivers {
             let keys = [(name, &event.person_key), (name, &event.other_key)];
             batch.push(rounds.ordered(message(event, name, sent, holders), SYSTEM, keys));
@@ -144,11 +144,11 @@ async fn due(store: &Store) -> Result<(Vec<IdentityEvent>, Vec<String>), Error> 
     }
     let known_until = outbox.get(MAX_EVENTS_PER_PASS as usize - 1).map_or(i64::MAX, |last| last.at - 1);
     let first: BTreeSet<&str> = outbox.iter().map(|event| event.id.as_str()).collect();
-    let (needless, again): (Vec<&Row>, Vec<&Row>) = late.iter().partition(|row| first.contains(row.str(6)));
-    let needless = needless.iter().map(|row| row.text(0)).collect();
-    outbox.extend(again.into_iter().map(IdentityEvent::of).filter(|event| event.at <= known_until));
+    let (redundant, republish): (Vec<&Row>, Vec<&Row>) = late.iter().partition(|row| first.contains(row.str(6)));
+    let redundant = redundant.iter().map(|row| row.text(0)).collect();
+    outbox.extend(republish.into_iter().map(IdentityEvent::of).filter(|event| event.at <= known_until));
     outbox.sort_by_key(|event| event.at);
-    Ok((outbox, needless))
+    Ok((outbox, redundant))
 }
 
 fn moment(at: i64) -> OffsetDateTime {
@@ -168,8 +168,8 @@ fn record(event: &IdentityEvent, sent: &SentEvents, holders: &KeyHolders) -> Val
 
 fn message(event: &IdentityEvent, receiver: &str, sent: &SentEvents, holders: &KeyHolders) -> Message {
     let subscription = SubscriptionId::new(receiver);
-    let word = key_change_event(event, record(event, sent, holders));
-    let delivery = DeliveryId::derive(&word.occurrence, &subscription);
+    let notification = key_change_event(event, record(event, sent, holders));
+    let delivery = DeliveryId::derive(&notification.occurrence, &subscription);
     let moved = sent.events.iter().filter(|(id, _)| event.kind == "person.split" && holders.moved_by_split(event, id));
     let copy = Event {
         uniqueid: true,
@@ -177,7 +177,7 @@ fn message(event: &IdentityEvent, receiver: &str, sent: &SentEvents, holders: &K
         purpose: Some(sent.purpose.clone()),
         deliveryid: Some(delivery.clone()),
         subscription: Some(subscription.clone()),
-        ..word
+        ..notification
     };
     Message::delivery(&subscription, &delivery, &copy)
 }
@@ -201,45 +201,45 @@ fn key_change_event(event: &IdentityEvent, record: Value) -> Event {
 async fn mark_published(
     store: &Store,
     chain: &mut Chain,
-    told: &[(IdentityEvent, Receivers)],
-    needless: &[String],
+    notifications: &[(IdentityEvent, Receivers)],
+    redundant: &[String],
 ) -> Result<(), Error> {
     let mut tx = store.begin().await?;
-    let ids = [Arg::rows(told.iter().map(|(event, _)| &event.id))];
-    if tx.execute(MARK_PUBLISHED, &ids).await? + tx.execute(late::TOLD, &ids).await? < told.len() as u64 {
-        return Err(Error::Taken("another router was quicker".to_owned()));
+    let ids = [Arg::rows(notifications.iter().map(|(event, _)| &event.id))];
+    if tx.execute(MARK_PUBLISHED, &ids).await? + tx.execute(late::TOLD, &ids).await? < notifications.len() as u64 {
+        return Err(Error::Taken("another router published the events first".to_owned()));
     }
-    tx.execute(late::TOLD, &[Arg::rows(needless)]).await?;
-    count(&mut tx, told).await?;
-    let entries: Vec<Entry> = told.iter().filter(|(_, receivers)| !receivers.is_empty()).map(entry).collect();
+    tx.execute(late::TOLD, &[Arg::rows(redundant)]).await?;
+    count(&mut tx, notifications).await?;
+    let entries: Vec<Entry> = notifications.iter().filter(|(_, receivers)| !receivers.is_empty()).map(entry).collect();
     chain.append(&mut tx, &entries).await?;
     tx.commit().await?;
     chain.committed();
     Ok(())
 }
 
-async fn count(tx: &mut Tx, told: &[(IdentityEvent, Receivers)]) -> Result<(), Error> {
-    let heard: Vec<(Event, &Receivers, &IdentityEvent)> = told
+async fn count(tx: &mut Tx, notifications: &[(IdentityEvent, Receivers)]) -> Result<(), Error> {
+    let notified: Vec<(Event, &Receivers, &IdentityEvent)> = notifications
         .iter()
         .filter(|(_, receivers)| !receivers.is_empty())
         .map(|(event, receivers)| (key_change_event(event, Value::Null), receivers, event))
         .collect();
     // A notified receiver now has the new key too, and must be notified when that key changes.
-    let told: Vec<InternalEvent<'_>> = heard
+    let notifications: Vec<InternalEvent<'_>> = notified
         .iter()
-        .map(|(word, receivers, event)| InternalEvent {
-            event: word,
+        .map(|(notification, receivers, event)| InternalEvent {
+            event: notification,
             receivers: receivers.keys().map(String::as_str).collect(),
             persons: vec![event.person_key.as_str(), event.other_key.as_str()],
         })
         .collect();
-    internal_events::count(tx, &told).await
+    internal_events::count(tx, &notifications).await
 }
 
 fn entry((event, receivers): &(IdentityEvent, Receivers)) -> Entry {
     let to: Vec<Value> = receivers.iter().map(|(name, sent)| json!([name, sent.agreement, sent.purpose])).collect();
-    let word = key_change_event(event, Value::Null);
+    let notification = key_change_event(event, Value::Null);
     let persons = [&event.person_key, &event.other_key];
-    let body = json!({"occurrence": word.occurrence, "to": to, "persons": persons, "change": event.kind});
-    Entry::of(Kind::Received, &word, body)
+    let body = json!({"occurrence": notification.occurrence, "to": to, "persons": persons, "change": event.kind});
+    Entry::of(Kind::Received, &notification, body)
 }

@@ -48,30 +48,30 @@ pub(super) struct InFlightBatch {
 impl BackfillSender {
     /// Advances the job once the routers have processed the batch. If the batch is dropped here, it is read again from the
     /// job's saved position.
-    pub(super) async fn await_routing(&self, portion: InFlightBatch, pace: &mut JobProgress) -> Result<StepOutcome, Error> {
-        if !self.has_none(UNROUTED, &portion.sent).await? {
-            let step = step_while_waiting(portion.began);
+    pub(super) async fn await_routing(&self, batch: InFlightBatch, progress: &mut JobProgress) -> Result<StepOutcome, Error> {
+        if !self.has_none(UNROUTED, &batch.sent).await? {
+            let step = step_while_waiting(batch.began);
             if step == StepOutcome::Busy || !self.are_queues_empty().await? {
-                pace.unrouted = Some(portion);
+                progress.unrouted = Some(batch);
                 return Ok(step);
             }
-            if pace.resends < MAX_RESENDS {
-                tracing::warn!(partner = %portion.order.partner, "records of a back-fill are on no queue; they are sent again");
-                pace.resends += 1;
+            if progress.resends < MAX_RESENDS {
+                tracing::warn!(partner = %batch.order.partner, "backfill records are missing from all queues, sending them again");
+                progress.resends += 1;
                 return Ok(StepOutcome::On);
             }
-            tracing::warn!(partner = %portion.order.partner, "records of a back-fill never arrive; it goes on, and ends as stopped");
-            self.record_gap(&portion.order).await?;
+            tracing::warn!(partner = %batch.order.partner, "backfill records never arrived, the job continues and will end as stopped");
+            self.record_gap(&batch.order).await?;
         }
-        if !rekey::unmoved_objects(&self.store, &portion.order.partner, &portion.moving).await?.is_empty() {
-            tracing::warn!(partner = %portion.order.partner, "some records did not move to opaque keys; the move will end as stopped");
-            self.record_gap(&portion.order).await?;
+        if !rekey::unmoved_objects(&self.store, &batch.order.partner, &batch.moving).await?.is_empty() {
+            tracing::warn!(partner = %batch.order.partner, "some records did not move to opaque keys; the move will end as stopped");
+            self.record_gap(&batch.order).await?;
         }
-        let is_moved = self.count(&portion).await?;
-        pace.resends = 0;
-        pace.mine = is_moved.then_some(portion.open.resume_position());
-        pace.open = is_moved.then_some(portion.open);
-        pace.under_way = (!portion.sent.is_empty()).then_some((portion.began, portion.sent));
+        let advanced = self.count(&batch).await?;
+        progress.resends = 0;
+        progress.mine = advanced.then_some(batch.open.resume_position());
+        progress.open = advanced.then_some(batch.open);
+        progress.under_way = (!batch.sent.is_empty()).then_some((batch.began, batch.sent));
         Ok(StepOutcome::On)
     }
 
@@ -83,9 +83,9 @@ impl BackfillSender {
     }
 
     /// Adds a batch to the job's progress. Returns false if another process has advanced the job in the meantime.
-    pub(super) async fn count(&self, portion: &InFlightBatch) -> Result<bool, Error> {
-        let counts = [portion.seen, portion.sent.len()].map(|records| i64::try_from(records).unwrap_or(i64::MAX));
-        self.advance(&portion.order, portion.open.resume_position(), counts, "open").await
+    pub(super) async fn count(&self, batch: &InFlightBatch) -> Result<bool, Error> {
+        let counts = [batch.seen, batch.sent.len()].map(|records| i64::try_from(records).unwrap_or(i64::MAX));
+        self.advance(&batch.order, batch.open.resume_position(), counts, "open").await
     }
 
     /// Returns whether all these records were delivered or dead-lettered.

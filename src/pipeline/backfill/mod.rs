@@ -79,17 +79,17 @@ impl BackfillJob {
     /// Returns the reason why the job can no longer deliver everything requested, if any. Waiting would not help, because
     /// changes in the meantime would reach the partner neither normally nor through this job.
     fn abort_reason(&self, agreements: &Agreements, today: Date) -> Option<&'static str> {
-        let Some(partner) = agreements.partner(&self.partner) else { return Some("this process has no file of the partner") };
+        let Some(partner) = agreements.partner(&self.partner) else { return Some("this process has no partner file for it") };
         if self.is_rekey() {
             // If a single dataset loses its agreement, that is detected when one of its records fails to move.
-            return (!partner.is_in_force(today)).then_some("no agreement of it is in force");
+            return (!partner.is_in_force(today)).then_some("the partner has no agreement in force");
         }
         let recorded = partner.agreements.iter().filter(|one| one.when == DisclosureMode::Recorded);
-        let mut meant = recorded.filter(|one| self.agreement.is_empty() || one.id == self.agreement);
-        if meant.clone().any(|one| one.valid_to < today && clock::iso_date(one.valid_to) >= self.day()) {
-            return Some("an agreement has run out since it was asked for");
+        let mut selected = recorded.filter(|one| self.agreement.is_empty() || one.id == self.agreement);
+        if selected.clone().any(|one| one.valid_to < today && clock::iso_date(one.valid_to) >= self.day()) {
+            return Some("an agreement has expired since the backfill was requested");
         }
-        (!meant.any(|one| one.is_valid(today))).then_some("no agreement of it is in force")
+        (!selected.any(|one| one.is_valid(today))).then_some("the partner has no agreement in force")
     }
 }
 
@@ -117,17 +117,18 @@ fn job_from_row(row: &Row) -> BackfillJob {
 ///
 /// # Errors
 /// The database failed.
-pub async fn create_job(store: &Store, keys: &Keys, asked: &BackfillRequest, who: &str) -> Result<Option<String>, Error> {
+pub async fn create_job(store: &Store, keys: &Keys, request: &BackfillRequest, who: &str) -> Result<Option<String>, Error> {
     let mut tx = store.begin().await?;
-    tx.lock_named(&format!("back-fills of {}", asked.partner)).await?;
-    let id = insert(&mut tx, keys, asked, json!({ "who": who })).await?;
+    tx.lock_named(&format!("back-fills of {}", request.partner)).await?;
+    let id = insert(&mut tx, keys, request, json!({ "who": who })).await?;
     tx.commit().await?;
     Ok(id)
 }
 
-/// Adds an order unless the same one is open, and writes it to the ledger with the fields of `body`. The caller holds the partner's lock.
-async fn insert(tx: &mut Tx, keys: &Keys, asked: &BackfillRequest, mut body: Value) -> Result<Option<String>, Error> {
-    let BackfillRequest { partner, agreement, since } = asked;
+/// Inserts a job unless an identical one is open, and writes it to the ledger with the fields of `body`. The caller holds the
+/// partner's lock.
+async fn insert(tx: &mut Tx, keys: &Keys, request: &BackfillRequest, mut body: Value) -> Result<Option<String>, Error> {
+    let BackfillRequest { partner, agreement, since } = request;
     let now = clock::millis();
     let id =
         Occurrence::derive(&partner.as_str().into(), &format!("backfill/{now}/{agreement}/{since}")).as_str()[..12].to_owned();
@@ -193,11 +194,11 @@ pub async fn preview(
     store: &Store,
     keys: &Keys,
     agreements: &Agreements,
-    asked: &BackfillRequest,
+    request: &BackfillRequest,
 ) -> Result<(Counts, i64), Error> {
     let (mut counts, mut after, last) = (Counts::new(), 0, latest::last(store).await?);
     while let Some((pack, events)) = latest::next(store, keys, after, last).await? {
-        for event in events.into_iter().flatten().filter_map(|(_, event)| backfill_event(event, ("preview", ""), asked)) {
+        for event in events.into_iter().flatten().filter_map(|(_, event)| backfill_event(event, ("preview", ""), request)) {
             for outgoing in copies(agreements, &event) {
                 *counts.entry((event.dataset().as_str().to_owned(), outgoing.agreement)).or_default() += 1;
             }
@@ -212,10 +213,10 @@ pub type Counts = std::collections::BTreeMap<(String, String), u64>;
 
 /// Turns a stored record into a backfill event for one partner, reconciled under `day`. Returns `None` if the record is older
 /// than requested.
-fn backfill_event(event: Event, (id, day): (&str, &str), asked: &BackfillRequest) -> Option<Event> {
-    (event.bookdate >= asked.since).then(|| Event {
+fn backfill_event(event: Event, (id, day): (&str, &str), request: &BackfillRequest) -> Option<Event> {
+    (event.bookdate >= request.since).then(|| Event {
         occurrence: Occurrence::derive(&event.id, &format!("backfill/{id}")),
-        backfill: Some(format!("{id}/{}/{}", asked.partner, asked.agreement)),
+        backfill: Some(format!("{id}/{}/{}", request.partner, request.agreement)),
         bookdate: day.to_owned(),
         traceparent: None,
         ..event
@@ -239,9 +240,9 @@ mod tests {
 
     use super::*;
 
-    /// A partner that gets the living only had those that came, and none of those that were known.
+    /// A partner that receives only living persons must get the stored ones as well as new ones.
     #[test]
-    fn a_known_person_is_judged_with_what_the_router_fills_in() {
+    fn stored_person_is_completed_before_the_where_condition() {
         let text = "slug = 'office'\nname = '单位'\n[transport]\nkind = 'mailbox'\n\
                     [[agreement]]\nid = 'living'\ndataset = 'person'\npurpose = 'statistics'\nlegal_basis = '…'\n\
                     valid_from = '2000-01-01'\nvalid_to = '2999-12-31'\ndivisions = ['22']\n\

@@ -151,8 +151,8 @@ pub async fn start(store: &Store, keys: &Keys, partner: &Partner, is_complete: b
         // The running backfill has skipped the records of the added datasets.
         tx.execute("UPDATE backfill SET state = 'stopped', at = $2 WHERE id = $1", &[id.into(), clock::millis().into()]).await?;
     }
-    let asked = BackfillRequest { partner: slug.to_owned(), agreement: MARKER.to_owned(), since: String::new() };
-    let backfill = insert(&mut tx, keys, &asked, json!({ "who": who, "rekey": datasets })).await?;
+    let request = BackfillRequest { partner: slug.to_owned(), agreement: MARKER.to_owned(), since: String::new() };
+    let backfill = insert(&mut tx, keys, &request, json!({ "who": who, "rekey": datasets })).await?;
     for dataset in &datasets {
         let finishes = backfill.as_deref().filter(|_| is_complete && latest::keeps_dataset(dataset));
         subjects::start_move(&mut tx, slug, dataset, finishes.unwrap_or_default()).await?;
@@ -169,5 +169,5 @@ pub async fn has_stopped(store: &Store, schemes: &Schemes, slug: &str) -> Result
     if moving(schemes, slug).is_empty() {
         return Ok(false);
     }
-    Ok(list(store, Some(slug)).await?.iter().find(|order| order.is_rekey()).is_some_and(|order| order.state == "stopped"))
+    Ok(list(store, Some(slug)).await?.iter().find(|job| job.is_rekey()).is_some_and(|job| job.state == "stopped"))
 }

@@ -64,21 +64,21 @@ pub(super) enum StepOutcome {
 impl BackfillSender {
     /// Runs until cancelled.
     pub async fn run(self, cancel: CancellationToken) {
-        let (mut looks, mut paces) = (0_u32, BTreeMap::new());
+        let (mut idle_polls, mut progress_by_job) = (0_u32, BTreeMap::new());
         while !cancel.is_cancelled() {
-            let step = self.step_oldest_job(&mut paces).await.unwrap_or_else(|error| {
-                tracing::warn!(%error, "a back-fill could not go on");
+            let step = self.step_oldest_job(&mut progress_by_job).await.unwrap_or_else(|error| {
+                tracing::warn!(%error, "backfill step failed");
                 StepOutcome::Idle
             });
             match step {
                 StepOutcome::On => {}
                 StepOutcome::Busy => clock::pause(PAUSE, &cancel).await,
                 StepOutcome::Idle => {
-                    looks = looks.wrapping_add(1);
-                    if looks.is_multiple_of(TIDY_EVERY)
+                    idle_polls = idle_polls.wrapping_add(1);
+                    if idle_polls.is_multiple_of(TIDY_EVERY)
                         && let Err(error) = self.tidy(&cancel).await
                     {
-                        tracing::debug!(%error, "the latest versions are tidied later");
+                        tracing::debug!(%error, "compaction of the latest versions failed, will retry");
                     }
                     clock::pause(JOB_POLL_INTERVAL, &cancel).await;
                 }
@@ -95,100 +95,102 @@ impl BackfillSender {
     }
 
     /// Runs one step of the oldest job that can make progress.
-    async fn step_oldest_job(&self, paces: &mut BTreeMap<String, JobProgress>) -> Result<StepOutcome, Error> {
+    async fn step_oldest_job(&self, progress_by_job: &mut BTreeMap<String, JobProgress>) -> Result<StepOutcome, Error> {
         let sql = format!("SELECT {COLUMNS} FROM backfill WHERE state = 'open' ORDER BY asked_at, id");
-        let orders: Vec<BackfillJob> = self.store.read(&sql, &[]).await?.iter().map(job_from_row).collect();
-        let is_open = |id: &String| orders.iter().any(|order| order.id == *id);
+        let jobs: Vec<BackfillJob> = self.store.read(&sql, &[]).await?.iter().map(job_from_row).collect();
+        let is_open = |id: &String| jobs.iter().any(|job| job.id == *id);
         // Count the last batch of a stopped job, because it still reaches the partner.
-        let last: Vec<InFlightBatch> =
-            paces.iter_mut().filter(|(id, _)| !is_open(id)).filter_map(|(_, pace)| pace.unrouted.take()).collect();
-        paces.retain(|id, _| is_open(id));
-        for portion in last {
-            Box::pin(self.count(&portion)).await?;
+        let last: Vec<InFlightBatch> = progress_by_job
+            .iter_mut()
+            .filter(|(id, _)| !is_open(id))
+            .filter_map(|(_, progress)| progress.unrouted.take())
+            .collect();
+        progress_by_job.retain(|id, _| is_open(id));
+        for batch in last {
+            Box::pin(self.count(&batch)).await?;
         }
-        for order in orders {
-            let pace = paces.entry(order.id.clone()).or_default();
-            if pace.stood.is_none_or(|since| since.elapsed() >= JOB_POLL_INTERVAL) {
-                let partner = order.partner.clone();
-                match self.step(order, pace).await {
+        for job in jobs {
+            let progress = progress_by_job.entry(job.id.clone()).or_default();
+            if progress.stood.is_none_or(|since| since.elapsed() >= JOB_POLL_INTERVAL) {
+                let partner = job.partner.clone();
+                match self.step(job, progress).await {
                     Ok(StepOutcome::Idle) => {}
                     Ok(step) => return Ok(step),
                     // Continue with the other jobs, because the error may affect only this one, for example its current pack.
-                    Err(error) => tracing::warn!(%partner, %error, "a back-fill could not go on"),
+                    Err(error) => tracing::warn!(%partner, %error, "backfill step failed"),
                 }
-                pace.stood = Some(Instant::now());
+                progress.stood = Some(Instant::now());
             }
         }
         Ok(StepOutcome::Idle)
     }
 
-    async fn step(&self, order: BackfillJob, pace: &mut JobProgress) -> Result<StepOutcome, Error> {
-        if let Some(portion) = pace.unrouted.take() {
-            return Box::pin(self.await_routing(portion, pace)).await;
+    async fn step(&self, job: BackfillJob, progress: &mut JobProgress) -> Result<StepOutcome, Error> {
+        if let Some(batch) = progress.unrouted.take() {
+            return Box::pin(self.await_routing(batch, progress)).await;
         }
-        let lapse = order.abort_reason(&self.agreements, clock::today());
-        if let Some((since, sent)) = &pace.under_way {
-            // Do not wait for delivery if the job has lapsed. A paused partner accepts nothing, and a renewed agreement would
-            // later hide the lapse.
-            if lapse.is_none() && !self.are_settled(sent).await? {
+        let abort_reason = job.abort_reason(&self.agreements, clock::today());
+        if let Some((since, sent)) = &progress.under_way {
+            // Do not wait for delivery if the job must be aborted. A paused partner accepts nothing, and a renewed agreement
+            // would later hide the reason.
+            if abort_reason.is_none() && !self.are_settled(sent).await? {
                 return Ok(step_while_waiting(*since));
             }
-            pace.record_latency(since.elapsed());
+            progress.record_latency(since.elapsed());
         }
-        let is_mine = pace.mine == Some((order.pack, order.slot));
-        if !is_mine && clock::millis() - order.at < LEASE_MS {
+        let is_mine = progress.mine == Some((job.pack, job.slot));
+        if !is_mine && clock::millis() - job.at < LEASE_MS {
             return Ok(StepOutcome::Idle);
         }
-        if order.last == 0 {
-            let waits = self.begin(&order, &mut pace.replaced).await?;
-            if let Some(reason) = waits.filter(|_| waits != pace.told) {
-                tracing::info!(partner = %order.partner, reason, "a back-fill waits");
+        if job.last == 0 {
+            let wait_reason = self.begin(&job, &mut progress.replaced).await?;
+            if let Some(reason) = wait_reason.filter(|_| wait_reason != progress.told) {
+                tracing::info!(partner = %job.partner, reason, "backfill is waiting to start");
             }
-            pace.told = waits;
+            progress.told = wait_reason;
             // The next step reloads the job from its updated row.
             return Ok(StepOutcome::Idle);
         }
         // Stop the job. Otherwise it would skip records and end as done, and the partner would drop the records that it did
         // not receive.
-        if let Some(reason) = lapse {
-            tracing::warn!(partner = %order.partner, reason, "a back-fill is stopped before its end");
-            return self.end(&order, "stopped").await;
+        if let Some(reason) = abort_reason {
+            tracing::warn!(partner = %job.partner, reason, "backfill stopped before completion");
+            return self.end(&job, "stopped").await;
         }
         if !is_mine {
-            pace.open = None;
+            progress.open = None;
         }
         // Take the buffer, and put it back only when the batch is counted. After any failure, the packs are then read again.
-        let mut open = pace.open.take().unwrap_or_else(|| RecordBuffer::at(&order));
-        pace.beside_live = latest::quiet_for(&self.store).await? < LIVE_TRAFFIC_WINDOW;
-        let size = if pace.beside_live { pace.portion } else { IDLE_BATCH };
-        if !open.fill(&self.store, &self.keys, size, order.last).await? {
-            self.record_gap(&order).await?;
+        let mut buffer = progress.open.take().unwrap_or_else(|| RecordBuffer::at(&job));
+        progress.beside_live = latest::quiet_for(&self.store).await? < LIVE_TRAFFIC_WINDOW;
+        let size = if progress.beside_live { progress.portion } else { IDLE_BATCH };
+        if !buffer.fill(&self.store, &self.keys, size, job.last).await? {
+            self.record_gap(&job).await?;
         }
-        if open.records.is_empty() {
-            return self.finish(&order).await;
+        if buffer.records.is_empty() {
+            return self.finish(&job).await;
         }
-        let portion = open.take(size);
-        let seen = portion.len();
-        let going = Box::pin(self.select(&order, portion)).await?;
-        let moving = going.iter().filter(|_| order.is_rekey()).map(Event::object_id).collect();
+        let batch = buffer.take(size);
+        let scanned = batch.len();
+        let selected = Box::pin(self.select(&job, batch)).await?;
+        let moving = selected.iter().filter(|_| job.is_rekey()).map(Event::object_id).collect();
         let began = Instant::now();
-        self.publish(going.iter().map(Message::record).collect()).await?;
-        let sent = going.into_iter().map(|event| event.occurrence).collect();
-        pace.unrouted = Some(InFlightBatch { order, open, seen, sent, moving, began });
+        self.publish(selected.iter().map(Message::record).collect()).await?;
+        let sent = selected.into_iter().map(|event| event.occurrence).collect();
+        progress.unrouted = Some(InFlightBatch { order: job, open: buffer, seen: scanned, sent, moving, began });
         Ok(StepOutcome::On)
     }
 
-    /// The records of a portion that the order sends, addressed to its partner.
-    async fn select(&self, order: &BackfillJob, portion: Vec<Event>) -> Result<Vec<Event>, Error> {
-        let agreement = if order.is_rekey() { String::new() } else { order.agreement.clone() };
-        let (asked, day) =
-            (BackfillRequest { partner: order.partner.clone(), agreement, since: order.since.clone() }, order.day());
+    /// Returns the records of a batch that the job sends, addressed to its partner.
+    async fn select(&self, job: &BackfillJob, batch: Vec<Event>) -> Result<Vec<Event>, Error> {
+        let agreement = if job.is_rekey() { String::new() } else { job.agreement.clone() };
+        let (request, day) = (BackfillRequest { partner: job.partner.clone(), agreement, since: job.since.clone() }, job.day());
         let mut events: Vec<Event> =
-            portion.into_iter().filter_map(|event| backfill_event(event, (&order.id, &day), &asked)).collect();
-        if order.is_rekey() {
-            let datasets = rekey::moving(&subjects::all(&self.store).await?, &order.partner);
+            batch.into_iter().filter_map(|event| backfill_event(event, (&job.id, &day), &request)).collect();
+        if job.is_rekey() {
+            let datasets = rekey::moving(&subjects::all(&self.store).await?, &job.partner);
             events.retain(|event| datasets.iter().any(|dataset| dataset == event.dataset_name()));
-            return rekey::unmoved(&self.store, &order.partner, events).await;
+            return rekey::unmoved(&self.store, &job.partner, events).await;
         }
         events.retain(|event| !copies(&self.agreements, event).is_empty());
         Ok(events)
@@ -205,73 +207,73 @@ impl BackfillSender {
             confirms = self.bus.publish(messages).await;
         }
         if confirms.iter().any(|confirm| *confirm != Confirm::Stored) {
-            return Err(Error::Unreachable("the bus has not confirmed the records".to_owned()));
+            return Err(Error::Unreachable("the bus did not confirm the records".to_owned()));
         }
         Ok(())
     }
 
     /// Starts a job once every router has loaded the agreement, so that later changes reach the partner through normal
     /// routing. Returns the reason if the job must still wait.
-    async fn begin(&self, order: &BackfillJob, replaced: &mut latest::DamagedPackSweep) -> Result<Option<&'static str>, Error> {
-        let Some(partner) = self.agreements.partner(&order.partner) else {
-            return Ok(Some("this process has no file of the partner"));
+    async fn begin(&self, job: &BackfillJob, sweep: &mut latest::DamagedPackSweep) -> Result<Option<&'static str>, Error> {
+        let Some(partner) = self.agreements.partner(&job.partner) else {
+            return Ok(Some("this process has no partner file for it"));
         };
         // Wait for the reload, because an operator who just widened an agreement expects the new file to apply.
         if partner.is_outdated() {
-            return Ok(Some("the changed file of the partner is not taken up yet"));
+            return Ok(Some("the changed partner file has not been reloaded yet"));
         }
-        let knows = |process: &Process| process.plans.get("partners") == self.process.plans.get("partners");
+        let has_same_partners = |process: &Process| process.plans.get("partners") == self.process.plans.get("partners");
         let routers = process::routers(process::list(&self.store).await?, self.bus_kind);
-        if !routers.iter().all(knows) {
-            return Ok(Some("a router has other partner files; one that was killed counts for a minute"));
+        if !routers.iter().all(has_same_partners) {
+            return Ok(Some("a router has different partner files (a killed router still counts for a minute)"));
         }
-        if order.is_rekey() {
+        if job.is_rekey() {
             let moves = rekey::digest(&subjects::all(&self.store).await?);
             if routers.iter().chain([&self.process]).any(|process| process.plans.get(rekey::PLAN) != moves.as_ref()) {
                 return Ok(Some("a router has not switched to the opaque keys yet"));
             }
         }
-        if !Box::pin(replaced.remove(&self.store)).await? {
-            return Ok(Some("it is not known yet whether the records of damaged packs have come again"));
+        if !Box::pin(sweep.remove(&self.store)).await? {
+            return Ok(Some("still checking whether the records of damaged packs have been received again"));
         }
         let mut tx = self.store.begin().await?;
         latest::lock_packs(&mut tx).await?;
         let sql = "UPDATE backfill SET last = (SELECT COALESCE(MAX(pack), 1) FROM latest) WHERE id = $1 AND last = 0";
-        tx.execute(sql, &[order.id.as_str().into()]).await?;
+        tx.execute(sql, &[job.id.as_str().into()]).await?;
         tx.commit().await?;
         Ok(None)
     }
 
-    pub(super) async fn record_gap(&self, order: &BackfillJob) -> Result<(), Error> {
+    pub(super) async fn record_gap(&self, job: &BackfillJob) -> Result<(), Error> {
         let sql = format!(
             "INSERT INTO backfill ({COLUMNS}) VALUES ($1, '', '', '', 'stopped', 0, 0, 0, 0, 0, 0, 0) ON CONFLICT DO NOTHING"
         );
-        self.store.write(&sql, &[order.gap_marker_id().into()]).await.map(drop)
+        self.store.write(&sql, &[job.gap_marker_id().into()]).await.map(drop)
     }
 
     /// Ends a job as `done`, or as `stopped` if it skipped records. After a `done` job, the partner may drop the records that
     /// it did not receive.
-    async fn finish(&self, order: &BackfillJob) -> Result<StepOutcome, Error> {
-        let gaps = self.store.read("SELECT id FROM backfill WHERE id = $1", &[order.gap_marker_id().into()]).await?;
+    async fn finish(&self, job: &BackfillJob) -> Result<StepOutcome, Error> {
+        let gaps = self.store.read("SELECT id FROM backfill WHERE id = $1", &[job.gap_marker_id().into()]).await?;
         if gaps.is_empty() {
-            if order.is_rekey() {
-                subjects::finish_move(&self.store, &order.id).await?;
+            if job.is_rekey() {
+                subjects::finish_move(&self.store, &job.id).await?;
             }
-            return self.end(order, "done").await;
+            return self.end(job, "done").await;
         }
-        tracing::warn!(partner = %order.partner, code = %store::sealed::UNDECRYPTABLE, "a back-fill has sent all but what is damaged");
-        self.end(order, "stopped").await
+        tracing::warn!(partner = %job.partner, code = %store::sealed::UNDECRYPTABLE, "backfill sent all records except the damaged ones");
+        self.end(job, "stopped").await
     }
 
-    async fn end(&self, order: &BackfillJob, state: &str) -> Result<StepOutcome, Error> {
-        self.advance(order, (order.pack, order.slot), [0, 0], state).await.map(|_| StepOutcome::On)
+    async fn end(&self, job: &BackfillJob, state: &str) -> Result<StepOutcome, Error> {
+        self.advance(job, (job.pack, job.slot), [0, 0], state).await.map(|_| StepOutcome::On)
     }
 
     /// Saves the job's new position and counts. Returns false if another process advanced it first, in which case the router
     /// deduplicates the repeated records. A stopped job stays stopped.
     pub(super) async fn advance(
         &self,
-        order: &BackfillJob,
+        job: &BackfillJob,
         next: (i64, i64),
         [seen, sent]: [i64; 2],
         state: &str,
@@ -281,19 +283,19 @@ impl BackfillSender {
                    state = CASE WHEN state = 'open' THEN $7 ELSE state END \
                    WHERE id = $1 AND pack = $8 AND slot = $9 AND state <> 'done'";
         let args = [
-            order.id.as_str().into(),
+            job.id.as_str().into(),
             next.0.into(),
             next.1.into(),
             seen.into(),
             sent.into(),
             clock::millis().into(),
             state.into(),
-            order.pack.into(),
-            order.slot.into(),
+            job.pack.into(),
+            job.slot.into(),
         ];
         let moved = tx.execute(sql, &args).await? == 1;
         if moved {
-            source_counts::add(&mut tx, BACKFILL, &order.day(), (sent, 0)).await?;
+            source_counts::add(&mut tx, BACKFILL, &job.day(), (sent, 0)).await?;
         }
         tx.commit().await?;
         Ok(moved)
@@ -312,7 +314,7 @@ mod tests {
         *,
     };
 
-    /// The sender of a hub with one partner, `office`, whose agreements are long over, in force, and yet to begin.
+    /// Builds a sender with one partner, `office`, which has an expired, a current and a future agreement.
     async fn sender(dir: &Path) -> BackfillSender {
         let mut text = "slug = 'office'\nname = '单位'\n[transport]\nkind = 'mailbox'\n".to_owned();
         for (id, from, to) in [("past", 2000, 2001), ("present", 2002, 2997), ("future", 2998, 2999)] {
@@ -334,7 +336,7 @@ mod tests {
         }
     }
 
-    /// An order that has read a pack, and goes up to pack 9.
+    /// Inserts a started job that has read up to `pack` and ends at pack 9.
     async fn begun(sender: &BackfillSender, id: &str, [partner, agreement, day]: [&str; 3], pack: i64) {
         let sql = format!("INSERT INTO backfill ({COLUMNS}) VALUES ($1, $2, $3, '', 'open', 4, 4, $4, 0, 9, $5, 0)");
         let args = [id.into(), partner.into(), agreement.into(), clock::beginning_of(day).unwrap().into(), pack.into()];
@@ -345,12 +347,11 @@ mod tests {
         sender.store.read("SELECT state FROM backfill WHERE id = $1", &[id.into()]).await.unwrap()[0].text(0)
     }
 
-    /// The rest stayed unsent, and the order was said to be done.
     #[tokio::test(flavor = "multi_thread")]
-    async fn an_order_that_cannot_bring_everything_is_stopped() {
+    async fn job_that_cannot_send_everything_ends_as_stopped() {
         let dir = tempfile::tempdir().unwrap();
         let sender = sender(dir.path()).await;
-        for (id, asked, expected) in [
+        for (id, request, expected) in [
             ("in force", ["office", "", "2002-01-01"], "done"),
             ("one has run out", ["office", "", "2001-12-31"], "stopped"),
             ("another has run out", ["office", "present", "2001-12-31"], "done"),
@@ -358,33 +359,33 @@ mod tests {
             ("no agreement", ["office", "removed", "2002-01-01"], "stopped"),
             ("no file", ["gone", "", "2002-01-01"], "stopped"),
         ] {
-            begun(&sender, id, asked, 1).await;
+            begun(&sender, id, request, 1).await;
             Box::pin(sender.step_oldest_job(&mut BTreeMap::new())).await.unwrap();
             assert_eq!(state(&sender, id).await, expected, "{id}");
         }
         sender.bus.close().await;
     }
 
-    /// It went on after a late renewal, and was done without the records that had changed in between.
+    /// After a late renewal, the job would otherwise end as done without the records that changed in between.
     #[tokio::test(flavor = "multi_thread")]
-    async fn an_order_that_waits_for_its_partner_is_stopped_too() {
+    async fn job_waiting_for_delivery_stops_when_its_agreement_expires() {
         let dir = tempfile::tempdir().unwrap();
         let (sender, sent) = (sender(dir.path()).await, Occurrence::derive(&"e1".into(), "late"));
         let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ($1, 'backfill', '', 'dispatched', 1, 0)";
         sender.store.write(sql, &[sent.as_str().into()]).await.unwrap();
         for (id, day, expected) in [("run out", "2001-12-31", "stopped"), ("in force", "2002-01-01", "open")] {
             begun(&sender, id, ["office", "", day], 1).await;
-            let mut paces = BTreeMap::from([(id.to_owned(), JobProgress::default())]);
-            paces.get_mut(id).unwrap().under_way = Some((Instant::now(), vec![sent.clone()]));
-            Box::pin(sender.step_oldest_job(&mut paces)).await.unwrap();
+            let mut progress_by_job = BTreeMap::from([(id.to_owned(), JobProgress::default())]);
+            progress_by_job.get_mut(id).unwrap().under_way = Some((Instant::now(), vec![sent.clone()]));
+            Box::pin(sender.step_oldest_job(&mut progress_by_job)).await.unwrap();
             assert_eq!(state(&sender, id).await, expected, "{id}");
         }
         sender.bus.close().await;
     }
 
-    /// The order stood behind what a purged queue had lost. It waited for that without a word, and was done after a restart.
+    /// If a purged queue lost the batch, the job must resend it instead of waiting forever or skipping it.
     #[tokio::test(flavor = "multi_thread")]
-    async fn an_order_moves_past_its_records_when_routers_have_them() {
+    async fn job_advances_only_after_routers_have_its_batch() {
         let dir = tempfile::tempdir().unwrap();
         let sender = sender(dir.path()).await;
         sender
@@ -407,28 +408,27 @@ mod tests {
             sender.store.write("DELETE FROM backfill WHERE partner <> ''", &[]).await.unwrap();
             begun(&sender, id, ["office", "", "2002-01-01"], 1).await;
             let listed = async || crate::backfill::list(&sender.store, None).await.unwrap().remove(0);
-            let (order, sent) = (listed().await, Occurrence::derive(&id.into(), "late"));
+            let (job, sent) = (listed().await, Occurrence::derive(&id.into(), "late"));
             sender.store.write(&meanwhile.replace("{}", sent.as_str()), &[]).await.unwrap();
-            let (open, began) = (RecordBuffer::at(&order), Instant::now().checked_sub(STALL_TIMEOUT).unwrap());
-            let unrouted = Some(InFlightBatch { order, open, seen: 1, sent: vec![sent], moving: Vec::new(), began });
-            let mut paces = BTreeMap::from([(id.to_owned(), JobProgress::default())]);
-            let pace = paces.get_mut(id).unwrap();
-            (pace.unrouted, pace.resends) = (unrouted, if id == "never arrives" { MAX_RESENDS } else { 0 });
-            Box::pin(sender.step_oldest_job(&mut paces)).await.unwrap();
-            let (order, is_kept) = (listed().await, paces.values().any(|pace| pace.unrouted.is_some()));
-            assert_eq!((order.state.as_str(), order.sent, is_kept), expected, "{id}");
+            let (buffer, began) = (RecordBuffer::at(&job), Instant::now().checked_sub(STALL_TIMEOUT).unwrap());
+            let unrouted = Some(InFlightBatch { order: job, open: buffer, seen: 1, sent: vec![sent], moving: Vec::new(), began });
+            let mut progress_by_job = BTreeMap::from([(id.to_owned(), JobProgress::default())]);
+            let progress = progress_by_job.get_mut(id).unwrap();
+            (progress.unrouted, progress.resends) = (unrouted, if id == "never arrives" { MAX_RESENDS } else { 0 });
+            Box::pin(sender.step_oldest_job(&mut progress_by_job)).await.unwrap();
+            let (job, is_kept) = (listed().await, progress_by_job.values().any(|progress| progress.unrouted.is_some()));
+            assert_eq!((job.state.as_str(), job.sent, is_kept), expected, "{id}");
             if id == "never arrives" {
-                // No row of `arrival` is waited for, and the partner is not told that it has everything.
-                Box::pin(sender.step_oldest_job(&mut paces)).await.unwrap();
+                // The job does not wait for an `arrival` row, and does not report that the partner has everything.
+                Box::pin(sender.step_oldest_job(&mut progress_by_job)).await.unwrap();
                 assert_eq!(state(&sender, id).await, "stopped");
             }
         }
         sender.bus.close().await;
     }
 
-    /// It stood there for ever, and no younger order had a turn until somebody stopped it.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_damaged_pack_keeps_no_order_waiting() {
+    async fn damaged_pack_does_not_block_other_jobs() {
         let dir = tempfile::tempdir().unwrap();
         let sender = sender(dir.path()).await;
         sender.store.write("INSERT INTO latest (pack, records, body) VALUES (5, 1, 'damaged')", &[]).await.unwrap();
@@ -436,7 +436,7 @@ mod tests {
         begun(&sender, "behind", ["office", "", "2002-01-02"], 5).await;
         Box::pin(sender.step_oldest_job(&mut BTreeMap::new())).await.unwrap();
         assert_eq!([state(&sender, "before").await, state(&sender, "behind").await], ["open", "done"]);
-        // Now it is known that no other keys are the cause.
+        // The heartbeat now shows that different keys are not the cause.
         let plans = [(process::KEYS.to_owned(), process::digest_of(&sender.keys))].into();
         let mut tx = sender.store.begin().await.unwrap();
         process::write_heartbeat(&mut tx, &Process { plans, ..Process::default() }).await.unwrap();
@@ -444,7 +444,7 @@ mod tests {
         Box::pin(sender.step_oldest_job(&mut BTreeMap::new())).await.unwrap();
         assert_eq!(state(&sender, "before").await, "stopped");
         assert_eq!(crate::backfill::list(&sender.store, None).await.unwrap().len(), 2);
-        // No latest version lies in it, and so the next order does not meet it.
+        // The pack holds no latest version, so the next job does not read it.
         begun(&sender, "later", ["office", "", "2002-01-03"], 0).await;
         sender.store.write("UPDATE backfill SET last = 0 WHERE id = 'later'", &[]).await.unwrap();
         for _ in 0..2 {

@@ -32,25 +32,25 @@ pub(super) struct RecordBuffer {
 
 impl RecordBuffer {
     /// Creates an empty buffer at the job's saved position.
-    pub(super) fn at(order: &BackfillJob) -> Self {
-        Self { records: VecDeque::new(), last: order.pack - i64::from(order.slot > 0), slot: order.slot }
+    pub(super) fn at(job: &BackfillJob) -> Self {
+        Self { records: VecDeque::new(), last: job.pack - i64::from(job.slot > 0), slot: job.slot }
     }
 
     /// Reads packs until `size` records are buffered or pack `end` is reached. Returns false if it skipped a damaged pack.
     pub(super) async fn fill(&mut self, store: &Store, keys: &Keys, size: usize, end: i64) -> Result<bool, Error> {
-        let mut is_whole = true;
+        let mut is_complete = true;
         while self.records.len() < size {
             let Some((pack, events)) = latest::next(store, keys, self.last, end).await? else { break };
             let begin = std::mem::take(&mut self.slot);
             if events.is_none() {
                 latest::mark_damaged(store, pack).await?;
-                is_whole = false;
+                is_complete = false;
             }
             self.records
                 .extend(events.into_iter().flatten().filter(|(slot, _)| *slot >= begin).map(|(slot, event)| (pack, slot, event)));
             self.last = pack;
         }
-        Ok(is_whole)
+        Ok(is_complete)
     }
 
     pub(super) fn take(&mut self, size: usize) -> Vec<Event> {
@@ -72,7 +72,7 @@ pub(super) struct JobProgress {
     /// The position (pack and slot) to which this process last advanced the job.
     pub(super) mine: Option<(i64, i64)>,
     pub(super) open: Option<RecordBuffer>,
-    /// Whether live records would wait behind a large batch. `portion` is the batch size that barely delays them.
+    /// Whether live records would wait behind a large batch. `batch_size` is the size that barely delays them.
     pub(super) beside_live: bool,
     pub(super) portion: usize,
     /// The last published batch, until the routers have processed it.
@@ -116,8 +116,8 @@ impl JobProgress {
         self.under_way = None;
         if self.beside_live {
             self.quickest = self.quickest.min(took);
-            let hardly_more = self.quickest + (self.quickest / 4).max(NEGLIGIBLE_DELAY);
-            let next = if took > hardly_more { self.portion / 2 } else { self.portion + self.portion / 4 + 1 };
+            let tolerated = self.quickest + (self.quickest / 4).max(NEGLIGIBLE_DELAY);
+            let next = if took > tolerated { self.portion / 2 } else { self.portion + self.portion / 4 + 1 };
             self.portion = next.clamp(MIN_BATCH, MAX_BATCH);
         }
     }

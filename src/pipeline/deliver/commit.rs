@@ -49,22 +49,22 @@ impl Worker {
             return Ok(());
         }
         // Do the expensive preparation before the transaction blocks other writers.
-        let (parked, letters): (Vec<_>, Vec<_>) = items.iter().filter_map(|item| self.letter(item)).unzip();
+        let (parked, dead_letters): (Vec<_>, Vec<_>) = items.iter().filter_map(|item| self.letter(item)).unzip();
         let mut tx = self.store.draft();
-        orphans::lock_if_followers(&mut tx, &letters).await?;
+        orphans::lock_if_followers(&mut tx, &dead_letters).await?;
         let entries: Vec<_> = items.iter().filter_map(|item| self.entry(item)).collect();
         chain.append(&mut tx, &entries).await?;
         let mut changes = self.receipts(&mut tx, items, chain.written()).await?;
         let settled: Vec<&str> = items.iter().filter(|item| decided(item)).map(|item| item.delivery.id.as_str()).collect();
         self.lane.release(&mut tx, &settled).await?;
         // Count only new dead letters. Any that were stored before a crash are already counted.
-        let filed = dead::file(&mut tx, &self.keys, &letters).await?;
-        let fresh = parked.into_iter().zip(&letters).filter(|(_, letter)| filed.ids.contains(&letter.id));
-        changes.extend(fresh.map(|(event, _)| (event, (0, 1))));
+        let stored = dead::file(&mut tx, &self.keys, &dead_letters).await?;
+        let new = parked.into_iter().zip(&dead_letters).filter(|(_, dead_letter)| stored.ids.contains(&dead_letter.id));
+        changes.extend(new.map(|(event, _)| (event, (0, 1))));
         arrival::add(&mut tx, &changes).await?;
         outstanding::add(&mut tx, &[(self.subscription.as_str(), changes.iter().map(|_| -1).sum())]).await?;
         let mut followers = self.close_dead_letters(&mut tx, items).await?;
-        followers.extend(orphans::release_orphans(&mut tx, &letters).await?);
+        followers.extend(orphans::release_orphans(&mut tx, &dead_letters).await?);
         chain.append(&mut tx, &followers).await?;
         tx.commit().await
     }
@@ -79,7 +79,7 @@ impl Worker {
         if ended.is_empty() {
             return Ok(Vec::new());
         }
-        replay::close_replayed(tx, ended.iter().map(|(_, letter)| letter.id.as_str())).await?;
+        replay::close_replayed(tx, ended.iter().map(|(_, dead_letter)| dead_letter.id.as_str())).await?;
         let keys = ended.iter().map(|(item, _)| item.delivery.event.partitionkey.as_str());
         replay::release_followers(tx, "deliver", self.subscription.as_str(), keys).await
     }
@@ -121,8 +121,8 @@ impl Worker {
         let Delivery { id: delivery, event } = &item.delivery;
         let (occurrence, purpose, receipt) = (event.occurrence.as_str(), event.purpose.as_deref(), item.receipt());
         let subscription = &self.subscription;
-        let proof =
+        let body =
             DeliveryEntryBody { code, delivery, occurrence, purpose, receipt, subscription, unconfirmed: item.is_unconfirmed };
-        Some(Entry::of(kind, event, proof))
+        Some(Entry::of(kind, event, body))
     }
 }

@@ -59,16 +59,16 @@ impl Item {
     }
 }
 
-pub(super) fn open(received: Received, culprit: Option<Fault>) -> Item {
-    let event: Option<Event<RawRecord>> = match culprit {
+pub(super) fn open(received: Received, poison: Option<Fault>) -> Item {
+    let event: Option<Event<RawRecord>> = match poison {
         Some(_) => attributes_of(&received.body).map(Event::into_raw),
         // Validate UTF-8 once for the whole body, so that the parser need not check each string.
         None => str::from_utf8(&received.body).ok().and_then(|text| serde_json::from_str(text).ok()),
     };
-    let state = match (&event, culprit) {
+    let state = match (&event, poison) {
         (_, Some(fault)) => ItemState::Parked(fault),
         (Some(_), None) => ItemState::Due,
-        (None, None) => ItemState::Parked(Fault::new(NOT_A_DELIVERY, "the message is not a delivery of the hub")),
+        (None, None) => ItemState::Parked(Fault::new(NOT_A_DELIVERY, "the message is not a valid delivery from the hub")),
     };
     let event = event.unwrap_or_else(|| placeholder_event(&received.body).into_raw());
     // Identify a malformed message by its content, because its message id is arbitrary and may repeat.

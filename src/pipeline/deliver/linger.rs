@@ -58,24 +58,24 @@ impl Linger {
         cancel: &CancellationToken,
     ) -> Result<Vec<Received>, Error> {
         let linger = if self.lost.load(Ordering::Relaxed) { self.first.min(LINGER_AFTER_LOSS) } else { self.first };
-        let gather = Batcher { max: size, enough: size, wait: WAIT, linger };
-        let gathered = gather.next(consumer, cancel).await;
+        let batcher = Batcher { max: size, enough: size, wait: WAIT, linger };
+        let gathered = batcher.next(consumer, cancel).await;
         // Keep the flag after an empty batch, because messages that the broker took back may take a while to reappear.
         if !gathered.as_ref().is_ok_and(Vec::is_empty) {
             self.lost.store(gathered.is_err(), Ordering::Relaxed);
         }
         let (mut batch, mut before) = (gathered?, 0);
-        let Some((turns, _)) = &self.small else { return Ok(batch) };
+        let Some((limiter, _)) = &self.small else { return Ok(batch) };
         while batch.len() - before >= WORTHWHILE_BATCH {
             before = batch.len();
-            batch = gather.fill(batch, consumer, cancel).await?;
+            batch = batcher.fill(batch, consumer, cancel).await?;
         }
         let enough = WORTHWHILE_BATCH.min(size);
-        let Some(Err(next)) = (1..enough).contains(&batch.len()).then(|| turns.check()) else { return Ok(batch) };
-        let linger = next.wait_time_from(turns.clock().now());
-        let batch = Batcher { enough, linger, ..gather }.fill(batch, consumer, cancel).await?;
+        let Some(Err(next)) = (1..enough).contains(&batch.len()).then(|| limiter.check()) else { return Ok(batch) };
+        let linger = next.wait_time_from(limiter.clock().now());
+        let batch = Batcher { enough, linger, ..batcher }.fill(batch, consumer, cancel).await?;
         if batch.len() < enough {
-            cancel.run_until_cancelled(turns.until_ready()).await;
+            cancel.run_until_cancelled(limiter.until_ready()).await;
         }
         Ok(batch)
     }
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
     use bus::{Settle, Tag};
 
-    /// So many messages for a new batch at once, and so many with each further wait.
+    /// A consumer that returns the first count of messages for a new batch, and the second for each further wait.
     struct Steady(usize, usize);
 
     #[async_trait::async_trait]
@@ -106,7 +106,8 @@ mod tests {
         }
     }
 
-    /// One flagged message, and then none; it is taken back from who would wait for more than so long.
+    /// A consumer with one redelivered message. It fails, like a broker's consumer timeout, if asked to wait longer than the
+    /// given time.
     struct Impatient(Option<Received>, Duration);
 
     #[async_trait::async_trait]
@@ -129,9 +130,9 @@ mod tests {
 
     const SIZE: usize = 4_096;
 
-    /// A receiver that waits longer than the broker's `consumer_timeout` never got a batch that was not full.
+    /// Otherwise a linger time above the broker's `consumer_timeout` would lose every batch that is not full.
     #[tokio::test]
-    async fn only_the_batch_after_a_lost_one_is_quick() {
+    async fn only_the_batch_after_a_lost_one_lingers_briefly() {
         let (linger, cancel) = (Linger::fixed(MAX_LINGER), CancellationToken::new());
         let message = Received { tag: Tag(0), id: String::new(), body: Vec::new().into(), redelivered: true };
         let mut sizes = Vec::new();
@@ -147,29 +148,29 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_small_batches_beyond_the_quick_ones_wait() {
+    async fn only_small_batches_beyond_the_allowance_wait() {
         let (linger, cancel) = (two_quick(Duration::from_secs(3_600)), CancellationToken::new());
-        let goes = async |messages| {
+        let is_sent = async |messages| {
             let mut consumer = Steady(messages, 0);
             tokio::time::timeout(Duration::from_millis(200), linger.batch(SIZE, &mut consumer, &cancel)).await.is_ok()
         };
-        assert_eq!([goes(300).await, goes(0).await, goes(1).await, goes(1).await], [true; 4]);
-        assert_eq!([goes(1).await, goes(300).await], [false, true]);
+        assert_eq!([is_sent(300).await, is_sent(0).await, is_sent(1).await, is_sent(1).await], [true; 4]);
+        assert_eq!([is_sent(1).await, is_sent(300).await], [false, true]);
         cancel.cancel();
-        assert!(goes(1).await, "a hub that stops does not wait");
+        assert!(is_sent(1).await, "must not wait during shutdown");
     }
 
     #[tokio::test]
-    async fn a_load_fills_its_batches() {
+    async fn bulk_load_fills_its_batches() {
         let (time, cancel) = (Duration::from_millis(20), CancellationToken::new());
-        let sparing = Linger::rate_limited(time, 1, time);
+        let limited = Linger::rate_limited(time, 1, time);
         let size = async |linger: &Linger, flow| linger.batch(SIZE, &mut Steady(300, flow), &cancel).await.unwrap().len();
-        assert_eq!(size(&sparing, 1_000).await, SIZE);
-        assert!(size(&sparing, 10).await <= 320 && size(&Linger::fixed(time), 1_000).await <= 1_300);
+        assert_eq!(size(&limited, 1_000).await, SIZE);
+        assert!(size(&limited, 10).await <= 320 && size(&Linger::fixed(time), 1_000).await <= 1_300);
     }
 
     #[tokio::test]
-    async fn those_that_wait_go_at_their_pace() {
+    async fn waiting_batches_are_sent_at_the_configured_rate() {
         let began = Instant::now();
         let (linger, cancel) = (two_quick(Duration::from_millis(100)), CancellationToken::new());
         for _ in 0..6 {

@@ -28,10 +28,10 @@ pub const UNCONFIRMED: Code = Code::new(6511);
 
 fn blocked_error() -> Fault {
     let fault = Fault::new(BLOCKED_BY_EARLIER, "an earlier delivery of the same key is parked");
-    fault.hint("it follows when the earlier one is replayed or discarded")
+    fault.hint("it is sent once the earlier one is replayed or discarded")
 }
 
 fn unconfirmed() -> Fault {
-    let fault = Fault::new(UNCONFIRMED, "an earlier try may have reached the receiver");
-    fault.hint("ask the receiver before you discard it, naming the delivery id")
+    let fault = Fault::new(UNCONFIRMED, "an earlier attempt may have reached the receiver");
+    fault.hint("before discarding it, ask the receiver about this delivery id")
 }

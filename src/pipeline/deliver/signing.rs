@@ -56,7 +56,7 @@ impl Signer {
     pub fn new(scheme: Signing, secrets: &[SecretString]) -> Result<Self, Fault> {
         let keys = secrets.iter().map(|secret| key(scheme, secret)).collect::<Result<Vec<_>, _>>()?;
         if keys.is_empty() {
-            return Err(Fault::new(BAD_KEY, "there is no signing key").hint("set `secret` of the partner"));
+            return Err(Fault::new(BAD_KEY, "there is no signing key").hint("set the partner's `secret`"));
         }
         Ok(Self { keys, endpoint: None })
     }
@@ -120,8 +120,7 @@ fn key(scheme: Signing, secret: &SecretString) -> Result<Key, Fault> {
         Signing::Ed25519 => ("whsk_", "`whsk_` and base64 of 32 bytes"),
         Signing::HmacSha256 => ("whsec_", "`whsec_` and base64 of 24 to 64 bytes"),
     };
-    let bad =
-        || Fault::new(BAD_KEY, "the signing key cannot be read").expected(form).hint("docs/agreements.md tells how to make one");
+    let bad = || Fault::new(BAD_KEY, "invalid signing key").expected(form).hint("docs/agreements.md explains how to create one");
     let text = secret.expose_secret().trim();
     let bytes = STANDARD.decode(text.strip_prefix(prefix).unwrap_or(text)).map_err(|_| bad())?;
     match scheme {
@@ -150,13 +149,13 @@ fn content(id: &str, timestamp: i64, body: &[u8]) -> Vec<u8> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// A header is missing or not text, or the timestamp is no number.
-    #[error("a webhook header is missing or cannot be read")]
+    #[error("a webhook header is missing or invalid")]
     Header,
     /// The timestamp is too old or too new, which may indicate a replay attack.
     #[error("the timestamp is too far from the receiver's clock")]
     Clock,
     /// The message was signed with another key, or modified in transit.
-    #[error("no signature fits")]
+    #[error("no signature matches")]
     Signature,
 }
 
@@ -197,8 +196,8 @@ impl Verifier {
         }
         let content = content(id, timestamp, body);
         // Check at most sixteen signatures. That is enough for any rotation, and bounds the cost of a hostile header.
-        let fits = signatures.split(' ').take(16).any(|signature| self.fits(signature, &content));
-        if fits { Ok(()) } else { Err(Error::Signature) }
+        let is_valid = signatures.split(' ').take(16).any(|signature| self.fits(signature, &content));
+        if is_valid { Ok(()) } else { Err(Error::Signature) }
     }
 
     fn fits(&self, signature: &str, content: &[u8]) -> bool {
@@ -232,16 +231,16 @@ mod tests {
         secret(&format!("whsk_{}", STANDARD.encode([byte; 32])))
     }
 
-    /// The vector of the standard's own test suites.
+    /// The test vector from the standard's own test suites.
     #[test]
-    fn the_known_vector_fits() {
+    fn matches_the_standard_test_vector() {
         let signer = Signer::new(Signing::HmacSha256, &[secret(SECRET)]).unwrap();
         let signature = signer.sign("msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, br#"{"test": 2432232314}"#);
         assert_eq!(signature, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
     }
 
     #[test]
-    fn both_keys_sign_while_keys_are_changed() {
+    fn both_keys_sign_during_a_key_rotation() {
         let signer = Signer::new(Signing::Ed25519, &[seed(1), seed(2)]).unwrap();
         let headers = signer.headers("d1", 1_000, b"{}");
         assert_eq!(headers[&SIGNATURE].to_str().unwrap().matches("v1a,").count(), 2);
@@ -256,16 +255,16 @@ mod tests {
         assert_eq!(Verifier::new(&[secret(&stranger)]).unwrap().verify(&headers, b"{}", 1_000), Err(Error::Signature));
     }
 
-    /// Key, message and signature as `WebhookAsymmetricSigner` of the Python library `standardwebhooks` 1.4.2 makes them.
+    /// The expected signature comes from `WebhookAsymmetricSigner` in the Python library `standardwebhooks` 1.4.2.
     #[test]
-    fn the_signature_of_another_library_is_the_same() {
+    fn v2a_signature_matches_the_python_library() {
         let signer = Signer::new(Signing::Ed25519, &[seed(1)]).unwrap().for_endpoint("bank-jlbank");
         let signature = signer.sign("d1", 1_000, b"{}");
         assert_eq!(signature.split(' ').nth(1), Some(V2A), "{signature}");
     }
 
     #[test]
-    fn what_cannot_be_checked_is_refused() {
+    fn rejects_modified_or_missing_headers() {
         let verifier = Verifier::new(&[secret(SECRET)]).unwrap();
         let headers = Signer::new(Signing::HmacSha256, &[secret(SECRET)]).unwrap().headers("d1", 1_000, b"{}");
         assert_eq!(verifier.verify(&headers, b"{}", 1_000), Ok(()));
@@ -279,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_keys_are_named_without_their_text() {
+    fn key_errors_do_not_reveal_the_key() {
         for (scheme, text) in
             [(Signing::HmacSha256, "whsec_c2hvcnQ="), (Signing::Ed25519, "whsk_c2hvcnQ="), (Signing::Ed25519, "whsk_not base64")]
         {

@@ -33,49 +33,50 @@ impl Worker {
                    WHERE (SELECT place FROM dead WHERE partition_key = k.name AND stage = 'deliver' AND subscription = $2 \
                    ORDER BY state, place LIMIT 1) IS NOT NULL";
         let rows = self.store.read(sql, &[keys, self.subscription.as_str().into()]).await?;
-        let mut known = PriorOutcomes {
+        let mut prior = PriorOutcomes {
             receipts: rows.iter().filter(|row| row.str(0) == "r").map(|row| row.str(1).into()).collect(),
             ..PriorOutcomes::default()
         };
-        let with_letters: FxHashSet<&str> = rows.iter().filter(|row| row.str(0) == "p").map(|row| row.str(1)).collect();
-        if !with_letters.is_empty() {
+        let blocked_keys: FxHashSet<&str> = rows.iter().filter(|row| row.str(0) == "p").map(|row| row.str(1)).collect();
+        if !blocked_keys.is_empty() {
             let batch = items.iter().map(|item| (item.delivery.event.partitionkey.as_str(), item.delivery.event.id.as_str()));
-            let batch: Vec<(&str, &str)> = batch.filter(|(key, _)| with_letters.contains(key)).collect();
-            known.letters = BatchDeadLetters::look_up(&self.store, "deliver", self.subscription.as_str(), &batch).await?;
+            let batch: Vec<(&str, &str)> = batch.filter(|(key, _)| blocked_keys.contains(key)).collect();
+            prior.letters = BatchDeadLetters::look_up(&self.store, "deliver", self.subscription.as_str(), &batch).await?;
         }
         for item in items {
-            self.classify_item(item, &mut known);
+            self.classify_item(item, &mut prior);
         }
         Ok(())
     }
 
     /// Classifies one item as already delivered, already dead-lettered, blocked behind a dead letter, or due. Must be called
     /// in batch order.
-    fn classify_item(&self, item: &mut Item, known: &mut PriorOutcomes) {
+    fn classify_item(&self, item: &mut Item, prior: &mut PriorOutcomes) {
         let event = &item.delivery.event;
         let key = event.partitionkey.as_str();
-        let mut letters = known.letters.of_event(key, event.id.as_str()).iter();
-        item.letter = letters.find(|held| held.id == letter_id(event, "deliver", self.subscription.as_str())).cloned();
+        let mut dead_letters = prior.letters.of_event(key, event.id.as_str()).iter();
+        item.letter = dead_letters.find(|held| held.id == letter_id(event, "deliver", self.subscription.as_str())).cloned();
         // Inserting the id also deduplicates a delivery that occurs twice in the batch.
-        let received = !known.receipts.insert(item.delivery.id.clone());
+        let received = !prior.receipts.insert(item.delivery.id.clone());
         // Either the message was dead-lettered but its acknowledgement was lost, or its replay was stopped after publishing.
-        let aside = item.letter.as_ref().is_some_and(|letter| matches!(letter.state.as_str(), "parked" | "discarded"));
+        let is_dead_lettered =
+            item.letter.as_ref().is_some_and(|dead_letter| matches!(dead_letter.state.as_str(), "parked" | "discarded"));
         // A dead letter must not wait for a newer one that precedes it in the queue. The newer one waits for it, so they
         // would deadlock.
-        let turn = item.letter.as_ref().map_or(i64::MAX, |letter| letter.place);
-        if received || aside {
+        let ordinal = item.letter.as_ref().map_or(i64::MAX, |dead_letter| dead_letter.place);
+        if received || is_dead_lettered {
             item.state = ItemState::Known;
         } else if matches!(item.state, ItemState::Due)
-            && (known.parked.get(key).is_some_and(|first| *first <= turn) || known.letters.is_held(key, item.letter.as_ref()))
+            && (prior.parked.get(key).is_some_and(|first| *first <= ordinal) || prior.letters.is_held(key, item.letter.as_ref()))
         {
             item.state = ItemState::Parked(blocked_error());
         }
-        if let Some(letter) = item.letter.as_ref().filter(|_| !aside) {
-            known.letters.mark_replayed(key, letter);
+        if let Some(dead_letter) = item.letter.as_ref().filter(|_| !is_dead_lettered) {
+            prior.letters.mark_replayed(key, dead_letter);
         }
         if matches!(item.state, ItemState::Parked(_)) {
-            let first = known.parked.entry(key.to_owned()).or_insert(turn);
-            *first = turn.min(*first);
+            let first = prior.parked.entry(key.to_owned()).or_insert(ordinal);
+            *first = ordinal.min(*first);
         }
     }
 }

@@ -84,13 +84,13 @@ impl Handler for Session<'_> {
         &mut self,
         batch: &[Received],
         part: Range<usize>,
-        trial: &BatchTriage<'_>,
+        triage: &BatchTriage<'_>,
     ) -> Result<Vec<(Tag, Settle)>, Error> {
-        self.worker.deliver(&mut self.chain, batch, part, trial, self.cancel).await
+        self.worker.deliver(&mut self.chain, batch, part, triage, self.cancel).await
     }
 
     fn repeats(&self, _: usize, error: &Error) {
-        tracing::warn!(subscription = %self.worker.subscription, %error, "the batch is tried again");
+        tracing::warn!(subscription = %self.worker.subscription, %error, "retrying the batch");
         record::batch_repeated(Stage::Deliver);
     }
 }
@@ -106,8 +106,8 @@ impl Worker {
                 continue;
             }
             let ended = AssertUnwindSafe(self.session(&cancel)).catch_unwind().await;
-            if let Err(reason) = ended.unwrap_or_else(|_| Err("a delivery made it panic".to_owned())) {
-                tracing::warn!(subscription = %self.subscription, reason, "the lane starts again");
+            if let Err(reason) = ended.unwrap_or_else(|_| Err("a delivery caused a panic".to_owned())) {
+                tracing::warn!(subscription = %self.subscription, reason, "restarting the delivery lane");
                 record::batch_repeated(Stage::Deliver);
                 metrics::reset_circuit_gauge(&self.lane);
                 clock::pause(RETRY_DELAY, &cancel).await;
@@ -125,7 +125,7 @@ impl Worker {
             .map_err(|error| error.to_string())?
             .packing(self.keys.packs());
         let mut session = Session { worker: self, chain, cancel };
-        let mut watch =
+        let mut tracker =
             PoisonTracker::open(&self.store, "deliver", self.child.as_ref()).await.map_err(|error| error.to_string())?;
         let mut consumer = self
             .bus
@@ -141,11 +141,11 @@ impl Worker {
             if idle_since.is_some_and(|since| since.elapsed() > TAKEOVER_TIMEOUT) {
                 metrics::reset_circuit_gauge(&self.lane);
             }
-            let given_back =
-                work(&mut session, &mut watch, consumer.as_mut(), &batch, cancel).await.map_err(|error| error.to_string())?;
-            if given_back && !cancel.is_cancelled() {
+            let requeued =
+                work(&mut session, &mut tracker, consumer.as_mut(), &batch, cancel).await.map_err(|error| error.to_string())?;
+            if requeued && !cancel.is_cancelled() {
                 // End the session, because only closing the consumer returns its messages on every broker.
-                tracing::debug!(subscription = %self.subscription, "what the receiver does not take is handed back for a moment");
+                tracing::debug!(subscription = %self.subscription, "requeueing deliveries that the receiver has not accepted");
                 return Ok(());
             }
         }
@@ -178,10 +178,10 @@ impl Worker {
         chain: &mut Chain,
         batch: &[Received],
         part: Range<usize>,
-        trial: &BatchTriage<'_>,
+        triage: &BatchTriage<'_>,
         cancel: &CancellationToken,
     ) -> Result<Vec<(Tag, Settle)>, Error> {
-        let mut items: Vec<Item> = part.clone().map(|index| open(batch[index].clone(), trial.culprit(index).cloned())).collect();
+        let mut items: Vec<Item> = part.clone().map(|index| open(batch[index].clone(), triage.culprit(index).cloned())).collect();
         self.skip_known(&mut items).await?;
         self.refresh_keys(&mut items).await?;
         let (held_since, mut waited) = (Instant::now(), false);
@@ -189,9 +189,9 @@ impl Worker {
             self.park_expired(&mut items).await?;
             // The receiver may have been paused while this batch was collected or waited. Due deliveries are then requeued.
             let wait = if self.is_paused() { None } else { self.attempt(&mut items).await };
-            let lap = SpanTiming::begin();
+            let timing = SpanTiming::begin();
             self.commit(chain, &items).await?;
-            self.trace_receipts(&items, lap.end());
+            self.trace_receipts(&items, timing.end());
             match wait {
                 Some(wait) if !cancel.is_cancelled() && !self.is_paused() && held_since.elapsed() < self.hold(&items) => {
                     // Mark committed items, so that the next round does not commit them again.
@@ -199,21 +199,21 @@ impl Worker {
                     if !std::mem::replace(&mut waited, true) {
                         // Clear the attempt counts, since these messages caused no crash. Restarts during the receiver's
                         // outage must not count against them.
-                        trial.clear_attempts(batch, &part).await?;
+                        triage.clear_attempts(batch, &part).await?;
                     }
                     clock::pause(wait, cancel).await;
                 }
                 _ => break,
             }
         }
-        trial.clear_attempts(batch, &part).await?;
+        triage.clear_attempts(batch, &part).await?;
         Ok(items.iter().map(|item| (item.received.tag, verdict(item))).collect())
     }
 
     fn hold(&self, items: &[Item]) -> Duration {
         let mut due = items.iter().filter(|item| matches!(item.state, ItemState::Due));
-        let doubted = due.all(|item| self.lane.is_suspect(&item.delivery.event.partitionkey));
-        if doubted { MAX_HOLD_SUSPECT } else { MAX_HOLD - self.linger.longest() }
+        let all_suspect = due.all(|item| self.lane.is_suspect(&item.delivery.event.partitionkey));
+        if all_suspect { MAX_HOLD_SUSPECT } else { MAX_HOLD - self.linger.longest() }
     }
 
     /// Attempts all due deliveries. Returns the delay before retrying, if any remain.
@@ -227,9 +227,9 @@ impl Worker {
             .subscription(&self.subscription)
             .records(due.len())
             .first(deliveries.first().map(|first| &*first.event));
-        let lap = SpanTiming::begin();
+        let timing = SpanTiming::begin();
         let outcomes = step.run(self.lane.deliver(&deliveries)).await;
-        metrics::export_spans(&self.lane, &deliveries, &outcomes, lap.end());
+        metrics::export_spans(&self.lane, &deliveries, &outcomes, timing.end());
         metrics::record_outcomes(&self.lane, &outcomes);
         let mut wait = None;
         for (index, outcome) in due.into_iter().zip(outcomes) {
@@ -250,9 +250,9 @@ impl Worker {
         wait
     }
 
-    fn trace_receipts(&self, items: &[Item], lap: SpanTiming) {
-        let proven = items.iter().filter(|item| matches!(item.state, ItemState::Delivered(_)));
-        export::receipts(&self.subscription, proven.map(|item| (&*item.delivery.event, &item.delivery.id)), lap);
+    fn trace_receipts(&self, items: &[Item], timing: SpanTiming) {
+        let delivered = items.iter().filter(|item| matches!(item.state, ItemState::Delivered(_)));
+        export::receipts(&self.subscription, delivered.map(|item| (&*item.delivery.event, &item.delivery.id)), timing);
     }
 }
 

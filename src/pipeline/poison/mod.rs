@@ -55,8 +55,8 @@ impl PoisonTracker {
     /// Loads the ids of the poison messages already identified at this stage.
     pub async fn open(store: &Store, stage: &'static str, child: Option<&probe::ProbeCommand>) -> Result<Self, Error> {
         let rows = store.read("SELECT message_id FROM attempt WHERE stage = $1", &[poison_stage(stage).into()]).await?;
-        let convicted = rows.iter().map(|row| row.text(0)).collect();
-        Ok(Self { store: store.clone(), stage, child: child.cloned(), convicted, excused: None })
+        let known_poison = rows.iter().map(|row| row.text(0)).collect();
+        Ok(Self { store: store.clone(), stage, child: child.cloned(), convicted: known_poison, excused: None })
     }
 
     /// Returns whether an error is unrelated to the current record. A decryption error normally means damaged data and counts
@@ -71,14 +71,14 @@ impl PoisonTracker {
 
     /// Counts another attempt for every redelivered message. Returns the batch index and attempt count of each suspect.
     async fn suspects(&self, batch: &[Received]) -> Result<Vec<(usize, i64)>, Error> {
-        let again: Vec<&str> =
+        let redelivered: Vec<&str> =
             batch.iter().filter(|received| received.redelivered).map(|received| received.id.as_str()).collect();
         let mut counted = FxHashMap::default();
-        if !again.is_empty() {
+        if !redelivered.is_empty() {
             if let Some(stage) = Stage::parse(self.stage) {
-                record::redelivered(stage, again.len());
+                record::redelivered(stage, redelivered.len());
             }
-            counted = count(&self.store, self.stage, &again, 2).await?;
+            counted = count(&self.store, self.stage, &redelivered, 2).await?;
         }
         let attempts = |received: &Received| {
             let before = self.convicted.contains(&received.id).then_some(PROBE_FROM_ATTEMPT);
@@ -98,24 +98,24 @@ pub struct BatchTriage<'a> {
 
 impl<'a> BatchTriage<'a> {
     /// Counts another attempt for every redelivered message, and probes the suspects in a child process.
-    pub async fn of(watch: &'a mut PoisonTracker, batch: &[Received]) -> Result<Self, Error> {
-        let suspects = watch.suspects(batch).await?;
+    pub async fn of(tracker: &'a mut PoisonTracker, batch: &[Received]) -> Result<Self, Error> {
+        let suspects = tracker.suspects(batch).await?;
         // Always probe known poison messages before handling them, however far database failures have raised their attempt
         // count.
-        let is_tried = |index: usize, attempts| attempts < SPLIT_THRESHOLDS[0].0 || watch.convicted.contains(&batch[index].id);
+        let is_tried = |index: usize, attempts| attempts < SPLIT_THRESHOLDS[0].0 || tracker.convicted.contains(&batch[index].id);
         let to_try: Vec<(usize, i64)> =
             suspects.iter().copied().filter(|(index, attempts)| is_tried(*index, *attempts)).collect();
         let bodies: Vec<&[u8]> = to_try.iter().map(|(index, _)| batch[*index].body.as_ref()).collect();
-        let fatal = match &watch.child {
+        let fatal = match &tracker.child {
             Some(child) => child.try_all(&bodies).await,
             None => Vec::new(),
         };
-        let mut trial = Self { watch, culprits: FxHashMap::default(), suspects: suspects.into_iter().collect() };
+        let mut triage = Self { watch: tracker, culprits: FxHashMap::default(), suspects: suspects.into_iter().collect() };
         for (index, attempts) in fatal.into_iter().map(|fatal| to_try[fatal]) {
-            trial.mark_as_poison(batch, index, attempts);
+            triage.mark_as_poison(batch, index, attempts);
         }
-        trial.remember(batch).await?;
-        Ok(trial)
+        triage.remember(batch).await?;
+        Ok(triage)
     }
 
     async fn remember(&mut self, batch: &[Received]) -> Result<(), Error> {
@@ -132,15 +132,15 @@ impl<'a> BatchTriage<'a> {
     /// until it is first and alone.
     pub fn parts(&self, length: usize) -> Vec<Range<usize>> {
         let mut parts = Vec::new();
-        let (mut start, mut through) = (0, 0);
+        let (mut start, mut succeeded) = (0, 0);
         while start < length {
-            let allowed = |index: usize| self.max_part_size(index).max(through + 1);
-            let (mut end, mut most) = (start, length);
-            while end < length && end - start < most.min(allowed(end)) {
-                most = most.min(allowed(end));
+            let allowed = |index: usize| self.max_part_size(index).max(succeeded + 1);
+            let (mut end, mut limit) = (start, length);
+            while end < length && end - start < limit.min(allowed(end)) {
+                limit = limit.min(allowed(end));
                 end += 1;
             }
-            through += (start..end).filter(|index| self.max_part_size(*index) < usize::MAX).count();
+            succeeded += (start..end).filter(|index| self.max_part_size(*index) < usize::MAX).count();
             parts.push(start..end);
             start = end;
         }
@@ -150,7 +150,7 @@ impl<'a> BatchTriage<'a> {
     /// Returns the maximum size of a part that contains this message, as long as no suspect has succeeded.
     fn max_part_size(&self, index: usize) -> usize {
         let attempts = self.suspects.get(&index).copied().unwrap_or_default();
-        SPLIT_THRESHOLDS.iter().rev().find(|(from, _)| attempts >= *from).map_or(usize::MAX, |(_, most)| *most)
+        SPLIT_THRESHOLDS.iter().rev().find(|(from, _)| attempts >= *from).map_or(usize::MAX, |(_, size)| *size)
     }
 
     /// Counts an attempt if the part is a single isolated suspect, and marks it as poison after too many crashes. Call this
@@ -160,9 +160,9 @@ impl<'a> BatchTriage<'a> {
             return Ok(());
         }
         let counted = count(&self.watch.store, &isolated_stage(self.watch.stage), &[batch[part.start].id.as_str()], 1).await?;
-        let deaths = counted.values().next().map_or(0, |times| times - 1);
-        if deaths >= MAX_ISOLATED_CRASHES {
-            self.mark_as_poison(batch, part.start, self.suspects.get(&part.start).copied().unwrap_or(deaths));
+        let crashes = counted.values().next().map_or(0, |times| times - 1);
+        if crashes >= MAX_ISOLATED_CRASHES {
+            self.mark_as_poison(batch, part.start, self.suspects.get(&part.start).copied().unwrap_or(crashes));
         }
         Ok(())
     }
@@ -190,7 +190,7 @@ impl<'a> BatchTriage<'a> {
 
     fn mark_as_poison(&mut self, batch: &[Received], index: usize, attempts: i64) {
         let fault = fault(attempts);
-        tracing::error!(code = %fault.code, place = self.watch.stage, event_id = %batch[index].id, attempts, "a record makes the process die and is set aside");
+        tracing::error!(code = %fault.code, place = self.watch.stage, event_id = %batch[index].id, attempts, "dead-lettering a poison message that crashes the process");
         self.culprits.insert(index, fault);
     }
 
@@ -202,19 +202,19 @@ impl<'a> BatchTriage<'a> {
     /// Deletes the attempt counts of a handled part. A message that was parked as poison keeps that mark, so that it is
     /// probed first when it is replayed after a fix.
     pub async fn clear_attempts(&self, batch: &[Received], part: &Range<usize>) -> Result<(), Error> {
-        let watch = &*self.watch;
+        let tracker = &*self.watch;
         let (mut counted, mut cleared) = (Vec::new(), Vec::new());
         for index in part.clone() {
             let received = &batch[index];
             if received.redelivered {
                 counted.push(json!([received.id]));
             }
-            if watch.convicted.contains(&received.id) && !self.culprits.contains_key(&index) {
+            if tracker.convicted.contains(&received.id) && !self.culprits.contains_key(&index) {
                 cleared.push(json!([received.id]));
             }
         }
-        delete(&watch.store, counted, [watch.stage, &isolated_stage(watch.stage)]).await?;
-        delete(&watch.store, cleared, [poison_stage(watch.stage).as_str(); 2]).await
+        delete(&tracker.store, counted, [tracker.stage, &isolated_stage(tracker.stage)]).await?;
+        delete(&tracker.store, cleared, [poison_stage(tracker.stage).as_str(); 2]).await
     }
 }
 
@@ -249,6 +249,9 @@ async fn count(store: &Store, stage: &str, ids: &[&str], first: i64) -> Result<F
 }
 
 fn fault(attempts: i64) -> Fault {
-    Fault::new(CRASHES, format!("the record made the process die, or the store refused it; parked at attempt {attempts}"))
-        .hint("report it with the event id; `civilhub dead replay` sends it again after the program is mended")
+    Fault::new(
+        CRASHES,
+        format!("the record crashed the process or was rejected by the database, and was parked at attempt {attempts}"),
+    )
+    .hint("report it with the event id, and run `civilhub dead replay` once the bug is fixed")
 }

@@ -16,7 +16,7 @@ pub const TIME_LIMIT: Duration = Duration::from_secs(10);
 pub struct ProbeCommand {
     pub program: PathBuf,
     pub arguments: Vec<String>,
-    /// Timeout for one record. See [`TIME_LIMIT`].
+    /// Timeout for one record. See [`PROBE_TIMEOUT`].
     pub limit: Duration,
 }
 
@@ -81,9 +81,9 @@ impl ProbeCommand {
 mod tests {
     use super::*;
 
-    /// Ctrl-C, or a terminal that closed, killed the child, and a good record was parked.
+    /// Otherwise Ctrl-C or a closed terminal would kill the child, and a good record would be parked.
     #[tokio::test]
-    async fn the_child_is_in_no_group_with_the_hub() {
+    async fn child_runs_in_its_own_process_group() {
         let script =
             "echo ready; read body; read pid name state parent group rest </proc/$$/stat; [ $group = $pid ] && echo well";
         let child = ProbeCommand { program: "sh".into(), arguments: vec!["-c".to_owned(), script.to_owned()], limit: TIME_LIMIT };

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 use super::{probe::ProbeCommand, *};
 use bus::Tag;
 
-/// A child that reads lines and does `on_line` with each in `$line`; the text `boom` is `626f6f6d` in hex.
+/// Builds a child that runs `on_line` for each input line, given in `$line`. The text `boom` is `626f6f6d` in hex.
 fn child(start: &str, on_line: &str) -> ProbeCommand {
     let script = format!("{start}; while read line; do {on_line}; echo survived; done");
     ProbeCommand { program: "/bin/sh".into(), arguments: vec!["-c".into(), script], limit: Duration::from_millis(800) }
@@ -18,7 +18,7 @@ async fn fatal(child: &ProbeCommand, bodies: &[&str]) -> Vec<usize> {
 }
 
 #[tokio::test]
-async fn a_child_that_dies_convicts_the_record_it_was_given() {
+async fn child_crash_blames_the_record_that_it_was_given() {
     let child = child("echo ready", DIES);
     for (bodies, expected) in [
         (&["boom"][..], &[0_usize][..]),
@@ -32,25 +32,25 @@ async fn a_child_that_dies_convicts_the_record_it_was_given() {
 }
 
 #[tokio::test]
-async fn a_child_that_is_killed_once_convicts_nobody() {
+async fn child_killed_only_once_blames_no_record() {
     let dir = tempfile::tempdir().unwrap();
     let once = format!("if mkdir '{}/killed'; then kill -9 $$; fi; {DIES}", dir.path().display());
     assert_eq!(fatal(&child("echo ready", &once), &["a", "boom", "c"]).await, [1]);
 }
 
 #[tokio::test]
-async fn a_child_that_hangs_or_does_not_read_convicts_in_time() {
+async fn child_that_hangs_or_does_not_read_times_out() {
     let started = Instant::now();
     let hangs = child("echo ready", "case $line in 626f6f6d) sleep 60;; esac");
     assert_eq!(fatal(&hangs, &["a", "boom", "b"]).await, [1]);
     let large = "x".repeat(1 << 20);
-    let deaf = ProbeCommand { arguments: vec!["-c".into(), "echo ready; sleep 60".into()], ..hangs };
-    assert_eq!(fatal(&deaf, &[&large]).await, [0]);
+    let not_reading = ProbeCommand { arguments: vec!["-c".into(), "echo ready; sleep 60".into()], ..hangs };
+    assert_eq!(fatal(&not_reading, &[&large]).await, [0]);
     assert!(started.elapsed() < Duration::from_secs(10));
 }
 
 #[tokio::test]
-async fn a_child_that_does_not_start_convicts_nobody() {
+async fn child_that_does_not_start_blames_no_record() {
     for child in [
         child("exit 1", ""),
         child("echo running 0 tests", DIES),
@@ -74,25 +74,25 @@ async fn watch(store: &Store, stage: &'static str, child: Option<&ProbeCommand>)
     PoisonTracker::open(store, stage, child).await.unwrap()
 }
 
-/// Tries a batch and handles it; gives the places of the culprits.
-async fn handled(watch: &mut PoisonTracker, batch: &[Received]) -> Vec<usize> {
-    let trial = BatchTriage::of(watch, batch).await.unwrap();
-    trial.clear_attempts(batch, &(0..batch.len())).await.unwrap();
-    culprits(&trial, batch.len())
+/// Triages and handles a batch, and returns the indexes of the poison messages.
+async fn handled(tracker: &mut PoisonTracker, batch: &[Received]) -> Vec<usize> {
+    let triage = BatchTriage::of(tracker, batch).await.unwrap();
+    triage.clear_attempts(batch, &(0..batch.len())).await.unwrap();
+    culprits(&triage, batch.len())
 }
 
-fn culprits(trial: &BatchTriage<'_>, length: usize) -> Vec<usize> {
-    (0..length).filter(|index| trial.culprit(*index).is_some_and(|fault| fault.code == CRASHES)).collect()
+fn culprits(triage: &BatchTriage<'_>, length: usize) -> Vec<usize> {
+    (0..length).filter(|index| triage.culprit(*index).is_some_and(|fault| fault.code == CRASHES)).collect()
 }
 
 #[tokio::test]
-async fn only_what_comes_again_is_counted_and_the_third_attempt_is_suspect() {
+async fn counts_only_redeliveries_and_suspects_the_third_attempt() {
     let (store, _dir) = store().await;
     let mut route = watch(&store, "route", None).await;
     let batch = [received("new", false, ""), received("again", true, ""), received("again", true, "")];
     assert_eq!(route.suspects(&batch).await.unwrap(), [], "second attempt");
     assert_eq!(route.suspects(&batch).await.unwrap(), [(1, 3), (2, 3)], "the same message twice in a batch is one attempt");
-    assert_eq!(watch(&store, "deliver", None).await.suspects(&batch).await.unwrap(), [], "stages count for themselves");
+    assert_eq!(watch(&store, "deliver", None).await.suspects(&batch).await.unwrap(), [], "each stage has its own count");
     handled(&mut route, &batch).await;
     assert_eq!(route.suspects(&batch).await.unwrap(), []);
     let fresh = [received("new", false, "")];
@@ -103,94 +103,94 @@ async fn only_what_comes_again_is_counted_and_the_third_attempt_is_suspect() {
 }
 
 #[tokio::test]
-async fn of_the_suspects_the_fatal_is_convicted_and_its_neighbours_go_on() {
+async fn only_the_crashing_suspect_is_marked_as_poison() {
     let (store, _dir) = store().await;
     let batch = [received("a", true, "a"), received("b", true, "boom"), received("c", true, "c"), received("d", false, "boom")];
     let child = child("echo ready", DIES);
-    let mut watch = watch(&store, "route", Some(&child)).await;
+    let mut tracker = watch(&store, "route", Some(&child)).await;
     assert_eq!(
-        culprits(&BatchTriage::of(&mut watch, &batch).await.unwrap(), 4),
+        culprits(&BatchTriage::of(&mut tracker, &batch).await.unwrap(), 4),
         [0_usize; 0],
-        "the second attempt is not tried yet"
+        "the second attempt is not probed yet"
     );
-    assert_eq!(culprits(&BatchTriage::of(&mut watch, &batch).await.unwrap(), 4), [1]);
+    assert_eq!(culprits(&BatchTriage::of(&mut tracker, &batch).await.unwrap(), 4), [1]);
 }
 
 #[tokio::test]
-async fn a_convicted_record_that_is_sent_anew_kills_nobody() {
+async fn known_poison_message_is_probed_when_it_is_sent_again() {
     let (store, _dir) = store().await;
-    let deadly = child("echo ready", DIES);
-    let mut first = watch(&store, "route", Some(&deadly)).await;
+    let crashing = child("echo ready", DIES);
+    let mut first = watch(&store, "route", Some(&crashing)).await;
     let old = received("a", true, "boom");
     BatchTriage::of(&mut first, std::slice::from_ref(&old)).await.unwrap();
-    // The store fails again and again after the conviction, so that nothing is settled.
+    // The database keeps failing after the message is marked, so nothing is settled.
     for attempt in 3..=14 {
-        let trial = BatchTriage::of(&mut first, std::slice::from_ref(&old)).await.unwrap();
-        assert_eq!(culprits(&trial, 1), [0], "attempt {attempt}");
+        let triage = BatchTriage::of(&mut first, std::slice::from_ref(&old)).await.unwrap();
+        assert_eq!(culprits(&triage, 1), [0], "attempt {attempt}");
     }
-    // The adapter has sent it again after the death: both copies are in hand at once.
+    // The adapter resent it after the crash, so both copies are in one batch.
     assert_eq!(handled(&mut first, &[received("a", false, "boom"), old, received("b", false, "b")]).await, [0, 1]);
-    let anew = [received("b", false, "b"), received("a", false, "boom")];
-    assert_eq!(handled(&mut first, &anew).await, [1]);
-    assert_eq!(handled(&mut watch(&store, "route", Some(&deadly)).await, &anew).await, [1], "after another start");
+    let resent = [received("b", false, "b"), received("a", false, "boom")];
+    assert_eq!(handled(&mut first, &resent).await, [1]);
+    assert_eq!(handled(&mut watch(&store, "route", Some(&crashing)).await, &resent).await, [1], "after another start");
 
-    let mended = child("echo ready", "");
-    assert_eq!(handled(&mut watch(&store, "route", Some(&mended)).await, &anew).await, [0_usize; 0]);
-    assert!(store.read("SELECT message_id FROM attempt", &[]).await.unwrap().is_empty(), "nothing is left of it");
+    let fixed = child("echo ready", "");
+    assert_eq!(handled(&mut watch(&store, "route", Some(&fixed)).await, &resent).await, [0_usize; 0]);
+    assert!(store.read("SELECT message_id FROM attempt", &[]).await.unwrap().is_empty(), "no attempt rows may remain");
 }
 
 #[tokio::test]
-async fn without_a_child_only_a_message_that_was_alone_too_often_is_convicted() {
+async fn without_a_probe_only_repeated_isolated_crashes_mark_poison() {
     let (store, _dir) = store().await;
     let batch = [received("a", true, "boom")];
-    let mut watch = watch(&store, "route", None).await;
+    let mut tracker = watch(&store, "route", None).await;
     for _ in 0..11 {
-        watch.suspects(&batch).await.unwrap();
+        tracker.suspects(&batch).await.unwrap();
     }
     for death in 0..=MAX_ISOLATED_CRASHES {
-        let mut trial = BatchTriage::of(&mut watch, &batch).await.unwrap();
-        assert_eq!(trial.parts(1), vec![Range { start: 0, end: 1 }]);
-        trial.begin_part(&batch, &(0..1)).await.unwrap();
-        assert_eq!(trial.culprit(0).is_some(), death == MAX_ISOLATED_CRASHES, "after {death} deaths");
+        let mut triage = BatchTriage::of(&mut tracker, &batch).await.unwrap();
+        assert_eq!(triage.parts(1), vec![Range { start: 0, end: 1 }]);
+        triage.begin_part(&batch, &(0..1)).await.unwrap();
+        assert_eq!(triage.culprit(0).is_some(), death == MAX_ISOLATED_CRASHES, "after {death} crashes");
     }
 }
 
 #[tokio::test]
-async fn a_store_that_is_away_full_or_incomplete_convicts_nobody_and_a_statement_that_always_fails_does() {
+async fn only_a_failing_statement_counts_against_a_message() {
     let (store, _dir) = store().await;
-    let why = String::new;
+    let reason = String::new;
     let lacking = store.read("SELECT 1 FROM not_there", &[]).await.err().unwrap();
-    for (id, error, convicts) in [
-        ("away", Error::Unreachable(why()), false),
-        ("full", Error::NoRoom(why()), false),
+    for (id, error, is_poison) in [
+        ("away", Error::Unreachable(reason()), false),
+        ("full", Error::NoRoom(reason()), false),
         ("lacking", lacking, false),
         ("pooled", Error::Unfit(Box::new(store::ServerMisconfiguration::Pooler.fault())), false),
-        ("refused", Error::Failed(why()), true),
+        ("refused", Error::Failed(reason()), true),
     ] {
         let batch = [received(id, true, "")];
         for attempt in 2..=12 + 2 * MAX_ISOLATED_CRASHES {
-            // The consumer, or the process, begins anew each time.
-            let mut watch = watch(&store, "route", None).await;
-            let mut trial = BatchTriage::of(&mut watch, &batch).await.unwrap();
-            trial.begin_part(&batch, &(0..1)).await.unwrap();
-            assert_eq!(trial.culprit(0).is_some(), convicts && attempt >= 12 + MAX_ISOLATED_CRASHES, "{id}, attempt {attempt}");
-            // Once it is convicted, a full disk does not set it free.
-            let full = Error::NoRoom(why());
-            trial.failed(&batch, &(0..1), if attempt > 12 + MAX_ISOLATED_CRASHES && convicts { &full } else { &error }).await;
+            // The consumer or the process restarts each time.
+            let mut tracker = watch(&store, "route", None).await;
+            let mut triage = BatchTriage::of(&mut tracker, &batch).await.unwrap();
+            triage.begin_part(&batch, &(0..1)).await.unwrap();
+            assert_eq!(triage.culprit(0).is_some(), is_poison && attempt >= 12 + MAX_ISOLATED_CRASHES, "{id}, attempt {attempt}");
+            // Once it is marked as poison, a full disk does not clear the mark.
+            let full = Error::NoRoom(reason());
+            triage.failed(&batch, &(0..1), if attempt > 12 + MAX_ISOLATED_CRASHES && is_poison { &full } else { &error }).await;
         }
     }
 }
 
-/// Between two restarts of a change of keys, a router parked the records of persons whom another had sealed with the new ones.
+/// During a key rotation, a router must not park records whose persons another router encrypted with the new keys.
 #[tokio::test]
-async fn what_cannot_be_opened_convicts_only_when_no_keys_are_being_changed() {
+async fn decryption_errors_count_only_outside_a_key_rotation() {
     let (store, _dir) = store().await;
     let errors = [Error::Unfit(Box::new(Fault::new(WRONG_KEY, "shut"))), store::sealed::decryption_error()];
-    // What is heard of two processes, one after the other.
-    for (turn, (keys, started_at, ended, convicts)) in [
+    // The heartbeats of two processes, in order.
+    for (turn, (keys, started_at, ended, expected)) in [
         ("old", 1, false, true),
         ("new", 2, false, false),
-        // What it has sealed stays.
+        // The data that it encrypted remains.
         ("new", 2, true, false),
         ("old", 1, true, true),
     ]
@@ -198,27 +198,27 @@ async fn what_cannot_be_opened_convicts_only_when_no_keys_are_being_changed() {
     .enumerate()
     {
         let plans = [(process::KEYS.to_owned(), keys.to_owned())].into();
-        let heard = process::Process { id: keys.to_owned(), plans, started_at, ended, ..process::Process::default() };
+        let heartbeat = process::Process { id: keys.to_owned(), plans, started_at, ended, ..process::Process::default() };
         let mut tx = store.begin().await.unwrap();
-        process::write_heartbeat(&mut tx, &heard).await.unwrap();
+        process::write_heartbeat(&mut tx, &heartbeat).await.unwrap();
         tx.commit().await.unwrap();
         let batch = [received(&format!("m{turn}"), true, "")];
-        let (mut watch, mut convicted) = (watch(&store, "route", None).await, false);
-        // Long enough for either error to convict by itself.
+        let (mut tracker, mut is_poison) = (watch(&store, "route", None).await, false);
+        // Enough attempts for either error to mark the message on its own.
         for error in errors.iter().cycle().take(12 + 2 * MAX_ISOLATED_CRASHES as usize) {
-            let mut trial = BatchTriage::of(&mut watch, &batch).await.unwrap();
-            trial.begin_part(&batch, &(0..1)).await.unwrap();
-            convicted |= trial.culprit(0).is_some();
-            trial.failed(&batch, &(0..1), error).await;
+            let mut triage = BatchTriage::of(&mut tracker, &batch).await.unwrap();
+            triage.begin_part(&batch, &(0..1)).await.unwrap();
+            is_poison |= triage.culprit(0).is_some();
+            triage.failed(&batch, &(0..1), error).await;
         }
-        assert_eq!(convicted, convicts, "turn {turn}");
+        assert_eq!(is_poison, expected, "turn {turn}");
     }
 }
 
 #[tokio::test]
-async fn parts_get_smaller_with_the_attempts() {
+async fn parts_shrink_as_attempts_grow() {
     let (store, _dir) = store().await;
-    let mut watch = watch(&store, "route", None).await;
+    let mut tracker = watch(&store, "route", None).await;
     for (attempts, length, expected) in [
         (&[][..], 0, &[][..]),
         (&[3; 500], 500, &[Range { start: 0, end: 500 }]),
@@ -227,28 +227,28 @@ async fn parts_get_smaller_with_the_attempts() {
         (&[9; 10], 12, &[0..8, 8..12]),
     ] {
         let suspects = attempts.iter().copied().enumerate().filter(|(_, attempts)| *attempts >= PROBE_FROM_ATTEMPT).collect();
-        let trial = BatchTriage { watch: &mut watch, culprits: FxHashMap::default(), suspects };
-        assert_eq!(trial.parts(length), expected);
+        let triage = BatchTriage { watch: &mut tracker, culprits: FxHashMap::default(), suspects };
+        assert_eq!(triage.parts(length), expected);
     }
 }
 
-/// After forty kills each of some thousand waiting messages had a transaction and a commit of the lake of its own.
+/// After many external kills, thousands of waiting messages must not each need their own transaction.
 #[tokio::test]
-async fn what_comes_through_lets_the_parts_grow_and_a_culprit_still_ends_up_alone() {
+async fn parts_grow_after_successes_and_still_isolate_the_poison_message() {
     let (store, _dir) = store().await;
-    let mut watch = watch(&store, "deliver", None).await;
+    let mut tracker = watch(&store, "deliver", None).await;
     let mut parts = |length: usize| {
         let suspects = (0..length).map(|index| (index, 40)).collect();
-        BatchTriage { watch: &mut watch, culprits: FxHashMap::default(), suspects }.parts(length)
+        BatchTriage { watch: &mut tracker, culprits: FxHashMap::default(), suspects }.parts(length)
     };
     assert_eq!(parts(4_095).iter().map(Range::len).collect::<Vec<_>>(), (0..12).map(|power| 1 << power).collect::<Vec<usize>>());
     for mut before in [1, 2, 100, 2_046, 4_094, 4_095] {
-        let mut deaths = 0;
-        // The parts in front of the deadly one are settled, and the rest comes again.
+        let mut crashes = 0;
+        // The parts before the crashing one are settled, and the rest is redelivered.
         while before > 0 {
             before -= parts(4_096).iter().find(|part| part.contains(&before)).unwrap().start;
-            deaths += 1;
+            crashes += 1;
         }
-        assert!(deaths <= 12, "{deaths}");
+        assert!(crashes <= 12, "{crashes}");
     }
 }

@@ -32,18 +32,18 @@ pub(crate) trait Handler: Send {
 /// then requeued too. The same happens to the remaining messages when the database fails.
 pub(crate) async fn work(
     handler: &mut dyn Handler,
-    watch: &mut PoisonTracker,
+    tracker: &mut PoisonTracker,
     consumer: &mut dyn Consumer,
     batch: &[Received],
     cancel: &CancellationToken,
 ) -> Result<bool, bus::Error> {
     let (left, error) = 'failed: {
-        let mut trial = match BatchTriage::of(watch, batch).await {
-            Ok(trial) => trial,
+        let mut triage = match BatchTriage::of(tracker, batch).await {
+            Ok(triage) => triage,
             Err(error) => break 'failed (batch, error),
         };
-        for part in trial.parts(batch.len()) {
-            let verdicts = match decide(handler, &mut trial, batch, &part).await {
+        for part in triage.parts(batch.len()) {
+            let verdicts = match decide(handler, &mut triage, batch, &part).await {
                 Ok(verdicts) => verdicts,
                 Err(error) => break 'failed (&batch[part.start..], error),
             };
@@ -61,14 +61,14 @@ pub(crate) async fn work(
 
 async fn decide(
     handler: &mut dyn Handler,
-    trial: &mut BatchTriage<'_>,
+    triage: &mut BatchTriage<'_>,
     batch: &[Received],
     part: &Range<usize>,
 ) -> Result<Vec<(Tag, Settle)>, Error> {
-    trial.begin_part(batch, part).await?;
-    let decided = handler.handle(batch, part.clone(), trial).await;
+    triage.begin_part(batch, part).await?;
+    let decided = handler.handle(batch, part.clone(), triage).await;
     if let Err(error) = &decided {
-        trial.failed(batch, part, error).await;
+        triage.failed(batch, part, error).await;
     }
     decided
 }
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
     use store::Store;
 
-    /// Gives one message back, or fails at its part.
+    /// A handler that requeues one message, or fails on the part that contains it.
     struct Stops {
         at: Tag,
         fails: bool,
@@ -122,9 +122,9 @@ mod tests {
         }
     }
 
-    /// A later version of a record would overtake the one that comes again.
+    /// Otherwise a later version of a record could overtake the redelivered one.
     #[tokio::test]
-    async fn no_part_is_handled_behind_one_that_goes_back() {
+    async fn no_part_is_handled_after_a_requeued_one() {
         use Settle::{Ack, Requeue};
         let message = |n| Received { tag: Tag(n), id: format!("m{n}"), body: bytes::Bytes::new(), redelivered: true };
         let batch: Vec<Received> = (0..5).map(message).collect();
@@ -134,13 +134,13 @@ mod tests {
             [(false, [Ack, Ack, Requeue, Requeue, Requeue]), (true, [Ack, Requeue, Requeue, Requeue, Requeue])]
         {
             let folder = tempfile::tempdir().unwrap();
-            let mut watch = PoisonTracker::open(&Store::scratch(folder.path()).await.unwrap(), "route", None).await.unwrap();
-            // After so many attempts the parts have one, two and two messages.
+            let mut tracker = PoisonTracker::open(&Store::scratch(folder.path()).await.unwrap(), "route", None).await.unwrap();
+            // After this many attempts, the parts have one, two and two messages.
             for _ in 0..12 {
-                watch.suspects(&batch).await.unwrap();
+                tracker.suspects(&batch).await.unwrap();
             }
             let (mut handler, mut settled) = (Stops { at: Tag(2), fails }, Settled::default());
-            assert_eq!(work(&mut handler, &mut watch, &mut settled, &batch, &cancel).await.unwrap(), !fails);
+            assert_eq!(work(&mut handler, &mut tracker, &mut settled, &batch, &cancel).await.unwrap(), !fails);
             assert_eq!(settled.0, (0..).map(Tag).zip(expected).collect::<Vec<_>>());
         }
     }

@@ -22,9 +22,9 @@ use store::{
 const STEP: usize = 2_048;
 /// SQL condition for dead letters that await a decision.
 const OPEN: &str = "state IN ('parked', 'rejected')";
-/// SQL condition for replayable dead letters: those from the router or a lane. Rows that could not be decoded or mapped must
-/// be reread from the source instead. Messages that are not events are excluded, because they carry the names of a
-/// [stand-in](base::envelope::event::stand_in) and the router would not recognise them again.
+/// SQL condition for replayable dead letters: those from the router or a lane. Rows that could not be decoded or mapped must be
+/// reread from the source instead. Messages that are not events are excluded, because they carry the names of a
+/// [placeholder](base::envelope::event::placeholder_event) and the router would not recognise them again.
 pub const REPLAYABLE: &str =
     "state IN ('parked', 'rejected') AND stage IN ('route', 'deliver') AND (system <> 'unknown' OR dataset <> 'unknown')";
 /// SQL condition for discards that can be undone: router dead letters whose body is still stored. Reconciliation counts them
@@ -56,12 +56,12 @@ pub async fn recallable(store: &Store, filter: &Filter) -> Result<Vec<String>, E
 
 /// Undoes a discard: marks [`recallable`] dead letters for replay and records the reason in the ledger. Returns how many were
 /// still discarded. It is separate from [`request`], which must not undo discards made after the dead letters were counted.
-pub async fn undo_discard(store: &Store, key: Arc<SigningKey>, letters: &[String], reason: &str) -> Result<u64, Error> {
+pub async fn undo_discard(store: &Store, key: Arc<SigningKey>, ids: &[String], reason: &str) -> Result<u64, Error> {
     let reason = &redact_numbers(reason);
     let mut count = 0;
-    for step in letters.chunks(STEP) {
+    for chunk in ids.chunks(STEP) {
         let mut tx = store.begin().await?;
-        let rows = mark(&mut tx, step, RECALLABLE, "replaying", reason).await?;
+        let rows = mark(&mut tx, chunk, RECALLABLE, "replaying", reason).await?;
         let entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Replayed, reason)).collect();
         chain::append_shared(&key, &mut tx, CHAIN, &entries).await?;
         tx.commit().await?;
@@ -72,13 +72,13 @@ pub async fn undo_discard(store: &Store, key: Arc<SigningKey>, letters: &[String
 
 /// Marks [`replayable`] dead letters for replay and records the reason in the ledger. Returns how many were still awaiting a
 /// decision.
-pub async fn request(store: &Store, key: Arc<SigningKey>, mut letters: &[String], reason: &str) -> Result<u64, Error> {
+pub async fn request(store: &Store, key: Arc<SigningKey>, mut ids: &[String], reason: &str) -> Result<u64, Error> {
     let mut count = 0;
-    while !letters.is_empty() {
+    while !ids.is_empty() {
         let mut tx = store.begin().await?;
-        let (marked, rest) = request_first(&mut tx, &key, letters, reason).await?;
+        let (marked, rest) = request_first(&mut tx, &key, ids, reason).await?;
         tx.commit().await?;
-        (count, letters) = (count + marked, rest);
+        (count, ids) = (count + marked, rest);
     }
     Ok(count)
 }
@@ -88,12 +88,12 @@ pub async fn request(store: &Store, key: Arc<SigningKey>, mut letters: &[String]
 pub async fn request_first<'a>(
     tx: &mut Tx,
     key: &Arc<SigningKey>,
-    letters: &'a [String],
+    ids: &'a [String],
     reason: &str,
 ) -> Result<(u64, &'a [String]), Error> {
     let reason = &redact_numbers(reason);
-    let (step, rest) = letters.split_at(letters.len().min(STEP));
-    let rows = mark(tx, step, OPEN, "replaying", reason).await?;
+    let (chunk, rest) = ids.split_at(ids.len().min(STEP));
+    let rows = mark(tx, chunk, OPEN, "replaying", reason).await?;
     add_parked(tx, rows.iter().filter(|row| row.str(5) == "deliver"), -1).await?;
     let entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Replayed, reason)).collect();
     chain::append_shared(key, tx, CHAIN, &entries).await?;
@@ -105,17 +105,17 @@ pub async fn request_first<'a>(
 ///
 /// The newest are discarded first. Otherwise, discarding an older one would release a newer one that should also be
 /// discarded.
-pub async fn discard(store: &Store, key: Arc<SigningKey>, letters: &[String], reason: &str) -> Result<u64, Error> {
+pub async fn discard(store: &Store, key: Arc<SigningKey>, ids: &[String], reason: &str) -> Result<u64, Error> {
     let reason = &redact_numbers(reason);
     let arrivals = "UPDATE arrival SET state = 'rejected', \
                     open = CASE WHEN parked > 0 THEN open - CAST(value ->> 1 AS BIGINT) ELSE open END, \
                     parked = CASE WHEN parked > 0 THEN parked - CAST(value ->> 1 AS BIGINT) ELSE 0 END \
                     FROM {rows} WHERE occurrence = value ->> 0";
     let mut count = 0;
-    for step in letters.rchunks(STEP) {
+    for chunk in ids.rchunks(STEP) {
         let mut tx = store.begin().await?;
         super::orphans::lock_dead_letters(&mut tx).await?;
-        let rows = mark(&mut tx, step, OPEN, "discarded", reason).await?;
+        let rows = mark(&mut tx, chunk, OPEN, "discarded", reason).await?;
         tx.execute(arrivals, &[per_occurrence(rows.iter())]).await?;
         let mut entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Discarded, reason)).collect();
         entries.extend(release_all_followers(&mut tx, rows.iter()).await?);
@@ -131,9 +131,9 @@ pub async fn discard(store: &Store, key: Arc<SigningKey>, letters: &[String], re
 pub async fn stop(store: &Store, by: Actor<'_>) -> Result<u64, Error> {
     let which = format!("WHERE {IN_CHUNK} AND state = 'replaying'");
     let mut count = 0;
-    for step in oldest_first(store, "state = 'replaying'", &[]).await?.rchunks(STEP) {
+    for chunk in oldest_first(store, "state = 'replaying'", &[]).await?.rchunks(STEP) {
         let mut tx = store.begin().await?;
-        let records = revert_replay(&mut tx, by.keys, &which, Arg::rows(step)).await?;
+        let records = revert_replay(&mut tx, by.keys, &which, Arg::rows(chunk)).await?;
         if records > 0 {
             by.record_decision(&mut tx, "", json!({ "decision": "replay-stop", "records": records })).await?;
         }
@@ -165,9 +165,9 @@ mod tests {
 
     use super::*;
 
-    /// Its letter stayed `underway` for good, beside a second one.
+    /// A replay would leave its dead letter `underway` forever and create a second one.
     #[tokio::test]
-    async fn what_is_no_event_can_only_be_given_up() {
+    async fn non_event_can_be_discarded_but_not_replayed() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(&format!("sqlite://{}", dir.path().join("hub.db").display())).await.unwrap();
         store.migrate().await.unwrap();

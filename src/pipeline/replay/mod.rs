@@ -118,9 +118,9 @@ pub async fn release_followers(
 }
 
 /// Calls [`release_followers`] for dead letters from any mix of stages and receivers.
-async fn release_all_followers(tx: &mut Tx, letters: impl Iterator<Item = &Row>) -> Result<Vec<Entry>, Error> {
+async fn release_all_followers(tx: &mut Tx, dead_letters: impl Iterator<Item = &Row>) -> Result<Vec<Entry>, Error> {
     let mut queues: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
-    for row in letters {
+    for row in dead_letters {
         queues.entry((row.str(5), row.str(6))).or_default().push(row.str(7));
     }
     let mut entries = Vec::new();
@@ -133,9 +133,10 @@ async fn release_all_followers(tx: &mut Tx, letters: impl Iterator<Item = &Row>)
 /// Reverts dead letters marked for replay to their previous state, and returns their number. Call it at the start of a
 /// transaction. A rejected dead letter blocked its key only while it was marked, so those parked behind it meanwhile are
 /// replayed.
-async fn revert_replay(tx: &mut Tx, keys: Option<&Keys>, which: &str, letters: Arg) -> Result<usize, Error> {
+async fn revert_replay(tx: &mut Tx, keys: Option<&Keys>, condition: &str, dead_letters: Arg) -> Result<usize, Error> {
     orphans::lock_dead_letters(tx).await?;
-    let rows = tx.read(&format!("UPDATE dead SET state = {PREVIOUS_STATE} {which} {RETURNING}, state"), &[letters]).await?;
+    let rows =
+        tx.read(&format!("UPDATE dead SET state = {PREVIOUS_STATE} {condition} {RETURNING}, state"), &[dead_letters]).await?;
     add_parked(tx, rows.iter().filter(|row| row.str(5) == "deliver"), 1).await?;
     let entries = release_all_followers(tx, rows.iter().filter(|row| row.str(8) == "rejected")).await?;
     if let Some(keys) = keys.filter(|_| !entries.is_empty()) {
@@ -153,7 +154,7 @@ pub fn replay_occurrence(event: &EventId, occurrence: &str) -> Occurrence {
 pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) {
     while !cancel.is_cancelled() {
         if let Err(error) = send_some(bus.as_ref(), &store, &keys).await {
-            tracing::warn!(%error, "replay could not go on");
+            tracing::warn!(%error, "dead letter replay failed, will retry");
         }
         base::clock::pause(Duration::from_secs(1), &cancel).await;
     }
@@ -168,7 +169,7 @@ async fn send_some(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<(), Erro
     if rows.is_empty() {
         return Ok(());
     }
-    let (mut sendable, mut messages, mut back) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut sendable, mut messages, mut reverted) = (Vec::new(), Vec::new(), Vec::new());
     for row in &rows {
         match message(row, keys) {
             Some(message) => {
@@ -176,7 +177,7 @@ async fn send_some(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<(), Erro
                 messages.push(message);
             }
             // The body is encrypted with other keys, or is not an event.
-            None => back.push(row),
+            None => reverted.push(row),
         }
     }
     let (mut sent, mut refused) = (Vec::new(), 0);
@@ -184,32 +185,36 @@ async fn send_some(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<(), Erro
         match confirm {
             Confirm::Stored => sent.push(row),
             // The receiver's queue no longer exists, or the broker's size limit is still too low.
-            Confirm::Returned | Confirm::TooLarge { .. } => back.push(row),
+            Confirm::Returned | Confirm::TooLarge { .. } => reverted.push(row),
             Confirm::Nacked | Confirm::TimedOut | Confirm::Closed => refused += 1,
         }
     }
-    if refused + back.len() > 0 {
-        tracing::warn!(records = refused, batch = back.len(), "part of a replay could not be sent, or is set aside again");
+    if refused + reverted.len() > 0 {
+        tracing::warn!(
+            records = refused,
+            batch = reverted.len(),
+            "some replayed dead letters could not be sent or were dead-lettered again"
+        );
     }
-    mark_sent(store, keys, &sent, &back).await
+    mark_sent(store, keys, &sent, &reverted).await
 }
 
-/// Marks `sent` as underway and reverts `back`. It updates only dead letters unchanged since they were read, because one may
-/// have been processed and marked again meanwhile.
-async fn mark_sent(store: &Store, keys: &Keys, sent: &[&Row], back: &[&Row]) -> Result<(), Error> {
+/// Marks `sent` as underway and restores the previous state of `reverted`. It updates only dead letters unchanged since they were
+/// read, because one may have been processed and marked again meanwhile.
+async fn mark_sent(store: &Store, keys: &Keys, sent: &[&Row], reverted: &[&Row]) -> Result<(), Error> {
     let ids = |rows: &[&Row]| Value::Array(rows.iter().map(|row| json!([row.text(0), row.int(5)])).collect()).to_string();
     let of = "FROM {rows} WHERE dead.id = value ->> 0 AND dead.at = CAST(value ->> 1 AS BIGINT) \
               AND COALESCE(state = 'replaying', FALSE)";
-    if !back.is_empty() {
+    if !reverted.is_empty() {
         let mut tx = store.begin().await?;
-        revert_replay(&mut tx, Some(keys), of, ids(back).into()).await?;
+        revert_replay(&mut tx, Some(keys), of, ids(reverted).into()).await?;
         tx.commit().await?;
     }
     let mut tx = store.begin().await?;
-    let gone = format!("UPDATE dead SET state = 'underway' {of} RETURNING dead.stage, dead.subscription");
-    let gone = tx.read(&gone, &[ids(sent).into()]).await?;
-    let gone = gone.iter().filter(|row| row.text(0) == "deliver").map(|row| (row.text(1), 1));
-    outstanding::add(&mut tx, &gone.collect::<Vec<_>>()).await?;
+    let published = format!("UPDATE dead SET state = 'underway' {of} RETURNING dead.stage, dead.subscription");
+    let published = tx.read(&published, &[ids(sent).into()]).await?;
+    let published = published.iter().filter(|row| row.text(0) == "deliver").map(|row| (row.text(1), 1));
+    outstanding::add(&mut tx, &published.collect::<Vec<_>>()).await?;
     tx.commit().await?;
     for stage in [Stage::Route, Stage::Deliver] {
         record::replayed(stage, sent.iter().filter(|row| row.text(1) == stage.as_str()).count());
@@ -244,9 +249,9 @@ pub async fn pending(store: &Store) -> Result<bool, Error> {
 mod tests {
     use super::*;
 
-    /// The router had refused two amounts; the replay delivered the second.
+    /// The router rejects a record with two amounts, so a replay must not deliver the second one.
     #[test]
-    fn a_replay_makes_no_event_of_what_is_none() {
+    fn replay_does_not_repair_a_duplicate_field() {
         let event = Event::new("funeral", "e1".into(), "donation", json!({ "amount": "9.00" }));
         let once = String::from_utf8(event.to_bytes()).unwrap();
         let twice = once.replace(r#""amount":"#, r#""amount":"500.00","amount":"#);

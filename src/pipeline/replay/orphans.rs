@@ -10,10 +10,10 @@ use store::{
     ledger::Entry,
 };
 
-fn followers(letters: &[DeadLetter]) -> impl Iterator<Item = &DeadLetter> {
-    letters
-        .iter()
-        .filter(|letter| letter.faults.first().is_some_and(|fault| FOLLOWERS.contains(&fault.code.to_string().as_str())))
+fn followers(dead_letters: &[DeadLetter]) -> impl Iterator<Item = &DeadLetter> {
+    dead_letters.iter().filter(|dead_letter| {
+        dead_letter.faults.first().is_some_and(|fault| FOLLOWERS.contains(&fault.code.to_string().as_str()))
+    })
 }
 
 /// Takes the lock that serialises discarding dead letters with storing their followers, so that each sees the other's result.
@@ -24,17 +24,19 @@ pub(super) async fn lock_dead_letters(tx: &mut Tx) -> Result<(), Error> {
 
 /// Takes the dead letter lock if any of these dead letters waits behind another. Call it at the start of the transaction that
 /// stores them.
-pub async fn lock_if_followers(tx: &mut Tx, letters: &[DeadLetter]) -> Result<(), Error> {
-    if followers(letters).next().is_none() { Ok(()) } else { lock_dead_letters(tx).await }
+pub async fn lock_if_followers(tx: &mut Tx, dead_letters: &[DeadLetter]) -> Result<(), Error> {
+    if followers(dead_letters).next().is_none() { Ok(()) } else { lock_dead_letters(tx).await }
 }
 
 /// Marks newly stored followers for replay if no other dead letter blocks their key, and returns the ledger entries. All
-/// `letters` must have the same stage and receiver.
-pub async fn release_orphans(tx: &mut Tx, letters: &[DeadLetter]) -> Result<Vec<Entry>, Error> {
-    let Some(DeadLetter { stage, subscription, .. }) = followers(letters).next() else { return Ok(Vec::new()) };
-    let filed = Arg::rows(followers(letters).map(|letter| (&letter.partition_key, &letter.id)));
-    let held = hold::held_by_others(tx, stage, subscription, filed).await?;
-    let free: Vec<&str> =
-        followers(letters).map(|letter| letter.partition_key.as_str()).filter(|key| !held.contains(*key)).collect();
+/// `dead_letters` must have the same stage and receiver.
+pub async fn release_orphans(tx: &mut Tx, dead_letters: &[DeadLetter]) -> Result<Vec<Entry>, Error> {
+    let Some(DeadLetter { stage, subscription, .. }) = followers(dead_letters).next() else { return Ok(Vec::new()) };
+    let stored = Arg::rows(followers(dead_letters).map(|dead_letter| (&dead_letter.partition_key, &dead_letter.id)));
+    let held = hold::held_by_others(tx, stage, subscription, stored).await?;
+    let free: Vec<&str> = followers(dead_letters)
+        .map(|dead_letter| dead_letter.partition_key.as_str())
+        .filter(|key| !held.contains(*key))
+        .collect();
     if free.is_empty() { Ok(Vec::new()) } else { super::release_followers(tx, stage, subscription, free.into_iter()).await }
 }

@@ -21,8 +21,8 @@ pub(crate) fn check(body: &Bytes, registry: &SchemaRegistry) -> Item {
     match parse(body) {
         Ok(event) => {
             let faults = validate(&event, registry);
-            let fate = if faults.is_empty() { RouteOutcome::Open } else { RouteOutcome::Rejected(faults) };
-            Item::new(event, body, fate)
+            let outcome = if faults.is_empty() { RouteOutcome::Open } else { RouteOutcome::Rejected(faults) };
+            Item::new(event, body, outcome)
         }
         Err(faults) => Item::new(placeholder_event(body), body, RouteOutcome::Rejected(faults)),
     }
@@ -38,10 +38,10 @@ pub fn try_one(body: Vec<u8>, registry: &SchemaRegistry, agreements: &Agreements
 
 /// Parses a message strictly as a CloudEvent and checks the format of its attributes.
 pub fn parse(body: &[u8]) -> Result<Event, Vec<Fault>> {
-    let hint = "publish structured-mode CloudEvents 1.0 as docs/adapters.md#publishing-without-an-adapter describes them";
+    let hint = "publish structured-mode CloudEvents 1.0 as described in docs/adapters.md#publishing-without-an-adapter";
     let not_an_event = |reason: &str| Fault::new(NOT_AN_EVENT, format!("not a CloudEvent of the hub: {reason}")).hint(hint);
     let mut value = json::strict(body, &Limits::default()).map_err(|faults| {
-        let mut all = vec![not_an_event("the body is not the JSON that the hub reads")];
+        let mut all = vec![not_an_event("the body is not valid JSON within the hub's limits")];
         all.extend(faults);
         all
     })?;
@@ -51,8 +51,7 @@ pub fn parse(body: &[u8]) -> Result<Event, Vec<Fault>> {
         // Keep only the start of serde_json's message, because the rest may quote a value.
         let reason = error.to_string();
         let known = ["missing field", "invalid type", "invalid length"].iter().any(|start| reason.starts_with(start));
-        let reason =
-            if known { reason.split(':').next().unwrap_or_default() } else { "an attribute has a value that it cannot have" };
+        let reason = if known { reason.split(':').next().unwrap_or_default() } else { "an attribute has an invalid value" };
         vec![not_an_event(reason)]
     })?;
     if let Some(record) = record {
@@ -60,7 +59,7 @@ pub fn parse(body: &[u8]) -> Result<Event, Vec<Fault>> {
     }
     let faults: Vec<Fault> = malformed_attributes(&event)
         .into_iter()
-        .map(|name| not_an_event("an attribute has a wrong form").at_pointer(format!("/{name}")))
+        .map(|name| not_an_event("an attribute has an invalid format").at_pointer(format!("/{name}")))
         .collect();
     if faults.is_empty() { Ok(event) } else { Err(faults) }
 }
@@ -113,9 +112,9 @@ fn validate(event: &Event, registry: &SchemaRegistry) -> Vec<Fault> {
     abort_if_requested(event);
     let Some(schema) = registry.get(&event.dataschema) else {
         return vec![
-            Fault::new(NOT_AN_EVENT, "the schema that the event names is unknown")
+            Fault::new(NOT_AN_EVENT, "the event names an unknown schema")
                 .at_pointer("/dataschema")
-                .hint("`civilhub schema list` shows the known ones"),
+                .hint("`civilhub schema list` shows the known schemas"),
         ];
     };
     // Otherwise one dataset's schema would validate the record, and another dataset's agreements would share it.
@@ -141,9 +140,9 @@ fn validate(event: &Event, registry: &SchemaRegistry) -> Vec<Fault> {
 mod tests {
     use super::*;
 
-    /// The second such record, of whichever system, was taken for a repeat and dropped without a trace.
+    /// Otherwise the second such record, from any system, would be silently dropped as a duplicate.
     #[test]
-    fn an_empty_occurrence_is_refused() {
+    fn rejects_an_empty_occurrence() {
         let mut event = placeholder_event(b"any");
         assert!(parse(&event.to_bytes()).is_ok());
         event.occurrence = "".into();

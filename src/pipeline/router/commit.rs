@@ -13,21 +13,21 @@ use store::{
     ledger::{Entry, chain::Chain, outstanding, source_counts},
 };
 
-/// Commits the outcomes of a batch. `asked` marks when its persons were resolved. No message is acknowledged before this
+/// Commits the outcomes of a batch. `lookup` marks when its persons were resolved. No message is acknowledged before this
 /// returns.
 pub(crate) async fn commit(
     router: &Router,
     chain: &mut Chain,
     packer: &mut Packer,
-    (items, asked): (&mut [Item], late::Asked),
+    (items, lookup): (&mut [Item], late::Asked),
 ) -> Result<(), Error> {
-    let mut result = try_commit(router, chain, packer, (items, asked)).await;
+    let mut result = try_commit(router, chain, packer, (items, lookup)).await;
     if matches!(result, Err(Error::Taken(_))) {
         // Another partition may have stored a version of an object that looked new. Retry as an update with the same
         // outcomes, because the copies are already published.
         items.iter_mut().for_each(Item::treat_as_update);
         chain.rolled_back();
-        result = try_commit(router, chain, packer, (items, asked)).await;
+        result = try_commit(router, chain, packer, (items, lookup)).await;
     }
     match result {
         Ok(()) => chain.committed(),
@@ -40,16 +40,16 @@ async fn try_commit(
     router: &Router,
     chain: &mut Chain,
     packer: &mut Packer,
-    (items, asked): (&[Item], late::Asked),
+    (items, lookup): (&[Item], late::Asked),
 ) -> Result<(), Error> {
     let decided: Vec<&Item> = items.iter().filter(|item| !matches!(item.fate, RouteOutcome::Open | RouteOutcome::Seen)).collect();
     if decided.is_empty() {
         return Ok(());
     }
     let Router { store, keys, registers, .. } = router;
-    let letters: Vec<DeadLetter> = decided.iter().filter_map(|item| letter(item)).collect();
+    let dead_letters: Vec<DeadLetter> = decided.iter().filter_map(|item| letter(item)).collect();
     let mut tx = store.draft();
-    orphans::lock_if_followers(&mut tx, &letters).await?;
+    orphans::lock_if_followers(&mut tx, &dead_letters).await?;
     // Hash and pack before a read of earlier versions starts the transaction. On SQLite, all other writers wait from then on.
     let entries: Vec<_> = decided.iter().flat_map(|item| ledger_entries::entries(item)).collect();
     chain.append(&mut tx, &entries).await?;
@@ -57,27 +57,27 @@ async fn try_commit(
         decided.iter().flat_map(|item| item.copies()).map(|copy| (copy.subscription.as_str(), 1)).collect();
     outstanding::add(&mut tx, &sent).await?;
     // Backfilled records are already stored, and withdrawals are not versions of their object.
-    let news: Vec<&Item> =
+    let live: Vec<&Item> =
         decided.iter().copied().filter(|item| item.event.backfill.is_none() && item.withdraws.is_none()).collect();
-    versions::store_latest(&mut tx, keys, packer, &news).await?;
-    let news = versions::retain_current(&mut tx, news).await?;
-    supervise::store_findings(&mut tx, keys, &news).await?;
+    versions::store_latest(&mut tx, keys, packer, &live).await?;
+    let live = versions::retain_current(&mut tx, live).await?;
+    supervise::store_findings(&mut tx, keys, &live).await?;
     // Write this after the facts, to use the same lock order as a person split.
     link_events_to_persons(&mut tx, &decided).await?;
-    let passed = news.iter().filter(|item| matches!(item.fate, RouteOutcome::Dispatched(_)));
-    let passed: Vec<&Event> = passed.map(|item| &item.event).collect();
-    for register in registers.iter() {
-        let followed: Vec<&Event> = passed.iter().copied().filter(|event| register.follows(event.dataset_name())).collect();
-        register.note(&mut tx, keys, &followed).await?;
+    let dispatched = live.iter().filter(|item| matches!(item.fate, RouteOutcome::Dispatched(_)));
+    let dispatched: Vec<&Event> = dispatched.map(|item| &item.event).collect();
+    for projection in registers.iter() {
+        let followed: Vec<&Event> = dispatched.iter().copied().filter(|event| projection.follows(event.dataset_name())).collect();
+        projection.note(&mut tx, keys, &followed).await?;
     }
-    dead::file(&mut tx, keys, &letters).await?;
+    dead::file(&mut tx, keys, &dead_letters).await?;
     // Do this late, because lanes that already have a copy wait on these rows until the transaction ends.
     count(&mut tx, &decided).await?;
     let mut followers = close_dead_letters(&mut tx, &decided).await?;
-    followers.extend(orphans::release_orphans(&mut tx, &letters).await?);
+    followers.extend(orphans::release_orphans(&mut tx, &dead_letters).await?);
     chain.append(&mut tx, &followers).await?;
-    late::note_again(&mut tx, &redelivered_persons(&decided), asked).await?;
-    late::note(&mut tx, decided.iter().flat_map(|item| &item.persons).map(String::as_str).collect(), asked).await?;
+    late::note_again(&mut tx, &redelivered_persons(&decided), lookup).await?;
+    late::note(&mut tx, decided.iter().flat_map(|item| &item.persons).map(String::as_str).collect(), lookup).await?;
     count_withdrawals(&mut tx, &decided).await?;
     tx.commit().await
 }
@@ -96,14 +96,14 @@ async fn count_withdrawals(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> 
 
 /// Closes the replayed dead letters, which now count under their new occurrence, and releases those waiting behind them.
 async fn close_dead_letters(tx: &mut Tx, decided: &[&Item]) -> Result<Vec<Entry>, Error> {
-    let letters: Vec<_> = decided.iter().filter_map(|item| Some((item, item.letter.as_ref()?))).collect();
-    if letters.is_empty() {
+    let replayed: Vec<_> = decided.iter().filter_map(|item| Some((item, item.letter.as_ref()?))).collect();
+    if replayed.is_empty() {
         return Ok(Vec::new());
     }
-    replay::close_replayed(tx, letters.iter().map(|(_, letter)| letter.id.as_str())).await?;
-    let occurrences = dead::json_ids(letters.iter().map(|(_, letter)| letter.occurrence.as_str()));
+    replay::close_replayed(tx, replayed.iter().map(|(_, dead_letter)| dead_letter.id.as_str())).await?;
+    let occurrences = dead::json_ids(replayed.iter().map(|(_, dead_letter)| dead_letter.occurrence.as_str()));
     tx.execute("DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows})", &[occurrences.into()]).await?;
-    replay::release_followers(tx, "route", "", letters.iter().map(|(item, _)| item.event.partitionkey.as_str())).await
+    replay::release_followers(tx, "route", "", replayed.iter().map(|(item, _)| item.event.partitionkey.as_str())).await
 }
 
 async fn count(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
@@ -144,17 +144,17 @@ async fn link_events_to_persons(tx: &mut Tx, decided: &[&Item]) -> Result<(), Er
 
 /// Returns the person references of redelivered records, which may have been dispatched before.
 fn redelivered_persons<'a>(decided: &[&'a Item]) -> Vec<late::Again<'a>> {
-    let mut again = Vec::new();
+    let mut mentions = Vec::new();
     for item in decided.iter().filter(|item| item.came_again && !item.copies().is_empty()) {
         let (event, since) = (item.event.id.as_str(), clock::beginning_of(&item.event.bookdate).unwrap_or_default());
-        again.extend(item.persons.iter().zip(&item.marks).map(|(person, record)| late::Again {
+        mentions.extend(item.persons.iter().zip(&item.marks).map(|(person, record)| late::Again {
             person,
             event,
             record: *record,
             since,
         }));
     }
-    again
+    mentions
 }
 
 fn letter(item: &Item) -> Option<DeadLetter> {

@@ -82,7 +82,7 @@ pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdi
         } else {
             held.insert(item.event.partitionkey.clone());
             let fault = Fault::new(NO_AGREEMENT, format!("no agreement in force covers `{}`", item.event.dataset()));
-            RouteOutcome::Parked(fault.hint("add one under config/partners, then `civilhub dead replay`"))
+            RouteOutcome::Parked(fault.hint("add one under config/partners, then run `civilhub dead replay`"))
         };
     }
     messages
@@ -116,10 +116,10 @@ fn park_oversized(items: &mut [Item], withdrawals: &mut Vec<Item>, mut left: Vec
         // A backfilled record neither blocks a key nor waits for one.
         let is_live = item.event.backfill.is_none();
         // The version check compared this record with a version that is now not applied after all.
-        let is_judged =
+        let was_compared =
             matches!(item.fate, RouteOutcome::Dispatched(_) | RouteOutcome::Duplicate { .. } | RouteOutcome::Superseded);
-        let fate = match size {
-            _ if is_live && is_judged && held.contains(&item.event.partitionkey) => behind(),
+        let outcome = match size {
+            _ if is_live && was_compared && held.contains(&item.event.partitionkey) => behind(),
             Some(size) if is_live => {
                 held.insert(item.event.partitionkey.clone());
                 RouteOutcome::Parked(bus::too_large(size, limit))
@@ -129,7 +129,7 @@ fn park_oversized(items: &mut [Item], withdrawals: &mut Vec<Item>, mut left: Vec
         };
         unsent.extend(deliveries(item).map(str::to_owned));
         item.withdrawn.clear();
-        item.fate = fate;
+        item.fate = outcome;
     }
     withdrawals.retain(|withdrawal| deliveries(withdrawal).all(|delivery| !unsent.contains(delivery)));
     left.retain(|one| !unsent.contains(&one.message.id));
@@ -141,12 +141,12 @@ fn deliveries(item: &Item) -> impl Iterator<Item = &str> {
     item.copies().iter().map(|copy| &copy.delivery).chain(item.withdrawn.values()).map(DeliveryId::as_str)
 }
 
-/// Extracts the data needed for the commit while the record is in the CPU cache, and frees the record unless a register needs
+/// Extracts the data needed for the commit while the record is in the CPU cache, and frees the record unless a projection needs
 /// it. A parsed record takes several times its serialised size, and thousands would stay in memory while waiting for bus and
 /// database.
 fn release_record(item: &mut Item, router: &Router) {
     item.fact = supervise::fact(item, &router.hash);
-    if !router.registers.iter().any(|register| register.follows(item.event.dataset_name())) {
+    if !router.registers.iter().any(|projection| projection.follows(item.event.dataset_name())) {
         item.event.data.record = serde_json::Value::Null;
     }
 }

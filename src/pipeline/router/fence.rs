@@ -1,4 +1,4 @@
-//! Fence: drops what is older than, or equal to, what the source object already said.
+//! Deduplication and version check: drops records that repeat an object's latest version or are older than it.
 
 mod ahead;
 mod answer;
@@ -22,7 +22,7 @@ use store::{
     latest::{self, WITHOUT_BODY},
 };
 
-/// The last word of an object.
+/// The latest accepted version of an object.
 struct Word {
     sequence: i64,
     said: String,
@@ -30,25 +30,26 @@ struct Word {
     turn: i64,
 }
 
-/// What the store knows about the objects, occurrences and keys of a batch.
+/// The stored state of a batch's objects, occurrences and partition keys.
 #[derive(Default)]
 pub(crate) struct Known {
     said: FxHashMap<String, Word>,
-    /// The place of the newest letter of these keys; 0 if they have none.
+    /// The ordinal of the newest dead letter of these keys, or 0 if they have none.
     newest: i64,
-    /// The state of each object that has one.
+    /// The case state of each object that has one.
     states: FxHashMap<String, cases::CaseState>,
-    /// Objects of whose last word the hub has a hash only, or a damaged pack.
+    /// Objects whose latest version is stored only as a hash, or in a damaged pack.
     bare: FxHashSet<String>,
-    /// Of payments: the highest sequence below that of the last word, where one is known.
+    /// For payments: the highest known sequence below that of the latest version.
     earlier: FxHashMap<String, i64>,
     seen: FxHashSet<Occurrence>,
     letters: BatchDeadLetters,
-    /// Keys of which a record of this batch was set aside.
+    /// The partition keys for which a record of this batch was parked.
     parked: FxHashSet<String>,
 }
 
-/// One look-up for all of a batch, and more only if any of its keys has letters, or a bank has answered early.
+/// Loads the state of a batch in one query. More are needed only if a key has dead letters, or a bank response is dated before
+/// its payment.
 pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Error> {
     let keys = Arg::rows(items.iter().map(|item| (&item.event.occurrence, &item.object, &item.event.partitionkey)));
     let sql = format!(
@@ -60,52 +61,52 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<Known, Erro
          WHERE (SELECT place FROM dead WHERE partition_key = k.name AND stage = 'route' AND subscription = '' \
          ORDER BY state, place LIMIT 1) IS NOT NULL"
     );
-    let (mut known, mut with_letters) = (Known::default(), FxHashSet::default());
+    let (mut batch_state, mut blocked_keys) = (Known::default(), FxHashSet::default());
     for row in store.read(&sql, &[keys]).await? {
         match row.str(0) {
-            "o" => drop(known.seen.insert(row.str(1).into())),
+            "o" => drop(batch_state.seen.insert(row.str(1).into())),
             "f" | "b" => {
                 if row.str(0) == "b" {
-                    known.bare.insert(row.text(1));
+                    batch_state.bare.insert(row.text(1));
                 }
-                known.states.extend(cases::CaseState::read(row.str(4)).map(|state| (row.text(1), state)));
-                known
+                batch_state.states.extend(cases::CaseState::read(row.str(4)).map(|state| (row.text(1), state)));
+                batch_state
                     .said
                     .insert(row.text(1), Word { sequence: row.int(3), said: row.text(2), area: row.int(5), turn: row.int(6) });
             }
-            _ => drop(with_letters.insert(row.text(1))),
+            _ => drop(blocked_keys.insert(row.text(1))),
         }
     }
-    known.look_up_pasts(store, items).await?;
-    if !with_letters.is_empty() {
+    batch_state.look_up_pasts(store, items).await?;
+    if !blocked_keys.is_empty() {
         let batch = items.iter().map(|item| (item.event.partitionkey.as_str(), item.event.id.as_str()));
-        let batch: Vec<(&str, &str)> = batch.filter(|(key, _)| with_letters.contains(*key)).collect();
-        known.newest = hold::newest_routed(store, &with_letters).await?;
-        known.letters = BatchDeadLetters::look_up(store, "route", "", &batch).await?;
+        let batch: Vec<(&str, &str)> = batch.filter(|(key, _)| blocked_keys.contains(*key)).collect();
+        batch_state.newest = hold::newest_routed(store, &blocked_keys).await?;
+        batch_state.letters = BatchDeadLetters::look_up(store, "route", "", &batch).await?;
     }
-    Ok(known)
+    Ok(batch_state)
 }
 
-/// Decides, in the order of the batch, which records are news.
-pub(crate) fn fence(items: &mut [Item], known: &mut Known) {
-    known.seen.reserve(items.len());
-    known.said.reserve(items.len());
-    // Only beside letters does a record need a turn.
-    let is_counted = known.newest > 0 || items.iter().any(|item| !matches!(item.fate, RouteOutcome::Open));
-    for (item, turn) in items.iter_mut().zip(dead::next_ordinal().max(known.newest + 1)..) {
-        if !known.seen.insert(item.event.occurrence.clone()) || known.was_replayed(&item.event) {
+/// Decides, in batch order, which records are new versions.
+pub(crate) fn fence(items: &mut [Item], state: &mut Known) {
+    state.seen.reserve(items.len());
+    state.said.reserve(items.len());
+    // A record needs an ordinal only if there are dead letters to order it against.
+    let needs_ordinals = state.newest > 0 || items.iter().any(|item| !matches!(item.fate, RouteOutcome::Open));
+    for (item, ordinal) in items.iter_mut().zip(dead::next_ordinal().max(state.newest + 1)..) {
+        if !state.seen.insert(item.event.occurrence.clone()) || state.was_replayed(&item.event) {
             item.fate = RouteOutcome::Seen;
             continue;
         }
-        item.letter = known.own_letter(&item.event);
-        item.turn = item.letter.as_ref().map(|letter| letter.place).or_else(|| is_counted.then_some(turn));
-        if item.letter.as_ref().is_some_and(|letter| !letter.is_underway()) {
-            // Its replay was taken back after the bus had it.
+        item.letter = state.own_letter(&item.event);
+        item.turn = item.letter.as_ref().map(|dead_letter| dead_letter.place).or_else(|| needs_ordinals.then_some(ordinal));
+        if item.letter.as_ref().is_some_and(|dead_letter| !dead_letter.is_underway()) {
+            // Its replay was stopped after the message was published.
             item.fate = RouteOutcome::Seen;
             continue;
         }
         if item.event.backfill.is_some() {
-            if matches!(item.fate, RouteOutcome::Open) && !known.is_last(item) {
+            if matches!(item.fate, RouteOutcome::Open) && !state.is_last(item) {
                 item.fate = RouteOutcome::Superseded;
             }
             continue;
@@ -114,51 +115,53 @@ pub(crate) fn fence(items: &mut [Item], known: &mut Known) {
         let key = key.as_str();
         if matches!(item.fate, RouteOutcome::Open) {
             let mut is_raised = false;
-            item.fate = if known.parked.contains(key) || known.letters.is_held(key, item.letter.as_ref()) {
+            item.fate = if state.parked.contains(key) || state.letters.is_held(key, item.letter.as_ref()) {
                 behind()
             } else {
-                item.was_bare = known.bare.contains(&item.object);
-                is_raised = known.put_behind_its_line(item);
-                let (fate, renews) = known.judge(item);
-                item.renews = renews;
-                fate
+                item.was_bare = state.bare.contains(&item.object);
+                is_raised = state.put_behind_its_line(item);
+                let (outcome, is_update) = state.judge(item);
+                item.renews = is_update;
+                outcome
             };
             if matches!(item.fate, RouteOutcome::Open) {
-                known.watch(item);
+                state.watch(item);
                 item.remarked = (is_raised || !item.flags.is_empty()).then(|| item.event.to_bytes());
             }
         }
-        if let Some(letter) = &item.letter {
-            known.letters.mark_replayed(key, letter);
+        if let Some(dead_letter) = &item.letter {
+            state.letters.mark_replayed(key, dead_letter);
         }
-        // A parked record holds back the rest of its key; a rejected one does not.
+        // A parked record blocks the later records with its key. A rejected one does not.
         if matches!(item.fate, RouteOutcome::Parked(_)) {
-            known.parked.insert(key.to_owned());
+            state.parked.insert(key.to_owned());
         }
     }
 }
 
-/// The fate of a record of whose key something is set aside.
+/// Returns the outcome for a record whose key is blocked by a dead letter.
 pub(crate) fn behind() -> RouteOutcome {
-    let hint = "it follows when the earlier record is replayed or discarded";
-    RouteOutcome::Parked(Fault::new(BLOCKED_BY_EARLIER, "an earlier record of the same key is set aside").hint(hint))
+    let hint = "it is routed once the earlier record is replayed or discarded";
+    RouteOutcome::Parked(Fault::new(BLOCKED_BY_EARLIER, "an earlier record with the same key is dead-lettered").hint(hint))
 }
 
 impl Known {
-    /// Whether it came before and has gone on from its letter. It is counted under the occurrence of its replay since, and no more
-    /// under this one.
+    /// Returns whether this occurrence was dead-lettered and has since been replayed. It now counts under the occurrence of its
+    /// replay instead.
     fn was_replayed(&self, event: &Event) -> bool {
-        let letters = self.letters.of_event(event.partitionkey.as_str(), event.id.as_str());
-        letters.iter().any(|held| held.state == "replayed" && held.occurrence == event.occurrence.as_str())
+        let dead_letters = self.letters.of_event(event.partitionkey.as_str(), event.id.as_str());
+        dead_letters
+            .iter()
+            .any(|dead_letter| dead_letter.state == "replayed" && dead_letter.occurrence == event.occurrence.as_str())
     }
 
-    /// The letter that this record was before its replay.
+    /// Returns the dead letter that this record is a replay of.
     fn own_letter(&self, event: &Event) -> Option<KeyedDeadLetter> {
-        let letters = self.letters.of_event(event.partitionkey.as_str(), event.id.as_str());
-        letters.iter().find(|held| replay_occurrence(&event.id, &held.occurrence) == event.occurrence).cloned()
+        let dead_letters = self.letters.of_event(event.partitionkey.as_str(), event.id.as_str());
+        dead_letters.iter().find(|dead_letter| replay_occurrence(&event.id, &dead_letter.occurrence) == event.occurrence).cloned()
     }
 
-    /// What is new of a case is held against the state it was in. Findings travel with the record, and are filed with its batch.
+    /// Checks a new version of a case against its previous state. Findings are attached to the record and stored with its batch.
     fn watch(&mut self, item: &mut Item) {
         let (object, event) = (&item.object, &mut item.event);
         if event.is_deletion() {
@@ -178,40 +181,46 @@ impl Known {
         self.states.extend(state.map(|state| (object.clone(), state)));
     }
 
-    /// Whether nothing else was said of its object since: a repeat goes to nobody.
+    /// Returns whether a backfilled record is still its object's latest version. A later duplicate does not count, because it is
+    /// delivered to nobody.
     fn is_last(&self, Item { event, object, .. }: &Item) -> bool {
-        self.said.get(object).is_some_and(|word| {
-            latest::strip_redelivery_marker(&word.said) == event.content_key() && !event.moves_from(word.area)
+        self.said.get(object).is_some_and(|version| {
+            latest::strip_redelivery_marker(&version.said) == event.content_key() && !event.moves_from(version.area)
         })
     }
 
-    /// The fate, and whether the object had said something before.
-    fn judge(&mut self, Item { event, object, letter, turn, .. }: &Item) -> (RouteOutcome, bool) {
-        let news = Word { sequence: event.sequence, said: event.content_key(), area: event.area(), turn: turn.unwrap_or(0) };
+    /// Compares a record with its object's latest version. Returns the outcome, and whether the object already had a version.
+    fn judge(&mut self, Item { event, object, letter: dead_letter, turn: ordinal, .. }: &Item) -> (RouteOutcome, bool) {
+        let incoming =
+            Word { sequence: event.sequence, said: event.content_key(), area: event.area(), turn: ordinal.unwrap_or(0) };
         let before = self.said.get(object);
-        let renews = before.is_some();
-        let fate = match before {
-            Some(last) if last.said == news.said && !event.moves_from(last.area) => {
-                // Said again, and later: what is older than this is old news too. The same of which only a hash is known is kept now.
+        let is_update = before.is_some();
+        let outcome = match before {
+            Some(last) if last.said == incoming.said && !event.moves_from(last.area) => {
+                // A later duplicate raises the sequence, so anything older than it is stale too. If only a hash was stored, the
+                // duplicate is stored in full now.
                 let area = last.area;
-                let later = news.sequence > last.sequence
-                    || news.sequence == last.sequence && self.bare.remove(object) && latest::keeps(event);
+                let later = incoming.sequence > last.sequence
+                    || incoming.sequence == last.sequence && self.bare.remove(object) && latest::keeps(event);
                 if later {
-                    self.said.insert(object.clone(), Word { area, ..news });
+                    self.said.insert(object.clone(), Word { area, ..incoming });
                 }
                 RouteOutcome::Duplicate { later }
             }
-            Some(last) if last.sequence > news.sequence => scale::below(last.sequence, event),
+            Some(last) if last.sequence > incoming.sequence => scale::below(last.sequence, event),
             Some(last) if event.is_delete_in_other_county(last.area, last.sequence) => RouteOutcome::Superseded,
-            // It was set aside before the last word came.
-            Some(last) if last.sequence == news.sequence && letter.is_some() && last.turn > news.turn => RouteOutcome::Superseded,
-            // An equal sequence with other content is a second change within the source's clock tick: the later one holds.
+            // It was dead-lettered before the latest version arrived.
+            Some(last) if last.sequence == incoming.sequence && dead_letter.is_some() && last.turn > incoming.turn => {
+                RouteOutcome::Superseded
+            }
+            // An equal sequence with different content is a second change within one tick of the source's clock. The later
+            // arrival wins.
             _ => {
-                self.said.insert(object.clone(), news);
+                self.said.insert(object.clone(), incoming);
                 RouteOutcome::Open
             }
         };
-        (fate, renews)
+        (outcome, is_update)
     }
 }
 
@@ -223,7 +232,7 @@ mod tests {
     use super::*;
     use base::envelope::{ContentHash, EventId, event::placeholder_event};
 
-    /// What one object says: its number, sequence, content, and whether it is a deletion.
+    /// A version of an object: its number, sequence, content, and whether it is a deletion.
     type Said = (u8, i64, u8, bool);
 
     pub(super) fn item(n: usize, (object, sequence, content, deleted): Said) -> Item {
@@ -239,8 +248,8 @@ mod tests {
         Item::new(event, &Bytes::new(), RouteOutcome::Open)
     }
 
-    fn letter(fate: &RouteOutcome) -> char {
-        match fate {
+    fn letter(outcome: &RouteOutcome) -> char {
+        match outcome {
             RouteOutcome::Open => 'o',
             RouteOutcome::Seen => 's',
             RouteOutcome::Duplicate { .. } => 'd',
@@ -250,31 +259,31 @@ mod tests {
         }
     }
 
-    fn fates(said: &[Said], known: &mut Known) -> String {
-        let mut items: Vec<Item> = said.iter().enumerate().map(|(n, said)| item(n, *said)).collect();
-        fence(&mut items, known);
+    fn fates(versions: &[Said], state: &mut Known) -> String {
+        let mut items: Vec<Item> = versions.iter().enumerate().map(|(n, versions)| item(n, *versions)).collect();
+        fence(&mut items, state);
         items.iter().map(|item| letter(&item.fate)).collect()
     }
 
     #[test]
-    fn what_is_news() {
-        for (said, expected) in [
-            // older, equal, newer, back to what was before the last word
+    fn classifies_new_duplicate_and_stale_versions() {
+        for (versions, expected) in [
+            // Older, duplicate, newer, and back to the earlier content.
             (&[(0, 2, 1, false), (0, 1, 2, false), (0, 3, 1, false), (0, 4, 2, false), (0, 5, 1, false)][..], "oudoo"),
-            // said again, and later: what comes between is old
+            // After a later duplicate, a version with a sequence in between is stale.
             (&[(0, 1, 1, false), (0, 5, 1, false), (0, 3, 2, false), (0, 6, 2, false)], "oduo"),
-            // an equal sequence with other content: the later one holds
+            // With an equal sequence and different content, the later arrival wins.
             (&[(0, 2, 1, false), (0, 2, 2, false)], "oo"),
-            // a deletion of the very record is news, the second deletion is not, and the record may come back
+            // The first deletion is a change and the second is not. The record may then come back.
             (&[(0, 1, 1, false), (0, 2, 1, true), (0, 3, 1, true), (0, 4, 1, false)], "oodo"),
             (&[(0, 2, 1, false), (1, 1, 1, false)], "oo"),
         ] {
-            assert_eq!(fates(said, &mut Known::default()), expected, "{said:?}");
+            assert_eq!(fates(versions, &mut Known::default()), expected, "{versions:?}");
         }
     }
 
     #[test]
-    fn a_repeat_of_an_occurrence_is_seen_and_a_parked_record_holds_its_key() {
+    fn repeated_occurrence_is_skipped_and_a_parked_record_blocks_its_key() {
         let mut items = vec![
             item(1, (0, 1, 1, false)),
             item(1, (0, 1, 1, false)),
@@ -288,21 +297,21 @@ mod tests {
         assert_eq!(items.iter().map(|item| letter(&item.fate)).collect::<String>(), "osp?p");
     }
 
-    /// A back-fill passed by what `reread --deliver` had asked for and never brought, and was `done`.
+    /// A backfill must not skip a record that `reread --deliver` marked but never delivered.
     #[test]
-    fn a_word_that_is_to_go_once_more_is_still_the_last() {
+    fn version_marked_for_redelivery_is_still_the_latest() {
         let mut items = [item(1, (0, 1, 1, false)), item(2, (0, 1, 1, false)), item(3, (0, 1, 1, false))];
         items[0].event.backfill = Some("bank".to_owned());
-        let mut known = Known::default();
-        let said = items[0].event.content_key() + latest::REDELIVERY_MARKER;
-        known.said.insert(items[0].object.clone(), Word { sequence: 1, said, area: items[0].event.area(), turn: 0 });
-        fence(&mut items, &mut known);
+        let mut state = Known::default();
+        let content_key = items[0].event.content_key() + latest::REDELIVERY_MARKER;
+        state.said.insert(items[0].object.clone(), Word { sequence: 1, said: content_key, area: items[0].event.area(), turn: 0 });
+        fence(&mut items, &mut state);
         assert_eq!(items.iter().map(|item| letter(&item.fate)).collect::<String>(), "ood");
     }
 
-    /// Every honest application had alerts where its system knows fewer states than the table.
+    /// Otherwise every valid application would raise alerts in a system with fewer states than the table.
     #[test]
-    fn a_step_that_the_source_cannot_tell_is_not_skipped() {
+    fn step_that_the_source_cannot_record_is_not_flagged_as_skipped() {
         for (before, expected) in [
             ("COUNTY_REVIEW", None),
             ("SUBMITTED", Some("step-skipped")),
@@ -326,9 +335,9 @@ mod tests {
         }
     }
 
-    /// Both steps were dated today, so that a publicity of weeks had lasted no day.
+    /// If both steps were dated today, a publicity period of weeks would count as zero days.
     #[test]
-    fn a_step_whose_time_has_no_zone_has_its_own_day() {
+    fn step_time_without_a_zone_keeps_its_own_date() {
         for (ended, expected) in [("2017-07-20 09:00:00", None), ("2017-07-03T09:00:00", Some("publicity-short"))] {
             let mut items = [item(1, (0, 1, 1, false)), item(2, (0, 2, 2, false))];
             let steps = [("REVIEW_PUBLICITY", "2017-07-01 09:00:00"), ("COUNTY_REVIEW", ended)];
@@ -343,9 +352,9 @@ mod tests {
         }
     }
 
-    /// Who had moved lost tekun in a month whose archive lacked the new county.
+    /// A person who moved must not lose tekun because one month's archive lacks the new county.
     #[test]
-    fn a_deletion_that_speaks_for_its_county_ends_nothing_in_another() {
+    fn county_scoped_deletion_does_not_affect_another_county() {
         for (county, sequence, is_remarked, expected) in [
             ("220171", 1, false, 'u'),
             ("220171", 2, false, 'o'),
@@ -362,9 +371,8 @@ mod tests {
         }
     }
 
-    /// It made the router panic, with every batch that had it.
     #[test]
-    fn the_last_second_of_all_is_a_time_too() {
+    fn maximum_timestamp_does_not_panic() {
         let mut items = [item(1, (0, 1, 1, false))];
         "assistance-case.upsert".clone_into(&mut items[0].event.kind);
         "9999-12-31T23:59:59Z".clone_into(&mut items[0].event.time);
@@ -374,15 +382,15 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever comes in whatever batches: what passes of one object never goes back in sequence, says something new each
-        /// time, and ends with the newest word.
+        /// For any records in any batches, the accepted versions of an object never decrease in sequence, always differ from the
+        /// previous one, and end with the newest.
         #[test]
-        fn the_newest_word_wins(said in proptest::collection::vec((0_u8..3, 0_i64..6, 0_u8..3, any::<bool>()), 1..40), size in 1_usize..10) {
+        fn newest_version_wins(said in proptest::collection::vec((0_u8..3, 0_i64..6, 0_u8..3, any::<bool>()), 1..40), size in 1_usize..10) {
             let mut known = Known::default();
             let mut passed: FxHashMap<u8, Vec<Said>> = FxHashMap::default();
             for (batch, chunk) in said.chunks(size).enumerate() {
                 let mut items: Vec<Item> = chunk.iter().enumerate().map(|(n, said)| item(batch * 100 + n, *said)).collect();
-                // The next batch finds in the store what this one left there.
+                // The next batch loads what this one stored.
                 let mut next = Known { said: std::mem::take(&mut known.said), ..Known::default() };
                 fence(&mut items, &mut next);
                 known = next;
@@ -395,7 +403,7 @@ mod tests {
                     prop_assert!(pair[0].1 <= pair[1].1, "{pair:?}");
                     prop_assert!((pair[0].2, pair[0].3) != (pair[1].2, pair[1].3), "{pair:?}");
                 }
-                // The newest word of all that were said, the later of equals.
+                // The newest of all versions. Among equal sequences, the last to arrive.
                 let newest = said.iter().filter(|said| said.0 == *object).max_by_key(|said| said.1).unwrap();
                 let last = passed.last().unwrap();
                 prop_assert_eq!((last.2, last.3), (newest.2, newest.3));

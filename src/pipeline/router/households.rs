@@ -9,27 +9,27 @@ use base::envelope::{Event, PersonKey};
 use people::identity::{Family, FamilyRef, PersonIndex};
 use store::Error;
 
-pub(super) async fn fill(items: &mut [Item], records: ResolveMode, index: &dyn PersonIndex) -> Result<(), Error> {
+pub(super) async fn fill(items: &mut [Item], mode: ResolveMode, index: &dyn PersonIndex) -> Result<(), Error> {
     let is_household = |item: &&mut Item| matches!(item.fate, RouteOutcome::Open) && item.event.dataset_name() == "household";
-    let (mut known, mut news, mut is_deleted) = (Vec::new(), Vec::new(), BTreeMap::new());
+    let (mut known, mut new, mut is_deleted) = (Vec::new(), Vec::new(), BTreeMap::new());
     for Item { event, .. } in items.iter_mut().filter(is_household) {
         // Do not register a backfilled or already known record, because a newer version may exist.
-        let is_news = records == ResolveMode::News && event.backfill.is_none();
+        let is_new = mode == ResolveMode::News && event.backfill.is_none();
         let deletes = event.is_deletion();
-        is_deleted.extend(is_news.then(|| (name(event), deletes)));
+        is_deleted.extend(is_new.then(|| (name(event), deletes)));
         match family(event).filter(|_| !deletes) {
-            Some(family) if is_news => news.push((event, family)),
+            Some(family) if is_new => new.push((event, family)),
             Some(family) => known.push((event, (family.system, family.reference))),
             None => {}
         }
     }
     let deleted: Vec<FamilyRef> = is_deleted.into_iter().filter_map(|(name, at_last)| at_last.then_some(name)).collect();
-    if !news.is_empty() {
+    if !new.is_empty() {
         // Also delete before registering, so that a family that is deleted and entered again leaves no members behind.
         if !deleted.is_empty() {
             index.delete_families(&deleted).await?;
         }
-        let (events, families): (Vec<_>, Vec<_>) = news.into_iter().unzip();
+        let (events, families): (Vec<_>, Vec<_>) = new.into_iter().unzip();
         set_keys(events, index.households(&families).await?.into_iter().map(Some));
     }
     if !known.is_empty() {

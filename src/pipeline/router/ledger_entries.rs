@@ -64,7 +64,7 @@ pub(super) fn entries(item: &Item) -> impl Iterator<Item = Entry<Body<'_>>> {
         withdraws: item.withdraws.as_deref(),
     };
     let code = |fault: &Fault| fault.code;
-    let fate = match &item.fate {
+    let outcome = match &item.fate {
         RouteOutcome::Rejected(faults) => Some((Kind::Rejected, coded(faults.iter().map(code), occurrence))),
         RouteOutcome::Parked(fault) => Some((Kind::Parked, coded([fault.code], occurrence))),
         RouteOutcome::Superseded => Some((Kind::Superseded, Body::Plain { occurrence })),
@@ -72,7 +72,7 @@ pub(super) fn entries(item: &Item) -> impl Iterator<Item = Entry<Body<'_>>> {
         _ => None,
     };
     let flagged = (!item.flags.is_empty()).then(|| (Kind::Flagged, coded(item.flags.iter().map(|flag| flag.code), occurrence)));
-    [Some((Kind::Received, received)), fate, flagged].into_iter().flatten().map(|(kind, body)| Entry::of(kind, event, body))
+    [Some((Kind::Received, received)), outcome, flagged].into_iter().flatten().map(|(kind, body)| Entry::of(kind, event, body))
 }
 
 fn coded(codes: impl IntoIterator<Item = Code>, occurrence: &str) -> Body<'_> {

@@ -12,19 +12,19 @@ pub(super) fn record_outcomes(items: &[Item]) {
 }
 
 /// Exports a trace span for each routed record.
-pub(super) fn export_spans(items: &[Item], lap: SpanTiming) {
+pub(super) fn export_spans(items: &[Item], timing: SpanTiming) {
     for item in items {
         let fault = match &item.fate {
             RouteOutcome::Rejected(faults) => faults.first().map(|fault| fault.code),
             RouteOutcome::Parked(fault) => Some(fault.code),
             _ => None,
         };
-        export::routed(&item.event, outcome_label(&item.fate), fault, lap);
+        export::routed(&item.event, outcome_label(&item.fate), fault, timing);
     }
 }
 
-fn outcome_label(fate: &RouteOutcome) -> &'static str {
-    match fate {
+fn outcome_label(outcome: &RouteOutcome) -> &'static str {
+    match outcome {
         RouteOutcome::Open => "open",
         RouteOutcome::Seen => "seen",
         RouteOutcome::Duplicate { .. } => "duplicate",

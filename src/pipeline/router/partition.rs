@@ -38,8 +38,8 @@ pub(super) async fn run(router: Arc<Router>, partition: u16, cancel: Cancellatio
     while !cancel.is_cancelled() {
         // Treat a panic like any failure. Messages in flight are redelivered, and attempt counting finds a poison message.
         let ended = AssertUnwindSafe(session(&router, partition, &cancel)).catch_unwind().await;
-        if let Err(reason) = ended.unwrap_or_else(|_| Err("a record made it panic".to_owned())) {
-            tracing::warn!(partition, reason, "the router partition starts again");
+        if let Err(reason) = ended.unwrap_or_else(|_| Err("a record caused a panic".to_owned())) {
+            tracing::warn!(partition, reason, "restarting the router partition");
             record::batch_repeated(Stage::Route);
             clock::pause(RETRY_DELAY, &cancel).await;
         }
@@ -52,14 +52,14 @@ async fn session(router: &Router, partition: u16, cancel: &CancellationToken) ->
     let chain = Chain::open(&router.store, &format!("router.{partition}"), Arc::clone(&router.keys.ledger))
         .await
         .map_err(|error| text(&error))?;
-    let mut watch = PoisonTracker::open(&router.store, "route", router.child.as_ref()).await.map_err(|error| text(&error))?;
+    let mut tracker = PoisonTracker::open(&router.store, "route", router.child.as_ref()).await.map_err(|error| text(&error))?;
     let mut session = Session { router, chain: chain.packing(router.keys.packs()), packer: Packer::new(partition), cancel };
     let mut consumer = router.bus.consume(&Queue::Records(partition), router.prefetch).await.map_err(|error| text(&error))?;
     while !cancel.is_cancelled() {
         let max = router.store.batch(router.batch);
-        let gather = Batcher { max, enough: max / 2, wait: WAIT, linger: router.linger };
-        let batch = gather.next(consumer.as_mut(), cancel).await.map_err(|error| text(&error))?;
-        work(&mut session, &mut watch, consumer.as_mut(), &batch, cancel).await.map_err(|error| text(&error))?;
+        let batcher = Batcher { max, enough: max / 2, wait: WAIT, linger: router.linger };
+        let batch = batcher.next(consumer.as_mut(), cancel).await.map_err(|error| text(&error))?;
+        work(&mut session, &mut tracker, consumer.as_mut(), &batch, cancel).await.map_err(|error| text(&error))?;
     }
     Ok(())
 }
@@ -78,15 +78,15 @@ impl Handler for Session<'_> {
         &mut self,
         batch: &[Received],
         part: Range<usize>,
-        trial: &BatchTriage<'_>,
+        triage: &BatchTriage<'_>,
     ) -> Result<Vec<(Tag, Settle)>, Error> {
         let step = StageSpan::new(Stage::Route).records(part.len());
-        let items = step.run(route(self, batch, part.clone(), trial)).await?;
+        let items = step.run(route(self, batch, part.clone(), triage)).await?;
         Ok(settle(&batch[part], &items))
     }
 
     fn repeats(&self, records: usize, error: &Error) {
-        tracing::warn!(records, error = %error, "the batch is tried again");
+        tracing::warn!(records, error = %error, "retrying the batch");
         record::batch_repeated(Stage::Route);
     }
 }
@@ -96,24 +96,24 @@ async fn route(
     session: &mut Session<'_>,
     batch: &[Received],
     part: Range<usize>,
-    trial: &BatchTriage<'_>,
+    triage: &BatchTriage<'_>,
 ) -> Result<Vec<Item>, Error> {
     let (router, cancel) = (session.router, session.cancel);
-    let lap = SpanTiming::begin();
+    let timing = SpanTiming::begin();
     let mut items: Vec<Item> = Vec::with_capacity(part.len());
     for index in part.clone() {
-        let item = match trial.culprit(index) {
+        let item = match triage.culprit(index) {
             Some(fault) => parked_poison_item(&batch[index], fault),
             None => check(&batch[index].body, &router.registry),
         };
         items.push(Item { came_again: batch[index].redelivered, ..item });
     }
     stage::record_trace_id(items.first().map(|item| &item.event));
-    let mut known = fence::look_up(&router.store, &items).await?;
-    fence::fence(&mut items, &mut known);
-    known.warn_of_clocks(&items);
-    drop(known);
-    let asked = late::Asked::now(&router.store).await?;
+    let mut state = fence::look_up(&router.store, &items).await?;
+    fence::fence(&mut items, &mut state);
+    state.warn_of_clocks(&items);
+    drop(state);
+    let lookup = late::Asked::now(&router.store).await?;
     resolve_persons::reconcile(
         (&mut items, resolve_persons::ResolveMode::News),
         &router.registry,
@@ -131,11 +131,11 @@ async fn route(
     }
     // Withdrawals are committed and counted like records, but have no bus message to acknowledge.
     items.append(&mut holdings.made);
-    commit(router, &mut session.chain, &mut session.packer, (&mut items, asked)).await?;
+    commit(router, &mut session.chain, &mut session.packer, (&mut items, lookup)).await?;
     items.truncate(part.len());
     metrics::record_outcomes(&items);
-    metrics::export_spans(&items, lap.end());
-    trial.clear_attempts(batch, &part).await?;
+    metrics::export_spans(&items, timing.end());
+    triage.clear_attempts(batch, &part).await?;
     Ok(items)
 }
 

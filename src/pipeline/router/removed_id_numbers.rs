@@ -12,16 +12,15 @@ use store::Error;
 /// Reports removed ID numbers to the person index. Call it after the records' persons are resolved.
 pub(super) async fn report_removed(router: &Router, items: &[Item]) -> Result<(), Error> {
     let registry = &router.registry;
-    let is_news = |item: &Item| matches!(item.fate, RouteOutcome::Open) && !item.event.is_deletion();
-    let lacks_one = |item: &Item| {
-        is_news(item) && affects_entitlement(&item.event) && !persons_without_number(item, registry, &[]).is_empty()
-    };
+    let is_new = |item: &Item| matches!(item.fate, RouteOutcome::Open) && !item.event.is_deletion();
+    let lacks_one =
+        |item: &Item| is_new(item) && affects_entitlement(&item.event) && !persons_without_number(item, registry, &[]).is_empty();
     let mut emptied = Vec::new();
-    for (place, mut lost) in versions(router, items, lacks_one, |before| numbers(before, registry)).await? {
-        let now = numbers(&items[place].event, registry);
+    for (index, mut lost) in versions(router, items, lacks_one, |before| numbers(before, registry)).await? {
+        let now = numbers(&items[index].event, registry);
         lost.retain(|number| !now.contains(number));
         if !lost.is_empty() {
-            emptied.extend(persons_without_number(&items[place], registry, &lost));
+            emptied.extend(persons_without_number(&items[index], registry, &lost));
         }
     }
     if emptied.is_empty() { Ok(()) } else { router.index.emptied(&emptied).await }

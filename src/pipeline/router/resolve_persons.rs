@@ -28,42 +28,42 @@ pub(crate) enum ResolveMode {
 
 /// Fills the person keys into all open records. The keys are committed when this returns.
 pub(crate) async fn reconcile(
-    (items, records): (&mut [Item], ResolveMode),
+    (items, mode): (&mut [Item], ResolveMode),
     registry: &SchemaRegistry,
     index: &dyn PersonIndex,
     hash: &KeyedHash,
 ) -> Result<(), Error> {
     // A backfilled record must not update the index, because its source may have corrected the person since.
-    let is_news = |item: &Item| records == ResolveMode::News && item.event.backfill.is_none();
-    let (mut news, mut known): (Vec<&mut Item>, Vec<&mut Item>) =
-        items.iter_mut().filter(|item| matches!(item.fate, RouteOutcome::Open)).partition(|item| is_news(item));
-    persons((&mut news, ResolveMode::News), registry, index, hash).await?;
+    let is_new = |item: &Item| mode == ResolveMode::News && item.event.backfill.is_none();
+    let (mut new, mut known): (Vec<&mut Item>, Vec<&mut Item>) =
+        items.iter_mut().filter(|item| matches!(item.fate, RouteOutcome::Open)).partition(|item| is_new(item));
+    persons((&mut new, ResolveMode::News), registry, index, hash).await?;
     persons((&mut known, ResolveMode::Known), registry, index, hash).await?;
-    news.into_iter().chain(known).for_each(unmatched_id_alert::check_cremation);
-    households::fill(items, records, index).await
+    new.into_iter().chain(known).for_each(unmatched_id_alert::check_cremation);
+    households::fill(items, mode, index).await
 }
 
 async fn persons(
-    (items, records): (&mut [&mut Item], ResolveMode),
+    (items, mode): (&mut [&mut Item], ResolveMode),
     registry: &SchemaRegistry,
     index: &dyn PersonIndex,
     hash: &KeyedHash,
 ) -> Result<(), Error> {
     let mut queries = Vec::new();
-    let mut places: Vec<(usize, &PersonSlot, String)> = Vec::new();
+    let mut locations: Vec<(usize, &PersonSlot, String)> = Vec::new();
     for (number, item) in items.iter().enumerate() {
         let Some(schema) = registry.get(&item.event.dataschema) else { continue };
         for (slot, pointer, query) in person_queries(&item.event, schema) {
             queries.push(query);
-            places.push((number, slot, pointer));
+            locations.push((number, slot, pointer));
         }
     }
-    let answers = match records {
+    let answers = match mode {
         _ if queries.is_empty() => Vec::new(),
         ResolveMode::News => index.resolve(&queries).await?,
         ResolveMode::Known => index.recall(&queries).await?,
     };
-    for (((number, slot, pointer), answer), query) in places.into_iter().zip(answers).zip(&queries) {
+    for (((number, slot, pointer), answer), query) in locations.into_iter().zip(answers).zip(&queries) {
         let item = &mut *items[number];
         unmatched_id_alert::check_person(item, query, &answer);
         item.event.data.quality.extend(answer.remarks.into_iter().map(|remark| with_record_field(remark, slot, &pointer)));
@@ -77,15 +77,15 @@ async fn persons(
 
 /// Builds a person query for each location in the record that describes a person.
 pub(super) fn person_queries<'s>(event: &Event, schema: &'s DatasetSchema) -> Vec<(&'s PersonSlot, String, PersonQuery)> {
-    let mut questions = Vec::new();
+    let mut queries = Vec::new();
     for slot in &schema.persons {
         for (pointer, object) in slot.each(&event.data.record) {
             if let Some(query) = person_query(event, slot, &pointer, object) {
-                questions.push((slot, pointer, query));
+                queries.push((slot, pointer, query));
             }
         }
     }
-    questions
+    queries
 }
 
 fn person_query(event: &Event, slot: &PersonSlot, pointer: &str, object: &Map<String, Value>) -> Option<PersonQuery> {
@@ -94,11 +94,11 @@ fn person_query(event: &Event, slot: &PersonSlot, pointer: &str, object: &Map<St
         return None;
     }
     // If the system gives no reference of its own, identify the person by their location in the source object.
-    let place = || format!("{}:{}#{pointer}/{}", event.dataset_name(), event.subject, slot.fields.key);
+    let location = || format!("{}:{}#{pointer}/{}", event.dataset_name(), event.subject, slot.fields.key);
     let owned = |text: Option<&str>| text.map(str::to_owned);
     Some(PersonQuery {
         system: event.system(),
-        reference: stated.reference.map_or_else(place, str::to_owned),
+        reference: stated.reference.map_or_else(location, str::to_owned),
         name: owned(stated.name),
         number: owned(stated.number.or_else(|| object.get(DOCUMENT)?.as_str())),
         birth_date: owned(stated.birth_date),
@@ -112,13 +112,13 @@ fn person_query(event: &Event, slot: &PersonSlot, pointer: &str, object: &Map<St
 /// Renames a quality remark's field from the index's `number` or `name` to the record's own dotted path, without array
 /// indexes.
 fn with_record_field(remark: Quality, slot: &PersonSlot, pointer: &str) -> Quality {
-    let own = match remark.field.as_str() {
+    let record_field = match remark.field.as_str() {
         "number" => slot.fields.number.as_deref(),
         "name" => slot.fields.name.as_deref(),
         _ => None,
     };
     let parts = pointer.split('/').filter(|part| !part.is_empty() && part.parse::<usize>().is_err());
-    let field: Vec<&str> = parts.chain([own.unwrap_or(&remark.field)]).collect();
+    let field: Vec<&str> = parts.chain([record_field.unwrap_or(&remark.field)]).collect();
     Quality { field: field.join("."), ..remark }
 }
 

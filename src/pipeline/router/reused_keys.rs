@@ -51,36 +51,36 @@ struct EventIdentity {
 /// Flags the later-arriving of two records that share a key but describe different events. The flag names the version that
 /// lost. That is the flagged record itself if it is older, as when past years are loaded after the current one.
 pub(super) async fn flag(router: &Router, items: &mut [Item]) -> Result<(), Error> {
-    let gist = |event: &Event| EventIdentity::of(event, &router.registry);
+    let identity = |event: &Event| EventIdentity::of(event, &router.registry);
     let (mut replaced, mut late) = (Vec::new(), Vec::new());
-    for (place, held) in versions(router, items, |item| day_field(&item.event).is_some(), gist).await? {
-        let came = gist(&items[place].event);
+    for (index, previous) in versions(router, items, |item| day_field(&item.event).is_some(), identity).await? {
+        let incoming = identity(&items[index].event);
         // A file may delete the wrong row and then repeat the right one.
         let is_back = || {
-            let mut later = items[place + 1..].iter().filter(|item| item.object == items[place].object);
+            let mut later = items[index + 1..].iter().filter(|item| item.object == items[index].object);
             later.any(|item| {
                 matches!(item.fate, RouteOutcome::Open)
                     && !item.event.is_deletion()
-                    && !gist(&item.event).names_other_persons(&held)
+                    && !identity(&item.event).names_other_persons(&previous)
             })
         };
-        match (&items[place].fate, items[place].event.is_deletion()) {
-            (RouteOutcome::Open, false) if came.is_different_event(&held) => replaced.push((place, held.event)),
+        match (&items[index].fate, items[index].event.is_deletion()) {
+            (RouteOutcome::Open, false) if incoming.is_different_event(&previous) => replaced.push((index, previous.event)),
             // A row was entered under a number already in use, and then deleted for that reason.
-            (RouteOutcome::Open, true) if !came.who.is_empty() && came.names_other_persons(&held) && !is_back() => {
-                replaced.push((place, held.event));
+            (RouteOutcome::Open, true) if !incoming.who.is_empty() && incoming.names_other_persons(&previous) && !is_back() => {
+                replaced.push((index, previous.event));
             }
-            (RouteOutcome::Superseded, false) if held.is_different_event(&came) => late.push((place, came.event)),
+            (RouteOutcome::Superseded, false) if previous.is_different_event(&incoming) => late.push((index, incoming.event)),
             _ => {}
         }
     }
     // Skip versions that were once current, because they were reported when they were replaced.
-    let mut told = formerly_current(&router.store, late.iter().map(|(place, _)| &items[*place]).collect()).await?;
-    told.extend(replaced.iter().map(|(_, event)| event.to_string()));
-    late.retain(|(_, event)| !told.contains(event.as_str()));
-    for (place, event) in replaced.into_iter().chain(late) {
+    let mut reported = formerly_current(&router.store, late.iter().map(|(index, _)| &items[*index]).collect()).await?;
+    reported.extend(replaced.iter().map(|(_, event)| event.to_string()));
+    late.retain(|(_, event)| !reported.contains(event.as_str()));
+    for (index, event) in replaced.into_iter().chain(late) {
         let evidence = json!({ alert::REPLACED: event });
-        items[place].flags.push(Flag { code: KEY_REUSED, rule: alert::KEY_REUSED, severity: "high", field: "", evidence });
+        items[index].flags.push(Flag { code: KEY_REUSED, rule: alert::KEY_REUSED, severity: "high", field: "", evidence });
     }
     Ok(())
 }
@@ -98,12 +98,12 @@ async fn formerly_current(store: &Store, items: Vec<&Item>) -> Result<BTreeSet<S
 impl EventIdentity {
     fn of(event: &Event, registry: &SchemaRegistry) -> Self {
         let stated = |field: &str| event.data.record[field].as_str()?.get(..10).map(str::to_owned);
-        let (field, who) = (day_field(event).and_then(|(_, field)| *field), names_and_numbers(event, registry));
+        let (field, persons) = (day_field(event).and_then(|(_, field)| *field), names_and_numbers(event, registry));
         Self {
             event: event.id.clone(),
             day: field.and_then(stated).unwrap_or_else(|| event.day()),
-            is_silent: field.is_none() && who.is_empty(),
-            who,
+            is_silent: field.is_none() && persons.is_empty(),
+            who: persons,
             admitted: stated("admit_date"),
             settled: stated("settled_at"),
             total: event.data.record["total"].clone(),
@@ -133,8 +133,8 @@ impl EventIdentity {
 /// Returns the names and ID numbers in a record. Names are compared phonetically, because corrections change their spelling.
 /// Placeholder names are omitted, because the person may be identified later.
 fn names_and_numbers(event: &Event, registry: &SchemaRegistry) -> BTreeSet<String> {
-    let heard = |text: Option<String>| text.filter(|text| nameless(text).is_none()).map(|text| name::sound(&text));
-    person_references(event, registry).into_iter().flat_map(|person| [heard(person.name), person.number]).flatten().collect()
+    let phonetic = |text: Option<String>| text.filter(|text| nameless(text).is_none()).map(|text| name::sound(&text));
+    person_references(event, registry).into_iter().flat_map(|person| [phonetic(person.name), person.number]).flatten().collect()
 }
 
 fn day_field(event: &Event) -> Option<&'static (&'static str, Option<&'static str>)> {
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_correction_keeps_the_day_a_name_or_a_number() {
+    fn correction_keeps_the_day_a_name_or_a_number() {
         let registry = registry();
         for (dataset, field) in ONE_TIME_DATASETS {
             let schema = registry.latest(&dataset.into()).unwrap();
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stay_that_begins_after_the_last_bill_is_another_of_the_same_patient() {
+    fn stay_that_begins_after_the_last_settlement_is_a_new_visit() {
         let registry = registry();
         let stay = |admitted: &str, settled: &str| {
             let record = json!({ "person_id_number": NUMBERS[0], "admit_date": admitted, "settled_at": format!("{settled}T09:00:00+08:00") });
@@ -208,7 +208,7 @@ mod tests {
         let before = stay("2017-06-20", "2017-07-01");
         assert!(is_another(&before, &stay("2017-09-02", "2017-09-10"), &registry));
         assert!(is_another(&before, &stay("2017-07-01", "2017-07-10"), &registry), "admitted again on the day of discharge");
-        assert!(!is_another(&before, &stay("2017-06-21", "2017-07-05"), &registry), "corrected, and settled anew");
+        assert!(!is_another(&before, &stay("2017-06-21", "2017-07-05"), &registry), "corrected and settled again");
         assert!(!is_another(&stay("2071-06-20", "2017-07-01"), &stay("2071-06-20", "2017-07-05"), &registry));
         let visit = |total: &str, settled: &str| {
             let record =

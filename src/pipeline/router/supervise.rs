@@ -18,13 +18,13 @@ pub(super) fn fact(item: &Item, hash: &KeyedHash) -> Option<Fact> {
 
 /// Stores the facts and alerts of dispatched records, and the alerts of stale versions, in the batch's transaction.
 pub(super) async fn store_findings(tx: &mut Tx, keys: &Keys, decided: &[&Item]) -> Result<(), Error> {
-    let passed = || decided.iter().filter(|item| matches!(item.fate, RouteOutcome::Dispatched(_)));
-    let kept: Vec<&Fact> = passed().filter_map(|item| item.fact.as_ref()).collect();
-    facts::store(tx, keys, &kept).await?;
+    let dispatched = || decided.iter().filter(|item| matches!(item.fate, RouteOutcome::Dispatched(_)));
+    let new_facts: Vec<&Fact> = dispatched().filter_map(|item| item.fact.as_ref()).collect();
+    facts::store(tx, keys, &new_facts).await?;
     let late = decided.iter().filter(|item| matches!(item.fate, RouteOutcome::Superseded));
-    let alerts: Vec<alert::Alert> = passed().chain(late).flat_map(|item| alerts_for(item)).collect();
-    let anew: Rows = passed().flat_map(|item| new_illegal_transitions(item)).collect();
-    alert::prepare_reopening(tx, anew).await?;
+    let alerts: Vec<alert::Alert> = dispatched().chain(late).flat_map(|item| alerts_for(item)).collect();
+    let reopened: Rows = dispatched().flat_map(|item| new_illegal_transitions(item)).collect();
+    alert::prepare_reopening(tx, reopened).await?;
     alert::file(tx, &alerts).await
 }
 
@@ -41,7 +41,7 @@ fn id_of(flag: &cases::Flag, object: &str) -> String {
 
 fn alerts_for(item: &Item) -> Vec<alert::Alert> {
     let (event, object) = (&item.event, &item.object);
-    let made = |flag: &cases::Flag| alert::Alert {
+    let alert_for = |flag: &cases::Flag| alert::Alert {
         id: id_of(flag, object),
         rule: flag.rule.to_owned(),
         severity: flag.severity.to_owned(),
@@ -61,7 +61,7 @@ fn alerts_for(item: &Item) -> Vec<alert::Alert> {
     };
     let mut alerts = Vec::new();
     for flag in &item.flags {
-        let one = made(flag);
+        let one = alert_for(flag);
         if flag.rule != alert::NUMBER_NOT_USED || item.unfound.is_empty() {
             alerts.push(one);
             continue;
@@ -83,9 +83,9 @@ mod tests {
     use base::envelope::Event;
     use store::Store;
 
-    /// An ended case gave benefit again months after the first time was answered, and nobody was told.
+    /// An ended case that pays benefits again, months after the first alert was closed, must raise it again.
     #[tokio::test]
-    async fn an_illegal_step_that_is_taken_again_opens_its_closed_alert() {
+    async fn repeated_illegal_transition_reopens_its_closed_alert() {
         let folder = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(folder.path()).await.unwrap(), Keys::dry_run());
         for (before, field, after) in [

@@ -28,17 +28,19 @@ const REPEAT: &str = "UPDATE fence SET sequence = CAST(value ->> 1 AS BIGINT), e
 pub(super) async fn store_latest(tx: &mut Tx, keys: &Keys, packer: &mut Packer, decided: &[&Item]) -> Result<(), Error> {
     let raising: Vec<&Item> = decided.iter().copied().filter(|item| advances_version(item)).collect();
     save_version_history(tx, &raising).await?;
-    let (news, repeats): (Vec<&Item>, Vec<&Item>) = raising.into_iter().partition(|item| needs_new_pack(item));
-    upsert_latest(tx, keys, packer, &news).await?;
+    let (changed, repeats): (Vec<&Item>, Vec<&Item>) = raising.into_iter().partition(|item| needs_new_pack(item));
+    upsert_latest(tx, keys, packer, &changed).await?;
     let last: BTreeMap<&str, &Item> = repeats.into_iter().map(|item| (item.object.as_str(), item)).collect();
     let rows: Rows = last
         .into_iter()
-        .map(|(object, Item { event, turn, .. })| (object, event.sequence, event.content_key(), &event.id, turn.unwrap_or(0)))
+        .map(|(object, Item { event, turn: ordinal, .. })| {
+            (object, event.sequence, event.content_key(), &event.id, ordinal.unwrap_or(0))
+        })
         .collect();
     if rows.is_empty() { Ok(()) } else { tx.put(REPEAT, [rows.into()]).await }
 }
 
-/// Removes the records that another partition has superseded. Call it after [storing the versions](remember). If an object's
+/// Removes the records that another partition has superseded. Call it after [storing the versions](store_latest). If an object's
 /// partition key changed, its versions are in two partitions, and the other may have stored a newer one since the lookup.
 pub(super) async fn retain_current<'a>(tx: &mut Tx, mut decided: Vec<&'a Item>) -> Result<Vec<&'a Item>, Error> {
     if !decided.iter().any(|item| item.renews && matches!(item.fate, RouteOutcome::Dispatched(_))) {
@@ -52,8 +54,8 @@ pub(super) async fn retain_current<'a>(tx: &mut Tx, mut decided: Vec<&'a Item>) 
     let sql =
         "SELECT object_id FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0 AND sequence > CAST(value ->> 1 AS BIGINT)";
     let rows = tx.read(sql, &[Arg::rows(last)]).await?;
-    let overtaken: BTreeSet<&str> = rows.iter().map(|row| row.str(0)).collect();
-    decided.retain(|item| !overtaken.contains(item.object.as_str()));
+    let superseded: BTreeSet<&str> = rows.iter().map(|row| row.str(0)).collect();
+    decided.retain(|item| !superseded.contains(item.object.as_str()));
     Ok(decided)
 }
 
@@ -107,18 +109,18 @@ async fn upsert_latest(tx: &mut Tx, keys: &Keys, packer: &mut Packer, raising: &
         .filter(|item| latest::keeps(&item.event))
         .map(|item| item.remarked.as_deref().unwrap_or(&item.body))
         .collect();
-    let mut places = packer.keep(tx, keys, &kept).await?.into_iter();
+    let mut locations = packer.keep(tx, keys, &kept).await?.into_iter();
     let (mut first, mut later) = (Rows::default(), Rows::default());
-    for (object, Item { event, state, renews, turn, .. }) in last {
-        let place = if latest::keeps(event) { places.next().unwrap_or_default() } else { latest::NOWHERE };
-        let rows = if *renews { &mut later } else { &mut first };
+    for (object, Item { event, state, renews: is_update, turn: ordinal, .. }) in last {
+        let location = if latest::keeps(event) { locations.next().unwrap_or_default() } else { latest::NOWHERE };
+        let rows = if *is_update { &mut later } else { &mut first };
         rows.push((
             object,
             event.sequence,
             event.content_key(),
             &event.id,
             state,
-            (place.pack, place.slot, event.area(), turn.unwrap_or(0)),
+            (location.pack, location.slot, event.area(), ordinal.unwrap_or(0)),
         ));
     }
     for (rows, or_else) in [(first, ""), (later, OR_RAISE)].into_iter().filter(|(rows, _)| !rows.is_empty()) {

@@ -143,15 +143,15 @@ impl Holdings {
             return Err(fault.clone());
         }
         for slug in left {
-            let place = copies.iter().position(|copy| copy.subscription.as_str() == slug);
-            match (holding.holders.get(slug), place) {
-                (None, Some(place))
-                    if agreements.withdraws_under(&copies[place]) || agreements.fits_by_null(slug, &item.event, today) =>
+            let index = copies.iter().position(|copy| copy.subscription.as_str() == slug);
+            match (holding.holders.get(slug), index) {
+                (None, Some(index))
+                    if agreements.withdraws_under(&copies[index]) || agreements.fits_by_null(slug, &item.event, today) =>
                 {
-                    copies.remove(place);
+                    copies.remove(index);
                 }
-                (_, Some(place)) => {
-                    item.withdrawn.insert(slug.to_owned(), copies[place].delivery.clone());
+                (_, Some(index)) => {
+                    item.withdrawn.insert(slug.to_owned(), copies[index].delivery.clone());
                 }
                 (Some(holder), None) => {
                     let event = deletion(item, slug, holder, holding.last.as_ref());
@@ -240,19 +240,20 @@ fn is_live_version(item: &Item) -> bool {
 /// the record is empty and only the subject identifies it.
 fn deletion(Item { event: cause, object, .. }: &Item, slug: &str, holder: &Holder, last: Option<&Event>) -> Event {
     let id = cause.id.withdrawal(cause.occurrence.as_str(), slug);
-    let had = last.filter(|last| last.id.as_str() == holder.event);
-    let record = had.map_or_else(|| json!({}), |had| had.data.record.clone());
+    let held_version = last.filter(|last| last.id.as_str() == holder.event);
+    let record = held_version.map_or_else(|| json!({}), |held_version| held_version.data.record.clone());
     Event {
         kind: format!("{}.delete", cause.dataset_name()),
         subject: cause.subject.clone(),
         // Do not reveal the causing event's time, which may be that of a move or death. Reuse the held version's time,
         // because receivers such as the lake use time to order versions with the same sequence.
-        time: had.map_or_else(|| format!("{}T00:00:00+08:00", cause.bookdate), |had| had.time.clone()),
+        time: held_version.map_or_else(|| format!("{}T00:00:00+08:00", cause.bookdate), |held_version| held_version.time.clone()),
         dataschema: cause.dataschema.clone(),
         widens: cause.widens,
         division: holder.division.clone(),
         sequence: cause.sequence,
-        partitionkey: had.map_or_else(|| PartitionKey::new(object.as_str()), |had| had.partitionkey.clone()),
+        partitionkey: held_version
+            .map_or_else(|| PartitionKey::new(object.as_str()), |held_version| held_version.partitionkey.clone()),
         bookdate: cause.bookdate.clone(),
         ..Event::new(cause.system_name(), id, cause.dataset_name(), record)
     }

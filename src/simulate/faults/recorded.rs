@@ -34,9 +34,9 @@ pub struct RecordingQuirks {
 
 impl RecordedPerson {
     /// Records a person with a system's quirks and random defects.
-    pub fn draw(who: &TrueIdentity, habits: RecordingQuirks, random: &mut Random) -> Self {
-        let (name, other_name) = name(&who.name, habits, random);
-        let (number, kind) = number(who, habits, random);
+    pub fn draw(who: &TrueIdentity, quirks: RecordingQuirks, random: &mut Random) -> Self {
+        let (name, other_name) = name(&who.name, quirks, random);
+        let (number, kind) = number(who, quirks, random);
         Self { name, number, kind, other_name }
     }
 
@@ -61,46 +61,46 @@ impl RecordedPerson {
 
     /// Returns the value for the ground truth column `as_recorded`.
     pub fn truth_labels(&self) -> String {
-        let mut words = Vec::new();
+        let mut labels = Vec::new();
         if self.number.is_empty() {
-            words.push("no_number");
+            labels.push("no_number");
         }
         if self.number.contains('*') {
-            words.push("masked_number");
+            labels.push("masked_number");
         }
-        words.extend(self.kind.map(DefectKind::word));
+        labels.extend(self.kind.map(DefectKind::word));
         if self.other_name {
-            words.push("name_variant");
+            labels.push("name_variant");
         }
-        if words.is_empty() { "exact".to_owned() } else { words.join(";") }
+        if labels.is_empty() { "exact".to_owned() } else { labels.join(";") }
     }
 }
 
-fn number(who: &TrueIdentity, habits: RecordingQuirks, random: &mut Random) -> (String, Option<DefectKind>) {
+fn number(who: &TrueIdentity, quirks: RecordingQuirks, random: &mut Random) -> (String, Option<DefectKind>) {
     let elder = (1900..1960).contains(&who.birth.year());
-    if random.chance(habits.missing) {
+    if random.chance(quirks.missing) {
         (String::new(), None)
     } else if random.chance(WRONG_CHECK_DIGIT) {
         (numbers::wrong_check(&who.number, random), Some(DefectKind::WrongCheckDigit))
     } else if elder && random.chance(OLD_NUMBER) {
         (numbers::old_form(&who.number), Some(DefectKind::OldNumber))
-    } else if habits.lower_case_x && who.number.ends_with('X') && random.chance(3_000) {
+    } else if quirks.lower_case_x && who.number.ends_with('X') && random.chance(3_000) {
         (who.number.to_lowercase(), Some(DefectKind::LowerCaseX))
     } else {
         (who.number.clone(), None)
     }
 }
 
-fn name(truth: &str, habits: RecordingQuirks, random: &mut Random) -> (String, bool) {
-    let heard = if random.chance(HOMOPHONE) { names::homophone(truth) } else { None };
-    let mut name = heard.unwrap_or_else(|| truth.to_owned());
-    if habits.gbk {
+fn name(truth: &str, quirks: RecordingQuirks, random: &mut Random) -> (String, bool) {
+    let misspelt = if random.chance(HOMOPHONE) { names::homophone(truth) } else { None };
+    let mut name = misspelt.unwrap_or_else(|| truth.to_owned());
+    if quirks.gbk {
         name = names::in_gbk(&name);
     } else if name.contains('·') {
         name = name.replace('·', random.pick(&["·", "•", "・", "."]));
     }
     let other = name != truth;
-    if habits.padded_names && name.chars().count() == 2 && random.chance(3_000) {
+    if quirks.padded_names && name.chars().count() == 2 && random.chance(3_000) {
         let mut characters = name.chars();
         let (first, last) = (characters.next().unwrap_or('　'), characters.next().unwrap_or('　'));
         name = format!("{first}　{last}");
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn rates_are_near_what_they_say() {
+    fn defects_occur_near_their_configured_rates() {
         let mut random = Random::new(9, "faults", 0);
         let rows: Vec<RecordedPerson> = (0..20_000).map(|_| RecordedPerson::draw(&elder(), HABITS, &mut random)).collect();
         let wrong = rows.iter().filter(|row| row.kind == Some(DefectKind::WrongCheckDigit)).count();
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_wrong_check_digit_refuses_the_row() {
+    fn only_a_wrong_check_digit_rejects_the_row() {
         let mut row =
             RecordedPerson { name: String::new(), number: String::new(), kind: Some(DefectKind::OldNumber), other_name: true };
         assert!(!row.is_rejected());

@@ -34,7 +34,7 @@ impl MockServer {
         let task = tokio::spawn(async move {
             let server = axum::serve(listener, router).with_graceful_shutdown(stopped.cancelled_owned());
             if let Err(error) = server.await {
-                tracing::warn!(%error, "mock ended");
+                tracing::warn!(%error, "the mock server stopped with an error");
             }
         });
         Ok(Self { address, stop, task })

@@ -94,8 +94,8 @@ impl BankBehaviour {
     pub fn set_mode(&self, name: &str) {
         self.delay.store(if name == "slow" { SLOW } else { 0 }, Ordering::Relaxed);
         let flags = [&self.down, &self.mistaken, &self.twice, &self.half, &self.learning];
-        for (own, flag) in ["down", "mistaken", "twice", "half", "learning"].into_iter().zip(flags) {
-            flag.store(name == own, Ordering::Relaxed);
+        for (mode, flag) in ["down", "mistaken", "twice", "half", "learning"].into_iter().zip(flags) {
+            flag.store(name == mode, Ordering::Relaxed);
         }
     }
 }
@@ -176,11 +176,17 @@ pub fn query_log_path(dir: &Path, code: &str) -> PathBuf {
 ///
 /// # Errors
 /// The folder cannot be written, or no port is free.
-pub async fn start(dir: &Path, code: &str, speech: BankProtocol, manner: Arc<BankBehaviour>) -> std::io::Result<String> {
+pub async fn start(dir: &Path, code: &str, protocol: BankProtocol, behaviour: Arc<BankBehaviour>) -> std::io::Result<String> {
     std::fs::create_dir_all(dir)?;
     let file = std::fs::OpenOptions::new().create(true).append(true).open(query_log_path(dir, code))?;
-    let bank = Arc::new(Bank { code: code.to_owned(), speech, manner, seen: Mutex::new(file), file: query_log_path(dir, code) });
-    match speech {
+    let bank = Arc::new(Bank {
+        code: code.to_owned(),
+        speech: protocol,
+        manner: behaviour,
+        seen: Mutex::new(file),
+        file: query_log_path(dir, code),
+    });
+    match protocol {
         BankProtocol::Json | BankProtocol::Xml => query_http::start(bank).await,
         BankProtocol::Csv | BankProtocol::Fixed => query_files::start(bank, &dir.join(code)),
     }

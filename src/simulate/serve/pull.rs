@@ -125,10 +125,10 @@ async fn load(path: &Path, updated: &str) -> Result<RowIndex, Error> {
         start += line.len();
         line.clear();
     }
-    let mut shelf = RowIndex::default();
-    shelf.add(path, rows);
-    shelf.sort();
-    Ok(shelf)
+    let mut index = RowIndex::default();
+    index.add(path, rows);
+    index.sort();
+    Ok(index)
 }
 
 fn time_of(line: &str, updated: &str) -> Option<i64> {
@@ -152,8 +152,8 @@ pub(super) fn parse_watermark(text: &str) -> Option<i64> {
 }
 
 fn broken(path: &Path, row: u64) -> Error {
-    let fault = Fault::new(RECORD_BROKEN, "the line is no simulated record").in_file(path.display().to_string()).at_row(row);
-    Error::refused(fault.expected("a JSON object with its time of change").hint("write the export again"))
+    let fault = Fault::new(RECORD_BROKEN, "the line is not a simulated record").in_file(path.display().to_string()).at_row(row);
+    Error::refused(fault.expected("a JSON object with a modification time").hint("generate the export again"))
 }
 
 async fn answer(State(rows): State<Arc<Rows>>, headers: HeaderMap, Query(query): Query<HashMap<String, String>>) -> Response {
@@ -174,7 +174,7 @@ async fn answer(State(rows): State<Arc<Rows>>, headers: HeaderMap, Query(query):
 
 /// Builds the requested page. Returns `None` if a parameter is invalid.
 fn page(rows: &Rows, query: &HashMap<String, String>, request: u64) -> Option<Response> {
-    let number = |name: &str, usual: usize| query.get(name).map_or(Some(usual), |text| text.parse().ok());
+    let number = |name: &str, default: usize| query.get(name).map_or(Some(default), |text| text.parse().ok());
     let (page, size) = (number("page", 1)?, number("size", DEFAULT_PAGE_SIZE)?);
     if page == 0 || size == 0 || size > MAX_PAGE_SIZE {
         return None;

@@ -31,7 +31,7 @@ const ATTEMPTS: u32 = 8;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Connection timeout.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The first retry delay. It doubles up to [`LONGEST_PAUSE`].
+/// The first retry delay. It doubles up to [`MAX_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 /// The maximum retry delay, even if the hub asks for longer.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
@@ -91,7 +91,7 @@ pub async fn push(
 
 fn client() -> Result<Client, Error> {
     let builder = Client::builder().timeout(REQUEST_TIMEOUT).connect_timeout(CONNECT_TIMEOUT).redirect(redirect::Policy::none());
-    builder.no_proxy().build().map_err(|_| failed("the HTTP client cannot be made"))
+    builder.no_proxy().build().map_err(|_| failed("cannot create the HTTP client"))
 }
 
 /// Reads the file line by line into the senders' queues. A full queue applies backpressure, and a failed sender ends the
@@ -147,12 +147,12 @@ async fn deliver(target: &Target, body: &[u8]) -> Result<(bool, u32), Error> {
     for retries in 0..ATTEMPTS {
         let mut wait = pause;
         match attempt(target, body, &delivery).await {
-            Ok(answer) if answer.status.is_success() => return Ok((true, retries)),
-            Ok(answer) if matches!(answer.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND) => {
-                return Err(refused(answer.status));
+            Ok(reply) if reply.status.is_success() => return Ok((true, retries)),
+            Ok(reply) if matches!(reply.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND) => {
+                return Err(refused(reply.status));
             }
-            Ok(answer) if answer.status.is_client_error() && !is_retryable(answer.status) => return Ok((false, retries)),
-            Ok(answer) => wait = answer.retry_after.unwrap_or(pause).min(LONGEST_PAUSE),
+            Ok(reply) if reply.status.is_client_error() && !is_retryable(reply.status) => return Ok((false, retries)),
+            Ok(reply) => wait = reply.retry_after.unwrap_or(pause).min(LONGEST_PAUSE),
             Err(error) => {
                 tracing::debug!(timeout = error.is_timeout(), connect = error.is_connect(), "push failed, trying again")
             }
@@ -160,7 +160,7 @@ async fn deliver(target: &Target, body: &[u8]) -> Result<(bool, u32), Error> {
         tokio::time::sleep(wait).await;
         pause = (pause * 2).min(LONGEST_PAUSE);
     }
-    Err(failed("the hub did not take a body"))
+    Err(failed("the hub did not accept a request body after all retries"))
 }
 
 struct Reply {
@@ -200,12 +200,15 @@ fn is_retryable(status: StatusCode) -> bool {
 }
 
 fn broken(path: &Path, row: u64) -> Error {
-    let fault = Fault::new(RECORD_BROKEN, "the line is no simulated body").in_file(path.display().to_string()).at_row(row);
-    Error::refused(fault.expected("a body that names what it is about").hint("write the export again"))
+    let fault =
+        Fault::new(RECORD_BROKEN, "the line is not a simulated request body").in_file(path.display().to_string()).at_row(row);
+    Error::refused(fault.expected("a body that identifies its entity").hint("generate the export again"))
 }
 
 fn failed(message: &str) -> Error {
-    Error::refused(Fault::new(PUSH_FAILED, message).hint("check that the hub runs and its webhook listens on the given address"))
+    Error::refused(
+        Fault::new(PUSH_FAILED, message).hint("check that the hub is running and listens for webhooks on the given address"),
+    )
 }
 
 fn refused(status: StatusCode) -> Error {

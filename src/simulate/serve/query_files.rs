@@ -29,12 +29,12 @@ pub(super) fn start(bank: Arc<Bank>, folder: &Path) -> std::io::Result<String> {
     for name in ["out", "in", "taken"] {
         fs::create_dir_all(folder.join(name))?;
     }
-    let mut desk = FileBank { bank, folder: folder.to_owned(), whole: BTreeMap::new(), again: Vec::new() };
+    let mut file_bank = FileBank { bank, folder: folder.to_owned(), whole: BTreeMap::new(), again: Vec::new() };
     let url = format!("file://{}", folder.display());
     tokio::spawn(async move {
         loop {
             // A file that cannot be read or written now is retried on the next poll.
-            let _ = desk.poll_folder().await;
+            let _ = file_bank.poll_folder().await;
             tokio::time::sleep(EVERY).await;
         }
     });
@@ -92,19 +92,19 @@ impl FileBank {
         put(&into("ACK"), &self.pack(stem, &[]))?;
         tokio::time::sleep(self.bank.delay()).await;
         let answers = self.pack(stem, &queries.iter().filter_map(|query| self.answer(query, None)).collect::<Vec<_>>());
-        let (answer, manner) = (into("RSP"), &self.bank.manner);
+        let (answer, behaviour) = (into("RSP"), &self.bank.manner);
         let with = |balance: &str| -> Vec<_> { queries.iter().filter_map(|query| self.answer(query, Some(balance))).collect() };
-        if manner.learning.load(Ordering::Relaxed) {
+        if behaviour.learning.load(Ordering::Relaxed) {
             let other = self.pack(stem, &with("1.00"));
             put(&answer, &self.pack(stem, &with("much")))?;
             self.again.extend([(answer.clone(), other), (answer, answers)]);
             return Ok(());
         }
-        if manner.twice.load(Ordering::Relaxed) {
+        if behaviour.twice.load(Ordering::Relaxed) {
             let other = self.pack(stem, &with("1.00"));
             self.again.push((answer.clone(), other));
         }
-        if manner.half.load(Ordering::Relaxed) {
+        if behaviour.half.load(Ordering::Relaxed) {
             put(&answer, &answers[..answers.len() / 2])?;
             self.whole.insert(format!("{stem}.RSP"), answers);
             return Ok(());
@@ -168,8 +168,8 @@ impl FileBank {
         [header, body, self.line(&TRAILER, &["T", &count, ""])].concat()
     }
 
-    /// Builds the answer line for a query, or `None` to omit it. `more` overrides the balance.
-    fn answer(&self, query: &[String], more: Option<&str>) -> Option<Vec<u8>> {
+    /// Builds the answer line for a query, or `None` to omit it. `balance_override` replaces the balance.
+    fn answer(&self, query: &[String], balance_override: Option<&str>) -> Option<Vec<u8>> {
         let (name, number, outcome, account) = match self.bank.respond(&query[2], &query[4]) {
             BankResponse::Away | BankResponse::Refuse | BankResponse::Later => return None,
             BankResponse::Junk => (query[2].clone(), query[4].clone(), "?", None),
@@ -179,7 +179,7 @@ impl FileBank {
         let mut fields = vec!["D", &query[1], &name, &query[3], &number, outcome];
         match &account {
             Some((currency, balance)) => {
-                fields.extend([tail.as_str(), "1", "0", currency, more.unwrap_or(balance), "0.00", "0", ""])
+                fields.extend([tail.as_str(), "1", "0", currency, balance_override.unwrap_or(balance), "0.00", "0", ""])
             }
             None => fields.extend(["", "", "", "", "", "", "", ""]),
         }

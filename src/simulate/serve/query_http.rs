@@ -48,8 +48,8 @@ async fn query(State(bank): State<Arc<Bank>>, body: String) -> Response {
     if number.get(14..17) == Some("906") {
         tokio::time::sleep(Duration::from_secs(3)).await;
     }
-    let say = bank.respond(name.as_str().unwrap_or_default(), number);
-    let (name, number, outcome, account) = match say {
+    let response = bank.respond(name.as_str().unwrap_or_default(), number);
+    let (name, number, outcome, account) = match response {
         BankResponse::Away => return StatusCode::SERVICE_UNAVAILABLE.into_response(),
         BankResponse::Refuse => return StatusCode::UNPROCESSABLE_ENTITY.into_response(),
         BankResponse::Later => return StatusCode::ACCEPTED.into_response(),

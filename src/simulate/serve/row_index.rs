@@ -48,13 +48,13 @@ impl RowIndex {
 
     /// Reads the rows changed after `since` at the positions `wanted`, as far as they exist.
     pub(super) fn read(&self, since: i64, wanted: Range<usize>) -> io::Result<Vec<String>> {
-        let places: Vec<&RowLocation> = self.after(since).iter().skip(wanted.start).take(wanted.len()).collect();
-        let mut rows = Vec::with_capacity(places.len());
-        for run in places.chunk_by(|one, other| one.file == other.file) {
+        let locations: Vec<&RowLocation> = self.after(since).iter().skip(wanted.start).take(wanted.len()).collect();
+        let mut rows = Vec::with_capacity(locations.len());
+        for run in locations.chunk_by(|one, other| one.file == other.file) {
             let mut file = File::open(&self.files[run[0].file])?;
-            for place in run {
-                let mut bytes = vec![0; place.length];
-                file.seek(SeekFrom::Start(place.start))?;
+            for location in run {
+                let mut bytes = vec![0; location.length];
+                file.seek(SeekFrom::Start(location.start))?;
                 file.read_exact(&mut bytes)?;
                 rows.push(String::from_utf8(bytes).map_err(io::Error::other)?);
             }
@@ -63,7 +63,7 @@ impl RowIndex {
     }
 
     fn after(&self, since: i64) -> &[RowLocation] {
-        &self.rows[self.rows.partition_point(|place| place.time <= since)..]
+        &self.rows[self.rows.partition_point(|location| location.time <= since)..]
     }
 }
 
@@ -72,14 +72,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_of_several_files_come_in_the_order_of_their_times() {
-        let (folder, mut shelf) = (tempfile::tempdir().unwrap(), RowIndex::default());
+    fn rows_of_several_files_are_read_in_time_order() {
+        let (folder, mut index) = (tempfile::tempdir().unwrap(), RowIndex::default());
         for (name, text, rows) in [("a", "三,one", [(3, 0..3), (1, 4..7)]), ("b", "two,四", [(2, 0..3), (4, 4..7)])] {
             std::fs::write(folder.path().join(name), text).unwrap();
-            shelf.add(&folder.path().join(name), rows);
+            index.add(&folder.path().join(name), rows);
         }
-        shelf.sort();
-        assert_eq!(shelf.read(0, 0..9).unwrap(), ["one", "two", "三", "四"]);
-        assert_eq!((shelf.count(1), shelf.read(1, 1..2).unwrap()), (3, vec!["三".to_owned()]));
+        index.sort();
+        assert_eq!(index.read(0, 0..9).unwrap(), ["one", "two", "三", "四"]);
+        assert_eq!((index.count(1), index.read(1, 1..2).unwrap()), (3, vec!["三".to_owned()]));
     }
 }

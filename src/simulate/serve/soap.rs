@@ -70,7 +70,7 @@ async fn answer(State(service): State<Arc<Service>>, request: String) -> Respons
     let Some((operation, rows)) = called else {
         return (axum::http::StatusCode::BAD_REQUEST, "no such operation").into_response();
     };
-    let number = |name: &str, usual: usize| between(&request, name).and_then(|text| text.parse().ok()).unwrap_or(usual);
+    let number = |name: &str, default: usize| between(&request, name).and_then(|text| text.parse().ok()).unwrap_or(default);
     let (page, size) = (number("pageNo", 1).max(1), number("pageSize", 100));
     let since = between(&request, "beginTime").and_then(parse_watermark).unwrap_or(i64::MIN);
     let Ok(records) = rows.read(since, (page - 1) * size..page * size) else {

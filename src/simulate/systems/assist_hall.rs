@@ -49,8 +49,8 @@ impl AssistHall {
     ///
     /// # Errors
     /// The file cannot be created.
-    pub fn open(start: &SystemContext) -> Result<Self, Error> {
-        Ok(Self { out: LineWriter::create(&start.folder, FILE)?, seed: start.seed, today: start.today })
+    pub fn open(context: &SystemContext) -> Result<Self, Error> {
+        Ok(Self { out: LineWriter::create(&context.folder, FILE)?, seed: context.seed, today: context.today })
     }
 
     fn accept(&mut self, person: &Person, place: Locality, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
@@ -82,9 +82,9 @@ impl AssistHall {
         });
         let twice = kind.is_none() && random.chance(faults::REPEAT);
         for kind in std::iter::once(kind).chain(twice.then_some(Some(DefectKind::Repeat))) {
-            let spot =
+            let row_ref =
                 RowRef { system: SLUG, object: OBJECT, file: FILE, row: self.out.push(&record)?, key: &number, parent: "" };
-            truth.record_row(&spot, Some((&person.who, &recorded.truth_labels())), kind)?;
+            truth.record_row(&row_ref, Some((&person.who, &recorded.truth_labels())), kind)?;
         }
         Ok(())
     }

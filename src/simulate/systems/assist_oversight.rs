@@ -45,8 +45,8 @@ pub struct AssistOversight {
 
 impl AssistOversight {
     /// Creates the generator with no workbooks yet.
-    pub fn open(start: SystemContext) -> Self {
-        Self { start, counties: BTreeMap::new() }
+    pub fn open(context: SystemContext) -> Self {
+        Self { start: context, counties: BTreeMap::new() }
     }
 
     fn sheets(&mut self, county: &'static str) -> &mut [Sheet; 2] {
@@ -82,15 +82,15 @@ impl AssistOversight {
             },
             Cell::Blank,
         ]);
-        let spot = RowRef { system: SLUG, object: "BA", file: &file, row, key: &recorded.number, parent: certificate };
+        let row_ref = RowRef { system: SLUG, object: "BA", file: &file, row, key: &recorded.number, parent: certificate };
         let case =
             truth.shared_fact("urban-case", head.who.no).or_else(|| truth.shared_fact("rural-case", head.who.no)).is_some();
         if case && kind.is_none_or(|kind| kind.outcome() == ExpectedOutcome::Fixed) {
             // The hub numbers filings itself, so use the certificate number, which both sides know.
-            truth.alert("R7", &child.who, &RowRef { key: certificate, ..spot })?;
+            truth.alert("R7", &child.who, &RowRef { key: certificate, ..row_ref })?;
         }
-        truth.record_row(&spot, Some((&child.who, &recorded.truth_labels())), kind)?;
-        truth.record_person(&head.who, &spot, "no_number")
+        truth.record_row(&row_ref, Some((&child.who, &recorded.truth_labels())), kind)?;
+        truth.record_person(&head.who, &row_ref, "no_number")
     }
 
     fn inspection(&mut self, family: &Family, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
@@ -104,8 +104,8 @@ impl AssistOversight {
         let (when, who) = if first { (date(day, random), Cell::text(inspectors(random))) } else { (Cell::Blank, Cell::Blank) };
         let row = sheet.push(vec![when, who, Cell::text(&head.who.name), Cell::text(problem), limit]);
         let key = format!("{}-{row}", family.place.county());
-        let spot = RowRef { system: SLUG, object: "XC", file: &file, row, key: &key, parent: "" };
-        truth.record_row(&spot, Some((&head.who, "no_number")), None)
+        let row_ref = RowRef { system: SLUG, object: "XC", file: &file, row, key: &key, parent: "" };
+        truth.record_row(&row_ref, Some((&head.who, "no_number")), None)
     }
 }
 

@@ -40,10 +40,10 @@ pub struct ChildAdoption {
 
 impl ChildAdoption {
     /// Creates the generator with no pages yet.
-    pub fn open(start: SystemContext) -> Self {
-        let pages = |operation| SoapPageWriter::new(&start.folder, operation);
+    pub fn open(context: SystemContext) -> Self {
+        let pages = |operation| SoapPageWriter::new(&context.folder, operation);
         let (adoptions, children) = (pages(ADOPTIONS), pages(CHILDREN));
-        Self { start, adoptions, children }
+        Self { start: context, adoptions, children }
     }
 
     fn adopted(
@@ -80,10 +80,10 @@ impl ChildAdoption {
             ("officeDivision", &format!("{}000000", family.place.county())),
             ("updateTime", &moment(day, working_hour(&mut random))),
         ])?;
-        let spot = RowRef { system: SLUG, object: "ADOPTION", file: &file, row, key: &key, parent: "" };
-        truth.record_row(&spot, Some((&child.who, &young.truth_labels())), kind)?;
-        truth.record_person(&parents.0.who, &spot, &him.truth_labels())?;
-        truth.record_person(&parents.1.who, &spot, &her.truth_labels())
+        let row_ref = RowRef { system: SLUG, object: "ADOPTION", file: &file, row, key: &key, parent: "" };
+        truth.record_row(&row_ref, Some((&child.who, &young.truth_labels())), kind)?;
+        truth.record_person(&parents.0.who, &row_ref, &him.truth_labels())?;
+        truth.record_person(&parents.1.who, &row_ref, &her.truth_labels())
     }
 
     fn in_need(&mut self, child: &Person, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
@@ -106,8 +106,8 @@ impl ChildAdoption {
             ("status", random.pick(&["1", "1", "1", "2"])),
             ("updateTime", &moment(updated, working_hour(&mut random))),
         ])?;
-        let spot = RowRef { system: SLUG, object: "CHILD", file: &file, row, key: &key, parent: "" };
-        truth.record_row(&spot, Some((&child.who, &recorded.truth_labels())), kind)
+        let row_ref = RowRef { system: SLUG, object: "CHILD", file: &file, row, key: &key, parent: "" };
+        truth.record_row(&row_ref, Some((&child.who, &recorded.truth_labels())), kind)
     }
 }
 

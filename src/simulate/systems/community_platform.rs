@@ -62,16 +62,16 @@ impl CommunityPlatform {
     ///
     /// # Errors
     /// The file cannot be created.
-    pub fn open(start: SystemContext) -> Result<Self, Error> {
-        let out = LineWriter::create(&start.folder, FILE)?;
-        Ok(Self { start, out, deliveries: 0 })
+    pub fn open(context: SystemContext) -> Result<Self, Error> {
+        let out = LineWriter::create(&context.folder, FILE)?;
+        Ok(Self { start: context, out, deliveries: 0 })
     }
 
     fn request(
         &mut self,
         person: &Person,
         family: &Family,
-        before: Option<&HallRequest>,
+        hall_request: Option<&HallRequest>,
         random: &mut Random,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
@@ -79,7 +79,8 @@ impl CommunityPlatform {
         let day = days_before(self.start.today, random.between(8, 60));
         let second = working_hour(random);
         let item = random.pick(&ITEMS);
-        let (day, item) = before.map_or((day, item), |before| (days_before(before.day, -1), before.item.as_str()));
+        let (day, item) =
+            hall_request.map_or((day, item), |hall_request| (days_before(hall_request.day, -1), hall_request.item.as_str()));
         let key = format!("SQ{}-{}{:08}", family.place.county(), compact(day), person.who.no);
         let clerk = names::full(Ethnicity::Han, names::surname(Ethnicity::Han, random), random.chance(3_000), 1985, None, random);
         let mut body = json!({
@@ -87,14 +88,14 @@ impl CommunityPlatform {
             "applicant": { "name": recorded.name, "idCard": recorded.number, "mobile": person.mobile },
             "operator": clerk, "score": Value::Null,
         });
-        let linked = before.filter(|_| recorded.kind.is_none());
-        if let Some(before) = linked {
+        let linked = hall_request.filter(|_| recorded.kind.is_none());
+        if let Some(hall_request) = linked {
             let stated = random.chance(5_000);
             if stated {
-                body["originNo"] = json!(before.number);
+                body["originNo"] = json!(hall_request.number);
             }
             let link = if stated { "stated" } else { "derived" };
-            truth.handover((SLUG, &key), (assist_hall::SLUG, &before.number), link)?;
+            truth.handover((SLUG, &key), (assist_hall::SLUG, &hall_request.number), link)?;
         }
         let reached = random.index(STEPS.len());
         for (step, name) in STEPS.iter().enumerate().take(reached + 1) {
@@ -130,9 +131,9 @@ impl CommunityPlatform {
         let twice = kind.is_none() && random.chance(faults::REPEAT);
         for pass in 0..=u8::from(twice) {
             let line = self.out.push(&body)?;
-            let spot = RowRef { system: SLUG, object: OBJECT, file: FILE, row: line, key, parent: "" };
+            let row_ref = RowRef { system: SLUG, object: OBJECT, file: FILE, row: line, key, parent: "" };
             let kind = if pass == 1 { Some(DefectKind::Repeat) } else { kind };
-            truth.record_row(&spot, Some((&person.who, &recorded.truth_labels())), kind)?;
+            truth.record_row(&row_ref, Some((&person.who, &recorded.truth_labels())), kind)?;
         }
         Ok(())
     }

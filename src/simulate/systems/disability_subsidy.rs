@@ -62,16 +62,16 @@ impl DisabilitySubsidy {
     ///
     /// # Errors
     /// The database cannot be created.
-    pub async fn open(start: SystemContext) -> Result<Self, Error> {
-        let tables = Tables::create(&start.folder, "disability_subsidy", Dialect::Postgres, &TABLES).await?;
-        Ok(Self { start, tables })
+    pub async fn open(context: SystemContext) -> Result<Self, Error> {
+        let tables = Tables::create(&context.folder, "disability_subsidy", Dialect::Postgres, &TABLES).await?;
+        Ok(Self { start: context, tables })
     }
 
     fn subsidy(
         &mut self,
         person: &Person,
         disability: &Disability,
-        letters: &str,
+        subsidy_type: &str,
         random: &mut Random,
         planted: bool,
         truth: &mut GroundTruth,
@@ -94,7 +94,7 @@ impl DisabilitySubsidy {
             (None, 5..8) => String::new(),
             (None, _) => iso_date(days_before(self.start.today, -random.between(100, 900))),
         };
-        let amount = if letters == "DL" { "70.00" } else { random.pick(&["80.00", "100.00", "120.00"]) };
+        let amount = if subsidy_type == "DL" { "70.00" } else { random.pick(&["80.00", "100.00", "120.00"]) };
         let changed = days_before(self.start.today, random.between(1, 39));
         self.tables.push(
             0,
@@ -102,7 +102,7 @@ impl DisabilitySubsidy {
                 cell(&key),
                 cell(&recorded.number),
                 cell(&disability.certificate),
-                cell(if kind == Some(DefectKind::UnknownCode) { "DX" } else { letters }),
+                cell(if kind == Some(DefectKind::UnknownCode) { "DX" } else { subsidy_type }),
                 cell(&disability.grade.to_string()),
                 cell(amount),
                 cell(&iso_date(from)),
@@ -110,11 +110,11 @@ impl DisabilitySubsidy {
                 cell(&format!("{}.{:06}+08", moment(changed, random.between(28_800, 61_200)), random.below(1_000_000))),
             ],
         )?;
-        let spot = RowRef { system: SLUG, object: OBJECT, file: DATABASE, key: &key, ..RowRef::default() };
+        let row_ref = RowRef { system: SLUG, object: OBJECT, file: DATABASE, key: &key, ..RowRef::default() };
         if planted {
-            truth.alert("R3", &person.who, &spot)?;
+            truth.alert("R3", &person.who, &row_ref)?;
         }
-        truth.record_row(&spot, Some((&person.who, &recorded.truth_labels())), kind)
+        truth.record_row(&row_ref, Some((&person.who, &recorded.truth_labels())), kind)
     }
 }
 
@@ -123,7 +123,7 @@ impl SimulatedSystem for DisabilitySubsidy {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
         let (seed, today) = (self.start.seed, self.start.today);
         let poor = family.dibao.is_some() || status::rural(seed, family, today).is_some();
-        let kept = status::tekun(seed, family, today).is_some();
+        let has_tekun = status::tekun(seed, family, today).is_some();
         if status::planted(seed, family, today) == Some(PlantedViolation::Care) {
             let person = &family.members[0];
             let disability = Disability { category: 4, grade: 1, certificate: format!("{}41", person.who.number) };
@@ -135,7 +135,7 @@ impl SimulatedSystem for DisabilitySubsidy {
             if poor {
                 self.subsidy(person, &disability, "DL", &mut random, false, truth)?;
             }
-            if disability.grade <= 2 && !kept {
+            if disability.grade <= 2 && !has_tekun {
                 self.subsidy(person, &disability, "DC", &mut random, false, truth)?;
             }
         }

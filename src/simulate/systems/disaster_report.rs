@@ -32,7 +32,7 @@ pub const SLUG: &str = "disaster-report";
 pub const FILE: &str = "reports.ndjson";
 const OBJECT: &str = "report";
 
-/// One flood is generated per this many persons, up to `MOST_EVENTS`.
+/// One flood is generated per this many persons, up to `MAX_EVENTS`.
 const PERSONS_PER_EVENT: u64 = 5_000;
 const MOST_EVENTS: u64 = 400;
 /// Rate per 10,000 bodies that are sent twice, since webhooks are at-least-once.
@@ -73,8 +73,8 @@ struct Flood<'a> {
 
 impl DisasterReport {
     /// Creates the generator with no bodies yet.
-    pub fn open(start: SystemContext) -> Self {
-        Self { start, bodies: Vec::new(), reentered: FxHashSet::default() }
+    pub fn open(context: SystemContext) -> Self {
+        Self { start: context, bodies: Vec::new(), reentered: FxHashSet::default() }
     }
 
     fn event(&mut self, ordinal: u64, places: &Geography) {
@@ -177,9 +177,9 @@ impl SimulatedSystem for DisasterReport {
         self.bodies.sort_by_key(|body| body.arrives);
         let mut out = LineWriter::create(&self.start.folder, FILE)?;
         for body in &self.bodies {
-            let spot =
+            let row_ref =
                 RowRef { system: SLUG, object: OBJECT, file: FILE, row: out.push(&body.text)?, key: &body.key, parent: "" };
-            truth.record_row(&spot, None, body.kind)?;
+            truth.record_row(&row_ref, None, body.kind)?;
         }
         out.finish()
     }

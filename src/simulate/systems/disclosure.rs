@@ -50,22 +50,22 @@ impl Disclosure {
     ///
     /// # Errors
     /// A file cannot be created.
-    pub fn open(start: SystemContext) -> Result<Self, Error> {
+    pub fn open(context: SystemContext) -> Result<Self, Error> {
         let mut files = Vec::new();
         for back in (1..=DAYS).rev() {
-            let day = days_before(start.today, back);
-            let path = start.folder.join(format!("GS_{}.csv", compact(day)));
+            let day = days_before(context.today, back);
+            let path = context.folder.join(format!("GS_{}.csv", compact(day)));
             files.push((day, TrailerFile::create(&path, ',', &HEADER)?));
         }
-        Ok(Self { start, files })
+        Ok(Self { start: context, files })
     }
 
     fn notice(&mut self, family: &Family, notice: &Notice, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
         let head = &family.members[0];
         let kind =
             faults::plant(None, &[DefectKind::ImpossibleDate, DefectKind::UnknownCode, DefectKind::UnknownDivision], random);
-        let place = random.index(self.files.len());
-        let (day, file) = &mut self.files[place];
+        let index = random.index(self.files.len());
+        let (day, file) = &mut self.files[index];
         let key = format!("GS{}-{}{:08}", family.place.county(), compact(*day), family.no);
         let from = *day;
         let begins = if kind == Some(DefectKind::ImpossibleDate) { format!("{}/2/30", from.year()) } else { slashed(from) };
@@ -82,11 +82,11 @@ impl Disclosure {
             format!("04{}-8{:07}", 31 + random.below(9), random.below(10_000_000)),
         ])?;
         let name = file.name();
-        let spot = RowRef { system: SLUG, object: OBJECT, file: &name, row: line, key: &key, parent: "" };
+        let row_ref = RowRef { system: SLUG, object: OBJECT, file: &name, row: line, key: &key, parent: "" };
         if kind.is_none() && notice.days < 6 {
-            truth.alert("R6", &head.who, &spot)?;
+            truth.alert("R6", &head.who, &row_ref)?;
         }
-        truth.record_row(&spot, Some((&head.who, "no_number")), kind)
+        truth.record_row(&row_ref, Some((&head.who, "no_number")), kind)
     }
 }
 

@@ -95,9 +95,9 @@ impl EconVerify {
     ///
     /// # Errors
     /// The database cannot be created.
-    pub async fn open(start: SystemContext) -> Result<Self, Error> {
-        let tables = Tables::create(&start.folder, "econ_verify", Dialect::Postgres, &TABLES).await?;
-        Ok(Self { start, tables, items: 0 })
+    pub async fn open(context: SystemContext) -> Result<Self, Error> {
+        let tables = Tables::create(&context.folder, "econ_verify", Dialect::Postgres, &TABLES).await?;
+        Ok(Self { start: context, tables, items: 0 })
     }
 
     fn request(
@@ -130,8 +130,8 @@ impl EconVerify {
                 cell(&zoned(days_before(as_of, -6), second)),
             ],
         )?;
-        let spot = RowRef { system: SLUG, object: REQUEST, file: DATABASE, key: &request.no, ..RowRef::default() };
-        truth.record_row(&spot, None, kind)?;
+        let row_ref = RowRef { system: SLUG, object: REQUEST, file: DATABASE, key: &request.no, ..RowRef::default() };
+        truth.record_row(&row_ref, None, kind)?;
         for person in &family.members {
             if age(person.who.birth, self.start.today) >= 18 && person.died.is_none() {
                 self.person(person, &request, random, truth)?;
@@ -181,8 +181,8 @@ impl EconVerify {
                 cell(&zoned(days_before(request.as_of, -random.between(1, 5)), request.second)),
             ],
         )?;
-        let spot = RowRef { system: SLUG, object: ITEM, file: DATABASE, key: &key, parent: &request.no, ..RowRef::default() };
-        truth.record_row(&spot, Some((&person.who, &recorded.truth_labels())), kind)
+        let row_ref = RowRef { system: SLUG, object: ITEM, file: DATABASE, key: &key, parent: &request.no, ..RowRef::default() };
+        truth.record_row(&row_ref, Some((&person.who, &recorded.truth_labels())), kind)
     }
 }
 

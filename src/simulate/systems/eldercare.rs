@@ -52,9 +52,9 @@ impl Eldercare {
     ///
     /// # Errors
     /// A file cannot be created.
-    pub fn open(start: SystemContext) -> Result<Self, Error> {
-        let (orgs, orders) = (LineWriter::create(&start.folder, ORGS)?, LineWriter::create(&start.folder, ORDERS)?);
-        Ok(Self { start, orgs, orders })
+    pub fn open(context: SystemContext) -> Result<Self, Error> {
+        let (orgs, orders) = (LineWriter::create(&context.folder, ORGS)?, LineWriter::create(&context.folder, ORDERS)?);
+        Ok(Self { start: context, orgs, orders })
     }
 
     fn order(&mut self, elder: &Person, place: Locality, truth: &mut GroundTruth) -> Result<(), Error> {
@@ -85,8 +85,8 @@ impl Eldercare {
             "updatedAt": time(created, second + 9_600, &mut random),
         });
         let line = self.orders.push(&order)?;
-        let spot = RowRef { system: SLUG, object: "orders", file: ORDERS, row: line, key: &key, parent: "" };
-        truth.record_row(&spot, Some((&elder.who, &recorded.truth_labels())), kind)
+        let row_ref = RowRef { system: SLUG, object: "orders", file: ORDERS, row: line, key: &key, parent: "" };
+        truth.record_row(&row_ref, Some((&elder.who, &recorded.truth_labels())), kind)
     }
 
     fn org(&mut self, ordinal: u64, places: &Geography, truth: &mut GroundTruth) -> Result<(), Error> {
@@ -112,8 +112,8 @@ impl Eldercare {
             "updatedAt": time(updated, random.between(30_000, 60_000), &mut random),
         });
         let line = self.orgs.push(&org)?;
-        let spot = RowRef { system: SLUG, object: "orgs", file: ORGS, row: line, key: &key, parent: "" };
-        truth.record_row(&spot, None, kind)
+        let row_ref = RowRef { system: SLUG, object: "orgs", file: ORGS, row: line, key: &key, parent: "" };
+        truth.record_row(&row_ref, None, kind)
     }
 }
 

@@ -66,8 +66,8 @@ struct Payment {
 
 impl FundPayment {
     /// Creates the generator with no batches yet.
-    pub fn open(start: SystemContext) -> Self {
-        Self { start, batches: BTreeMap::new(), sample: Vec::new() }
+    pub fn open(context: SystemContext) -> Self {
+        Self { start: context, batches: BTreeMap::new(), sample: Vec::new() }
     }
 
     fn pay(&mut self, person: &Person, county: &'static str, payment: &Payment, truth: &mut GroundTruth) -> Result<(), Error> {
@@ -81,11 +81,11 @@ impl FundPayment {
         let key = format!("{}{serial:08}", batch.no);
         let line = batch.pay.push(detail('D', serial, payment, "", ""), payment.fen)?;
         let file = batch.pay.name();
-        let spot = RowRef { system: SLUG, object: PAY, file: &file, row: line, key: &key, parent: &batch.no };
-        truth.row(&spot);
-        truth.record_person(&person.who, &spot, "no_number")?;
+        let row_ref = RowRef { system: SLUG, object: PAY, file: &file, row: line, key: &key, parent: &batch.no };
+        truth.row(&row_ref);
+        truth.record_person(&person.who, &row_ref, "no_number")?;
         if cuts_character(&payment.payee, NAME_WIDTH) {
-            truth.fault(&spot, DefectKind::NameCut)?;
+            truth.fault(&row_ref, DefectKind::NameCut)?;
         }
         if self.sample.len() < SAMPLE {
             self.sample.push(payment.clone());
@@ -104,13 +104,13 @@ impl FundPayment {
         let mut batch = BatchFile::new(batch_path(&self.start.folder, PAY, &no));
         let file = batch.name();
         let whole = RowRef { system: SLUG, object: PAY, file: &file, parent: &no, ..RowRef::default() };
-        for (place, payment) in self.sample.iter().enumerate() {
-            let serial = place as u64 + 1;
+        for (index, payment) in self.sample.iter().enumerate() {
+            let serial = index as u64 + 1;
             let key = format!("{no}{serial:08}");
             let line = batch.push(detail('D', serial, payment, "", ""), payment.fen)?;
-            let spot = RowRef { row: line, key: &key, ..whole };
-            truth.row(&spot);
-            truth.in_rejected_file(&spot);
+            let row_ref = RowRef { row: line, key: &key, ..whole };
+            truth.row(&row_ref);
+            truth.in_rejected_file(&row_ref);
         }
         let header = header(&no, payment.purpose, payment.month, batch.details, batch.fen + 1);
         batch.finish(header)?;
@@ -152,13 +152,13 @@ impl SimulatedSystem for FundPayment {
 }
 
 fn payment(seed: u64, person: &Person, family: &Family, fen: u64, purpose: &'static str, month: Month) -> Payment {
-    let own = names::in_gbk(&person.who.name);
+    let holder = names::in_gbk(&person.who.name);
     let guarded = Random::new(seed, "guardian", person.who.no).chance(GUARDIAN);
     let payee = if guarded {
         let guardian = family.members.last().map_or_else(String::new, |member| names::in_gbk(&member.who.name));
-        format!("{own}(由监护人{guardian}代为领取民政补助资金)")
+        format!("{holder}(由监护人{guardian}代为领取民政补助资金)")
     } else {
-        own
+        holder
     };
     let mut stray =
         Random::new(seed, "stranger", person.who.no * 40_000 + u64::try_from(month.day(1).to_julian_day() % 40_000).unwrap_or(0));
@@ -182,10 +182,10 @@ fn detectable_violations(person: &Person, payment: &Payment, truth: &GroundTruth
     [died && owner.is_some() && truth.shared_fact("death", no).is_some(), stranger]
 }
 
-fn alerts(found: [bool; 2], person: &Person, spot: &RowRef<'_>, truth: &mut GroundTruth) -> Result<(), Error> {
+fn alerts(found: [bool; 2], person: &Person, row_ref: &RowRef<'_>, truth: &mut GroundTruth) -> Result<(), Error> {
     for (rule, found) in ["R1", "R8"].into_iter().zip(found) {
         if found {
-            truth.alert(rule, &person.who, spot)?;
+            truth.alert(rule, &person.who, row_ref)?;
         }
     }
     Ok(())
@@ -216,18 +216,18 @@ fn write_return_line(
     }
     let twice = kind.is_none() && random.chance(faults::REPEAT);
     // If the hub rejects the return line, the payment stays as it was sent.
-    let stands = code == "0000" || kind.is_some_and(|kind| kind.outcome() == ExpectedOutcome::Rejected);
+    let remains_paid = code == "0000" || kind.is_some_and(|kind| kind.outcome() == ExpectedOutcome::Rejected);
     let file = batch.ret.name();
     for pass in 0..=u64::from(twice) {
         let line = batch.ret.push(detail('R', serial, payment, code, &day), payment.fen)?;
-        let spot = RowRef { system: SLUG, object: RET, file: &file, row: line, key: &key, parent: &batch.no };
-        truth.row(&spot);
-        truth.record_person(&person.who, &spot, "no_number")?;
-        if pass == 0 && stands {
-            alerts(found, person, &spot, truth)?;
+        let row_ref = RowRef { system: SLUG, object: RET, file: &file, row: line, key: &key, parent: &batch.no };
+        truth.row(&row_ref);
+        truth.record_person(&person.who, &row_ref, "no_number")?;
+        if pass == 0 && remains_paid {
+            alerts(found, person, &row_ref, truth)?;
         }
         let kind = if pass == 1 { Some(DefectKind::Repeat) } else { kind };
-        kind.map_or(Ok(()), |kind| truth.fault(&spot, kind))?;
+        kind.map_or(Ok(()), |kind| truth.fault(&row_ref, kind))?;
     }
     Ok(())
 }

@@ -80,8 +80,8 @@ struct Cremation {
 
 impl Funeral {
     /// Creates the generator with no rows yet.
-    pub fn open(start: SystemContext) -> Self {
-        Self { start, days: BTreeMap::new() }
+    pub fn open(context: SystemContext) -> Self {
+        Self { start: context, days: BTreeMap::new() }
     }
 
     /// Adds a person's cremation. Returns true if the row is valid and has an ID number.
@@ -109,8 +109,8 @@ impl Funeral {
             "无名氏".clone_into(&mut unknown.values[1]);
             self.days.entry(cremated).or_default().push(unknown);
         }
-        let refused = row.kind.is_some_and(|kind| kind.outcome() == ExpectedOutcome::Rejected);
-        let named = !recorded.number.is_empty() && !refused;
+        let rejected = row.kind.is_some_and(|kind| kind.outcome() == ExpectedOutcome::Rejected);
+        let named = !recorded.number.is_empty() && !rejected;
         self.days.entry(cremated).or_default().push(row);
         named
     }
@@ -199,15 +199,15 @@ fn fill(
 
 fn put(table: &mut Table, file: &str, row: &Cremation, kind: Option<DefectKind>, truth: &mut GroundTruth) -> Result<(), Error> {
     let number = table.push(&row.values, row.deleted);
-    let spot = RowRef { system: SLUG, object: OBJECT, file, row: number, key: &row.values[HHH], parent: "" };
-    truth.row(&spot);
+    let row_ref = RowRef { system: SLUG, object: OBJECT, file, row: number, key: &row.values[HHH], parent: "" };
+    truth.row(&row_ref);
     if row.deleted {
-        truth.deleted(&spot);
+        truth.deleted(&row_ref);
     }
     if let Some(who) = &row.who {
-        truth.record_person(who, &spot, &row.note)?;
+        truth.record_person(who, &row_ref, &row.note)?;
     }
-    kind.map_or(Ok(()), |kind| truth.fault(&spot, kind))
+    kind.map_or(Ok(()), |kind| truth.fault(&row_ref, kind))
 }
 
 /// Plants at most one defect. Rows that are rejected or repaired are not repeated.

@@ -35,8 +35,8 @@ pub struct GrassrootsRegistry {
 
 impl GrassrootsRegistry {
     /// Creates the generator.
-    pub fn open(start: SystemContext) -> Self {
-        Self { start }
+    pub fn open(context: SystemContext) -> Self {
+        Self { start: context }
     }
 
     fn unit(&self, place: Locality, object: &'static str, sheet: &mut Sheet, truth: &mut GroundTruth) -> Result<(), Error> {
@@ -60,8 +60,8 @@ impl GrassrootsRegistry {
             Cell::text(format!("{}/{}", 1 + random.below(4), 20 + random.below(90))),
         ]);
         let file = file(place.county(), self.start.today);
-        let spot = RowRef { system: SLUG, object, file: &file, row, key: place.code, parent: "" };
-        truth.record_row(&spot, None, kind)
+        let row_ref = RowRef { system: SLUG, object, file: &file, row, key: place.code, parent: "" };
+        truth.record_row(&row_ref, None, kind)
     }
 }
 

@@ -48,9 +48,9 @@ impl Hotline {
     ///
     /// # Errors
     /// The file cannot be created.
-    pub fn open(start: SystemContext) -> Result<Self, Error> {
-        let out = LineWriter::create(&start.folder, FILE)?;
-        Ok(Self { start, out })
+    pub fn open(context: SystemContext) -> Result<Self, Error> {
+        let out = LineWriter::create(&context.folder, FILE)?;
+        Ok(Self { start: context, out })
     }
 
     fn call(&mut self, caller: &Person, family: &Family, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
@@ -73,8 +73,8 @@ impl Hotline {
         let disorder = steps > 1 && random.chance(600);
         let county = format!("{}000000", family.place.county());
         // Plant a complaint about the county's bureau that is assigned to that bureau (rule R10), without other defects.
-        let own = steps > 1 && !disorder && Random::new(self.start.seed, "own-unit", caller.who.no).chance(OWN_UNIT);
-        if own {
+        let is_own_unit = steps > 1 && !disorder && Random::new(self.start.seed, "own-unit", caller.who.no).chance(OWN_UNIT);
+        if is_own_unit {
             event["divisionCode"] = json!(county);
             // These categories concern a household or a care home. Use favouritism for a complaint about the bureau.
             if matches!(event["category"].as_str(), Some("02" | "04" | "09")) {
@@ -88,10 +88,11 @@ impl Hotline {
             event["status"] = json!(if advice { "当场答复" } else { STEPS[step] });
             event["eventTime"] = json!(moment(days_before(day, -i64::try_from(step).unwrap_or(0)), second));
             // Out-of-order calls get no other defects, because a rejected event could not supersede another.
-            let fault = if disorder || own { Some((disorder && step + 2 == steps).then_some(DefectKind::Stale)) } else { None };
+            let fault =
+                if disorder || is_own_unit { Some((disorder && step + 2 == steps).then_some(DefectKind::Stale)) } else { None };
             self.event(&key, event.clone(), fault, caller, random, truth)?;
         }
-        if own {
+        if is_own_unit {
             truth.alert(
                 "R10",
                 &caller.who,
@@ -121,9 +122,9 @@ impl Hotline {
         let twice = fault.is_none() && kind.is_none() && random.chance(faults::REPEAT);
         for pass in 0..=u8::from(twice) {
             let line = self.out.push(&event)?;
-            let spot = RowRef { system: SLUG, object: OBJECT, file: FILE, row: line, key, parent: "" };
+            let row_ref = RowRef { system: SLUG, object: OBJECT, file: FILE, row: line, key, parent: "" };
             let kind = if pass == 1 { Some(DefectKind::Repeat) } else { kind };
-            truth.record_row(&spot, Some((&caller.who, "no_number")), kind)?;
+            truth.record_row(&row_ref, Some((&caller.who, "no_number")), kind)?;
         }
         Ok(())
     }

@@ -70,9 +70,9 @@ impl Marriage {
     ///
     /// # Errors
     /// The database cannot be created.
-    pub async fn open(start: SystemContext) -> Result<Self, Error> {
-        let tables = Tables::create(&start.folder, "marriage", Dialect::Oracle, &TABLES).await?;
-        Ok(Self { start, tables, rows: 0 })
+    pub async fn open(context: SystemContext) -> Result<Self, Error> {
+        let tables = Tables::create(&context.folder, "marriage", Dialect::Oracle, &TABLES).await?;
+        Ok(Self { start: context, tables, rows: 0 })
     }
 
     fn couple(
@@ -149,14 +149,14 @@ impl Marriage {
                 cell(if cancelled { "1" } else { "" }),
             ],
         )?;
-        let spot = RowRef { system: SLUG, object: OBJECT, file: DATABASE, key: &key, ..RowRef::default() };
+        let row_ref = RowRef { system: SLUG, object: OBJECT, file: DATABASE, key: &key, ..RowRef::default() };
         let good =
             kind.is_none_or(|kind| kind.outcome() == ExpectedOutcome::Fixed) && !cancelled && matches!(business, "IA" | "IB");
         if good && [man, woman].iter().any(|party| truth.shared_fact("member", party.who.no).is_some()) {
             plant_r4_alert(family, day, truth)?;
         }
-        truth.record_row(&spot, Some((&man.who, &his.truth_labels())), kind)?;
-        truth.record_person(&woman.who, &spot, &hers.truth_labels())
+        truth.record_row(&row_ref, Some((&man.who, &his.truth_labels())), kind)?;
+        truth.record_person(&woman.who, &row_ref, &hers.truth_labels())
     }
 }
 
@@ -184,8 +184,8 @@ fn plant_r4_alert(family: &Family, day: Date, truth: &mut GroundTruth) -> Result
         [("urban-case", "urban-dibao", "DB_FAMILY", urban), ("rural-case", "rural-dibao", "T_HJXX", family.no.to_string())];
     for (what, system, object, key) in cases {
         let last = truth.shared_fact(what, head.no).map(str::to_owned);
-        let told = truth.shared_fact("R4", head.no).is_some();
-        if !told && last.is_some_and(|last| compact(day) > last) {
+        let alerted = truth.shared_fact("R4", head.no).is_some();
+        if !alerted && last.is_some_and(|last| compact(day) > last) {
             truth.share_fact("R4", head.no, "");
             truth.alert("R4", head, &RowRef { system, object, key: &key, ..RowRef::default() })?;
         }

@@ -51,9 +51,9 @@ struct Bill {
 
 impl MedAid {
     /// Creates the generator with no pages yet.
-    pub fn open(start: SystemContext) -> Self {
-        let pages = SoapPageWriter::new(&start.folder, SETTLE);
-        Self { start, pages }
+    pub fn open(context: SystemContext) -> Self {
+        let pages = SoapPageWriter::new(&context.folder, SETTLE);
+        Self { start: context, pages }
     }
 
     fn visit(
@@ -69,24 +69,35 @@ impl MedAid {
         let offers = [DefectKind::ImpossibleDate, DefectKind::UnknownCode, DefectKind::WrongSum];
         let recorded = if planted { RecordedPerson::exact(&person.who) } else { recorded };
         let kind = faults::plant(recorded.kind, &offers, &mut random).filter(|_| !planted);
-        let left = days_before(self.start.today, random.between(1, 40));
-        let came = days_before(left, random.between(2, 20));
+        let discharged = days_before(self.start.today, random.between(1, 40));
+        let admitted = days_before(discharged, random.between(2, 20));
         let bill = bill(category, &mut random);
-        let visit = format!("ZY{}{:08}", compact(came), person.who.no);
-        let dates = (came, left);
+        let visit = format!("ZY{}{:08}", compact(admitted), person.who.no);
+        let dates = (admitted, discharged);
         let hospital = hospital(county, random.below(HOSPITALS));
-        let taken_back = kind.is_none() && !planted && random.chance(300);
-        let flag = if taken_back { "01" } else { "00" };
+        let reversed = kind.is_none() && !planted && random.chance(300);
+        let flag = if reversed { "01" } else { "00" };
         self.row(person, &recorded, category, (&hospital, &visit, "settle"), dates, bill, flag, kind, &mut random, truth)?;
         if planted {
             let key = format!("{hospital}{visit}1");
             truth.alert("R5", &person.who, &RowRef { system: SLUG, object: "SETTLE", key: &key, ..RowRef::default() })?;
         }
-        if taken_back {
+        if reversed {
             let Bill { total, in_scope, basic, critical, aid } = bill;
-            let twin = Bill { total: -total, in_scope: -in_scope, basic: -basic, critical: -critical, aid: -aid };
+            let reversal = Bill { total: -total, in_scope: -in_scope, basic: -basic, critical: -critical, aid: -aid };
             let flag = random.pick(&["02", "02", "02", ""]);
-            self.row(person, &recorded, category, (&hospital, &visit, "reverse"), dates, twin, flag, None, &mut random, truth)?;
+            self.row(
+                person,
+                &recorded,
+                category,
+                (&hospital, &visit, "reverse"),
+                dates,
+                reversal,
+                flag,
+                None,
+                &mut random,
+                truth,
+            )?;
         }
         Ok(())
     }
@@ -98,7 +109,7 @@ impl MedAid {
         recorded: &RecordedPerson,
         category: &str,
         (hospital, visit, call): (&str, &str, &str),
-        (came, left): (Date, Date),
+        (admitted, discharged): (Date, Date),
         bill: Bill,
         flag: &str,
         kind: Option<DefectKind>,
@@ -107,10 +118,11 @@ impl MedAid {
     ) -> Result<(), Error> {
         let off = i64::from(kind == Some(DefectKind::WrongSum));
         let personal = bill.total - bill.basic - bill.critical - bill.aid + off;
-        let discharge = if kind == Some(DefectKind::ImpossibleDate) { format!("{}0230", left.year()) } else { compact(left) };
+        let discharge =
+            if kind == Some(DefectKind::ImpossibleDate) { format!("{}0230", discharged.year()) } else { compact(discharged) };
         // A reversal happens on the next day.
         let back = i64::from(call == "reverse");
-        let settled = moment(days_before(left, -back), working_hour(random));
+        let settled = moment(days_before(discharged, -back), working_hour(random));
         let file = self.pages.file();
         let row = self.pages.push(&[
             ("hospitalId", hospital),
@@ -120,9 +132,9 @@ impl MedAid {
             ("idCard", &recorded.number),
             ("serviceType", "1"),
             ("category", if kind == Some(DefectKind::UnknownCode) { "11" } else { category }),
-            ("snapshot", &format!("{}01", &compact(came)[..6])),
+            ("snapshot", &format!("{}01", &compact(admitted)[..6])),
             ("insuranceType", "390"),
-            ("inDate", &compact(came)),
+            ("inDate", &compact(admitted)),
             ("leaveDate", &discharge),
             ("diseaseCode", random.pick(&DISEASES)),
             ("totalExpense", &yuan(bill.total)),
@@ -137,8 +149,8 @@ impl MedAid {
             ("updateTime", &settled),
         ])?;
         let key = format!("{hospital}{visit}1");
-        let spot = RowRef { system: SLUG, object: "SETTLE", file: &file, row, key: &key, parent: visit };
-        truth.record_row(&spot, Some((&person.who, &recorded.truth_labels())), kind)
+        let row_ref = RowRef { system: SLUG, object: "SETTLE", file: &file, row, key: &key, parent: visit };
+        truth.record_row(&row_ref, Some((&person.who, &recorded.truth_labels())), kind)
     }
 }
 
@@ -146,14 +158,14 @@ impl MedAid {
 impl SimulatedSystem for MedAid {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
         let (seed, today) = (self.start.seed, self.start.today);
-        let kept = status::tekun(seed, family, today).is_some();
+        let has_tekun = status::tekun(seed, family, today).is_some();
         let poor = family.dibao.as_ref().is_some_and(|dibao| dibao.state == "70")
             || status::rural(seed, family, today).is_some_and(|rural| rural.state == 1);
         let mut random = Random::new(seed, "in-hospital", family.no);
         for person in family.members.iter().filter(|person| person.died.is_none()) {
             let veteran = status::veteran(seed, person, family.place.urban, today).is_some();
             let category = match () {
-                () if kept => "01",
+                () if has_tekun => "01",
                 () if poor => "02",
                 () if veteran => "05",
                 () => continue,
@@ -169,9 +181,9 @@ impl SimulatedSystem for MedAid {
     }
 
     async fn finish(self: Box<Self>, places: &Geography, truth: &mut GroundTruth) -> Result<(), Error> {
-        let Self { start, pages: settlements } = *self;
+        let Self { start: context, pages: settlements } = *self;
         settlements.finish()?;
-        let mut pages = SoapPageWriter::new(&start.folder, HOSPITAL);
+        let mut pages = SoapPageWriter::new(&context.folder, HOSPITAL);
         for (county, name) in places.counties() {
             for ordinal in 0..HOSPITALS {
                 let file = pages.file();
@@ -183,12 +195,12 @@ impl SimulatedSystem for MedAid {
                     ("grade", ["三级乙等", "二级甲等", "二级乙等", "一级甲等"][usize::try_from(ordinal).unwrap_or(0)]),
                     ("divisionCode", &format!("{county}000000")),
                     ("contractBegin", "20170101"),
-                    ("contractEnd", &contract_end(start.today)),
+                    ("contractEnd", &contract_end(context.today)),
                     ("status", "1"),
                     ("updateTime", "2017-01-01 00:00:00"),
                 ])?;
-                let spot = RowRef { system: SLUG, object: "HOSPITAL", file: &file, row, key: &key, parent: "" };
-                truth.record_row(&spot, None, None)?;
+                let row_ref = RowRef { system: SLUG, object: "HOSPITAL", file: &file, row, key: &key, parent: "" };
+                truth.record_row(&row_ref, None, None)?;
             }
         }
         pages.finish()
@@ -226,9 +238,9 @@ mod tests {
 
     use super::*;
 
-    /// All contracts ended in 2017, so no hospital of a demo could settle.
+    /// Contracts that all ended in 2017 would leave a demo with no hospital that can settle.
     #[tokio::test]
-    async fn hospitals_are_under_contract_on_the_day_of_the_province() {
+    async fn hospitals_are_under_contract_on_the_simulated_date() {
         for (today, end) in [(date!(2017 - 07 - 20), "20171231"), (date!(2030 - 12 - 31), "20311231")] {
             let dir = tempfile::tempdir().unwrap();
             let system = Box::new(MedAid::open(SystemContext { folder: dir.path().to_owned(), seed: 1, today, persons: 1 }));

@@ -75,9 +75,9 @@ impl ReliefDonation {
     ///
     /// # Errors
     /// The database cannot be created.
-    pub async fn open(start: SystemContext) -> Result<Self, Error> {
-        let tables = Tables::create(&start.folder, "relief_donation", Dialect::MysqlLatin1, &TABLES).await?;
-        Ok(Self { start, tables, rows: 0 })
+    pub async fn open(context: SystemContext) -> Result<Self, Error> {
+        let tables = Tables::create(&context.folder, "relief_donation", Dialect::MysqlLatin1, &TABLES).await?;
+        Ok(Self { start: context, tables, rows: 0 })
     }
 
     fn donation(
@@ -93,14 +93,14 @@ impl ReliefDonation {
         let in_goods = who.is_none() && random.chance(3_500);
         let (goods, worth) = if in_goods { goods(random) } else { (String::new(), money(who.is_some(), random)) };
         let amount = if kind == Some(DefectKind::NegativeAmount) { format!("-{worth}") } else { worth };
-        let letter = if in_goods { "2" } else { "1" };
+        let kind_code = if in_goods { "2" } else { "1" };
         let day = days_before(self.start.today, random.between(1, 200));
         self.tables.push(
             0,
             vec![
                 cell(&key),
                 cell(&gbk_in_latin1(donor)),
-                cell(if kind == Some(DefectKind::UnknownCode) { "7" } else { letter }),
+                cell(if kind == Some(DefectKind::UnknownCode) { "7" } else { kind_code }),
                 cell(&amount),
                 cell(&gbk_in_latin1(&goods)),
                 cell(&gbk_in_latin1(random.pick(&USES))),
@@ -109,8 +109,8 @@ impl ReliefDonation {
                 cell(&unix(day, random.between(8 * 3_600, 20 * 3_600)).to_string()),
             ],
         )?;
-        let spot = RowRef { system: SLUG, object: OBJECT, file: DATABASE, key: &key, ..RowRef::default() };
-        truth.record_row(&spot, who.map(|who| (who, "no_number")), kind)
+        let row_ref = RowRef { system: SLUG, object: OBJECT, file: DATABASE, key: &key, ..RowRef::default() };
+        truth.record_row(&row_ref, who.map(|who| (who, "no_number")), kind)
     }
 }
 

@@ -90,10 +90,10 @@ impl RuralDibao {
     ///
     /// # Errors
     /// The database cannot be created.
-    pub async fn open(start: SystemContext) -> Result<Self, Error> {
-        let tables = Tables::create(&start.folder, "rural_dibao", Dialect::Mssql, &TABLES).await?;
+    pub async fn open(context: SystemContext) -> Result<Self, Error> {
+        let tables = Tables::create(&context.folder, "rural_dibao", Dialect::Mssql, &TABLES).await?;
         // Start just below 1,000, so that the counter gains a digit during the run, as real counters eventually do.
-        Ok(Self { start, tables, version: 950, payments: 0 })
+        Ok(Self { start: context, tables, version: 950, payments: 0 })
     }
 
     fn version(&mut self) -> String {
@@ -140,7 +140,7 @@ impl RuralDibao {
                 cell(&version),
             ],
         )?;
-        let spot = RowRef { system: SLUG, object: HOUSEHOLD, file: DATABASE, key: &key, ..RowRef::default() };
+        let row_ref = RowRef { system: SLUG, object: HOUSEHOLD, file: DATABASE, key: &key, ..RowRef::default() };
         if kind.is_none_or(|kind| kind.outcome() == ExpectedOutcome::Fixed) && rural.state == 1 {
             // SQL Server's empty date sorts before all real dates.
             let last = std::cmp::max(&changed[..10], &entered[..10]).replace('-', "");
@@ -148,9 +148,9 @@ impl RuralDibao {
             truth.share_fact("member", head.who.no, "");
         }
         if planted {
-            truth.alert("R2", &head.who, &spot)?;
+            truth.alert("R2", &head.who, &row_ref)?;
         }
-        truth.record_row(&spot, Some((&head.who, &recorded.truth_labels())), kind)
+        truth.record_row(&row_ref, Some((&head.who, &recorded.truth_labels())), kind)
     }
 
     fn payment(
@@ -187,8 +187,9 @@ impl RuralDibao {
                 cell(&version),
             ],
         )?;
-        let spot = RowRef { system: SLUG, object: PAYMENT, file: DATABASE, key: &id, parent: &family_key, ..RowRef::default() };
-        truth.record_row(&spot, Some((&head.who, "no_number")), kind)
+        let row_ref =
+            RowRef { system: SLUG, object: PAYMENT, file: DATABASE, key: &id, parent: &family_key, ..RowRef::default() };
+        truth.record_row(&row_ref, Some((&head.who, "no_number")), kind)
     }
 }
 
@@ -226,8 +227,8 @@ fn village(name: &str, random: &mut Random) -> String {
 }
 
 fn bank_words(code: &str, short_name: &'static str, random: &mut Random) -> &'static str {
-    let words = BANK_WORDS.iter().find(|(bank, _)| *bank == code).map(|(_, words)| *words);
-    words.map_or(short_name, |words| random.pick(words))
+    let names = BANK_WORDS.iter().find(|(bank, _)| *bank == code).map(|(_, names)| *names);
+    names.map_or(short_name, |names| random.pick(names))
 }
 
 fn money(yuan: u64) -> String {

@@ -44,8 +44,8 @@ struct County {
 
 impl RuralWelfare {
     /// Creates the generator with no workbooks yet.
-    pub fn open(start: SystemContext) -> Self {
-        Self { start, counties: BTreeMap::new() }
+    pub fn open(context: SystemContext) -> Self {
+        Self { start: context, counties: BTreeMap::new() }
     }
 
     fn resident(
@@ -53,7 +53,7 @@ impl RuralWelfare {
         family: &Family,
         person: &Person,
         since: Date,
-        kept: bool,
+        is_tekun: bool,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
         let mut random = Random::new(self.start.seed, SLUG, person.who.no);
@@ -66,7 +66,7 @@ impl RuralWelfare {
         });
         let centre = county.centres.entry(place.township()).or_insert((place.township_name, 0, 0));
         centre.1 += 1;
-        centre.2 += u32::from(kept);
+        centre.2 += u32::from(is_tekun);
         let count = u32::try_from(county.residents.rows.len()).unwrap_or(0) + 1;
         let row = county.residents.push(vec![
             Cell::Number(f64::from(count)),
@@ -81,15 +81,15 @@ impl RuralWelfare {
             Cell::Blank,
         ]);
         let file = file(place.county(), self.start.today);
-        let spot = RowRef { system: SLUG, object: "RZ", file: &file, row, key: &recorded.number, parent: "" };
-        truth.record_row(&spot, Some((&person.who, &recorded.truth_labels())), kind)
+        let row_ref = RowRef { system: SLUG, object: "RZ", file: &file, row, key: &recorded.number, parent: "" };
+        truth.record_row(&row_ref, Some((&person.who, &recorded.truth_labels())), kind)
     }
 
     fn centres(&self, code: &str, county: &County, truth: &mut GroundTruth) -> Result<Sheet, Error> {
         let columns = ["中心名称", "乡镇", "床位数", "入住人数", "特困人数", "负责人", "备注"];
         let mut sheet = Sheet::new("中心", &["农村社会福利服务中心台账"], &columns);
         let file = file(code, self.start.today);
-        for (township, (township_name, residents, kept)) in &county.centres {
+        for (township, (township_name, residents, tekun_count)) in &county.centres {
             let mut random = Random::new(self.start.seed, "welfare-centre", township.parse().unwrap_or(0));
             let kind = faults::plant(None, &[DefectKind::WordsForNumber], &mut random);
             let beds = residents + 10 + u32::try_from(random.below(50)).unwrap_or(0);
@@ -104,12 +104,12 @@ impl RuralWelfare {
                 Cell::text(*township_name),
                 beds,
                 Cell::Number(f64::from(*residents)),
-                Cell::Number(f64::from(*kept)),
+                Cell::Number(f64::from(*tekun_count)),
                 Cell::text(names::full(Ethnicity::Han, surname, true, 1965, None, &mut random)),
                 Cell::Blank,
             ]);
-            let spot = RowRef { system: SLUG, object: "ZX", file: &file, row, key: township, parent: "" };
-            truth.record_row(&spot, None, kind)?;
+            let row_ref = RowRef { system: SLUG, object: "ZX", file: &file, row, key: township, parent: "" };
+            truth.record_row(&row_ref, None, kind)?;
         }
         sheet.push(vec![Cell::text("合计")]);
         Ok(sheet)

@@ -48,14 +48,15 @@ mod tests {
         [name, number, born, "男", HOME, "14005802577"]
     }
 
-    /// Only a strong number without a birthday beside it was doubted, and most sources fill that in from the number.
+    /// Covers every form of the number, with and without a birth date. Most sources derive the birth date from the number.
     #[test]
-    fn the_name_of_a_brother_is_no_slip_under_any_form_of_the_number() {
+    fn brothers_name_is_not_a_typo_under_any_number_form() {
         for (number, born) in [(OLD, ""), (OLD, "1978-07-11"), (HIS, "1978-07-11")] {
-            for own in [BROTHERS, ""] {
-                let family = [of("徐福长", HIS, "1978-07-11"), of("徐福海", own, "1981-02-24"), of("徐福海", number, born)];
+            for his_number in [BROTHERS, ""] {
+                let family =
+                    [of("徐福长", HIS, "1978-07-11"), of("徐福海", his_number, "1981-02-24"), of("徐福海", number, born)];
                 let ids = ids_of(&family);
-                assert!(ids[0] != ids[1] && ids[0] != ids[2], "{number} {born} {own}: {ids:?}");
+                assert!(ids[0] != ids[1] && ids[0] != ids[2], "{number} {born} {his_number}: {ids:?}");
             }
         }
         let family = [of("徐福长", HIS, "1978-07-11"), of("徐福海", BROTHERS, "1981-02-24"), of("徐福海", OLD, "")];
@@ -63,10 +64,10 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_nobody_at_home_bears_is_a_slip() {
+    fn name_unknown_in_the_household_is_a_typo() {
         for number in [OLD, HIS] {
-            let (he, slip) = (of("徐福长", HIS, "1978-07-11"), of("徐福常", number, "1978-07-11"));
-            check(&[he, of("徐福海", BROTHERS, "1981-02-24"), slip], &["0", "1", "0"]);
+            let (he, typo) = (of("徐福长", HIS, "1978-07-11"), of("徐福常", number, "1978-07-11"));
+            check(&[he, of("徐福海", BROTHERS, "1981-02-24"), typo], &["0", "1", "0"]);
             let stranger = ["徐福海", BROTHERS, "1981-02-24", "男", "梨树县郭家店镇青堆子村2组9号", ""];
             check(&[he, stranger, of("徐福海", number, "1978-07-11")], &["0", "1", "0"]);
         }

@@ -45,9 +45,10 @@ impl Engine {
         if !self.settles_disputes || self.person(holder).records > 1 {
             return;
         }
-        let word = Record::from_single_profile(&self.judge.rules, &self.person(holder).profile).without_number(self.judge.number);
-        let bare = Person { profile: Arc::new(Profile::of_one(&word)), records: 1, loose: Vec::new() };
-        self.settle(Dispute { number, holder, claimant, bare, word: Some(word), sources: Ordering::Equal });
+        let holder_record =
+            Record::from_single_profile(&self.judge.rules, &self.person(holder).profile).without_number(self.judge.number);
+        let bare = Person { profile: Arc::new(Profile::of_one(&holder_record)), records: 1, loose: Vec::new() };
+        self.settle(Dispute { number, holder, claimant, bare, word: Some(holder_record), sources: Ordering::Equal });
     }
 
     /// Transfers the number to the claimant if the evidence supports it, and returns whether it did.
@@ -58,7 +59,7 @@ impl Engine {
     /// - The holder does not fit the number.
     /// - The claimant has more sources, and the two cannot be one person under two names.
     pub fn settle(&mut self, dispute: Dispute<'_>) -> bool {
-        let Dispute { number, holder, claimant, bare, word, sources } = dispute;
+        let Dispute { number, holder, claimant, bare, word: holder_record, sources } = dispute;
         let number = number.number_alone(&self.judge.rules);
         let claimed = self.people.profile(claimant);
         if sources.is_lt()
@@ -68,24 +69,24 @@ impl Engine {
             return false;
         }
         // Save the candidates of the current record, which are still needed.
-        let near = std::mem::take(&mut self.near);
-        let rather = word.and_then(|word| self.match_excluding(&word, [holder, claimant]));
-        let rather = rather.filter(|person| !self.are_marked_different(holder, *person));
-        let goes = rather.is_some()
+        let saved = std::mem::take(&mut self.near);
+        let better_match = holder_record.and_then(|holder_record| self.match_excluding(&holder_record, [holder, claimant]));
+        let better_match = better_match.filter(|person| !self.are_marked_different(holder, *person));
+        let transfers = better_match.is_some()
             || self.does_not_fit(&number, &bare.profile)
             || (sources.is_gt() && self.are_strangers(holder, claimant));
-        if goes {
+        if transfers {
             self.people.replace(holder, bare);
-            if let Some((place, strong)) = self.judge.number.zip(number.strong(self.judge.number)) {
-                self.people.change(claimant, |profile| profile.confirm_number(place, strong));
+            if let Some((field, strong)) = self.judge.number.zip(number.strong(self.judge.number)) {
+                self.people.change(claimant, |profile| profile.confirm_number(field, strong));
                 self.holders.insert(strong, claimant);
             }
-            if let Some(person) = rather {
+            if let Some(person) = better_match {
                 self.merge_if_sure(holder, person);
             }
         }
-        self.near = near;
-        goes
+        self.near = saved;
+        transfers
     }
 
     /// Returns whether a record's ID number is consistent with everything known about a person.
@@ -109,10 +110,10 @@ impl Engine {
             && !self.judge.is_within(&claimant, Kind::Date, NEAR)
     }
 
-    /// Returns the person that a record matches when the two persons in `than` are excluded.
-    fn match_excluding(&mut self, record: &Record, than: [PersonNo; 2]) -> Option<PersonNo> {
+    /// Returns the person that a record matches when the two `excluded` persons are ignored.
+    fn match_excluding(&mut self, record: &Record, excluded: [PersonNo; 2]) -> Option<PersonNo> {
         self.candidates(record);
-        self.near.ranked.retain(|near| !than.contains(&near.person));
+        self.near.ranked.retain(|near| !excluded.contains(&near.person));
         if let (Choice::Same(person, _), _) = self.choose(record) { Some(person) } else { None }
     }
 

@@ -44,7 +44,7 @@ pub struct Engine {
     pub(super) holders: FxHashMap<u64, PersonNo>,
     /// The persons who give or gave each valid ID number that ends in 000.
     pub(super) uncut: FxHashMap<u64, BTreeSet<PersonNo>>,
-    /// The numbers ending in 000 that a [crowd](zeros::CROWD) of persons gives.
+    /// The numbers ending in 000 that at least `PLACEHOLDER_PERSONS` persons give.
     pub crowded: FxHashSet<u64>,
     /// By ID number and claimant: how many of the claimant's records give a number that someone of another name holds.
     pub(super) claims: FxHashMap<(u64, PersonNo), u32>,
@@ -132,7 +132,7 @@ impl Engine {
         }
     }
 
-    /// Finds the record's candidates by blocking key and ranks them into `near`.
+    /// Finds the record's candidates by blocking key and ranks them into `ranking`.
     pub(super) fn candidates(&mut self, record: &Record) {
         keys::keys(&self.judge.rules.keys, record, &mut self.keys);
         self.blocks.rank(&self.keys, |person| self.people.root(person), &mut self.near);

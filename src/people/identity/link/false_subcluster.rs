@@ -21,16 +21,16 @@ impl Engine {
     /// address come first, because the others would be linked back.
     pub(super) fn find_false_subcluster(&self, person: PersonNo) -> Option<Vec<Arc<Record>>> {
         // Limit the size: the comparison is quadratic, and a stored person may have thousands of records.
-        let known = Some(self.person(person)).filter(|known| (2..=MAX_MOVABLE).contains(&known.loose.len()))?;
+        let state = Some(self.person(person)).filter(|state| (2..=MAX_MOVABLE).contains(&state.loose.len()))?;
         let home = self.judge.rules.of_kind(Kind::Address)?;
-        let mut pairs = known.profile.of(home).flat_map(|one| known.profile.of(home).map(move |other| (one, other)));
+        let mut pairs = state.profile.of(home).flat_map(|one| state.profile.of(home).map(move |other| (one, other)));
         if !pairs.any(|(one, other)| self.judge.compare(Kind::Address, one, other) == Some(ELSEWHERE)) {
             return None;
         }
-        let strange = self.households(&known.loose).into_iter().filter(|records| self.are_unmatched_together(records, known));
-        let mut guests = strange.min_by_key(|records| (records.len(), records.iter().map(|record| record.id).min()))?;
-        guests.sort_by_key(|record| (record.values[home].is_none(), record.id));
-        Some(guests)
+        let unmatched = self.households(&state.loose).into_iter().filter(|records| self.are_unmatched_together(records, state));
+        let mut subcluster = unmatched.min_by_key(|records| (records.len(), records.iter().map(|record| record.id).min()))?;
+        subcluster.sort_by_key(|record| (record.values[home].is_none(), record.id));
+        Some(subcluster)
     }
 
     /// Returns `record` and the other records of its household, if they share a home or phone with `to` but not with the rest
@@ -39,12 +39,13 @@ impl Engine {
         if !(2..=MAX_MOVABLE).contains(&from.loose.len()) {
             return None;
         }
-        let is_it = |other: &Arc<Record>| other.id == record.id;
-        let mut lodgers = self.households(&from.loose).into_iter().find(|records| records.iter().any(is_it))?;
-        let (together, own) = self.score_against_rest(&lodgers, from)?;
-        let there = self.judge.score(&together, &*to.profile, true);
-        lodgers.sort_by_key(|other| (!is_it(other), other.id));
-        (!own.at_home && there.at_home && there.bits > own.bits && self.verdict(&there) == Verdict::Link).then_some(lodgers)
+        let is_record = |other: &Arc<Record>| other.id == record.id;
+        let mut household = self.households(&from.loose).into_iter().find(|records| records.iter().any(is_record))?;
+        let (together, current) = self.score_against_rest(&household, from)?;
+        let target = self.judge.score(&together, &*to.profile, true);
+        household.sort_by_key(|other| (!is_record(other), other.id));
+        (!current.at_home && target.at_home && target.bits > current.bits && self.verdict(&target) == Verdict::Link)
+            .then_some(household)
     }
 
     /// Groups records into households, connected by shared homes and phones.

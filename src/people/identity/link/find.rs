@@ -18,9 +18,9 @@ impl Engine {
         }
         let mut linked = self.find(record);
         if linked.way != MatchMethod::Number {
-            let before = self.moves.len();
+            let first_move = self.moves.len();
             self.reconsider(linked.person, record.id);
-            let moved = self.moves[before..].iter().find(|moved| moved.record == record.id);
+            let moved = self.moves[first_move..].iter().find(|moved| moved.record == record.id);
             linked.person = self.root(moved.map_or(linked.person, |moved| moved.to));
         }
         linked
@@ -58,79 +58,79 @@ impl Engine {
         LinkResult { person: holder, way: MatchMethod::Number, score: None }
     }
 
-    /// Returns whether a similar name under the same ID number belongs to a third person instead of being a typo. `than` is
+    /// Returns whether a similar name under the same ID number belongs to a third person instead of being a typo. `excluded` is
     /// the holder and the claimant, who may be the same.
-    fn names_third_person(&mut self, record: &Record, than: [PersonNo; 2]) -> bool {
+    fn names_third_person(&mut self, record: &Record, excluded: [PersonNo; 2]) -> bool {
         // A birth date derived from a relative's number, even by the source, hides the real person unless the relative is a
         // twin.
         let mut bare = record.without_number(self.judge.number);
         if let Some(number) = self.judge.number {
             bare.forget_birthday_of(number);
         }
-        self.fits_another(record, &than, Verdict::Link)
-            || (bare.filled() < record.filled() && self.fits_another(&bare, &than, Verdict::Link))
-            || self.holder_fits_another(than)
+        self.fits_another(record, &excluded, Verdict::Link)
+            || (bare.filled() < record.filled() && self.fits_another(&bare, &excluded, Verdict::Link))
+            || self.holder_fits_another(excluded)
     }
 
     /// Returns whether the holder has a single record whose stated values fit someone else. The wrong record may have arrived
     /// first.
     fn holder_fits_another(&mut self, [holder, claimant]: [PersonNo; 2]) -> bool {
-        let known = self.person(holder);
-        if known.records != 1 {
+        let state = self.person(holder);
+        if state.records != 1 {
             return false;
         }
-        let values = (0..self.judge.rules.fields.len()).map(|field| known.profile.stated(field).next().cloned()).collect();
-        let word = Record { id: 0, derived: 0, values }.without_number(self.judge.number);
+        let values = (0..self.judge.rules.fields.len()).map(|field| state.profile.stated(field).next().cloned()).collect();
+        let holder_record = Record { id: 0, derived: 0, values }.without_number(self.judge.number);
         // Save the candidates of the current record, which are still needed.
-        let near = std::mem::take(&mut self.near);
-        let fits = self.fits_another(&word, &[holder, claimant], Verdict::Link);
-        self.near = near;
+        let saved = std::mem::take(&mut self.near);
+        let fits = self.fits_another(&holder_record, &[holder, claimant], Verdict::Link);
+        self.near = saved;
         fits
     }
 
-    /// Returns whether a person outside `than` reaches the verdict `least` when the ID number is ignored. If so, the number
-    /// is a sibling's and the name is not a typo.
-    fn fits_another(&mut self, record: &Record, than: &[PersonNo], least: Verdict) -> bool {
+    /// Returns whether a person outside `excluded` reaches `min_verdict` when the ID number is ignored. If so, the number is a
+    /// sibling's and the name is not a typo.
+    fn fits_another(&mut self, record: &Record, excluded: &[PersonNo], min_verdict: Verdict) -> bool {
         self.candidates(record);
-        let most = self.judge.rules.decide.compare;
-        (0..self.near.ranked.len().min(most)).any(|place| {
-            let person = self.near.ranked[place].person;
+        let limit = self.judge.rules.decide.compare;
+        (0..self.near.ranked.len().min(limit)).any(|index| {
+            let person = self.near.ranked[index].person;
             self.counts.comparisons += 1;
             // A sibling usually has their own number, and may live in the same care home.
             let score = self.judge.score(record, self.people.profile(person), false);
             let score = Score { two_numbers: false, housed_together: false, ..score };
             // 肖?波, with the holder 肖士波, is not the twin 肖士国. The readable parts of the names rule him out.
             let is_other =
-                |known: &PersonNo| self.judge.have_other_names(self.people.profile(*known), self.people.profile(person));
-            let is_ruled_out = || least == Verdict::Ask && score.other_veto && than.iter().all(is_other);
-            !than.contains(&person) && self.verdict(&score) >= least && !is_ruled_out()
+                |candidate: &PersonNo| self.judge.have_other_names(self.people.profile(*candidate), self.people.profile(person));
+            let is_ruled_out = || min_verdict == Verdict::Ask && score.other_veto && excluded.iter().all(is_other);
+            !excluded.contains(&person) && self.verdict(&score) >= min_verdict && !is_ruled_out()
         })
     }
 
     /// Links a record whose ID number is held under another name. The number is ignored as evidence, and the conflict is
     /// raised for review.
-    fn by_clashing_number(&mut self, whole: &Record, holder: PersonNo, number: Option<u64>) -> LinkResult {
-        let record = whole.without_number(self.judge.number);
-        let asked = self.questions.len();
+    fn by_clashing_number(&mut self, original: &Record, holder: PersonNo, number: Option<u64>) -> LinkResult {
+        let record = original.without_number(self.judge.number);
+        let question_count = self.questions.len();
         let mut linked = self.by_evidence(&record, None);
         // The record may have shown that the two names are one person's.
         let holder = self.root(holder);
         if let Some(number) = number.filter(|_| linked.person != holder)
             && self.is_outvoted(number, holder, linked.person)
-            && !self.names_third_person(whole, [holder, linked.person])
+            && !self.names_third_person(original, [holder, linked.person])
         {
-            self.questions.truncate(asked);
+            self.questions.truncate(question_count);
             linked.person = self.merge(holder, linked.person);
         }
         if linked.person != self.root(holder) {
             // Drop a weaker question about the same two persons, which this one replaces.
-            let at = self.questions.iter().skip(asked).position(|question| question.other == holder);
+            let at = self.questions.iter().skip(question_count).position(|question| question.other == holder);
             if let Some(at) = at {
-                self.questions.remove(asked + at);
+                self.questions.remove(question_count + at);
             }
             let score = self.compare(&record, holder);
             self.ask(Reason::NumberHeldByOtherName, linked.person, holder, score);
-            self.settle_single_record(whole, holder, linked.person);
+            self.settle_single_record(original, holder, linked.person);
         }
         linked
     }
@@ -138,7 +138,7 @@ impl Engine {
     pub(super) fn by_evidence(&mut self, record: &Record, strong: Option<u64>) -> LinkResult {
         self.candidates(record);
         let (best, doubt) = self.choose(record);
-        let (person, way, score) = match best {
+        let (person, method, score) = match best {
             Choice::Same(person, score) => (person, MatchMethod::Evidence, Some(score)),
             Choice::New => (self.create(), MatchMethod::New, None),
             Choice::Ask(reason, other, score) => {
@@ -155,15 +155,15 @@ impl Engine {
             self.holders.insert(number, person);
         }
         if self.has_identical_record(record, person) {
-            return LinkResult { person, way, score };
+            return LinkResult { person, way: method, score };
         }
         self.absorb(record, person);
         self.people.get_mut(person).records += 1;
-        if way == MatchMethod::Evidence {
+        if method == MatchMethod::Evidence {
             self.counts.by_evidence += 1;
             self.merge_matching_candidates(person);
         }
-        LinkResult { person: self.root(person), way, score }
+        LinkResult { person: self.root(person), way: method, score }
     }
 
     fn ask(&mut self, reason: Reason, person: PersonNo, other: PersonNo, score: Score) {
@@ -175,21 +175,20 @@ impl Engine {
 mod tests {
     use crate::identity::link::tests::{HOME, check, ids_of};
 
-    /// Any twin made the number worthless, even one whom the mask did not fit.
     #[test]
-    fn a_mask_that_rules_the_twin_out_leaves_the_number_believed() {
+    fn masked_name_that_excludes_the_twin_links_by_number() {
         let of = |name, number| [name, number, "2009-08-02", "男", HOME, ""];
-        let (own, twins) = ("220171200908025012", "220171200908025039");
-        check(&[of("邝士波", own), of("邝士国", twins), of("邝?波", own)], &["0", "1", "0"]);
-        check(&[of("邝士波", own), of("邝士国", twins), of("邝士?", own)], &["0", "1", "2"]);
+        let (his, twins) = ("220171200908025012", "220171200908025039");
+        check(&[of("邝士波", his), of("邝士国", twins), of("邝?波", his)], &["0", "1", "0"]);
+        check(&[of("邝士波", his), of("邝士国", twins), of("邝士?", his)], &["0", "1", "2"]);
     }
 
-    /// One number stood under two persons.
+    /// Otherwise one number would belong to two persons.
     #[test]
-    fn a_name_with_a_gap_does_not_go_to_the_twin_of_who_holds_its_number() {
-        let (own, born, phone) = ("220171200908025012", "2009-08-02", "14005802577");
+    fn masked_name_is_not_linked_to_the_number_holders_twin() {
+        let (his, born, phone) = ("220171200908025012", "2009-08-02", "14005802577");
         let at_home = |name, number| [name, number, born, "男", HOME, phone];
-        let ids = ids_of(&[["邝士波", own, born, "男", "", ""], at_home("邝士国", ""), at_home("邝士?", own)]);
+        let ids = ids_of(&[["邝士波", his, born, "男", "", ""], at_home("邝士国", ""), at_home("邝士?", his)]);
         assert_ne!(ids[1], ids[2]);
     }
 }

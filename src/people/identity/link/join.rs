@@ -10,9 +10,9 @@ use super::{
 impl Engine {
     /// Merges a person with the candidates that now match, after a record added new data.
     pub(super) fn merge_matching_candidates(&mut self, person: PersonNo) {
-        let most = self.judge.rules.decide.compare;
-        for place in 0..self.near.ranked.len().min(most) {
-            let RankedCandidate { shared, person: other, .. } = self.near.ranked[place];
+        let limit = self.judge.rules.decide.compare;
+        for index in 0..self.near.ranked.len().min(limit) {
+            let RankedCandidate { shared, person: other, .. } = self.near.ranked[index];
             let (person, other) = (self.root(person), self.root(other));
             if person == other {
                 continue;
@@ -56,9 +56,11 @@ impl Engine {
     pub(super) fn has_rival(&self, person: PersonNo, chosen: PersonNo, score: &Score) -> bool {
         let near = self.near.ranked.iter().take(self.judge.rules.decide.compare).map(|near| self.root(near.person));
         near.filter(|rival| ![person, chosen].contains(rival)).any(|rival| {
-            let there = self.judge.score(self.people.profile(person), self.people.profile(rival), true);
-            (self.verdict(&there) == Verdict::Link && self.judge.is_rival(score, &there) && self.are_distinct(rival, chosen))
-                || self.may_be_either([score, &there], [chosen, rival])
+            let rival_score = self.judge.score(self.people.profile(person), self.people.profile(rival), true);
+            (self.verdict(&rival_score) == Verdict::Link
+                && self.judge.is_rival(score, &rival_score)
+                && self.are_distinct(rival, chosen))
+                || self.may_be_either([score, &rival_score], [chosen, rival])
         })
     }
 

@@ -63,8 +63,8 @@ impl Key {
             let count = value.map_or(0, |value| each(*part, value, &mut found));
             let (end, Some((first, more))) = (out.len(), found[..count].split_first()) else { return out.truncate(start) };
             for more in more {
-                for place in start..end {
-                    out.push(join(out[place], *more));
+                for index in start..end {
+                    out.push(join(out[index], *more));
                 }
             }
             for key in &mut out[start..end] {
@@ -83,10 +83,10 @@ pub fn keys(keys: &[Key], record: &Record, out: &mut Vec<u64>) {
 }
 
 fn part(text: &str, fields: &[Field]) -> Result<(usize, Part), Fault> {
-    let (name, word) = text.split_once(':').unwrap_or((text, "whole"));
-    let field = fields.iter().position(|field| field.name == name).ok_or_else(|| bad(&format!("there is no field `{name}`")))?;
+    let (name, part_name) = text.split_once(':').unwrap_or((text, "whole"));
+    let field = fields.iter().position(|field| field.name == name).ok_or_else(|| bad(&format!("unknown field `{name}`")))?;
     let count = |digits: &str| digits.parse().ok().filter(|count| (1..=32).contains(count));
-    let part = match word {
+    let part = match part_name {
         "whole" => Some(Part::Whole),
         "sound" => Some(Part::Sound),
         "syllables" => Some(Part::Syllables),
@@ -96,7 +96,7 @@ fn part(text: &str, fields: &[Field]) -> Result<(usize, Part), Fault> {
         "lunar" => Some(Part::Lunar),
         "place" => Some(Part::Place),
         "door" => Some(Part::Door),
-        _ => match word.split_once('-') {
+        _ => match part_name.split_once('-') {
             Some(("first", digits)) => count(digits).map(Part::First),
             Some(("last", digits)) => count(digits).map(Part::Last),
             _ => None,
@@ -144,10 +144,10 @@ fn each(part: Part, value: &Value, out: &mut [u64; MAX_HASHES_PER_PART]) -> usiz
 }
 
 fn of(part: Part, value: &Value) -> Option<u64> {
-    let known = |hash: u64| (hash != 0).then_some(hash);
+    let non_zero = |hash: u64| (hash != 0).then_some(hash);
     match (part, value) {
         (Part::Whole, value) => Some(value.term()),
-        (Part::Sound, Value::Name(name)) => known(name.sorted),
+        (Part::Sound, Value::Name(name)) => non_zero(name.sorted),
         (Part::Sound, Value::Text(text)) => Some(text.sound()),
         (Part::FirstSyllable, Value::Name(name)) => {
             name.sounds.first().filter(|sound| **sound != UNREAD).map(|sound| u64::from(*sound))
@@ -157,9 +157,9 @@ fn of(part: Part, value: &Value) -> Option<u64> {
         (Part::First(count), Value::Text(text)) => text.plain.as_bytes().get(..count).map(hash),
         (Part::Last(count), Value::Text(text)) => last(text.plain.as_bytes(), count).map(hash),
         (Part::Year, Value::Date(day)) => Some(u64::from(day.year)),
-        (Part::MonthAndDay, Value::Date(day)) => known(month_and_day(*day)),
+        (Part::MonthAndDay, Value::Date(day)) => non_zero(month_and_day(*day)),
         (Part::Door, Value::Address(address)) => {
-            known(u64::from(address.site.door)).map(|door| join(door, u64::from(address.district)))
+            non_zero(u64::from(address.site.door)).map(|door| join(door, u64::from(address.district)))
         }
         _ => None,
     }

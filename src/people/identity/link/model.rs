@@ -60,7 +60,7 @@ impl Model {
     /// The text is not a valid model.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         toml::from_str(text).map_err(|error| {
-            let fault = Fault::new(BAD_MODEL, format!("the model is not understood: {}", error.message()));
+            let fault = Fault::new(BAD_MODEL, format!("invalid model: {}", error.message()));
             base::text_file::at_toml(fault, text, &error)
         })
     }
@@ -74,7 +74,7 @@ impl Model {
         let read = match base::text_file::read(&path) {
             Ok(text) => Self::parse(&text).and_then(|model| Weights::new(&Rules::built_in()?, &model).map(|_| model)),
             Err(error) if error.kind() == ErrorKind::NotFound => return Self::built_in(),
-            Err(error) => Err(Fault::new(BAD_MODEL, format!("the model cannot be read: {error}"))),
+            Err(error) => Err(Fault::new(BAD_MODEL, format!("cannot read the model: {error}"))),
         };
         read.map_err(|fault| fault.in_file(path.display().to_string()))
     }
@@ -126,20 +126,20 @@ impl Weights {
 
 #[allow(clippy::cast_possible_truncation, reason = "tenths of a bit are enough")]
 fn weight(chance: LevelProbabilities) -> f32 {
-    let least = f64::MIN_POSITIVE;
-    ((chance.m.max(least) / chance.u.max(least)).log2() as f32).clamp(-MAX_WEIGHT_BITS, MAX_WEIGHT_BITS)
+    let floor = f64::MIN_POSITIVE;
+    ((chance.m.max(floor) / chance.u.max(floor)).log2() as f32).clamp(-MAX_WEIGHT_BITS, MAX_WEIGHT_BITS)
 }
 
 fn pair(text: &str) -> Result<[char; 2], Fault> {
     match text.chars().collect::<Vec<_>>()[..] {
         [one, other] => Ok([one.min(other), one.max(other)]),
-        _ => Err(Fault::new(BAD_MODEL, "an entry of `look-alikes` in the model is no pair")
+        _ => Err(Fault::new(BAD_MODEL, "an entry of `look-alikes` in the model is not a pair")
             .expected("two characters, such as \"未末\"")),
     }
 }
 
 fn lacks(what: &str) -> Fault {
-    Fault::new(BAD_MODEL, format!("the model has nothing on `{what}`")).hint("train one with `civilhub identity train`")
+    Fault::new(BAD_MODEL, format!("the model has no entry for `{what}`")).hint("train one with `civilhub identity train`")
 }
 
 #[cfg(test)]

@@ -39,44 +39,44 @@ impl Engine {
     pub(super) fn classify_near_match(
         &self,
         one: &impl HasFields,
-        known: &impl HasFields,
+        existing: &impl HasFields,
         persons: [PersonNo; 2],
     ) -> Option<(NearMatchClass, f32)> {
-        let (judge, score) = (&self.judge, self.judge.score(one, known, true));
-        let name = judge.rules.of_kind(Kind::Name)?;
-        let is_worse = |kind: Kind, worst: Level| judge.level(&score, kind).is_some_and(|level| level > worst);
+        let (scorer, score) = (&self.judge, self.judge.score(one, existing, true));
+        let name = scorer.rules.of_kind(Kind::Name)?;
+        let is_worse = |kind: Kind, worst: Level| scorer.level(&score, kind).is_some_and(|level| level > worst);
         let is_barred = is_worse(Kind::Category, 0)
             || is_worse(Kind::Number, TWO_EDITS)
-            || judge.are_relatives(one, known)
-            || judge.are_a_generation_apart(&score, one, known);
-        if is_barred || one.times(name).min(known.times(name)) == 0 || self.verdict(&score) == Verdict::Link {
+            || scorer.are_relatives(one, existing)
+            || scorer.are_a_generation_apart(&score, one, existing);
+        if is_barred || one.times(name).min(existing.times(name)) == 0 || self.verdict(&score) == Verdict::Link {
             return None;
         }
-        let has_one_birthday = judge.is_within(&score, Kind::Date, 0);
-        let elsewhere = judge.level(&score, Kind::Address) == Some(ELSEWHERE);
+        let has_one_birthday = scorer.is_within(&score, Kind::Date, 0);
+        let elsewhere = scorer.level(&score, Kind::Address) == Some(ELSEWHERE);
         let is_alike = !score.other_veto
-            && !judge.have_reversed_names(&score, one, known)
-            && !judge.has_a_character_more(&score, one, known)
-            && !judge.are_only_housed_together(&score, one, known)
-            && !self.are_born_on_two_days(&score, one, known)
-            && self.has_more_than_a_name(&score, known.times(name));
-        let doubt = match score.levels[name] {
-            None if has_one_birthday && self.shares_home_or_phone(&score) && are_in_two_scripts(name, one, known) => {
+            && !scorer.have_reversed_names(&score, one, existing)
+            && !scorer.has_a_character_more(&score, one, existing)
+            && !scorer.are_only_housed_together(&score, one, existing)
+            && !self.are_born_on_two_days(&score, one, existing)
+            && self.has_more_than_a_name(&score, existing.times(name));
+        let class = match score.levels[name] {
+            None if has_one_birthday && self.shares_home_or_phone(&score) && are_in_two_scripts(name, one, existing) => {
                 NearMatchClass::TwoScripts
             }
             Some(..DROPPED) if is_alike => NearMatchClass::Namesake { elsewhere },
             Some(DROPPED) if is_alike => NearMatchClass::Shortened { elsewhere },
             // A typo appears in only one record.
-            Some(level @ ONE_CHARACTER..=SURNAME) if has_one_birthday && one.times(name) == 1 && known.times(name) > 1 => {
+            Some(level @ ONE_CHARACTER..=SURNAME) if has_one_birthday && one.times(name) == 1 && existing.times(name) > 1 => {
                 NearMatchClass::Twin {
                     level,
-                    at_the_end: one.each(name).any(|one| known.each(name).all(|other| end_differently(one, other))),
-                    own_phone: self.share_a_phone_alone(one, known, persons),
+                    at_the_end: one.each(name).any(|one| existing.each(name).all(|other| end_differently(one, other))),
+                    own_phone: self.share_a_phone_alone(one, existing, persons),
                 }
             }
             _ => return None,
         };
-        Some((doubt, (score.bits - score.by_field[name]).round()))
+        Some((class, (score.bits - score.by_field[name]).round()))
     }
 
     /// Cheap filter for pairs that may be a near match. It excludes most housemates (different name and birth date) and most
@@ -92,9 +92,9 @@ impl Engine {
 
     /// Returns whether each of two different birth dates has several records, and no home is shared. A typo appears in only
     /// one record, and only single records were sampled.
-    fn are_born_on_two_days(&self, score: &Score, one: &impl HasFields, known: &impl HasFields) -> bool {
-        let are_known = self.judge.rules.of_kind(Kind::Date).is_some_and(|date| one.times(date).min(known.times(date)) > 1);
-        are_known && !self.judge.agree_in_birthday(score) && !self.shares_home_or_phone(score)
+    fn are_born_on_two_days(&self, score: &Score, one: &impl HasFields, existing: &impl HasFields) -> bool {
+        let are_repeated = self.judge.rules.of_kind(Kind::Date).is_some_and(|date| one.times(date).min(existing.times(date)) > 1);
+        are_repeated && !self.judge.agree_in_birthday(score) && !self.shares_home_or_phone(score)
     }
 
     /// Returns whether the birth date or the home supports the match.

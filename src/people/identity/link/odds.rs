@@ -47,8 +47,8 @@ impl Engine {
         if alone == 0 {
             return;
         }
-        let least = self.trials(number, records, persons, near).link_thresholds(numberless.len() - alone, alone);
-        if least.is_empty() {
+        let thresholds = self.trials(number, records, persons, near).link_thresholds(numberless.len() - alone, alone);
+        if thresholds.is_empty() {
             return;
         }
         // Decide all links before applying any, so that their order does not matter.
@@ -60,8 +60,10 @@ impl Engine {
                 fits.entry(person).or_default().extend(near.take(self.judge.rules.decide.compare));
             }
         }
-        let mut links: Vec<_> =
-            fits.into_iter().filter_map(|(person, near)| Some((person, self.best_near_match(person, near, &least)?))).collect();
+        let mut links: Vec<_> = fits
+            .into_iter()
+            .filter_map(|(person, near)| Some((person, self.best_near_match(person, near, &thresholds)?)))
+            .collect();
         links.sort_unstable_by_key(|&(person, found)| (found, person));
         for same in links.chunk_by(|one, other| one.1 == other.1) {
             self.merge_unless_marked(same);
@@ -89,18 +91,18 @@ impl Engine {
             others.entry(other).or_default().push(one);
         }
         let mut trials = LabelledSamples::default();
-        for (place, (record, &person)) in records.iter().zip(persons).enumerate() {
-            if place % PREFETCH_COUNT == 0 {
-                self.people.prefetch(persons[place..].iter().copied());
+        for (index, (record, &person)) in records.iter().zip(persons).enumerate() {
+            if index % PREFETCH_COUNT == 0 {
+                self.people.prefetch(persons[index..].iter().copied());
             }
-            let (known, hidden) = (self.person(person), WithoutNumber { record, number });
-            trials.others += usize::from(strong(number, &*known.profile).next().is_some());
+            let (state, hidden) = (self.person(person), WithoutNumber { record, number });
+            trials.others += usize::from(strong(number, &*state.profile).next().is_some());
             for &other in others.get(&person).into_iter().flatten() {
                 trials.add(self.classify_near_match(&hidden, self.people.profile(other), [person, other]), false);
             }
-            if known.records > 1 && record.values[number].as_ref().is_some_and(Value::is_good_number) {
+            if state.records > 1 && record.values[number].as_ref().is_some_and(Value::is_good_number) {
                 trials.own += 1;
-                let rest = ProfileWithout { profile: &known.profile, without: record };
+                let rest = ProfileWithout { profile: &state.profile, without: record };
                 if !self.judge.is_plainly(&hidden, &rest) {
                     trials.add(self.classify_near_match(&hidden, &rest, [person; 2]), true);
                 }
@@ -115,7 +117,7 @@ impl Engine {
         &self,
         person: PersonNo,
         mut near: Vec<PersonNo>,
-        least: &FxHashMap<NearMatchClass, f32>,
+        thresholds: &FxHashMap<NearMatchClass, f32>,
     ) -> Option<PersonNo> {
         near.sort_unstable();
         near.dedup();
@@ -123,12 +125,13 @@ impl Engine {
         let score = |other: PersonNo| (other, self.judge.score(one, self.people.profile(other), true));
         let mut fits: Vec<_> = near.into_iter().map(score).collect();
         fits.sort_by(|one, other| other.1.bits.total_cmp(&one.1.bits));
-        let (&(best, most), others) = fits.split_first()?;
+        let (&(best, best_score), others) = fits.split_first()?;
         let has_rival = others.iter().any(|(rival, next)| {
-            most.bits - next.bits < self.judge.rules.decide.rival || self.may_be_either_twin([&most, next], [best, *rival])
+            best_score.bits - next.bits < self.judge.rules.decide.rival
+                || self.may_be_either_twin([&best_score, next], [best, *rival])
         });
-        let (doubt, bits) = self.classify_near_match(one, self.people.profile(best), [person, best])?;
-        (bits >= *least.get(&doubt)? && !has_rival).then_some(best)
+        let (class, bits) = self.classify_near_match(one, self.people.profile(best), [person, best])?;
+        (bits >= *thresholds.get(&class)? && !has_rival).then_some(best)
     }
 }
 
@@ -138,9 +141,9 @@ fn is_no_number(value: &Value) -> bool {
 }
 
 impl LabelledSamples {
-    fn add(&mut self, doubt: Option<(NearMatchClass, f32)>, is_own: bool) {
-        if let Some((doubt, bits)) = doubt {
-            self.by_doubt.entry(doubt).or_default().push((bits, is_own));
+    fn add(&mut self, near_match: Option<(NearMatchClass, f32)>, is_own: bool) {
+        if let Some((near_match, bits)) = near_match {
+            self.by_doubt.entry(near_match).or_default().push((bits, is_own));
         }
     }
 
@@ -153,19 +156,19 @@ impl LabelledSamples {
     fn link_thresholds(self, linked: usize, alone: usize) -> FxHashMap<NearMatchClass, f32> {
         let gain = linked as f32 / self.own.max(1) as f32;
         let loss = WRONG_LINK_COST * alone as f32 / self.others.max(1) as f32;
-        let mut least = FxHashMap::default();
-        for (doubt, mut trials) in self.by_doubt {
+        let mut thresholds = FxHashMap::default();
+        for (class, mut trials) in self.by_doubt {
             trials.sort_unstable_by(|one, other| other.0.total_cmp(&one.0).then(one.1.cmp(&other.1)));
             let (mut sum, mut best) = (-PRIOR_WRONG_MATCHES * loss.max(gain), 0.0);
             for (bits, is_own) in trials {
                 sum += if is_own { gain } else { -loss };
                 if sum > best {
                     best = sum;
-                    least.insert(doubt, bits);
+                    thresholds.insert(class, bits);
                 }
             }
         }
-        least
+        thresholds
     }
 }
 

@@ -50,9 +50,9 @@ impl<'a> Claims<'a> {
         for record in records {
             if let Some(((number, sound), name)) = claims.made(record).zip(claims.name(record))
                 && claims.owner[&number].1 == sound
-                && let Some(known) = claims.called.get_mut(&number).filter(|known| !known.contains(&name))
+                && let Some(spellings) = claims.called.get_mut(&number).filter(|spellings| !spellings.contains(&name))
             {
-                known.push(name);
+                spellings.push(name);
             }
         }
         claims
@@ -131,18 +131,24 @@ pub(super) fn order(rules: &Rules, raws: &[RawRecord], records: &[Record]) -> Ve
     };
     // Give a person known by ID number and phone the home of that phone first, so that it can contradict a namesake's record.
     let phone = rules.of_kind(Kind::Phone);
-    let line = |record: &Record| Some((sorted(record.values[name?].as_ref()?), record.values[phone?].as_ref()?.term()));
-    let lines: FxHashSet<_> = records.iter().filter(|record| has_number(record) && !has_home(record)).filter_map(line).collect();
-    let is_reached = |record: &Record| line(record).is_some_and(|line| lines.contains(&line));
-    let rank = |place: &usize| {
-        let record = &records[*place];
+    let name_and_phone = |record: &Record| Some((sorted(record.values[name?].as_ref()?), record.values[phone?].as_ref()?.term()));
+    let phone_pairs: FxHashSet<_> =
+        records.iter().filter(|record| has_number(record) && !has_home(record)).filter_map(name_and_phone).collect();
+    let is_reached = |record: &Record| name_and_phone(record).is_some_and(|name_and_phone| phone_pairs.contains(&name_and_phone));
+    let rank = |index: &usize| {
+        let record = &records[*index];
         let support = claims.made(record).map_or(0, |claim| claims.support[&claim]);
-        let says = (support, has_home(record), has_number(record), has_mark(record), is_reached(record), record.filled());
-        (claims.should_link_last(record) || is_nameless(record), Reverse(says), hash(&terms(record)), raws[*place].id.as_str())
+        let priority = (support, has_home(record), has_number(record), has_mark(record), is_reached(record), record.filled());
+        (
+            claims.should_link_last(record) || is_nameless(record),
+            Reverse(priority),
+            hash(&terms(record)),
+            raws[*index].id.as_str(),
+        )
     };
-    let mut places: Vec<usize> = (0..records.len()).collect();
-    places.sort_by_cached_key(rank);
-    places
+    let mut indexes: Vec<usize> = (0..records.len()).collect();
+    indexes.sort_by_cached_key(rank);
+    indexes
 }
 
 fn sorted(value: &Value) -> u64 {
@@ -156,9 +162,9 @@ fn sorted(value: &Value) -> u64 {
 mod tests {
     use crate::identity::link::tests::{HOME, check};
 
-    /// Her whole name waited, and her twin joined what was known of her by then.
+    /// If her full name were linked last, her twin would match the shortened name first.
     #[test]
-    fn a_name_does_not_wait_for_its_own_shortening() {
+    fn full_name_is_not_deferred_behind_its_shortened_form() {
         for surname in "周王李张刘陈杨赵".chars() {
             let [hers, twins, short] = ["明凤", "明芳", "明"].map(|given| format!("{surname}{given}"));
             let of = |name, number| [name, number, "1982-03-15", "女", HOME, "14005802577"];

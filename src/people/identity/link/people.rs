@@ -101,10 +101,10 @@ impl People {
     }
 
     pub fn add(&mut self, person: Person) -> PersonNo {
-        let place = PersonNo::try_from(self.all.len()).unwrap_or(PersonNo::MAX);
-        self.briefs.push(PersonSummary { root: place, strong: self.strong(&*person.profile) });
+        let index = PersonNo::try_from(self.all.len()).unwrap_or(PersonNo::MAX);
+        self.briefs.push(PersonSummary { root: index, strong: self.strong(&*person.profile) });
         self.all.push(person);
-        place
+        index
     }
 
     /// Follows merges from any person number to the surviving person.
@@ -134,15 +134,15 @@ impl People {
     /// instead of stalling the comparisons one by one.
     pub fn prefetch(&self, mut persons: impl Iterator<Item = PersonNo>) {
         let near: [Option<&Person>; PREFETCH_COUNT] = std::array::from_fn(|_| persons.next().map(|person| self.get(person)));
-        let known = near.map(|person| person.and_then(|person| person.profile.first()));
+        let first_values = near.map(|person| person.and_then(|person| person.profile.first()));
         let loose = near.map(|person| person.filter(|person| person.records > 1)?.loose.first());
-        let said = loose.map(|record| record.and_then(|record| record.values.first()?.as_ref()));
-        std::hint::black_box([known.map(term), said.map(term)]);
+        let record_values = loose.map(|record| record.and_then(|record| record.values.first()?.as_ref()));
+        std::hint::black_box([first_values.map(term), record_values.map(term)]);
     }
 
-    pub fn replace(&mut self, place: PersonNo, person: Person) {
-        self.briefs[place as usize].strong = self.strong(&*person.profile);
-        self.all[place as usize] = person;
+    pub fn replace(&mut self, index: PersonNo, person: Person) {
+        self.briefs[index as usize].strong = self.strong(&*person.profile);
+        self.all[index as usize] = person;
     }
 
     /// Modifies a person's profile and refreshes their ID number digest.
@@ -153,28 +153,28 @@ impl People {
 
     /// Returns whether the record and the person both have strong ID numbers, but none in common.
     pub fn has_another_number(&self, record: &Record, person: PersonNo) -> bool {
-        let Some(place) = self.number else { return false };
-        let brief = self.strong(record).is_another(self.briefs[person as usize].strong);
-        brief.unwrap_or_else(|| score::two_numbers(place, record, self.profile(person)))
+        let Some(field) = self.number else { return false };
+        let by_digest = self.strong(record).is_another(self.briefs[person as usize].strong);
+        by_digest.unwrap_or_else(|| score::two_numbers(field, record, self.profile(person)))
     }
 
     /// Returns whether two persons both have strong ID numbers, but none in common.
     pub fn have_two_numbers(&self, one: PersonNo, other: PersonNo) -> bool {
-        let Some(place) = self.number else { return false };
-        let brief = self.briefs[one as usize].strong.is_another(self.briefs[other as usize].strong);
-        brief.unwrap_or_else(|| score::two_numbers(place, self.profile(one), self.profile(other)))
+        let Some(field) = self.number else { return false };
+        let by_digest = self.briefs[one as usize].strong.is_another(self.briefs[other as usize].strong);
+        by_digest.unwrap_or_else(|| score::two_numbers(field, self.profile(one), self.profile(other)))
     }
 
     /// Moves all values and records of `retired` to `survivor`.
     pub fn merge(&mut self, survivor: PersonNo, retired: PersonNo) {
-        let gone = std::mem::take(self.get_mut(retired));
+        let merged = std::mem::take(self.get_mut(retired));
         self.briefs[retired as usize].root = survivor;
-        self.change(survivor, |profile| profile.merge(&gone.profile));
+        self.change(survivor, |profile| profile.merge(&merged.profile));
         let person = self.get_mut(survivor);
-        person.records += gone.records;
-        for record in gone.loose {
+        person.records += merged.records;
+        for record in merged.loose {
             // An identical record of both persons counts as one from now on, and moves as one.
-            if person.loose.iter().any(|known| known.id == record.id) {
+            if person.loose.iter().any(|existing| existing.id == record.id) {
                 person.records -= 1;
                 Arc::make_mut(&mut person.profile).forget(&record);
             } else {
@@ -184,7 +184,7 @@ impl People {
     }
 
     fn strong(&self, one: &impl HasFields) -> NumberDigest {
-        self.number.map_or(NumberDigest::NONE, |place| NumberDigest::of(score::proven(place, one)))
+        self.number.map_or(NumberDigest::NONE, |field| NumberDigest::of(score::proven(field, one)))
     }
 }
 
@@ -198,11 +198,11 @@ mod tests {
     use crate::identity::link::{Rules, value::Kind};
 
     #[test]
-    fn short_numbers_say_the_same_as_whole_ones() {
+    fn number_digests_agree_with_the_full_comparison() {
         let rules = Rules::built_in().unwrap();
-        let place = rules.of_kind(Kind::Number).unwrap();
+        let index = rules.of_kind(Kind::Number).unwrap();
         let record = |numbers: &str| {
-            let text = |field: usize| (field == place).then(|| numbers.to_owned());
+            let text = |field: usize| (field == index).then(|| numbers.to_owned());
             Record::of(&rules, &(0..rules.fields.len()).map(text).collect::<Vec<_>>())
         };
         let texts = [
@@ -216,8 +216,8 @@ mod tests {
             "EA1234567",
         ];
         let records = texts.map(record);
-        let mut people = People::new(Some(place));
-        // One person of each record, and one of each two.
+        let mut people = People::new(Some(index));
+        // One person per record, and one per pair of records.
         for (at, one) in records.iter().enumerate() {
             for other in &records[at..] {
                 let mut profile = Profile::of_one(one);
@@ -228,11 +228,11 @@ mod tests {
         let everybody = || 0..PersonNo::try_from(people.len()).unwrap();
         for one in everybody() {
             for record in &records {
-                let whole = score::two_numbers(place, record, people.profile(one));
+                let whole = score::two_numbers(index, record, people.profile(one));
                 assert_eq!(people.has_another_number(record, one), whole);
             }
             for other in everybody() {
-                let whole = score::two_numbers(place, people.profile(one), people.profile(other));
+                let whole = score::two_numbers(index, people.profile(one), people.profile(other));
                 assert_eq!(people.have_two_numbers(one, other), whole);
             }
         }

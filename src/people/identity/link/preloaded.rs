@@ -12,14 +12,14 @@ use super::{
 impl Engine {
     /// Adds a stored person to the engine and returns their number in it. Call it in order of creation, oldest first.
     pub fn add_stored_person(&mut self, person: Person) -> PersonNo {
-        let place = self.people.add(person);
-        self.track_zero_number(trailing_zeros::linkable_number(&self.judge.rules, self.people.profile(place)), place);
-        place
+        let index = self.people.add(person);
+        self.track_zero_number(trailing_zeros::linkable_number(&self.judge.rules, self.people.profile(index)), index);
+        index
     }
 
     /// Replaces a person's state after one of their records changed, which discards the old values.
-    pub fn replace_person(&mut self, place: PersonNo, person: Person) {
-        self.people.replace(place, person);
+    pub fn replace_person(&mut self, index: PersonNo, person: Person) {
+        self.people.replace(index, person);
     }
 
     /// Records that one of the person's records gives an ID number that someone of another name holds.
@@ -59,8 +59,8 @@ impl Engine {
 
     /// Returns whether two persons could be the same: no name clash, no conflicting ID numbers and no reviewer's mark.
     pub fn may_be_one(&self, one: PersonNo, other: PersonNo) -> bool {
-        let belief = self.judge.number_trust(self.people.profile(one), self.people.profile(other));
-        belief != NumberTrust::Clash && !self.people.have_two_numbers(one, other) && !self.are_marked_different(one, other)
+        let trust = self.judge.number_trust(self.people.profile(one), self.people.profile(other));
+        trust != NumberTrust::Clash && !self.people.have_two_numbers(one, other) && !self.are_marked_different(one, other)
     }
 
     /// Returns whether two persons would still need a review, given all that is now known of them.
@@ -69,14 +69,14 @@ impl Engine {
         if score.two_numbers { self.is_doubtful(&score) } else { self.verdict(&score) != Verdict::Apart }
     }
 
-    /// Returns whether a record without an ID number should move along with a record whose number is corrected. `words` is
+    /// Returns whether a record without an ID number should move along with a record whose number is corrected. `versions` is
     /// that record before and after the correction.
     ///
-    /// It moves if it fits the corrected record better than any in `staying`, and did not fit only through the birth date of
-    /// the wrong number.
-    pub fn moves_with_correction(&self, record: &Record, words: [&Record; 2], staying: &[&Record]) -> bool {
+    /// It moves if it fits the corrected record better than any in `staying`, and did not fit only through the birth date of the
+    /// wrong number.
+    pub fn moves_with_correction(&self, record: &Record, versions: [&Record; 2], staying: &[&Record]) -> bool {
         let score = |other: &Record| self.judge.score(record, other, true);
-        let [before, now] = words.map(score);
+        let [before, now] = versions.map(score);
         let fits = self.verdict(&now) != Verdict::Apart || staying.is_empty() && self.verdict(&before) == Verdict::Apart;
         fits && staying.iter().all(|other| score(other).bits < now.bits)
     }

@@ -48,21 +48,21 @@ impl Profile {
 
     /// Adds the values of another profile.
     pub fn merge(&mut self, other: &Self) {
-        for held in &other.values {
-            self.add(held.field, &held.value, held.times, held.stated);
+        for counted in &other.values {
+            self.add(counted.field, &counted.value, counted.times, counted.stated);
         }
     }
 
     fn add(&mut self, field: u8, value: &Value, times: u8, stated: u8) {
-        let Some(places) = self.field_range(field.into()) else { return };
-        let end = places.end;
-        let known = self.values.get_mut(places).unwrap_or_default();
-        if let Some(held) = known.iter_mut().find(|held| held.value == *value) {
-            held.times = held.times.saturating_add(times);
-            held.stated = held.stated.saturating_add(stated);
+        let Some(range) = self.field_range(field.into()) else { return };
+        let end = range.end;
+        let existing = self.values.get_mut(range).unwrap_or_default();
+        if let Some(counted) = existing.iter_mut().find(|counted| counted.value == *value) {
+            counted.times = counted.times.saturating_add(times);
+            counted.stated = counted.stated.saturating_add(stated);
             return;
         }
-        if known.len() >= MAX_VALUES_PER_FIELD {
+        if existing.len() >= MAX_VALUES_PER_FIELD {
             return;
         }
         self.values.reserve_exact(1);
@@ -72,21 +72,23 @@ impl Profile {
 
     /// Removes a record's contribution, dropping the values that no other record gives.
     pub fn forget(&mut self, record: &Record) {
-        self.values.retain_mut(|held| {
-            let given = record.values.get(usize::from(held.field)).and_then(Option::as_ref) == Some(&held.value);
-            held.times = held.times.saturating_sub(u8::from(given));
-            held.stated = held.stated.saturating_sub(u8::from(given && record.states(usize::from(held.field))));
-            if held.times == 0 {
-                self.starts[usize::from(held.field) + 1..].iter_mut().for_each(|start| *start -= 1);
+        self.values.retain_mut(|counted| {
+            let given = record.values.get(usize::from(counted.field)).and_then(Option::as_ref) == Some(&counted.value);
+            counted.times = counted.times.saturating_sub(u8::from(given));
+            counted.stated = counted.stated.saturating_sub(u8::from(given && record.states(usize::from(counted.field))));
+            if counted.times == 0 {
+                self.starts[usize::from(counted.field) + 1..].iter_mut().for_each(|start| *start -= 1);
             }
-            held.times > 0
+            counted.times > 0
         });
     }
 
-    /// Marks the ID number with hash `number` in field `place` as this person's after all.
-    pub fn confirm_number(&mut self, place: usize, number: u64) {
-        for held in self.values.iter_mut().filter(|held| usize::from(held.field) == place && held.value.term() == number) {
-            if let Value::Number(number) = &mut held.value {
+    /// Marks the ID number with hash `number` in `field` as this person's after all.
+    pub fn confirm_number(&mut self, field: usize, number: u64) {
+        for counted in
+            self.values.iter_mut().filter(|counted| usize::from(counted.field) == field && counted.value.term() == number)
+        {
+            if let Value::Number(number) = &mut counted.value {
                 number.restore_class();
             }
         }
@@ -94,16 +96,16 @@ impl Profile {
 
     /// Returns the first value of the first non-empty field, which is the name if there is one.
     pub fn first(&self) -> Option<&Value> {
-        self.values.first().map(|held| &held.value)
+        self.values.first().map(|counted| &counted.value)
     }
 
     /// The values of one field.
     pub fn of(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
-        self.held(field).map(|held| &held.value)
+        self.held(field).map(|counted| &counted.value)
     }
 
     fn held(&self, field: usize) -> std::slice::Iter<'_, CountedValue> {
-        self.field_range(field).and_then(|places| self.values.get(places)).unwrap_or_default().iter()
+        self.field_range(field).and_then(|range| self.values.get(range)).unwrap_or_default().iter()
     }
 
     fn field_range(&self, field: usize) -> Option<Range<usize>> {
@@ -113,12 +115,12 @@ impl Profile {
     /// Returns whether the profile already contains every value of the record.
     pub fn covers(&self, record: &Record) -> bool {
         let mut values = record.values.iter().enumerate();
-        values.all(|(field, value)| value.as_ref().is_none_or(|value| self.of(field).any(|known| known == value)))
+        values.all(|(field, value)| value.as_ref().is_none_or(|value| self.of(field).any(|existing| existing == value)))
     }
 
     /// Estimates the heap memory in bytes.
     pub fn bytes(&self) -> usize {
-        self.values.capacity() * size_of::<CountedValue>() + self.values.iter().map(|held| heap(&held.value)).sum::<usize>()
+        self.values.capacity() * size_of::<CountedValue>() + self.values.iter().map(|counted| heap(&counted.value)).sum::<usize>()
     }
 }
 
@@ -153,7 +155,7 @@ impl HasFields for Profile {
     }
 
     fn times(&self, field: usize) -> u32 {
-        self.held(field).map(|held| u32::from(held.times)).sum()
+        self.held(field).map(|counted| u32::from(counted.times)).sum()
     }
 
     fn givers(&self, field: usize, value: &Value) -> u32 {
@@ -162,7 +164,7 @@ impl HasFields for Profile {
     }
 
     fn stated(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
-        self.held(field).filter(|held| held.stated > 0).map(|held| &held.value)
+        self.held(field).filter(|counted| counted.stated > 0).map(|counted| &counted.value)
     }
 }
 
@@ -175,8 +177,8 @@ pub struct ProfileWithout<'a> {
 impl HasFields for ProfileWithout<'_> {
     fn each(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
         let given = self.without.values.get(field).and_then(Option::as_ref);
-        let held = self.profile.held(field);
-        held.filter(move |held| held.times > 1 || given != Some(&held.value)).map(|held| &held.value)
+        let counted = self.profile.held(field);
+        counted.filter(move |counted| counted.times > 1 || given != Some(&counted.value)).map(|counted| &counted.value)
     }
 
     fn times(&self, field: usize) -> u32 {
@@ -189,8 +191,8 @@ impl HasFields for ProfileWithout<'_> {
 
     fn stated(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
         let given = self.without.stated(field).next();
-        let held = self.profile.held(field);
-        held.filter(move |held| held.stated > u8::from(given == Some(&held.value))).map(|held| &held.value)
+        let counted = self.profile.held(field);
+        counted.filter(move |counted| counted.stated > u8::from(given == Some(&counted.value))).map(|counted| &counted.value)
     }
 }
 
@@ -234,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_field_has_its_own_values_whatever_comes_and_goes() {
+    fn fields_keep_their_values_through_absorb_merge_and_forget() {
         let record = |first: Option<u64>, last: u64| {
             let mut values = vec![None; MAX_FIELDS];
             (values[0], values[MAX_FIELDS - 1]) = (first.map(Value::Category), Some(Value::Category(last)));

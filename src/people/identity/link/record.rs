@@ -39,7 +39,7 @@ impl Record {
     }
 
     fn read(rules: &Rules, texts: &[Option<String>], derives: bool) -> Self {
-        let read = |(place, field): (usize, &super::rules::Field)| field.read(texts.get(place)?.as_deref()?);
+        let read = |(index, field): (usize, &super::rules::Field)| field.read(texts.get(index)?.as_deref()?);
         let mut record = Self { id: 0, derived: 0, values: rules.fields.iter().enumerate().map(read).collect() };
         record.resolve_number_owner(rules, texts);
         record.set_child_birth_year(rules, texts);
@@ -52,9 +52,9 @@ impl Record {
     }
 
     fn derive_from_number(mut self, rules: &Rules, derives: bool) -> Self {
-        for (place, field) in rules.fields.iter().enumerate() {
+        for (index, field) in rules.fields.iter().enumerate() {
             if let Some(number) = field.from_number {
-                self.derive(place, number, field.kind, derives);
+                self.derive(index, number, field.kind, derives);
             }
         }
         self
@@ -67,15 +67,19 @@ impl Record {
         if matches!(&self.values[number], Some(Value::Number(given)) if given.is_dummy()) {
             self.values[number] = None;
         }
-        let (mut called, mut given) = (self.values[name].take(), self.values[number].take());
-        match (&mut called, &mut given) {
-            (Some(Value::Name(called)), Some(Value::Number(given))) => called.resolve_relation(given),
-            (Some(Value::Name(called)), _) => called.resolve_relation_without_number(),
+        let (mut name_value, mut given) = (self.values[name].take(), self.values[number].take());
+        match (&mut name_value, &mut given) {
+            (Some(Value::Name(name_value)), Some(Value::Number(given))) => name_value.resolve_relation(given),
+            (Some(Value::Name(name_value)), _) => name_value.resolve_relation_without_number(),
             (_, Some(Value::Number(number))) => {
                 let born =
                     number.birth.or_else(|| number.with_genuine_zeros()?.birth).map(|born| Value::Date(PartialDate::of(born)));
-                let is_born_so = born.is_some() && self.values.contains(&born);
-                if texts.get(name).and_then(Option::as_deref).is_some_and(|text| implies_borrowed_number(text, is_born_so)) {
+                let has_that_birth_date = born.is_some() && self.values.contains(&born);
+                if texts
+                    .get(name)
+                    .and_then(Option::as_deref)
+                    .is_some_and(|text| implies_borrowed_number(text, has_that_birth_date))
+                {
                     given = None;
                 }
             }
@@ -84,7 +88,7 @@ impl Record {
         // A borrowed number distinguishes the relatives of the named person. Next to a person's own name it would make
         // siblings look the same.
         let text = texts.get(number).and_then(Option::as_deref).unwrap_or_default();
-        let stated = match rules.of_kind(Kind::Date).map(|place| &self.values[place]) {
+        let stated = match rules.of_kind(Kind::Date).map(|index| &self.values[index]) {
             Some(Some(Value::Date(day))) => Some(*day),
             _ => None,
         };
@@ -94,10 +98,10 @@ impl Record {
         {
             given = it.disowned(stated).map(Value::Number);
         }
-        if let (Some(Value::Name(called)), Some(sex)) = (&called, rules.of_kind(Kind::Category)) {
-            self.values[sex] = self.values[sex].take().or_else(|| Value::read(Kind::Category, called.sex?));
+        if let (Some(Value::Name(name_value)), Some(sex)) = (&name_value, rules.of_kind(Kind::Category)) {
+            self.values[sex] = self.values[sex].take().or_else(|| Value::read(Kind::Category, name_value.sex?));
         }
-        (self.values[name], self.values[number]) = (called, given);
+        (self.values[name], self.values[number]) = (name_value, given);
     }
 
     /// Sets a birth year for a child whose birth date field holds an age, to distinguish it from its mother. A child that is
@@ -130,42 +134,42 @@ impl Record {
     pub fn from_single_profile(rules: &Rules, profile: &Profile) -> Self {
         let values = (0..rules.fields.len()).map(|field| profile.of(field).next().cloned()).collect();
         let mut record = Self { id: 0, derived: 0, values };
-        for (place, field) in rules.fields.iter().enumerate() {
+        for (index, field) in rules.fields.iter().enumerate() {
             if let Some(number) = field.from_number {
-                let stated = record.values[place].take();
-                record.derive(place, number, field.kind, true);
-                if stated.is_some() && record.values[place] != stated {
-                    record.values[place] = stated;
-                    record.derived &= !(1 << place);
+                let stated = record.values[index].take();
+                record.derive(index, number, field.kind, true);
+                if stated.is_some() && record.values[index] != stated {
+                    record.values[index] = stated;
+                    record.derived &= !(1 << index);
                 }
             }
         }
         record
     }
 
-    fn derive(&mut self, place: usize, number: usize, kind: Kind, derives: bool) {
+    fn derive(&mut self, field: usize, number: usize, kind: Kind, derives: bool) {
         let born = match &self.values[number] {
             Some(Value::Number(number)) => number.birth,
             _ => None,
         };
         // An epoch date is a placeholder if the ID number gives another birth date.
-        let is_filling = |day: &PartialDate| day.is_epoch() && born.is_some_and(|born| day.date() != Some(born));
-        if matches!(&self.values[place], Some(Value::Date(day)) if is_filling(day)) {
-            self.values[place] = None;
+        let is_placeholder = |day: &PartialDate| day.is_epoch() && born.is_some_and(|born| day.date() != Some(born));
+        if matches!(&self.values[field], Some(Value::Date(day)) if is_placeholder(day)) {
+            self.values[field] = None;
         }
         // A 15-digit number does not encode the century.
         let is_old = matches!(&self.values[number], Some(Value::Number(number)) if number.class == Class::Old);
-        if let (Some(Value::Date(day)), Some(born)) = (&mut self.values[place], born)
+        if let (Some(Value::Date(day)), Some(born)) = (&mut self.values[field], born)
             && day.date().is_none_or(|day| day != born && !is_old)
             && day.is_short_for(PartialDate::of(born))
         {
             *day = PartialDate::of(born);
         }
-        let stated = match &self.values[place] {
+        let stated = match &self.values[field] {
             Some(Value::Date(day)) => Some(*day),
             _ => None,
         };
-        let is_wanted = derives && self.values[place].is_none();
+        let is_wanted = derives && self.values[field].is_none();
         // Without a name, the few visible digits of a masked number would count twice and cause a link.
         let is_named =
             self.values.iter().flatten().any(|value| matches!(value, Value::Name(_)) && !score::is_partial_name(value));
@@ -182,19 +186,19 @@ impl Record {
             _ => None,
         };
         if derived.is_some() {
-            self.values[place] = derived;
-            self.derived |= 1 << place;
+            self.values[field] = derived;
+            self.derived |= 1 << field;
         }
     }
 
     /// Returns a copy whose ID number no longer counts as evidence, and without the birth date and sex derived from it.
     pub fn without_number(&self, number: Option<usize>) -> Self {
         let mut record = self.clone();
-        if let Some(Some(Value::Number(number))) = number.map(|place| &mut record.values[place]) {
+        if let Some(Some(Value::Number(number))) = number.map(|index| &mut record.values[index]) {
             number.class = Class::Odd;
         }
-        for (place, value) in record.values.iter_mut().enumerate() {
-            if self.derived & (1 << place) != 0 {
+        for (index, value) in record.values.iter_mut().enumerate() {
+            if self.derived & (1 << index) != 0 {
                 *value = None;
             }
         }

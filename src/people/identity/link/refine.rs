@@ -25,7 +25,7 @@ type Neighbours<'a> = FxHashMap<PersonNo, Vec<(PersonNo, &'a Score)>>;
 impl Engine {
     /// Merges all pairs that the scores and vetoes allow, best first, until nothing changes. Returns the undecided pairs.
     pub(super) fn refine(&mut self) -> PairScores {
-        let mut known = PairScores::default();
+        let mut scores = PairScores::default();
         let mut touched: Option<FxHashSet<PersonNo>> = None;
         for _ in 0..PASSES {
             for pairs in self.neighbours(touched.as_ref()).chunks(PREFETCH_COUNT / 2) {
@@ -33,23 +33,23 @@ impl Engine {
                 for &(one, other) in pairs {
                     self.counts.comparisons += 1;
                     match self.open_score(one, other) {
-                        Some(score) => known.insert((one, other), score),
-                        None => known.remove(&(one, other)),
+                        Some(score) => scores.insert((one, other), score),
+                        None => scores.remove(&(one, other)),
                     };
                 }
             }
-            known.retain(|(one, other), score| {
+            scores.retain(|(one, other), score| {
                 self.root(*one) == *one
                     && self.root(*other) == *other
                     && (score.two_numbers || self.verdict(score) != Verdict::Apart)
             });
-            let merged = self.merge_best_first(&known);
+            let merged = self.merge_best_first(&scores);
             if merged.is_empty() {
                 break;
             }
             touched = Some(merged);
         }
-        known
+        scores
     }
 
     /// Scores two persons. Returns `None` if they are clearly different and no later step needs the score, as for most pairs
@@ -69,8 +69,8 @@ impl Engine {
             list.extend(persons.iter().map(|person| self.root(*person)));
             list.sort_unstable();
             list.dedup();
-            for (place, one) in list.iter().enumerate() {
-                for other in &list[place + 1..] {
+            for (index, one) in list.iter().enumerate() {
+                for other in &list[index + 1..] {
                     if touched.is_none_or(|touched| touched.contains(one) || touched.contains(other)) {
                         pairs.push((*one, *other));
                     }
@@ -83,10 +83,10 @@ impl Engine {
     }
 
     /// Merges the matching pairs in order of descending score, and returns the surviving persons.
-    fn merge_best_first(&mut self, known: &PairScores) -> FxHashSet<PersonNo> {
+    fn merge_best_first(&mut self, scores: &PairScores) -> FxHashSet<PersonNo> {
         let mut neighbours = Neighbours::default();
         let mut order: Vec<(PersonNo, PersonNo, &Score)> = Vec::new();
-        for ((one, other), score) in known.iter().filter(|(_, score)| self.verdict(score) != Verdict::Apart) {
+        for ((one, other), score) in scores.iter().filter(|(_, score)| self.verdict(score) != Verdict::Apart) {
             neighbours.entry(*one).or_default().push((*other, score));
             neighbours.entry(*other).or_default().push((*one, score));
             if self.verdict(score) == Verdict::Link {
@@ -124,8 +124,8 @@ impl Engine {
             record.values[phone] = Some(Value::Phone(Phone::of(number)));
             let mut found = Vec::new();
             keys::keys(&self.judge.rules.keys, &record, &mut found);
-            let mut givers = found.iter().flat_map(|key| self.blocks.get(*key));
-            !found.is_empty() && givers.all(|giver| persons.contains(&self.root(*giver)))
+            let mut persons_with_phone = found.iter().flat_map(|key| self.blocks.get(*key));
+            !found.is_empty() && persons_with_phone.all(|person| persons.contains(&self.root(*person)))
         })
     }
 
@@ -153,11 +153,11 @@ impl Engine {
     }
 
     /// Rebuilds the list of review questions from the earlier ones and the undecided pairs, highest score first.
-    pub(super) fn rebuild_questions(&mut self, known: &PairScores) {
-        let mut asked: FxHashSet<(PersonNo, PersonNo)> = FxHashSet::default();
+    pub(super) fn rebuild_questions(&mut self, scores: &PairScores) {
+        let mut seen: FxHashSet<(PersonNo, PersonNo)> = FxHashSet::default();
         let mut questions = std::mem::take(&mut self.questions);
         questions.retain_mut(|question| self.is_still_open(question));
-        for ((one, other), score) in known {
+        for ((one, other), score) in scores {
             let reason = match (score.two_numbers, self.verdict(score)) {
                 (true, _) if self.is_doubtful(score) => Reason::TwoValidNumbers,
                 (false, Verdict::Link) => Reason::Ambiguous,
@@ -171,10 +171,10 @@ impl Engine {
             (question.person, question.other) = (one.min(other), one.max(other));
         }
         // Keep the first question for each pair. Those raised during linking come first and have a more specific reason.
-        questions.retain(|question| question.person != question.other && asked.insert((question.person, question.other)));
+        questions.retain(|question| question.person != question.other && seen.insert((question.person, question.other)));
         questions.sort_unstable_by(|one, other| {
-            let place = |question: &Question| (question.reason, question.person, question.other);
-            other.score.bits.total_cmp(&one.score.bits).then(place(one).cmp(&place(other)))
+            let sort_key = |question: &Question| (question.reason, question.person, question.other);
+            other.score.bits.total_cmp(&one.score.bits).then(sort_key(one).cmp(&sort_key(other)))
         });
         self.questions = questions;
     }

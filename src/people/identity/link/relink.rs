@@ -47,43 +47,43 @@ impl Engine {
     ///
     /// `except` is the record that was just linked. It moves only together with its household.
     pub(super) fn reconsider(&mut self, person: PersonNo, except: u64) {
-        let most = self.judge.rules.decide.compare;
-        let mut strays = Vec::new();
-        self.collect_misfits(self.root(person), &mut strays);
+        let limit = self.judge.rules.decide.compare;
+        let mut leaving = Vec::new();
+        self.collect_misfits(self.root(person), &mut leaving);
         // A record linked by a number that ends in 000 may now belong to either person.
-        self.others_with_number(self.root(person)).for_each(|other| self.collect_misfits(other, &mut strays));
-        for place in 0..self.near.ranked.len().min(most) {
-            let (person, other) = (self.root(person), self.root(self.near.ranked[place].person));
+        self.others_with_number(self.root(person)).for_each(|other| self.collect_misfits(other, &mut leaving));
+        for index in 0..self.near.ranked.len().min(limit) {
+            let (person, other) = (self.root(person), self.root(self.near.ranked[index].person));
             if person != other {
-                self.collect_better_fits(person, other, &mut strays);
-                self.collect_better_fits(other, person, &mut strays);
+                self.collect_better_fits(person, other, &mut leaving);
+                self.collect_better_fits(other, person, &mut leaving);
             }
         }
-        for (from, records) in strays.into_iter().filter(|(_, records)| records.iter().any(|record| record.id != except)) {
+        for (from, records) in leaving.into_iter().filter(|(_, records)| records.iter().any(|record| record.id != except)) {
             self.relink_records(from, records);
         }
-        if let Some(guests) = self.find_false_subcluster(self.root(person)) {
-            self.relink_records(person, guests);
+        if let Some(subcluster) = self.find_false_subcluster(self.root(person)) {
+            self.relink_records(person, subcluster);
         }
     }
 
     /// Collects the records that would not be linked to their person if they arrived now.
-    fn collect_misfits(&self, person: PersonNo, strays: &mut Vec<LeavingRecords>) {
-        let known = self.person(person);
+    fn collect_misfits(&self, person: PersonNo, leaving: &mut Vec<LeavingRecords>) {
+        let state = self.person(person);
         let fits = |record: &Record| {
-            let score = self.fit(record, known);
+            let score = self.fit(record, state);
             // When a number that ends in 000 no longer holds the records together, the nameless record is the one to leave.
             self.verdict(&score) == Verdict::Link || (score.uncut.is_some() && is_named(&self.judge.rules, record))
         };
-        if known.records > 1 {
-            strays.extend(
-                known.records_to_rescore().iter().filter(|record| !fits(record)).map(|record| (person, vec![Arc::clone(record)])),
+        if state.records > 1 {
+            leaving.extend(
+                state.records_to_rescore().iter().filter(|record| !fits(record)).map(|record| (person, vec![Arc::clone(record)])),
             );
         }
     }
 
     /// Collects the records of `from` that fit `to` at least as well.
-    fn collect_better_fits(&self, from: PersonNo, to: PersonNo, strays: &mut Vec<LeavingRecords>) {
+    fn collect_better_fits(&self, from: PersonNo, to: PersonNo, leaving: &mut Vec<LeavingRecords>) {
         let (from_person, to_person) = (self.person(from), self.person(to));
         if from_person.records < 2 {
             return;
@@ -91,20 +91,20 @@ impl Engine {
         for record in
             from_person.records_to_rescore().iter().filter(|record| !self.judge.have_other_names(&***record, &*to_person.profile))
         {
-            let there = self.judge.score(&**record, &*to_person.profile, true);
-            let fits = self.verdict(&there) == Verdict::Link;
-            let own = || self.fit(record, from_person);
+            let target = self.judge.score(&**record, &*to_person.profile, true);
+            let fits = self.verdict(&target) == Verdict::Link;
+            let current = || self.fit(record, from_person);
             let is_either = || {
-                (self.may_be_masked_twin(&there) || self.matches_name_and_home(&there))
-                    && self.may_be_either([&own(), &there], [from, to])
+                (self.may_be_masked_twin(&target) || self.matches_name_and_home(&target))
+                    && self.may_be_either([&current(), &target], [from, to])
             };
             if fits
-                && there.at_home
-                && let Some(lodgers) = self.household_to_move(record, from_person, to_person)
+                && target.at_home
+                && let Some(household) = self.household_to_move(record, from_person, to_person)
             {
-                strays.push((from, lodgers));
-            } else if (fits && there.bits > own().bits - self.judge.rules.decide.rival) || is_either() {
-                strays.push((from, vec![Arc::clone(record)]));
+                leaving.push((from, household));
+            } else if (fits && target.bits > current().bits - self.judge.rules.decide.rival) || is_either() {
+                leaving.push((from, vec![Arc::clone(record)]));
             }
         }
     }
@@ -118,22 +118,22 @@ impl Engine {
     fn relink_records(&mut self, from: PersonNo, mut records: Vec<Arc<Record>>) {
         let from = self.root(from);
         records.retain(|record| self.detach_if_movable(from, record));
-        let asked = self.questions.len();
+        let question_count = self.questions.len();
         for record in records {
             let linked = self.by_evidence(&record, None);
             if linked.person != self.root(from) {
                 self.moves.push(Moved { record: record.id, from, to: linked.person });
             }
         }
-        self.questions[asked..].iter_mut().for_each(|question| question.is_second_thought = true);
+        self.questions[question_count..].iter_mut().for_each(|question| question.is_second_thought = true);
     }
 
     /// Detaches a record from its person if it is movable, and returns whether it did. A person's last record always stays.
     fn detach_if_movable(&mut self, from: PersonNo, record: &Record) -> bool {
         let person = self.people.get_mut(from);
-        let place = person.loose.iter().position(|loose| loose.id == record.id).filter(|_| person.records > 1);
-        let Some(place) = place.filter(|_| !self.pinned.contains(&record.id)) else { return false };
-        person.loose.swap_remove(place);
+        let index = person.loose.iter().position(|loose| loose.id == record.id).filter(|_| person.records > 1);
+        let Some(index) = index.filter(|_| !self.pinned.contains(&record.id)) else { return false };
+        person.loose.swap_remove(index);
         person.records -= 1;
         self.people.change(from, |profile| profile.forget(record));
         true
@@ -149,11 +149,11 @@ impl Engine {
     /// Returns the movable records that a shared home or phone ties to the rest of their person. Excludes records with a
     /// merely similar name, which may turn out to be a twin's.
     pub fn records_linked_by_home(&self, person: PersonNo) -> impl Iterator<Item = u64> {
-        let known = self.person(person);
+        let state = self.person(person);
         let is_tied = |score: Score| {
             score.at_home && self.judge.is_within(&score, Kind::Name, HOMOPHONE) && self.verdict(&score) == Verdict::Link
         };
-        known.records_to_rescore().iter().filter(move |record| is_tied(self.fit(record, known))).map(|record| record.id)
+        state.records_to_rescore().iter().filter(move |record| is_tied(self.fit(record, state))).map(|record| record.id)
     }
 }
 
@@ -165,17 +165,17 @@ mod tests {
         tests::{HOME, check},
     };
 
-    /// Six thousand records of one person cost twelve times as much as fifteen hundred.
+    /// Rescoring is quadratic in a person's records, so it stops above a limit.
     #[test]
-    fn who_has_very_many_records_gets_no_second_thoughts() {
+    fn person_with_too_many_records_is_not_rescored() {
         let mut engine = check(&[], &[]).engine;
         let texts = ["汪秀英", "", "1982-03-15", "女", HOME, ""].map(|text| (!text.is_empty()).then(|| text.to_owned()));
         let record = Arc::new(Record::of(&engine.judge.rules, &texts));
-        for (records, weighed) in [(64, 64), (65, 0)] {
+        for (records, rescored) in [(64, 64), (65, 0)] {
             let (mut profile, loose) = (Profile::default(), vec![Arc::clone(&record); records as usize]);
             loose.iter().for_each(|record| profile.absorb(record));
             let person = engine.add_stored_person(Person { profile: Arc::new(profile), records, loose });
-            assert_eq!(engine.records_linked_by_home(person).count(), weighed);
+            assert_eq!(engine.records_linked_by_home(person).count(), rescored);
         }
     }
 }

@@ -16,13 +16,14 @@ pub(super) fn demote_rounded_numbers(rules: &Rules, records: &mut [Record]) {
     let bearers = || records.iter().filter_map(|record| name_and_number(record, name, number));
     let doubtful = names_with_equal_floats(bearers());
     let mut votes: FxHashMap<(u64, u64), i64> = FxHashMap::default();
-    for (called, given) in bearers().filter(|(called, _)| doubtful.contains(called)) {
-        *votes.entry((called, hash(given.text()))).or_default() -= 1;
+    for (name_hash, given) in bearers().filter(|(name_hash, _)| doubtful.contains(name_hash)) {
+        *votes.entry((name_hash, hash(given.text()))).or_default() -= 1;
         for rounded in given.roundings() {
-            *votes.entry((called, hash(rounded.as_str()))).or_default() += 1;
+            *votes.entry((name_hash, hash(rounded.as_str()))).or_default() += 1;
         }
     }
-    let is_outvoted = |(called, given): (u64, &Number)| doubtful.contains(&called) && votes[&(called, hash(given.text()))] >= 0;
+    let is_outvoted =
+        |(name_hash, given): (u64, &Number)| doubtful.contains(&name_hash) && votes[&(name_hash, hash(given.text()))] >= 0;
     for record in records {
         if name_and_number(record, name, number).is_some_and(is_outvoted)
             && let Some(Value::Number(given)) = &mut record.values[number]
@@ -37,17 +38,17 @@ pub(super) fn demote_rounded_numbers(rules: &Rules, records: &mut [Record]) {
 /// roundings is slow.
 fn names_with_equal_floats<'a>(bearers: impl Iterator<Item = (u64, &'a Number)>) -> FxHashSet<u64> {
     let mut first: FxHashMap<u64, &Number> = FxHashMap::default();
-    let mut is_second = |called: u64, given: &'a Number| {
+    let mut is_second = |name_hash: u64, given: &'a Number| {
         let double = given.text().parse::<f64>();
-        double.is_ok_and(|double| first.entry(join(called, double.to_bits())).or_insert(given).chars() != given.chars())
+        double.is_ok_and(|double| first.entry(join(name_hash, double.to_bits())).or_insert(given).chars() != given.chars())
     };
-    bearers.filter_map(|(called, given)| is_second(called, given).then_some(called)).collect()
+    bearers.filter_map(|(name_hash, given)| is_second(name_hash, given).then_some(name_hash)).collect()
 }
 
 /// Returns the hash of a record's name and its ID number.
 fn name_and_number(record: &Record, name: usize, number: usize) -> Option<(u64, &Number)> {
     match (&record.values[name], &record.values[number]) {
-        (Some(Value::Name(called)), Some(Value::Number(given))) => Some((called.term, given)),
+        (Some(Value::Name(name_value)), Some(Value::Number(given))) => Some((name_value.term, given)),
         _ => None,
     }
 }
@@ -57,7 +58,7 @@ mod tests {
     use crate::identity::link::tests::{HOME, check};
 
     #[test]
-    fn a_rounded_number_is_no_second_one_and_a_twin_keeps_his() {
+    fn rounded_number_links_but_a_twins_number_does_not() {
         let of = |name, number| [name, number, "", "男", HOME, ""];
         let (whole, rounded) = ("220171198203198992", "220171198203198976");
         check(&[of("张国强", whole), of("张国强", rounded)], &["0", "0"]);

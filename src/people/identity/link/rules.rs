@@ -117,10 +117,10 @@ impl Field {
     /// Parses a source string as a value of this field. `U` means unknown for a sex, but may be a real value of another
     /// category.
     pub fn read(&self, text: &str) -> Option<Value> {
-        let is_called_sex = |name: &String| SEX.iter().any(|sex| name.eq_ignore_ascii_case(sex));
-        let is_sex = || self.from_number.is_some() || is_called_sex(&self.name) || self.called.iter().any(is_called_sex);
-        let says_nothing = self.kind == Kind::Category && is_unknown_sex(text) && is_sex();
-        if says_nothing { None } else { Value::read(self.kind, text) }
+        let is_sex_name = |name: &String| SEX.iter().any(|sex| name.eq_ignore_ascii_case(sex));
+        let is_sex = || self.from_number.is_some() || is_sex_name(&self.name) || self.called.iter().any(is_sex_name);
+        let is_unknown = self.kind == Kind::Category && is_unknown_sex(text) && is_sex();
+        if is_unknown { None } else { Value::read(self.kind, text) }
     }
 }
 
@@ -203,7 +203,7 @@ impl Rules {
             .map(|entry| Ok((find(&entry.fields[0], &names)?, find(&entry.fields[1], &names)?, entry.rest.clamp(0.0, 1.0))));
         let correlated = correlated.collect::<Result<_, Fault>>()?;
         if let Some(unknown) = file.survivorship.keys().find(|name| *name != "any" && !names.contains(name)) {
-            return Err(bad(&format!("survivorship of `{unknown}`, which is no field")).expected(names.join(", ")));
+            return Err(bad(&format!("survivorship is set for the unknown field `{unknown}`")).expected(names.join(", ")));
         }
         let by_kind = std::array::from_fn(|kind| fields.iter().position(|field| field.kind as usize == kind));
         Ok(Self { version: file.version, decide, keys, correlated, survivorship: file.survivorship, fields, by_kind })
@@ -221,16 +221,16 @@ impl Rules {
 }
 
 fn field(entry: FieldEntry, names: &[String]) -> Result<Field, Fault> {
-    let known = levels(entry.kind);
-    let place = |name: &String| {
-        let found = known.iter().position(|level| level == name).and_then(|place| Level::try_from(place).ok());
-        found.ok_or_else(|| bad(&format!("field `{}` has no level `{name}`", entry.name)).expected(known.join(", ")))
+    let level_names = levels(entry.kind);
+    let level_of = |name: &String| {
+        let found = level_names.iter().position(|level| level == name).and_then(|level_of| Level::try_from(level_of).ok());
+        found.ok_or_else(|| bad(&format!("field `{}` has no level `{name}`", entry.name)).expected(level_names.join(", ")))
     };
     let used: Vec<Level> = match &entry.levels {
-        Some(levels) => levels.iter().map(place).collect::<Result<_, _>>()?,
+        Some(levels) => levels.iter().map(level_of).collect::<Result<_, _>>()?,
         None => Vec::new(),
     };
-    let last = Level::try_from(known.len() - 1).unwrap_or_default();
+    let last = Level::try_from(level_names.len() - 1).unwrap_or_default();
     let mut fold = [last; MAX_LEVELS];
     for (level, slot) in (0..=last).zip(&mut fold) {
         let next = used.iter().copied().filter(|used| *used >= level).min();
@@ -240,9 +240,9 @@ fn field(entry: FieldEntry, names: &[String]) -> Result<Field, Fault> {
     Ok(Field {
         swap_with: other(&entry.swap_with)?,
         from_number: other(&entry.from_number)?,
-        veto: entry.veto.iter().map(place).collect::<Result<_, _>>()?,
-        clash: entry.clash.iter().map(place).collect::<Result<_, _>>()?,
-        relatives: entry.relatives.iter().map(place).collect::<Result<_, _>>()?,
+        veto: entry.veto.iter().map(level_of).collect::<Result<_, _>>()?,
+        clash: entry.clash.iter().map(level_of).collect::<Result<_, _>>()?,
+        relatives: entry.relatives.iter().map(level_of).collect::<Result<_, _>>()?,
         fold,
         name: entry.name,
         called: entry.called,
@@ -253,13 +253,13 @@ fn field(entry: FieldEntry, names: &[String]) -> Result<Field, Fault> {
 }
 
 fn find(name: &str, names: &[String]) -> Result<usize, Fault> {
-    let place = names.iter().position(|known| known == name);
-    place.ok_or_else(|| bad(&format!("there is no field `{name}`")).expected(names.join(", ")))
+    let index = names.iter().position(|known| known == name);
+    index.ok_or_else(|| bad(&format!("unknown field `{name}`")).expected(names.join(", ")))
 }
 
 /// Builds the error for invalid rules.
 pub(super) fn bad(message: &str) -> Fault {
-    Fault::new(BAD_RULES, format!("the linking rules are not understood: {message}"))
+    Fault::new(BAD_RULES, format!("invalid linking rules: {message}"))
 }
 
 #[cfg(test)]
@@ -267,14 +267,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_built_in_rules_are_good() {
+    fn built_in_rules_are_valid() {
         let rules = Rules::built_in().unwrap();
         assert!(rules.of_kind(Kind::Number).is_some() && !rules.keys.is_empty());
         assert!(Rules::in_letters().unwrap().of_kind(Kind::Text).is_some());
     }
 
     #[test]
-    fn faults_name_the_place() {
+    fn errors_name_the_unknown_level_or_field() {
         let text = BUILT_IN.replacen("\"one-character\"", "\"one-letter\"", 1);
         let fault = Rules::parse(&text).unwrap_err();
         assert!(fault.to_string().contains("`one-letter`"), "{fault}");

@@ -44,39 +44,39 @@ impl Default for Table {
 impl Table {
     /// Returns the entry of a key, or [`EMPTY_ENTRY`] if the key is absent.
     pub fn get(&self, key: u64) -> &u32 {
-        let (part, low) = split(key);
-        let slot = &self.0[part].slots[self.0[part].slot_index(low)];
+        let (shard, low) = split(key);
+        let slot = &self.0[shard].slots[self.0[shard].slot_index(low)];
         if slot.low == low { &slot.entry } else { &EMPTY_ENTRY }
     }
 
     /// Prefetches the buckets of these keys, so that the cache misses overlap.
     pub fn prefetch(&self, keys: &[u64]) {
-        let homes = keys.iter().map(|key| split(*key)).map(|(part, low)| self.0[part].slots[self.0[part].bucket(low)]);
-        std::hint::black_box(homes.fold(0, |sum, slot| sum ^ slot.low));
+        let buckets = keys.iter().map(|key| split(*key)).map(|(shard, low)| self.0[shard].slots[self.0[shard].bucket(low)]);
+        std::hint::black_box(buckets.fold(0, |sum, slot| sum ^ slot.low));
     }
 
     /// Returns the mutable entry of a key, inserting it if absent. The caller must replace a [`EMPTY_ENTRY`] entry with a real
     /// value.
     pub fn entry(&mut self, key: u64) -> &mut u32 {
-        let (part, low) = split(key);
-        let part = &mut self.0[part];
-        if part.filled * 7 >= part.homes * 6 {
-            part.grow();
+        let (shard, low) = split(key);
+        let shard = &mut self.0[shard];
+        if shard.filled * 7 >= shard.homes * 6 {
+            shard.grow();
         }
-        let place = part.slot_index(low);
-        if part.slots[place].low != low || part.slots[place].entry == EMPTY_ENTRY {
-            part.insert(place, low);
+        let index = shard.slot_index(low);
+        if shard.slots[index].low != low || shard.slots[index].entry == EMPTY_ENTRY {
+            shard.insert(index, low);
         }
-        &mut part.slots[place].entry
+        &mut shard.slots[index].entry
     }
 
     /// Iterates over all entries in arbitrary order.
     pub fn entries(&self) -> impl Iterator<Item = &u32> {
-        self.0.iter().flat_map(|part| &part.slots).map(|slot| &slot.entry).filter(|entry| **entry != EMPTY_ENTRY)
+        self.0.iter().flat_map(|shard| &shard.slots).map(|slot| &slot.entry).filter(|entry| **entry != EMPTY_ENTRY)
     }
 
     pub fn bytes(&self) -> usize {
-        self.0.iter().map(|part| size_of_val(part.slots.as_slice())).sum()
+        self.0.iter().map(|shard| size_of_val(shard.slots.as_slice())).sum()
     }
 }
 
@@ -91,18 +91,18 @@ impl Shard {
 
     /// Returns the slot index where a key is, or would be inserted.
     fn slot_index(&self, low: u32) -> usize {
-        let home = self.bucket(low);
-        home + self.slots[home..].iter().take_while(|slot| slot.low < low).count()
+        let bucket = self.bucket(low);
+        bucket + self.slots[bucket..].iter().take_while(|slot| slot.low < low).count()
     }
 
-    /// Inserts a key at `place`, shifting greater keys up to the next free slot.
-    fn insert(&mut self, place: usize, low: u32) {
-        let free = place + self.slots[place..].iter().take_while(|slot| slot.entry != EMPTY_ENTRY).count();
+    /// Inserts a key at `index`, shifting greater keys up to the next free slot.
+    fn insert(&mut self, index: usize, low: u32) {
+        let free = index + self.slots[index..].iter().take_while(|slot| slot.entry != EMPTY_ENTRY).count();
         if free + 1 == self.slots.len() {
             self.slots.push(FREE);
         }
-        self.slots.copy_within(place..free, place + 1);
-        self.slots[place] = Slot { low, entry: EMPTY_ENTRY };
+        self.slots.copy_within(index..free, index + 1);
+        self.slots[index] = Slot { low, entry: EMPTY_ENTRY };
         self.filled += 1;
     }
 
@@ -130,12 +130,12 @@ mod tests {
     use crate::identity::link::value::hash;
 
     #[test]
-    fn every_key_is_found_again() {
+    fn finds_every_inserted_key() {
         let mut table = Table::default();
         for round in 0..2 {
             for number in 0_u32..5_000 {
-                let before = std::mem::replace(table.entry(hash(&number)), number + round);
-                assert_eq!(before, if round == 0 { EMPTY_ENTRY } else { number });
+                let previous = std::mem::replace(table.entry(hash(&number)), number + round);
+                assert_eq!(previous, if round == 0 { EMPTY_ENTRY } else { number });
             }
         }
         assert!((0_u32..5_000).all(|number| *table.get(hash(&number)) == number + 1));
@@ -144,9 +144,9 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_ask_for_one_slot_stand_side_by_side() {
+    fn colliding_keys_are_stored_in_adjacent_slots() {
         let mut table = Table::default();
-        // The least and the greatest key are like any other, and more ask for the last home than there is room behind it.
+        // Covers the smallest and greatest keys, and more keys in the last bucket than there are spare slots after it.
         let keys: Vec<u64> = (0..9).chain((1..100).map(|below| (1 << 32) - below)).collect();
         for (key, person) in keys.iter().zip(0..) {
             assert_eq!(*table.get(*key), EMPTY_ENTRY);
@@ -157,12 +157,12 @@ mod tests {
     }
 
     #[test]
-    fn a_key_takes_little_room_at_every_size() {
+    fn uses_at_most_11_bytes_per_key_at_every_size() {
         let mut table = Table::default();
         for number in 1_u32..200_000 {
             *table.entry(hash(&number)) = number;
             let each = table.bytes() / number as usize;
-            assert!(number < 5_000 || each <= 11, "{each} bytes each of {number}");
+            assert!(number < 5_000 || each <= 11, "{each} bytes per key with {number} keys");
         }
     }
 }

@@ -21,8 +21,8 @@ use super::{
 /// persons are not compared with each other.
 pub const PLACEHOLDER_PERSONS: usize = 64;
 
-/// Returns the [uncut](Number::uncut) number of a record or person, unless the stated birth date shows that it is a
-/// relative's.
+/// Returns the [untruncated](Number::with_genuine_zeros) number of a record or person, unless the stated birth date shows that it
+/// is a relative's.
 pub fn stated_number(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     let number = one.each(rules.of_kind(Kind::Number)?).filter_map(of_resident).find_map(Number::with_genuine_zeros)?;
     let is_far = |value: &Value| matches!(value, Value::Date(day) if number.is_far_from(*day));
@@ -47,8 +47,8 @@ pub fn claimed(rules: &Rules, one: &impl HasFields) -> Option<Number> {
 /// Like [`claimed`], but only if the number may link records and the sex does not show a truncation.
 fn untruncated_number(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     let number = claimed(rules, one).filter(|number| !number.may_be_made_up())?;
-    let is_cut = rules.of_kind(Kind::Category).is_some_and(|sex| all(one.each(sex), |sex| proves_truncation(&number, sex)));
-    (!is_cut).then_some(number)
+    let is_truncated = rules.of_kind(Kind::Category).is_some_and(|sex| all(one.each(sex), |sex| proves_truncation(&number, sex)));
+    (!is_truncated).then_some(number)
 }
 
 /// Returns whether the sex proves that a number ending in 000 was truncated. The 17th digit of a man's number is odd.
@@ -72,17 +72,17 @@ fn of_resident(value: &Value) -> Option<&Number> {
     }
 }
 
-/// Returns whether `values` is non-empty and all of them satisfy `is_so`.
-fn all<'v>(values: impl Iterator<Item = &'v Value>, is_so: impl Fn(&Value) -> bool) -> bool {
+/// Returns whether `values` is non-empty and all of them satisfy `predicate`.
+fn all<'v>(values: impl Iterator<Item = &'v Value>, predicate: impl Fn(&Value) -> bool) -> bool {
     let mut values = values.peekable();
-    values.peek().is_some() && values.all(is_so)
+    values.peek().is_some() && values.all(predicate)
 }
 
 impl Scorer {
     /// Returns the term of a number ending in 000 that may be the genuine number of both sides. They must have the same name,
     /// or one must have no name and no conflicting home.
     pub(super) fn uncut_of_both(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> Option<u64> {
-        let level = self.number.and_then(|place| score.levels[place]);
+        let level = self.number.and_then(|index| score.levels[index]);
         if level != Some(TWO_EDITS) || score.vetoed || score.other_veto {
             return None;
         }
@@ -104,18 +104,18 @@ impl Engine {
 
     /// Returns the other persons who give this person's number ending in 000.
     pub(super) fn others_with_number(&self, person: PersonNo) -> impl Iterator<Item = PersonNo> {
-        let givers =
+        let persons =
             linkable_number(&self.judge.rules, self.people.profile(person)).map(|number| self.persons_with_number(number.term()));
-        givers.into_iter().flatten().filter(move |giver| *giver != person)
+        persons.into_iter().flatten().filter(move |other| *other != person)
     }
 
     /// Merges the persons whom the number with this term would have linked, unless they are marked as different.
     pub fn merge_by_zero_number(&mut self, number: u64) {
-        let mut givers = Vec::from_iter(self.persons_with_number(number));
+        let mut persons = Vec::from_iter(self.persons_with_number(number));
         // Merge named persons first. One name under two keys would look like twins to the nameless ones.
-        givers.sort_by_key(|giver| !self.has_a_name(*giver));
-        for (place, later) in givers.iter().enumerate() {
-            for earlier in &givers[..place] {
+        persons.sort_by_key(|person| !self.has_a_name(*person));
+        for (index, later) in persons.iter().enumerate() {
+            for earlier in &persons[..index] {
                 let (one, other) = (self.root(*earlier), self.root(*later));
                 if one != other
                     && !self.are_marked_different(one, other)
@@ -129,11 +129,11 @@ impl Engine {
 
     pub(super) fn track_zero_number(&mut self, number: Option<Number>, person: PersonNo) {
         let Some(number) = number.map(|number| number.term()) else { return };
-        let givers = self.uncut.entry(number).or_default();
+        let persons = self.uncut.entry(number).or_default();
         // Count only named persons. The nameless may all be one, because earlier versions created a person for each such
         // record.
-        if givers.insert(person)
-            && givers.len().is_multiple_of(PLACEHOLDER_PERSONS)
+        if persons.insert(person)
+            && persons.len().is_multiple_of(PLACEHOLDER_PERSONS)
             && self.count_named_with_number(number) >= PLACEHOLDER_PERSONS
         {
             self.crowded.insert(number);
@@ -143,15 +143,15 @@ impl Engine {
     /// Returns the persons who currently give the number with this term. Empty if the number is a placeholder shared by a
     /// crowd.
     fn persons_with_number(&self, number: u64) -> BTreeSet<PersonNo> {
-        let gives = |giver: &PersonNo| {
-            stated_number(&self.judge.rules, self.people.profile(*giver)).is_some_and(|it| it.term() == number)
+        let gives = |person: &PersonNo| {
+            stated_number(&self.judge.rules, self.people.profile(*person)).is_some_and(|it| it.term() == number)
         };
-        let noted = self.uncut.get(&number).filter(|_| !self.crowded.contains(&number));
-        noted.into_iter().flatten().map(|giver| self.root(*giver)).filter(gives).collect()
+        let tracked = self.uncut.get(&number).filter(|_| !self.crowded.contains(&number));
+        tracked.into_iter().flatten().map(|person| self.root(*person)).filter(gives).collect()
     }
 
     fn count_named_with_number(&self, number: u64) -> usize {
-        self.persons_with_number(number).into_iter().filter(|giver| self.has_a_name(*giver)).count()
+        self.persons_with_number(number).into_iter().filter(|person| self.has_a_name(*person)).count()
     }
 
     fn has_a_name(&self, person: PersonNo) -> bool {
@@ -168,7 +168,7 @@ mod tests {
 
     const ZEROS: &str = "220171195006013000";
 
-    /// An engine with a person for each name, all of whom give one such number.
+    /// Builds an engine with one person per name, all with the same number ending in 000.
     fn givers(names: impl Iterator<Item = String>) -> Engine {
         let mut engine = check(&[], &[]).engine;
         for name in names {
@@ -180,13 +180,13 @@ mod tests {
     }
 
     fn name(n: usize) -> String {
-        let nth = |chars: &str, place| chars.chars().nth(place).unwrap();
+        let nth = |chars: &str, index| chars.chars().nth(index).unwrap();
         format!("{}{}花", nth("王李张刘陈杨赵黄周吴", n / 10), nth("金银玉桂兰梅菊莲翠春", n % 10))
     }
 
-    /// Each record had all earlier givers weighed again: sixteen thousand took minutes.
+    /// Rescoring all earlier persons for each record would take minutes for sixteen thousand records.
     #[test]
-    fn a_crowd_is_not_looked_through_and_gets_no_record_without_a_name() {
+    fn placeholder_number_is_not_scanned_and_links_no_nameless_record() {
         assert_eq!(givers((1..PLACEHOLDER_PERSONS).map(name)).others_with_number(0).count(), PLACEHOLDER_PERSONS - 2);
         let engine = givers((0..PLACEHOLDER_PERSONS).map(name).chain([String::new()]));
         assert_eq!(engine.others_with_number(0).count(), 0);
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn her_own_records_without_a_name_are_no_crowd() {
+    fn nameless_records_of_one_person_do_not_make_a_placeholder() {
         let mut engine = givers([name(0)].into_iter().chain(vec![String::new(); 2 * PLACEHOLDER_PERSONS]));
         engine.merge_by_zero_number(linkable_number(&engine.judge.rules, engine.people.profile(0)).unwrap().term());
         assert_eq!(engine.person(0).records as usize, 2 * PLACEHOLDER_PERSONS + 1);

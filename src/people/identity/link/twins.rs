@@ -14,18 +14,18 @@ impl Engine {
     /// Returns whether a record that matches `chosen` could equally be the twin `rival`, however low the rival's score is.
     /// The scores are in the same order as the persons.
     pub(super) fn may_be_either_twin(&self, [best, other]: [&Score; 2], [chosen, rival]: [PersonNo; 2]) -> bool {
-        let judge = &self.judge;
-        let is_told = judge.number.is_some_and(|number| best.by_field[number] > other.by_field[number]);
-        if is_told || self.masked_level(best) < self.masked_level(other) || !self.may_be_masked_twin(other) {
+        let scorer = &self.judge;
+        let number_decides = scorer.number.is_some_and(|number| best.by_field[number] > other.by_field[number]);
+        if number_decides || self.masked_level(best) < self.masked_level(other) || !self.may_be_masked_twin(other) {
             return false;
         }
-        let both = judge.score(self.people.profile(chosen), self.people.profile(rival), true);
+        let both = scorer.score(self.people.profile(chosen), self.people.profile(rival), true);
         // A county has many persons with one surname and birth date, and those who live apart share no phone. A mask also
         // hides no difference between namesakes.
-        let may_live_together = judge.level(&both, Kind::Address).is_none_or(|level| level <= PLACE);
-        let has_twins_number = judge.level(&both, Kind::Number) == Some(SIBLING) || judge.is_within(other, Kind::Number, 0);
+        let may_live_together = scorer.level(&both, Kind::Address).is_none_or(|level| level <= PLACE);
+        let has_twins_number = scorer.level(&both, Kind::Number) == Some(SIBLING) || scorer.is_within(other, Kind::Number, 0);
         (both.two_numbers || both.other_veto)
-            && !judge.is_within(&both, Kind::Name, 0)
+            && !scorer.is_within(&both, Kind::Name, 0)
             && (both.at_home || (may_live_together && has_twins_number))
     }
 

@@ -29,17 +29,17 @@ const CORRECTED_STATEMENTS: &str = "SELECT value ->> 0, value ->> 1, s.said_id, 
         AND COALESCE(r.decision = 'corrected', FALSE)) OR EXISTS (SELECT 1 FROM review_item r WHERE r.other_key = value ->> 2 \
         AND COALESCE(r.decision = 'corrected', FALSE)))";
 
-/// Loads the cannot-link constraints between the engine's persons. `places` maps person keys to engine numbers.
+/// Loads the cannot-link constraints between the engine's persons. `numbers` maps person keys to engine numbers.
 pub(in crate::identity) async fn load_cannot_links(
     tx: &mut Tx,
     engine: &mut Engine,
-    places: &BTreeMap<&str, PersonNo>,
+    numbers: &BTreeMap<&str, PersonNo>,
 ) -> Result<(), Error> {
-    if places.len() < 2 {
+    if numbers.len() < 2 {
         return Ok(());
     }
-    for row in tx.read(APART, &[Arg::rows(places.keys())]).await? {
-        if let (Some(one), Some(other)) = (places.get(row.str(0)), places.get(row.str(1))) {
+    for row in tx.read(APART, &[Arg::rows(numbers.keys())]).await? {
+        if let (Some(one), Some(other)) = (numbers.get(row.str(0)), numbers.get(row.str(1))) {
             engine.mark_different(*one, *other);
         }
     }
@@ -49,27 +49,28 @@ pub(in crate::identity) async fn load_cannot_links(
 /// Fills `batch.rejected` with the new ID numbers of known records that a reviewer has rejected or previously corrected away.
 pub(super) async fn load_rejected_numbers(
     tx: &mut Tx,
-    lore: &MatchContext,
+    context: &MatchContext,
     batch: &mut Batch<'_>,
-    asked: &[(&NormalisedQuery, Arc<Statement>)],
+    queries: &[(&NormalisedQuery, Arc<Statement>)],
 ) -> Result<(), Error> {
-    let mut news = BTreeMap::new();
-    for (asked, _) in asked {
-        let Some(number) = asked.evidence() else { continue };
-        for record in asked.ids() {
-            if let Some((id, known)) = batch.renumbering_review_id(asked, record).zip(batch.by_reference.get(record)) {
-                news.insert(id, (number.hash.as_str(), batch.person(known.person).key.clone(), record));
+    let mut changes = BTreeMap::new();
+    for (queries, _) in queries {
+        let Some(number) = queries.evidence() else { continue };
+        for record in queries.ids() {
+            if let Some((id, linked)) = batch.renumbering_review_id(queries, record).zip(batch.by_reference.get(record)) {
+                changes.insert(id, (number.hash.as_str(), batch.person(linked.person).key.clone(), record));
             }
         }
     }
-    if news.is_empty() {
+    if changes.is_empty() {
         return Ok(());
     }
-    let ids = Arg::rows(news.keys());
-    let words = Arg::rows(news.iter().map(|(id, (number, person, record))| (id.as_str(), *number, person.as_str(), *record)));
+    let ids = Arg::rows(changes.keys());
+    let task_rows =
+        Arg::rows(changes.iter().map(|(id, (number, person, record))| (id.as_str(), *number, person.as_str(), *record)));
     batch.rejected = tx.read(REJECTED, &[ids]).await?.iter().map(|row| row.text(0)).collect();
-    for row in tx.read(&format!("{REJECTED_STATEMENTS} UNION {CORRECTED_STATEMENTS}"), &[words]).await? {
-        if lore.open(row.str(2), row.str(3))?.gives(row.str(1)) {
+    for row in tx.read(&format!("{REJECTED_STATEMENTS} UNION {CORRECTED_STATEMENTS}"), &[task_rows]).await? {
+        if context.open(row.str(2), row.str(3))?.gives(row.str(1)) {
             batch.rejected.insert(row.text(0));
         }
     }

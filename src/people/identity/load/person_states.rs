@@ -28,60 +28,64 @@ const SELECT_PERSON_STATES: &str = "WITH known AS (SELECT p.seq, p.person_key FR
      UNION ALL SELECT 'i', i.number_hash, i.number, i.class, known.seq, 0, i.awarded, 0 FROM known \
         JOIN person_identifier i ON i.person_key = known.person_key AND i.active = 1";
 
-/// Adds the state of `persons` to `seats`, reading uncached persons from the database and caching them.
+/// Adds the state of `persons` to `states`, reading uncached persons from the database and caching them.
 pub(super) async fn seat(
     tx: &mut Tx,
-    (lore, hot): (&MatchContext, &MemoryIndex),
+    (context, index): (&MatchContext, &MemoryIndex),
     mut persons: BTreeSet<u32>,
-    seats: &mut BTreeMap<u32, Arc<PersonState>>,
+    states: &mut BTreeMap<u32, Arc<PersonState>>,
 ) -> Result<(), Error> {
-    persons.retain(|person| !seats.contains_key(person));
-    let mut cold = Vec::new();
+    persons.retain(|person| !states.contains_key(person));
+    let mut uncached = Vec::new();
     for person in persons {
-        match hot.cached_person(person) {
-            Some(seat) => drop(seats.insert(person, seat)),
-            None => cold.push(person),
+        match index.cached_person(person) {
+            Some(state) => drop(states.insert(person, state)),
+            None => uncached.push(person),
         }
     }
-    for seat in read(tx, lore, &cold).await? {
-        hot.cache_person(&seat);
-        seats.insert(seq_index(seat.seq), seat);
+    for state in read(tx, context, &uncached).await? {
+        index.cache_person(&state);
+        states.insert(seq_index(state.seq), state);
     }
     Ok(())
 }
 
 /// Reads the state of persons from the database, by sequence number.
-pub(in crate::identity) async fn read(tx: &mut Tx, lore: &MatchContext, persons: &[u32]) -> Result<Vec<Arc<PersonState>>, Error> {
-    let mut seats = Vec::with_capacity(persons.len());
+pub(in crate::identity) async fn read(
+    tx: &mut Tx,
+    context: &MatchContext,
+    persons: &[u32],
+) -> Result<Vec<Arc<PersonState>>, Error> {
+    let mut states = Vec::with_capacity(persons.len());
     for page in persons.chunks(PAGE) {
-        seats.extend(states_from_rows(&tx.read(SELECT_PERSON_STATES, &[Arg::rows(page)]).await?, lore)?);
+        states.extend(states_from_rows(&tx.read(SELECT_PERSON_STATES, &[Arg::rows(page)]).await?, context)?);
     }
-    Ok(seats)
+    Ok(states)
 }
 
 /// Reads the state of one person outside a decision transaction.
 pub(in crate::identity) async fn read_one(
     store: &Store,
-    lore: &MatchContext,
+    context: &MatchContext,
     person: u32,
 ) -> Result<Option<Arc<PersonState>>, Error> {
     let rows = store.read(SELECT_PERSON_STATES, &[Arg::rows([person])]).await?;
-    Ok(states_from_rows(&rows, lore)?.pop())
+    Ok(states_from_rows(&rows, context)?.pop())
 }
 
-fn states_from_rows(rows: &[Row], lore: &MatchContext) -> Result<Vec<Arc<PersonState>>, Error> {
+fn states_from_rows(rows: &[Row], context: &MatchContext) -> Result<Vec<Arc<PersonState>>, Error> {
     let persons = rows.iter().filter(|row| row.str(0) == "p");
-    let mut seats: BTreeMap<i64, PersonState> =
+    let mut states: BTreeMap<i64, PersonState> =
         persons.map(|row| (row.int(4), PersonState::existing(PersonKey::from(row.str(1)), row.int(4)))).collect();
     for row in rows {
-        let Some(seat) = seats.get_mut(&row.int(4)) else { continue };
+        let Some(state) = states.get_mut(&row.int(4)) else { continue };
         match row.str(0) {
             "s" => {
-                let statement = Arc::new(lore.open(row.str(1), row.str(2))?);
+                let statement = Arc::new(context.open(row.str(1), row.str(2))?);
                 let source = row.str(3);
                 let (system, doubted) = source.rsplit_once(' ').unwrap_or((source, ""));
                 let (doubted, pinned) = (!doubted.is_empty(), row.int(6) != 0);
-                seat.heard.push(SourcedStatement {
+                state.heard.push(SourcedStatement {
                     statement,
                     system: system.into(),
                     at: row.int(5),
@@ -93,24 +97,24 @@ fn states_from_rows(rows: &[Row], lore: &MatchContext) -> Result<Vec<Arc<PersonS
             "i" => {
                 let hash = row.text(1);
                 // A record nearly always gives the number, so it rarely needs decrypting.
-                if !seat.gives_strong(&hash) {
-                    let held = lore.held_number_statement(&hash, row.str(2), row.str(3) == Class::Old.as_str())?;
+                if !state.gives_strong(&hash) {
+                    let held = context.held_number_statement(&hash, row.str(2), row.str(3) == Class::Old.as_str())?;
                     if held.said.number.as_deref().is_some_and(is_dummy) {
                         continue;
                     }
-                    seat.kept.push(held);
+                    state.kept.push(held);
                 }
                 if row.int(6) != 0 {
-                    seat.awarded.push(hash.clone());
+                    state.awarded.push(hash.clone());
                 }
-                seat.numbers.push(hash);
+                state.numbers.push(hash);
             }
             _ => {}
         }
     }
-    let settled = seats.into_values().map(|mut seat| {
-        seat.rebuild_profile(&lore.rules);
-        Arc::new(seat)
+    let rebuilt = states.into_values().map(|mut state| {
+        state.rebuild_profile(&context.rules);
+        Arc::new(state)
     });
-    Ok(settled.collect())
+    Ok(rebuilt.collect())
 }

@@ -41,11 +41,12 @@ impl StoreIndex {
     ) -> Result<(), Fault> {
         let failed = |error: Error| error.fault();
         let ((from, from_seq), (to, to_seq)) = (self.lock_person(tx, from).await?, self.lock_person(tx, to).await?);
-        let word = self.lore.open(&item.said_id, &read_one_text(tx, SELECT_STATEMENT, &item.said_id).await?).map_err(failed)?;
-        let number = &word.number.as_ref().ok_or_else(cannot_assign)?.hash;
-        let seats = load::read(tx, &self.lore, &[seq_index(from_seq), seq_index(to_seq)]).await.map_err(failed)?;
-        let has = |key: &PersonKey| seats.iter().any(|seat| seat.key == *key && seat.numbers.contains(number));
-        let claims = seats.iter().any(|seat| seat.key == to && may_get(seat, number));
+        let statement =
+            self.lore.open(&item.said_id, &read_one_text(tx, SELECT_STATEMENT, &item.said_id).await?).map_err(failed)?;
+        let number = &statement.number.as_ref().ok_or_else(cannot_assign)?.hash;
+        let states = load::read(tx, &self.lore, &[seq_index(from_seq), seq_index(to_seq)]).await.map_err(failed)?;
+        let has = |key: &PersonKey| states.iter().any(|state| state.key == *key && state.numbers.contains(number));
+        let claims = states.iter().any(|state| state.key == to && may_get(state, number));
         let is_free = self.load_number_holder(tx, number).await.map_err(failed)?.is_none();
         if !(claims && (is_free || has(&from))) {
             return Err(cannot_assign());
@@ -67,19 +68,19 @@ impl StoreIndex {
         item: &ReviewTask,
         [from, to]: [&PersonKey; 2],
     ) -> Result<bool, Error> {
-        let Some(word) = first(&self.store, SELECT_STATEMENT, &item.said_id).await? else { return Ok(false) };
-        let Some(number) = self.lore.open(&item.said_id, word.str(0))?.number else { return Ok(false) };
+        let Some(statement) = first(&self.store, SELECT_STATEMENT, &item.said_id).await? else { return Ok(false) };
+        let Some(number) = self.lore.open(&item.said_id, statement.str(0))?.number else { return Ok(false) };
         let Some(from) = first(&self.store, CURRENT, from.as_str()).await? else { return Ok(false) };
         let Some(to) = first(&self.store, CURRENT, to.as_str()).await? else { return Ok(false) };
         let holder = first(&self.store, HOLDER, &number.hash).await?;
-        let seat = load::read_one(&self.store, &self.lore, seq_index(to.int(1))).await?;
-        Ok(holder.is_none_or(|holder| holder.int(0) == from.int(1)) && seat.is_some_and(|seat| may_get(&seat, &number.hash)))
+        let state = load::read_one(&self.store, &self.lore, seq_index(to.int(1))).await?;
+        Ok(holder.is_none_or(|holder| holder.int(0) == from.int(1)) && state.is_some_and(|state| may_get(&state, &number.hash)))
     }
 }
 
 /// Returns whether a person gives this ID number and holds none yet. Giving someone a second number is a separate decision.
-fn may_get(seat: &PersonState, number: &str) -> bool {
-    seat.numbers.is_empty() && seat.best_statement_with(number).is_some()
+fn may_get(state: &PersonState, number: &str) -> bool {
+    state.numbers.is_empty() && state.best_statement_with(number).is_some()
 }
 
 async fn first(store: &Store, sql: &'static str, id: &str) -> Result<Option<Row>, Error> {
@@ -87,6 +88,9 @@ async fn first(store: &Store, sql: &'static str, id: &str) -> Result<Option<Row>
 }
 
 fn cannot_assign() -> Fault {
-    Fault::new(NO_CORRECTION, "the number has left its holder, or the other person has another one or gives it no more")
-        .hint("`civilhub citizen KEY` shows the numbers and records of each")
+    Fault::new(
+        NO_CORRECTION,
+        "the number has a different holder now, or the other person has another number or no longer gives this one",
+    )
+    .hint("`civilhub citizen KEY` shows each person's numbers and records")
 }

@@ -129,5 +129,6 @@ fn rows(keys: impl Iterator<Item = String>) -> Arg {
 }
 
 pub(super) fn no_change() -> Fault {
-    Fault::new(NO_CHANGE, "there is no such merge or split").hint("`civilhub identity changes KEY` shows those of a person")
+    Fault::new(NO_CHANGE, "there is no such merge or split")
+        .hint("`civilhub identity changes KEY` lists a person's merges and splits")
 }

@@ -30,14 +30,14 @@ impl StoreIndex {
     }
 
     async fn load_person_by(&self, tx: &mut Tx, sql: &'static str, id: &str) -> Result<Option<Arc<PersonState>>, Error> {
-        let places: Vec<u32> = tx.read(sql, &[id.into()]).await?.iter().map(|row| seq_index(row.int(0))).collect();
-        Ok(load::read(tx, &self.lore, &places).await?.pop())
+        let persons: Vec<u32> = tx.read(sql, &[id.into()]).await?.iter().map(|row| seq_index(row.int(0))).collect();
+        Ok(load::read(tx, &self.lore, &persons).await?.pop())
     }
 
     /// Returns the persons without an ID number who were reviewed for giving this number of `holder`, oldest first.
     pub(super) async fn claimants(&self, tx: &mut Tx, holder: &PersonKey, number: &str) -> Result<Vec<Arc<PersonState>>, Error> {
         let mut sides = self.disputants(tx, holder).await?;
-        sides.retain(|seat| seat.key != *holder && seat.best_statement_with(number).is_some());
+        sides.retain(|state| state.key != *holder && state.best_statement_with(number).is_some());
         Ok(sides)
     }
 
@@ -54,8 +54,8 @@ impl StoreIndex {
                 waiting.push((former, claimant));
             }
         }
-        if let Some(heir) = self.choose_claimant(number, &waiting) {
-            self.rebuild_one(tx, &heir).await?;
+        if let Some(new_holder) = self.choose_claimant(number, &waiting) {
+            self.rebuild_one(tx, &new_holder).await?;
         }
         // Close the old tasks even if nobody gets the number. The claimants no longer share a number with its former holder.
         for (former, claimant) in waiting {
@@ -70,40 +70,41 @@ impl StoreIndex {
     fn choose_claimant(&self, number: &str, waiting: &[(&PersonKey, Arc<PersonState>)]) -> Option<PersonKey> {
         let mut engine = self.lore.engine();
         let mut fitting = Vec::new();
-        for (_, seat) in waiting {
-            let person = engine.add_stored_person(seat.to_engine_person());
-            let word = sole_claim(seat, number).filter(|word| engine.may_have(&word.record, person));
-            fitting.extend(word.map(|word| (&seat.key, person, word)));
+        for (_, state) in waiting {
+            let person = engine.add_stored_person(state.to_engine_person());
+            let statement = sole_claim(state, number).filter(|statement| engine.may_have(&statement.record, person));
+            fitting.extend(statement.map(|statement| (&state.key, person, statement)));
         }
         let (&(key, first, _), others) = fitting.split_first()?;
-        others.iter().all(|(.., word)| engine.belief(&word.record, first) == NumberTrust::Sure).then(|| key.clone())
+        others.iter().all(|(.., statement)| engine.belief(&statement.record, first) == NumberTrust::Sure).then(|| key.clone())
     }
 
     /// Opens a review task for a person who has no ID number and gives one that another person holds, unless that task is
     /// already open.
     pub(super) async fn open_claim_review(&self, tx: &mut Tx, person: &PersonKey, number: &str) -> Result<(), Error> {
-        let giver = self.load_person_by(tx, SELECT_PERSON_SEQ, person.as_str()).await?.filter(|seat| seat.numbers.is_empty());
-        let Some((giver, holder)) = giver.zip(self.load_number_holder(tx, number).await?) else { return Ok(()) };
-        let Some(word) = giver.best_statement_with(number) else { return Ok(()) };
+        let claimant =
+            self.load_person_by(tx, SELECT_PERSON_SEQ, person.as_str()).await?.filter(|state| state.numbers.is_empty());
+        let Some((claimant, holder)) = claimant.zip(self.load_number_holder(tx, number).await?) else { return Ok(()) };
+        let Some(statement) = claimant.best_statement_with(number) else { return Ok(()) };
         let open = tx.read(OPEN, &[Arg::rows([person])]).await?;
         if open.iter().any(|row| [row.str(1), row.str(2), row.str(3)] == [OTHER_NAME, person.as_str(), holder.key.as_str()]) {
             return Ok(());
         }
-        let records = tx.read(RECORD_BY_STATEMENT, &[person.as_str().into(), word.id.as_str().into()]).await?;
-        let rows: Vec<Value> = records.iter().map(|record| self.claim_row([&*giver, &*holder], number, record)).collect();
+        let records = tx.read(RECORD_BY_STATEMENT, &[person.as_str().into(), statement.id.as_str().into()]).await?;
+        let rows: Vec<Value> = records.iter().map(|record| self.claim_row([&*claimant, &*holder], number, record)).collect();
         write::execute_json_rows(tx, write::ADD_REVIEWS, rows, "id", &[clock::millis().into()]).await?;
         store::facts::mark_due(tx, [person, &holder.key].into_iter().collect()).await
     }
 
     /// Builds the review task row for a claim, exactly as a batch would. `record` is a row of [`RECORD_BY_STATEMENT`].
-    pub(super) fn claim_row(&self, [giver, holder]: [&PersonState; 2], number: &str, record: &Row) -> Value {
+    pub(super) fn claim_row(&self, [claimant, holder]: [&PersonState; 2], number: &str, record: &Row) -> Value {
         let engine = self.lore.engine();
-        let score = engine.judge.score(&*giver.profile, &*holder.profile, true);
-        let id = write::review_id(&self.lore, &[OTHER_NAME, giver.key.as_str(), holder.key.as_str(), number]);
+        let score = engine.judge.score(&*claimant.profile, &*holder.profile, true);
+        let id = write::review_id(&self.lore, &[OTHER_NAME, claimant.key.as_str(), holder.key.as_str(), number]);
         let question = write::NewReviewTask {
             id: &id,
             reason: OTHER_NAME,
-            persons: [giver.key.as_str(), holder.key.as_str()],
+            persons: [claimant.key.as_str(), holder.key.as_str()],
             evidence: Evidence::Number,
             weighed: Some((&engine.judge, &score)),
             system: record.str(1),

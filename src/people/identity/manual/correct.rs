@@ -64,28 +64,29 @@ impl StoreIndex {
     /// these two persons.
     pub(in crate::identity) async fn correct(&self, tx: &mut Tx, item: &mut ReviewTask, despite: bool) -> Result<(), Fault> {
         let old = PersonKey::from(read_one_text(tx, OWNER, &item.reference_id).await?);
-        let word = self.lore.open(&item.said_id, &read_one_text(tx, SELECT_STATEMENT, &item.said_id).await?).map_err(failed)?;
-        let number = word.number.as_ref().map(|number| number.hash.as_str());
+        let statement =
+            self.lore.open(&item.said_id, &read_one_text(tx, SELECT_STATEMENT, &item.said_id).await?).map_err(failed)?;
+        let number = statement.number.as_ref().map(|number| number.hash.as_str());
         let all = self.load_record_statements(tx, &old).await.map_err(failed)?;
-        let own = all
+        let reviewed = all
             .iter()
             .find(|one| one.id == item.reference_id && self.awaits_correction(one, item, number))
             .ok_or_else(no_correction)?;
-        let holder = self.fitting_holder(tx, &word).await.map_err(failed)?;
-        let (going, why) =
-            (self.records_to_split(&all, own, &word), DecisionContext { event: item.event_id.clone(), despite: true });
-        if going.len() < all.len() && holder.as_ref() != Some(&old) {
+        let holder = self.fitting_holder(tx, &statement).await.map_err(failed)?;
+        let (moving, decision) =
+            (self.records_to_split(&all, reviewed, &statement), DecisionContext { event: item.event_id.clone(), despite: true });
+        if moving.len() < all.len() && holder.as_ref() != Some(&old) {
             let both: store::Rows = holder.iter().chain([&old]).collect();
             store::facts::lock_for_persons(tx, both).await.map_err(failed)?;
-            let parted = self.split(tx, &old, &going, false, &why).await?;
-            self.mark_different(tx, &parted.person_key, &parted.split_key, CORRECTED).await?;
-            item.parted = Some(parted);
+            let split_result = self.split(tx, &old, &moving, false, &decision).await?;
+            self.mark_different(tx, &split_result.person_key, &split_result.split_key, CORRECTED).await?;
+            item.parted = Some(split_result);
         }
         item.other_key = read_one_text(tx, OWNER, &item.reference_id).await?.into();
         item.person_key = holder.unwrap_or_else(|| item.other_key.clone());
         let sides = [item.id.as_str(), item.person_key.as_str(), item.other_key.as_str()];
         tx.execute(SIDES, &sides.map(Arg::from)).await.map_err(failed)?;
-        let parts = item.parted.iter().flat_map(|parted| [&parted.person_key, &parted.split_key]);
+        let parts = item.parted.iter().flat_map(|split_result| [&split_result.person_key, &split_result.split_key]);
         let mut persons: Vec<PersonKey> = parts.filter(|key| **key != item.other_key).cloned().collect();
         // A mark left by an earlier correction or an undone merge is not a reviewer's statement that the persons differ.
         let reasons = self.reasons_apart(tx, &item.person_key, &item.other_key).await?;
@@ -94,7 +95,7 @@ impl StoreIndex {
         persons.push(owner.clone());
         // The split may have left the earlier number with the record that gave it at that time.
         self.rebuild(tx, &persons.iter().collect::<Vec<_>>()).await?;
-        if let Some(mistake) = own.number() {
+        if let Some(mistake) = reviewed.number() {
             self.release(tx, &persons, mistake).await.map_err(failed)?;
             Box::pin(self.reassign_released_number(tx, &persons, mistake)).await?;
         }
@@ -126,8 +127,9 @@ impl StoreIndex {
         for row in reopened {
             revert_statement(tx, row.str(0), row.str(1), split.at).await.map_err(failed)?;
             self.rebuild_one(tx, person).await?;
-            let word = self.lore.open(row.str(1), &read_one_text(tx, SELECT_STATEMENT, row.str(1)).await?).map_err(failed)?;
-            if let Some(number) = &word.number {
+            let statement =
+                self.lore.open(row.str(1), &read_one_text(tx, SELECT_STATEMENT, row.str(1)).await?).map_err(failed)?;
+            if let Some(number) = &statement.number {
                 self.release(tx, std::slice::from_ref(person), &number.hash).await.map_err(failed)?;
             }
             let claim =
@@ -140,45 +142,51 @@ impl StoreIndex {
     }
 
     async fn load_record_statements(&self, tx: &mut Tx, person: &PersonKey) -> Result<Vec<RecordWithStatement>, Error> {
-        let filed = |row: &store::Row| {
+        let to_record = |row: &store::Row| {
             Ok(RecordWithStatement {
                 id: row.text(0),
                 word: self.lore.open(row.str(1), row.str(2))?,
                 is_doubted: row.str(3).contains(OTHER_NAME),
             })
         };
-        tx.read(RECORDS, &[person.as_str().into()]).await?.iter().map(filed).collect()
+        tx.read(RECORDS, &[person.as_str().into()]).await?.iter().map(to_record).collect()
     }
 
     /// Returns the holder of the statement's ID number if the name fits. If the holder has another name, returns the only
     /// claimant with the statement's name.
-    async fn fitting_holder(&self, tx: &mut Tx, word: &Statement) -> Result<Option<PersonKey>, Error> {
-        let Some(number) = word.number.as_ref().map(|number| number.hash.as_str()) else { return Ok(None) };
+    async fn fitting_holder(&self, tx: &mut Tx, statement: &Statement) -> Result<Option<PersonKey>, Error> {
+        let Some(number) = statement.number.as_ref().map(|number| number.hash.as_str()) else { return Ok(None) };
         let Some(holder) = self.load_number_holder(tx, number).await? else { return Ok(None) };
-        if self.belief_in(word, &holder) != NumberTrust::Clash {
+        if self.belief_in(statement, &holder) != NumberTrust::Clash {
             return Ok(Some(holder.key.clone()));
         }
         let mut waiting = self.claimants(tx, &holder.key, number).await?;
-        waiting.retain(|seat| seat.gives_only(number) && self.belief_in(word, seat) == NumberTrust::Sure);
-        Ok(waiting.first().filter(|_| waiting.len() == 1).map(|seat| seat.key.clone()))
+        waiting.retain(|state| state.gives_only(number) && self.belief_in(statement, state) == NumberTrust::Sure);
+        Ok(waiting.first().filter(|_| waiting.len() == 1).map(|state| state.key.clone()))
     }
 
-    fn belief_in(&self, word: &Statement, seat: &PersonState) -> NumberTrust {
+    fn belief_in(&self, statement: &Statement, state: &PersonState) -> NumberTrust {
         let mut engine = self.lore.engine();
-        let person = engine.add_stored_person(seat.to_engine_person());
-        engine.belief(&word.record, person)
+        let person = engine.add_stored_person(state.to_engine_person());
+        engine.belief(&statement.record, person)
     }
 
     /// Returns the IDs of the records to split off: the corrected record, and the records without an ID number that were
     /// linked because of it.
-    fn records_to_split(&self, all: &[RecordWithStatement], own: &RecordWithStatement, word: &Statement) -> Vec<String> {
+    fn records_to_split(
+        &self,
+        all: &[RecordWithStatement],
+        reviewed: &RecordWithStatement,
+        statement: &Statement,
+    ) -> Vec<String> {
         let engine = self.lore.engine();
         let staying: Vec<&Record> =
-            all.iter().filter(|one| one.id != own.id && one.number().is_some()).map(|one| &*one.word.record).collect();
+            all.iter().filter(|one| one.id != reviewed.id && one.number().is_some()).map(|one| &*one.word.record).collect();
         let follows = |one: &RecordWithStatement| {
-            one.number().is_none() && engine.moves_with_correction(&one.word.record, [&own.word.record, &word.record], &staying)
+            one.number().is_none()
+                && engine.moves_with_correction(&one.word.record, [&reviewed.word.record, &statement.record], &staying)
         };
-        all.iter().filter(|one| one.id == own.id || follows(one)).map(|one| one.id.clone()).collect()
+        all.iter().filter(|one| one.id == reviewed.id || follows(one)).map(|one| one.id.clone()).collect()
     }
 
     /// Releases an ID number from each person whose records no longer give it. Otherwise the real owner's claims would go to
@@ -198,5 +206,5 @@ pub(super) async fn read_one_text(tx: &mut Tx, sql: &'static str, id: &str) -> R
 }
 
 fn no_correction() -> Fault {
-    Fault::new(NO_CORRECTION, "no record waits with another identity number in this review").hint("accept or reject it")
+    Fault::new(NO_CORRECTION, "this review task is not about a record whose ID number changed").hint("accept or reject it")
 }

@@ -41,62 +41,63 @@ impl StoreIndex {
     /// # Errors
     /// A person is unknown, or the database failed.
     pub async fn open_followup_reviews(&self, tx: &mut Tx, persons: &[&PersonKey], judged: Option<&str>) -> Result<(), Fault> {
-        let mut unfound: BTreeMap<String, BTreeMap<i64, Arc<PersonState>>> = BTreeMap::new();
+        let mut unresolved: BTreeMap<String, BTreeMap<i64, Arc<PersonState>>> = BTreeMap::new();
         for person in persons {
             let (person, _) = self.lock_person(tx, person).await?;
-            for seat in self.disputants(tx, &person).await.map_err(|error| error.fault())? {
-                for number in doubted(&seat, judged) {
-                    unfound.entry(number).or_default().insert(seat.seq, Arc::clone(&seat));
+            for state in self.disputants(tx, &person).await.map_err(|error| error.fault())? {
+                for number in doubted(&state, judged) {
+                    unresolved.entry(number).or_default().insert(state.seq, Arc::clone(&state));
                 }
             }
         }
-        for (number, givers) in unfound {
-            let givers: Vec<Arc<PersonState>> = givers.into_values().collect();
-            self.review_claimants(tx, &number, &givers).await.map_err(|error| error.fault())?;
+        for (number, claimants) in unresolved {
+            let claimants: Vec<Arc<PersonState>> = claimants.into_values().collect();
+            self.review_claimants(tx, &number, &claimants).await.map_err(|error| error.fault())?;
         }
         Ok(())
     }
 
     /// Opens a review task for each person who gives `number`, paired with its holder.
     ///
-    /// Without a holder, each is paired with the oldest giver, whose own task comes last, because only the first person of a
-    /// task can be assigned the number. A sole giver gets no task: the number was found not to fit, and there is nobody to
+    /// Without a holder, each is paired with the oldest claimant, whose own task comes last, because only the first person of a
+    /// task can be assigned the number. A sole claimant gets no task: the number was found not to fit, and there is nobody to
     /// compare with.
-    async fn review_claimants(&self, tx: &mut Tx, number: &str, givers: &[Arc<PersonState>]) -> Result<(), Error> {
+    async fn review_claimants(&self, tx: &mut Tx, number: &str, claimants: &[Arc<PersonState>]) -> Result<(), Error> {
         if let Some(holder) = self.load_number_holder(tx, number).await? {
-            return self.open_reviews_with(tx, number, givers, &holder).await;
+            return self.open_reviews_with(tx, number, claimants, &holder).await;
         }
-        let [eldest, second, ..] = givers else { return Ok(()) };
-        self.open_reviews_with(tx, number, &givers[1..], eldest).await?;
-        self.open_reviews_with(tx, number, &givers[..1], second).await
+        let [oldest, second, ..] = claimants else { return Ok(()) };
+        self.open_reviews_with(tx, number, &claimants[1..], oldest).await?;
+        self.open_reviews_with(tx, number, &claimants[..1], second).await
     }
 
     async fn open_reviews_with(
         &self,
         tx: &mut Tx,
         number: &str,
-        givers: &[Arc<PersonState>],
+        claimants: &[Arc<PersonState>],
         other: &PersonState,
     ) -> Result<(), Error> {
-        let asked = already_reviewed(tx, number, other).await?;
-        for giver in givers.iter().filter(|giver| !asked.contains(giver.key.as_str())) {
-            let Some(word) = giver.best_statement_with(number) else { continue };
-            if has_blocking_review(tx, giver).await? {
+        let reviewed = already_reviewed(tx, number, other).await?;
+        for claimant in claimants.iter().filter(|claimant| !reviewed.contains(claimant.key.as_str())) {
+            let Some(statement) = claimant.best_statement_with(number) else { continue };
+            if has_blocking_review(tx, claimant).await? {
                 continue;
             }
-            let records = tx.read(RECORD_BY_STATEMENT, &[giver.key.as_str().into(), word.id.as_str().into()]).await?;
+            let records = tx.read(RECORD_BY_STATEMENT, &[claimant.key.as_str().into(), statement.id.as_str().into()]).await?;
             let Some(record) = records.first() else { continue };
             let (mut row, at) =
-                (self.claim_row([giver.as_ref(), other], number, record), decision_lock::next_timestamp(tx).await?);
+                (self.claim_row([claimant.as_ref(), other], number, record), decision_lock::next_timestamp(tx).await?);
             // Include the time in the ID, because the same two may have been reviewed and merged before the split.
-            row["id"] = write::review_id(&self.lore, &[giver.key.as_str(), other.key.as_str(), number, &at.to_string()]).into();
+            row["id"] =
+                write::review_id(&self.lore, &[claimant.key.as_str(), other.key.as_str(), number, &at.to_string()]).into();
             // Clear the score. A scored task about a person who has a number would be closed by the next record.
-            if !giver.numbers.is_empty() {
+            if !claimant.numbers.is_empty() {
                 row["t"] = "0".into();
                 row["f"] = "[]".into();
             }
             write::execute_json_rows(tx, write::ADD_REVIEWS, vec![row], "id", &[at.into()]).await?;
-            let two: store::Rows = [&giver.key, &other.key].into_iter().collect();
+            let two: store::Rows = [&claimant.key, &other.key].into_iter().collect();
             store::facts::mark_due(tx, two).await?;
         }
         Ok(())
@@ -104,11 +105,11 @@ impl StoreIndex {
 }
 
 /// Returns the hashes of the resident ID numbers that a person gives but does not hold.
-fn doubted(seat: &PersonState, judged: Option<&str>) -> Vec<String> {
-    let heard = seat.heard.iter().filter(|heard| heard.doubted);
-    let heard = heard.filter(|heard| seat.numbers.is_empty() || judged == Some(heard.statement.id.as_str()));
-    let numbers = heard.filter_map(|heard| heard.statement.number.as_ref());
-    let numbers = numbers.filter(|number| number.class != Class::Document && !seat.numbers.contains(&number.hash));
+fn doubted(state: &PersonState, judged: Option<&str>) -> Vec<String> {
+    let sourced = state.heard.iter().filter(|sourced| sourced.doubted);
+    let sourced = sourced.filter(|sourced| state.numbers.is_empty() || judged == Some(sourced.statement.id.as_str()));
+    let numbers = sourced.filter_map(|sourced| sourced.statement.number.as_ref());
+    let numbers = numbers.filter(|number| number.class != Class::Document && !state.numbers.contains(&number.hash));
     numbers.map(|number| number.hash.clone()).collect()
 }
 
@@ -127,9 +128,9 @@ async fn already_reviewed(tx: &mut Tx, number: &str, other: &PersonState) -> Res
 
 /// Returns whether another review must be answered first: the person holds no ID number, and one of their records has changed
 /// its number.
-async fn has_blocking_review(tx: &mut Tx, giver: &PersonState) -> Result<bool, Error> {
-    let open = tx.read(OPEN, &[Arg::rows([&giver.key])]).await?;
-    Ok(giver.numbers.is_empty() && open.iter().any(|row| row.str(1) == TWO_NUMBERS && row.str(4) == "[]"))
+async fn has_blocking_review(tx: &mut Tx, claimant: &PersonState) -> Result<bool, Error> {
+    let open = tx.read(OPEN, &[Arg::rows([&claimant.key])]).await?;
+    Ok(claimant.numbers.is_empty() && open.iter().any(|row| row.str(1) == TWO_NUMBERS && row.str(4) == "[]"))
 }
 
 /// Closes the ID number review tasks opened between two persons since a split that is being undone.

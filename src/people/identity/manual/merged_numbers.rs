@@ -48,12 +48,12 @@ pub(super) async fn restore_numbers(tx: &mut Tx, numbers: &MergedNumbers, to: &P
 }
 
 impl StoreIndex {
-    pub(super) fn gives_one_of(&self, said: &RawAttributes, numbers: &MergedNumbers) -> bool {
-        self.hash_in(said).is_some_and(|hash| numbers.contains_key(&hash))
+    pub(super) fn gives_one_of(&self, attributes: &RawAttributes, numbers: &MergedNumbers) -> bool {
+        self.hash_in(attributes).is_some_and(|hash| numbers.contains_key(&hash))
     }
 
-    /// Returns the hash of a record's ID number. `said` must be normalised, as `records_with_words` returns it.
-    pub(super) fn hash_in(&self, said: &RawAttributes) -> Option<String> {
-        said.get("id_number").map(|text| self.lore.keys.number_hash(text))
+    /// Returns the hash of a record's ID number. `attributes` must be normalised, as `records_with_attributes` returns them.
+    pub(super) fn hash_in(&self, attributes: &RawAttributes) -> Option<String> {
+        attributes.get("id_number").map(|text| self.lore.keys.number_hash(text))
     }
 }

@@ -28,27 +28,28 @@ impl StoreIndex {
     ) -> Result<Vec<String>, Fault> {
         let failed = |error: Error| error.fault();
         let all = self.records_with_attributes(tx, key).await.map_err(failed)?;
-        let (chosen, _) = partition_records(all.iter().map(|(filed, _)| filed.clone()).collect(), records)?;
-        let ids: BTreeSet<String> = chosen.iter().map(|filed| filed.id.clone()).collect();
-        let (going, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|(filed, _)| ids.contains(&filed.id));
-        let (nameless, staying): (Vec<_>, Vec<_>) = rest.into_iter().partition(|(_, said)| said.name.is_none());
-        let earlier: Vec<SplitRecord> = staying.iter().map(|(filed, _)| filed.clone()).filter(|filed| !filed.is_new).collect();
-        let going_keys = keys_of(&chosen, &earlier);
-        let going_numbers = moved_with_keys(tx, &retired_of(&chosen, &earlier, retired), key).await.map_err(failed)?;
+        let (chosen, _) = partition_records(all.iter().map(|(record, _)| record.clone()).collect(), records)?;
+        let ids: BTreeSet<String> = chosen.iter().map(|record| record.id.clone()).collect();
+        let (moving, rest): (Vec<_>, Vec<_>) = all.into_iter().partition(|(record, _)| ids.contains(&record.id));
+        let (nameless, staying): (Vec<_>, Vec<_>) = rest.into_iter().partition(|(_, attributes)| attributes.name.is_none());
+        let earlier: Vec<SplitRecord> =
+            staying.iter().map(|(record, _)| record.clone()).filter(|record| !record.is_new).collect();
+        let moving_keys = keys_of(&chosen, &earlier);
+        let moving_numbers = moved_with_keys(tx, &retired_of(&chosen, &earlier, retired), key).await.map_err(failed)?;
         let staying_numbers = moved_with_keys(tx, &retired_of(&earlier, &chosen, retired), key).await.map_err(failed)?;
-        let goes = |filed: &SplitRecord, said: &RawAttributes| {
-            let number_stays = self.gives_one_of(said, &staying_numbers)
-                || staying.iter().any(|(_, other)| other.get("id_number") == said.get("id_number"));
+        let moves = |record: &SplitRecord, attributes: &RawAttributes| {
+            let number_stays = self.gives_one_of(attributes, &staying_numbers)
+                || staying.iter().any(|(_, other)| other.get("id_number") == attributes.get("id_number"));
             // Without an earlier record to compare, every key would appear to belong only to the chosen records.
-            let key_goes = !earlier.is_empty() && !filed.is_new && going_keys.contains(&filed.first_key);
-            belongs_to_first(said, &going, &staying)
-                .unwrap_or_else(|| !number_stays && (key_goes || self.gives_one_of(said, &going_numbers)))
+            let key_moves = !earlier.is_empty() && !record.is_new && moving_keys.contains(&record.first_key);
+            belongs_to_first(attributes, &moving, &staying)
+                .unwrap_or_else(|| !number_stays && (key_moves || self.gives_one_of(attributes, &moving_numbers)))
         };
-        let (along, left): (Vec<_>, Vec<_>) = nameless.into_iter().partition(|(filed, said)| goes(filed, said));
+        let (along, left): (Vec<_>, Vec<_>) = nameless.into_iter().partition(|(record, attributes)| moves(record, attributes));
         // If nothing else would stay, the nameless records are the side that the reviewer meant to separate.
         if staying.is_empty() && left.is_empty() {
             return Ok(Vec::new());
         }
-        Ok(along.into_iter().map(|(filed, _)| filed.id).collect())
+        Ok(along.into_iter().map(|(record, _)| record.id).collect())
     }
 }

@@ -45,27 +45,28 @@ impl StoreIndex {
     }
 
     async fn derive(&self, tx: &mut Tx, persons: &[&PersonKey]) -> Result<(), Error> {
-        let (mut seats, filed) = self.load_records_and_claims(tx, persons).await?;
-        let owners = self.owners(tx, persons, &filed).await?;
+        let (mut states, records) = self.load_records_and_claims(tx, persons).await?;
+        let owners = self.owners(tx, persons, &records).await?;
         let (mut remarks, mut doubted) = (Vec::new(), BTreeSet::new());
-        for record in &filed {
+        for record in &records {
             let Some(claim) = &record.claim else { continue };
             let theirs = owners.get(&claim.number.hash).is_some_and(|owner| owner == persons[record.person].as_str());
-            let mut words: BTreeSet<&str> = record.remarks.split(' ').filter(|word| !word.is_empty()).collect();
-            let changed = if theirs { words.remove(OTHER_NAME) } else { words.insert(OTHER_NAME) };
+            let mut remark_set: BTreeSet<&str> = record.remarks.split(' ').filter(|remark| !remark.is_empty()).collect();
+            let changed = if theirs { remark_set.remove(OTHER_NAME) } else { remark_set.insert(OTHER_NAME) };
             if changed {
-                let text = words.into_iter().collect::<Vec<_>>().join(" ");
+                let text = remark_set.into_iter().collect::<Vec<_>>().join(" ");
                 remarks.push(json!({"r": record.reference, "m": text}));
             }
             doubted.extend((!theirs).then_some((record.person, claim.number.hash.as_str())));
         }
-        for (person, seat) in seats.iter_mut().enumerate() {
-            for heard in &mut seat.heard {
-                heard.doubted = heard.statement.number.as_ref().is_some_and(|number| doubted.contains(&(person, &number.hash)));
+        for (person, state) in states.iter_mut().enumerate() {
+            for sourced in &mut state.heard {
+                sourced.doubted =
+                    sourced.statement.number.as_ref().is_some_and(|number| doubted.contains(&(person, &number.hash)));
             }
         }
         write::execute_json_rows(tx, REMARK, remarks, "r", &[]).await?;
-        self.put(tx, &seats).await
+        self.put(tx, &states).await
     }
 
     /// Loads the records of each person, with the ID numbers that they claim.
@@ -74,16 +75,16 @@ impl StoreIndex {
         tx: &mut Tx,
         persons: &[&PersonKey],
     ) -> Result<(Vec<PersonState>, Vec<ClaimingRecord>), Error> {
-        let mut seats: Vec<PersonState> = persons.iter().map(|key| PersonState::existing((*key).clone(), 0)).collect();
-        let mut filed = Vec::new();
+        let mut states: Vec<PersonState> = persons.iter().map(|key| PersonState::existing((*key).clone(), 0)).collect();
+        let mut records = Vec::new();
         let rows: Value = persons.iter().map(|key| json!({"k": key})).collect();
         for row in tx.read(SELECT_RECORDS, &[Arg::from(&rows)]).await? {
             let key = row.text(0);
             let Some(person) = persons.iter().position(|known| known.as_str() == key) else { continue };
-            seats[person].seq = row.int(1);
+            states[person].seq = row.int(1);
             let Some(sealed) = row.optional_text(8) else { continue };
             let statement = self.lore.open(&row.text(7), &sealed)?.into();
-            let heard = SourcedStatement {
+            let sourced = SourcedStatement {
                 statement,
                 system: row.text(3).into(),
                 at: row.int(4),
@@ -91,11 +92,11 @@ impl StoreIndex {
                 doubted: false,
                 pinned: false,
             };
-            let claim = heard.statement.number.clone().map(|number| Claim { number, event: row.text(6) });
-            filed.push(ClaimingRecord { person, reference: row.text(2), remarks: row.text(5), claim });
-            seats[person].heard.push(heard);
+            let claim = sourced.statement.number.clone().map(|number| Claim { number, event: row.text(6) });
+            records.push(ClaimingRecord { person, reference: row.text(2), remarks: row.text(5), claim });
+            states[person].heard.push(sourced);
         }
-        Ok((seats, filed))
+        Ok((states, records))
     }
 
     /// Assigns each claimed ID number and returns the holders by number hash. A holder outside `persons` keeps the number.
@@ -104,10 +105,10 @@ impl StoreIndex {
         &self,
         tx: &mut Tx,
         persons: &[&PersonKey],
-        filed: &[ClaimingRecord],
+        records: &[ClaimingRecord],
     ) -> Result<BTreeMap<String, String>, Error> {
         let mut claims: BTreeMap<&str, (usize, &Claim)> = BTreeMap::new();
-        for (person, claim) in filed.iter().filter_map(|record| Some((record.person, record.claim.as_ref()?))) {
+        for (person, claim) in records.iter().filter_map(|record| Some((record.person, record.claim.as_ref()?))) {
             let slot = claims.entry(&claim.number.hash).or_insert((person, claim));
             if person < slot.0 {
                 *slot = (person, claim);
@@ -135,8 +136,8 @@ impl StoreIndex {
         Ok(owners)
     }
 
-    async fn put(&self, tx: &mut Tx, seats: &[PersonState]) -> Result<(), Error> {
-        write::execute_rows(tx, write::CHANGE_PERSONS, write::golden_rows(seats.iter(), &self.lore)?, &[]).await?;
-        write::execute_rows(tx, zeros::CLAIM, zeros::claims(seats.iter(), &self.lore), &[]).await
+    async fn put(&self, tx: &mut Tx, states: &[PersonState]) -> Result<(), Error> {
+        write::execute_rows(tx, write::CHANGE_PERSONS, write::golden_rows(states.iter(), &self.lore)?, &[]).await?;
+        write::execute_rows(tx, zeros::CLAIM, zeros::claims(states.iter(), &self.lore), &[]).await
     }
 }

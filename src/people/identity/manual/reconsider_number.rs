@@ -26,19 +26,21 @@ impl StoreIndex {
     /// claimant.
     pub(in crate::identity) async fn reconsider_numbers(&self, tx: &mut Tx, holder: &PersonKey) -> Result<(), Fault> {
         let sides = self.disputants(tx, holder).await.map_err(|error| error.fault())?;
-        let Some(held) = sides.iter().find(|seat| seat.key == *holder) else { return Ok(()) };
-        for number in held.numbers.iter().filter(|number| !held.is_manually_assigned(number)) {
+        let Some(holder_state) = sides.iter().find(|state| state.key == *holder) else { return Ok(()) };
+        for number in holder_state.numbers.iter().filter(|number| !holder_state.is_manually_assigned(number)) {
             let mut better = Vec::new();
-            for claimant in sides.iter().filter(|seat| seat.key != *holder) {
-                let Some(word) = sole_claim(claimant, number) else { continue };
+            for claimant in sides.iter().filter(|state| state.key != *holder) {
+                let Some(statement) = sole_claim(claimant, number) else { continue };
                 // The mark matters only if the claimant has more sources. Skip the query otherwise, because thousands may
                 // give a made-up number.
-                let are_two = claimant.sources(number) > held.sources(number)
+                let are_different = claimant.sources(number) > holder_state.sources(number)
                     && self.are_marked_different(tx, holder, &claimant.key).await?;
-                better.extend(self.is_better((number, word), [held, claimant], are_two).then_some(&claimant.key));
+                better.extend(
+                    self.is_better((number, statement), [holder_state, claimant], are_different).then_some(&claimant.key),
+                );
             }
             if let [claimant] = better[..] {
-                if held.numbers.len() > 1 || held.best_statement_with(number).is_none() {
+                if holder_state.numbers.len() > 1 || holder_state.best_statement_with(number).is_none() {
                     close_number_review(tx, [claimant, holder]).await.map_err(|error| error.fault())?;
                 }
                 // Transfer only one number at a time, because the holder having another may have been the reason.
@@ -53,28 +55,30 @@ impl StoreIndex {
         load::read(tx, &self.lore, &rows.iter().map(|row| seq_index(row.int(0))).collect::<Vec<_>>()).await
     }
 
-    fn is_better(&self, (number, word): (&str, &Statement), two: [&PersonState; 2], are_two: bool) -> bool {
+    fn is_better(&self, (number, statement): (&str, &Statement), states: [&PersonState; 2], are_different: bool) -> bool {
         let mut engine = self.lore.engine();
-        let [holder, claimant] = two.map(|seat| engine.add_stored_person(seat.to_engine_person()));
-        if are_two {
+        let [holder, claimant] = states.map(|state| engine.add_stored_person(state.to_engine_person()));
+        if are_different {
             engine.mark_different(holder, claimant);
         }
-        let (bare, sources) =
-            (two[0].without(number, &self.lore.rules).to_engine_person(), two[1].sources(number).cmp(&two[0].sources(number)));
-        engine.settle(Dispute { number: &word.record, holder, claimant, bare, word: None, sources })
+        let (bare, sources) = (
+            states[0].without(number, &self.lore.rules).to_engine_person(),
+            states[1].sources(number).cmp(&states[0].sources(number)),
+        );
+        engine.settle(Dispute { number: &statement.record, holder, claimant, bare, word: None, sources })
     }
 }
 
 /// Closes the review task between two persons once the ownership of the ID number is settled, and reruns their rules. While
 /// the task is open, the rules apply the death of one person to the other.
-pub(super) async fn close_number_review(tx: &mut Tx, two: [&PersonKey; 2]) -> Result<(), Error> {
-    let args = [two[0].as_str().into(), two[1].as_str().into(), OTHER_NAME.into(), clock::millis().into()];
+pub(super) async fn close_number_review(tx: &mut Tx, pair: [&PersonKey; 2]) -> Result<(), Error> {
+    let args = [pair[0].as_str().into(), pair[1].as_str().into(), OTHER_NAME.into(), clock::millis().into()];
     tx.execute(PARTED, &args).await?;
-    let persons: store::Rows = two.into_iter().collect();
+    let persons: store::Rows = pair.into_iter().collect();
     store::facts::mark_due(tx, persons).await
 }
 
 /// Returns the statement in which a person gives this ID number, provided they give no other.
-pub(super) fn sole_claim<'s>(seat: &'s PersonState, number: &str) -> Option<&'s Arc<Statement>> {
-    seat.best_statement_with(number).filter(|_| seat.gives_only(number))
+pub(super) fn sole_claim<'s>(state: &'s PersonState, number: &str) -> Option<&'s Arc<Statement>> {
+    state.best_statement_with(number).filter(|_| state.gives_only(number))
 }

@@ -44,26 +44,26 @@ impl StoreIndex {
     ) -> Result<Vec<(SplitRecord, RawAttributes)>, Error> {
         let mut all = Vec::new();
         for row in tx.read(RECORDS, &[key.as_str().into()]).await? {
-            let said = match row.optional_text(4) {
+            let attributes = match row.optional_text(4) {
                 Some(sealed) => self.lore.unseal(&sealed)?,
                 None => RawAttributes::default(),
             };
-            all.push((SplitRecord::of(&row), comparable(said)));
+            all.push((SplitRecord::of(&row), comparable(attributes)));
         }
         Ok(all)
     }
 }
 
 /// Normalises the ID number, so that its 15-digit and 18-digit forms compare as equal.
-fn comparable(said: RawAttributes) -> RawAttributes {
-    RawAttributes { number: said.number.as_deref().map(|text| classify(text, None, None).0), ..said }
+fn comparable(attributes: RawAttributes) -> RawAttributes {
+    RawAttributes { number: attributes.number.as_deref().map(|text| classify(text, None, None).0), ..attributes }
 }
 
 /// Returns the first keys that occur in `part` but not in `rest`.
 pub(super) fn keys_of(part: &[SplitRecord], rest: &[SplitRecord]) -> BTreeSet<String> {
-    let mut keys: BTreeSet<String> = part.iter().map(|filed| filed.first_key.clone()).collect();
-    for filed in rest {
-        keys.remove(&filed.first_key);
+    let mut keys: BTreeSet<String> = part.iter().map(|record| record.first_key.clone()).collect();
+    for record in rest {
+        keys.remove(&record.first_key);
     }
     keys
 }
@@ -71,13 +71,14 @@ pub(super) fn keys_of(part: &[SplitRecord], rest: &[SplitRecord]) -> BTreeSet<St
 /// Returns whether a record belongs to `one` rather than `other`. It belongs to the side that alone gives its ID number, or
 /// failing that its name. Returns `None` if neither decides.
 pub(super) fn belongs_to_first(
-    said: &RawAttributes,
+    attributes: &RawAttributes,
     one: &[(SplitRecord, RawAttributes)],
     other: &[(SplitRecord, RawAttributes)],
 ) -> Option<bool> {
     for field in ["id_number", "name"] {
-        let Some(value) = said.get(field) else { continue };
-        let gives = |part: &[(SplitRecord, RawAttributes)]| part.iter().any(|(_, said)| said.get(field) == Some(value));
+        let Some(value) = attributes.get(field) else { continue };
+        let gives =
+            |part: &[(SplitRecord, RawAttributes)]| part.iter().any(|(_, attributes)| attributes.get(field) == Some(value));
         let (one, other) = (gives(one), gives(other));
         if one != other {
             return Some(one);
@@ -90,12 +91,13 @@ pub(super) fn belongs_to_first(
 mod tests {
     use super::*;
 
-    /// Between namesakes a record under the old form of a number stayed with the other one.
+    /// Between namesakes, a record with the 15-digit form must follow the 18-digit form.
     #[test]
-    fn both_forms_of_a_number_speak_of_one_person() {
-        let said = |number: &str| comparable(RawAttributes { number: Some(number.to_owned()), ..RawAttributes::default() });
-        let filed = SplitRecord { id: String::new(), name: String::new(), first_key: String::new(), linked_at: 0, is_new: false };
-        let [one, other] = ["220171197001010053", "220171201001010108"].map(|number| [(filed.clone(), said(number))]);
-        assert_eq!(belongs_to_first(&said("220171700101005"), &one, &other), Some(true));
+    fn both_forms_of_a_number_select_the_same_side() {
+        let attributes = |number: &str| comparable(RawAttributes { number: Some(number.to_owned()), ..RawAttributes::default() });
+        let record =
+            SplitRecord { id: String::new(), name: String::new(), first_key: String::new(), linked_at: 0, is_new: false };
+        let [one, other] = ["220171197001010053", "220171201001010108"].map(|number| [(record.clone(), attributes(number))]);
+        assert_eq!(belongs_to_first(&attributes("220171700101005"), &one, &other), Some(true));
     }
 }

@@ -29,22 +29,22 @@ pub(super) struct RetiredKey {
 impl RetiredKey {
     /// Returns whether a record belongs to this key. First keys take priority over the merge log, which also lists strangers'
     /// records that a split had left with the key.
-    fn has(&self, filed: &SplitRecord) -> bool {
-        if self.is_first { filed.first_key == self.key } else { self.noted.contains(&filed.id) }
+    fn has(&self, record: &SplitRecord) -> bool {
+        if self.is_first { record.first_key == self.key } else { self.noted.contains(&record.id) }
     }
 
     /// Returns whether this key has records in `part` and none in `rest`.
     fn is_of(&self, part: &[SplitRecord], rest: &[SplitRecord]) -> bool {
-        part.iter().any(|filed| self.has(filed)) && !rest.iter().any(|filed| self.has(filed))
+        part.iter().any(|record| self.has(record)) && !rest.iter().any(|record| self.has(record))
     }
 }
 
 /// Loads the retired keys that redirect to a person, oldest first.
 pub(super) async fn redirects(tx: &mut Tx, key: &PersonKey) -> Result<Vec<RetiredKey>, Error> {
-    let (mut all, had) = (Vec::new(), tx.read(RECORDS_AT_MERGE, &[key.as_str().into()]).await?);
+    let (mut all, logged) = (Vec::new(), tx.read(RECORDS_AT_MERGE, &[key.as_str().into()]).await?);
     for row in tx.read(REDIRECTS, &[key.as_str().into()]).await? {
-        let noted = had.iter().filter(|record| record.str(0) == row.str(0)).map(|record| record.text(1)).collect();
-        all.push(RetiredKey { key: row.text(0), at: row.int(1), noted, is_first: row.int(2) > 0 });
+        let logged_records = logged.iter().filter(|record| record.str(0) == row.str(0)).map(|record| record.text(1)).collect();
+        all.push(RetiredKey { key: row.text(0), at: row.int(1), noted: logged_records, is_first: row.int(2) > 0 });
     }
     Ok(all)
 }
@@ -74,60 +74,61 @@ pub(super) fn key_to_revive(
 /// A record linked after the merge has the surviving key as its first key, whichever person it is about. So does a record
 /// linked during an earlier merge of the two, which only the merge log reveals.
 fn own_key<'r>(part: &[SplitRecord], rest: &[SplitRecord], redirects: &'r [RetiredKey]) -> Option<&'r RetiredKey> {
-    let own: Vec<&RetiredKey> = redirects.iter().filter(|old| old.is_of(part, rest)).collect();
-    let is_own = |filed: &SplitRecord| own.iter().any(|old| old.key == filed.first_key || old.noted.contains(&filed.id));
-    own.iter().find(|old| part.iter().all(|filed| is_own(filed) || filed.linked_at > old.at)).copied()
+    let candidates: Vec<&RetiredKey> = redirects.iter().filter(|old| old.is_of(part, rest)).collect();
+    let came_with_keys =
+        |record: &SplitRecord| candidates.iter().any(|old| old.key == record.first_key || old.noted.contains(&record.id));
+    candidates.iter().find(|old| part.iter().all(|record| came_with_keys(record) || record.linked_at > old.at)).copied()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Its id is its first key and its time, such as `A5`.
+    /// Builds a record whose ID is its first key and link time, such as `A5`.
     fn filed((key, linked_at): (&str, i64)) -> SplitRecord {
         SplitRecord { id: format!("{key}{linked_at}"), name: String::new(), first_key: key.to_owned(), linked_at, is_new: false }
     }
 
-    fn retired(key: &str, at: i64, noted: &[&str]) -> RetiredKey {
-        RetiredKey { key: key.to_owned(), at, noted: noted.iter().copied().map(str::to_owned).collect(), is_first: true }
+    fn retired(key: &str, at: i64, logged: &[&str]) -> RetiredKey {
+        RetiredKey { key: key.to_owned(), at, noted: logged.iter().copied().map(str::to_owned).collect(), is_first: true }
     }
 
-    /// Named with a record that had come since, B did not get its key back, and A could lose its own to B.
+    /// B must get its key back even if the split also names a record that was linked after the merge.
     #[test]
-    fn records_since_its_merge_do_not_keep_a_key_retired() {
+    fn records_linked_after_the_merge_do_not_block_reviving_a_key() {
         let redirects = [retired("B", 10, &[]), retired("C", 20, &[])];
         let rest = [("A", 1), ("C", 3)].map(filed);
         for (other, key) in [(("A", 25), Some("B")), (("A", 15), Some("B")), (("A", 5), None), (("C", 4), None)] {
             assert_eq!(key_to_revive(&[("B", 2), other].map(filed), &rest, &redirects).0.as_deref(), key, "{other:?}");
         }
         assert_eq!(key_to_revive(&[filed(("A", 25))], &rest, &redirects), (None, None));
-        // A's first record has no say, as a settlement that goes along. C must not get A's key, whichever part is named.
+        // A's first record is left out, like a settlement that moves along. C must not get A's key, whichever side is named.
         let (hers, his) = ([("B", 2), ("A", 15)].map(filed), [filed(("C", 3))]);
         assert_eq!(key_to_revive(&hers, &his, &redirects), (None, Some("C".to_owned())));
         assert_eq!(key_to_revive(&his, &hers, &redirects), (Some("C".to_owned()), None));
     }
 
-    /// A record of B came while the two were one. After a split and a second merge it kept B retired, and B's person took A.
+    /// A record of B arrived while the two were merged. After a split and a second merge, it must not keep B retired.
     #[test]
-    fn a_key_comes_back_from_its_second_merge() {
+    fn key_is_revived_after_its_second_merge() {
         let redirects = [retired("B", 20, &["B2", "A15"])];
         let all = [("A", 1), ("A", 15), ("B", 2)].map(filed);
-        // Also if that record was A's, and the first split a mistake.
-        for place in [1, 2] {
-            let (rest, part) = all.split_at(place);
-            assert_eq!(key_to_revive(part, rest, &redirects).0.as_deref(), Some("B"), "{place}");
+        // The same holds if that record was A's and the first split was a mistake.
+        for index in [1, 2] {
+            let (rest, part) = all.split_at(index);
+            assert_eq!(key_to_revive(part, rest, &redirects).0.as_deref(), Some("B"), "{index}");
         }
     }
 
-    /// No record has it as its first key, so it stayed retired and led to the other person.
+    /// No record has this key as its first key, so only the merge log shows its records.
     #[test]
-    fn a_key_that_a_split_made_goes_with_its_noted_records() {
+    fn key_created_by_a_split_follows_its_logged_records() {
         let redirects = [RetiredKey { is_first: false, ..retired("N", 20, &["A2", "A3"]) }];
         let all = [("A", 1), ("A", 2), ("A", 3)].map(filed);
-        for (place, key) in [(1, Some("N")), (2, None)] {
-            let (rest, part) = all.split_at(place);
-            assert_eq!(key_to_revive(part, rest, &redirects).0.as_deref(), key, "{place}");
-            assert_eq!(retired_of(part, rest, &redirects).first().map(String::as_str), key, "{place}");
+        for (index, key) in [(1, Some("N")), (2, None)] {
+            let (rest, part) = all.split_at(index);
+            assert_eq!(key_to_revive(part, rest, &redirects).0.as_deref(), key, "{index}");
+            assert_eq!(retired_of(part, rest, &redirects).first().map(String::as_str), key, "{index}");
         }
     }
 }

@@ -116,9 +116,9 @@ pub(super) async fn reopen_answered(tx: &mut Tx, change: &Change) -> Result<(), 
     Ok(())
 }
 
-/// Reverts a record to the statement it had before a review answer at time `at` accepted the statement `word`.
-pub(super) async fn revert_statement(tx: &mut Tx, record: &str, word: &str, at: i64) -> Result<(), Error> {
-    let args = [Arg::from(record), Arg::from(word), Arg::Int(at)];
+/// Reverts a record to the statement it had before a review answer at time `at` accepted `statement`.
+pub(super) async fn revert_statement(tx: &mut Tx, record: &str, statement: &str, at: i64) -> Result<(), Error> {
+    let args = [Arg::from(record), Arg::from(statement), Arg::Int(at)];
     tx.execute(RESTORE_STATEMENT, &args).await?;
     tx.execute(DELETE_HISTORY, &args).await.map(|_| ())
 }
@@ -127,9 +127,9 @@ pub(super) async fn revert_statement(tx: &mut Tx, record: &str, word: &str, at: 
 mod tests {
     use super::*;
 
-    /// C was merged into B, and B into A. When B was split off, questions about C, who stayed, went with B.
+    /// C was merged into B, and B into A. When B is split off, the review tasks about C must stay with A.
     #[tokio::test]
-    async fn questions_about_a_third_person_stay() {
+    async fn review_tasks_about_a_third_person_stay_after_a_split() {
         let folder = tempfile::tempdir().unwrap();
         let store = store::Store::scratch(folder.path()).await.unwrap();
         let mut tx = store.begin().await.unwrap();

@@ -27,35 +27,39 @@ impl StoreIndex {
         numbers: &mut MergedNumbers,
     ) -> Result<Parts, Error> {
         let all = self.records_with_attributes(tx, key).await?;
-        let noted: BTreeSet<String> =
+        let logged: BTreeSet<String> =
             tx.read(MERGED_RECORDS, &[change.id.as_str().into()]).await?.iter().map(|row| row.text(0)).collect();
         let sql = "SELECT old_key FROM person_redirect WHERE new_key = $1 AND at > $2";
         let joined = tx.read(sql, &[key.as_str().into(), change.at.into()]).await?;
         let joined: BTreeSet<String> = joined.iter().map(|row| row.text(0)).collect();
         let (mut moved, mut stay, mut since) = (Vec::new(), Vec::new(), Vec::new());
-        for (filed, said) in all {
-            let went = noted.contains(&filed.id);
-            let came_since = filed.linked_at > change.at || joined.contains(&filed.first_key);
-            match (went, came_since) {
-                (true, _) => moved.push((filed, said)),
-                (false, true) => since.push((filed, said)),
-                (false, false) => stay.push((filed, said)),
+        for (record, attributes) in all {
+            let was_moved = logged.contains(&record.id);
+            let came_since = record.linked_at > change.at || joined.contains(&record.first_key);
+            match (was_moved, came_since) {
+                (true, _) => moved.push((record, attributes)),
+                (false, true) => since.push((record, attributes)),
+                (false, false) => stay.push((record, attributes)),
             }
         }
         // If only the staying records give a number, and they give no other, it was a typo in a moving record that has since
         // been corrected.
-        let (going, staying) = (self.numbers_with_names(&moved), self.numbers_with_names(&stay));
-        let was_slip = |hash: &String| !going.contains(hash) && staying.len() == 1 && staying.contains(hash);
-        numbers.retain(|hash, awarded| *awarded != 0 || !was_slip(hash));
-        let goes =
-            |said: &RawAttributes| belongs_to_first(said, &moved, &stay).unwrap_or_else(|| self.gives_one_of(said, numbers));
-        let (with_moved, with_stay): (Vec<_>, Vec<_>) = since.into_iter().partition(|(_, said)| goes(said));
-        let filed = |part: Vec<(SplitRecord, RawAttributes)>| part.into_iter().map(|(filed, _)| filed);
-        Ok((filed(moved).chain(filed(with_moved)).collect(), filed(stay).chain(filed(with_stay)).collect()))
+        let (moving, staying) = (self.numbers_with_names(&moved), self.numbers_with_names(&stay));
+        let was_typo = |hash: &String| !moving.contains(hash) && staying.len() == 1 && staying.contains(hash);
+        numbers.retain(|hash, awarded| *awarded != 0 || !was_typo(hash));
+        let moves = |attributes: &RawAttributes| {
+            belongs_to_first(attributes, &moved, &stay).unwrap_or_else(|| self.gives_one_of(attributes, numbers))
+        };
+        let (with_moved, with_stay): (Vec<_>, Vec<_>) = since.into_iter().partition(|(_, attributes)| moves(attributes));
+        let record = |part: Vec<(SplitRecord, RawAttributes)>| part.into_iter().map(|(record, _)| record);
+        Ok((record(moved).chain(record(with_moved)).collect(), record(stay).chain(record(with_stay)).collect()))
     }
 
     /// Returns the hashes of the ID numbers in the records that have a name.
     fn numbers_with_names(&self, part: &[(SplitRecord, RawAttributes)]) -> BTreeSet<String> {
-        part.iter().filter(|(_, said)| said.name.is_some()).filter_map(|(_, said)| self.hash_in(said)).collect()
+        part.iter()
+            .filter(|(_, attributes)| attributes.name.is_some())
+            .filter_map(|(_, attributes)| self.hash_in(attributes))
+            .collect()
     }
 }

@@ -68,21 +68,21 @@ impl StoreIndex {
         key: &PersonKey,
         records: &[String],
         takes_nameless: bool,
-        why: &DecisionContext,
+        decision: &DecisionContext,
     ) -> Result<SplitResult, Fault> {
         let (key, _) = self.lock_person(tx, key).await?;
         let failed = |error: Error| error.fault();
         Box::pin(self.note_old_merges(tx, &key)).await.map_err(failed)?;
-        let filed = records_of(tx, &key).await.map_err(failed)?;
+        let record = records_of(tx, &key).await.map_err(failed)?;
         let redirects = redirects(tx, &key).await.map_err(failed)?;
-        let (mut named, rest) = partition_records(filed, records)?;
+        let (mut named, rest) = partition_records(record, records)?;
         let along = if takes_nameless {
             Box::pin(self.nameless_records_to_move(tx, &key, records, &redirects)).await?
         } else {
             Vec::new()
         };
         let (following, rest): (Vec<SplitRecord>, Vec<SplitRecord>) =
-            rest.into_iter().partition(|filed| along.contains(&filed.id));
+            rest.into_iter().partition(|record| along.contains(&record.id));
         let retired = key_to_revive(&named, &rest, &redirects);
         // Count without the nameless records, so that a stranger's settlements cannot win the key.
         let is_larger = named.len() > rest.len();
@@ -101,8 +101,8 @@ impl StoreIndex {
             Some(old) => self.revive(tx, old).await.map_err(failed)?,
             None => self.add(tx, &key, &moved).await.map_err(failed)?,
         };
-        let cut = SplitPlan { key: &key, new: &new, moved: &moved, stay: &stay, redirects: &redirects };
-        let change = self.apply_split(tx, &cut, why).await.map_err(failed)?;
+        let plan = SplitPlan { key: &key, new: &new, moved: &moved, stay: &stay, redirects: &redirects };
+        let change = self.apply_split(tx, &plan, decision).await.map_err(failed)?;
         let merge = decision_lock::last_merge(tx, new.as_str()).await.map_err(failed)?;
         Box::pin(self.restore_rejections(tx, &merge.id, &key, &new)).await?;
         review_tasks::restore_review_sides(tx, &merge.id, key.as_str(), new.as_str()).await.map_err(failed)?;
@@ -115,14 +115,19 @@ impl StoreIndex {
     }
 
     /// Moves records and their dependent data to the new key, and adds the split to the outbox. Returns the ID of the split.
-    pub(super) async fn apply_split(&self, tx: &mut Tx, cut: &SplitPlan<'_>, why: &DecisionContext) -> Result<String, Error> {
-        self.move_records(tx, cut.moved, cut.new).await?;
-        self.redirect_retired_keys(tx, cut).await?;
-        let (kept, new) = (cut.key.as_str(), cut.new.as_str());
-        let [gone, _] = follow(tx, &self.lore.keys, kept, new).await?;
+    pub(super) async fn apply_split(
+        &self,
+        tx: &mut Tx,
+        plan: &SplitPlan<'_>,
+        decision: &DecisionContext,
+    ) -> Result<String, Error> {
+        self.move_records(tx, plan.moved, plan.new).await?;
+        self.redirect_retired_keys(tx, plan).await?;
+        let (kept, new) = (plan.key.as_str(), plan.new.as_str());
+        let [reassigned, _] = follow(tx, &self.lore.keys, kept, new).await?;
         tx.execute(BUMP_RETIRED_KEYS, &[kept.into(), new.into()]).await?;
-        let change = announce(tx, "split", [kept, new], &why.event, &gone.all).await?;
-        record_new_households(tx, &change, &gone.founded).await?;
+        let change = announce(tx, "split", [kept, new], &decision.event, &reassigned.all).await?;
+        record_new_households(tx, &change, &reassigned.founded).await?;
         Ok(change)
     }
 
@@ -134,7 +139,7 @@ impl StoreIndex {
 
     async fn add(&self, tx: &mut Tx, from: &PersonKey, moved: &[SplitRecord]) -> Result<PersonKey, Error> {
         let now = clock::millis();
-        let first = moved.first().map_or("", |filed| &filed.id);
+        let first = moved.first().map_or("", |record| &record.id);
         let key = self.lore.person_key(&[first, "split", from.as_str(), &now.to_string()]);
         let profile = golden::seal(&self.lore.keys, &GoldenRecord::default())?;
         tx.execute(ADD, &[key.as_str().into(), profile.into(), now.into()]).await?;
@@ -142,7 +147,7 @@ impl StoreIndex {
     }
 
     async fn move_records(&self, tx: &mut Tx, moved: &[SplitRecord], new: &PersonKey) -> Result<(), Error> {
-        let rows: Value = moved.iter().map(|filed| json!({"r": filed.id})).collect();
+        let rows: Value = moved.iter().map(|record| json!({"r": record.id})).collect();
         tx.execute(MOVE, &[Arg::from(&rows), new.as_str().into()]).await.map(|_| ())
     }
 
@@ -152,9 +157,9 @@ impl StoreIndex {
         tx: &mut Tx,
         SplitPlan { new, moved, stay, redirects, .. }: &SplitPlan<'_>,
     ) -> Result<(), Error> {
-        let gone = retired_of(moved, stay, redirects);
+        let moving_keys = retired_of(moved, stay, redirects);
         let rows: Vec<Value> =
-            gone.iter().filter(|old| *old != new.as_str()).map(|old| json!({"old": old, "new": new})).collect();
+            moving_keys.iter().filter(|old| *old != new.as_str()).map(|old| json!({"old": old, "new": new})).collect();
         let sql = "UPDATE person_redirect SET new_key = value ->> 'new' FROM {rows} WHERE old_key = value ->> 'old'";
         write::execute_json_rows(tx, sql, rows, "old", &[]).await.map(|_| ())
     }
@@ -162,23 +167,24 @@ impl StoreIndex {
 
 /// Partitions a person's records into those named in `records` and the rest.
 pub(super) fn partition_records(
-    filed: Vec<SplitRecord>,
+    candidates: Vec<SplitRecord>,
     records: &[String],
 ) -> Result<(Vec<SplitRecord>, Vec<SplitRecord>), Fault> {
     let hint = "`civilhub citizen KEY` shows the ids of its records";
     let mut wanted = BTreeSet::new();
     for text in records.iter().map(|text| text.trim()).filter(|text| !text.is_empty()) {
-        let fits = |filed: &&SplitRecord| filed.name == text || (text.len() >= 8 && filed.id.starts_with(text));
-        let found: Vec<&SplitRecord> = filed.iter().filter(fits).collect();
+        let fits = |candidates: &&SplitRecord| candidates.name == text || (text.len() >= 8 && candidates.id.starts_with(text));
+        let found: Vec<&SplitRecord> = candidates.iter().filter(fits).collect();
         match found.as_slice() {
             [one] => drop(wanted.insert(one.id.clone())),
-            [] => return Err(Fault::new(NO_RECORD, "the person has no record that is called so").hint(hint)),
-            _ => return Err(Fault::new(NO_RECORD, "several records of the person begin so").hint(hint)),
+            [] => return Err(Fault::new(NO_RECORD, "the person has no record with this id or name").hint(hint)),
+            _ => return Err(Fault::new(NO_RECORD, "several records of the person match this prefix").hint(hint)),
         }
     }
-    let (named, rest): (Vec<SplitRecord>, Vec<SplitRecord>) = filed.into_iter().partition(|filed| wanted.contains(&filed.id));
+    let (named, rest): (Vec<SplitRecord>, Vec<SplitRecord>) =
+        candidates.into_iter().partition(|candidates| wanted.contains(&candidates.id));
     if named.is_empty() || rest.is_empty() {
-        let fault = Fault::new(NOTHING_LEFT, "a split leaves records on both sides").expected("some, but not all records");
+        let fault = Fault::new(NOTHING_LEFT, "a split must leave records on both sides").expected("some, but not all records");
         return Err(fault.hint(hint));
     }
     Ok((named, rest))

@@ -54,7 +54,7 @@ impl StoreIndex {
     /// # Errors
     /// The change is unknown or already undone, a later decision depends on it, one side would be empty, or the database
     /// failed.
-    pub async fn undo(&self, tx: &mut Tx, id: &str, why: &DecisionContext) -> Result<Undone, Fault> {
+    pub async fn undo(&self, tx: &mut Tx, id: &str, decision: &DecisionContext) -> Result<Undone, Fault> {
         let failed = |error: Error| error.fault();
         decision_lock::lock_and_increment(tx).await.map_err(failed)?;
         let sql = format!("SELECT {COLUMNS} FROM identity_event e WHERE e.id = $1");
@@ -64,8 +64,8 @@ impl StoreIndex {
             return Err(already_undone());
         }
         if !change.can_be_undone() {
-            let fault = Fault::new(NO_CHANGE, "a record found its own person here; nobody decided it");
-            return Err(fault.hint("`civilhub identity split` takes a record away from a person"));
+            let fault = Fault::new(NO_CHANGE, "this record was moved automatically, so there is no decision to undo");
+            return Err(fault.hint("`civilhub identity split` separates a record from a person"));
         }
         let (one, other) = (self.lock_person(tx, &change.person_key).await?.0, self.lock_person(tx, &change.other_key).await?.0);
         let later = later_decisions(tx, (&one, &other), change.at).await.map_err(failed)?;
@@ -73,8 +73,8 @@ impl StoreIndex {
             return Err(has_dependents(&later));
         }
         let undone = match (change.is_merge(), one == other) {
-            (true, true) => self.unmerge(tx, &change, one, why).await?,
-            (false, false) => self.unsplit(tx, &change, (&one, &other), why).await?,
+            (true, true) => self.unmerge(tx, &change, one, decision).await?,
+            (false, false) => self.unsplit(tx, &change, (&one, &other), decision).await?,
             _ => return Err(already_undone()),
         };
         let sql = "UPDATE identity_event SET undone = $2 WHERE id = $1";
@@ -93,7 +93,7 @@ impl StoreIndex {
         tx: &mut Tx,
         change: &Change,
         (one, other): (&PersonKey, &PersonKey),
-        why: &DecisionContext,
+        decision: &DecisionContext,
     ) -> Result<Undone, Fault> {
         // One side may since have been merged automatically with a third person whom a reviewer marked as different from the
         // other side.
@@ -104,11 +104,11 @@ impl StoreIndex {
         );
         let keys = [one, other, &change.person_key, &change.other_key].map(|key| key.as_str().into());
         if !tx.read(&sql, &keys).await.map_err(|error| error.fault())?.is_empty() {
-            let fault = Fault::new(MARKED_DIFFERENT, "another decision of a human has told the two apart");
-            return Err(fault.hint("`identity merge` lifts that decision with `--despite`"));
+            let fault = Fault::new(MARKED_DIFFERENT, "another manual decision marked the two persons as different");
+            return Err(fault.hint("`identity merge` overrides that decision with `--despite`"));
         }
         close_followup_reviews(tx, [one, other], change.at).await.map_err(|error| error.fault())?;
-        let merged = self.merge(tx, one, other, &DecisionContext { event: why.event.clone(), despite: true }).await?;
+        let merged = self.merge(tx, one, other, &DecisionContext { event: decision.event.clone(), despite: true }).await?;
         Box::pin(self.uncorrect(tx, change, &merged.person_key)).await?;
         Box::pin(rejoin(tx, &change.id)).await.map_err(|error| error.fault())?;
         let records = tx.read(MERGED_RECORDS, &[merged.change.as_str().into()]).await.map_err(|error| error.fault())?.len();
@@ -116,20 +116,20 @@ impl StoreIndex {
         Ok(Undone { undone, kind, person_key: merged.person_key, other_key: merged.retired_key, records, change: merged.change })
     }
 
-    async fn unmerge(&self, tx: &mut Tx, change: &Change, key: PersonKey, why: &DecisionContext) -> Result<Undone, Fault> {
+    async fn unmerge(&self, tx: &mut Tx, change: &Change, key: PersonKey, decision: &DecisionContext) -> Result<Undone, Fault> {
         let failed = |error: Error| error.fault();
         Box::pin(self.note_old_merges(tx, &key)).await.map_err(failed)?;
         let mut numbers = brought(tx, &change.id, &key).await.map_err(failed)?;
         let (moved, stay) = self.sides(tx, change, &key, &mut numbers).await.map_err(failed)?;
         if moved.is_empty() || stay.is_empty() {
-            let fault = Fault::new(NOTHING_LEFT, "the records of one of the two have gone elsewhere since");
-            return Err(fault.hint("`civilhub citizen KEY` shows whose they are"));
+            let fault = Fault::new(NOTHING_LEFT, "the records of one of the two persons have since moved elsewhere");
+            return Err(fault.hint("`civilhub citizen KEY` shows who owns them now"));
         }
         let old = change.other_key.clone();
         let redirects = redirects(tx, &key).await.map_err(failed)?;
         self.revive(tx, old.as_str()).await.map_err(failed)?;
-        let cut = SplitPlan { key: &key, new: &old, moved: &moved, stay: &stay, redirects: &redirects };
-        let done = self.apply_split(tx, &cut, why).await.map_err(failed)?;
+        let plan = SplitPlan { key: &key, new: &old, moved: &moved, stay: &stay, redirects: &redirects };
+        let done = self.apply_split(tx, &plan, decision).await.map_err(failed)?;
         Box::pin(self.restore_rejections(tx, &change.id, &key, &old)).await?;
         review_tasks::reopen_answered(tx, change).await.map_err(failed)?;
         review_tasks::move_with_records(tx, key.as_str(), old.as_str()).await.map_err(failed)?;
@@ -154,11 +154,12 @@ impl StoreIndex {
 }
 
 fn already_undone() -> Fault {
-    Fault::new(ALREADY_UNDONE, "this has been taken back").hint("`civilhub identity changes KEY` shows by what")
+    Fault::new(ALREADY_UNDONE, "this change has already been undone")
+        .hint("`civilhub identity changes KEY` shows the change that undid it")
 }
 
 fn has_dependents(later: &[Change]) -> Fault {
     let names: Vec<String> = later.iter().map(|change| format!("`{}`", change.id)).collect();
-    Fault::new(HAS_DEPENDENTS, format!("later decisions about the same persons rest on it: {}", names.join(", ")))
-        .hint("take those back first, the newest before the others")
+    Fault::new(HAS_DEPENDENTS, format!("later decisions about the same persons depend on this change: {}", names.join(", ")))
+        .hint("undo those first, starting with the newest")
 }

@@ -1,4 +1,5 @@
-//! The released version did not note what a merge moved. That is made up for before its person is parted, from what the store tells.
+//! Rebuilds the log of what a merge moved, which the released version did not write. It is derived from the database just before
+//! the person is split.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,10 +11,10 @@ use crate::identity::{StoreIndex, write};
 use base::envelope::PersonKey;
 use store::{Arg, Error, Row, Rows, Tx};
 
-/// A key, and the retired ones of its person.
+/// Selects a key and all retired keys of its person.
 const KEYS: &str = "SELECT $1 UNION SELECT old_key FROM person_redirect \
      WHERE new_key = COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = $1), $1)";
-/// The earliest first.
+/// Selects the statement history of a person's records, oldest first.
 const WORDS: &str = "SELECT h.reference_id, h.event_id, h.at, t.said_id, t.sealed FROM source_record s CROSS JOIN said h \
      CROSS JOIN statement t WHERE s.person_key = $1 AND h.reference_id = s.reference_id AND t.said_id = h.said_id ORDER BY h.at";
 const FILED: &str = "SELECT event_id FROM person_event WHERE person_key = $1";
@@ -25,20 +26,20 @@ const QUESTIONS: &str = "SELECT q.id, q.reason, q.person_key, q.other_key, q.ope
      UNION SELECT id FROM review_item WHERE other_key IN (SELECT value ->> 0 FROM {rows}))";
 const NOTE: &str = "INSERT INTO identity_moved (change, kind, id) SELECT value ->> 0, value ->> 1, value ->> 2 FROM {rows}";
 
-/// A change, and the kind and id of what it moved.
+/// Merge log entries: the change ID, and the kind and ID of the item that it moved.
 type Notes = BTreeSet<(String, &'static str, String)>;
 
-/// A word that gives a number.
+/// A statement that gives an ID number.
 struct Giver<'c> {
-    /// The index has the number from its event, in which other records may give it too.
+    /// The index got the number from this statement's event. Other records in that event may give it too.
     is_first: bool,
     at: i64,
-    /// What its record has gone through.
+    /// The merges and splits that moved its record.
     way: Vec<&'c Change>,
 }
 
 impl StoreIndex {
-    /// Notes the records, numbers and sides of questions of those merges of a person that have no notes.
+    /// Writes the missing log for a person's old merges: the records, ID numbers and review task sides that each moved.
     pub(super) async fn note_old_merges(&self, tx: &mut Tx, key: &PersonKey) -> Result<(), Error> {
         let keys = [Arg::rows(keys_of(tx, key.as_str()).await?)];
         let sql = format!(
@@ -46,65 +47,66 @@ impl StoreIndex {
              WHERE e.other_key IN (SELECT value ->> 0 FROM {{rows}}) ORDER BY e.at, e.id"
         );
         let rows = tx.read(&sql, &keys).await?;
-        let is_unnoted = |row: &&Row| row.str(1) == "person.merged" && row.int(8) == 0 && row.int(9) == 0;
-        let unnoted: BTreeSet<String> = rows.iter().filter(is_unnoted).map(|row| row.text(0)).collect();
-        if unnoted.is_empty() {
+        let is_unlogged = |row: &&Row| row.str(1) == "person.merged" && row.int(8) == 0 && row.int(9) == 0;
+        let unlogged: BTreeSet<String> = rows.iter().filter(is_unlogged).map(|row| row.text(0)).collect();
+        if unlogged.is_empty() {
             return Ok(());
         }
         let changes: Vec<Change> = rows.iter().map(Change::of).collect();
-        let mut notes = self.of_records(tx, key, &changes).await?;
-        for question in tx.read(QUESTIONS, &keys).await? {
-            let open: Vec<Change> = changes.iter().filter(|change| was_open(&question, change)).cloned().collect();
-            if !open.iter().any(|change| unnoted.contains(&change.id)) {
+        let mut entries = self.of_records(tx, key, &changes).await?;
+        for task in tx.read(QUESTIONS, &keys).await? {
+            let open: Vec<Change> = changes.iter().filter(|change| was_open(&task, change)).cloned().collect();
+            if !open.iter().any(|change| unlogged.contains(&change.id)) {
                 continue;
             }
-            let Some(sides) = self.first_sides(tx, &question).await? else { continue };
+            let Some(sides) = self.first_sides(tx, &task).await? else { continue };
             for (kind, side) in ["person", "other"].into_iter().zip(&sides) {
-                notes.extend(way(&open, side, |_| false).iter().map(|change| (change.id.clone(), kind, question.text(0))));
+                entries.extend(way(&open, side, |_| false).iter().map(|change| (change.id.clone(), kind, task.text(0))));
             }
         }
-        let notes: Rows = notes.into_iter().filter(|(change, ..)| unnoted.contains(change)).collect();
-        write::execute_rows(tx, NOTE, notes, &[]).await
+        let entries: Rows = entries.into_iter().filter(|(change, ..)| unlogged.contains(change)).collect();
+        write::execute_rows(tx, NOTE, entries, &[]).await
     }
 
-    /// What the records of a person have gone through, and with them its numbers.
+    /// Returns the log entries for a person's records and for the ID numbers that moved with them.
     async fn of_records(&self, tx: &mut Tx, key: &PersonKey, changes: &[Change]) -> Result<Notes, Error> {
         let person = [Arg::from(key.as_str())];
-        let (words, numbers) = (tx.read(WORDS, &person).await?, tx.read(NUMBERS, &person).await?);
-        let (taken, records) = (taken(tx, changes, &words).await?, records_of(tx, key).await?);
-        let (mut notes, mut ways) = (Notes::new(), BTreeMap::new());
-        for filed in &records {
-            let goes = |split: &Change| {
-                split.other_key.as_str() == filed.first_key || taken.contains(&(split.id.clone(), filed.id.clone()))
+        let (history, numbers) = (tx.read(WORDS, &person).await?, tx.read(NUMBERS, &person).await?);
+        let (moved, records) = (taken(tx, changes, &history).await?, records_of(tx, key).await?);
+        let (mut entries, mut paths) = (Notes::new(), BTreeMap::new());
+        for record in &records {
+            let is_moved_by = |split: &Change| {
+                split.other_key.as_str() == record.first_key || moved.contains(&(split.id.clone(), record.id.clone()))
             };
-            let way = way(changes, &filed.first_key, goes);
-            notes.extend(way.iter().map(|change| (change.id.clone(), "record", filed.id.clone())));
-            ways.insert(filed.id.as_str(), way);
+            let path = way(changes, &record.first_key, is_moved_by);
+            entries.extend(path.iter().map(|change| (change.id.clone(), "record", record.id.clone())));
+            paths.insert(record.id.as_str(), path);
         }
         let mut given: BTreeMap<String, Vec<&Row>> = BTreeMap::new();
-        for word in &words {
-            let Some(number) = self.lore.open(word.str(3), word.str(4))?.number else { continue };
-            given.entry(number.hash).or_default().push(word);
+        for statement in &history {
+            let Some(number) = self.lore.open(statement.str(3), statement.str(4))?.number else { continue };
+            given.entry(number.hash).or_default().push(statement);
         }
         for number in &numbers {
-            let mut givers = Vec::new();
-            for word in given.get(number.str(0)).into_iter().flatten() {
-                let way = ways.get(word.str(0)).cloned().unwrap_or_default();
-                givers.push(Giver { is_first: word.str(1) == number.str(1), at: word.int(2), way });
+            let mut sources = Vec::new();
+            for statement in given.get(number.str(0)).into_iter().flatten() {
+                let path = paths.get(statement.str(0)).cloned().unwrap_or_default();
+                sources.push(Giver { is_first: statement.str(1) == number.str(1), at: statement.int(2), way: path });
             }
-            notes.extend(bringers(givers, number.int(2)).iter().map(|merge| (merge.id.clone(), "number", number.text(0))));
+            entries.extend(bringers(sources, number.int(2)).iter().map(|merge| (merge.id.clone(), "number", number.text(0))));
         }
-        Ok(notes)
+        Ok(entries)
     }
 
-    /// The keys about which a question was asked. Merges have written others over them, but its id was derived from them.
-    async fn first_sides(&self, tx: &mut Tx, question: &Row) -> Result<Option<[String; 2]>, Error> {
-        let Some(sealed) = question.optional_text(9) else { return Ok(None) };
-        let number = self.lore.open(question.str(8), &sealed)?.number.map(|number| number.hash).unwrap_or_default();
-        let (persons, others) = (keys_of(tx, question.str(2)).await?, keys_of(tx, question.str(3)).await?);
-        let id = |[person, other]: [&String; 2]| write::review_id(&self.lore, &[question.str(1), person, other, &number]);
+    /// Returns the two keys that a review task was opened for. Merges have overwritten them, but the task's ID was derived from
+    /// them.
+    async fn first_sides(&self, tx: &mut Tx, task: &Row) -> Result<Option<[String; 2]>, Error> {
+        let Some(sealed) = task.optional_text(9) else { return Ok(None) };
+        let number = self.lore.open(task.str(8), &sealed)?.number.map(|number| number.hash).unwrap_or_default();
+        let (persons, others) = (keys_of(tx, task.str(2)).await?, keys_of(tx, task.str(3)).await?);
+        let id = |[person, other]: [&String; 2]| write::review_id(&self.lore, &[task.str(1), person, other, &number]);
         let mut pairs = persons.iter().flat_map(|person| others.iter().map(move |other| [person, other]));
-        Ok(pairs.find(|pair| id(*pair) == question.str(0)).map(|pair| pair.map(String::clone)))
+        Ok(pairs.find(|pair| id(*pair) == task.str(0)).map(|pair| pair.map(String::clone)))
     }
 }
 
@@ -112,63 +114,68 @@ async fn keys_of(tx: &mut Tx, key: &str) -> Result<Vec<String>, Error> {
     Ok(tx.read(KEYS, &[key.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// The answer that made a merge has a time just before it.
-fn was_open(question: &Row, change: &Change) -> bool {
-    let is_answer = question.str(6) == "accepted" && question.str(7) == change.event_id;
-    question.int(4) <= change.at && (question.int(5) == 0 || question.int(5) >= change.at || is_answer)
+/// Returns whether a review task was open at the time of a change. The answer that caused a merge has a time just before it, and
+/// counts too.
+fn was_open(task: &Row, change: &Change) -> bool {
+    let is_answer = task.str(6) == "accepted" && task.str(7) == change.event_id;
+    task.int(4) <= change.at && (task.int(5) == 0 || task.int(5) >= change.at || is_answer)
 }
 
-/// Splits that made a key, and their records: the events of those were filed under it. One with news of several does not tell.
-async fn taken(tx: &mut Tx, changes: &[Change], words: &[Row]) -> Result<BTreeSet<(String, String)>, Error> {
-    let mut speakers: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for word in words {
-        speakers.entry(word.str(1)).or_default().insert(word.str(0));
+/// Returns pairs of a split that created a key and a record that it moved, judging by the events filed under that key. An event
+/// that updated several records is inconclusive.
+async fn taken(tx: &mut Tx, changes: &[Change], history: &[Row]) -> Result<BTreeSet<(String, String)>, Error> {
+    let mut records_by_event: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for statement in history {
+        records_by_event.entry(statement.str(1)).or_default().insert(statement.str(0));
     }
-    let (mut seen, mut taken) = (BTreeSet::new(), BTreeSet::new());
+    let (mut seen, mut moved) = (BTreeSet::new(), BTreeSet::new());
     for change in changes {
         if !(seen.insert(change.other_key.as_str()) && change.id.starts_with("split:")) {
             continue;
         }
-        let filed = tx.read(FILED, &[change.other_key.as_str().into()]).await?;
-        let filed: BTreeSet<&str> = filed.iter().map(|row| row.str(0)).collect();
-        let is_alone = |word: &Row| speakers.get(word.str(1)).is_some_and(|records| records.len() == 1);
-        let went = words.iter().filter(|word| word.int(2) <= change.at && filed.contains(word.str(1)) && is_alone(word));
-        taken.extend(went.map(|word| (change.id.clone(), word.text(0))));
+        let events = tx.read(FILED, &[change.other_key.as_str().into()]).await?;
+        let events: BTreeSet<&str> = events.iter().map(|row| row.str(0)).collect();
+        let is_alone = |statement: &Row| records_by_event.get(statement.str(1)).is_some_and(|records| records.len() == 1);
+        let matching = history
+            .iter()
+            .filter(|statement| statement.int(2) <= change.at && events.contains(statement.str(1)) && is_alone(statement));
+        moved.extend(matching.map(|statement| (change.id.clone(), statement.text(0))));
     }
-    Ok(taken)
+    Ok(moved)
 }
 
-/// The changes that something has gone through which began under a key; `goes` says which splits took it along.
-fn way<'c>(changes: &'c [Change], first: &str, goes: impl Fn(&Change) -> bool) -> Vec<&'c Change> {
-    let (mut key, mut way) = (first, Vec::new());
+/// Returns the changes that moved an item which started under the key `first`. `is_moved_by` says which splits moved it.
+fn way<'c>(changes: &'c [Change], first: &str, is_moved_by: impl Fn(&Change) -> bool) -> Vec<&'c Change> {
+    let (mut key, mut path) = (first, Vec::new());
     for change in changes {
         key = match change.is_merge() {
             true if key == change.other_key.as_str() => change.person_key.as_str(),
-            false if goes(change) => change.other_key.as_str(),
+            false if is_moved_by(change) => change.other_key.as_str(),
             _ => continue,
         };
-        way.push(change);
+        path.push(change);
     }
-    way
+    path
 }
 
-/// The merges that took a number along: all who may have given it first came by them. After a split it may have stayed.
-fn bringers(mut givers: Vec<Giver<'_>>, since: i64) -> Vec<&Change> {
-    if givers.iter().any(|giver| giver.is_first) {
-        givers.retain(|giver| giver.is_first);
+/// Returns the merges that moved an ID number: those that moved every record that may have given it first. Stops at a split,
+/// after which the number may have stayed behind.
+fn bringers(mut sources: Vec<Giver<'_>>, since: i64) -> Vec<&Change> {
+    if sources.iter().any(|source| source.is_first) {
+        sources.retain(|source| source.is_first);
     }
-    let way = givers.first().into_iter().flat_map(|giver| giver.way.iter().copied());
-    let merges = way.filter(|change| change.at >= since).take_while(|change| change.is_merge());
-    merges.filter(|merge| givers.iter().all(|giver| giver.at > merge.at || giver.way.contains(merge))).collect()
+    let path = sources.first().into_iter().flat_map(|source| source.way.iter().copied());
+    let merges = path.filter(|change| change.at >= since).take_while(|change| change.is_merge());
+    merges.filter(|merge| sources.iter().all(|source| source.at > merge.at || source.way.contains(merge))).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A household gave its head's number for a child too. Taking their merge back gave the number to the child.
+    /// A household gave its head's number for a child too. Undoing their merge must not give the number to the child.
     #[test]
-    fn a_number_stays_unless_all_who_may_have_given_it_first_go() {
+    fn number_moves_only_if_all_its_possible_first_sources_move() {
         let merge = Change {
             id: String::new(),
             kind: "person.merged".to_owned(),
@@ -179,10 +186,12 @@ mod tests {
             undone: String::new(),
             undoes: String::new(),
         };
-        for (firsts, at, goes) in [([true, true], 1, 0), ([false, false], 2, 0), ([true, false], 2, 1), ([false, false], 9, 1)] {
+        for (firsts, at, expected) in
+            [([true, true], 1, 0), ([false, false], 2, 0), ([true, false], 2, 1), ([false, false], 9, 1)]
+        {
             let child = Giver { is_first: firsts[0], at: 1, way: vec![&merge] };
             let head = Giver { is_first: firsts[1], at, way: Vec::new() };
-            assert_eq!(bringers(vec![child, head], 1).len(), goes, "{firsts:?} {at}");
+            assert_eq!(bringers(vec![child, head], 1).len(), expected, "{firsts:?} {at}");
         }
     }
 }

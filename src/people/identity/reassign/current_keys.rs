@@ -31,16 +31,16 @@ const AT_RISK: &str = "SELECT value ->> 0, value ->> 1 FROM {rows} CROSS JOIN id
 /// # Errors
 /// The database failed.
 pub async fn refresh_keys(store: &Store, events: &mut [Event]) -> Result<Vec<bool>, Error> {
-    let mut asked = BTreeSet::new();
+    let mut mentions = BTreeSet::new();
     for event in events.iter_mut() {
         let id = event.id.as_str().to_owned();
-        asked.extend(keys_of(event).into_iter().map(|key| (key.clone(), id.clone())));
+        mentions.extend(keys_of(event).into_iter().map(|key| (key.clone(), id.clone())));
     }
-    let today = changed(store, asked).await?;
-    let renewed = |event: &mut Event| {
+    let current = changed(store, mentions).await?;
+    let refresh = |event: &mut Event| {
         let (id, mut is_changed) = (event.id.as_str().to_owned(), false);
         for key in keys_of(event) {
-            if let Some(now) = today.get(&(key.clone(), id.clone())) {
+            if let Some(now) = current.get(&(key.clone(), id.clone())) {
                 key.clone_from(now);
                 is_changed = true;
             }
@@ -50,7 +50,7 @@ pub async fn refresh_keys(store: &Store, events: &mut [Event]) -> Result<Vec<boo
         }
         is_changed
     };
-    Ok(events.iter_mut().map(renewed).collect())
+    Ok(events.iter_mut().map(refresh).collect())
 }
 
 /// Returns the keys under which an event that named `keys` is filed. They differ where a split has moved the event.
@@ -58,12 +58,12 @@ pub async fn refresh_keys(store: &Store, events: &mut [Event]) -> Result<Vec<boo
 /// # Errors
 /// The database failed.
 pub async fn filed_under(store: &Store, event: &str, keys: &[String]) -> Result<Vec<String>, Error> {
-    let mut today = BTreeSet::new();
+    let mut current = BTreeSet::new();
     for row in store.read(FILED, &[Arg::rows(keys.iter().map(|key| (key.as_str(), event)))]).await? {
-        let gone_to = if row.str(3) == "left" { owner(store, row.str(0), event).await? } else { None };
-        today.insert(gone_to.unwrap_or_else(|| row.text(0)));
+        let new_owner = if row.str(3) == "left" { owner(store, row.str(0), event).await? } else { None };
+        current.insert(new_owner.unwrap_or_else(|| row.text(0)));
     }
-    Ok(today.into_iter().collect())
+    Ok(current.into_iter().collect())
 }
 
 /// Returns the strings in an event's record that have the form of a person key. Merge and split events return none, because
@@ -86,25 +86,25 @@ fn keys_of(event: &mut Event) -> Vec<&mut String> {
 }
 
 /// Returns the current key for each pair of key and event ID whose key has changed.
-async fn changed(store: &Store, asked: BTreeSet<(String, String)>) -> Result<BTreeMap<(String, String), String>, Error> {
-    let mut today = BTreeMap::new();
-    if asked.is_empty() {
-        return Ok(today);
+async fn changed(store: &Store, mentions: BTreeSet<(String, String)>) -> Result<BTreeMap<(String, String), String>, Error> {
+    let mut current = BTreeMap::new();
+    if mentions.is_empty() {
+        return Ok(current);
     }
-    for row in store.read(FILED, &[Arg::rows(asked)]).await? {
-        let gone_to = if row.str(3) == "left" { owner(store, row.str(0), row.str(1)).await? } else { None };
-        let now = gone_to.unwrap_or_else(|| row.text(2));
+    for row in store.read(FILED, &[Arg::rows(mentions)]).await? {
+        let new_owner = if row.str(3) == "left" { owner(store, row.str(0), row.str(1)).await? } else { None };
+        let now = new_owner.unwrap_or_else(|| row.text(2));
         if now != row.str(0) {
-            today.insert((row.text(0), row.text(1)), now);
+            current.insert((row.text(0), row.text(1)), now);
         }
     }
-    if !today.is_empty() {
-        let asked = Arg::rows(today.iter().map(|((key, event), now)| (key, event, now)));
-        for row in store.read(AT_RISK, &[asked]).await? {
-            today.remove(&(row.text(0), row.text(1)));
+    if !current.is_empty() {
+        let mentions = Arg::rows(current.iter().map(|((key, event), now)| (key, event, now)));
+        for row in store.read(AT_RISK, &[mentions]).await? {
+            current.remove(&(row.text(0), row.text(1)));
         }
     }
-    Ok(today)
+    Ok(current)
 }
 
 /// Finds the current person of an event that has moved away from `key`.
@@ -112,13 +112,13 @@ async fn changed(store: &Store, asked: BTreeSet<(String, String)>) -> Result<BTr
 /// Events can only be looked up by key, so it tries all keys reachable through merges and splits. Returns `None` if the event
 /// names several of them, because no split lists such an event.
 async fn owner(store: &Store, key: &str, event: &str) -> Result<Option<String>, Error> {
-    let (mut kin, mut new) = (BTreeSet::from([key.to_owned()]), vec![key.to_owned()]);
+    let (mut related, mut new) = (BTreeSet::from([key.to_owned()]), vec![key.to_owned()]);
     while !new.is_empty() {
         let rows = store.read(NEXT, &[Arg::rows(&new)]).await?;
-        new = rows.iter().map(|row| row.text(0)).filter(|key| kin.insert(key.clone())).collect();
+        new = rows.iter().map(|row| row.text(0)).filter(|key| related.insert(key.clone())).collect();
     }
-    let asked = Arg::rows(kin.iter().map(|key| (key.as_str(), event)));
-    let rows = store.read(FILED, &[asked]).await?;
+    let mentions = Arg::rows(related.iter().map(|key| (key.as_str(), event)));
+    let rows = store.read(FILED, &[mentions]).await?;
     let mut owners: BTreeSet<String> = rows.iter().filter(|row| row.str(3) == "there").map(|row| row.text(2)).collect();
     Ok(owners.pop_first().filter(|_| owners.is_empty()))
 }

@@ -51,8 +51,8 @@ impl RecordMark {
 
     /// Returns the mark under which an event with these `marks` mentions this record, if it does.
     pub(in crate::identity) fn among(self, marks: &[&str]) -> Option<Self> {
-        let is_there = |mark: &Self| marks.contains(&mark.as_str());
-        [self, Self::NONE].into_iter().find(is_there).or_else(|| marks.contains(&UNKNOWN).then_some(self))
+        let is_listed = |mark: &Self| marks.contains(&mark.as_str());
+        [self, Self::NONE].into_iter().find(is_listed).or_else(|| marks.contains(&UNKNOWN).then_some(self))
     }
 
     pub(in crate::identity) fn as_str(&self) -> &str {
@@ -79,45 +79,47 @@ pub async fn record_mentions(tx: &mut Tx, mut named: Vec<(&str, &str, RecordMark
 /// Refiles each event of two persons under the person who now owns the source records that it mentions.
 pub(super) async fn reassign_events<'a>(
     tx: &mut Tx,
-    two: &PersonPair<'a>,
+    pair: &PersonPair<'a>,
 ) -> Result<(Reassignments<'a>, [ReassignedEvents; 2]), Error> {
-    let (events, records) = (tx.read(EVENTS, &two.keys()).await?, tx.read(RECORDS, &two.now.map(Arg::from)).await?);
+    let (events, records) = (tx.read(EVENTS, &pair.keys()).await?, tx.read(RECORDS, &pair.now.map(Arg::from)).await?);
     let owners: BTreeMap<RecordMark, usize> =
-        records.iter().map(|row| (RecordMark::of(row.str(1)), two.side(row.str(0)))).collect();
-    let inferred = infer(tx, two, &events, &records).await?;
+        records.iter().map(|row| (RecordMark::of(row.str(1)), pair.side(row.str(0)))).collect();
+    let inferred = infer(tx, pair, &events, &records).await?;
     let mut marks: BTreeMap<(&str, &str), BTreeSet<&str>> = BTreeMap::new();
-    let (mut turned, mut spoken) = (BTreeSet::new(), BTreeSet::new());
+    let (mut reassigned, mut mentioned) = (BTreeSet::new(), BTreeSet::new());
     for row in &events {
-        let (key, event, side) = (row.str(0), row.str(1), two.side(row.str(0)));
+        let (key, event, side) = (row.str(0), row.str(1), pair.side(row.str(0)));
         marks.entry((key, event)).or_default();
         for mark in row.str(2).split(' ') {
             let owner = *if mark == UNKNOWN { inferred.get(event) } else { owners.get(&RecordMark::of(mark)) }.unwrap_or(&side);
-            marks.entry((if owner == side { key } else { two.now[owner] }, event)).or_default().insert(mark);
-            spoken.insert((event, owner));
-            turned.extend((owner != side).then_some((event, side)));
+            marks.entry((if owner == side { key } else { pair.now[owner] }, event)).or_default().insert(mark);
+            mentioned.insert((event, owner));
+            reassigned.extend((owner != side).then_some((event, side)));
         }
     }
-    marks.retain(|(_, event), _| turned.contains(&(event, 0)) || turned.contains(&(event, 1)));
+    marks.retain(|(_, event), _| reassigned.contains(&(event, 0)) || reassigned.contains(&(event, 1)));
     let rows = marks.into_iter().map(|(named, marks)| (named, Vec::from_iter(marks).join(" "))).collect();
     write::execute_rows(tx, UPSERT_PERSON_EVENT, rows, &[]).await?;
-    let mut followed: [ReassignedEvents; 2] = Default::default();
-    for (event, side) in on_one_side(spoken.iter().copied()) {
-        let way = &mut followed[1 - side];
-        way.all.push(event.to_owned());
-        way.came.extend(turned.contains(&(event, 1 - side)).then(|| event.to_owned()));
+    let mut result: [ReassignedEvents; 2] = Default::default();
+    for (event, side) in on_one_side(mentioned.iter().copied()) {
+        let direction = &mut result[1 - side];
+        direction.all.push(event.to_owned());
+        direction.came.extend(reassigned.contains(&(event, 1 - side)).then(|| event.to_owned()));
     }
-    let turn = |event, side: usize| Reassignment { to: two.now[1 - side], has_left: !spoken.contains(&(event, side)) };
-    Ok((turned.into_iter().map(|(event, side)| ((event.to_owned(), side), turn(event, side))).collect(), followed))
+    let reassignment =
+        |event, side: usize| Reassignment { to: pair.now[1 - side], has_left: !mentioned.contains(&(event, side)) };
+    Ok((reassigned.into_iter().map(|(event, side)| ((event.to_owned(), side), reassignment(event, side))).collect(), result))
 }
 
 /// Returns the other persons who own source records mentioned in the events filed under `person`.
 pub(super) async fn other_owners(tx: &mut Tx, person: &str) -> Result<Vec<String>, Error> {
     let one = PersonPair::of(tx, [person; 2]).await?;
-    let (events, own) = (tx.read(EVENTS, &one.keys()).await?, tx.read(RECORDS, &one.now.map(Arg::from)).await?);
-    let own: BTreeSet<RecordMark> = own.iter().map(|row| RecordMark::of(row.str(1))).chain([RecordMark::NONE]).collect();
+    let (events, own_records) = (tx.read(EVENTS, &one.keys()).await?, tx.read(RECORDS, &one.now.map(Arg::from)).await?);
+    let own_records: BTreeSet<RecordMark> =
+        own_records.iter().map(|row| RecordMark::of(row.str(1))).chain([RecordMark::NONE]).collect();
     let marks: BTreeSet<RecordMark> = events.iter().flat_map(|row| row.str(2).split(' ')).map(RecordMark::of).collect();
     let mut owners = BTreeSet::new();
-    for mark in marks.difference(&own) {
+    for mark in marks.difference(&own_records) {
         // Across a whole province, two record IDs may share a prefix. Accept only a unique match.
         if let [owner] = &tx.read(OWNER, &[mark.as_str().into(), format!("{}g", mark.as_str()).into()]).await?[..] {
             owners.insert(owner.text(0));
@@ -131,29 +133,30 @@ pub(super) async fn other_owners(tx: &mut Tx, person: &str) -> Result<Vec<String
 /// - whose records the event updated
 /// - that the event's source system knows
 /// - whose records another version of the same object, household or case updated
-async fn infer(tx: &mut Tx, two: &PersonPair<'_>, events: &[Row], records: &[Row]) -> Result<BTreeMap<String, usize>, Error> {
+async fn infer(tx: &mut Tx, pair: &PersonPair<'_>, events: &[Row], records: &[Row]) -> Result<BTreeMap<String, usize>, Error> {
     if events.iter().all(|row| !row.str(2).contains(UNKNOWN)) {
         return Ok(BTreeMap::new());
     }
-    let (news, words) =
-        (tx.read(SELECT_UPDATES, &two.now.map(Arg::from)).await?, tx.read(SELECT_FACT_VERSIONS, &two.keys()).await?);
-    let by_news = on_one_side(news.iter().map(|row| (row.str(1), two.side(row.str(0)))));
-    let by_system = on_one_side(records.iter().map(|row| (row.str(2), two.side(row.str(0)))));
-    let holders = holders(tx, &words).await?;
-    let by_object = on_one_side(words.iter().chain(&holders).filter_map(|row| Some((row.str(0), *by_news.get(row.str(1))?))));
-    let (ties, merge) = (tx.read(TIES, &two.keys()).await?, decision_lock::last_merge(tx, two.now[1]).await?);
+    let (updates, versions) =
+        (tx.read(SELECT_UPDATES, &pair.now.map(Arg::from)).await?, tx.read(SELECT_FACT_VERSIONS, &pair.keys()).await?);
+    let by_update = on_one_side(updates.iter().map(|row| (row.str(1), pair.side(row.str(0)))));
+    let by_system = on_one_side(records.iter().map(|row| (row.str(2), pair.side(row.str(0)))));
+    let holders = holders(tx, &versions).await?;
+    let by_object =
+        on_one_side(versions.iter().chain(&holders).filter_map(|row| Some((row.str(0), *by_update.get(row.str(1))?))));
+    let (ties, merge) = (tx.read(TIES, &pair.keys()).await?, decision_lock::last_merge(tx, pair.now[1]).await?);
     // Facts stored while the persons were separate have the right key, even a payment to one person under the other's case.
     let since = if merge.turn == 0 { merge.at } else { i64::MAX };
-    let tied = on_one_side(spread(sides_by_object(two, [events, records, &news, &words]), &ties).into_iter());
-    let going = ties.iter().filter(|tie| tie.int(2) >= since && tied.get(tie.str(0)) == Some(&1));
-    let by_tie: BTreeMap<&str, usize> = going.map(|tie| (tie.str(0), 1)).collect();
-    let of_facts = words.iter().chain(&holders).filter_map(|row| {
+    let tied = on_one_side(spread(sides_by_object(pair, [events, records, &updates, &versions]), &ties).into_iter());
+    let moving = ties.iter().filter(|tie| tie.int(2) >= since && tied.get(tie.str(0)) == Some(&1));
+    let by_tie: BTreeMap<&str, usize> = moving.map(|tie| (tie.str(0), 1)).collect();
+    let of_facts = versions.iter().chain(&holders).filter_map(|row| {
         let side = by_system.get(row.str(2)).or_else(|| by_object.get(row.str(0))).or_else(|| by_tie.get(row.str(0)))?;
         Some((row.str(1), *side))
     });
     // Skip events that name both persons, because they may have updated the records of only one.
-    let of_one = on_one_side(events.iter().map(|row| (row.str(1), two.side(row.str(0)))));
-    let all = of_facts.chain(by_news).filter(|(event, _)| of_one.contains_key(event));
+    let of_one = on_one_side(events.iter().map(|row| (row.str(1), pair.side(row.str(0)))));
+    let all = of_facts.chain(by_update).filter(|(event, _)| of_one.contains_key(event));
     Ok(all.map(|(event, side)| (event.to_owned(), side)).collect())
 }
 
@@ -161,11 +164,11 @@ async fn infer(tx: &mut Tx, two: &PersonPair<'_>, events: &[Row], records: &[Row
 ///
 /// One source row yields both events, and only one of them updates the index. In other datasets, equal keys may be a
 /// coincidence.
-async fn holders(tx: &mut Tx, words: &[Row]) -> Result<Vec<Row>, Error> {
+async fn holders(tx: &mut Tx, versions: &[Row]) -> Result<Vec<Row>, Error> {
     let mut persons = BTreeSet::new();
-    for word in words.iter().filter(|word| word.str(3) == "welfare-entitlement") {
-        let person = object_of(word.str(1), &format!("/systems/{}", word.str(2)), "person/v1", word.str(4));
-        persons.insert((word.text(0), word.str(2), person));
+    for version in versions.iter().filter(|version| version.str(3) == "welfare-entitlement") {
+        let person = object_of(version.str(1), &format!("/systems/{}", version.str(2)), "person/v1", version.str(4));
+        persons.insert((version.text(0), version.str(2), person));
     }
     let persons: Rows = persons.into_iter().collect();
     tx.read(SELECT_RELATED_VERSIONS, &[persons.into()]).await
@@ -175,19 +178,24 @@ async fn holders(tx: &mut Tx, words: &[Row]) -> Result<Vec<Row>, Error> {
 ///
 /// An object counts for both sides if a version names two keys. It also does if its system has a record that no fact updated,
 /// because that record may be in any household.
-fn sides_by_object<'r>(two: &PersonPair<'_>, [events, records, news, words]: [&'r [Row]; 4]) -> BTreeSet<(&'r str, usize)> {
-    let of_facts: BTreeSet<&str> = words.iter().map(|row| row.str(1)).collect();
-    let placed: BTreeSet<&str> = news.iter().filter(|row| of_facts.contains(row.str(1))).map(|row| row.str(2)).collect();
+fn sides_by_object<'r>(
+    pair: &PersonPair<'_>,
+    [events, records, updates, versions]: [&'r [Row]; 4],
+) -> BTreeSet<(&'r str, usize)> {
+    let of_facts: BTreeSet<&str> = versions.iter().map(|row| row.str(1)).collect();
+    let placed: BTreeSet<&str> = updates.iter().filter(|row| of_facts.contains(row.str(1))).map(|row| row.str(2)).collect();
     let unsure: BTreeSet<&str> = records.iter().filter(|row| !placed.contains(row.str(1))).map(|row| row.str(2)).collect();
-    let told: BTreeSet<(&str, usize)> = news.iter().map(|row| (row.str(1), two.side(row.str(0)))).collect();
+    let updated: BTreeSet<(&str, usize)> = updates.iter().map(|row| (row.str(1), pair.side(row.str(0)))).collect();
     let mut seen = BTreeSet::new();
     let twice: BTreeSet<&str> = events.iter().map(|row| row.str(1)).filter(|event| !seen.insert(*event)).collect();
-    let mut signs = BTreeSet::new();
-    for word in words {
-        let is_of_both = unsure.contains(word.str(2)) || twice.contains(word.str(1));
-        signs.extend((0..2).filter(|side| is_of_both || told.contains(&(word.str(1), *side))).map(|side| (word.str(0), side)));
+    let mut sides = BTreeSet::new();
+    for version in versions {
+        let is_of_both = unsure.contains(version.str(2)) || twice.contains(version.str(1));
+        sides.extend(
+            (0..2).filter(|side| is_of_both || updated.contains(&(version.str(1), *side))).map(|side| (version.str(0), side)),
+        );
     }
-    signs
+    sides
 }
 
 /// Propagates each object's sides to all objects that are connected to it through households and cases.

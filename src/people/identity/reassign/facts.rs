@@ -23,33 +23,33 @@ const FACT: &str = "";
 pub(super) async fn reassign_facts(
     tx: &mut Tx,
     keys: &IdentityKeys,
-    two: &PersonPair<'_>,
-    turns: &Reassignments<'_>,
+    pair: &PersonPair<'_>,
+    reassignments: &Reassignments<'_>,
 ) -> Result<(), Error> {
-    let facts = tx.read(FACTS, &two.keys()).await?;
+    let facts = tx.read(FACTS, &pair.keys()).await?;
     let (mut left, mut taken, mut alerts, mut bodies) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new(), Rows::default());
-    let mut shut = Vec::new();
+    let mut undecryptable = Vec::new();
     for fact in &facts {
-        let (key, object, side) = (fact.str(0), fact.str(2), two.side(fact.str(0)));
-        let Some(turn) = turns.get(&(fact.text(1), side)) else { continue };
-        taken.insert((object, turn.to));
-        if turn.has_left {
+        let (key, object, side) = (fact.str(0), fact.str(2), pair.side(fact.str(0)));
+        let Some(reassignment) = reassignments.get(&(fact.text(1), side)) else { continue };
+        taken.insert((object, reassignment.to));
+        if reassignment.has_left {
             left.insert((object, key));
-            alerts.extend([key, two.now[side]].map(|key| (object, key, turn.to)));
+            alerts.extend([key, pair.now[side]].map(|key| (object, key, reassignment.to)));
         }
-        match rekey_uncovered_members(keys, fact, two, turns) {
+        match rekey_uncovered_members(keys, fact, pair, reassignments) {
             Ok(Some(body)) => bodies.push((object, fact.str(1), body)),
             Ok(None) => {}
-            Err(error) => shut.push((fact.int(4), error)),
+            Err(error) => undecryptable.push((fact.int(4), error)),
         }
     }
     // A corrupt body is never used, and the next version replaces it. A body that needs newer keys must fail, or it would
     // keep the wrong members.
-    if let Some((at, error)) = shut.into_iter().max_by_key(|(at, _)| *at) {
+    if let Some((at, error)) = undecryptable.into_iter().max_by_key(|(at, _)| *at) {
         if !process::is_damaged(&process::list_in(tx).await?, &keys.digest, at) {
             return Err(error);
         }
-        tracing::warn!(code = %store::sealed::UNDECRYPTABLE, "a damaged fact goes to its person unread");
+        tracing::warn!(code = %store::sealed::UNDECRYPTABLE, "reassigned a corrupt fact to its person without reading it");
     }
     write::execute_rows(tx, BODIES, bodies, &[]).await?;
     write::execute_rows(tx, LINK, left.into_iter().collect(), &[Arg::Int(1)]).await?;
@@ -62,8 +62,8 @@ pub(super) async fn reassign_facts(
 fn rekey_uncovered_members(
     keys: &IdentityKeys,
     fact: &Row,
-    two: &PersonPair<'_>,
-    turns: &Reassignments<'_>,
+    pair: &PersonPair<'_>,
+    reassignments: &Reassignments<'_>,
 ) -> Result<Option<String>, Error> {
     if fact.str(3).is_empty() {
         return Ok(None);
@@ -71,9 +71,9 @@ fn rekey_uncovered_members(
     let before: Value = serde_json::from_str(&keys.open(FACT, fact.str(3))?).unwrap_or_default();
     let mut body = before.clone();
     for member in body.get_mut("members").and_then(Value::as_array_mut).into_iter().flatten() {
-        let turn = member.as_str().and_then(|key| turns.get(&(fact.text(1), *two.sides.get(key)?)));
-        if let Some(turn) = turn.filter(|turn| turn.has_left) {
-            *member = turn.to.into();
+        let reassignment = member.as_str().and_then(|key| reassignments.get(&(fact.text(1), *pair.sides.get(key)?)));
+        if let Some(reassignment) = reassignment.filter(|reassignment| reassignment.has_left) {
+            *member = reassignment.to.into();
         }
     }
     (body != before).then(|| keys.seal(FACT, &body.to_string())).transpose()

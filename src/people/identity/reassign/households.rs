@@ -36,30 +36,30 @@ const REJOIN: [&str; 2] = [
 pub(super) async fn reassign_memberships(
     tx: &mut Tx,
     keys: &IdentityKeys,
-    two: &PersonPair<'_>,
-    turns: &Reassignments<'_>,
+    pair: &PersonPair<'_>,
+    reassignments: &Reassignments<'_>,
 ) -> Result<Vec<String>, Error> {
     decision_lock::lock_households(tx).await?;
-    let places = tx.read(SELECT_MEMBERSHIPS, &two.keys()).await?;
+    let memberships = tx.read(SELECT_MEMBERSHIPS, &pair.keys()).await?;
     let mut changed: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for place in &places {
-        let Some(turn) = turns.get(&(place.text(1), two.side(place.str(0)))) else { continue };
-        tx.execute(JOIN, &[place.str(2), turn.to, place.str(3)].map(Arg::from)).await?;
-        if turn.has_left {
-            tx.execute(LEAVE, &[place.str(2), place.str(0)].map(Arg::from)).await?;
-            changed.entry(place.str(4)).or_default().insert(place.str(2));
+    for membership in &memberships {
+        let Some(reassignment) = reassignments.get(&(membership.text(1), pair.side(membership.str(0)))) else { continue };
+        tx.execute(JOIN, &[membership.str(2), reassignment.to, membership.str(3)].map(Arg::from)).await?;
+        if reassignment.has_left {
+            tx.execute(LEAVE, &[membership.str(2), membership.str(0)].map(Arg::from)).await?;
+            changed.entry(membership.str(4)).or_default().insert(membership.str(2));
         }
     }
-    let mut founded = Vec::new();
+    let mut created = Vec::new();
     for (household, sources) in changed {
-        founded.extend(split_household(tx, keys, household, &sources).await?.map(|new| format!("{new} {household}")));
+        created.extend(split_household(tx, keys, household, &sources).await?.map(|new| format!("{new} {household}")));
     }
-    Ok(founded)
+    Ok(created)
 }
 
 /// Records which households [`reassign_memberships`] created for a split, so that an undo can merge them back.
-pub(in crate::identity) async fn record_new_households(tx: &mut Tx, split: &str, founded: &[String]) -> Result<(), Error> {
-    write::execute_rows(tx, NOTE, founded.iter().collect(), &[split.into()]).await
+pub(in crate::identity) async fn record_new_households(tx: &mut Tx, split: &str, created: &[String]) -> Result<(), Error> {
+    write::execute_rows(tx, NOTE, created.iter().collect(), &[split.into()]).await
 }
 
 /// Merges back the households that a split created. A description keeps its household permanently, so no later record would
@@ -69,8 +69,8 @@ pub(in crate::identity) async fn rejoin(tx: &mut Tx, split: &str) -> Result<(), 
         let Some((new, old)) = row.str(0).split_once(' ') else { continue };
         decision_lock::lock_households(tx).await?;
         // The source system may have corrected the members of its description since the split.
-        let (gone, stayed) = (tx.read(MEMBERS, &[new.into()]).await?, tx.read(MEMBERS, &[old.into()]).await?);
-        if !gone.iter().any(|one| stayed.iter().any(|other| one.str(1) == other.str(1))) {
+        let (moved, stayed) = (tx.read(MEMBERS, &[new.into()]).await?, tx.read(MEMBERS, &[old.into()]).await?);
+        if !moved.iter().any(|one| stayed.iter().any(|other| one.str(1) == other.str(1))) {
             continue;
         }
         for sql in REJOIN {
@@ -92,7 +92,7 @@ async fn split_household(
 ) -> Result<Option<String>, Error> {
     let members = tx.read(MEMBERS, &[household.into()]).await?;
     let (changed, mut staying): (Vec<&Row>, Vec<&Row>) = members.iter().partition(|member| sources.contains(member.str(0)));
-    let founded = if staying.is_empty() || staying.iter().any(|one| changed.iter().any(|other| one.str(1) == other.str(1))) {
+    let created = if staying.is_empty() || staying.iter().any(|one| changed.iter().any(|other| one.str(1) == other.str(1))) {
         staying = members.iter().collect();
         None
     } else {
@@ -102,7 +102,7 @@ async fn split_household(
         write::execute_rows(tx, MOVE, sources.iter().collect(), &[key.as_str().into()]).await?;
         Some(key)
     };
-    tx.execute(HEAD, &[household, head(&staying)].map(Arg::from)).await.map(|_| founded)
+    tx.execute(HEAD, &[household, head(&staying)].map(Arg::from)).await.map(|_| created)
 }
 
 fn head<'r>(members: &[&'r Row]) -> &'r str {
@@ -113,9 +113,9 @@ fn head<'r>(members: &[&'r Row]) -> &'r str {
 mod tests {
     use super::*;
 
-    /// A description that named somebody else by then was put into the household of a stranger.
+    /// A description that now lists somebody else must not be merged into a stranger's household.
     #[tokio::test]
-    async fn households_that_share_nobody_stay_two() {
+    async fn households_without_a_common_member_are_not_rejoined() {
         let folder = tempfile::tempdir().unwrap();
         let store = store::Store::scratch(folder.path()).await.unwrap();
         let mut tx = store.begin().await.unwrap();
@@ -137,9 +137,9 @@ mod tests {
         }
     }
 
-    /// A widow got her key back, and her late husband was the head again, by a description that was deleted.
+    /// When a widow gets her key back, a deleted description must not make her late husband the head again.
     #[tokio::test]
-    async fn a_head_whose_key_changes_stays_the_head() {
+    async fn head_stays_the_head_when_their_key_changes() {
         let folder = tempfile::tempdir().unwrap();
         let store = store::Store::scratch(folder.path()).await.unwrap();
         let mut tx = store.begin().await.unwrap();

@@ -72,13 +72,13 @@ pub(super) struct ReassignedEvents {
 pub(super) async fn follow(tx: &mut Tx, keys: &IdentityKeys, kept: &str, new: &str) -> Result<[ReassignedEvents; 2], Error> {
     // Lock in the same order as a router: first the facts, then their links, alerts and events.
     store::facts::lock_for_persons(tx, [kept, new].into_iter().collect()).await?;
-    let two = PersonPair::of(tx, [kept, new]).await?;
-    let (turns, mut followed) = events::reassign_events(tx, &two).await?;
-    if !turns.is_empty() {
-        facts::reassign_facts(tx, keys, &two, &turns).await?;
-        followed[0].founded = households::reassign_memberships(tx, keys, &two, &turns).await?;
+    let pair = PersonPair::of(tx, [kept, new]).await?;
+    let (reassignments, mut reassigned) = events::reassign_events(tx, &pair).await?;
+    if !reassignments.is_empty() {
+        facts::reassign_facts(tx, keys, &pair, &reassignments).await?;
+        reassigned[0].founded = households::reassign_memberships(tx, keys, &pair, &reassignments).await?;
     }
-    Ok(followed)
+    Ok(reassigned)
 }
 
 /// Reassigns the data of records that were relinked automatically, and announces the move as a split.
@@ -86,12 +86,12 @@ pub(super) async fn reassign_and_announce(
     tx: &mut Tx,
     keys: &IdentityKeys,
     [old, new]: [&str; 2],
-    shown_by: &str,
+    event_id: &str,
 ) -> Result<(), Error> {
     let [forth, back] = follow(tx, keys, old, new).await?;
-    announce(tx, "moved", [old, new], shown_by, &forth.came).await?;
+    announce(tx, "moved", [old, new], event_id, &forth.came).await?;
     if !back.came.is_empty() {
-        announce(tx, "moved", [new, old], shown_by, &back.came).await?;
+        announce(tx, "moved", [new, old], event_id, &back.came).await?;
     }
     Ok(())
 }
@@ -99,14 +99,14 @@ pub(super) async fn reassign_and_announce(
 /// Adds a split to the outbox, with the list of events that it moves. Returns the ID of the split.
 pub(super) async fn announce(
     tx: &mut Tx,
-    how: &str,
+    kind: &str,
     [old, new]: [&str; 2],
-    shown_by: &str,
+    event_id: &str,
     events: &[String],
 ) -> Result<String, Error> {
     let at = decision_lock::next_timestamp(tx).await?;
-    let id = format!("{how}:{old}:{new}:{at}");
-    tx.execute(ANNOUNCE, &[id.as_str().into(), old.into(), new.into(), shown_by.into(), at.into()]).await?;
+    let id = format!("{kind}:{old}:{new}:{at}");
+    tx.execute(ANNOUNCE, &[id.as_str().into(), old.into(), new.into(), event_id.into(), at.into()]).await?;
     // The empty ID marks that a list exists. Earlier hub versions wrote no list.
     write::execute_rows(tx, LIST, events.iter().map(String::as_str).chain([""]).collect(), &[id.as_str().into()]).await?;
     late::look_again(tx, &id, old, at).await?;

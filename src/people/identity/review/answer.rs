@@ -66,8 +66,8 @@ impl StoreIndex {
         let rows = tx.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
         let mut item = rows.first().map(ReviewTask::of).ok_or_else(no_review)?;
         if item.state != "open" && item.other_answer() != Some(answer) {
-            let fault = Fault::new(DECIDED, format!("the review was decided before: {}", item.decision));
-            return Err(fault.hint("`civilhub identity undo` takes a merge back, and the question is open again"));
+            let fault = Fault::new(DECIDED, format!("the review task has already been decided: {}", item.decision));
+            return Err(fault.hint("`civilhub identity undo` undoes a merge and reopens its review task"));
         }
         if matches!(answer, Answer::Accept | Answer::Correct) && stale.get(id) == Some(&ObsoleteReason::ChangedBack) {
             return Err(ObsoleteReason::ChangedBack.fault());
@@ -96,8 +96,8 @@ impl StoreIndex {
             Answer::Reject => {
                 self.mark_different(tx, &item.person_key, &item.other_key, "review").await?;
                 self.reconsider_numbers(tx, &item.other_key).await?;
-                let two = [&item.person_key, &item.other_key].into_iter().collect();
-                store::facts::mark_due(tx, two).await.map_err(|error| error.fault())?;
+                let pair = [&item.person_key, &item.other_key].into_iter().collect();
+                store::facts::mark_due(tx, pair).await.map_err(|error| error.fault())?;
             }
         }
         close(tx, id, answer, reason).await?;
@@ -125,8 +125,8 @@ impl StoreIndex {
     ) -> Result<PersonKey, Fault> {
         let mut key = item.person_key.clone();
         if !item.is_about_one() {
-            let why = DecisionContext { event: item.event_id.clone(), despite };
-            let merged = self.merge(tx, &item.person_key, &item.other_key, &why).await?;
+            let decision = DecisionContext { event: item.event_id.clone(), despite };
+            let merged = self.merge(tx, &item.person_key, &item.other_key, &decision).await?;
             (key, item.change) = (merged.person_key, merged.change);
         }
         self.adopt(tx, item).await.map_err(|error| error.fault())?;
@@ -151,11 +151,11 @@ impl StoreIndex {
         let mut waiting = Vec::new();
         for row in tx.read(&sql, &[key.as_str().into()]).await.map_err(|error| error.fault())? {
             let Some(one) = Some(ReviewTask::of(&row)).filter(ReviewTask::is_renumbering) else { continue };
-            let word = self.lore.open(&one.said_id, row.str(18)).map_err(|error| error.fault())?;
-            waiting.extend(word.number.map(|number| (number.hash, one)));
+            let statement = self.lore.open(&one.said_id, row.str(18)).map_err(|error| error.fault())?;
+            waiting.extend(statement.number.map(|number| (number.hash, one)));
         }
-        let Some(place) = waiting.iter().position(|(_, one)| one.id == item.id) else { return Ok(Vec::new()) };
-        let (accepted, _) = waiting.swap_remove(place);
+        let Some(index) = waiting.iter().position(|(_, one)| one.id == item.id) else { return Ok(Vec::new()) };
+        let (accepted, _) = waiting.swap_remove(index);
         waiting.retain(|(number, one)| *number == accepted && !stale.contains_key(&one.id));
         for (_, one) in &mut waiting {
             self.accept(tx, one, false).await?;

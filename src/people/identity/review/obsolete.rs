@@ -44,12 +44,12 @@ impl ObsoleteReason {
     /// Returns the error or warning shown to the reviewer.
     pub fn fault(self) -> Fault {
         match self {
-            Self::ChangedBack => {
-                Fault::new(CHANGED_BACK, "the source has changed the record back to its earlier identity number")
-                    .hint("reject the review, or put it off if the source may change it again")
-            }
-            Self::Withdrawn => Fault::new(WITHDRAWN, "the source has deleted the record, or what the review asks about in it")
-                .hint("a record that has only ended is as good as before; if it was a mistake, join nobody by it"),
+            Self::ChangedBack => Fault::new(CHANGED_BACK, "the source has changed the record back to its earlier ID number")
+                .hint("reject the review task, or postpone it if the source may change the record again"),
+            Self::Withdrawn => Fault::new(WITHDRAWN, "the source has deleted the record, or the value under review").hint(
+                "a record that has simply ended is still valid evidence, but do not merge persons because of a record \
+                     that was a mistake",
+            ),
         }
     }
 }
@@ -90,8 +90,8 @@ impl OpenReview {
         let gives = |number: &str| has(record, &|text| standard(text) == number);
         match &self.ground {
             ReviewSubject::Record => None,
-            ReviewSubject::Text(said) => {
-                (!has(record, &|text| text.trim() == said.as_str())).then_some(ObsoleteReason::Withdrawn)
+            ReviewSubject::Text(value) => {
+                (!has(record, &|text| text.trim() == value.as_str())).then_some(ObsoleteReason::Withdrawn)
             }
             ReviewSubject::Emptied(Some(earlier)) => gives(earlier).then_some(ObsoleteReason::ChangedBack),
             ReviewSubject::Emptied(None) => Some(ObsoleteReason::Withdrawn),
@@ -125,27 +125,27 @@ impl StoreIndex {
     pub async fn related_open_reviews(&self, id: &str) -> Result<Vec<OpenReview>, Error> {
         let mut all = Vec::new();
         for row in self.store.read(WAITING, &[id.into(), TWO_NUMBERS.into()]).await? {
-            let (filed, word) = (self.lore.open(row.str(7), row.str(2))?, self.lore.unseal(row.str(3))?);
+            let (stored, pending) = (self.lore.open(row.str(7), row.str(2))?, self.lore.unseal(row.str(3))?);
             let is_renumbering = matches!(row.str(4), TWO_NUMBERS | NUMBER_EMPTIED) && row.str(5) == "[]";
-            let earlier = filed.said.number.as_deref().filter(|_| is_renumbering).map(standard);
-            let ground = match row.str(4) {
+            let earlier = stored.said.number.as_deref().filter(|_| is_renumbering).map(standard);
+            let subject = match row.str(4) {
                 _ if row.str(5) != "[]" => None,
-                OTHER_REFERENCE_NAME if word.name == filed.said.name && word.birth_date != filed.said.birth_date => {
-                    word.birth_date.map(ReviewSubject::Text)
+                OTHER_REFERENCE_NAME if pending.name == stored.said.name && pending.birth_date != stored.said.birth_date => {
+                    pending.birth_date.map(ReviewSubject::Text)
                 }
-                OTHER_REFERENCE_NAME => word.name.map(ReviewSubject::Text),
+                OTHER_REFERENCE_NAME => pending.name.map(ReviewSubject::Text),
                 NUMBER_EMPTIED => {
-                    let stands =
-                        cleared_numbers::cleared_review_id(&self.lore, row.str(6), &filed).as_deref() == Some(row.str(0));
-                    Some(ReviewSubject::Emptied(earlier.filter(|_| stands)))
+                    let is_current =
+                        cleared_numbers::cleared_review_id(&self.lore, row.str(6), &stored).as_deref() == Some(row.str(0));
+                    Some(ReviewSubject::Emptied(earlier.filter(|_| is_current)))
                 }
-                _ => word.number.map(|new| ReviewSubject::Number { new: standard(&new), earlier }),
+                _ => pending.number.map(|new| ReviewSubject::Number { new: standard(&new), earlier }),
             };
             all.push(OpenReview {
                 id: row.text(0),
                 event_id: row.text(1),
                 is_renumbering,
-                ground: ground.unwrap_or(ReviewSubject::Record),
+                ground: subject.unwrap_or(ReviewSubject::Record),
             });
         }
         Ok(all)
@@ -158,19 +158,20 @@ mod tests {
 
     use super::*;
 
-    /// A name that was changed back, and a number that was corrected once more, could be accepted.
+    /// A reverted name, or a number that was corrected again, must not be acceptable.
     #[test]
-    fn a_question_lapses_with_the_value_that_it_is_about() {
+    fn review_is_obsolete_when_its_value_is_gone() {
         let [earlier, new, third] = ["220171201001010108", "220171201001010124", "220171201001010140"];
-        let lapse = |ground, says: [&str; 2]| {
-            let record = json!({"members": [{"name": says[0], "id_number": says[1]}]});
-            OpenReview { id: String::new(), event_id: String::new(), is_renumbering: false, ground }.obsolete_reason(&record)
+        let reason_for = |subject, values: [&str; 2]| {
+            let record = json!({"members": [{"name": values[0], "id_number": values[1]}]});
+            OpenReview { id: String::new(), event_id: String::new(), is_renumbering: false, ground: subject }
+                .obsolete_reason(&record)
         };
         let number = || ReviewSubject::Number { new: new.to_owned(), earlier: Some(earlier.to_owned()) };
-        let found = [new, "", earlier, third].map(|given| lapse(number(), ["王芳", given]));
+        let found = [new, "", earlier, third].map(|given| reason_for(number(), ["王芳", given]));
         assert_eq!(found, [None, None, Some(ObsoleteReason::ChangedBack), Some(ObsoleteReason::Withdrawn)]);
-        let found = ["赵丽 ", "王芳"].map(|given| lapse(ReviewSubject::Text("赵丽".to_owned()), [given, new]));
+        let found = ["赵丽 ", "王芳"].map(|given| reason_for(ReviewSubject::Text("赵丽".to_owned()), [given, new]));
         assert_eq!(found, [None, Some(ObsoleteReason::Withdrawn)]);
-        assert_eq!(lapse(ReviewSubject::Record, ["王芳", third]), None);
+        assert_eq!(reason_for(ReviewSubject::Record, ["王芳", third]), None);
     }
 }

@@ -38,22 +38,22 @@ pub struct FieldComparison {
 impl ReviewSides {
     /// Compares the two sides field by field. Values are masked unless `plain` is set.
     pub fn compare(&self, plain: bool) -> Vec<FieldComparison> {
-        let weighed = |field: &str| self.item.fields.as_array().into_iter().flatten().find(|weighed| weighed["field"] == field);
+        let scored = |field: &str| self.item.fields.as_array().into_iter().flatten().find(|scored| scored["field"] == field);
         let compare = |field: &'static str| {
             let (one, other) = (values(&self.person, field, true), values(&self.other, field, true));
             // A doubted number that both sides give is scored like one with a typo, so show it as equal. Masked or
             // zero-padded numbers keep their scored level, because they may look equal and still differ, as for twins.
             let is_about_it = self.item.reason == OTHER_NAME || one == other;
-            let is_whole = one.iter().any(|own| other.contains(own) && ResidentId::parse(own).is_ok());
+            let is_whole = one.iter().any(|value| other.contains(value) && ResidentId::parse(value).is_ok());
             let is_shared = field == "id_number" && is_about_it && is_whole;
-            let level = weighed(field).and_then(|weighed| weighed["level"].as_str());
+            let level = scored(field).and_then(|scored| scored["level"].as_str());
             FieldComparison {
                 field,
                 person: values(&self.person, field, plain),
                 other: values(&self.other, field, plain),
                 differs: !one.is_empty() && !other.is_empty() && one != other,
                 level: level.map_or("", |level| if is_shared && level == "one-edit" { "equal" } else { level }).to_owned(),
-                tenths: weighed(field).and_then(|weighed| weighed["tenths"].as_i64()),
+                tenths: scored(field).and_then(|scored| scored["tenths"].as_i64()),
             }
         };
         RawAttributes::FIELDS.into_iter().map(compare).collect()
@@ -62,7 +62,7 @@ impl ReviewSides {
 
 /// Returns the distinct values of a field in one side's records, sorted.
 fn values(side: &[SourceRecord], field: &str, plain: bool) -> Vec<String> {
-    let mut values: Vec<String> = side.iter().filter_map(|filed| shown(&filed.said, plain).remove(field)).collect();
+    let mut values: Vec<String> = side.iter().filter_map(|record| shown(&record.said, plain).remove(field)).collect();
     values.sort();
     values.dedup();
     values
@@ -88,17 +88,17 @@ impl StoreIndex {
             true => self.pending_record(&item).await.map_err(|error| error.fault())?.pop(),
             false => None,
         };
-        let number_may_go = Box::pin(self.number_may_go(&item)).await.map_err(|error| error.fault())?;
-        Ok(ReviewSides { item, person, other, renumbered, number_may_go, stamp })
+        let can_assign_number = Box::pin(self.number_may_go(&item)).await.map_err(|error| error.fault())?;
+        Ok(ReviewSides { item, person, other, renumbered, number_may_go: can_assign_number, stamp })
     }
 
     async fn number_may_go(&self, item: &ReviewTask) -> Result<bool, Error> {
-        let two = match item.other_answer() {
+        let pair = match item.other_answer() {
             Some(Answer::Reject) => [&item.person_key, &item.other_key],
             None if item.state != "open" || !item.is_claim() => return Ok(false),
             _ => [&item.other_key, &item.person_key],
         };
-        self.can_assign_number(item, two).await
+        self.can_assign_number(item, pair).await
     }
 
     /// Loads the pending statement of the record that contradicts its own person, dated to when the task opened.
@@ -106,13 +106,13 @@ impl StoreIndex {
         let sql = "SELECT t.sealed, s.system, s.reference, s.evidence FROM statement t, source_record s \
              WHERE t.said_id = $1 AND s.reference_id = $2";
         let rows = self.store.read(sql, &[item.said_id.as_str().into(), item.reference_id.as_str().into()]).await?;
-        let mut words = Vec::new();
+        let mut records = Vec::new();
         for row in rows {
-            let said = self.lore.unseal(&row.text(0))?;
-            let word = SourceRecord::unlinked(item.reference_id.clone(), row.text(1), row.text(2), said);
-            words.push(SourceRecord { evidence: row.text(3), linked_at: item.opened_at, ..word });
+            let attributes = self.lore.unseal(&row.text(0))?;
+            let record = SourceRecord::unlinked(item.reference_id.clone(), row.text(1), row.text(2), attributes);
+            records.push(SourceRecord { evidence: row.text(3), linked_at: item.opened_at, ..record });
         }
-        Ok(words)
+        Ok(records)
     }
 }
 
@@ -122,9 +122,9 @@ mod tests {
     use crate::identity::IdentityKeys;
     use store::Store;
 
-    /// Two names had one mask and no mark, and their one number was said to differ in a digit.
+    /// Two different names with the same mask must be flagged, and a shared number must be shown as equal.
     #[tokio::test]
-    async fn masked_sides_are_compared_by_what_they_say() {
+    async fn masked_sides_are_compared_by_their_plain_values() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let sql = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, opened_at, \
@@ -135,9 +135,9 @@ mod tests {
         for (number, level) in [("22017119350412058X", "equal"), ("220171********058X", "one-edit")] {
             let item = index.reviews_in("", 1).await.unwrap().remove(0);
             let side = |name: &str| {
-                let said =
+                let attributes =
                     RawAttributes { name: Some(name.to_owned()), number: Some(number.to_owned()), ..RawAttributes::default() };
-                vec![SourceRecord::unlinked(String::new(), String::new(), String::new(), said)]
+                vec![SourceRecord::unlinked(String::new(), String::new(), String::new(), attributes)]
             };
             let compared = ReviewSides {
                 item,
@@ -149,8 +149,8 @@ mod tests {
             }
             .compare(false);
             assert_eq!(compared[0].person, compared[0].other);
-            let told: Vec<_> = compared.iter().take(3).map(|one| (one.field, one.differs, one.level.as_str())).collect();
-            assert_eq!(told, [("name", true, "surname"), ("id_number", false, level), ("birth_date", false, "")]);
+            let fields: Vec<_> = compared.iter().take(3).map(|one| (one.field, one.differs, one.level.as_str())).collect();
+            assert_eq!(fields, [("name", true, "surname"), ("id_number", false, level), ("birth_date", false, "")]);
         }
     }
 }

@@ -39,9 +39,9 @@ impl StoreIndex {
         }
         // Some answers may replace an earlier one, but only if the reviewer has seen it.
         if rows.is_empty() {
-            return Err(Fault::new(DECIDED, "the review was decided since it was shown").hint("look at it again"));
+            return Err(Fault::new(DECIDED, "the review task was decided after it was shown").hint("reload it and check again"));
         }
-        Err(Fault::new(store::WRITE_CONFLICT, "the persons of the question have changed since it was shown")
-            .hint("look at it again"))
+        Err(Fault::new(store::WRITE_CONFLICT, "the persons of the review task changed after it was shown")
+            .hint("reload it and check again"))
     }
 }

@@ -26,17 +26,17 @@ pub(in crate::identity) struct NewReviewTask<'a> {
 }
 
 impl NewReviewTask<'_> {
-    pub fn row(&self, lore: &MatchContext) -> Value {
-        let Self { id, reason, persons: [person, other], evidence, weighed, system, event, record, statement } = self;
+    pub fn row(&self, context: &MatchContext) -> Value {
+        let Self { id, reason, persons: [person, other], evidence, weighed: scored, system, event, record, statement } = self;
         let (bits, fields) =
-            weighed.map_or_else(|| (0, json!([])), |(judge, score)| (tenths(score.bits), explained(judge, score)));
+            scored.map_or_else(|| (0, json!([])), |(scorer, score)| (tenths(score.bits), explained(scorer, score)));
         json!({"id": id, "r": reason, "k": person, "o": other, "s": system, "e": event, "v": super::rows::text(evidence),
-            "t": bits.to_string(), "f": fields.to_string(), "m": lore.weights.version, "ref": record, "i": statement})
+            "t": bits.to_string(), "f": fields.to_string(), "m": context.weights.version, "ref": record, "i": statement})
     }
 }
 
 /// Returns each compared field with its level and its weight in tenths of a bit, as JSON for a review task.
-fn explained(judge: &Scorer, score: &Score) -> Value {
-    let fields = judge.explain(score).into_iter();
+fn explained(scorer: &Scorer, score: &Score) -> Value {
+    let fields = scorer.explain(score).into_iter();
     fields.map(|(field, level, bits)| json!({"field": field, "level": level, "tenths": tenths(bits)})).collect()
 }

@@ -17,29 +17,29 @@ use crate::identity::{
 };
 use store::{Error, Rows};
 
-pub(super) fn persons(batch: &Batch<'_>, lore: &MatchContext, is_new: bool) -> Result<Rows, Error> {
+pub(super) fn persons(batch: &Batch<'_>, context: &MatchContext, is_new: bool) -> Result<Rows, Error> {
     let touched = batch.touched.iter().map(|person| batch.person(batch.root(*person)));
-    golden_rows(touched.filter(|seat| seat.is_new == is_new), lore)
+    golden_rows(touched.filter(|state| state.is_new == is_new), context)
 }
 
-pub(super) fn claims(batch: &Batch<'_>, lore: &MatchContext) -> Rows {
-    zeros::claims(batch.touched.iter().map(|person| batch.person(*person)), lore)
+pub(super) fn claims(batch: &Batch<'_>, context: &MatchContext) -> Rows {
+    zeros::claims(batch.touched.iter().map(|person| batch.person(*person)), context)
 }
 
 /// Returns a row for each person: key, encrypted golden record and sequence number.
 pub(in crate::identity) fn golden_rows<'s>(
-    seats: impl Iterator<Item = &'s PersonState>,
-    lore: &MatchContext,
+    states: impl Iterator<Item = &'s PersonState>,
+    context: &MatchContext,
 ) -> Result<Rows, Error> {
-    let seats: BTreeMap<_, _> = seats.map(|seat| (&seat.key, seat)).collect();
-    let sealed = |seat: &PersonState| golden::seal(&lore.keys, &golden::golden(&lore.rules, &seat.candidate_values()));
-    seats.into_iter().map(|(key, seat)| Ok((key, sealed(seat)?, seat.seq))).collect()
+    let states: BTreeMap<_, _> = states.map(|state| (&state.key, state)).collect();
+    let sealed = |state: &PersonState| golden::seal(&context.keys, &golden::golden(&context.rules, &state.candidate_values()));
+    states.into_iter().map(|(key, state)| Ok((key, sealed(state)?, state.seq))).collect()
 }
 
-pub(super) fn statements(batch: &Batch<'_>, lore: &MatchContext) -> Result<Rows, Error> {
-    let all = batch.links.iter().map(|link| &link.statement).chain(batch.asks.iter().map(|ask| &ask.statement));
+pub(super) fn statements(batch: &Batch<'_>, context: &MatchContext) -> Result<Rows, Error> {
+    let all = batch.links.iter().map(|link| &link.statement).chain(batch.asks.iter().map(|review| &review.statement));
     let distinct: BTreeMap<_, _> = all.map(|statement| (&statement.id, statement)).collect();
-    distinct.into_iter().map(|(id, statement)| Ok((id, lore.seal(&statement.said)?))).collect()
+    distinct.into_iter().map(|(id, statement)| Ok((id, context.seal(&statement.said)?))).collect()
 }
 
 /// Returns the link rows of the known or the new records. A record that appears twice in the batch is inserted by its first
@@ -70,9 +70,9 @@ pub(super) fn history_rows(batch: &Batch<'_>) -> Rows {
 
 /// Returns a row of person key, statement ID and final remark for each statement whose doubt changed.
 pub(super) fn number_remark_rows(batch: &Batch<'_>) -> Rows {
-    let all = batch.recast.iter().map(|(person, said, is_doubted)| ((&batch.person(*person).key, said), *is_doubted));
+    let all = batch.recast.iter().map(|(person, statement, is_doubted)| ((&batch.person(*person).key, statement), *is_doubted));
     let last: BTreeMap<_, _> = all.collect();
-    last.into_iter().map(|(said, is_doubted)| (said, if is_doubted { OTHER_NAME } else { "" })).collect()
+    last.into_iter().map(|(statement, is_doubted)| (statement, if is_doubted { OTHER_NAME } else { "" })).collect()
 }
 
 pub(super) fn names(batch: &Batch<'_>) -> Rows {
@@ -84,11 +84,11 @@ pub(super) fn names(batch: &Batch<'_>) -> Rows {
     counts.into_iter().collect()
 }
 
-pub(super) fn numbers(batch: &Batch<'_>, lore: &MatchContext) -> Result<Rows, Error> {
+pub(super) fn numbers(batch: &Batch<'_>, context: &MatchContext) -> Result<Rows, Error> {
     let mut rows = Vec::new();
-    for (person, number, asked) in &batch.numbers {
-        let sealed = lore.keys.seal(match_context::NUMBER, &number.text)?;
-        rows.push((&number.hash, &batch.person(*person).key, sealed, number.class.as_str(), &asked.event));
+    for (person, number, query) in &batch.numbers {
+        let sealed = context.keys.seal(match_context::NUMBER, &number.text)?;
+        rows.push((&number.hash, &batch.person(*person).key, sealed, number.class.as_str(), &query.event));
     }
     rows.sort_by_key(|(hash, ..)| *hash);
     Ok(rows.into_iter().collect())
@@ -107,49 +107,50 @@ pub(super) fn moved(batch: &Batch<'_>) -> Vec<Value> {
 /// and needs none.
 pub(super) fn retired(batch: &Batch<'_>, at: i64) -> Vec<Value> {
     let seen = batch.merges.iter().filter(|(retired, _)| !batch.seats[*retired as usize].is_new);
-    let rows = seen.map(|(retired, asked)| {
+    let rows = seen.map(|(retired, query)| {
         let (old, new) = (&batch.seats[*retired as usize], batch.person(*retired));
-        retired_row(old.key.as_str(), new.key.as_str(), "evidence", asked.event.as_str(), at)
+        retired_row(old.key.as_str(), new.key.as_str(), "evidence", query.event.as_str(), at)
     });
     rows.collect()
 }
 
 /// Builds a row for [`retire`](super::retire). The change ID includes the time, because a key can be revived by a split and
 /// retired again.
-pub(in crate::identity) fn retired_row(old: &str, new: &str, why: &str, event: &str, at: i64) -> Value {
-    json!({"old": old, "new": new, "why": why, "e": event, "at": at.to_string(), "id": format!("merged:{old}:{at}")})
+pub(in crate::identity) fn retired_row(old: &str, new: &str, reason: &str, event: &str, at: i64) -> Value {
+    json!({"old": old, "new": new, "why": reason, "e": event, "at": at.to_string(), "id": format!("merged:{old}:{at}")})
 }
 
 /// Derives a review task ID from `parts`, usually the reason, two person keys and an ID number hash.
-pub(in crate::identity) fn review_id(lore: &MatchContext, parts: &[&str]) -> String {
-    hex::encode(&lore.keys.hash(b"review", parts)[..16])
+pub(in crate::identity) fn review_id(context: &MatchContext, parts: &[&str]) -> String {
+    hex::encode(&context.keys.hash(b"review", parts)[..16])
 }
 
 /// Builds the row of a review task. Its ID is derived from the question, so the same question is asked only once, whatever
 /// the answer was.
-pub(super) fn review_row(batch: &Batch<'_>, ask: &PendingReview<'_>, lore: &MatchContext) -> Value {
-    let (person, other) = (&batch.person(ask.person).key, &batch.person(ask.other).key);
-    let hash = ask.statement.number.as_ref().map_or("", |number| &number.hash);
-    let parts = match ask.is_second_thought {
+pub(super) fn review_row(batch: &Batch<'_>, review: &PendingReview<'_>, context: &MatchContext) -> Value {
+    let (person, other) = (&batch.person(review.person).key, &batch.person(review.other).key);
+    let hash = review.statement.number.as_ref().map_or("", |number| &number.hash);
+    let parts = match review.is_second_thought {
         // The ID is the same whichever record raises the question again.
-        true => [ask.reason, person.min(other).as_str(), person.max(other).as_str(), ""],
+        true => [review.reason, person.min(other).as_str(), person.max(other).as_str(), ""],
         // One task covers all persons who share a reference.
-        false if ask.reason == OTHER_REFERENCE_NAME && person != other => [ask.reason, &ask.asked.reference_id, "", ""],
+        false if review.reason == OTHER_REFERENCE_NAME && person != other => [review.reason, &review.asked.reference_id, "", ""],
         // One task per record, because each may belong to a different person. `Batch::renumbering` finds the answer by this
         // ID.
-        false if ask.reason == TWO_NUMBERS && ask.score.is_none() => [ask.reason, ask.asked.id, other.as_str(), hash],
-        false => [ask.reason, person.as_str(), other.as_str(), hash],
+        false if review.reason == TWO_NUMBERS && review.score.is_none() => [review.reason, review.asked.id, other.as_str(), hash],
+        false => [review.reason, person.as_str(), other.as_str(), hash],
     };
-    let id = review_id(lore, &parts);
-    let (asked, score) = (ask.asked, ask.score.as_ref());
+    let id = review_id(context, &parts);
+    let (query, score) = (review.asked, review.score.as_ref());
     let bits = score.map_or(0, |score| tenths(score.bits));
-    let evidence = match is_about_two(ask.reason) {
-        true => Evidence::Match { tenths: bits, model: lore.weights.version.clone() },
+    let evidence = match is_about_two(review.reason) {
+        true => Evidence::Match { tenths: bits, model: context.weights.version.clone() },
         false => Evidence::Number,
     };
-    let (persons, weighed) = ([person.as_str(), other.as_str()], score.map(|score| (&batch.engine.judge, score)));
-    let (system, event, record, statement) = (asked.system.as_str(), asked.event.as_str(), asked.id, &ask.statement.id);
-    NewReviewTask { id: &id, reason: ask.reason, persons, evidence, weighed, system, event, record, statement }.row(lore)
+    let (persons, scored) = ([person.as_str(), other.as_str()], score.map(|score| (&batch.engine.judge, score)));
+    let (system, event, record, statement) = (query.system.as_str(), query.event.as_str(), query.id, &review.statement.id);
+    NewReviewTask { id: &id, reason: review.reason, persons, evidence, weighed: scored, system, event, record, statement }
+        .row(context)
 }
 
 pub(super) fn text(evidence: &Evidence) -> String {

@@ -1,4 +1,5 @@
-//! A number that ends in 000 beside one that a person holds. It finds her no more, but what was done under it may be hers.
+//! Finds a secondary number ending in 000, which a person's records give besides the number that they hold. It no longer resolves
+//! to them, but data filed under it may be theirs.
 
 use std::collections::BTreeSet;
 
@@ -10,27 +11,27 @@ use crate::identity::{
 };
 use store::{Arg, Error, Store};
 
-/// What the records say of whoever holds a number. Rows: its hash, and the number's place among those that are asked.
+/// Selects the statements of the holders of the given numbers. Input rows: number hash and the number's index in the request.
 const SAID: &str = "SELECT CAST(value ->> 1 AS BIGINT), said.sealed FROM {rows} \
      CROSS JOIN person_identifier a CROSS JOIN source_record s CROSS JOIN statement said \
      WHERE a.number_hash = value ->> 0 AND a.active = 1 AND s.person_key = a.person_key AND said.said_id = s.said_id";
 const HELD: &str =
     "SELECT i.number_hash FROM {rows} CROSS JOIN person_identifier i WHERE i.number_hash = value ->> 0 AND i.active = 1";
 
-/// The second numbers of the holders of these, each with the place of the held one: a record of hers gives it, and it can lead to
-/// nobody else.
+/// Returns the secondary numbers of the holders of `held`, each with the index of the held number. One of the holder's records
+/// must give it, and it must not resolve to anyone else.
 ///
 /// # Errors
-/// The store failed, or what a record says cannot be opened.
+/// The database failed, or a statement cannot be decrypted.
 pub async fn seconds(store: &Store, keys: &IdentityKeys, held: &[&str]) -> Result<BTreeSet<(usize, String)>, Error> {
     let mut found = BTreeSet::new();
     if held.is_empty() {
         return Ok(found);
     }
-    let asked = Arg::rows(held.iter().map(|number| keys.number_hash(number)).zip(0_i64..));
-    for row in store.read(SAID, &[asked]).await? {
-        let place = usize::try_from(row.int(0)).unwrap_or_default();
-        found.extend(second(&match_context::unseal(keys, row.str(1))?, held[place]).map(|number| (place, number)));
+    let hashed = Arg::rows(held.iter().map(|number| keys.number_hash(number)).zip(0_i64..));
+    for row in store.read(SAID, &[hashed]).await? {
+        let index = usize::try_from(row.int(0)).unwrap_or_default();
+        found.extend(second(&match_context::unseal(keys, row.str(1))?, held[index]).map(|number| (index, number)));
     }
     for sql in [CLAIMANTS, HELD] {
         if found.is_empty() {
@@ -43,12 +44,13 @@ pub async fn seconds(store: &Store, keys: &IdentityKeys, held: &[&str]) -> Resul
     Ok(found)
 }
 
-/// What a spreadsheet has left of the held number is a mistake, and may have been a twin's too.
-fn second(said: &RawAttributes, held: &str) -> Option<String> {
-    let given = said.number.as_deref()?;
+/// Returns a statement's secondary number. A truncated form of the held number does not count, because it may be a twin's too.
+fn second(attributes: &RawAttributes, held: &str) -> Option<String> {
+    let given = attributes.number.as_deref()?;
     let number = uncut(given)?.text().to_owned();
-    let is_lent = said.name.as_deref().is_some_and(|name| is_borrowed_number(given, said.birth_date.as_deref(), name));
-    (!is_lent && number.get(..15) != held.get(..15)).then_some(number)
+    let is_borrowed =
+        attributes.name.as_deref().is_some_and(|name| is_borrowed_number(given, attributes.birth_date.as_deref(), name));
+    (!is_borrowed && number.get(..15) != held.get(..15)).then_some(number)
 }
 
 #[cfg(test)]
@@ -56,14 +58,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cut_number_and_a_mothers_are_no_second_ones() {
+    fn truncated_or_borrowed_number_is_not_secondary() {
         let of = |name: &str, held| {
-            let said = RawAttributes {
+            let attributes = RawAttributes {
                 name: Some(name.to_owned()),
                 number: Some("220171195006013000".to_owned()),
                 ..RawAttributes::default()
             };
-            second(&said, held)
+            second(&attributes, held)
         };
         assert_eq!(of("王金花", "220171193506200081").as_deref(), Some("220171195006013000"));
         assert_eq!(of("王金花", "220171195006013027"), None);

@@ -61,15 +61,15 @@ impl KeyHolders {
             named.push((row.text(1), row.text(2)));
             holders.events.entry(row.text(0)).or_default().insert(row.text(1));
         }
-        let lines = line::with_person_keys(store, named).await?;
+        let ledger_rows = line::with_person_keys(store, named).await?;
         let ends = store.read("SELECT chain, seq FROM stored_ids_until", &[]).await?;
         let stored_ids_until: BTreeMap<&str, i64> = ends.iter().map(|row| (row.str(0), row.int(1))).collect();
-        for (key, line) in lines.into_iter().filter(|(_, line)| line.is(Kind::Received)) {
+        for (key, line) in ledger_rows.into_iter().filter(|(_, line)| line.is(Kind::Received)) {
             let body = line.body_json();
             let occurrence = body["occurrence"].as_str().unwrap_or_default().into();
             let is_from_before = stored_ids_until.get(line.chain.as_str()).is_some_and(|end| line.seq <= *end);
             for to in body["to"].as_array().into_iter().flatten() {
-                let text = |place: usize| to[place].as_str().unwrap_or_default().to_owned();
+                let text = |index: usize| to[index].as_str().unwrap_or_default().to_owned();
                 let sent = holders.by_key.entry(key.clone()).or_default().entry(text(0)).or_default();
                 (sent.agreement, sent.purpose) = (text(1), text(2));
                 if line.system != SYSTEM {
@@ -86,16 +86,16 @@ impl KeyHolders {
     /// Returns the given subscriptions that hold the changed key, with the events that each was sent under either key.
     pub(super) fn receivers_to_notify(&mut self, event: &IdentityEvent, subscriptions: &[SubscriptionId]) -> Receivers {
         let mut receivers = self.by_key.get(old_key(event)).cloned().unwrap_or_default();
-        receivers.retain(|name, _| subscriptions.iter().any(|known| known.as_str() == name));
+        receivers.retain(|name, _| subscriptions.iter().any(|existing| existing.as_str() == name));
         // A merge may be undone before it is published. Record that these receivers hold both keys, so that they get the next
         // event too.
         for (name, sent) in &mut receivers {
             for key in [&event.other_key, &event.person_key] {
-                let known = self.by_key.entry(key.as_str().to_owned()).or_default().entry(name.clone()).or_default();
-                for (event, ids) in std::mem::take(&mut known.events) {
+                let existing = self.by_key.entry(key.as_str().to_owned()).or_default().entry(name.clone()).or_default();
+                for (event, ids) in std::mem::take(&mut existing.events) {
                     sent.events.entry(event).or_default().extend(ids);
                 }
-                known.clone_from(sent);
+                existing.clone_from(sent);
             }
         }
         receivers
@@ -104,7 +104,7 @@ impl KeyHolders {
     /// Returns whether an event belongs to the split-off person: the split moved it, or it was stored later and refers only
     /// to that person.
     pub(super) fn moved_by_split(&self, split: &IdentityEvent, event: &str) -> bool {
-        let speaks = |key: &str| self.events.get(key).is_some_and(|events| events.contains(event));
-        speaks(&split.id) || speaks(split.other_key.as_str()) && !speaks(split.person_key.as_str())
+        let refers_to = |key: &str| self.events.get(key).is_some_and(|events| events.contains(event));
+        refers_to(&split.id) || refers_to(split.other_key.as_str()) && !refers_to(split.person_key.as_str())
     }
 }

@@ -17,7 +17,7 @@ pub const URL_REFUSED: Code = Code::new(6020);
 /// Plain `http` is allowed only for loopback (tests, or a TLS sidecar), because personal data must not travel unencrypted.
 pub fn check_url(text: &str, allow: &[Network]) -> Result<Url, Fault> {
     let refuse = |message: &str, expected: &str| Err(Fault::new(URL_REFUSED, message).expected(expected));
-    let Ok(url) = Url::parse(text) else { return refuse("the URL cannot be read", "https://host/path") };
+    let Ok(url) = Url::parse(text) else { return refuse("the URL is invalid", "https://host/path") };
     let loopback_only = !allow.is_empty() && allow.iter().all(is_loopback);
     if url.scheme() != "https" && !(url.scheme() == "http" && loopback_only) {
         return refuse("the URL has the wrong scheme", "https");
@@ -26,13 +26,13 @@ pub fn check_url(text: &str, allow: &[Network]) -> Result<Url, Fault> {
     let authority = text.strip_prefix(url.scheme()).and_then(|rest| rest.strip_prefix("://"));
     let authority = authority.and_then(|rest| rest.split(['/', '?', '#']).next()).filter(|host| !host.is_empty());
     let Some(authority) = authority.filter(|_| !text.contains(|c: char| c.is_whitespace() || c.is_control())) else {
-        return refuse("the URL is written in an unusual way", "https://host/path");
+        return refuse("the URL has a non-standard form", "https://host/path");
     };
     if !url.username().is_empty() || url.password().is_some() || authority.contains(['@', '\\']) {
-        return refuse("the URL holds user information", "a host without `user@`");
+        return refuse("the URL contains user information", "a host without `user@`");
     }
     if url.fragment().is_some() {
-        return refuse("the URL holds a fragment", "a URL without `#`");
+        return refuse("the URL contains a fragment", "a URL without `#`");
     }
     let address = match url.host() {
         // Reject obfuscated IPv4 addresses such as 2130706433, 0x7f.1, 0177.0.0.1 and full-width digits.
@@ -113,12 +113,12 @@ mod tests {
     }
 
     #[test]
-    fn every_range_of_the_guard_is_read() {
+    fn all_built_in_ranges_parse() {
         assert_eq!((LOOPBACK.len(), FORBIDDEN_RANGES.len()), (2, 15));
     }
 
     #[test]
-    fn tricks_in_urls_are_refused() {
+    fn rejects_obfuscated_and_forbidden_urls() {
         let allow = networks(&["0.0.0.0/0", "::/0"]);
         for url in [
             "http://partner.example/",
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn mapped_addresses_are_judged_as_what_they_carry() {
+    fn ipv4_mapped_addresses_are_checked_as_ipv4() {
         let allow = networks(&["10.0.0.0/8", "::/0"]);
         assert_eq!(permit("::ffff:10.1.2.3".parse().unwrap(), &allow), Some("10.1.2.3".parse().unwrap()));
         assert_eq!(permit("::ffff:127.0.0.1".parse().unwrap(), &allow), None);

@@ -75,7 +75,7 @@ pub struct PartnerResponse {
     pub status: StatusCode,
     /// All response headers.
     pub headers: HeaderMap,
-    /// At most [`Limits::answer`] bytes.
+    /// At most [`Limits::max_body`] bytes.
     pub body: Bytes,
 }
 
@@ -83,19 +83,19 @@ pub struct PartnerResponse {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The host name resolves to no address in the partner's networks.
-    #[error("the partner's name has no address inside its networks")]
+    #[error("the partner's host name resolves to no address in its allowed networks")]
     AddressRefused,
     /// The connection was refused, there is no route, or TLS failed.
-    #[error("no connection to the partner")]
+    #[error("cannot connect to the partner")]
     NoConnection,
     /// The certificate is for another host name, or comes from an untrusted CA.
     #[error("the partner's certificate is not trusted")]
     Untrusted,
     /// A timeout expired. The partner may or may not have processed the request.
-    #[error("the partner did not answer within the time limit")]
+    #[error("the partner did not respond before the timeout")]
     TimedOut,
     /// The response ended early. The partner may or may not have processed the request.
-    #[error("the partner's answer broke off")]
+    #[error("the partner's response was cut off")]
     BrokenAnswer,
 }
 
@@ -103,14 +103,17 @@ impl Error {
     /// Converts this into an error with a code and hint. It contains no host name or content.
     pub fn fault(self) -> Fault {
         let (code, hint) = match self {
-            Self::AddressRefused => (ADDRESS_REFUSED, "compare `allow` of the partner with the addresses of its name"),
+            Self::AddressRefused => {
+                (ADDRESS_REFUSED, "compare the partner's `allow` setting with the addresses of its host name")
+            }
             Self::NoConnection => (NO_CONNECTION, "check the partner's service, the route to it and its certificate"),
             Self::Untrusted => (
                 NO_CONNECTION,
-                "name its authorities in `ca_file`, intermediate ones too; it must be in date and have the host in `subjectAltName`",
+                "list its CAs in `ca_file`, including intermediates, and check that the certificate is not expired and has \
+                 the host in `subjectAltName`",
             ),
-            Self::TimedOut => (TIMED_OUT, "check the partner's service, or raise `timeout` of the partner"),
-            Self::BrokenAnswer => (BROKEN_ANSWER, "the partner's service or a proxy before it closes connections early"),
+            Self::TimedOut => (TIMED_OUT, "check the partner's service, or raise the partner's `timeout`"),
+            Self::BrokenAnswer => (BROKEN_ANSWER, "the partner's service, or a proxy in front of it, closes connections early"),
         };
         Fault::new(code, self.to_string()).hint(hint)
     }
@@ -146,7 +149,7 @@ impl Client {
     /// Like [`Client::new`], with a custom DNS resolver.
     pub fn with_lookup(url: &str, allow: &[Network], limits: Limits, ca: Option<&[u8]>, lookup: Lookup) -> Result<Self, Fault> {
         let url = check_url(url, allow)?;
-        let no_client = |reason: &str| Fault::new(NO_CLIENT, format!("the HTTP client cannot be made: {reason}"));
+        let no_client = |reason: &str| Fault::new(NO_CLIENT, format!("cannot create the HTTP client: {reason}"));
         let mut builder = reqwest::Client::builder()
             .redirect(Policy::none())
             .no_proxy()
@@ -160,14 +163,14 @@ impl Client {
         if let Some(pem) = ca {
             let certificates = reqwest::Certificate::from_pem_bundle(pem).unwrap_or_default();
             if certificates.is_empty() {
-                return Err(no_client("`ca_file` holds no PEM certificate"));
+                return Err(no_client("`ca_file` contains no PEM certificate"));
             }
             builder = builder.tls_certs_only(certificates);
         } else if url.scheme() == "http" {
             // The client never leaves its plain HTTP URL, so it need not load the system's CAs.
             builder = builder.tls_certs_only([]);
         }
-        let http = builder.build().map_err(|_| no_client("TLS cannot start"))?;
+        let http = builder.build().map_err(|_| no_client("cannot initialise TLS"))?;
         Ok(Self { http, url, limits })
     }
 
@@ -233,7 +236,7 @@ fn classify(error: &reqwest::Error) -> Error {
 
 /// The resolver's error when a name has no address in the allowed networks.
 #[derive(Debug, thiserror::Error)]
-#[error("no address of the name is allowed")]
+#[error("the host name resolves to no allowed address")]
 struct AddressNotAllowed;
 
 struct Resolver {
@@ -274,7 +277,7 @@ mod tests {
         texts.iter().map(|text| text.parse().unwrap()).collect()
     }
 
-    async fn server(answer: &'static [u8]) -> (u16, Arc<AtomicUsize>) {
+    async fn server(response: &'static [u8]) -> (u16, Arc<AtomicUsize>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let calls = Arc::new(AtomicUsize::new(0));
@@ -284,17 +287,17 @@ mod tests {
                 counted.fetch_add(1, Ordering::SeqCst);
                 let mut buffer = [0; 4096];
                 let _ = stream.read(&mut buffer).await;
-                let _ = stream.write_all(answer).await;
+                let _ = stream.write_all(response).await;
             }
         });
         (port, calls)
     }
 
     fn client(url: &str, addresses: Vec<Vec<&'static str>>) -> Client {
-        let turn = Arc::new(AtomicUsize::new(0));
+        let calls = Arc::new(AtomicUsize::new(0));
         let lookup: Lookup = Arc::new(move |_| {
-            let turn = turn.fetch_add(1, Ordering::SeqCst);
-            let answer = addresses[turn.min(addresses.len() - 1)].iter().map(|text| text.parse().unwrap()).collect();
+            let calls = calls.fetch_add(1, Ordering::SeqCst);
+            let answer = addresses[calls.min(addresses.len() - 1)].iter().map(|text| text.parse().unwrap()).collect();
             Box::pin(async move { Ok(answer) })
         });
         Client::with_lookup(url, &networks(&["127.0.0.1/32"]), Limits::within(Duration::from_secs(3)), None, lookup).unwrap()
@@ -307,7 +310,7 @@ mod tests {
     const CLOSING: &[u8] = b"HTTP/1.1 204 No Content\r\nconnection: close\r\n\r\n";
 
     #[tokio::test]
-    async fn a_name_is_only_reached_in_its_networks() {
+    async fn connects_only_to_addresses_in_the_allowed_networks() {
         let (port, calls) = server(CLOSING).await;
         let url = format!("http://partner.example:{port}/");
         assert_eq!(post(&client(&url, vec![vec!["127.0.0.2"]])).await, Err(Error::AddressRefused));
@@ -317,7 +320,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_changing_answer_makes_no_difference() {
+    async fn dns_rebinding_is_refused() {
         let (port, calls) = server(CLOSING).await;
         let client = client(&format!("http://partner.example:{port}/"), vec![vec!["127.0.0.1"], vec!["127.0.0.2"]]);
         assert_eq!(post(&client).await, Ok(204));
@@ -326,7 +329,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_resolver_that_never_answers_is_a_time_out() {
+    async fn resolver_that_never_answers_times_out() {
         let lookup: Lookup = Arc::new(|_| Box::pin(std::future::pending()));
         let limits = Limits::within(Duration::from_millis(300));
         let client =
@@ -335,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_file_must_hold_one() {
+    fn ca_file_must_contain_a_certificate() {
         let client = |pem: &str| {
             Client::new(
                 "https://partner.example/",
@@ -349,7 +352,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn redirects_are_answers() {
+    async fn redirect_is_returned_and_not_followed() {
         let (port, _) =
             server(b"HTTP/1.1 302 Found\r\nlocation: http://127.0.0.1:1/\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
                 .await;
@@ -368,7 +371,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_breaks_off_is_no_answer() {
+    async fn truncated_response_is_an_error() {
         let (port, _) = server(b"HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nhalf").await;
         let client = client(&format!("http://partner.example:{port}/"), vec![vec!["127.0.0.1"]]);
         assert_eq!(post(&client).await, Err(Error::BrokenAnswer));

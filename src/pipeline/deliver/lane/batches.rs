@@ -83,8 +83,8 @@ impl Lane {
             Ok(failure) => failure,
             Err(error) => Some(Outcome::Unavailable { fault: error.fault(), retry_after: None }),
         };
-        let in_doubt = deliveries.iter().filter(|delivery| self.is_suspect(&delivery.event.partitionkey));
-        self.doubted.store(in_doubt.count(), Ordering::Relaxed);
+        let suspects = deliveries.iter().filter(|delivery| self.is_suspect(&delivery.event.partitionkey));
+        self.doubted.store(suspects.count(), Ordering::Relaxed);
         // Without a failure, every delivery has its own outcome.
         progress.outcomes.into_iter().filter_map(|outcome| outcome.or_else(|| rest.clone())).collect()
     }
@@ -123,7 +123,7 @@ impl Lane {
         let rank = |batch: &[usize]| {
             let first = *batch.first()?;
             let failures =
-                self.lock_suspects().get(&progress.deliveries[first].event.partitionkey).map_or(0, |doubt| doubt.failures);
+                self.lock_suspects().get(&progress.deliveries[first].event.partitionkey).map_or(0, |suspect| suspect.failures);
             Some((failures.saturating_sub(FAILURES_BEFORE_YIELDING - 1), first))
         };
         let best = progress.stored.iter().enumerate().filter_map(|(at, batch)| Some((rank(batch)?, at))).min();
@@ -147,8 +147,8 @@ impl Lane {
             if stored.contains(&index) || waiting.contains(key) {
                 waiting.insert(key);
             } else if is_key_change(delivery) && !waiting.is_empty() {
-                // A merge or split concerns records of any key, so it waits for all earlier ones. As a key in doubt it makes
-                // the worker fetch further deliveries.
+                // A merge or split concerns records of any key, so it waits for all earlier ones. Marking its key as suspect
+                // makes the worker fetch further deliveries.
                 waiting.insert(key);
                 self.lock_suspects().entry(key.clone()).or_default();
             } else if batch.len() < limit && ids.insert(&delivery.id) {

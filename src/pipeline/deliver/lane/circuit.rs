@@ -63,8 +63,8 @@ struct Inner {
 }
 
 impl Circuit {
-    pub fn new(pauses: CircuitBackoff) -> Self {
-        Self { pauses, inner: Mutex::default(), asked: Arc::default() }
+    pub fn new(backoff: CircuitBackoff) -> Self {
+        Self { pauses: backoff, inner: Mutex::default(), asked: Arc::default() }
     }
 
     /// Creates the circuit breaker for a second lane to the same partner. Only the `Retry-After` deadline is shared.
@@ -78,8 +78,8 @@ impl Circuit {
 
     /// Records a `Retry-After` deadline.
     pub fn set_retry_after(&self, until: Instant) {
-        let mut asked = self.asked();
-        *asked = asked.max(Some(until));
+        let mut retry_after = self.asked();
+        *retry_after = retry_after.max(Some(until));
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -98,8 +98,8 @@ impl Circuit {
     /// Decides whether a request may be sent now. Only one caller gets the probe. If it never reports back, another gets one
     /// after the maximum backoff.
     pub fn admit(&self, now: Instant) -> Admission {
-        let (mut inner, asked) = (self.inner(), self.asked().filter(|until| now < *until));
-        let Some(until) = inner.until.max(asked) else { return Admission::Pass };
+        let (mut inner, retry_after) = (self.inner(), self.asked().filter(|until| now < *until));
+        let Some(until) = inner.until.max(retry_after) else { return Admission::Pass };
         if now < until {
             return Admission::Wait(until - now);
         }
@@ -113,11 +113,11 @@ impl Circuit {
     }
 
     /// Opens the circuit and returns the backoff. `jitter`, from 0 to 1, keeps many lanes from retrying at once.
-    pub fn failed(&self, now: Instant, asked: Option<Duration>, jitter: f64) -> Duration {
+    pub fn failed(&self, now: Instant, retry_after: Option<Duration>, jitter: f64) -> Duration {
         let mut inner = self.inner();
         let doubled = self.pauses.first.saturating_mul(1 << inner.failures.min(16)).min(self.pauses.most);
         // Between half and the whole of the pause ("equal jitter").
-        let pause = doubled.mul_f64(0.5 + 0.5 * jitter.clamp(0.0, 1.0)).max(asked.unwrap_or_default());
+        let pause = doubled.mul_f64(0.5 + 0.5 * jitter.clamp(0.0, 1.0)).max(retry_after.unwrap_or_default());
         *inner = Inner { failures: inner.failures.saturating_add(1), until: Some(now + pause), probing: false };
         pause
     }
@@ -130,7 +130,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     #[test]
-    fn pauses_grow_to_their_limit_and_end_with_a_success() {
+    fn backoff_doubles_up_to_the_limit_and_resets_on_success() {
         let circuit = Circuit::new(CircuitBackoff::default());
         let mut now = Instant::now();
         assert_eq!(circuit.admit(now), Admission::Pass);
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partner_may_ask_for_a_longer_pause() {
+    fn retry_after_can_only_lengthen_the_backoff() {
         let circuit = Circuit::new(CircuitBackoff::default());
         let now = Instant::now();
         assert_eq!(circuit.failed(now, Some(SECOND * 900), 0.5), SECOND * 900);
@@ -159,11 +159,11 @@ mod tests {
     }
 
     #[test]
-    fn one_probe_at_a_time_but_never_none_for_ever() {
+    fn allows_one_probe_at_a_time_and_replaces_a_lost_one() {
         let circuit = Circuit::new(CircuitBackoff::default());
         let now = Instant::now() + circuit.failed(Instant::now(), None, 1.0) + SECOND;
         assert_eq!(circuit.admit(now), Admission::Probe);
-        std::assert_matches!(circuit.admit(now), Admission::Wait(_), "the probe is out");
-        assert_eq!(circuit.admit(now + SECOND * 300), Admission::Probe, "its holder vanished");
+        std::assert_matches!(circuit.admit(now), Admission::Wait(_), "a probe is already in flight");
+        assert_eq!(circuit.admit(now + SECOND * 300), Admission::Probe, "the first probe never reported back");
     }
 }

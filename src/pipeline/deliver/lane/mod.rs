@@ -131,18 +131,21 @@ impl Lane {
             return Box::pin(self.in_batches(outbox, batch)).await;
         }
         let failures: Vec<u32> = {
-            let doubts = self.lock_suspects();
-            batch.iter().map(|delivery| doubts.get(&delivery.event.partitionkey).map_or(0, |doubt| doubt.failures)).collect()
+            let suspects = self.lock_suspects();
+            batch
+                .iter()
+                .map(|delivery| suspects.get(&delivery.event.partitionkey).map_or(0, |suspect| suspect.failures))
+                .collect()
         };
-        let doubted = failures.iter().filter(|failures| **failures > 0).count();
-        self.doubted.store(doubted, Ordering::Relaxed);
-        if doubted == 0 {
+        let suspect_count = failures.iter().filter(|failures| **failures > 0).count();
+        self.doubted.store(suspect_count, Ordering::Relaxed);
+        if suspect_count == 0 {
             return self.in_order(batch).await;
         }
         let mut order: Vec<usize> = (0..batch.len()).collect();
         order.sort_by_key(|index| failures[*index]);
-        let turned: Vec<Delivery> = order.iter().map(|index| batch[*index].clone()).collect();
-        let mut outcomes: Vec<(usize, Outcome)> = order.into_iter().zip(self.in_order(&turned).await).collect();
+        let reordered: Vec<Delivery> = order.iter().map(|index| batch[*index].clone()).collect();
+        let mut outcomes: Vec<(usize, Outcome)> = order.into_iter().zip(self.in_order(&reordered).await).collect();
         outcomes.sort_by_key(|(index, _)| *index);
         outcomes.into_iter().map(|(_, outcome)| outcome).collect()
     }
@@ -158,11 +161,11 @@ impl Lane {
             let rest = &batch[outcomes.len()..];
             let free = rest.iter().take_while(|delivery| !held.contains(&delivery.event.partitionkey)).count();
             let chunk = &rest[..free.min(self.chunk_size(rest))];
-            let answers = self.step(chunk).await;
-            let refused = chunk.iter().zip(&answers).filter(|(_, answer)| matches!(answer, Outcome::Refused(_)));
+            let results = self.step(chunk).await;
+            let refused = chunk.iter().zip(&results).filter(|(_, result)| matches!(result, Outcome::Refused(_)));
             held.extend(refused.map(|(delivery, _)| &delivery.event.partitionkey));
-            let stopped = answers.iter().rev().find(|answer| matches!(answer, Outcome::Unavailable { .. })).cloned();
-            outcomes.extend(answers);
+            let stopped = results.iter().rev().find(|result| matches!(result, Outcome::Unavailable { .. })).cloned();
+            outcomes.extend(results);
             if let Some(outcome) = stopped {
                 fill_remaining(&mut outcomes, batch, &held, &outcome);
             }
@@ -176,10 +179,10 @@ impl Lane {
         if self.state() != State::Closed {
             return 1;
         }
-        let doubts = self.lock_suspects();
-        let sure = rest.iter().take_while(|delivery| !doubts.contains_key(&delivery.event.partitionkey)).count();
+        let suspects = self.lock_suspects();
+        let unsuspected = rest.iter().take_while(|delivery| !suspects.contains_key(&delivery.event.partitionkey)).count();
         let rate = self.rate.as_ref().map_or(usize::MAX, Rate::burst);
-        self.target.batch_size().min(rate).min(sure).max(1)
+        self.target.batch_size().min(rate).min(unsuspected).max(1)
     }
 
     async fn step(&self, chunk: &[Delivery]) -> Vec<Outcome> {
@@ -189,7 +192,7 @@ impl Lane {
             return vec![circuit_open_outcome(remaining); chunk.len()];
         }
         if !self.wait_for_rate(chunk.len()).await {
-            let fault = Fault::new(RATE_LIMITED, "the partner's rate is used up")
+            let fault = Fault::new(RATE_LIMITED, "the partner's rate limit is exhausted")
                 .hint("raise `rate_per_second` if the partner allows it");
             return vec![Outcome::Unavailable { fault, retry_after: Some(Duration::from_secs(1)) }; chunk.len()];
         }
@@ -207,40 +210,43 @@ impl Lane {
         tokio::time::timeout(self.settings.rate_wait, rate.take(count)).await.unwrap_or(false)
     }
 
-    /// Calls the target and updates the circuit breaker and suspect keys. `well` says whether the partner accepted the
+    /// Calls the target and updates the circuit breaker and suspect keys. `was_healthy` says whether the partner accepted the
     /// previous request.
-    async fn attempt(&self, chunk: &[Delivery], well: bool) -> Vec<Outcome> {
-        let mut answers = match tokio::time::timeout(self.settings.hang, self.target.deliver(chunk)).await {
-            Ok(answers) => answers,
-            Err(_) => vec![internal_error_outcome(HUNG, "the target did not come back"); chunk.len()],
+    async fn attempt(&self, chunk: &[Delivery], was_healthy: bool) -> Vec<Outcome> {
+        let mut outcomes = match tokio::time::timeout(self.settings.hang, self.target.deliver(chunk)).await {
+            Ok(outcomes) => outcomes,
+            Err(_) => vec![internal_error_outcome(HUNG, "the delivery target did not return"); chunk.len()],
         };
-        if answers.len() != chunk.len() {
+        if outcomes.len() != chunk.len() {
             // A missing outcome is unknown, so the delivery is retried with the same id.
-            answers.resize(chunk.len(), internal_error_outcome(MISCOUNT, "the target gave another number of answers"));
+            outcomes.resize(
+                chunk.len(),
+                internal_error_outcome(MISCOUNT, "the delivery target returned the wrong number of outcomes"),
+            );
         }
-        if let Some(fault) = self.track_failures(chunk, &answers, well) {
-            answers = vec![Outcome::Refused(fault); chunk.len()];
+        if let Some(fault) = self.track_failures(chunk, &outcomes, was_healthy) {
+            outcomes = vec![Outcome::Refused(fault); chunk.len()];
         }
-        let failures = answers.iter().filter_map(|answer| match answer {
+        let failures = outcomes.iter().filter_map(|outcome| match outcome {
             Outcome::Unavailable { fault, retry_after } if fault.code != OUT_OF_TIME => Some((fault, *retry_after)),
             _ => None,
         });
         // Among concurrent failures, use the one with the longest `Retry-After`, or else the first.
-        let Some((fault, asked)) = failures.rev().max_by_key(|(_, asked)| *asked) else {
+        let Some((fault, requested)) = failures.rev().max_by_key(|(_, requested)| *requested) else {
             self.circuit.succeeded();
-            return answers;
+            return outcomes;
         };
-        if let Some(asked) = asked.filter(|_| fault.code == BUSY) {
-            self.circuit.set_retry_after(Instant::now() + asked);
+        if let Some(requested) = requested.filter(|_| fault.code == BUSY) {
+            self.circuit.set_retry_after(Instant::now() + requested);
         }
-        let pause = self.circuit.failed(Instant::now(), asked, rand::random());
+        let pause = self.circuit.failed(Instant::now(), requested, rand::random());
         tracing::warn!(subscription = %self.subscription, code = %fault.code, pause_ms = pause.as_millis() as u64, "partner unavailable");
-        for answer in &mut answers {
-            if let Outcome::Unavailable { retry_after, .. } = answer {
+        for outcome in &mut outcomes {
+            if let Outcome::Unavailable { retry_after, .. } = outcome {
                 *retry_after = Some(pause);
             }
         }
-        answers
+        outcomes
     }
 }
 
@@ -254,13 +260,16 @@ fn fill_remaining(outcomes: &mut Vec<Outcome>, batch: &[Delivery], held: &HashSe
 }
 
 fn circuit_open_outcome(pause: Duration) -> Outcome {
-    let fault =
-        Fault::new(CIRCUIT_OPEN, "the circuit of the partner is open").hint("it closes by itself when the partner answers again");
+    let fault = Fault::new(CIRCUIT_OPEN, "the partner's circuit breaker is open")
+        .hint("it closes automatically when the partner responds again");
     Outcome::Unavailable { fault, retry_after: Some(pause) }
 }
 
 fn internal_error_outcome(code: Code, message: &str) -> Outcome {
-    Outcome::Unavailable { fault: Fault::new(code, message).hint("a fault of the hub: report it"), retry_after: None }
+    Outcome::Unavailable {
+        fault: Fault::new(code, message).hint("this is a bug in the hub: please report it"),
+        retry_after: None,
+    }
 }
 
 #[cfg(test)]
@@ -272,7 +281,7 @@ mod tests {
 
     const HOUR: Duration = Duration::from_secs(3600);
 
-    /// Answers each call in the same way.
+    /// A target that returns the same outcomes for every call.
     struct Says(Vec<Outcome>);
 
     #[async_trait]
@@ -286,17 +295,16 @@ mod tests {
         Delivery::new(DeliveryId::new(name), placeholder_event(name.as_bytes()))
     }
 
-    /// Only the first failure of a batch was heard.
     #[tokio::test]
-    async fn the_longest_pause_that_is_asked_for_holds() {
+    async fn longest_retry_after_in_a_batch_wins() {
         let busy = |retry_after| Outcome::Unavailable { fault: Fault::new(CIRCUIT_OPEN, "busy"), retry_after };
         let lane = Lane::new("bank".into(), Box::new(Says(vec![busy(None), busy(Some(HOUR)), busy(None)])), Settings::default());
         assert_eq!(lane.deliver(&["a", "b", "c"].map(delivery)).await, vec![busy(Some(HOUR)); 3]);
     }
 
-    /// A delivery that was asked for again called a partner that had said "not for ten minutes".
+    /// A resend must not call a partner that has asked for a pause.
     #[tokio::test]
-    async fn a_second_lane_keeps_the_pause_that_the_first_was_asked_for() {
+    async fn second_lane_honours_the_retry_after_of_the_first() {
         let busy = Outcome::Unavailable { fault: Fault::new(BUSY, "busy"), retry_after: Some(HOUR) };
         let lane = Lane::new("bank".into(), Box::new(Says(vec![busy])), Settings::default());
         let second = lane.second_lane(Box::new(Says(vec![Outcome::Delivered { receipt: "HTTP 204".to_owned() }])));
@@ -306,18 +314,18 @@ mod tests {
         std::assert_matches!(again[0], Outcome::Unavailable { retry_after: Some(pause), .. } if pause > HOUR / 2, "{again:?}");
     }
 
-    /// During a replay a partner was called at twice its rate; with one rate for both, the replay took nearly all of it.
+    /// During a replay, both lanes together stay within the partner's rate, and the replay cannot use all of it.
     #[tokio::test]
-    async fn a_second_lane_has_half_of_the_rate_of_the_first() {
-        let taken = vec![Outcome::Delivered { receipt: "HTTP 204".to_owned() }; 2];
-        let mut lane = Lane::new("bank".into(), Box::new(Says(taken.clone())), Settings::default());
+    async fn second_lane_gets_half_of_the_rate() {
+        let delivered = vec![Outcome::Delivered { receipt: "HTTP 204".to_owned() }; 2];
+        let mut lane = Lane::new("bank".into(), Box::new(Says(delivered.clone())), Settings::default());
         lane.rate = Some(Rate::new(Quota::per_hour(NonZeroU32::new(4).unwrap())));
         lane.settings.rate_wait = Duration::from_millis(10);
-        let second = lane.second_lane(Box::new(Says(taken.clone())));
+        let second = lane.second_lane(Box::new(Says(delivered.clone())));
         let waits = |outcome: &Outcome| matches!(outcome, Outcome::Unavailable { fault, .. } if fault.code == RATE_LIMITED);
         let again = second.deliver(&["a", "b", "c", "d"].map(delivery)).await;
         assert_eq!(again.iter().map(waits).collect::<Vec<_>>(), [false, false, true, true]);
-        assert_eq!(lane.deliver(&["e", "f"].map(delivery)).await, taken);
+        assert_eq!(lane.deliver(&["e", "f"].map(delivery)).await, delivered);
         assert!(waits(&lane.deliver(&[delivery("g")]).await[0]));
     }
 }

@@ -48,36 +48,36 @@ impl Lane {
     }
 
     /// Updates the failure counts of the keys in a request. Returns an error once the delivery or batch is identified as the
-    /// cause and should be dead-lettered. `well` says whether the previous request succeeded.
-    pub(super) fn track_failures(&self, chunk: &[Delivery], answers: &[Outcome], well: bool) -> Option<Fault> {
-        let mut doubts = self.lock_suspects();
-        for (delivery, _) in chunk.iter().zip(answers).filter(|(_, answer)| !matches!(answer, Outcome::Unavailable { .. })) {
-            doubts.remove(&delivery.event.partitionkey);
+    /// cause and should be dead-lettered. `was_healthy` says whether the previous request succeeded.
+    pub(super) fn track_failures(&self, chunk: &[Delivery], outcomes: &[Outcome], was_healthy: bool) -> Option<Fault> {
+        let mut suspects = self.lock_suspects();
+        for (delivery, _) in chunk.iter().zip(outcomes).filter(|(_, outcome)| !matches!(outcome, Outcome::Unavailable { .. })) {
+            suspects.remove(&delivery.event.partitionkey);
         }
         let is_one_request = chunk.len() == 1 || self.outbox.is_some();
-        let Some(Outcome::Unavailable { fault, retry_after }) = answers.first().filter(|_| is_one_request) else { return None };
+        let Some(Outcome::Unavailable { fault, retry_after }) = outcomes.first().filter(|_| is_one_request) else { return None };
         // "Busy" can come from a gateway whose backend crashed, or from a rate limiter. Such a delivery is moved to the back
         // but never dead-lettered.
         let is_busy = fault.code == response::BUSY && retry_after.is_none();
         if !is_busy && !POSSIBLY_CONTENT_RELATED.contains(&fault.code) {
             return None;
         }
-        if doubts.len() >= MAX_SUSPECT_KEYS {
-            doubts.clear();
+        if suspects.len() >= MAX_SUSPECT_KEYS {
+            suspects.clear();
         }
         let keys: HashSet<&PartitionKey> = chunk.iter().map(|delivery| &delivery.event.partitionkey).collect();
         let mut gives_up = true;
         for key in &keys {
-            let doubt = doubts.entry((*key).clone()).or_default();
-            doubt.failures += 1;
-            doubt.beside_others += u32::from(well && !is_busy);
-            gives_up &= doubt.beside_others >= MAX_ISOLATED_FAILURES;
+            let suspect = suspects.entry((*key).clone()).or_default();
+            suspect.failures += 1;
+            suspect.beside_others += u32::from(was_healthy && !is_busy);
+            gives_up &= suspect.beside_others >= MAX_ISOLATED_FAILURES;
         }
         if !gives_up {
             return None;
         }
-        doubts.retain(|key, _| !keys.contains(key));
-        Some(fault.clone().hint("the partner takes other deliveries and fails at this one: ask it why, naming the delivery id"))
+        suspects.retain(|key, _| !keys.contains(key));
+        Some(fault.clone().hint("the partner accepts other deliveries but fails on this one: ask why, quoting the delivery id"))
     }
 }
 
@@ -94,16 +94,16 @@ mod tests {
     };
     use base::envelope::{DeliveryId, Target, event::placeholder_event};
 
-    /// Its service breaks at everything of one key, and takes nothing more of that call.
+    /// A target that fails on every delivery with the key `bad`, and accepts nothing after it in that call.
     struct Picky(Code);
 
     #[async_trait]
     impl Target for Picky {
         async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
             let good = batch.iter().take_while(|delivery| delivery.event.partitionkey.as_str() != "bad").count();
-            let taken = Outcome::Delivered { receipt: "HTTP 204".to_owned() };
+            let delivered = Outcome::Delivered { receipt: "HTTP 204".to_owned() };
             let failed = Outcome::Unavailable { fault: Fault::new(self.0, "failed"), retry_after: None };
-            (0..batch.len()).map(|index| if index < good { taken.clone() } else { failed.clone() }).collect()
+            (0..batch.len()).map(|index| if index < good { delivered.clone() } else { failed.clone() }).collect()
         }
     }
 
@@ -113,10 +113,10 @@ mod tests {
         Delivery::new(DeliveryId::new(key), event)
     }
 
-    /// The round in which the bad one is set aside; the others arrive from the third on.
+    /// Returns the round in which the bad delivery is rejected. The others must be delivered from the third round on.
     async fn set_aside(code: Code) -> Option<u32> {
-        let pauses = CircuitBackoff { first: Duration::from_millis(2), most: Duration::from_millis(4) };
-        let lane = Lane::new("bank".into(), Box::new(Picky(code)), Settings { pauses, ..Settings::default() });
+        let backoff = CircuitBackoff { first: Duration::from_millis(2), most: Duration::from_millis(4) };
+        let lane = Lane::new("bank".into(), Box::new(Picky(code)), Settings { pauses: backoff, ..Settings::default() });
         for round in 0..2 * MAX_ISOLATED_FAILURES {
             let outcomes = lane.deliver(&[delivery("bad"), delivery("bad"), delivery(&format!("good{round}"))]).await;
             assert!(round < 2 || matches!(outcomes[2], Outcome::Delivered { .. }), "{code} {round}: {outcomes:?}");
@@ -129,9 +129,9 @@ mod tests {
         None
     }
 
-    /// One that was always answered with a redirect, 410 or 503 was every probe, and nothing else came any more.
+    /// A delivery that always gets a redirect, 410 or 503 must not take every probe and block the rest.
     #[tokio::test]
-    async fn a_delivery_that_breaks_the_partner_stops_only_itself() {
+    async fn always_failing_delivery_does_not_block_the_others() {
         for code in [response::SERVER_ERROR, response::REDIRECTED, response::GONE, response::UNEXPECTED] {
             assert!(set_aside(code).await >= Some(MAX_ISOLATED_FAILURES), "{code}");
         }
@@ -139,11 +139,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn others_come_beside_what_is_in_doubt() {
-        let pauses = CircuitBackoff { first: Duration::from_millis(2), most: Duration::from_millis(4) };
-        let lane = Lane::new("bank".into(), Box::new(Picky(response::SERVER_ERROR)), Settings { pauses, ..Settings::default() });
+    async fn batch_size_grows_by_the_suspect_deliveries() {
+        let backoff = CircuitBackoff { first: Duration::from_millis(2), most: Duration::from_millis(4) };
+        let lane = Lane::new(
+            "bank".into(),
+            Box::new(Picky(response::SERVER_ERROR)),
+            Settings { pauses: backoff, ..Settings::default() },
+        );
         let usual = lane.batch_size();
-        // Both fail together, then one alone: from then on their key is in doubt.
+        // Both fail together, then one fails alone. From then on their key is suspect.
         for more in [0, 0, 2] {
             lane.deliver(&[delivery("bad"), delivery("bad")]).await;
             assert_eq!(lane.batch_size(), usual + more);
@@ -154,9 +158,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_partner_that_is_away_refuses_nothing() {
-        let pauses = CircuitBackoff { first: Duration::from_millis(2), most: Duration::from_millis(4) };
-        let lane = Lane::new("bank".into(), Box::new(Picky(response::SERVER_ERROR)), Settings { pauses, ..Settings::default() });
+    async fn unavailable_partner_rejects_nothing() {
+        let backoff = CircuitBackoff { first: Duration::from_millis(2), most: Duration::from_millis(4) };
+        let lane = Lane::new(
+            "bank".into(),
+            Box::new(Picky(response::SERVER_ERROR)),
+            Settings { pauses: backoff, ..Settings::default() },
+        );
         for _ in 0..20 {
             let outcomes = lane.deliver(&[delivery("bad")]).await;
             std::assert_matches!(outcomes[0], Outcome::Unavailable { .. }, "{outcomes:?}");

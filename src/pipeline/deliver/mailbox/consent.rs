@@ -45,8 +45,8 @@ impl MailboxEntry {
 
 /// Sets the division of each query entry, and flags those whose authorisation is revoked or expired, or whose request is
 /// closed.
-pub(super) async fn annotate_queries(store: &Store, letters: &mut [MailboxEntry]) -> Result<(), Error> {
-    let numbers: Vec<Option<String>> = letters.iter().map(|letter| query_no(&letter.body)).collect();
+pub(super) async fn annotate_queries(store: &Store, entries: &mut [MailboxEntry]) -> Result<(), Error> {
+    let numbers: Vec<Option<String>> = entries.iter().map(|entry| query_no(&entry.body)).collect();
     if numbers.iter().all(Option::is_none) {
         return Ok(());
     }
@@ -56,10 +56,10 @@ pub(super) async fn annotate_queries(store: &Store, letters: &mut [MailboxEntry]
     let batch = Arg::rows(numbers.iter().flatten().map(String::as_str));
     let rows = store.read(sql, &[batch]).await?;
     let today = clock::iso_date(clock::today());
-    for (letter, number) in letters.iter_mut().zip(&numbers) {
+    for (entry, number) in entries.iter_mut().zip(&numbers) {
         let Some(row) = rows.iter().find(|row| number.as_deref() == Some(row.str(0))) else { continue };
-        letter.unauthorised = row.int(1) != 0 || row.str(2) < today.as_str() || row.str(4) == "CLOSED";
-        letter.division = Some(row.text(3));
+        entry.unauthorised = row.int(1) != 0 || row.str(2) < today.as_str() || row.str(4) == "CLOSED";
+        entry.division = Some(row.text(3));
     }
     Ok(())
 }
@@ -82,9 +82,9 @@ mod tests {
 
     use super::*;
 
-    /// The bank fetched name and number of a person whom the request had destroyed, and its answer was refused.
+    /// Otherwise the bank could fetch personal data that closing the request has already destroyed.
     #[tokio::test]
-    async fn a_query_of_a_closed_request_is_not_shown() {
+    async fn query_of_a_closed_request_is_withheld() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         for sql in [
@@ -100,42 +100,42 @@ mod tests {
         for (state, expected) in [("REPORTED", false), ("CLOSED", true)] {
             store.write("UPDATE verification SET state = $1", &[state.into()]).await.unwrap();
             let body = json!({ "type": QUERY, "subject": "Q" }).to_string();
-            let mut letters = [MailboxEntry { cursor: 1, body, unauthorised: false, division: None }];
-            annotate_queries(&store, &mut letters).await.unwrap();
-            assert_eq!(letters[0].unauthorised, expected, "{state}");
+            let mut entries = [MailboxEntry { cursor: 1, body, unauthorised: false, division: None }];
+            annotate_queries(&store, &mut entries).await.unwrap();
+            assert_eq!(entries[0].unauthorised, expected, "{state}");
         }
     }
 
-    /// After an upgrade the report of a household that had revoked waited for a query that its bank could not see.
+    /// Without it, a report would wait after an upgrade for a withheld query that the bank cannot see.
     #[tokio::test]
-    async fn a_query_that_the_released_version_laid_there_learns_its_delivery() {
+    async fn fills_in_the_delivery_id_of_a_query_from_the_released_version() {
         let dir = tempfile::tempdir().unwrap();
-        let boxes = Mailboxes::new(Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
+        let mailboxes = Mailboxes::new(Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         for sql in [
             "INSERT INTO mailbox_head (partner, cursor, acknowledged) VALUES ('bank', 1, 0)",
             "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
              next_at, attempts, sent_at, answered_at) VALUES ('Q', 'HD1', 0, 'ICBC', 'ACKED', '', '', '', 0, 0, 1, 0, 0)",
         ] {
-            boxes.store.write(sql, &[]).await.unwrap();
+            mailboxes.store.write(sql, &[]).await.unwrap();
         }
-        let body = boxes.keys.seal(json!({ "type": QUERY, "subject": "Q" }).to_string().as_bytes());
+        let body = mailboxes.keys.seal(json!({ "type": QUERY, "subject": "Q" }).to_string().as_bytes());
         let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('bank', 1, 'D', 9, $1, 0)";
-        boxes.store.write(sql, &[body.into()]).await.unwrap();
-        boxes.fill_query_delivery_ids("ICBC", "bank").await.unwrap();
-        assert_eq!(boxes.store.read("SELECT delivery_id FROM verification_query", &[]).await.unwrap()[0].text(0), "D");
+        mailboxes.store.write(sql, &[body.into()]).await.unwrap();
+        mailboxes.fill_query_delivery_ids("ICBC", "bank").await.unwrap();
+        assert_eq!(mailboxes.store.read("SELECT delivery_id FROM verification_query", &[]).await.unwrap()[0].text(0), "D");
     }
 
-    /// A bank that was left with one city could still fetch names and numbers from the others.
+    /// A bank whose agreement is narrowed to one city must not fetch queries from the others.
     #[test]
-    fn a_query_of_a_division_that_was_taken_out_is_not_shown() {
+    fn query_from_a_division_outside_the_agreement_is_withheld() {
         let dir = tempfile::tempdir().unwrap();
         let file = example::renewed(include_str!("../../../../config/partners/bank-icbc.toml"));
         std::fs::write(dir.path().join("bank-icbc.toml"), file.replace(r#"["22"]"#, r#"["2202"]"#)).unwrap();
         let agreements = Agreements::load(dir.path(), &AgreementKeys::new([7; 32]).with_lookup(|_| None)).unwrap();
         for (division, expected) in [(Some("220102000000"), true), (Some("220202000000"), false), (None, false)] {
-            let letter =
+            let entry =
                 MailboxEntry { cursor: 1, body: String::new(), unauthorised: false, division: division.map(str::to_owned) };
-            assert_eq!(letter.is_outside_agreements(&agreements, "bank-icbc"), expected, "{division:?}");
+            assert_eq!(entry.is_outside_agreements(&agreements, "bank-icbc"), expected, "{division:?}");
         }
     }
 }

@@ -53,8 +53,8 @@ pub struct MailboxEntry {
     pub body: String,
     /// Whether this is a query that must be withheld, because its authorisation is no longer valid or its request is closed.
     pub unauthorised: bool,
-    /// For a query, the full code of the requesting division, used by [`MailboxEntry::is_left_out`]. It is never shown to the
-    /// partner.
+    /// For a query, the full code of the requesting division, used by [`MailboxEntry::is_outside_agreements`]. It is never shown
+    /// to the partner.
     pub division: Option<String>,
 }
 
@@ -161,7 +161,7 @@ async fn lock(tx: &mut Tx, partner: &str) -> Result<Head, Error> {
                FROM (SELECT COALESCE(MAX(at), 0) AS at FROM restored) AS newest WHERE true \
                ON CONFLICT (partner) DO UPDATE SET cursor = mailbox_head.cursor RETURNING cursor, acknowledged";
     let rows = tx.read(sql, &[partner.into()]).await?;
-    let row = rows.first().ok_or_else(|| Error::Failed("the head of a mailbox is missing".to_owned()))?;
+    let row = rows.first().ok_or_else(|| Error::Failed("the mailbox's head row is missing".to_owned()))?;
     Ok(Head { cursor: row.int(0), acknowledged: row.int(1) })
 }
 
@@ -199,8 +199,8 @@ pub struct Mailbox {
 
 impl Mailbox {
     /// Creates the target. At `capacity` unacknowledged deliveries, it pauses and further ones wait on the bus.
-    pub fn new(boxes: Mailboxes, partner: impl Into<String>, capacity: u32) -> Self {
-        Self { boxes, partner: partner.into(), capacity }
+    pub fn new(mailboxes: Mailboxes, partner: impl Into<String>, capacity: u32) -> Self {
+        Self { boxes: mailboxes, partner: partner.into(), capacity }
     }
 }
 

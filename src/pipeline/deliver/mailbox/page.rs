@@ -38,11 +38,11 @@ impl Mailboxes {
             }
             taken += 1;
         }
-        let mut letters = self.load_entries(partner, &sizes[..taken]).await?;
-        consent::annotate_queries(&self.store, &mut letters).await?;
+        let mut entries = self.load_entries(partner, &sizes[..taken]).await?;
+        consent::annotate_queries(&self.store, &mut entries).await?;
         let beyond =
             if sizes.is_empty() && after > 0 { Some(self.last(partner).await?).filter(|last| *last < after) } else { None };
-        Ok(Page { letters, more: sizes.len() > taken, beyond })
+        Ok(Page { letters: entries, more: sizes.len() > taken, beyond })
     }
 
     /// Returns a partner's last issued cursor. If a restored database lacks the mailbox, its cursors start at the time of the
@@ -59,13 +59,13 @@ impl Mailboxes {
         let (mut acknowledged, mut sent) = (0, BTreeMap::new());
         if bodies.len() < rows.len() {
             // A body that is damaged here may be intact among the copies stored with the receipts.
-            let lacking: Vec<&str> =
+            let missing: Vec<&str> =
                 ids.iter().filter(|id| !bodies.contains_key(**id)).map(|id| original_delivery_id(id)).collect();
-            sent = DeliveryTable::Sent.read(&self.store, &self.keys, &lacking).await?;
+            sent = DeliveryTable::Sent.read(&self.store, &self.keys, &missing).await?;
             let head = self.store.read("SELECT acknowledged FROM mailbox_head WHERE partner = $1", &[partner.into()]).await?;
             acknowledged = head.first().map_or(0, |row| row.int(0));
         }
-        let letter = |row: &Row| {
+        let entry = |row: &Row| {
             let id = row.str(2);
             let body = bodies.remove(id).or_else(|| sent.get(original_delivery_id(id)).cloned());
             let body = body.and_then(|body| String::from_utf8(body).ok()).unwrap_or_default();
@@ -75,6 +75,6 @@ impl Mailboxes {
             }
             MailboxEntry { cursor: row.int(0), body, unauthorised: false, division: None }
         };
-        Ok(rows.iter().filter(|row| row.int(0) > acknowledged).map(letter).collect())
+        Ok(rows.iter().filter(|row| row.int(0) > acknowledged).map(entry).collect())
     }
 }

@@ -28,7 +28,7 @@ impl Problem {
         // Do not expose the database's error message to the partner.
         Self {
             status: StatusCode::SERVICE_UNAVAILABLE,
-            fault: Fault::new(fault.code, "the mailbox cannot answer now, try again"),
+            fault: Fault::new(fault.code, "the mailbox is temporarily unavailable, try again"),
         }
     }
 

@@ -47,20 +47,20 @@ struct Api {
 }
 
 /// Builds the mailbox routes, to be merged into the partner API.
-pub fn routes(boxes: Mailboxes, tokens: Tokens, agreements: Arc<Agreements>) -> Router {
+pub fn routes(mailboxes: Mailboxes, tokens: Tokens, agreements: Arc<Agreements>) -> Router {
     Router::new()
         .route("/v1/mailbox/{partner}/events", get(events))
         .route("/v1/mailbox/{partner}/ack", post(acknowledge))
         .layer(DefaultBodyLimit::max(1024))
         .layer(TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, Duration::from_secs(60)))
         .route_layer(map_response(with_reason))
-        .with_state(Arc::new(Api { boxes, agreements, tokens }))
+        .with_state(Arc::new(Api { boxes: mailboxes, agreements, tokens }))
 }
 
 /// Replaces the timeout layer's empty 503 response with a problem details response.
 async fn with_reason(response: Response) -> Response {
     if response.status() == StatusCode::SERVICE_UNAVAILABLE && !response.headers().contains_key(header::CONTENT_TYPE) {
-        return Problem::unavailable(Fault::new(store::UNREACHABLE, "no answer in time")).into_response();
+        return Problem::unavailable(Fault::new(store::UNREACHABLE, "the request timed out")).into_response();
     }
     response
 }
@@ -69,16 +69,16 @@ async fn events(
     State(api): State<Arc<Api>>,
     Path(partner): Path<String>,
     RawQuery(query): RawQuery,
-    shown: Option<Extension<Certificate>>,
+    certificate: Option<Extension<Certificate>>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    authorize(&api, &partner, &headers, shown.as_deref())?;
+    authorize(&api, &partner, &headers, certificate.as_deref())?;
     let (after, limit) = page(query.as_deref().unwrap_or_default())?;
     let page = api.boxes.read(&partner, after, limit).await.map_err(|error| Problem::unavailable(error.fault()))?;
     if let Some(last) = page.beyond {
         return Err(beyond(last));
     }
-    let next = page.letters.last().map_or(after, |letter| letter.cursor);
+    let next = page.letters.last().map_or(after, |entry| entry.cursor);
     // An empty page must not fix the partner's `dataschema` prefix.
     let attributes = if page.letters.is_empty() {
         Attributes::default()
@@ -88,20 +88,20 @@ async fn events(
     };
     let mut events = Vec::with_capacity(page.letters.len());
     let (mut withheld, mut damaged) = (Vec::new(), Vec::new());
-    for letter in page.letters {
-        if letter.body.is_empty() || letter.unauthorised || letter.is_outside_agreements(&api.agreements, &partner) {
-            withheld.push(letter.cursor);
-            damaged.extend(letter.body.is_empty().then_some(letter.cursor));
+    for entry in page.letters {
+        if entry.body.is_empty() || entry.unauthorised || entry.is_outside_agreements(&api.agreements, &partner) {
+            withheld.push(entry.cursor);
+            damaged.extend(entry.body.is_empty().then_some(entry.cursor));
             continue;
         }
-        let event = serde_json::from_str::<Event>(&letter.body).map_err(|_| Problem::damaged())?;
+        let event = serde_json::from_str::<Event>(&entry.body).map_err(|_| Problem::damaged())?;
         // Withhold a delivery whose agreement expired while it was in the mailbox.
-        let Ok(less) = api.agreements.permit(&SubscriptionId::from(partner.as_str()), &event, clock::today()) else {
-            withheld.push(letter.cursor);
+        let Ok(reduced) = api.agreements.permit(&SubscriptionId::from(partner.as_str()), &event, clock::today()) else {
+            withheld.push(entry.cursor);
             continue;
         };
-        let event = attributes.value(&less.unwrap_or(event));
-        events.push(EntryBody { cursor: letter.cursor, event });
+        let event = attributes.value(&reduced.unwrap_or(event));
+        events.push(EntryBody { cursor: entry.cursor, event });
     }
     let body = Events { events, withheld, damaged, next, more: page.more };
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(body)).into_response())
@@ -136,14 +136,14 @@ struct Ack {
 async fn acknowledge(
     State(api): State<Arc<Api>>,
     Path(partner): Path<String>,
-    shown: Option<Extension<Certificate>>,
+    certificate: Option<Extension<Certificate>>,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Response, Problem> {
-    authorize(&api, &partner, &headers, shown.as_deref())?;
+    authorize(&api, &partner, &headers, certificate.as_deref())?;
     let body = body.map_err(|rejection| Problem { status: rejection.status(), ..unreadable() })?;
-    let unmarked = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body);
-    let ack: Ack = serde_json::from_slice(unmarked).map_err(|_| unreadable())?;
+    let without_bom = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&body);
+    let ack: Ack = serde_json::from_slice(without_bom).map_err(|_| unreadable())?;
     match api.boxes.acknowledge(&partner, ack.cursor).await {
         Ok(Acknowledged::UpTo(cursor)) => Ok(Json(json!({ "acknowledged": cursor })).into_response()),
         Ok(Acknowledged::Beyond(last)) => Err(beyond(last)),
@@ -152,30 +152,33 @@ async fn acknowledge(
 }
 
 fn beyond(last: i64) -> Problem {
-    let fault = Fault::new(CURSOR_NOT_ISSUED, "this cursor was never given out").expected(format!("at most {last}"));
+    let fault = Fault::new(CURSOR_NOT_ISSUED, "this cursor was never issued").expected(format!("at most {last}"));
     Problem { status: StatusCode::CONFLICT, fault }
 }
 
 fn unreadable() -> Problem {
-    Problem::bad_request("the body cannot be read", "a JSON object like {\"cursor\": 42}")
+    Problem::bad_request("cannot parse the request body", "a JSON object like {\"cursor\": 42}")
 }
 
-fn authorize(api: &Api, partner: &str, headers: &HeaderMap, shown: Option<&Certificate>) -> Result<(), Problem> {
+fn authorize(api: &Api, partner: &str, headers: &HeaderMap, certificate: Option<&Certificate>) -> Result<(), Problem> {
     let unauthorized = |message: &'static str, expected: &'static str| {
         Err(Problem { status: StatusCode::UNAUTHORIZED, fault: Fault::new(UNAUTHORIZED, message).expected(expected) })
     };
     if !api.tokens.admit(partner, headers) {
-        return unauthorized("the bearer token does not fit this mailbox", "`authorization: Bearer <token>` of this partner");
+        return unauthorized("the bearer token is not valid for this mailbox", "`authorization: Bearer <token>` of this partner");
     }
     let Some(partner) = api.agreements.partner(partner) else { return Ok(()) };
-    if !partner.accepts_certificate(shown.map(|shown| shown.0.as_str())) {
-        return unauthorized("the connection shows none of the certificates that were agreed", "TLS with one of them");
+    if !partner.accepts_certificate(certificate.map(|certificate| certificate.0.as_str())) {
+        return unauthorized(
+            "the connection presents none of the agreed client certificates",
+            "TLS with an agreed client certificate",
+        );
     }
     // Reject the request. Otherwise the partner would acknowledge an empty page and lose deliveries that a renewed agreement
     // would show.
     if !partner.is_in_force(clock::today()) {
-        let fault =
-            Fault::new(AGREEMENT_ENDED, "no agreement is in force").hint("ask the department to renew it: the deliveries wait");
+        let fault = Fault::new(AGREEMENT_ENDED, "no agreement is in force")
+            .hint("ask the department to renew it: the deliveries are kept until then");
         return Err(Problem { status: StatusCode::FORBIDDEN, fault });
     }
     Ok(())
@@ -189,8 +192,8 @@ fn page(query: &str) -> Result<(i64, u32), Problem> {
         match (name.as_ref(), number) {
             ("after", Some(number)) => after = number,
             ("limit", Some(number @ 1..)) => limit = u32::try_from(number).unwrap_or(MAX_PAGE_SIZE).min(MAX_PAGE_SIZE),
-            ("after", None) => return Err(Problem::bad_request("`after` cannot be used", "a cursor: a whole number from 0")),
-            ("limit", _) => return Err(Problem::bad_request("`limit` cannot be used", "a whole number from 1 to 500")),
+            ("after", None) => return Err(Problem::bad_request("invalid `after`", "a cursor: a whole number from 0")),
+            ("limit", _) => return Err(Problem::bad_request("invalid `limit`", "a whole number from 1 to 500")),
             _ => return Err(Problem::bad_request("unknown parameter", "`after` and `limit`")),
         }
     }

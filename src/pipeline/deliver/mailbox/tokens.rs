@@ -43,9 +43,9 @@ impl Tokens {
         let bearer = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
         let token = bearer.and_then(|text| text.split_once(' ')).filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
         let given = hash(token.map_or("", |(_, token)| token.trim()));
-        let nobody = [[0; 32]];
-        let known = self.by_partner.get(partner).map_or(&nobody[..], Vec::as_slice);
-        let equal = known.iter().fold(Choice::from(0), |found, hash| found | hash.ct_eq(&given));
+        let dummy = [[0; 32]];
+        let hashes = self.by_partner.get(partner).map_or(&dummy[..], Vec::as_slice);
+        let equal = hashes.iter().fold(Choice::from(0), |found, hash| found | hash.ct_eq(&given));
         bool::from(equal) && token.is_some()
     }
 }

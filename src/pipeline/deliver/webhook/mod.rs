@@ -81,7 +81,7 @@ impl Webhook {
         let mut faults = Vec::new();
         let mut keep = |fault| faults.push(fault);
         let ca = settings.ca_file.as_ref().map(base::text_file::bytes).transpose();
-        let ca = ca.map_err(|_| keep(Fault::new(egress::NO_CLIENT, "`ca_file` cannot be read"))).ok().flatten();
+        let ca = ca.map_err(|_| keep(Fault::new(egress::NO_CLIENT, "cannot read `ca_file`"))).ok().flatten();
         let limits = Limits::within(settings.timeout);
         let client = Client::new(&settings.url, &settings.allow, limits, ca.as_deref()).map_err(&mut keep).ok();
         let signer = Signer::new(settings.signing, &settings.secrets).map_err(&mut keep).ok();
@@ -130,12 +130,12 @@ impl Webhook {
             headers.insert(trace::HEADER, value);
         }
         match self.client.post(headers, Bytes::from(body)).await {
-            Ok(answer) => {
+            Ok(reply) => {
                 let reports_failure = match &self.code {
-                    Some(pointer) => !body::has_code(&answer.body, pointer, &self.good),
-                    None => body::reports_failure(&answer.body),
+                    Some(pointer) => !body::has_code(&reply.body, pointer, &self.good),
+                    None => body::reports_failure(&reply.body),
                 };
-                response::classify_response(answer.status.as_u16(), &answer.headers, reports_failure, clock::now())
+                response::classify_response(reply.status.as_u16(), &reply.headers, reports_failure, clock::now())
             }
             Err(error) => Outcome::Unavailable { fault: error.fault(), retry_after: None },
         }
@@ -214,14 +214,14 @@ pub(super) fn is_key_change(delivery: &Delivery) -> bool {
 
 /// Groups batch indexes by partition key, in order of first appearance.
 fn by_key(batch: &[Delivery]) -> Vec<Vec<usize>> {
-    let mut places: FxHashMap<&PartitionKey, usize> = FxHashMap::default();
+    let mut group_by_key: FxHashMap<&PartitionKey, usize> = FxHashMap::default();
     let mut groups: Vec<Vec<usize>> = Vec::new();
     for (index, delivery) in batch.iter().enumerate() {
-        let place = *places.entry(&delivery.event.partitionkey).or_insert(groups.len());
-        if place == groups.len() {
+        let group = *group_by_key.entry(&delivery.event.partitionkey).or_insert(groups.len());
+        if group == groups.len() {
             groups.push(Vec::new());
         }
-        groups[place].push(index);
+        groups[group].push(index);
     }
     groups
 }

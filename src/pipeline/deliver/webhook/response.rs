@@ -34,33 +34,42 @@ const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 /// Returns the outcome for a complete response, following the table in [`super`]. `reports_failure` says whether its body
 /// reports a failure.
 pub(super) fn classify_response(status: u16, headers: &HeaderMap, reports_failure: bool, now: OffsetDateTime) -> Outcome {
-    let says = |what: &str| format!("{what} (status {status})");
+    let message = |what: &str| format!("{what} (status {status})");
     let unavailable = |code, what: &str, hint: &str| Outcome::Unavailable {
-        fault: Fault::new(code, says(what)).hint(hint),
+        fault: Fault::new(code, message(what)).hint(hint),
         retry_after: retry_after(headers, now),
     };
     match status {
         200..=299 if reports_failure => unavailable(
             FAILURE_IN_BODY,
             "the partner's response body does not report success",
-            "ask the partner why; if the response means success, set `code` and `good` in the partner file",
+            "ask the partner why, or set `code` and `good` in the partner file if the response means success",
         ),
         200..=299 => Outcome::Delivered { receipt: format!("HTTP {status}") },
-        429 | 503 => unavailable(BUSY, "the partner asks for a pause", "lower `rate_per_second` if this comes often"),
-        408 | 500..=599 => unavailable(SERVER_ERROR, "the partner's service failed", "ask the partner; it is tried again"),
+        429 | 503 => unavailable(BUSY, "the partner asks for a pause", "lower `rate_per_second` if this happens often"),
+        408 | 500..=599 => unavailable(
+            SERVER_ERROR,
+            "the partner's service failed",
+            "contact the partner: the delivery is retried automatically",
+        ),
         300..=399 => {
-            unavailable(REDIRECTED, "the partner answered with a redirect", "ask the partner for its present URL and set `url`")
+            unavailable(REDIRECTED, "the partner responded with a redirect", "ask the partner for its current URL and set `url`")
         }
-        410 => unavailable(GONE, "the partner's endpoint is gone", "ask the partner for its present URL, or end the agreement"),
+        410 => unavailable(GONE, "the partner's endpoint is gone", "ask the partner for its current URL, or end the agreement"),
         400 | 409 | 412 | 413 | 422..=424 => Outcome::Refused(
-            Fault::new(REFUSED, says("the partner refused the delivery")).hint("ask the partner why, naming the delivery id"),
+            Fault::new(REFUSED, message("the partner rejected the delivery"))
+                .hint("ask the partner why, quoting the delivery id"),
         ),
         // Retry, because the URL is the same for every record. An ingress that is being redeployed, for example, returns 404
         // for everything.
         400..=499 => {
-            unavailable(ENDPOINT, "the partner's endpoint takes none of our requests", "check `url` and the keys on both sides")
+            unavailable(ENDPOINT, "the partner's endpoint rejects all requests", "check `url` and the keys on both sides")
         }
-        _ => unavailable(UNEXPECTED, "the partner answered with an unexpected status", "ask the partner; it is tried again"),
+        _ => unavailable(
+            UNEXPECTED,
+            "the partner responded with an unexpected status",
+            "contact the partner: the delivery is retried automatically",
+        ),
     }
 }
 
@@ -82,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn every_status_has_its_meaning() {
+    fn maps_each_status_to_its_outcome() {
         let now = datetime!(2017-07-03 09:00 +8);
         let name = |status| match classify_response(status, &HeaderMap::new(), false, now) {
             Outcome::Delivered { .. } => "delivered".to_owned(),

@@ -45,8 +45,8 @@ impl BatchRun {
     pub(super) fn may_send(&self, delivery: &Delivery) -> bool {
         let mut state = self.state();
         if state.stopped.is_none() && Instant::now() > self.until {
-            let fault = Fault::new(OUT_OF_TIME, "not sent: the deliveries before it took all the time of the batch")
-                .hint("the partner is slow; raise `in_flight`, or use `batch = true`");
+            let fault = Fault::new(OUT_OF_TIME, "not sent: earlier deliveries used up the batch's time budget")
+                .hint("the partner is slow: raise `in_flight`, or use `batch = true`");
             state.stopped = Some(Outcome::Unavailable { fault, retry_after: Some(Duration::ZERO) });
         }
         state.stopped.is_none() && !state.held.contains(&delivery.event.partitionkey)
@@ -82,6 +82,6 @@ impl BatchRun {
 
 /// Returns the error for a delivery that is blocked by a rejected one with the same key.
 pub(in crate::deliver) fn key_held() -> Fault {
-    Fault::new(KEY_HELD, "not sent: an earlier delivery of the same key was refused")
-        .hint("settle the earlier one; `civilhub dead replay` sends both in order")
+    Fault::new(KEY_HELD, "not sent: an earlier delivery with the same key was rejected")
+        .hint("resolve the earlier one, then `civilhub dead replay` sends both in order")
 }

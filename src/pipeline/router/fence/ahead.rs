@@ -1,4 +1,5 @@
-//! Last words whose time has not come yet: all that follows them is dropped, and only the log can tell.
+//! Warns about latest versions that are dated in the future. All following records are dropped as stale, which only the log
+//! reveals.
 
 use rustc_hash::FxHashMap;
 
@@ -6,14 +7,14 @@ use super::Known;
 use crate::router::{Item, RouteOutcome};
 use base::{clock, error::Code};
 
-/// A record is old news beside a word whose time has not come yet.
+/// A record is stale because its object's latest version is dated in the future.
 const AHEAD: Code = Code::new(5311);
 
-/// By so much the clock of a source may be ahead without a word.
+/// How far a source's clock may be ahead without a warning, in milliseconds.
 const SKEW_MS: i64 = 300_000;
 
 impl Known {
-    /// Warns of records that a wrong clock may have made old news: in the books they are like any that came late.
+    /// Warns about records that a wrong clock may have made stale. In reconciliation they look like any other late record.
     pub(crate) fn warn_of_clocks(&self, items: &[Item]) {
         for (system, (first, records)) in self.behind_the_future(items, clock::millis()) {
             tracing::warn!(
@@ -21,17 +22,17 @@ impl Known {
                 code = %AHEAD,
                 event_id = first,
                 records,
-                "records are dropped as older than a version whose time has not come yet"
+                "dropping records as stale because the latest version is dated in the future"
             );
         }
     }
 
-    /// The first of them and their number, by system.
+    /// Returns, for each system, the first such record's event id and their count.
     fn behind_the_future<'i>(&self, items: &'i [Item], now: i64) -> FxHashMap<&'i str, (&'i str, usize)> {
         let mut found: FxHashMap<&str, (&str, usize)> = FxHashMap::default();
         for Item { event, object, .. } in items.iter().filter(|item| matches!(item.fate, RouteOutcome::Superseded)) {
             let is_ahead = self.said.get(object).is_some_and(|last| last.sequence > now + SKEW_MS);
-            // A counter may be of any size.
+            // Skip sequences that are counters, which may be of any size.
             if is_ahead && event.backfill.is_none() && event.day() == clock::day_of(event.sequence) {
                 found.entry(event.system_name()).or_insert_with(|| (event.id.as_str(), 0)).1 += 1;
             }
@@ -46,13 +47,13 @@ mod tests {
     use crate::router::fence::{fence, tests::item};
 
     #[test]
-    fn what_a_word_of_the_future_supersedes_is_told() {
+    fn reports_records_superseded_by_a_future_dated_version() {
         let (now, hour, counter) = (1_499_043_600_000, 3_600_000, 20_170_703_090_000);
-        for (last, next, told) in [(now + hour, now, 1), (now, now - 1, 0), (counter + 1, counter, 0)] {
-            let (mut items, mut known) = (vec![item(0, (0, last, 1, false)), item(1, (0, next, 2, false))], Known::default());
+        for (last, next, expected) in [(now + hour, now, 1), (now, now - 1, 0), (counter + 1, counter, 0)] {
+            let (mut items, mut state) = (vec![item(0, (0, last, 1, false)), item(1, (0, next, 2, false))], Known::default());
             items[1].event.time = "2017-07-03T09:00:00+08:00".to_owned();
-            fence(&mut items, &mut known);
-            assert_eq!(known.behind_the_future(&items, now).len(), told, "{last} {next}");
+            fence(&mut items, &mut state);
+            assert_eq!(state.behind_the_future(&items, now).len(), expected, "{last} {next}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! A bank's answer to a line of a payroll follows that line, whatever their days say: the line may bear the planned payday, or the
-//! day on which its file was written again.
+//! Orders a bank's response after the payroll line that it answers, whatever their dates. The line may carry the planned payday,
+//! or the day on which its file was rewritten.
 
 use super::Known;
 use crate::router::Item;
@@ -9,11 +9,11 @@ use base::{
 };
 use store::{Arg, Error, Store};
 
-/// The remark of an answer that is dated before what it answers.
+/// The quality remark for a response that is dated before its payroll line.
 const ANSWERED_EARLY: &str = "dated-before-sending";
 
 impl Known {
-    /// Asks what came before the last words that answers are dated before.
+    /// Loads the previous sequence of each payment whose latest version is dated after an incoming response.
     pub(super) async fn look_up_pasts(&mut self, store: &Store, items: &[Item]) -> Result<(), Error> {
         let early = items.iter().filter(|item| item.event.is_bank_answer()).filter_map(|item| {
             let last = self.said.get(&item.object).filter(|last| last.sequence > item.event.sequence)?;
@@ -28,7 +28,7 @@ impl Known {
         Ok(())
     }
 
-    /// Gives such an answer the sequence that it needs, for receivers go by that too. True if it did.
+    /// Raises the sequence of such a response above its line, because receivers order by sequence too. Returns whether it did.
     pub(super) fn put_behind_its_line(&mut self, Item { event, object, .. }: &mut Item) -> bool {
         let last = self.said.get(object).filter(|_| event.dataset_name() == "assistance-payment");
         let Some(last) = last.map(|last| last.sequence) else { return false };
@@ -44,14 +44,16 @@ impl Known {
         is_early
     }
 
-    /// Whether a record is an answer that follows the `last` word. Behind a line that was sent anew it may be the answer to the first.
-    /// Behind an answer that was put right behind its line, the days of the two count.
+    /// Returns whether a record is a response that follows the version with sequence `last`.
+    ///
+    /// If the line was sent again, the response may belong to the first sending, so it does not follow. If the latest version is
+    /// a response that was raised directly above its line, the dates of the two responses decide.
     fn follows(&self, event: &Event, object: &str, last: i64) -> bool {
         let earlier = self.earlier.get(object).copied();
-        self.states.get(object).filter(|_| event.is_bank_answer()).is_some_and(|known| match known.state.as_str() {
+        self.states.get(object).filter(|_| event.is_bank_answer()).is_some_and(|case| match case.state.as_str() {
             "SENT" => earlier.is_none(),
             state => {
-                let is_later = clock::iso_date(known.since) <= event.day();
+                let is_later = clock::iso_date(case.since) <= event.day();
                 earlier == last.checked_sub(1) && is_later && event.data.record["status"] != state
             }
         })
@@ -68,15 +70,15 @@ mod tests {
         fence::{fence, tests::item},
     };
 
-    /// Words of one payment, each with its day of July.
-    fn payments(said: &[(i64, &Value)]) -> Vec<Item> {
-        let payment = |(place, (day, record)): (u8, &(i64, &Value))| {
-            let mut item = item(place.into(), (0, midnight(*day), place, false));
+    /// Builds versions of one payment, each with its day in July.
+    fn payments(versions: &[(i64, &Value)]) -> Vec<Item> {
+        let payment = |(index, (day, record)): (u8, &(i64, &Value))| {
+            let mut item = item(index.into(), (0, midnight(*day), index, false));
             "assistance-payment.upsert".clone_into(&mut item.event.kind);
             (item.event.time, item.event.data.record) = (clock::rfc3339_of(midnight(*day)), (*record).clone());
             item
         };
-        (0..).zip(said).map(payment).collect()
+        (0..).zip(versions).map(payment).collect()
     }
 
     fn midnight(day: i64) -> i64 {
@@ -93,9 +95,9 @@ mod tests {
         [json!({ "status": "SENT" }), answer("PAID", "0000"), answer("RETURNED", "1001")]
     }
 
-    /// It was dropped as old news, and money that had come back stayed `SENT`.
+    /// If it were dropped as stale, a returned payment would stay `SENT`.
     #[test]
-    fn an_answer_that_is_dated_before_its_line_holds() {
+    fn response_dated_before_its_line_is_accepted() {
         let [sent, paid, returned] = &words();
         let mut items = payments(&[(10, sent), (6, returned)]);
         fence(&mut items, &mut Known::default());
@@ -104,28 +106,28 @@ mod tests {
         let all = [(10, sent), (6, paid), (5, returned), (10, sent), (8, returned), (6, paid)];
         assert_eq!(are_news(payments(&all)), [true, true, false, false, true, false]);
         assert_eq!(are_news(payments(&[(5, sent), (6, paid), (8, paid), (7, returned)])), [true, true, true, false]);
-        // `reread --deliver` has said the line once more.
+        // `reread --deliver` has sent the line again.
         assert_eq!(are_news(payments(&[(10, sent), (10, sent), (6, returned)])), [true; 3]);
     }
 
-    /// Somebody would have been paid a third time.
+    /// Otherwise somebody would be paid a third time.
     #[tokio::test]
-    async fn the_answer_to_a_line_does_not_answer_that_line_sent_anew() {
+    async fn old_response_does_not_answer_a_line_that_was_sent_again() {
         let [sent, _, returned] = &words();
         assert_eq!(are_news(payments(&[(5, sent), (6, returned), (15, sent), (6, returned)])), [true, true, true, false]);
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        let (mut items, mut known) = (payments(&[(15, sent), (6, returned)]), Known::default());
-        fence(&mut items[..1], &mut known);
+        let (mut items, mut state) = (payments(&[(15, sent), (6, returned)]), Known::default());
+        fence(&mut items[..1], &mut state);
         let past = "INSERT INTO object_past (object_id, event_id, sequence) VALUES ($1, 'e', 0)";
         store.write(past, &[items[0].object.as_str().into()]).await.unwrap();
-        known.look_up_pasts(&store, &items[1..]).await.unwrap();
-        fence(&mut items[1..], &mut known);
+        state.look_up_pasts(&store, &items[1..]).await.unwrap();
+        fence(&mut items[1..], &mut state);
         std::assert_matches!(items[1].fate, RouteOutcome::Superseded);
     }
 
     #[test]
-    fn an_earlier_state_of_the_payer_s_own_row_is_old_news() {
+    fn earlier_state_of_the_payers_own_row_is_stale() {
         let [sent, ..] = &words();
         for record in [json!({ "status": "PAID" }), json!({ "status": "RETURNED", "return_code": "1001", "sent_at": "2017" })] {
             assert_eq!(are_news(payments(&[(10, sent), (6, &record)])), [true, false]);

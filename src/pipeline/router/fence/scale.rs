@@ -1,4 +1,5 @@
-//! A program that has begun to count where it dated: each change of a known object would be old news, for ever.
+//! Detects a mapping script that switched its `sequence` from a timestamp to a counter. Every change to a known object would
+//! otherwise be stale forever.
 
 use std::ops::Range;
 
@@ -9,24 +10,25 @@ use base::{
     error::{Code, Fault},
 };
 
-/// The sequence of a record is a counter, and that of its object's last word a time.
+/// The record's sequence is a counter, while that of its object's latest version is a timestamp.
 const OTHER_SCALE: Code = Code::new(5312);
 
-/// Milliseconds from 2001 on, and times in fourteen digits.
+/// Sequences that are timestamps: Unix milliseconds from 2001 on, and 14-digit date-times.
 const TIMES: Range<i64> = 1_000_000_000_000..100_000_000_000_000;
-/// Far below them; seconds since 1970 are among these.
+/// Sequences that are far below those. This includes Unix seconds.
 const COUNTERS: Range<i64> = 0..100_000_000_000;
 
-/// The fate of a record that says something else than the last word, under a lower sequence.
+/// Returns the outcome for a record that differs from the latest version and has a lower sequence.
 pub(super) fn below(last: i64, event: &Event) -> RouteOutcome {
-    let is_counted = || COUNTERS.contains(&event.sequence) && event.day() != clock::day_of(event.sequence);
-    if !TIMES.contains(&last) || !is_counted() {
+    let is_counter = || COUNTERS.contains(&event.sequence) && event.day() != clock::day_of(event.sequence);
+    if !TIMES.contains(&last) || !is_counter() {
         return RouteOutcome::Superseded;
     }
-    let fault = Fault::new(OTHER_SCALE, "its `sequence` is a counter, and that of the latest version a time")
+    let fault = Fault::new(OTHER_SCALE, "the record's `sequence` is a counter, but that of the latest version is a timestamp")
         .expected("a sequence above that of the latest version")
         .hint(
-            "give the program its former `sequence`, or add 100_000_000_000_000 to the counter; then `civilhub adapter reread`",
+            "restore the former `sequence` in the mapping script, or add 100_000_000_000_000 to the counter, then run \
+             `civilhub adapter reread`",
         );
     RouteOutcome::Rejected(vec![fault])
 }
@@ -36,9 +38,9 @@ mod tests {
     use super::*;
     use crate::router::fence::{Known, fence, tests::item};
 
-    /// They were counted as superseded, and nothing told of it.
+    /// They must not be silently counted as superseded.
     #[test]
-    fn changes_under_a_counter_are_no_old_news_beside_a_time() {
+    fn counter_sequence_after_a_timestamp_is_rejected() {
         let (time, today) = (1_499_043_600_000, "2017-07-03T09:00:00+08:00");
         for (last, (sequence, content, at), expected) in [
             (time, (7, 2, today), "rejected"),
@@ -53,13 +55,13 @@ mod tests {
             let mut items = vec![item(0, (0, last, 1, false)), item(1, (0, sequence, content, false))];
             items[1].event.time = at.to_owned();
             fence(&mut items, &mut Known::default());
-            let fate = match &items[1].fate {
+            let outcome = match &items[1].fate {
                 RouteOutcome::Rejected(faults) if faults[0].code == OTHER_SCALE => "rejected",
                 RouteOutcome::Duplicate { .. } => "duplicate",
                 RouteOutcome::Superseded => "superseded",
                 _ => "other",
             };
-            assert_eq!(fate, expected, "{last} {sequence}");
+            assert_eq!(outcome, expected, "{last} {sequence}");
         }
     }
 }

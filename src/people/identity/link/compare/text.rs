@@ -65,10 +65,10 @@ pub(super) fn codes(one: &Text, other: &Text) -> Level {
     }
 }
 
-/// Returns the edit distance (insertions, deletions, substitutions and adjacent swaps) if it is at most `most`, which is 1
-/// or 2. The common prefix and suffix are stripped first, so most pairs need no table.
-pub(super) fn edits(one: &[u8], other: &[u8], most: usize) -> Option<usize> {
-    if one.len().abs_diff(other.len()) > most {
+/// Returns the edit distance (insertions, deletions, substitutions and adjacent swaps) if it is at most `limit`, which is 1 or 2.
+/// The common prefix and suffix are stripped first, so most pairs need no table.
+pub(super) fn edits(one: &[u8], other: &[u8], limit: usize) -> Option<usize> {
+    if one.len().abs_diff(other.len()) > limit {
         return None;
     }
     let start = one.iter().zip(other).take_while(|(left, right)| left == right).count();
@@ -76,10 +76,10 @@ pub(super) fn edits(one: &[u8], other: &[u8], most: usize) -> Option<usize> {
     let end = one.iter().rev().zip(other.iter().rev()).take_while(|(left, right)| left == right).count();
     let (one, other) = (&one[..one.len() - end], &other[..other.len() - end]);
     match (one.len().min(other.len()), one.len().max(other.len())) {
-        (0, length) => (length <= most).then_some(length),
+        (0, length) => (length <= limit).then_some(length),
         (1, 1) => Some(1),
         (2, 2) if one[0] == other[1] && one[1] == other[0] => Some(1),
-        _ if most < 2 || one.len() > LONGEST => None,
+        _ if limit < 2 || one.len() > LONGEST => None,
         _ => by_table(one, other),
     }
 }
@@ -92,22 +92,22 @@ const BAND: usize = 2;
 fn by_table(one: &[u8], other: &[u8]) -> Option<usize> {
     const FAR: u8 = BAND as u8 + 1;
     let mut rows = [[FAR; LONGEST + BAND + 2]; 3];
-    for (place, cell) in (0..=FAR).zip(&mut rows[0]) {
-        *cell = place;
+    for (distance, cell) in (0..=FAR).zip(&mut rows[0]) {
+        *cell = distance;
     }
     for i in 1..=one.len() {
-        let (now, last, before) = (i % 3, (i + 2) % 3, (i + 1) % 3);
+        let (current, last, second_last) = (i % 3, (i + 2) % 3, (i + 1) % 3);
         let (from, to) = (i.saturating_sub(BAND).max(1), (i + BAND).min(other.len()));
-        rows[now][from - 1] = if from == 1 { u8::try_from(i).unwrap_or(FAR).min(FAR) } else { FAR };
+        rows[current][from - 1] = if from == 1 { u8::try_from(i).unwrap_or(FAR).min(FAR) } else { FAR };
         for j in from..=to {
             let substitution = rows[last][j - 1] + u8::from(one[i - 1] != other[j - 1]);
-            let mut cell = substitution.min(rows[last][j] + 1).min(rows[now][j - 1] + 1);
+            let mut cell = substitution.min(rows[last][j] + 1).min(rows[current][j - 1] + 1);
             if i > 1 && j > 1 && one[i - 1] == other[j - 2] && one[i - 2] == other[j - 1] {
-                cell = cell.min(rows[before][j - 2] + 1);
+                cell = cell.min(rows[second_last][j - 2] + 1);
             }
-            rows[now][j] = cell.min(FAR);
+            rows[current][j] = cell.min(FAR);
         }
-        rows[now][to + 1] = FAR;
+        rows[current][to + 1] = FAR;
     }
     rows[one.len() % 3].get(other.len()).map(|edits| usize::from(*edits)).filter(|edits| *edits <= BAND)
 }
@@ -132,14 +132,14 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn edits_are_those_of_the_textbook(one in "[ab]{0,9}", other in "[abc]{0,9}") {
+        fn edit_distance_matches_the_reference_implementation(one in "[ab]{0,9}", other in "[abc]{0,9}") {
             let textbook = strsim::osa_distance(&one, &other);
             proptest::prop_assert_eq!(edits(one.as_bytes(), other.as_bytes(), 2), (textbook <= 2).then_some(textbook));
         }
     }
 
     #[test]
-    fn levels_of_words() {
+    fn classifies_text_similarity_levels() {
         let level = |one, other| TEXT[usize::from(texts(&Text::read(one).unwrap(), &Text::read(other).unwrap()))];
         assert_eq!(level("Pridham Street", "pridhamstreet"), "equal");
         assert_eq!(level("mccarthy", "mcarthey"), "close");

@@ -1,4 +1,4 @@
-//! Children who have no name yet, and whom each ward describes in its own words: 王丽之女 here, 王丽之婴 there.
+//! Vetoes for unnamed children, whom each hospital ward describes differently, such as 王丽之女 and 王丽之婴.
 
 use super::{
     DROPPED, PLACE,
@@ -12,7 +12,8 @@ use crate::identity::link::{
 };
 
 impl Scorer {
-    /// Whether two such words are all that the names have in common, and birthday or sex do not bear out one child: a mother has several.
+    /// Returns whether the names only share a description of a child, and birth date or sex does not confirm one child. A mother
+    /// may have several.
     pub(super) fn may_be_two_children(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(name) = self.rules.of_kind(Kind::Name).filter(|name| score.levels[*name] == Some(DROPPED)) else { return false };
         let has_other_sex = |sex: usize| belies(name, sex, one, other) || belies(name, sex, other, one);
@@ -20,8 +21,8 @@ impl Scorer {
             && (!self.agree_in_birthday(score) || self.rules.of_kind(Kind::Category).is_some_and(has_other_sex))
     }
 
-    /// Whether two children may be a brother's birth apart, or two namesakes' in two villages. All newborns have one of few birthdays, so
-    /// theirs tells less than that of who has a name.
+    /// Returns whether two children may be siblings born in different years, or children of two namesakes in different villages.
+    /// Newborns share few birth dates, so an equal one is weak evidence.
     pub(super) fn may_be_of_two_births(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let are_children = |name: usize| names(name, one).chain(names(name, other)).all(|it| it.kin.is_child());
         if !self.are_relatives(one, other) || !self.rules.of_kind(Kind::Name).is_some_and(are_children) {
@@ -37,26 +38,27 @@ impl Scorer {
     }
 }
 
-/// Whether one is known as a son and the other as a daughter of one mother: a word for either would make the twins one. 金顺子 and
-/// 金顺女 are own names, unless a description stands beside one of them.
+/// Returns whether one is described as the son and the other as the daughter of the same mother. Without this, a description that
+/// fits either sex would merge the twins. 金顺子 and 金顺女 are real names, unless one of the persons also has a description.
 pub(super) fn are_son_and_daughter(name: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
     names(name, one).chain(names(name, other)).any(|it| !it.kin.is_own())
         && children(name, one)
-            .any(|(mother, [own, _])| children(name, other).any(|(same, [sex, _])| mother == same && own != sex))
+            .any(|(mother, [first_sex, _])| children(name, other).any(|(same, [sex, _])| mother == same && first_sex != sex))
 }
 
-fn has_home(place: usize, one: &impl HasFields) -> bool {
-    one.each(place).any(|value| matches!(value, Value::Address(it) if it.site.place != 0))
+fn has_home(field: usize, one: &impl HasFields) -> bool {
+    one.each(field).any(|value| matches!(value, Value::Address(it) if it.site.place != 0))
 }
 
-/// Whether the records of the `other` give another sex than the word for `one` says.
+/// Returns whether the records of `other` give a different sex than the description of `one` implies.
 fn belies(name: usize, sex: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
     children(name, one).any(|(_, sexes)| has_other_sex(sex, sexes, other))
 }
 
-/// Of names that may be words for a son or daughter: the sounds of the mother's, that sex and the other.
-fn children(place: usize, one: &impl HasFields) -> impl Iterator<Item = (&[u16], [&'static str; 2])> {
-    names(place, one).filter_map(Name::as_described).filter_map(|(mother, kin)| Some((mother, kin.sexes()?)))
+/// For each name that may describe a son or daughter, returns the sounds of the mother's name, the implied sex and the opposite
+/// sex.
+fn children(field: usize, one: &impl HasFields) -> impl Iterator<Item = (&[u16], [&'static str; 2])> {
+    names(field, one).filter_map(Name::as_described).filter_map(|(mother, kin)| Some((mother, kin.sexes()?)))
 }
 
 #[cfg(test)]
@@ -66,16 +68,16 @@ mod tests {
     const MOTHERS: &str = "220171198203150243";
 
     #[test]
-    fn sons_of_two_villages_or_two_years_are_two() {
-        let (son, there) = (|number, born, home| ["邝雨之子", number, born, "男", home, ""], "双阳区山河街道永安村5组");
-        check(&[son("", "2025-03-04", HOME), son("", "2025-03-04", there)], &["0", "1"]);
+    fn sons_from_different_villages_or_years_are_not_linked() {
+        let (son, elsewhere) = (|number, born, home| ["邝雨之子", number, born, "男", home, ""], "双阳区山河街道永安村5组");
+        check(&[son("", "2025-03-04", HOME), son("", "2025-03-04", elsewhere)], &["0", "1"]);
         check(&[son(MOTHERS, "2023-03-04", HOME), son(MOTHERS, "2025-03-04", HOME)], &["0", "1"]);
-        check(&[son(MOTHERS, "2025-03-04", HOME), son(MOTHERS, "2025-03-04", there)], &["0", "0"]);
+        check(&[son(MOTHERS, "2025-03-04", HOME), son(MOTHERS, "2025-03-04", elsewhere)], &["0", "0"]);
         check(&[son("", "2025-03-04", HOME), son("", "2025-03-04", "长春市双阳区")], &["0", "0"]);
     }
 
     #[test]
-    fn the_month_of_a_birth_bears_out_one_child() {
+    fn birth_month_confirms_the_same_child() {
         let of = |name, born| [name, MOTHERS, born, "男", HOME, "14005802577"];
         check(&[of("邝雨之子", "2025-03-04"), of("邝雨之婴", "2025-03")], &["0", "0"]);
         check(&[of("邝雨之子", "2025-03-04"), of("邝雨之婴", "2023-03")], &["0", "1"]);

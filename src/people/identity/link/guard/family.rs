@@ -1,5 +1,5 @@
-//! Relatives, where names are plain texts: a surname and a home in five columns outweigh all that tells a family's members apart. A fitted
-//! model does not help, since it takes them for one person with many slips.
+//! Vetoes for relatives when names are plain text. A surname and an address in five columns outweigh everything that
+//! distinguishes family members. A fitted model does not help, because it treats them as one person with many typos.
 
 use crate::identity::link::{
     profile::HasFields,
@@ -9,88 +9,92 @@ use crate::identity::link::{
     value::{Kind, Value, hash},
 };
 
-/// Among so many pairs of one home a file of families has dozens that are plainly two persons; slips make less than one.
+/// Pairs with the same home that are needed per clearly different pair to assume that a file has no families. A file of families
+/// has dozens among this many pairs, while typos produce fewer than one.
 const FOR_A_FAMILY: usize = 50;
-/// So many namesakes in one home may be fathers and sons, and show no slips.
+/// Up to this many namesakes sharing a home may be fathers and sons, so they are no evidence of typos.
 const NAMESAKES: usize = 3;
-/// Bits of the household's fields that show one home. A city shows none: there nothing outweighs what tells two apart.
+/// Bits from the household fields that indicate the same home. The same city is not enough, and does not outweigh the
+/// differences.
 const A_HOME: f32 = 8.0;
 
-/// What a field says of two.
+/// How well one field agrees between two records.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Says {
     Equal,
     Alike,
-    /// At a level that relatives have.
+    /// Differs at a level that is typical of relatives.
     Other,
 }
 
-/// How many of the fields that tell relatives apart say what.
+/// Counts of agreement over the fields that distinguish relatives.
 #[derive(Default)]
 struct Told {
     other: usize,
-    /// The person's own, and equal or alike.
+    /// Personal fields that are equal or similar.
     same: usize,
-    /// Of those, only alike.
+    /// The part of `same` that is only similar.
     alike: usize,
-    /// The worst of the names. They count as one: a slip in the given name stands in the full name too.
+    /// The worst agreement among the name fields. They count once, because a typo in the given name also appears in the full
+    /// name.
     name: Option<Says>,
     has_one_number: bool,
 }
 
 impl Told {
     fn of(rules: &Rules, score: &Score, one: &impl HasFields, other: &impl HasFields) -> Self {
-        let mut told = Self::default();
-        for (place, field) in rules.fields.iter().enumerate().filter(|(_, field)| !field.relatives.is_empty()) {
-            let says = match score.levels[place] {
+        let mut tally = Self::default();
+        for (index, field) in rules.fields.iter().enumerate().filter(|(_, field)| !field.relatives.is_empty()) {
+            let agreement = match score.levels[index] {
                 Some(level) if field.relatives.contains(&level) => Says::Other,
                 Some(0) if field.speaks_of == FieldScope::Person => Says::Equal,
                 Some(_) if field.speaks_of == FieldScope::Person => Says::Alike,
                 _ => continue,
             };
             if matches!(field.kind, Kind::Text | Kind::Name) {
-                told.name = told.name.max(Some(says));
-            } else if says != Says::Other || !may_be_one_day(place, one, other) {
-                told.count(says);
-                told.has_one_number |= says == Says::Equal && matches!(field.kind, Kind::Code | Kind::Number);
+                tally.name = tally.name.max(Some(agreement));
+            } else if agreement != Says::Other || !may_be_one_day(index, one, other) {
+                tally.count(agreement);
+                tally.has_one_number |= agreement == Says::Equal && matches!(field.kind, Kind::Code | Kind::Number);
             }
         }
-        if let Some(says) = told.name {
-            told.count(says);
+        if let Some(agreement) = tally.name {
+            tally.count(agreement);
         }
-        told
+        tally
     }
 
-    fn count(&mut self, says: Says) {
-        self.other += usize::from(says == Says::Other);
-        self.same += usize::from(says != Says::Other);
-        self.alike += usize::from(says == Says::Alike);
+    fn count(&mut self, agreement: Says) {
+        self.other += usize::from(agreement == Says::Other);
+        self.same += usize::from(agreement != Says::Other);
+        self.alike += usize::from(agreement == Says::Alike);
     }
 }
 
-/// Whether both give one year, and one of them no day. Rules without the level `vague` call that another birthday.
-fn may_be_one_day(place: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
+/// Returns whether both dates have the same year and one has no day. Rules without the level `vague` treat those as different
+/// birth dates.
+fn may_be_one_day(field: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
     let fit = |left: &Value, right: &Value| match (left, right) {
         (Value::Date(left), Value::Date(right)) => left.year == right.year && (left.is_vague() || right.is_vague()),
         _ => false,
     };
-    one.each(place).any(|left| other.each(place).any(|right| fit(left, right)))
+    one.each(field).any(|left| other.each(field).any(|right| fit(left, right)))
 }
 
 impl Scorer {
-    /// Keeps apart who may be two of one family. A human is asked where that is in doubt.
+    /// Vetoes a link between possible members of one family. Doubtful pairs go to review.
     pub(super) fn guard_family(&self, score: &mut Score, one: &impl HasFields, other: &impl HasFields) {
         if !self.has_families || self.bits_of_home(score) < A_HOME {
             return;
         }
-        let told = Told::of(&self.rules, score, one, other);
-        if told.has_one_number {
-            // A child may stand under a parent's number.
-            score.vetoed |= told.other > 1;
+        let tally = Told::of(&self.rules, score, one, other);
+        if tally.has_one_number {
+            // A child may be listed under a parent's number.
+            score.vetoed |= tally.other > 1;
         } else {
-            // Two slips at once are rather twins with like names, and numbers that follow one another.
-            score.vetoed |= told.other > 0 || told.same == 0 || told.alike > 1;
-            score.idle |= told.other > told.same.min(1);
+            // Two typos at once more likely mean twins with similar names and consecutive numbers.
+            score.vetoed |= tally.other > 0 || tally.same == 0 || tally.alike > 1;
+            score.idle |= tally.other > tally.same.min(1);
         }
     }
 
@@ -99,31 +103,32 @@ impl Scorer {
         fields.filter(|(field, _)| field.speaks_of == FieldScope::Household).map(|(_, bits)| bits.max(0.0)).sum()
     }
 
-    /// Whether a file shows that its homes have one person each, and that it has slips which look like relatives. A clean file gains
-    /// nothing without the guard, and would lose its few families.
+    /// Returns whether a file has one person per home, and has typos that look like relatives. A clean file gains nothing from
+    /// disabling the veto, and its few families would be merged.
     pub(in super::super) fn shows_no_families(&self, records: &[Record]) -> bool {
-        // By contents, so that the order of the file changes nothing, and what is said again counts once.
+        // Sort by content, so that the order of the file does not matter and duplicates count once.
         let contents = |record: &Record| hash(&record.values.iter().map(|it| it.as_ref().map(Value::term)).collect::<Vec<_>>());
         let mut housed: Vec<((u64, u64), &Record)> =
             records.iter().filter_map(|record| Some(((self.home(record)?, contents(record)), record))).collect();
-        housed.sort_unstable_by_key(|(place, _)| *place);
-        housed.dedup_by_key(|(place, _)| *place);
-        let (mut pairs, mut families, mut doubtful, mut slips) = (0_usize, 0_usize, 0_usize, 0_usize);
+        housed.sort_unstable_by_key(|(key, _)| *key);
+        housed.dedup_by_key(|(key, _)| *key);
+        let (mut pairs, mut families, mut doubtful, mut typos) = (0_usize, 0_usize, 0_usize, 0_usize);
         for pair in housed.windows(2).filter(|pair| pair[0].0.0 == pair[1].0.0) {
             let (one, other) = (pair[0].1, pair[1].1);
-            let told = Told::of(&self.rules, &self.score(one, other, true), one, other);
-            // A name alone, or a birthday alone, would not show a family.
-            pairs += usize::from(told.other + told.same > 1);
-            families += usize::from(told.other > 1 && told.same == 0);
-            // A family may have one number, or numbers that follow one another.
-            doubtful += usize::from(told.other > 1);
-            // Another name alone shows no slip: twins look so.
-            slips += usize::from(told.other == 1 && matches!(told.name, Some(Says::Equal | Says::Alike)));
+            let tally = Told::of(&self.rules, &self.score(one, other, true), one, other);
+            // A name or a birth date alone cannot indicate a family.
+            pairs += usize::from(tally.other + tally.same > 1);
+            families += usize::from(tally.other > 1 && tally.same == 0);
+            // A family may share one number, or have consecutive numbers.
+            doubtful += usize::from(tally.other > 1);
+            // A different name alone is no evidence of a typo, because twins look the same way.
+            typos += usize::from(tally.other == 1 && matches!(tally.name, Some(Says::Equal | Says::Alike)));
         }
-        (families + 1) * FOR_A_FAMILY <= pairs && slips > doubtful.max(NAMESAKES)
+        (families + 1) * FOR_A_FAMILY <= pairs && typos > doubtful.max(NAMESAKES)
     }
 
-    /// Equal for records that say the same of their household, if anything. Each of a family may have a telephone of their own.
+    /// Returns a hash of the household fields, if any is set. The phone is left out, because each family member may have their
+    /// own.
     fn home(&self, record: &Record) -> Option<u64> {
         let is_of_home = |field: &Field| field.speaks_of == FieldScope::Household && field.kind != Kind::Phone;
         let values = self.rules.fields.iter().zip(&record.values).filter(|(field, _)| is_of_home(field));
@@ -150,9 +155,8 @@ mod tests {
         lines.iter().enumerate().map(raw).collect()
     }
 
-    /// A surname and a home made every family one person.
     #[test]
-    fn no_weight_of_a_home_makes_relatives_one() {
+    fn shared_home_never_links_relatives() {
         let rules = Rules::in_letters().unwrap();
         let records = |other: &str| {
             batch::stated(&rules, &raws(&rules, &["paula,19800312,5304218,f,,,paula miller", other].map(str::to_owned)))
@@ -177,7 +181,7 @@ mod tests {
         ] {
             let records = records(other);
             let mut score = engine.judge.score(&records[0], &records[1], true);
-            assert!(!score.vetoed, "{other}: of no home");
+            assert!(!score.vetoed, "{other}: must not be vetoed without a shared home");
             let postcode = rules.fields.iter().position(|field| field.name == "postcode").unwrap();
             (score.bits, score.by_field[postcode]) = (60.0, 11.0);
             engine.judge.guard_family(&mut score, &records[0], &records[1]);
@@ -186,9 +190,9 @@ mod tests {
     }
 
     #[test]
-    fn a_file_shows_whether_it_has_families() {
+    fn detects_whether_a_file_has_families() {
         let rules = Rules::in_letters().unwrap();
-        // In each home Paula, and a second record: so many of each kind.
+        // Each home has Paula and a second record. `seconds` gives the number of homes for each kind of second record.
         let has_families = |seconds: &[(usize, &str)]| {
             let seconds = seconds.iter().flat_map(|(homes, second)| vec![*second; *homes]);
             let home = |(home, second): (usize, &str)| {
@@ -198,13 +202,13 @@ mod tests {
             let model = fit(&rules, &batch::stated(&rules, &raws)).unwrap();
             batch::cluster(&rules, &model, &raws).unwrap().engine.judge.has_families
         };
-        let (she, slip, father) = ((100, "paola,19800312,,,@"), (6, "paula,19470825,,,@"), "peter,19551130,,,@");
-        assert!(!has_families(&[she, slip, (1, father)]));
-        assert!(has_families(&[she, slip, (4, father)]));
-        assert!(has_families(&[slip]), "too few to tell");
+        let (she, typo, father) = ((100, "paola,19800312,,,@"), (6, "paula,19470825,,,@"), "peter,19551130,,,@");
+        assert!(!has_families(&[she, typo, (1, father)]));
+        assert!(has_families(&[she, typo, (4, father)]));
+        assert!(has_families(&[typo]), "too few to tell");
         assert!(has_families(&[she, (1, father)]), "a clean file");
         assert!(has_families(&[she, (10, "lucy,19800312,,,@")]), "twins");
-        assert!(has_families(&[she, slip, (10, "peter,19551130,5304219,,@")]), "numbers in a row");
-        assert!(has_families(&[she, slip, (10, "peter,19551130,,,@,14005802577")]), "a telephone of his own");
+        assert!(has_families(&[she, typo, (10, "peter,19551130,5304219,,@")]), "consecutive numbers");
+        assert!(has_families(&[she, typo, (10, "peter,19551130,,,@,14005802577")]), "a separate phone");
     }
 }

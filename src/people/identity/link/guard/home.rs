@@ -1,4 +1,4 @@
-//! What home and telephone say of a link: one household, somebody who has moved, or a namesake elsewhere.
+//! Uses address and phone to distinguish a shared household, a person who has moved, and a namesake elsewhere.
 
 use super::{DOOR, ELSEWHERE, HOMOPHONE, LETTERS, PLACE, WILD};
 use crate::identity::link::{
@@ -10,8 +10,8 @@ use crate::identity::link::{
 };
 
 impl Scorer {
-    /// Whether name and birthday are the same, and the other home lies in the county where the number was given out: people move, and
-    /// registers keep where they come from. A namesake lives anywhere.
+    /// Returns whether name and birth date are equal, and the other address is in the county that issued the ID number. People
+    /// move while registers keep their origin, but a namesake could live anywhere.
     pub(super) fn has_moved(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let is = |kind: Kind, level: Option<Level>| self.level(score, kind) == level;
         is(Kind::Name, Some(0))
@@ -22,31 +22,31 @@ impl Scorer {
             && (self.comes_from(one, other) || self.comes_from(other, one))
     }
 
-    fn comes_from(&self, holder: &impl HasFields, dweller: &impl HasFields) -> bool {
+    fn comes_from(&self, holder: &impl HasFields, resident: &impl HasFields) -> bool {
         let (Some(number), Some(home)) = (self.number, self.rules.of_kind(Kind::Address)) else { return false };
-        let mut pairs = holder.each(number).flat_map(|number| dweller.each(home).map(move |home| (number, home)));
+        let mut pairs = holder.each(number).flat_map(|number| resident.each(home).map(move |home| (number, home)));
         pairs.any(|pair| matches!(pair, (Value::Number(number), Value::Address(home)) if home.is_origin_of(number)))
     }
 
-    /// Whether neither birthday nor number tells, and all that the two have of a home in common is a care home or a collective household.
-    /// Strangers of one name live there, and give the telephone of the house. So it is with a whole street, but there a telephone is a family's.
+    /// Returns whether a care home or collective household is the only thing shared, with no birth date or number to compare.
+    ///
+    /// Unrelated namesakes live there and give the institution's phone. A whole street is treated the same way, except that a
+    /// shared phone there belongs to one family.
     pub(in super::super) fn are_only_housed_together(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(home) = self.rules.of_kind(Kind::Address) else { return false };
-        let is_of_many = |value: &Value| is_collective(value) || (is_wide(value) && !self.is_within(score, Kind::Phone, 0));
-        let is_own_home = |left: &Value, right: &Value| {
-            !is_of_many(left)
-                && !is_of_many(right)
-                && self.compare(Kind::Address, left, right).is_some_and(|level| level <= PLACE)
+        let is_shared = |value: &Value| is_collective(value) || (is_wide(value) && !self.is_within(score, Kind::Phone, 0));
+        let is_private_home = |left: &Value, right: &Value| {
+            !is_shared(left) && !is_shared(right) && self.compare(Kind::Address, left, right).is_some_and(|level| level <= PLACE)
         };
         self.level(score, Kind::Date).is_none()
             && !self.has_number_for_it(score)
             && self.is_within(score, Kind::Address, PLACE)
-            && one.each(home).chain(other.each(home)).any(is_of_many)
-            && !one.each(home).any(|left| other.each(home).any(|right| is_own_home(left, right)))
+            && one.each(home).chain(other.each(home)).any(is_shared)
+            && !one.each(home).any(|left| other.each(home).any(|right| is_private_home(left, right)))
     }
 
-    /// Whether the birthdays differ, and one of the two lives in an institution: its children have one surname, one telephone, and
-    /// estimated birthdays that are a digit apart.
+    /// Returns whether the birth dates differ and one of the two lives in an institution. Its children share a surname and a
+    /// phone, and their estimated birth dates may be one digit apart.
     pub(super) fn is_another_resident(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(home) = self.rules.of_kind(Kind::Address) else { return false };
         self.level(score, Kind::Date).is_some()
@@ -54,26 +54,27 @@ impl Scorer {
             && one.each(home).chain(other.each(home)).any(is_collective)
     }
 
-    /// Whether the household speaks for it; if not, whether name and birthday stand alone.
+    /// Sets whether the household supports the link and, if not, whether name and birth date are the only evidence.
     pub(super) fn weigh_home(&self, score: &mut Score) {
-        let least = self.rules.decide.against;
+        let threshold = self.rules.decide.against;
         let mut against = 0.0;
         for (field, bits) in
             self.rules.fields.iter().zip(score.by_field).filter(|(field, _)| field.speaks_of != FieldScope::Person)
         {
-            // To live in one district is nothing in common.
-            score.at_home |= field.speaks_of == FieldScope::Household && bits >= least;
-            against += bits_against(field.kind, bits, least);
+            // Living in the same district does not count.
+            score.at_home |= field.speaks_of == FieldScope::Household && bits >= threshold;
+            against += bits_against(field.kind, bits, threshold);
         }
-        // Who lives together does not bear one name, however frequent it is; nor do two sisters answer to one sound.
+        // Members of a household do not share a name, however common it is. Sisters do not have names that sound the same
+        // either.
         let is = |kind: Kind, worst: Level| self.is_within(score, kind, worst);
-        let is_called_so = is(Kind::Name, 0) || (is(Kind::Name, HOMOPHONE) && is(Kind::Category, 0));
-        if is_called_so && (is(Kind::Address, DOOR) || is(Kind::Address, PLACE) && is(Kind::Phone, 0)) {
+        let has_same_name = is(Kind::Name, 0) || (is(Kind::Name, HOMOPHONE) && is(Kind::Category, 0));
+        if has_same_name && (is(Kind::Address, DOOR) || is(Kind::Address, PLACE) && is(Kind::Phone, 0)) {
             score.person = score.person.max(self.rules.decide.person);
         }
         let is_whole = self.level(score, Kind::Name).is_some_and(|level| level <= LETTERS && level != WILD);
         let has_name = self.rules.of_kind(Kind::Name).is_some();
-        score.alone = !score.at_home && !self.has_number_for_it(score) && (against >= least || (has_name && !is_whole));
+        score.alone = !score.at_home && !self.has_number_for_it(score) && (against >= threshold || (has_name && !is_whole));
     }
 }
 
@@ -85,11 +86,12 @@ fn is_wide(value: &Value) -> bool {
     matches!(value, Value::Address(it) if it.inside.is_wide())
 }
 
-/// What a field of the household says against a link, of the `least` that makes a namesake. Rules may give any number for that.
-fn bits_against(kind: Kind, bits: f32, least: f32) -> f32 {
-    // People have several telephones: another one does not make a namesake by itself.
-    let most = if kind == Kind::Phone { least * 0.9 } else { f32::MAX };
-    (-bits).min(most).max(0.0)
+/// Returns the bits that a household field counts against a link. `threshold` bits indicate a namesake, and the rules may set it
+/// to any number.
+fn bits_against(kind: Kind, bits: f32, threshold: f32) -> f32 {
+    // People have several phones, so a different phone alone never reaches the threshold.
+    let cap = if kind == Kind::Phone { threshold * 0.9 } else { f32::MAX };
+    (-bits).min(cap).max(0.0)
 }
 
 #[cfg(test)]
@@ -102,9 +104,9 @@ mod tests {
         tests::{HOME, check},
     };
 
-    /// The home that lacked its county fitted any, and a year any day in it: either made namesakes one.
+    /// An address without a county matches any county, and a year matches any day in it. Neither may link namesakes.
     #[test]
-    fn what_says_less_hides_no_difference() {
+    fn less_precise_value_does_not_hide_a_difference() {
         let of = |number, born, home| ["赵浩轩", number, born, "男", home, ""];
         let (number, born) = ("220171199904240019", "1999-04-24");
         let he = of(number, born, "延吉市锦绣嘉园15栋3单元201室");
@@ -117,25 +119,23 @@ mod tests {
         }
     }
 
-    /// Her village without the house fitted every house in it.
     #[test]
-    fn a_village_hides_no_other_house() {
-        let judge = check(&[], &[]).engine.judge;
+    fn village_only_address_does_not_hide_a_different_house() {
+        let scorer = check(&[], &[]).engine.judge;
         let living = |homes: &[&str]| {
             let mut profile = Profile::default();
             for home in homes {
                 let address = Some(format!("榆树市大岭镇双井村{home}"));
-                profile.absorb(&Record::of(&judge.rules, &[None, None, None, None, address, None]));
+                profile.absorb(&Record::of(&scorer.rules, &[None, None, None, None, address, None]));
             }
             profile
         };
-        let level = |homes: &[&str]| judge.level(&judge.score(&living(homes), &living(&["5组40号"]), true), Kind::Address);
+        let level = |homes: &[&str]| scorer.level(&scorer.score(&living(homes), &living(&["5组40号"]), true), Kind::Address);
         assert_eq!([level(&[""]), level(&["", "3组12号"]), level(&["", "5组40号"])], [PLACE, DISTRICT, 0].map(Some));
     }
 
-    /// She went for a slip in her sister's name.
     #[test]
-    fn a_sisters_number_in_a_care_home_is_no_slip() {
+    fn sisters_number_in_a_care_home_is_not_a_name_typo() {
         let (hers, sisters) = ("220171198506200244", "220171198203150243");
         for home in ["长春市朝阳区前进大街2699号集体户", "长春市社会福利院"] {
             let of = |name, number, born| [name, number, born, "女", home, "14005802577"];
@@ -144,9 +144,8 @@ mod tests {
         }
     }
 
-    /// A name and the address of an institution made two residents one.
     #[test]
-    fn a_name_at_a_collective_address_is_a_question() {
+    fn same_name_at_a_collective_address_goes_to_review() {
         let of = |number, born, home, phone| ["汪秀英", number, born, "女", home, phone];
         let (number, born, phone) = ("220171198203150243", "1982-03-15", "14005802577");
         for home in [
@@ -166,7 +165,7 @@ mod tests {
             }
             check(&[of("", born, home, ""); 2], &["0", "0"]);
             check(&[of(number, "", home, ""); 2], &["0", "0"]);
-            // She has a home of her own too.
+            // She also has a private address.
             check(&[of(number, born, home, ""), of(number, born, HOME, ""), of("", "", HOME, "")], &["0"; 3]);
         }
         check(&[of("", "", "南关区民康路18号幸福养老院3楼301室", ""); 2], &["0", "0"]);
@@ -174,9 +173,8 @@ mod tests {
         check(&[of("", "", "榆树市医院路18号", ""); 2], &["0", "0"]);
     }
 
-    /// A name and a street made two who lived in it one.
     #[test]
-    fn a_street_without_a_house_needs_more_than_a_name() {
+    fn street_without_house_number_needs_more_than_a_name() {
         let of = |born, home, phone| ["汪秀英", "", born, "女", home, phone];
         let house = "南关区人民大街12号";
         for (one, other) in
@@ -188,13 +186,13 @@ mod tests {
         }
     }
 
-    /// A model that was fitted to a file gave them bits enough for a question.
+    /// A model fitted to a file can score such a pair high enough for review.
     #[test]
-    fn nobody_is_asked_about_residents_of_another_name_and_birthday() {
+    fn residents_with_different_name_and_birth_date_skip_review() {
         let is_idle = |home, born| {
             let of = |name, born| [name, "", born, "男", home, "14005802577"];
             let clusters = check(&[of("党殿", "2018-06-02"), of("党想", born)], &["0", "1"]);
-            let [one, other] = [0, 1].map(|place| &*clusters.engine.person(clusters.persons[place]).profile);
+            let [one, other] = [0, 1].map(|index| &*clusters.engine.person(clusters.persons[index]).profile);
             clusters.engine.judge.score(one, other, true).idle
         };
         let institution = "长春市社会福利院";
@@ -202,17 +200,17 @@ mod tests {
         assert!(!is_idle(institution, "2018-06-02") && !is_idle(HOME, "2015-06-02"));
     }
 
-    /// A negative `against` of the rules ended the program at the first comparison.
+    /// The rules may set `against` to a negative number or NaN, which must not panic.
     #[test]
-    fn a_telephone_says_less_than_makes_a_namesake_whatever_the_rules_ask() {
-        for (kind, bits, least, expected) in [
+    fn different_phone_stays_below_any_namesake_threshold() {
+        for (kind, bits, threshold, expected) in [
             (Kind::Address, -20.0, 10.0, 20.0),
             (Kind::Phone, -20.0, 10.0, 9.0),
             (Kind::Phone, 5.0, 10.0, 0.0),
             (Kind::Phone, -20.0, -3.0, 0.0),
             (Kind::Phone, -20.0, f32::NAN, 20.0),
         ] {
-            assert!((bits_against(kind, bits, least) - expected).abs() < 0.001, "{bits} of {least}");
+            assert!((bits_against(kind, bits, threshold) - expected).abs() < 0.001, "{bits} of {threshold}");
         }
     }
 }

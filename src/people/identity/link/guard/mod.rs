@@ -1,4 +1,4 @@
-//! What bits alone do not tell: who is a twin, a namesake, a relative or somebody else under one number.
+//! Rules that forbid a link whatever its score: twins, namesakes, relatives and different persons under one ID number.
 
 use super::{
     compare::Level,
@@ -13,79 +13,79 @@ mod home;
 mod names;
 mod numbers;
 
-/// The level of two identity numbers of which one at least is damaged or not believed.
+/// Level of two different ID numbers of which at least one is malformed or untrusted.
 pub(super) const DIFFERS: Level = 3;
-/// The level from which two identity numbers are two persons'.
+/// From this level on, two ID numbers belong to different persons.
 pub(super) const CONFLICT: Level = 4;
-/// The level of two good numbers of one birthplace and birthday.
+/// Level of two valid ID numbers with the same birthplace and birth date.
 pub(super) const SIBLING: Level = 5;
-/// The levels of a name that sounds the same, and of one that looks so.
+/// Level of names that sound the same. The next level is for names that look alike.
 pub(super) const HOMOPHONE: Level = 1;
 pub(super) const LOOK_ALIKE: Level = 2;
-/// The level of a name of the same syllables in another order.
+/// Level of names with the same syllables in a different order.
 const SWAPPED: Level = 3;
-/// The level of a name that is known in part only.
+/// Level of a name that is only partly known.
 pub(super) const WILD: Level = 4;
-/// Up to this level all of a name sounds or looks the same.
+/// Up to this level, the whole name sounds or looks the same.
 pub(super) const LETTERS: Level = 5;
-/// The level of a name that lacks a part of the other.
+/// Level of a name that lacks a part of the other name.
 pub(super) const DROPPED: Level = 6;
-/// The level of a name with one other character.
+/// Level of names that differ in one character.
 pub(super) const ONE_CHARACTER: Level = 7;
-/// The level of a name of which the surname only is the same.
+/// Level of names that share only the surname.
 pub(super) const SURNAME: Level = 9;
-/// The level of names that are two persons'.
+/// Level of completely different names.
 pub(super) const ANOTHER: Level = 10;
-/// The level of one day in two calendars.
+/// Level of the same day in the lunar and Gregorian calendars.
 const LUNAR: Level = 1;
-/// The level of dates of which one has no day.
+/// Level of dates of which one has no day.
 pub(super) const VAGUE: Level = 4;
-/// The worst level at which two dates may be one day that was written down wrongly.
+/// The worst level at which two dates may differ only by a typo.
 pub(super) const NEAR: Level = 5;
-/// The level of dates that have the year in common.
+/// Level of dates that share only the year.
 pub(super) const YEAR: Level = 6;
-/// The level of dates that have nothing in common.
+/// Level of dates that have nothing in common.
 pub(super) const FAR: Level = 7;
-/// The level of addresses with one house number.
+/// Level of addresses with the same house number.
 pub(super) const DOOR: Level = 1;
-/// The level of addresses in one street or village.
+/// Level of addresses in the same street or village.
 pub(super) const PLACE: Level = 2;
-/// The level of addresses that are, or may be, in one county.
+/// Level of addresses that are, or may be, in the same county.
 pub(super) const DISTRICT: Level = 3;
-/// The level of addresses in two counties.
+/// Level of addresses in different counties.
 pub(super) const ELSEWHERE: Level = 4;
 
 impl Scorer {
-    /// Fills in what speaks against two being one, however much evidence there is.
+    /// Sets the flags of `score` that forbid a link, however strong the evidence is.
     pub(super) fn guard(&self, score: &mut Score, one: &impl HasFields, other: &impl HasFields) {
-        let number = self.number.and_then(|place| score.levels[place]);
+        let number = self.number.and_then(|index| score.levels[index]);
         let is_hidden = matches!(number, Some(1..CONFLICT)) && self.good_numbers_contradict(one, other);
         let is_second = number == Some(DIFFERS) && (self.is_misdated(one, other) || self.is_misdated(other, one));
         score.conflict = is_hidden || is_second || number.is_some_and(|level| level >= CONFLICT);
-        if let Some(place) = self.number {
-            score.two_numbers = two_numbers(place, one, other);
+        if let Some(index) = self.number {
+            score.two_numbers = two_numbers(index, one, other);
         }
         self.weigh_home(score);
         score.housed_together = self.are_only_housed_together(score, one, other);
         score.alone = score.alone && !self.has_moved(score, one, other);
-        let vetoes = |place: usize| score.levels[place].is_some_and(|level| self.rules.fields[place].veto.contains(&level));
-        let clashes = |place: usize| score.levels[place].is_some_and(|level| self.rules.fields[place].clash.contains(&level));
+        let vetoes = |index: usize| score.levels[index].is_some_and(|level| self.rules.fields[index].veto.contains(&level));
+        let clashes = |index: usize| score.levels[index].is_some_and(|level| self.rules.fields[index].clash.contains(&level));
         let name = self.rules.of_kind(Kind::Name);
         score.other_veto = name.is_some_and(vetoes) || self.are_two_names(one, other);
         let same_name = name.is_none_or(|name| score.levels[name] == Some(0));
         let unread = number == Some(0) && self.are_proven(one, other) && self.is_unread(one, other);
-        // A damaged number that contradicts an equal name at one address or telephone is a slip. An old one is not: it would lead its
-        // owner's new number here.
-        let is_slip = || same_name && number == Some(SIBLING) && score.at_home && !score.two_numbers;
-        let by_number = self.number.is_some_and(vetoes) && (!is_slip() || self.good_numbers_contradict(one, other));
+        // A malformed number is a typo if the name and the address or phone are equal. An old 15-digit number is not, because it
+        // would link its owner's new number to this person.
+        let is_typo = || same_name && number == Some(SIBLING) && score.at_home && !score.two_numbers;
+        let by_number = self.number.is_some_and(vetoes) && (!is_typo() || self.good_numbers_contradict(one, other));
         let clash = (0..self.rules.fields.len()).any(clashes);
-        // An old or damaged number is believed no more than a strong one, which is asked before any weighing.
+        // Apply the name check that strong numbers get before scoring. An old or malformed number deserves no more trust.
         let is_anothers = || !same_name && !self.are_proven(one, other) && self.number_trust(one, other) == NumberTrust::Clash;
         let has_other_name = if number == Some(0) { is_anothers() } else { score.other_veto };
         let by_name = (clash || has_other_name) && !self.is_vouched(score, one, other);
         let by_birthday =
             number != Some(0) && (self.are_two_birthdays(score, one, other) || self.may_be_namesakes(score, one, other));
-        // A record with a number never leaves its person again, and one document says nothing of another kind.
+        // A record with a number is never moved again, and documents of different types cannot be compared.
         let by_documents = number.is_none() && !score.at_home && self.have_two_documents(one, other);
         let by_namesake = number == Some(DIFFERS) && !score.at_home && self.has_a_namesakes_number(score, one, other);
         let by_kin = self.may_be_kin(score)
@@ -103,69 +103,71 @@ impl Scorer {
         self.check_needs(score, one, other);
     }
 
-    /// Whether another person fits nearly as well as the best. A twin does not, where the name is read in full and is not the twin's; nor does
-    /// the relative whose number was given, where name and home are another's.
+    /// Returns whether another person matches nearly as well as the best one.
+    ///
+    /// A twin is no rival if the full name is readable and is not the twin's. Neither is the relative whose number was given, if
+    /// name and home match the best person.
     pub(super) fn is_rival(&self, best: &Score, other: &Score) -> bool {
         let is_named = self.level(best, Kind::Name).is_some_and(|level| level <= 1);
         let is_other = !self.has_number_for_it(other) || (best.at_home && self.level(other, Kind::Name) >= Some(SURNAME));
         best.bits - other.bits < self.rules.decide.rival && !(is_named && other.other_veto && is_other)
     }
 
-    /// Whether those who look like this are two as good as always, so that nobody needs to be asked.
+    /// Returns whether such a pair is almost always two persons, so that no review is needed.
     fn is_idle(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         if score.other_veto && self.are_counted_otherwise(one, other) {
             return true;
         }
-        // Of two relatives it is the mother's number.
+        // If both are described as relatives, the number is the mother's.
         if self.has_number_for_it(score) && !(score.other_veto && self.are_relatives(one, other)) {
-            // One other character may be a slip, in a record that has the day of its entry for a birthday.
+            // One different character may be a typo, in a record that has its entry date as the birth date.
             let has_other_name = score.other_veto && !self.is_within(score, Kind::Name, ONE_CHARACTER);
             return has_other_name && self.are_a_generation_apart(score, one, other);
         }
-        // A slip is in one record.
-        let are_known = self.rules.of_kind(Kind::Name).is_some_and(|name| one.times(name).min(other.times(name)) > 1);
+        // A typo appears in only one record.
+        let are_repeated = self.rules.of_kind(Kind::Name).is_some_and(|name| one.times(name).min(other.times(name)) > 1);
         let is_other = |kind: Kind| self.level(score, kind).is_some_and(|level| level > 0);
         let has_other_name =
-            score.other_veto && (are_known || is_other(Kind::Category) || self.is_another_resident(score, one, other));
+            score.other_veto && (are_repeated || is_other(Kind::Category) || self.is_another_resident(score, one, other));
         has_other_name || (score.alone && (score.other_veto || is_other(Kind::Category) || is_other(Kind::Date)))
     }
 
-    /// Whether anything that must speak for it does, and whether it could.
+    /// Checks whether any required field supports the link, and whether one could be compared at all.
     fn check_needs(&self, score: &mut Score, one: &impl HasFields, other: &impl HasFields) {
         let needed = &self.rules.decide.needed;
-        score.lacks_need = !needed.is_empty() && needed.iter().all(|place| score.by_field[*place] <= 0.0);
-        // One mother may have several sons; by their birthdays they are told apart. Where one has none, her number is enough.
-        let is_born_otherwise = || match self.level(score, Kind::Date) {
+        score.lacks_need = !needed.is_empty() && needed.iter().all(|index| score.by_field[*index] <= 0.0);
+        // A mother may have several sons, who differ by birth date. If a birth date is missing, her number is enough.
+        let birth_dates_differ = || match self.level(score, Kind::Date) {
             Some(_) => !self.have_one_birthday(score),
             None => self.level(score, Kind::Number) != Some(1),
         };
-        score.lacks_need |= self.level(score, Kind::Number) != Some(0) && self.are_relatives(one, other) && is_born_otherwise();
-        let is_known = |place: &usize| one.each(*place).next().is_some() && other.each(*place).next().is_some();
-        score.nameless = score.lacks_need && needed.iter().all(|place| score.levels[*place].is_none() && !is_known(place));
+        score.lacks_need |= self.level(score, Kind::Number) != Some(0) && self.are_relatives(one, other) && birth_dates_differ();
+        let is_present = |index: &usize| one.each(*index).next().is_some() && other.each(*index).next().is_some();
+        score.nameless = score.lacks_need && needed.iter().all(|index| score.levels[*index].is_none() && !is_present(index));
     }
 
     pub(super) fn level(&self, score: &Score, kind: Kind) -> Option<Level> {
-        self.rules.of_kind(kind).and_then(|place| score.levels[place])
+        self.rules.of_kind(kind).and_then(|index| score.levels[index])
     }
 
-    /// Whether the field of that kind was compared, and is at that level or a better one.
+    /// Returns whether the field of this kind was compared and is at level `worst` or better.
     pub(super) fn is_within(&self, score: &Score, kind: Kind, worst: Level) -> bool {
         self.level(score, kind).is_some_and(|level| level <= worst)
     }
 
-    /// Whether the birthdays are the same without a slip: as far as both give them, in either calendar.
+    /// Returns whether the birth dates agree without a typo, as far as both are known, in either calendar.
     pub(super) fn agree_in_birthday(&self, score: &Score) -> bool {
         matches!(self.level(score, Kind::Date), Some(0 | LUNAR | VAGUE))
     }
 
     pub(in crate::identity::link) fn has_number_for_it(&self, score: &Score) -> bool {
-        self.number.is_some_and(|place| score.by_field[place] > 0.0)
+        self.number.is_some_and(|index| score.by_field[index] > 0.0)
     }
 
-    /// Whether name, birthday and a telephone or house are the very same: no doubt is worth weighing.
+    /// Returns whether name, birth date and either phone or address are identical, which leaves no doubt.
     pub(super) fn is_plainly(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let is_same = |kind: Kind| {
-            self.rules.of_kind(kind).is_some_and(|place| one.each(place).any(|left| other.each(place).any(|right| left == right)))
+            self.rules.of_kind(kind).is_some_and(|index| one.each(index).any(|left| other.each(index).any(|right| left == right)))
         };
         is_same(Kind::Name) && is_same(Kind::Date) && (is_same(Kind::Phone) || is_same(Kind::Address))
     }

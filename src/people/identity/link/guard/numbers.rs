@@ -1,4 +1,4 @@
-//! What identity numbers, and the birthdays in and beside them, say against a link.
+//! Vetoes based on ID numbers, and on the birth dates inside and beside them.
 
 use super::{CONFLICT, DIFFERS, DOOR, FAR, HOMOPHONE, LOOK_ALIKE, PLACE, YEAR};
 use crate::identity::link::{
@@ -9,20 +9,23 @@ use crate::identity::link::{
 };
 
 impl Scorer {
-    /// A damaged number beside them is compared more kindly, and would hide it.
+    /// Returns whether the valid numbers conflict. A malformed number beside them is compared more leniently and would hide the
+    /// conflict.
     pub(super) fn good_numbers_contradict(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let Some(place) = self.number else { return false };
+        let Some(field) = self.number else { return false };
         let is_good = |value: &&Value| value.is_good_number();
-        let levels = |left| other.each(place).filter(is_good).filter_map(move |right| self.compare(Kind::Number, left, right));
-        one.each(place).filter(is_good).flat_map(levels).min() >= Some(CONFLICT)
+        let levels = |left| other.each(field).filter(is_good).filter_map(move |right| self.compare(Kind::Number, left, right));
+        one.each(field).filter(is_good).flat_map(levels).min() >= Some(CONFLICT)
     }
 
-    /// Whether two numbers have one birthday in them, and another county or home goes with it. A damaged number, or one that somebody
-    /// else holds, says little as a rule; but a slip changes less, a relative has another birthday, and a twin the same county and home.
+    /// Returns whether two numbers contain the same birth date, but the county or the home differs.
+    ///
+    /// A malformed or disputed number is usually weak evidence. But a typo changes less, a relative has another birth date, and a
+    /// twin has the same county and home.
     pub(super) fn has_a_namesakes_number(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let Some(place) = self.number else { return false };
+        let Some(field) = self.number else { return false };
         let has_other_home = self.level(score, Kind::Address).is_some_and(|level| level > PLACE);
-        let mut pairs = one.each(place).flat_map(|left| other.each(place).map(move |right| (left, right)));
+        let mut pairs = one.each(field).flat_map(|left| other.each(field).map(move |right| (left, right)));
         pairs.any(|pair| match pair {
             (Value::Number(left), Value::Number(right))
                 if left.shown_birth().is_some() && left.shown_birth() == right.shown_birth() =>
@@ -33,10 +36,10 @@ impl Scorer {
         })
     }
 
-    /// Whether names are only alike, beside the numbers of twins of which one is disputed: 王雨欣, whose sister is 王雨馨, may well have
-    /// given her own.
+    /// Returns whether similar names have the numbers of twins, one of which is disputed. 王雨欣, whose sister is 王雨馨, may well have
+    /// given her own number.
     pub(super) fn may_be_twins_of_one_sound(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let Some(place) = self.number.filter(|place| score.levels[*place] == Some(DIFFERS)) else { return false };
+        let Some(field) = self.number.filter(|field| score.levels[*field] == Some(DIFFERS)) else { return false };
         let are_of_twins = |left: &Value, right: &Value| match (left, right) {
             (Value::Number(left), Value::Number(right)) => {
                 left.birth.is_some() && left.chars().get(..GROUP) == right.chars().get(..GROUP)
@@ -44,31 +47,32 @@ impl Scorer {
             _ => false,
         };
         matches!(self.level(score, Kind::Name), Some(HOMOPHONE | LOOK_ALIKE))
-            && one.each(place).any(|left| other.each(place).any(|right| are_of_twins(left, right)))
+            && one.each(field).any(|left| other.each(field).any(|right| are_of_twins(left, right)))
     }
 
-    /// Whether a number is odd by the birthday beside it, and has that of the other's good number in it. If the two are one person, the
-    /// number has the right day and is a second valid one: no home outweighs that.
+    /// Returns whether a number contradicts the birth date beside it, but contains the birth date of the other side's valid
+    /// number. If the two were one person, it would be a second valid number, which no shared home outweighs.
     pub(super) fn is_misdated(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let (Some(place), Some(date)) = (self.number, self.rules.of_kind(Kind::Date)) else { return false };
-        one.each(place).any(|value| {
+        let (Some(field), Some(date)) = (self.number, self.rules.of_kind(Kind::Date)) else { return false };
+        one.each(field).any(|value| {
             let Value::Number(odd) = value else { return false };
             let is_far = |day: &Value| matches!(day, Value::Date(day) if odd.is_far_from(*day));
             let is_second = |good: &Value| matches!(good, Value::Number(it) if it.class.is_evidence() && it.birth == odd.birth);
-            one.stated(date).any(is_far) && other.each(place).any(is_second)
+            one.stated(date).any(is_far) && other.each(field).any(is_second)
         })
     }
 
-    /// Whether both give one good number, and themselves the birthday in it: a child under its mother's number has another, or none.
+    /// Returns whether both give the same valid number and also state the birth date in it. A child listed under its mother's
+    /// number has another birth date, or none.
     pub(super) fn bear_out_one_number(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let Some(place) = self.number else { return false };
-        let mut own = one.each(place).filter(|left| self.bears_out(one, left));
-        own.any(|left| other.each(place).any(|right| left.term() == right.term() && self.bears_out(other, right)))
+        let Some(field) = self.number else { return false };
+        let mut confirmed = one.each(field).filter(|left| self.bears_out(one, left));
+        confirmed.any(|left| other.each(field).any(|right| left.term() == right.term() && self.bears_out(other, right)))
     }
 
-    /// Whether a masked number agrees with a good one, and shows its last four digits: by them twins differ.
+    /// Returns whether a masked number matches a valid one and shows its last four digits, in which twins differ.
     pub(super) fn show_one_sequence(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let Some(place) = self.number else { return false };
+        let Some(field) = self.number else { return false };
         let shows = |masked: &Value, good: &Value| match (masked, good) {
             (Value::Number(masked), Value::Number(good)) => {
                 let is_good = good.form == 0 && good.class.is_evidence() && !good.may_be_made_up();
@@ -77,16 +81,16 @@ impl Scorer {
             _ => false,
         };
         let agree = |left: &Value, right: &Value| self.compare(Kind::Number, left, right).is_some_and(|level| level <= TWO_EDITS);
-        one.each(place)
-            .any(|left| other.each(place).any(|right| (shows(left, right) || shows(right, left)) && agree(left, right)))
+        one.each(field)
+            .any(|left| other.each(field).any(|right| (shows(left, right) || shows(right, left)) && agree(left, right)))
     }
 
-    /// Whether both give one number of a woman, believed or not, and the first not the birthday in it.
+    /// Returns whether both give the same woman's number, trusted or not, and `one` does not state the birth date in it.
     pub(super) fn borrows_a_womans_number(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let Some(place) = self.number else { return false };
+        let Some(field) = self.number else { return false };
         let is_womans = |value: &Value| matches!(value, Value::Number(it) if it.sex() == Some("2"));
-        let is_shared = |left: &Value| other.each(place).any(|right| left.term() == right.term());
-        one.each(place).any(|number| is_womans(number) && is_shared(number) && !self.gives_its_birthday(one, number))
+        let is_shared = |left: &Value| other.each(field).any(|right| left.term() == right.term());
+        one.each(field).any(|number| is_womans(number) && is_shared(number) && !self.gives_its_birthday(one, number))
     }
 
     fn gives_its_birthday(&self, one: &impl HasFields, number: &Value) -> bool {
@@ -100,40 +104,42 @@ impl Scorer {
         number.class.is_evidence()
             && !number.may_be_made_up()
             && self.gives_its_birthday(one, value)
-            && sex.is_none_or(|(sex, place)| one.each(place).any(|given| *given == sex))
+            && sex.is_none_or(|(sex, field)| one.each(field).any(|given| *given == sex))
     }
 
     pub(super) fn have_two_documents(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let are_of_one_kind =
-            |place| one.each(place).any(|left| other.each(place).any(|right| self.compare(Kind::Number, left, right).is_some()));
-        self.number.is_some_and(|place| shows_a_document(place, one) && shows_a_document(place, other) && !are_of_one_kind(place))
+        let are_comparable =
+            |field| one.each(field).any(|left| other.each(field).any(|right| self.compare(Kind::Number, left, right).is_some()));
+        self.number.is_some_and(|field| shows_a_document(field, one) && shows_a_document(field, other) && !are_comparable(field))
     }
 
     pub(super) fn are_proven(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
-        self.number.is_some_and(|place| proven(place, one).next().is_some() && proven(place, other).next().is_some())
+        self.number.is_some_and(|field| proven(field, one).next().is_some() && proven(field, other).next().is_some())
     }
 
-    /// Whether the birthdays are two, and no number speaks for it: in a care home, or a village with one telephone, two do bear one name.
-    /// Within a year one may be a slip, for who lives in the very house.
+    /// Returns whether the birth dates differ and no number supports the link. Namesakes do occur in a care home, or in a village
+    /// with one phone. A difference within the same year may be a typo if the house is the same.
     pub(super) fn may_be_namesakes(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let Some(place) = self.rules.of_kind(Kind::Date).filter(|_| self.level(score, Kind::Name).is_some()) else {
+        let Some(field) = self.rules.of_kind(Kind::Date).filter(|_| self.level(score, Kind::Name).is_some()) else {
             return false;
         };
-        match score.levels[place] {
+        match score.levels[field] {
             _ if self.has_number_for_it(score) => false,
             Some(YEAR) => !self.is_within(score, Kind::Address, DOOR),
-            Some(FAR) => are_years_apart(place, one, other, 2),
+            Some(FAR) => are_years_apart(field, one, other, 2),
             _ => false,
         }
     }
 
-    /// Whether each has a birthday that several records give, and the other's is far from it. A single one may be a slip, unless a
-    /// generation lies between them and both give one number, whole or damaged: so newborns stand under their mothers' names and numbers.
+    /// Returns whether the birth dates are far apart and each appears in several records.
+    ///
+    /// A single record may have a typo, unless the dates are a generation apart and both give the same number, valid or
+    /// malformed. That is how newborns are listed under their mothers' names and numbers.
     pub(super) fn are_two_birthdays(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let Some(place) = self.rules.of_kind(Kind::Date).filter(|place| score.levels[*place] == Some(FAR)) else { return false };
-        (one.times(place) > 1 && other.times(place) > 1)
+        let Some(field) = self.rules.of_kind(Kind::Date).filter(|field| score.levels[*field] == Some(FAR)) else { return false };
+        (one.times(field) > 1 && other.times(field) > 1)
             || ((self.have_one_number(one, other) || self.has_number_for_it(score))
-                && are_years_apart(place, one, other, GENERATION))
+                && are_years_apart(field, one, other, GENERATION))
     }
 
     pub(in crate::identity) fn are_a_generation_apart(
@@ -142,20 +148,20 @@ impl Scorer {
         one: &impl HasFields,
         other: &impl HasFields,
     ) -> bool {
-        let place = self.rules.of_kind(Kind::Date).filter(|place| score.levels[*place] == Some(FAR));
-        place.is_some_and(|place| are_years_apart(place, one, other, GENERATION))
+        let field = self.rules.of_kind(Kind::Date).filter(|field| score.levels[*field] == Some(FAR));
+        field.is_some_and(|field| are_years_apart(field, one, other, GENERATION))
     }
 
-    /// Whether birthday and sex both contradict a number that speaks for it: a wife stands under her husband's name and number. Two slips
-    /// in one record are rarer.
+    /// Returns whether both birth date and sex contradict a matching number. A wife listed under her husband's name and number is
+    /// more likely than two typos in one record.
     pub(super) fn may_be_spouses(&self, score: &Score) -> bool {
         self.has_number_for_it(score)
             && self.level(score, Kind::Date) >= Some(YEAR)
             && self.level(score, Kind::Category) > Some(0)
     }
 
-    /// The field of birthdays, if one is wrong beside the very name and number, and says nothing then. The holder's child would be a
-    /// generation younger.
+    /// Returns the index of the birth date field if it is a typo beside an identical name and number, so that it can be ignored.
+    /// The holder's child would be a generation younger.
     pub(in super::super) fn mistyped_birthday(
         &self,
         score: &Score,
@@ -172,49 +178,49 @@ impl Scorer {
     }
 
     pub(in super::super) fn have_one_birthday(&self, score: &Score) -> bool {
-        self.rules.of_kind(Kind::Date).is_some_and(|place| score.by_field[place] > 0.0)
+        self.rules.of_kind(Kind::Date).is_some_and(|field| score.by_field[field] > 0.0)
     }
 }
 
-/// Whether so many years lie between any birthday of the one and any of the other.
-pub(super) fn are_years_apart(place: usize, one: &impl HasFields, other: &impl HasFields, years: u16) -> bool {
+/// Returns whether every birth date of `one` is at least `years` away from every birth date of `other`.
+pub(super) fn are_years_apart(field: usize, one: &impl HasFields, other: &impl HasFields, years: u16) -> bool {
     let are_far = |left: &Value, right: &Value| match (left, right) {
         (Value::Date(left), Value::Date(right)) => left.year.abs_diff(right.year) >= years,
         _ => false,
     };
-    one.each(place).all(|left| other.each(place).all(|right| are_far(left, right)))
+    one.each(field).all(|left| other.each(field).all(|right| are_far(left, right)))
 }
 
-/// A resident's number that is masked or cut proves nobody, but still tells the kind of its document.
-fn shows_a_document(place: usize, one: &impl HasFields) -> bool {
-    proven(place, one).next().is_some() || one.each(place).any(|value| matches!(value, Value::Number(it) if it.is_masked()))
+/// Returns whether the document type is known. A masked or truncated resident ID identifies nobody, but still shows the type.
+fn shows_a_document(field: usize, one: &impl HasFields) -> bool {
+    proven(field, one).next().is_some() || one.each(field).any(|value| matches!(value, Value::Number(it) if it.is_masked()))
 }
 
 #[cfg(test)]
 mod tests {
     use crate::identity::link::tests::{HOME, check, ids_of};
 
-    /// The slip took her number, whichever of the two had come first, and then she passed for her sister.
+    /// A mistyped record under her number must not take the number from her, whichever record comes first.
     #[test]
-    fn a_slip_under_a_twin_s_number_does_not_give_her_to_the_sister_who_sounds_the_same() {
+    fn typo_under_a_twins_number_does_not_merge_similar_sounding_twins() {
         let of = |name, number, home| [name, number, "1982-03-19", "女", home, ""];
-        let (sister, own) = (of("王雨馨", "220171198203190261", HOME), "220171198203190245");
-        for slip in ["王雨兰", "王雨芳", "王雨红", "王雨梅", "王雨霞"] {
-            let ids = ids_of(&[sister, sister, of("王雨欣", own, HOME), of(slip, own, "")]);
-            assert_eq!(ids[..3], ["0", "0", "2"], "{slip}");
+        let (sister, hers) = (of("王雨馨", "220171198203190261", HOME), "220171198203190245");
+        for typo in ["王雨兰", "王雨芳", "王雨红", "王雨梅", "王雨霞"] {
+            let ids = ids_of(&[sister, sister, of("王雨欣", hers, HOME), of(typo, hers, "")]);
+            assert_eq!(ids[..3], ["0", "0", "2"], "{typo}");
         }
     }
 
     #[test]
-    fn nobody_is_asked_whether_a_child_of_another_name_is_its_mother() {
+    fn child_with_another_name_is_not_reviewed_against_its_mother() {
         let of = |name, born| [name, "220171198203150243", born, "女", HOME, "14005802577"];
         assert!(check(&[of("邝雨", "1982-03-15"), of("邝雨女", "2023-03-14")], &["0", "1"]).engine.questions.is_empty());
         assert!(!check(&[of("邝雨婷", "1982-03-15"), of("邝雨兰", "2023-03-14")], &["0", "1"]).engine.questions.is_empty());
     }
 
-    /// With the county's six digits it did, with the usual four it did not.
+    /// The mask shows only the usual first four digits, not all six of the county.
     #[test]
-    fn a_mask_that_shows_the_sequence_tells_a_slip_from_a_twin() {
+    fn masked_number_with_visible_sequence_separates_a_typo_from_a_twin() {
         let of = |name, number| [name, number, "1982-03-15", "女", HOME, ""];
         let she = of("邝雨婷", "220171198203150243");
         check(&[she, of("邝雨兰", "2201**********0243")], &["0", "0"]);
@@ -223,9 +229,9 @@ mod tests {
         }
     }
 
-    /// Her cut number fitted her twin's too, and hid that the masks show two.
+    /// Her truncated number also fits her twin's, while the masked numbers show two persons.
     #[test]
-    fn a_cut_number_hides_no_other_ending() {
+    fn truncated_number_does_not_hide_a_different_ending() {
         let of = |name, number| [name, number, "1982-03-15", "女", HOME, ""];
         let (she, twin) = (of("邝秀英", "2201821982****0242"), of("邝秀瑛", "2201821982****0680"));
         for cut in ["22018219820315****", "220182198203150000", "220182198203150"] {
@@ -233,9 +239,9 @@ mod tests {
         }
     }
 
-    /// Without a column of birthdays nothing spoke against a son of one name, or a twin sister.
+    /// Without a birth date column, only the number separates a son of the same name, or a twin sister.
     #[test]
-    fn birthday_and_sex_count_where_a_mask_shows_them() {
+    fn birth_date_and_sex_are_read_from_a_masked_number() {
         let of = |name, number, born, sex| [name, number, born, sex, HOME, "14005802577"];
         for number in ["220182200304125000", "22018220030412****"] {
             check(&[of("王建华", "220182197807116550", "1978-07-11", "男"), of("王建华", number, "", "")], &["0", "1"]);
@@ -243,9 +249,9 @@ mod tests {
         check(&[of("王建华", "", "1978-07-11", "男"), of("王建桦", "220182********6569", "1978-07-11", "")], &["0", "1"]);
     }
 
-    /// The stumps were equal, or a slip apart, and that excused the other name.
+    /// The truncated numbers are equal or one digit apart, which must not excuse the different name.
     #[test]
-    fn twins_stay_two_in_a_narrow_column() {
+    fn twins_with_truncated_numbers_are_not_linked() {
         let twins =
             [("1978-07-11", "22010219780711655", "22010219780711657"), ("2007-07-20", "22240520070720651", "22240520070720653")];
         for ((born, his, others), width) in twins.into_iter().flat_map(|twins| (14..=17).map(move |width| (twins, width))) {
@@ -254,9 +260,8 @@ mod tests {
         }
     }
 
-    /// With eighteen good digits on both sides they were two.
     #[test]
-    fn an_old_or_damaged_number_does_not_make_a_wife_her_husband() {
+    fn old_or_malformed_number_does_not_link_wife_and_husband() {
         let of = |name, number, born, sex| [name, number, born, sex, HOME, "14005802577"];
         let he = of("王强", "220102197807116559", "1978-07-11", "男");
         for name in ["王丽", "王强华"] {
@@ -267,9 +272,8 @@ mod tests {
         check(&[of("王强", damaged, "1978-07-11", "男"), of("王丽", damaged, "1982-06-24", "女")], &["0", "1"]);
     }
 
-    /// Only a whole number showed its birthday, so the other county did not count.
     #[test]
-    fn a_masked_or_cut_number_of_another_county_is_a_namesakes() {
+    fn masked_or_truncated_number_from_another_county_is_a_namesake() {
         let she = ["邝雨", "220171198203150243", "1982-03-15", "女", HOME, ""];
         let of = |number| ["邝雨", number, "1982-03-15", "女", "", ""];
         for number in ["22017219820315****", "220172198203151000"] {
@@ -281,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn birthday_and_sex_are_not_both_a_slip() {
+    fn birth_date_and_sex_cannot_both_be_typos() {
         let of = |born, sex| ["邝文", "220171198203150251", born, sex, HOME, "14005802577"];
         let his = of("1982-03-15", "男");
         assert_eq!(check(&[his, of("1984-11-02", "女")], &["0", "1"]).engine.questions.len(), 1);
@@ -290,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_made_up_ending_is_no_twins_number() {
+    fn made_up_ending_is_not_a_twins_number() {
         let of = |number| ["邝雨", number, "1982-03-15", "女", "", ""];
         for number in ["220171198203159999", "220171198203151111", "220171198203158888", "220171198203151234"] {
             check(&[of("220171198203150243"), of(number)], &["0", "0"]);

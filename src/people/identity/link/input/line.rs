@@ -21,9 +21,10 @@ impl FieldMapping {
         let raw = RawSeed(self).deserialize(&mut json).and_then(|raw| json.end().map(|()| raw));
         // Do not include the parser's message, which could quote personal data.
         let mut raw = raw.map_err(|error| {
-            let fault = Fault::new(BAD_LINE, "the line is no record").at_row(number).at_column(error.column().to_string());
+            let fault =
+                Fault::new(BAD_LINE, "the line is not a valid record").at_row(number).at_column(error.column().to_string());
             let hint = format_hint(line).map(str::to_owned);
-            Fault { hint, ..fault.expected("one JSON object a line; values are texts, numbers or null") }
+            Fault { hint, ..fault.expected("one JSON object per line, with string, number or null values") }
         })?;
         if raw.id.is_empty() {
             raw.id = format!("{NO_ID}{number}");
@@ -36,14 +37,16 @@ impl FieldMapping {
 /// Returns a hint if the line shows that the file has another format, such as a workbook, a JSON array or CSV.
 fn format_hint(line: &[u8]) -> Option<&'static str> {
     match (line, str::from_utf8(line)) {
-        ([b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..], _) => Some("it looks like a workbook, which is not read here"),
-        (_, Err(_)) => Some("it is no UTF-8: save the file as UTF-8"),
+        ([b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..], _) => {
+            Some("this looks like a workbook, which is not supported here")
+        }
+        (_, Err(_)) => Some("the file is not valid UTF-8: save it as UTF-8"),
         ([b'[', ..] | [b'{', .., b'}', b','], _) => {
-            Some("it looks like an array: write no brackets, and no commas between records")
+            Some("this looks like a JSON array: remove the brackets and the commas between records")
         }
         ([b'{', ..], Ok(text)) => text_file::is_mistyped(text).then_some(text_file::FULL_WIDTH_HINT),
         (_, Ok(text)) => {
-            text.contains([',', '\t']).then_some("it looks like a line of a table, which needs a file of its own and a header")
+            text.contains([',', '\t']).then_some("this looks like a table row, which needs its own file with a header")
         }
     }
 }
@@ -70,20 +73,20 @@ impl<'de> Visitor<'de> for RawSeed<'_> {
         let mut raw = RawRecord { texts: vec![None; self.0.kinds.len()], ..RawRecord::default() };
         let (mut id, mut system) = (None, None);
         // For each field, the rank of the alias that supplied its value. Lower wins.
-        let mut worths = [u8::MAX; MAX_FIELDS + 2];
+        let mut ranks = [u8::MAX; MAX_FIELDS + 2];
         while let Some(name) = map.next_key::<std::borrow::Cow<'de, str>>()? {
-            let Some((slot, worth)) = self.0.slot(&name) else {
+            let Some((slot, rank)) = self.0.slot(&name) else {
                 map.next_value::<IgnoredAny>()?;
                 continue;
             };
-            let (place, into) = match slot {
-                Slot::Field(place) => (place, &mut raw.texts[place]),
+            let (index, into) = match slot {
+                Slot::Field(index) => (index, &mut raw.texts[index]),
                 Slot::Id => (MAX_FIELDS, &mut id),
                 Slot::System => (MAX_FIELDS + 1, &mut system),
             };
             let text = map.next_value_seed(Text)?;
-            if text.is_some() && worth < worths[place] {
-                (*into, worths[place]) = (text, worth);
+            if text.is_some() && rank < ranks[index] {
+                (*into, ranks[index]) = (text, rank);
             }
         }
         (raw.id, raw.system) = (id.unwrap_or_default(), system.unwrap_or_default());
@@ -106,7 +109,7 @@ impl<'de> Visitor<'de> for Text {
     type Value = Option<String>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a text, a number or null")
+        f.write_str("a string, a number or null")
     }
 
     /// Treats a blank string as null, so that it neither hides an alias of its field nor blocks the repair of a swapped
@@ -127,8 +130,8 @@ impl<'de> Visitor<'de> for Text {
         Ok(Some(number.to_string()))
     }
 
-    fn visit_bool<E>(self, truth: bool) -> Result<Option<String>, E> {
-        Ok(Some(truth.to_string()))
+    fn visit_bool<E>(self, value: bool) -> Result<Option<String>, E> {
+        Ok(Some(value.to_string()))
     }
 
     fn visit_unit<E>(self) -> Result<Option<String>, E> {

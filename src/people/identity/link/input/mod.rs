@@ -61,19 +61,24 @@ impl FieldMapping {
         let kinds = rules.fields.iter().map(|field| field.kind).collect();
         let mut names = Self { slots: FxHashMap::default(), kinds, given: Vec::new() };
         names.add(Slot::System, ["system"].into_iter());
-        for (place, field) in rules.fields.iter().enumerate() {
-            names.add(Slot::Field(place), std::iter::once(&field.name).chain(&field.called).map(String::as_str));
+        for (index, field) in rules.fields.iter().enumerate() {
+            names.add(Slot::Field(index), std::iter::once(&field.name).chain(&field.called).map(String::as_str));
         }
         names.add(Slot::Id, std::iter::once("record_id").chain(IDS));
         for pair in mapping.unwrap_or_default().split(',').filter(|pair| !pair.trim().is_empty()) {
-            let known = rules.names();
-            let (field, name) = pair.split_once('=').ok_or_else(|| bad_names(pair, &known))?;
+            let field_names = rules.names();
+            let (field, name) = pair.split_once('=').ok_or_else(|| bad_names(pair, &field_names))?;
             let slot = match field.trim() {
                 "record_id" => Slot::Id,
                 "system" => Slot::System,
-                field => Slot::Field(known.iter().position(|known| known == field).ok_or_else(|| bad_names(pair, &known))?),
+                field => Slot::Field(
+                    field_names
+                        .iter()
+                        .position(|field_names| field_names == field)
+                        .ok_or_else(|| bad_names(pair, &field_names))?,
+                ),
             };
-            names.slots.retain(|_, (known, _)| *known != slot);
+            names.slots.retain(|_, (field_names, _)| *field_names != slot);
             names.slots.insert(name.trim().to_owned(), (slot, 0));
             names.given.push((pair.trim().to_owned(), slot));
         }
@@ -86,24 +91,24 @@ impl FieldMapping {
         let has = |raw: &RawRecord, slot: Slot| match slot {
             Slot::Id => !raw.id.starts_with(line::NO_ID),
             Slot::System => !raw.system.is_empty(),
-            Slot::Field(place) => raw.texts[place].is_some(),
+            Slot::Field(index) => raw.texts[index].is_some(),
         };
         let empty = self.given.iter().filter(|(_, slot)| !raws.is_empty() && !raws.iter().any(|raw| has(raw, *slot)));
         let fault =
             |pair: &str| Fault::new(BAD_NAMES, format!("no line has a value for `{pair}`; the records are linked without it"));
-        empty.map(|(pair, _)| fault(pair).hint("write the name after `=` as the file has it")).collect()
+        empty.map(|(pair, _)| fault(pair).hint("spell the name after `=` exactly as in the file")).collect()
     }
 
-    fn add<'a>(&mut self, slot: Slot, called: impl Iterator<Item = &'a str>) {
-        for (worth, name) in (0..).zip(called) {
-            self.slots.entry(name.to_owned()).or_insert((slot, worth));
+    fn add<'a>(&mut self, slot: Slot, aliases: impl Iterator<Item = &'a str>) {
+        for (rank, name) in (0..).zip(aliases) {
+            self.slots.entry(name.to_owned()).or_insert((slot, rank));
         }
     }
 
     /// Returns the target and rank of an input field name, ignoring case.
     fn slot(&self, name: &str) -> Option<(Slot, u8)> {
-        let as_it_is = self.slots.get(name).copied();
-        as_it_is.or_else(|| self.slots.get(&name.to_lowercase()).copied())
+        let exact = self.slots.get(name).copied();
+        exact.or_else(|| self.slots.get(&name.to_lowercase()).copied())
     }
 
     /// Reads NDJSON. Bad lines are skipped and reported in the result.
@@ -118,15 +123,15 @@ impl FieldMapping {
             if length == 0 {
                 break;
             }
-            let is_cut = length as u64 == LONGEST_LINE && line.last() != Some(&b'\n');
-            if is_cut {
+            let is_truncated = length as u64 == LONGEST_LINE && line.last() != Some(&b'\n');
+            if is_truncated {
                 reader.skip_until(b'\n').map_err(|error| unreadable(&error))?;
             }
             let text = line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&line).trim_ascii();
             if text.is_empty() {
                 continue;
             }
-            input.add(number, if is_cut { Err(too_long(number)) } else { self.parse(text, number) });
+            input.add(number, if is_truncated { Err(too_long(number)) } else { self.parse(text, number) });
         }
         input.finish()
     }
@@ -182,37 +187,37 @@ pub fn detect_rules(start: &[u8]) -> Result<Rules, Fault> {
     let records: Vec<serde_json::Map<String, serde_json::Value>> =
         lines.filter_map(|line| serde_json::from_slice(line).ok()).collect();
     let keys: BTreeSet<&String> = records.iter().flat_map(serde_json::Map::keys).collect();
-    let known = |rules: &Rules| -> Result<usize, Fault> {
+    let known_fields = |rules: &Rules| -> Result<usize, Fault> {
         let names = FieldMapping::new(rules, None)?;
         let fields = keys.iter().filter_map(|key| names.slot(key)).filter(|(slot, _)| matches!(slot, Slot::Field(_)));
         Ok(fields.count())
     };
-    let (people, letters) = (Rules::built_in()?, Rules::in_letters()?);
+    let (people, latin) = (Rules::built_in()?, Rules::in_letters()?);
     let is_chinese = |text: &str| text.chars().any(|c| matches!(c, '\u{3400}'..='\u{9fff}'));
     // Check the decoded strings too, because many programs escape non-ASCII characters in JSON.
     let mut texts = records.iter().flat_map(serde_json::Map::values).filter_map(serde_json::Value::as_str);
     let has_characters = is_chinese(&String::from_utf8_lossy(start)) || texts.any(is_chinese);
-    let is_in_letters = !has_characters && known(&letters)? >= known(&people)?.max(1);
-    Ok(if is_in_letters { letters } else { people })
+    let is_latin = !has_characters && known_fields(&latin)? >= known_fields(&people)?.max(1);
+    Ok(if is_latin { latin } else { people })
 }
 
 fn too_long(number: u64) -> Fault {
-    Fault::new(BAD_LINE, "the line is no record").at_row(number).expected("at most a megabyte a line")
+    Fault::new(BAD_LINE, "the line is not a valid record").at_row(number).expected("at most 1 MiB per line")
 }
 
 /// Builds the error for a duplicate ID. IDs must be unique, because they identify the records in the result.
 fn duplicate_id(number: u64) -> Fault {
-    let fault = Fault::new(DUPLICATE_ID, "the record's id was used before").at_row(number);
+    let fault = Fault::new(DUPLICATE_ID, "duplicate record id").at_row(number);
     fault.hint("ids must be unique in the file; map another field to record_id with --fields record_id=NAME")
 }
 
 fn unreadable(error: &std::io::Error) -> Fault {
-    Fault::new(BAD_LINE, format!("the input cannot be read: {}", error.kind()))
+    Fault::new(BAD_LINE, format!("cannot read the input: {}", error.kind()))
 }
 
-fn bad_names(pair: &str, known: &[String]) -> Fault {
-    let expected = format!("field=name with record_id, system, {}", known.join(", "));
-    Fault::new(BAD_NAMES, format!("`{pair}` is no mapping of a field")).expected(expected)
+fn bad_names(pair: &str, field_names: &[String]) -> Fault {
+    let expected = format!("field=name with record_id, system, {}", field_names.join(", "));
+    Fault::new(BAD_NAMES, format!("`{pair}` is not a valid field mapping")).expected(expected)
 }
 
 #[cfg(test)]
@@ -220,7 +225,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_and_names() {
+    fn parses_lines_with_mapped_field_names() {
         let rules = Rules::built_in().unwrap();
         let names = FieldMapping::new(&rules, Some("record_id=id, name=XM")).unwrap();
         let raw = names.parse(br#"{"id": 7, "XM": "\u738b\u5f3a", "sex": null, "more": [1, {"a": 2}]}"#, 1).unwrap();
@@ -232,21 +237,21 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_no_line_has_is_told() {
-        let told = |mapping: &str| {
+    fn warns_about_a_mapping_that_matches_no_line() {
+        let warnings = |mapping: &str| {
             let names = FieldMapping::new(&Rules::built_in().unwrap(), Some(mapping)).unwrap();
             let input = names.read("{}\n{\"NO\": 1, \"XM\": \"王强\", \"XT\": \"a\"}".as_bytes()).unwrap();
             names.unused_mapping_warnings(&input.raws)
         };
-        assert!(told("record_id=NO,name=XM,system=XT").is_empty());
+        assert!(warnings("record_id=NO,name=XM,system=XT").is_empty());
         for pair in ["name=NOSUCH", "record_id=NOSUCH", "system=NOSUCH"] {
-            let faults = told(pair);
+            let faults = warnings(pair);
             assert!(faults.len() == 1 && faults[0].to_string().contains(pair), "{pair}");
         }
     }
 
     #[test]
-    fn other_names_of_fields_are_known() {
+    fn recognises_field_aliases() {
         let names = FieldMapping::new(&Rules::built_in().unwrap(), None).unwrap();
         let raw =
             names.parse(r#"{"id": 1, "XM": "王强", "mobile": null, "tel": 14000001234, "手机": ""}"#.as_bytes(), 1).unwrap();
@@ -270,22 +275,22 @@ mod tests {
     }
 
     #[test]
-    fn rules_are_taken_by_the_fields() {
-        let letters = detect_rules(br#"{"rec_id": 1, "given_name": "ann", "surname": "lee", "dob": "19700203"}"#).unwrap();
-        assert_eq!(letters.version, Rules::in_letters().unwrap().version);
+    fn detects_rules_from_the_field_names() {
+        let latin = detect_rules(br#"{"rec_id": 1, "given_name": "ann", "surname": "lee", "dob": "19700203"}"#).unwrap();
+        assert_eq!(latin.version, Rules::in_letters().unwrap().version);
         let people = detect_rules(r#"{"name": "王强", "phone": "14000001234"}"#.as_bytes()).unwrap();
         assert_eq!(people.version, Rules::built_in().unwrap().version);
         let escaped = detect_rules(br#"{"name": "\u738b\u5f3a", "phone": "14000001234"}"#).unwrap();
-        assert_eq!(escaped.version, people.version, "it was linked by the rules for an alphabet");
+        assert_eq!(escaped.version, people.version, "escaped Chinese names must not select the Latin rules");
     }
 
     #[test]
-    fn what_came_in_place_of_a_record_is_named() {
+    fn hints_at_the_format_of_an_invalid_line() {
         let names = FieldMapping::new(&Rules::built_in().unwrap(), None).unwrap();
-        let told = |line: &[u8]| names.parse(line, 1).unwrap_err().hint.unwrap();
-        assert!(told(b"{\"name\": \"\xcd\xf5\"}").contains("UTF-8") && told(b"PK\x03\x04\xff").contains("workbook"));
+        let hint = |line: &[u8]| names.parse(line, 1).unwrap_err().hint.unwrap();
+        assert!(hint(b"{\"name\": \"\xcd\xf5\"}").contains("UTF-8") && hint(b"PK\x03\x04\xff").contains("workbook"));
         for (line, part) in [("[{}]", "array"), ("{},", "array"), ("姓名,性别", "table"), ("{\"id\"：1}", "full-width")] {
-            assert!(told(line.as_bytes()).contains(part), "{line}");
+            assert!(hint(line.as_bytes()).contains(part), "{line}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Registers that differ in one thing only: how often a doubt turns out to be somebody else.
+//! Tests on data sets that differ only in how often a near match is a different person.
 
 use crate::identity::link::{Model, RawRecord, Reason, Rules, batch};
 use base::domain::resident_id::ResidentId;
@@ -6,7 +6,7 @@ use base::domain::resident_id::ResidentId;
 const SURNAMES: &str = "王李张刘陈杨黄赵吴周徐孙马朱胡郭何高林罗";
 const GIVEN: &str = "伟芳娜秀英敏静丽强磊军洋勇艳杰涛明超兰霞";
 
-/// Somebody who is nobody else's relative or namesake.
+/// A person with no relatives or namesakes in the data set.
 #[derive(Clone)]
 struct Somebody {
     name: [char; 3],
@@ -16,13 +16,13 @@ struct Somebody {
 }
 
 impl Somebody {
-    fn at(place: usize) -> Self {
+    fn at(index: usize) -> Self {
         let of = |chars: &str, at: usize| chars.chars().nth(at % 20).unwrap();
         Self {
-            name: [of(SURNAMES, place), of(GIVEN, place / 20), of(GIVEN, place * 7 + 3)],
-            born: format!("{}{:02}{:02}", 1930 + place % 67, 1 + place % 11, 2 + place % 23),
-            sequence: 2 * place + 1,
-            home: format!("长春市双阳区通阳路{}号", place + 1),
+            name: [of(SURNAMES, index), of(GIVEN, index / 20), of(GIVEN, index * 7 + 3)],
+            born: format!("{}{:02}{:02}", 1930 + index % 67, 1 + index % 11, 2 + index % 23),
+            sequence: 2 * index + 1,
+            home: format!("长春市双阳区通阳路{}号", index + 1),
         }
     }
 
@@ -34,7 +34,7 @@ impl Somebody {
         Self { home: home.to_owned(), ..self.clone() }
     }
 
-    /// Born on the same day.
+    /// Returns a different person with the same birth date.
     fn another(&self) -> Self {
         Self { sequence: self.sequence + 500, ..self.clone() }
     }
@@ -49,22 +49,25 @@ impl Somebody {
     }
 }
 
-/// So many persons of three records, one of them without a number; each with what `more` adds. Then the first person's `doubtful`
-/// record, without a number. Whether that is linked, and whether a human is asked about it.
+/// Builds `persons` persons with three records each, one without a number, plus the records from `more`. Then adds the first
+/// person's `doubtful` record without a number. Returns whether it is linked, and whether it goes to review.
 fn is_linked(persons: usize, more: impl Fn(usize, &Somebody) -> Vec<Somebody>, doubtful: &Somebody) -> (bool, bool) {
     let mut texts = Vec::new();
-    for (place, one) in (0..persons).map(Somebody::at).enumerate() {
+    for (index, one) in (0..persons).map(Somebody::at).enumerate() {
         texts.extend([one.says(true), one.says(true), one.says(false)]);
-        texts.extend(more(place, &one).iter().filter(|_| place > 0).map(|other| other.says(true)));
+        texts.extend(more(index, &one).iter().filter(|_| index > 0).map(|other| other.says(true)));
     }
-    // Registers have people of whom one record speaks.
-    texts.extend((200..220).map(|place| Somebody::at(place).says(false)));
+    // Real data also has persons with a single record.
+    texts.extend((200..220).map(|index| Somebody::at(index).says(false)));
     texts.push(doubtful.says(false));
     let raw = |(id, texts): (usize, _)| RawRecord { id: id.to_string(), system: "s".to_owned(), texts };
     let raws: Vec<RawRecord> = texts.into_iter().enumerate().map(raw).collect();
     let link = |raws: &[RawRecord]| batch::cluster(&Rules::built_in().unwrap(), &Model::built_in().unwrap(), raws).unwrap();
     let (clusters, backwards) = (link(&raws), raws.iter().rev().cloned().collect::<Vec<_>>());
-    assert!(link(&backwards).ids(&backwards).into_iter().rev().eq(clusters.ids(&raws)), "in the other order");
+    assert!(
+        link(&backwards).ids(&backwards).into_iter().rev().eq(clusters.ids(&raws)),
+        "the reverse order must give the same result"
+    );
     let last = *clusters.persons.last().unwrap();
     let mut questions = clusters.engine.questions.iter().filter(|question| question.reason == Reason::Uncertain);
     (last == clusters.persons[0], questions.any(|question| question.person == last || question.other == last))
@@ -74,40 +77,40 @@ const LINKED: (bool, bool) = (true, false);
 const ASKED: (bool, bool) = (false, true);
 const AWAY: &str = "白城市洮北区和平路123号";
 
-fn slips(place: usize, one: &Somebody) -> Vec<Somebody> {
-    Vec::from_iter(place.is_multiple_of(2).then(|| one.called('山')))
+fn slips(index: usize, one: &Somebody) -> Vec<Somebody> {
+    Vec::from_iter(index.is_multiple_of(2).then(|| one.called('山')))
 }
 
-fn moves(place: usize, one: &Somebody) -> Vec<Somebody> {
-    Vec::from_iter(place.is_multiple_of(2).then(|| one.living(&format!("白城市洮北区和平路{}号", 200 + place))))
+fn moves(index: usize, one: &Somebody) -> Vec<Somebody> {
+    Vec::from_iter(index.is_multiple_of(2).then(|| one.living(&format!("白城市洮北区和平路{}号", 200 + index))))
 }
 
 #[test]
-fn one_other_character_is_a_slip_where_the_numbers_show_no_twins() {
+fn one_different_character_is_a_typo_in_a_file_without_twins() {
     let doubtful = Somebody::at(0).called('山');
     assert_eq!(is_linked(200, slips, &doubtful), LINKED);
-    let twins = |place, one: &Somebody| if place % 8 == 1 { vec![one.another().called('河'); 3] } else { slips(place, one) };
+    let twins = |index, one: &Somebody| if index % 8 == 1 { vec![one.another().called('河'); 3] } else { slips(index, one) };
     assert_eq!(is_linked(200, twins, &doubtful), ASKED);
 }
 
 #[test]
-fn another_home_is_a_move_where_the_numbers_show_no_namesakes() {
+fn different_home_is_a_move_in_a_file_without_namesakes() {
     let doubtful = Somebody::at(0).living(AWAY);
     assert_eq!(is_linked(200, moves, &doubtful), LINKED);
-    let away = |place: usize, one: &Somebody| one.another().living(&format!("白城市洮北区幸福路{place}号"));
-    let namesakes = |place, one: &Somebody| if place % 8 == 1 { vec![away(place, one); 3] } else { moves(place, one) };
+    let elsewhere = |index: usize, one: &Somebody| one.another().living(&format!("白城市洮北区幸福路{index}号"));
+    let namesakes = |index, one: &Somebody| if index % 8 == 1 { vec![elsewhere(index, one); 3] } else { moves(index, one) };
     assert_eq!(is_linked(200, namesakes, &doubtful), ASKED);
 }
 
 #[test]
-fn of_two_with_marks_who_fit_one_person_neither_is_linked() {
+fn conflicting_marks_that_match_one_person_are_not_linked() {
     let linked = |marks: [&str; 2]| {
         let mut all = Vec::new();
-        for (place, one) in (0..200).map(Somebody::at).enumerate() {
+        for (index, one) in (0..200).map(Somebody::at).enumerate() {
             all.extend([one.says(true), one.says(true), one.says(false)]);
-            all.extend(moves(place, &one).iter().filter(|_| place > 0).map(|other| other.says(true)));
+            all.extend(moves(index, &one).iter().filter(|_| index > 0).map(|other| other.says(true)));
         }
-        all.extend((200..220).map(|place| Somebody::at(place).says(false)));
+        all.extend((200..220).map(|index| Somebody::at(index).says(false)));
         for (mark, home) in marks.into_iter().zip([AWAY, "四平市梨树县幸福路45号"]) {
             let mut texts = Somebody::at(0).living(home).says(false);
             texts[0].as_mut().unwrap().push_str(mark);
@@ -126,35 +129,35 @@ fn of_two_with_marks_who_fit_one_person_neither_is_linked() {
 }
 
 #[test]
-fn a_few_cases_and_those_of_another_kind_decide_nothing() {
+fn few_samples_or_samples_of_another_class_do_not_link() {
     assert_eq!(is_linked(10, slips, &Somebody::at(0).called('山')), ASKED);
     assert_eq!(is_linked(200, moves, &Somebody::at(0).called('山')), ASKED);
     assert_eq!(is_linked(200, slips, &Somebody::at(0).living(AWAY)), ASKED);
 }
 
-/// Whatever could not be compared was taken for a name in another script, and went to whoever was born that day in that home.
+/// A masked name cannot be compared either, but must not be linked by birth date and home.
 #[test]
-fn a_surname_alone_is_no_name_in_another_script() {
+fn bare_surname_is_not_a_name_in_another_script() {
     let masked = |one: &Somebody| Somebody { name: [one.name[0], '*', '*'], ..one.clone() };
-    let masks = |place: usize, one: &Somebody| Vec::from_iter(place.is_multiple_of(2).then(|| masked(one)));
+    let masks = |index: usize, one: &Somebody| Vec::from_iter(index.is_multiple_of(2).then(|| masked(one)));
     assert!(!is_linked(200, masks, &masked(&Somebody::at(0))).0);
 }
 
 #[test]
-fn a_character_is_dropped_and_none_is_added() {
+fn dropped_character_links_but_added_character_does_not() {
     let undated = |one: &Somebody, name: &[char], with_number: bool| {
         let mut texts = one.says(with_number);
         (texts[0], texts[2]) = (Some(name.iter().collect()), None);
         texts
     };
     let short = |one: &Somebody| [one.name[0], one.name[2]];
-    let joins = |known: &[char], doubtful: &[char]| {
+    let joins = |existing: &[char], doubtful: &[char]| {
         let four = |one: Somebody| [one.says(true), one.says(true), one.says(false), undated(&one, &short(&one), true)];
         let (first, mut all) = (Somebody::at(0), Vec::from_iter((1..200).map(Somebody::at).flat_map(four)));
-        let mut own = first.says(true);
-        own[0] = Some(known.iter().collect());
-        all.extend((200..220).map(|place| Somebody::at(place).says(false)));
-        all.extend([own.clone(), own, undated(&first, doubtful, false)]);
+        let mut numbered = first.says(true);
+        numbered[0] = Some(existing.iter().collect());
+        all.extend((200..220).map(|index| Somebody::at(index).says(false)));
+        all.extend([numbered.clone(), numbered, undated(&first, doubtful, false)]);
         let raws: Vec<RawRecord> = all
             .into_iter()
             .enumerate()
@@ -167,9 +170,9 @@ fn a_character_is_dropped_and_none_is_added() {
     assert_eq!((joins(&long, &short), joins(&short, &long)), (true, false));
 }
 
-/// Two namesakes, born a day apart and each known by several records, became one.
+/// Two namesakes born a day apart, each with several records, must stay separate.
 #[test]
-fn a_birthday_that_several_records_give_is_no_slip() {
+fn birth_date_in_several_records_is_not_a_typo() {
     let misdated = |one: &Somebody, with_number: bool| {
         let mut texts = one.says(with_number);
         (texts[2], texts[4]) = (Some((one.born.parse::<u32>().unwrap() + 1).to_string()), None);
@@ -178,7 +181,7 @@ fn a_birthday_that_several_records_give_is_no_slip() {
     let joins = |records: usize| {
         let four = |one: Somebody| [one.says(true), one.says(true), one.says(false), misdated(&one, true)];
         let (first, mut all) = (Somebody::at(0), Vec::from_iter((1..200).map(Somebody::at).flat_map(four)));
-        all.extend((200..220).map(|place| Somebody::at(place).says(false)));
+        all.extend((200..220).map(|index| Somebody::at(index).says(false)));
         all.extend(vec![misdated(&first, false); records]);
         all.extend([first.says(true), first.says(true)]);
         let raws: Vec<RawRecord> = all
@@ -197,9 +200,9 @@ fn a_name_alone_is_never_enough() {
     let bare = |one: &Somebody| Somebody { born: String::new(), ..one.living("") };
     let texts = |one: &Somebody| [one.says(true), one.says(true), one.says(false)];
     let mut all: Vec<_> = (0..200).map(Somebody::at).flat_map(|one| texts(&one)).collect();
-    // Each has a record of name and number and nothing else, and no name comes twice.
-    for place in (0..600).step_by(3) {
-        (all[place][2], all[place][4]) = (None, None);
+    // Each person has one record with only name and number, and all names are unique.
+    for index in (0..600).step_by(3) {
+        (all[index][2], all[index][4]) = (None, None);
     }
     all.push(bare(&Somebody::at(0)).says(false));
     let raws: Vec<RawRecord> =
@@ -208,9 +211,9 @@ fn a_name_alone_is_never_enough() {
     assert_eq!(clusters.members().len(), 201);
 }
 
-/// Birthdays that were a day off vouched for any other at one door, and a child under its parent's name became the parent.
+/// Samples that are one day off must not justify linking a child listed under its parent's name.
 #[test]
-fn a_birthday_a_generation_away_is_no_slip() {
+fn birth_date_a_generation_apart_is_not_a_typo() {
     let misdated = |one: &Somebody| {
         let mut texts = one.says(true);
         (texts[2], texts[4]) = (Some((one.born.parse::<u32>().unwrap() + 1).to_string()), None);
@@ -219,7 +222,7 @@ fn a_birthday_a_generation_away_is_no_slip() {
     let joins = |born: &str| {
         let four = |one: Somebody| [one.says(true), one.says(true), one.says(false), misdated(&one)];
         let (first, mut all) = (Somebody::at(0), Vec::from_iter((1..200).map(Somebody::at).flat_map(four)));
-        all.extend((200..220).map(|place| Somebody::at(place).says(false)));
+        all.extend((200..220).map(|index| Somebody::at(index).says(false)));
         all.extend([Somebody { born: born.to_owned(), ..first.clone() }.says(false), first.says(true), first.says(true)]);
         let raws: Vec<RawRecord> = all
             .into_iter()

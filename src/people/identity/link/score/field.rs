@@ -22,34 +22,34 @@ impl Scorer {
     /// Compares one field and returns the level and weight of the best pair of values, or `None` if nothing can be compared.
     pub(super) fn field(
         &self,
-        place: usize,
+        index: usize,
         field: &Field,
         one: &impl HasFields,
         other: &impl HasFields,
     ) -> Option<(Level, f32)> {
-        if field.kind == Kind::Name && self.rules.of_kind(Kind::Name) == Some(place) && self.are_marked_apart(one, other) {
+        if field.kind == Kind::Name && self.rules.of_kind(Kind::Name) == Some(index) && self.are_marked_apart(one, other) {
             let level = field.fold[usize::from(ANOTHER)];
-            return Some((level, self.weights.bits[place][usize::from(level)]));
+            return Some((level, self.weights.bits[index][usize::from(level)]));
         }
         let mut best: Option<(Level, f32)> = None;
         // Ignore partial names if both sides have a full name. 刘 matches both father and son, and would hide that they
         // differ.
         let is_hiding = |name: &Value| {
-            is_partial_name(name) && !one.each(place).all(is_partial_name) && !other.each(place).all(is_partial_name)
+            is_partial_name(name) && !one.each(index).all(is_partial_name) && !other.each(index).all(is_partial_name)
         };
-        for left in informative_values(place, one).filter(|left| !is_hiding(left)) {
-            for right in informative_values(place, other).filter(|right| !is_hiding(right)) {
+        for left in informative_values(index, one).filter(|left| !is_hiding(left)) {
+            for right in informative_values(index, other).filter(|right| !is_hiding(right)) {
                 if !self.common.is_empty() && left == right && self.is_common(left, one, other) {
                     continue;
                 }
                 let Some(mut level) = self.compare(field.kind, left, right) else { continue };
-                if hides_two_homes(place, level, [left, right], one, other)
-                    || hides_two_numbers(place, level, [left, right], one, other)
+                if hides_two_homes(index, level, [left, right], one, other)
+                    || hides_two_numbers(index, level, [left, right], one, other)
                 {
                     continue;
                 }
                 if let Some(partner) = field.swap_with.filter(|_| level > compare::SWAPPED && field.kind == Kind::Text)
-                    && is_swapped(place, partner, one, other)
+                    && is_swapped(index, partner, one, other)
                 {
                     level = SWAPPED;
                 }
@@ -67,9 +67,9 @@ impl Scorer {
                     level = self.against_midyear([left, right], one, other).unwrap_or(level);
                 }
                 let level = field.fold[usize::from(level)];
-                let own =
-                    || if field.kind == Kind::Name { [one.givers(place, left), other.givers(place, right)] } else { [0; 2] };
-                let bits = self.bits(place, field, level, [left, right], own);
+                let own_counts =
+                    || if field.kind == Kind::Name { [one.givers(index, left), other.givers(index, right)] } else { [0; 2] };
+                let bits = self.bits(index, field, level, [left, right], own_counts);
                 best = Some(best.map_or((level, bits), |best| stronger_comparison(field.kind, best, (level, bits))));
             }
         }
@@ -98,15 +98,15 @@ impl Scorer {
     /// Returns whether a valid ID number of `holder` encodes the birth date that `other`, who has no number, gives. The
     /// holder's stated date is ignored, because it is often the lunar one.
     fn number_overrides_date(&self, holder: &impl HasFields, other: &impl HasFields, day: &Value) -> bool {
-        let (Some(place), Value::Date(day)) = (self.number, day) else { return false };
+        let (Some(field), Value::Date(day)) = (self.number, day) else { return false };
         let gives = |value: &Value| matches!(value, Value::Number(number) if number.class.is_evidence() && number.birth.is_some_and(|born| Some(born) == day.date()));
-        other.each(place).next().is_none() && holder.each(place).any(gives)
+        other.each(field).next().is_none() && holder.each(field).any(gives)
     }
 
     /// Returns the weight in bits of two values at a level, adjusted for term frequency. `own` gives the number of records
     /// with each value on its own side.
-    fn bits(&self, place: usize, field: &Field, level: Level, [left, right]: [&Value; 2], own: impl Fn() -> [u32; 2]) -> f32 {
-        let weights = &self.weights.bits[place];
+    fn bits(&self, index: usize, field: &Field, level: Level, [left, right]: [&Value; 2], own: impl Fn() -> [u32; 2]) -> f32 {
+        let weights = &self.weights.bits[index];
         let bits = match (left, right, level) {
             (Value::Date(left), Value::Date(right), VAGUE) if left.shares_month(*right) => {
                 (weights[usize::from(VAGUE)] + MONTH).min(weights[0])
@@ -115,12 +115,12 @@ impl Scorer {
             (Value::Name(_), _, LETTERS) => weights[usize::from(LETTERS)].max(weights[usize::from(HOMOPHONE)]),
             _ => weights[usize::from(level)],
         };
-        let average = self.weights.equal[place];
+        let average = self.weights.equal[index];
         if !field.terms || bits <= 0.0 || average <= 0.0 {
             return bits;
         }
         let own = own();
-        let frequency = |value: &Value, own: u32| self.terms.frequency(place, value.term(), own, average);
+        let frequency = |value: &Value, own: u32| self.terms.frequency(index, value.term(), own, average);
         match level {
             0 => bits + (average / frequency(left, own[0] + own[1])).log2(),
             // Similarity is always positive evidence, however frequent the names are.
@@ -141,11 +141,11 @@ fn stronger_comparison(kind: Kind, one: (Level, f32), other: (Level, f32)) -> (L
 
 /// Returns whether two addresses only agree because one lacks the county or house number, which both persons have in other
 /// addresses.
-fn hides_two_homes(place: usize, level: Level, pair: [&Value; 2], one: &impl HasFields, other: &impl HasFields) -> bool {
+fn hides_two_homes(field: usize, level: Level, pair: [&Value; 2], one: &impl HasFields, other: &impl HasFields) -> bool {
     let [Value::Address(left), Value::Address(right)] = pair else { return false };
-    let both_have = |is_it: &dyn Fn(&Address) -> bool| {
-        let is_it = |value: &Value| matches!(value, Value::Address(home) if is_it(home));
-        one.each(place).any(is_it) && other.each(place).any(is_it)
+    let both_have = |predicate: &dyn Fn(&Address) -> bool| {
+        let predicate = |value: &Value| matches!(value, Value::Address(home) if predicate(home));
+        one.each(field).any(predicate) && other.each(field).any(predicate)
     };
     [left, right].into_iter().any(|vague| match level {
         PLACE => vague.site.door == 0 && both_have(&|home| home.site.place == vague.site.place && home.site.door != 0),
@@ -157,7 +157,7 @@ fn hides_two_homes(place: usize, level: Level, pair: [&Value; 2], one: &impl Has
 /// Returns whether a truncated ID number only agrees because it fits both twins, while their other, masked numbers show that
 /// they differ.
 fn hides_two_numbers(
-    place: usize,
+    field: usize,
     level: Level,
     [left, right]: [&Value; 2],
     one: &impl HasFields,
@@ -168,28 +168,28 @@ fn hides_two_numbers(
     let differ = |hers, theirs| fits(hers, left) && fits(theirs, right) && level_of(hers, theirs) >= Some(CONFLICT);
     matches!(left, Value::Number(_))
         && level == TWO_EDITS
-        && one.each(place).any(|hers| other.each(place).any(|theirs| differ(hers, theirs)))
+        && one.each(field).any(|hers| other.each(field).any(|theirs| differ(hers, theirs)))
 }
 
 /// Returns a field's values without those that would hide a mismatch. It skips a placeholder, year or month when the real
 /// birth date is known, and a sex that one record gives against three or more.
-fn informative_values(place: usize, one: &impl HasFields) -> impl Iterator<Item = &Value> {
-    let is_filling = move |day: &PartialDate| {
+fn informative_values(field: usize, one: &impl HasFields) -> impl Iterator<Item = &Value> {
+    let is_placeholder = move |day: &PartialDate| {
         let is_real = |other: &PartialDate| match () {
             () if day.is_epoch() => other.year != day.year,
             () if day.is_year() && !other.is_vague() => other.year == day.year,
             () => other.day != 0 && day.shares_month(*other),
         };
-        day.is_vague() && one.each(place).any(|other| matches!(other, Value::Date(other) if is_real(other)))
+        day.is_vague() && one.each(field).any(|other| matches!(other, Value::Date(other) if is_real(other)))
     };
     let is_outvoted = move |value: &Value| {
-        let is_usual = |other: &Value| one.givers(place, other) > 2;
-        matches!(value, Value::Category(_)) && one.givers(place, value) == 1 && one.each(place).any(is_usual)
+        let is_usual = |other: &Value| one.givers(field, other) > 2;
+        matches!(value, Value::Category(_)) && one.givers(field, value) == 1 && one.each(field).any(is_usual)
     };
-    one.each(place).filter(move |value| !matches!(value, Value::Date(day) if is_filling(day)) && !is_outvoted(value))
+    one.each(field).filter(move |value| !matches!(value, Value::Date(day) if is_placeholder(day)) && !is_outvoted(value))
 }
 
-fn is_swapped(place: usize, partner: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
+fn is_swapped(field: usize, partner: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
     let near = |left: usize, right: usize| one.each(left).any(|l| other.each(right).any(|r| compare::is_near(l, r)));
-    near(place, partner) && near(partner, place)
+    near(field, partner) && near(partner, field)
 }

@@ -44,7 +44,7 @@ pub struct Score {
     /// Only name and birth date support the match, and the name is inexact or the household fields disagree. This is typical
     /// of namesakes.
     pub alone: bool,
-    /// As `alone`, and the name or sex also contradicts the match. Such pairs are almost always different persons.
+    /// As `weak_evidence`, and the name or sex also contradicts the match. Such pairs are almost always different persons.
     pub idle: bool,
     /// None of the required fields supports the match.
     pub lacks_need: bool,
@@ -85,12 +85,12 @@ impl Scorer {
     /// Scores the evidence that two sides are the same person. The ID number is ignored unless `with_number` is set.
     pub fn score(&self, one: &impl HasFields, other: &impl HasFields, with_number: bool) -> Score {
         let mut score = Score::default();
-        for (place, field) in self.rules.fields.iter().enumerate() {
-            if Some(place) == self.number && !with_number {
+        for (index, field) in self.rules.fields.iter().enumerate() {
+            if Some(index) == self.number && !with_number {
                 continue;
             }
-            if let Some((level, bits)) = self.field(place, field, one, other) {
-                (score.levels[place], score.by_field[place]) = (Some(level), bits);
+            if let Some((level, bits)) = self.field(index, field, one, other) {
+                (score.levels[index], score.by_field[index]) = (Some(level), bits);
             }
         }
         if let Some(date) = self.mistyped_birthday(&score, one, other).or_else(|| self.tolerated_birth_date(&score, one, other)) {
@@ -104,9 +104,9 @@ impl Scorer {
 
     /// Returns whether the names veto a match and no equal ID number overrides that, as for most persons who live together.
     pub fn have_other_names(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let Some(place) = self.rules.of_kind(Kind::Name) else { return false };
-        let field = &self.rules.fields[place];
-        self.field(place, field, one, other).is_some_and(|(level, _)| field.veto.contains(&level))
+        let Some(index) = self.rules.of_kind(Kind::Name) else { return false };
+        let field = &self.rules.fields[index];
+        self.field(index, field, one, other).is_some_and(|(level, _)| field.veto.contains(&level))
             && !self.have_one_number(one, other)
     }
 
@@ -143,8 +143,8 @@ impl Scorer {
     /// Returns the field name, level name and weight of each compared field, for explaining a score to users.
     pub fn explain(&self, score: &Score) -> Vec<(String, &'static str, f32)> {
         let fields = self.rules.fields.iter().enumerate();
-        let known = fields.filter_map(|(place, field)| Some((field, score.levels[place]?, score.by_field[place])));
-        known.map(|(field, level, bits)| (field.name.clone(), levels(field.kind)[usize::from(level)], bits)).collect()
+        let compared = fields.filter_map(|(index, field)| Some((field, score.levels[index]?, score.by_field[index])));
+        compared.map(|(field, level, bits)| (field.name.clone(), levels(field.kind)[usize::from(level)], bits)).collect()
     }
 }
 
@@ -153,13 +153,13 @@ pub(super) fn is_partial_name(value: &Value) -> bool {
 }
 
 /// Returns the hashes of the strong ID numbers of a record or person.
-pub fn strong(place: usize, one: &impl HasFields) -> impl Iterator<Item = u64> {
-    proven(place, one).map(Value::term)
+pub fn strong(field: usize, one: &impl HasFields) -> impl Iterator<Item = u64> {
+    proven(field, one).map(Value::term)
 }
 
 /// Returns the strong numbers of a record or person: valid resident ID numbers and numbers of other documents.
-pub(super) fn proven(place: usize, one: &impl HasFields) -> impl Iterator<Item = &Value> + Clone {
-    one.each(place).filter(|value| form(value).is_some())
+pub(super) fn proven(field: usize, one: &impl HasFields) -> impl Iterator<Item = &Value> + Clone {
+    one.each(field).filter(|value| form(value).is_some())
 }
 
 /// Returns the document type of a strong number, or `None` for any other value.
@@ -171,13 +171,13 @@ fn form(value: &Value) -> Option<u16> {
 }
 
 /// Returns whether both sides have strong numbers of one document type, but none of that type in common.
-pub fn two_numbers(place: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
+pub fn two_numbers(field: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
     let is_other = |left: &Value| {
         let of_form = |value: &&Value| form(value) == form(left);
-        let mut theirs = proven(place, other).filter(of_form).peekable();
-        theirs.peek().is_some() && !theirs.any(|right| proven(place, one).filter(of_form).any(|mine| mine == right))
+        let mut theirs = proven(field, other).filter(of_form).peekable();
+        theirs.peek().is_some() && !theirs.any(|right| proven(field, one).filter(of_form).any(|mine| mine == right))
     };
     // Fast path: usually both have a single number and it is the same.
-    let differ = |left: &Value| proven(place, other).any(|right| left != right && form(left) == form(right));
-    proven(place, one).any(differ) && proven(place, one).any(is_other)
+    let differ = |left: &Value| proven(field, other).any(|right| left != right && form(left) == form(right));
+    proven(field, one).any(differ) && proven(field, one).any(is_other)
 }

@@ -32,45 +32,45 @@ impl Scorer {
     /// Returns whether a name under a person's reference belongs to someone else. An equal ID number outweighs any name
     /// difference, and an equal birth date outweighs a small one.
     pub fn is_other_person(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let Some(place) = self.rules.of_kind(Kind::Name) else { return false };
-        let (field, score) = (&self.rules.fields[place], self.score(one, other, true));
-        let is = |levels: &[Level]| score.levels[place].is_some_and(|level| levels.contains(&level));
+        let Some(index) = self.rules.of_kind(Kind::Name) else { return false };
+        let (field, score) = (&self.rules.fields[index], self.score(one, other, true));
+        let is = |levels: &[Level]| score.levels[index].is_some_and(|level| levels.contains(&level));
         let has_number = self.number.is_some_and(|number| score.levels[number] == Some(0));
         !has_number && (is(&field.clash) || (is(&field.veto) && !self.have_one_birthday(&score)))
     }
 
     /// Returns how far an equal ID number can be trusted, given the other fields.
     pub fn number_trust(&self, one: &impl HasFields, other: &impl HasFields) -> NumberTrust {
-        let mut belief = NumberTrust::Sure;
-        let (mut against, mut is_silent) = (false, false);
-        for (place, field) in self.rules.fields.iter().enumerate().filter(|(place, _)| Some(*place) != self.number) {
+        let mut trust = NumberTrust::Sure;
+        let (mut against, mut is_uninformative) = (false, false);
+        for (index, field) in self.rules.fields.iter().enumerate().filter(|(index, _)| Some(*index) != self.number) {
             if field.speaks_of == FieldScope::Household && field.kind != Kind::Name && field.clash.is_empty() {
                 continue;
             }
-            if field.kind == Kind::Name && self.are_of_two_kinds(place, one, other) {
-                is_silent = true;
-                against |= self.share_a_document_alone(place, one, other);
+            if field.kind == Kind::Name && self.are_of_two_kinds(index, one, other) {
+                is_uninformative = true;
+                against |= self.share_a_document_alone(index, one, other);
                 continue;
             }
-            match self.field(place, field, one, other) {
-                Some((level, _)) if field.clash.contains(&level) && self.are_spellings(place, one, other) => {
-                    belief = NumberTrust::Slip
+            match self.field(index, field, one, other) {
+                Some((level, _)) if field.clash.contains(&level) && self.are_spellings(index, one, other) => {
+                    trust = NumberTrust::Slip
                 }
                 Some((level, _)) if field.clash.contains(&level) => return NumberTrust::Clash,
-                Some((level, _)) if field.kind == Kind::Name && field.veto.contains(&level) => belief = NumberTrust::Slip,
-                Some((level, _)) if field.kind == Kind::Name => is_silent |= level == DROPPED,
+                Some((level, _)) if field.kind == Kind::Name && field.veto.contains(&level) => trust = NumberTrust::Slip,
+                Some((level, _)) if field.kind == Kind::Name => is_uninformative |= level == DROPPED,
                 Some((_, bits)) => against |= bits < 0.0 && field.speaks_of != FieldScope::Household,
-                None => is_silent |= field.kind == Kind::Name,
+                None => is_uninformative |= field.kind == Kind::Name,
             }
         }
         // If the birth date or sex differs too, and the name is different or uninformative, the number is wrong.
-        match belief {
+        match trust {
             NumberTrust::Slip if against || self.state_two_birthdays(one, other) || self.share_a_made_up_number(one, other) => {
                 NumberTrust::Clash
             }
-            NumberTrust::Sure if is_silent && against => NumberTrust::Clash,
+            NumberTrust::Sure if is_uninformative && against => NumberTrust::Clash,
             NumberTrust::Sure if self.is_unread(one, other) => NumberTrust::Unread,
-            belief => belief,
+            trust => trust,
         }
     }
 
@@ -86,8 +86,8 @@ impl Scorer {
     /// live in different counties, and they share no birth date or phone.
     fn share_a_document_alone(&self, name: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
         let level = |kind: Kind| {
-            let place = self.rules.of_kind(kind)?;
-            Some(self.field(place, &self.rules.fields[place], one, other)?.0)
+            let index = self.rules.of_kind(kind)?;
+            Some(self.field(index, &self.rules.fields[index], one, other)?.0)
         };
         one.each(name).chain(other.each(name)).all(|value| matches!(value, Value::Name(it) if it.kin.is_own()))
             && level(Kind::Name).is_none_or(|level| level > DROPPED)
@@ -99,12 +99,12 @@ impl Scorer {
     /// Returns whether both sides give the same made-up, example or widely shared ID number. Among the many persons who give
     /// one, some names differ by only one character.
     fn share_a_made_up_number(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
-        let is_it = |value: &&Value| match value {
+        let is_made_up = |value: &&Value| match value {
             Value::Number(it) => it.may_be_made_up() || EXAMPLE_NUMBERS.contains(&it.text()) || self.common.contains(&it.term()),
             _ => false,
         };
         self.number.is_some_and(|place| {
-            one.each(place).filter(is_it).any(|left| other.each(place).any(|right| left.term() == right.term()))
+            one.each(place).filter(is_made_up).any(|left| other.each(place).any(|right| left.term() == right.term()))
         })
     }
 
@@ -124,16 +124,16 @@ impl Scorer {
     /// foreigner's name is in two scripts.
     ///
     /// A birth certificate is always the child's and never that of the parent named in its description.
-    fn are_of_two_kinds(&self, place: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
+    fn are_of_two_kinds(&self, field: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
         let is_foreign = || {
-            let is_it = |value: &Value| matches!(value, Value::Number(number) if number.is_foreign());
-            self.number.is_some_and(|number| one.each(number).any(is_it) && other.each(number).any(is_it))
+            let fits = |value: &Value| matches!(value, Value::Number(number) if number.is_foreign());
+            self.number.is_some_and(|number| one.each(number).any(fits) && other.each(number).any(fits))
         };
         let has_certificate = || {
-            let is_it = |value: &Value| matches!(value, Value::Number(number) if number.is_birth_certificate());
-            self.number.is_some_and(|number| one.each(number).any(is_it) || other.each(number).any(is_it))
+            let fits = |value: &Value| matches!(value, Value::Number(number) if number.is_birth_certificate());
+            self.number.is_some_and(|number| one.each(number).any(fits) || other.each(number).any(fits))
         };
-        let mut pairs = one.each(place).flat_map(|left| other.each(place).map(move |right| (left, right))).peekable();
+        let mut pairs = one.each(field).flat_map(|left| other.each(field).map(move |right| (left, right))).peekable();
         pairs.peek().is_some()
             && pairs.all(|pair| match pair {
                 (Value::Name(left), Value::Name(right)) => {
@@ -154,9 +154,9 @@ mod tests {
         tests::{HOME, check, ids_of},
     };
 
-    /// The mother went for the name that her baby was given later.
+    /// The mother's name must not be taken for the name that her baby was given later.
     #[test]
-    fn a_birth_certificate_does_not_make_a_baby_its_mother() {
+    fn birth_certificate_does_not_link_a_baby_to_its_mother() {
         let of = |name| [name, "Q220123456", "", "", HOME, ""];
         for mother in ["邝雨", "邝宇", "KUANG YU"] {
             check(&[of(mother), of("邝雨之女")], &["0", "1"]);
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_without_a_birthday_does_not_make_brothers_under_one_number_one() {
+    fn record_without_birth_date_does_not_merge_brothers_under_one_number() {
         let of = |name, born| [name, "220182197807116550", born, "男", HOME, "14005802577"];
         for (his, brothers) in [("王建华", "王建军"), ("王建军", "王建华"), ("邝士波", "邝士国"), ("邝士国", "邝士波")]
         {
@@ -175,18 +175,18 @@ mod tests {
         }
     }
 
-    /// Who gave it first gathered all of a like name, and then all of a name like theirs.
+    /// Otherwise the first holder would attract every similar name, and then every name similar to those.
     #[test]
-    fn another_character_beside_a_filler_is_no_slip() {
+    fn different_character_beside_a_placeholder_number_is_not_a_typo() {
         let of = |name, number| [name, number, "", "", "", ""];
         for number in EXAMPLE_NUMBERS {
             assert!(!check(&[of("王桂兰", number), of("王桂芝", number)], &["0", "1"]).engine.questions.is_empty());
         }
-        let mut judge = check(&[], &[]).engine.judge;
+        let mut scorer = check(&[], &[]).engine.judge;
         let texts = |name| of(name, "220171198203150243").map(|text| (!text.is_empty()).then(|| text.to_owned()));
-        let [one, other] = ["王桂兰", "王桂芝"].map(|name| Record::of(&judge.rules, &texts(name)));
-        assert_eq!(judge.number_trust(&one, &other), NumberTrust::Slip);
-        judge.common.extend(one.strong(judge.number));
-        assert_eq!((judge.number_trust(&one, &other), judge.number_trust(&one, &one)), (NumberTrust::Clash, NumberTrust::Sure));
+        let [one, other] = ["王桂兰", "王桂芝"].map(|name| Record::of(&scorer.rules, &texts(name)));
+        assert_eq!(scorer.number_trust(&one, &other), NumberTrust::Slip);
+        scorer.common.extend(one.strong(scorer.number));
+        assert_eq!((scorer.number_trust(&one, &other), scorer.number_trust(&one, &one)), (NumberTrust::Clash, NumberTrust::Sure));
     }
 }

@@ -25,16 +25,16 @@ pub(super) struct Probabilities {
 }
 
 impl Probabilities {
-    /// Returns the initial probabilities. A field that `known` has with the same name and levels takes its m from there.
-    /// Other fields assume that two records of one person mostly agree.
-    pub(super) fn start(rules: &Rules, known: &Model) -> Self {
+    /// Returns the initial probabilities. A field that `prior` has with the same name and levels takes its m from there. Other
+    /// fields assume that two records of one person mostly agree.
+    pub(super) fn start(rules: &Rules, prior: &Model) -> Self {
         let mut m = vec![[0.0; MAX_LEVELS]; rules.fields.len()];
         for (row, field) in m.iter_mut().zip(&rules.fields) {
             let count = levels(field.kind).len();
-            let chances = known.fields.get(&field.name);
-            let known: Option<Vec<f64>> = levels(field.kind).iter().map(|level| Some(chances?.get(*level)?.m)).collect();
-            if let Some(known) = known {
-                row[..count].copy_from_slice(&known);
+            let probabilities = prior.fields.get(&field.name);
+            let prior: Option<Vec<f64>> = levels(field.kind).iter().map(|level| Some(probabilities?.get(*level)?.m)).collect();
+            if let Some(prior) = prior {
+                row[..count].copy_from_slice(&prior);
                 continue;
             }
             let mut share: f64 = 0.85;
@@ -79,14 +79,14 @@ impl Probabilities {
     }
 
     /// Returns the estimated number of matching pairs and their patterns. Counts only patterns without a veto whose posterior
-    /// over `fields` is at least `least`.
-    pub(super) fn certain(&self, rules: &Rules, all: &Patterns, fields: &[usize], least: f64) -> (f64, Patterns) {
+    /// over `fields` is at least `min_posterior`.
+    pub(super) fn certain(&self, rules: &Rules, all: &Patterns, fields: &[usize], min_posterior: f64) -> (f64, Patterns) {
         let (mut found, mut certain) = (0.0, Patterns::default());
         for (pattern, count) in all.sorted() {
             let vetoed = fields.iter().any(|field| rules.fields[*field].veto.contains(&pattern[*field]));
             // About one in ten pairs that share a blocking key is the same person.
             let one = self.posterior(&pattern, fields, 0.1);
-            if one >= least && !vetoed {
+            if one >= min_posterior && !vetoed {
                 found += count * one;
                 *certain.0.entry(pattern).or_default() += count;
             }
@@ -96,10 +96,10 @@ impl Probabilities {
 }
 
 /// Runs EM to fit the m of the given fields with u fixed. Returns m and the estimated number of matching pairs.
-pub(super) fn maximise(chances: &Probabilities, patterns: &Patterns, fields: &[usize], start: f64) -> (Table, f64) {
+pub(super) fn maximise(probabilities: &Probabilities, patterns: &Patterns, fields: &[usize], start: f64) -> (Table, f64) {
     let sorted = patterns.sorted();
     let total: f64 = sorted.iter().map(|(_, count)| count).sum();
-    let mut state = Probabilities { m: chances.m.clone(), u: chances.u.clone() };
+    let mut state = Probabilities { m: probabilities.m.clone(), u: probabilities.u.clone() };
     let mut share = start;
     for _ in 0..STEPS {
         let mut sums = vec![[0.0; MAX_LEVELS]; state.m.len()];
@@ -112,7 +112,7 @@ pub(super) fn maximise(chances: &Probabilities, patterns: &Patterns, fields: &[u
             }
         }
         for field in fields {
-            normalise(&mut sums[*field], &chances.m[*field], PRIOR_WEIGHT);
+            normalise(&mut sums[*field], &probabilities.m[*field], PRIOR_WEIGHT);
             state.m[*field] = sums[*field];
         }
         share = (matches / total).clamp(1e-6, 1.0 - 1e-6);
@@ -120,11 +120,11 @@ pub(super) fn maximise(chances: &Probabilities, patterns: &Patterns, fields: &[u
     (state.m, share * total)
 }
 
-/// Converts counts to smoothed probabilities. The prior `known` counts as `trust` extra pairs, so that a small file does not
+/// Converts counts to smoothed probabilities. `prior` counts as `prior_weight` extra pairs, so that a small file does not
 /// overfit. Levels that the field lacks stay at 0.
-fn normalise(row: &mut [f64; MAX_LEVELS], known: &[f64; MAX_LEVELS], trust: f64) {
-    for (slot, before) in row.iter_mut().zip(known) {
-        *slot += if *before > 0.0 { PSEUDO_COUNT + trust * before } else { 0.0 };
+fn normalise(row: &mut [f64; MAX_LEVELS], prior: &[f64; MAX_LEVELS], prior_weight: f64) {
+    for (slot, prior_share) in row.iter_mut().zip(prior) {
+        *slot += if *prior_share > 0.0 { PSEUDO_COUNT + prior_weight * prior_share } else { 0.0 };
     }
     let sum: f64 = row.iter().sum();
     if sum > 0.0 {
@@ -145,9 +145,9 @@ fn shares_of<'a>(rules: &Rules, patterns: impl Iterator<Item = &'a (Pattern, f64
         }
     }
     for (row, field) in table.iter_mut().zip(&rules.fields) {
-        let mut known = [0.0; MAX_LEVELS];
-        known.iter_mut().take(levels(field.kind).len()).for_each(|slot| *slot = 1.0);
-        normalise(row, &known, 0.0);
+        let mut prior = [0.0; MAX_LEVELS];
+        prior.iter_mut().take(levels(field.kind).len()).for_each(|slot| *slot = 1.0);
+        normalise(row, &prior, 0.0);
     }
     table
 }

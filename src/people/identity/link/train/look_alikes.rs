@@ -25,22 +25,23 @@ const MOST_NAMES: usize = 64;
 
 /// Returns the learned look-alike pairs as sorted two-character strings.
 pub(super) fn look_alikes(rules: &Rules, records: &[Record]) -> Vec<String> {
-    let (mut slips, mut twins) = (FxHashMap::<_, FxHashSet<&[u8]>>::default(), FxHashMap::<_, FxHashSet<&[u8]>>::default());
+    let (mut typos, mut twins) = (FxHashMap::<_, FxHashSet<&[u8]>>::default(), FxHashMap::<_, FxHashSet<&[u8]>>::default());
     for born in born_together(rules, records).values().filter(|born| born.len() <= MOST_NAMES) {
-        for (place, (number, value, name)) in born.iter().enumerate() {
-            for (others, other_value, other) in &born[..place] {
+        for (index, (number, value, name)) in born.iter().enumerate() {
+            for (others, other_value, other) in &born[..index] {
                 let is_unknown = || compare(Kind::Name, value, other_value) == Some(ONE_CHARACTER);
                 if let Some(pair) = name.other_character(other).filter(|_| is_unknown()) {
-                    let seen = if number == others { &mut slips } else { &mut twins };
+                    let seen = if number == others { &mut typos } else { &mut twins };
                     seen.entry(pair).or_default().insert(&number[..GROUP]);
                 }
             }
         }
     }
-    let least = LEAST + slips.values().map(FxHashSet::len).sum::<usize>() / BY_CHANCE;
-    let is_slip =
-        |pair: &[char; 2], seen: usize| seen >= least && seen >= TYPOS_PER_TWIN_PAIR * twins.get(pair).map_or(0, FxHashSet::len);
-    let found = slips.iter().filter(|(pair, seen)| is_slip(pair, seen.len()));
+    let min_persons = LEAST + typos.values().map(FxHashSet::len).sum::<usize>() / BY_CHANCE;
+    let is_typo = |pair: &[char; 2], seen: usize| {
+        seen >= min_persons && seen >= TYPOS_PER_TWIN_PAIR * twins.get(pair).map_or(0, FxHashSet::len)
+    };
+    let found = typos.iter().filter(|(pair, seen)| is_typo(pair, seen.len()));
     let mut found: Vec<String> = found.map(|(pair, _)| pair.iter().collect()).collect();
     found.sort_unstable();
     found
@@ -57,9 +58,9 @@ fn born_together<'r>(rules: &Rules, records: &'r [Record]) -> FxHashMap<&'r [u8]
         if let (Some(value @ Value::Name(name)), Some(Value::Number(number))) = (&record.values[name], &record.values[number])
             && matches!(number.class, Class::Strong | Class::Old)
         {
-            let (born, called) = (groups.entry(&number.chars()[..GROUP]).or_default(), (number.chars(), value, &**name));
-            if born.len() <= MOST_NAMES && !born.contains(&called) {
-                born.push(called);
+            let (born, entry) = (groups.entry(&number.chars()[..GROUP]).or_default(), (number.chars(), value, &**name));
+            if born.len() <= MOST_NAMES && !born.contains(&entry) {
+                born.push(entry);
             }
         }
     }
@@ -73,30 +74,30 @@ mod tests {
 
     const HOME: &str = "长春市双阳区鹿乡镇信家村3组250号";
 
-    /// With an old number: any fifteen digits are a good one.
+    /// Uses a 15-digit number, which has no checksum and so is always valid.
     fn texts(name: &str, year: usize, sequence: Option<usize>) -> Vec<Option<String>> {
         let number = sequence.map(|sequence| format!("220171{year}0312{sequence:03}"));
         vec![Some(name.to_owned()), number, Some(format!("19{year}-03-12")), None, Some(HOME.to_owned()), None]
     }
 
-    /// So many persons with both names, and so many twins of whom each has one.
-    fn learned(slips: usize, twins: usize) -> Vec<String> {
+    /// Learns from `typos` persons who have both names, and `twins` pairs of twins who have one each.
+    fn learned(typos: usize, twins: usize) -> Vec<String> {
         let rules = Rules::built_in().unwrap();
         let both = |year: usize, other: usize| [texts("王秀栗", year, Some(1)), texts("王秀粟", year, Some(other))];
-        let all = (0..slips).flat_map(|one| both(30 + one, 1)).chain((0..twins).flat_map(|one| both(90 + one, 3)));
-        // What is said again is no further case.
+        let all = (0..typos).flat_map(|one| both(30 + one, 1)).chain((0..twins).flat_map(|one| both(90 + one, 3)));
+        // Duplicate records do not count as further cases.
         let records: Vec<Record> = all.flat_map(|texts| vec![Record::as_stated(&rules, &texts); 3]).collect();
         look_alikes(&rules, &records)
     }
 
     #[test]
-    fn a_slip_is_learned_from_several_persons_unless_twins_are_called_so() {
+    fn typo_is_learned_from_several_persons_unless_twins_differ_by_it() {
         assert_eq!([learned(3, 0), learned(20, 1)], [["栗粟"]; 2]);
         assert!(learned(2, 0).is_empty() && learned(19, 1).is_empty() && learned(0, 5).is_empty());
     }
 
     #[test]
-    fn what_is_learned_links_a_record_without_a_number() {
+    fn learned_look_alike_links_a_record_without_a_number() {
         let raw = |id: &str, texts| RawRecord { id: id.to_owned(), texts, ..RawRecord::default() };
         let raws = [raw("a", texts("李栗华", 55, Some(7))), raw("b", texts("李粟华", 55, None))];
         let persons = |look_alikes: Vec<String>| {

@@ -45,14 +45,15 @@ const CERTAIN: f64 = 0.99;
 /// There are too few records, or too few pairs of the same person.
 pub fn train(rules: &Rules, records: &[Record], version: Option<&str>) -> Result<Model, Fault> {
     let sample = Sample::of(rules, records);
-    let mut chances = Probabilities::start(rules, &Model::built_in()?);
-    chances.learn_u(rules, &sample.random, 0.0);
+    let mut probabilities = Probabilities::start(rules, &Model::built_in()?);
+    probabilities.learn_u(rules, &sample.random, 0.0);
     let anchored = sample.anchored.total() >= ENOUGH_ANCHORS;
     for _ in 0..ROUNDS {
-        let share = if anchored { by_anchors(rules, &sample, &mut chances) } else { by_keys(rules, &sample, &mut chances)? };
-        chances.learn_u(rules, &sample.random, share);
+        let share =
+            if anchored { by_anchors(rules, &sample, &mut probabilities) } else { by_keys(rules, &sample, &mut probabilities)? };
+        probabilities.learn_u(rules, &sample.random, share);
     }
-    Ok(model(rules, &chances, records, if anchored { "anchored" } else { "em" }, version))
+    Ok(model(rules, &probabilities, records, if anchored { "anchored" } else { "em" }, version))
 }
 
 /// Chooses a model for a file when the user gave none. Trains one if there is enough data, and otherwise falls back to the
@@ -61,70 +62,73 @@ pub fn train(rules: &Rules, records: &[Record], version: Option<&str>) -> Result
 /// # Errors
 /// The built-in model is invalid, which a test rules out.
 pub fn fit(rules: &Rules, records: &[Record]) -> Result<Model, Fault> {
-    let known = Model::built_in()?;
-    let is_known = known.rules == rules.version;
-    if is_known && records.len() < ENOUGH_RECORDS {
-        return Ok(known);
+    let built_in = Model::built_in()?;
+    let has_built_in_rules = built_in.rules == rules.version;
+    if has_built_in_rules && records.len() < ENOUGH_RECORDS {
+        return Ok(built_in);
     }
     let cases = priors::effective_size(records);
-    let supposed = || {
-        let mut chances = Probabilities::start(rules, &known);
-        chances.learn_u(rules, &Sample::of(rules, records).random, 0.0);
-        priors::blend_with_prior(&mut chances, rules, &known, cases);
-        model(rules, &chances, records, "supposed", None)
+    let assumed = || {
+        let mut probabilities = Probabilities::start(rules, &built_in);
+        probabilities.learn_u(rules, &Sample::of(rules, records).random, 0.0);
+        priors::blend_with_prior(&mut probabilities, rules, &built_in, cases);
+        model(rules, &probabilities, records, "supposed", None)
     };
     if cases < priors::MIN_TRAINING_RECORDS {
-        return Ok(supposed());
+        return Ok(assumed());
     }
     match train(rules, records, None) {
-        Err(fault) if fault.code == TOO_FEW_RECORDS && is_known => Ok(known),
-        Err(fault) if fault.code == TOO_FEW_RECORDS => Ok(supposed()),
+        Err(fault) if fault.code == TOO_FEW_RECORDS && has_built_in_rules => Ok(built_in),
+        Err(fault) if fault.code == TOO_FEW_RECORDS => Ok(assumed()),
         fitted => fitted,
     }
 }
 
 /// Estimates m from pairs that share a strong ID number. Returns the fraction of all pairs that are the same person.
-fn by_anchors(rules: &Rules, sample: &Sample, chances: &mut Probabilities) -> f64 {
+fn by_anchors(rules: &Rules, sample: &Sample, probabilities: &mut Probabilities) -> f64 {
     let number = sample.number;
     let others: Vec<usize> = (0..rules.fields.len()).filter(|field| Some(*field) != number).collect();
-    let (m, _) = maximise(chances, &sample.anchored, &others, 0.95);
-    chances.take_m(&m, &others);
+    let (m, _) = maximise(probabilities, &sample.anchored, &others, 0.95);
+    probabilities.take_m(&m, &others);
     let all = sample.all();
-    let (found, certain) = chances.certain(rules, &all, &others, CERTAIN);
+    let (found, certain) = probabilities.certain(rules, &all, &others, CERTAIN);
     if let Some(number) = number {
-        chances.take_m(&em::shares(rules, &certain, &[number]), &[number]);
+        probabilities.take_m(&em::shares(rules, &certain, &[number]), &[number]);
     }
     found / sample.pairs
 }
 
-fn by_keys(rules: &Rules, sample: &Sample, chances: &mut Probabilities) -> Result<f64, Fault> {
+fn by_keys(rules: &Rules, sample: &Sample, probabilities: &mut Probabilities) -> Result<f64, Fault> {
     let mut sums = em::Sums::new(rules);
     for (key, patterns) in rules.keys.iter().zip(&sample.by_key) {
         let others: Vec<usize> = (0..rules.fields.len()).filter(|field| !key.uses(*field)).collect();
         // Skip household-only keys. Their pairs are mostly relatives, who are more alike than strangers and would bias the
         // sample.
         let is_home =
-            !rules.fields.iter().enumerate().any(|(place, field)| key.uses(place) && field.speaks_of == FieldScope::Person);
+            !rules.fields.iter().enumerate().any(|(index, field)| key.uses(index) && field.speaks_of == FieldScope::Person);
         if patterns.total() < ENOUGH_PAIRS || others.is_empty() || is_home {
             continue;
         }
-        let (m, matches) = maximise(chances, patterns, &others, 0.5);
+        let (m, matches) = maximise(probabilities, patterns, &others, 0.5);
         sums.add(&m, &others, matches);
     }
     if sums.most() < ENOUGH_PAIRS {
-        let fault = Fault::new(TOO_FEW_RECORDS, "the records show too few pairs of one person").expected("20 pairs at least");
+        let fault = Fault::new(TOO_FEW_RECORDS, "the records contain too few matching pairs").expected("at least 20 pairs");
         return Err(fault.hint("train on a larger file, or check the blocking keys of the rules"));
     }
-    sums.into_m(chances);
+    sums.into_m(probabilities);
     let every: Vec<usize> = (0..rules.fields.len()).collect();
-    Ok(chances.certain(rules, &sample.all(), &every, 0.5).0 / sample.pairs)
+    Ok(probabilities.certain(rules, &sample.all(), &every, 0.5).0 / sample.pairs)
 }
 
-fn model(rules: &Rules, chances: &Probabilities, records: &[Record], method: &str, version: Option<&str>) -> Model {
+fn model(rules: &Rules, probabilities: &Probabilities, records: &[Record], method: &str, version: Option<&str>) -> Model {
     let mut fields = BTreeMap::new();
-    for (place, field) in rules.fields.iter().enumerate() {
+    for (index, field) in rules.fields.iter().enumerate() {
         let used = levels(field.kind).iter().enumerate().filter(|(level, _)| usize::from(field.fold[*level]) == *level);
-        let of = |level: usize| LevelProbabilities { m: round(chances.m[place][level]), u: round(chances.u[place][level]) };
+        let of = |level: usize| LevelProbabilities {
+            m: round(probabilities.m[index][level]),
+            u: round(probabilities.u[index][level]),
+        };
         fields.insert(field.name.clone(), used.map(|(level, name)| ((*name).to_owned(), of(level))).collect());
     }
     let (rules_version, method) = (rules.version.clone(), method.to_owned());
@@ -136,8 +140,8 @@ fn model(rules: &Rules, chances: &Probabilities, records: &[Record], method: &st
 }
 
 /// Rounds a probability to four significant digits, which is more precise than the sample.
-fn round(chance: f64) -> f64 {
-    format!("{chance:.3e}").parse().unwrap_or(chance)
+fn round(probability: f64) -> f64 {
+    format!("{probability:.3e}").parse().unwrap_or(probability)
 }
 
 impl Sample {

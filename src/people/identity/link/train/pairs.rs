@@ -75,7 +75,7 @@ impl Sample {
         pairs.sort_unstable_by_key(|(pair, _)| *pair);
         let mut by_key: Vec<Patterns> = (0..=rules.keys.len()).map(|_| Patterns::default()).collect();
         for lists in pairs.chunk_by(|one, other| one.0 == other.0) {
-            let [one, other] = [lists[0].0 >> 32, lists[0].0 & 0xffff_ffff].map(|place| &records[place as usize]);
+            let [one, other] = [lists[0].0 >> 32, lists[0].0 & 0xffff_ffff].map(|index| &records[index as usize]);
             let pattern = pattern(rules, one, other);
             lists.iter().for_each(|(_, list)| by_key[*list as usize].see(pattern));
         }
@@ -90,13 +90,13 @@ impl Sample {
 /// Returns a list of hashes and record indexes for each blocking key, followed by one list for strong ID numbers.
 fn by_key(rules: &Rules, records: &[Record], number: Option<usize>) -> Vec<Vec<(u64, u32)>> {
     let (mut found, mut hashes) = (vec![Vec::new(); rules.keys.len()], Vec::new());
-    for (record, place) in records.iter().zip(0..) {
+    for (record, index) in records.iter().zip(0..) {
         for (key, found) in rules.keys.iter().zip(&mut found) {
             keys(std::slice::from_ref(key), record, &mut hashes);
-            found.extend(hashes.iter().map(|hash| (*hash, place)));
+            found.extend(hashes.iter().map(|hash| (*hash, index)));
         }
     }
-    found.push(records.iter().zip(0..).filter_map(|(record, place)| Some((record.strong(number)?, place))).collect());
+    found.push(records.iter().zip(0..).filter_map(|(record, index)| Some((record.strong(number)?, index))).collect());
     found
 }
 
@@ -121,9 +121,9 @@ fn append_pairs(found: &mut [(u64, u32)], list: u32, pairs: &mut Vec<(u64, u32)>
 /// each other, because fetching a record from memory is slower than comparing it.
 fn random(rules: &Rules, records: &[Record]) -> Patterns {
     let mut patterns = Patterns::default();
-    let place = |seed: usize| usize::try_from((u128::from(hash(&(seed as u64))) * records.len() as u128) >> 64).unwrap_or(0);
+    let index = |seed: usize| usize::try_from((u128::from(hash(&(seed as u64))) * records.len() as u128) >> 64).unwrap_or(0);
     for draw in 0..DRAWS {
-        let drawn: [usize; DRAWN] = std::array::from_fn(|at| place(draw * DRAWN + at));
+        let drawn: [usize; DRAWN] = std::array::from_fn(|at| index(draw * DRAWN + at));
         for (at, one) in drawn.iter().enumerate() {
             for other in drawn[..at].iter().filter(|other| *other != one) {
                 patterns.see(pattern(rules, &records[*one], &records[*other]));
@@ -150,8 +150,8 @@ fn every_pair(rules: &Rules, records: &[Record]) -> Patterns {
 
 fn pattern(rules: &Rules, one: &Record, other: &Record) -> Pattern {
     let mut pattern = [NOT_COMPARED; MAX_FIELDS];
-    for (place, field) in rules.fields.iter().enumerate() {
-        let (Some(left), Some(right)) = (&one.values[place], &other.values[place]) else { continue };
+    for (index, field) in rules.fields.iter().enumerate() {
+        let (Some(left), Some(right)) = (&one.values[index], &other.values[index]) else { continue };
         let Some(mut level) = compare(field.kind, left, right) else { continue };
         if let Some(partner) = field.swap_with.filter(|_| level > SWAPPED && field.kind == Kind::Text)
             && let (Some(mine), Some(theirs)) = (&one.values[partner], &other.values[partner])
@@ -160,7 +160,7 @@ fn pattern(rules: &Rules, one: &Record, other: &Record) -> Pattern {
         {
             level = SWAPPED;
         }
-        pattern[place] = field.fold[usize::from(level)];
+        pattern[index] = field.fold[usize::from(level)];
     }
     pattern
 }
@@ -170,10 +170,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pairs_of_a_few_records_count_as_if_they_were_drawn() {
+    fn all_pairs_of_a_small_file_are_scaled_like_random_draws() {
         let rules = Rules::built_in().unwrap();
         let records = ["邝雨", "邝雨", "邝雨", "湛泽国"].map(|name| Record::as_stated(&rules, &[Some(name.to_owned())]));
-        // Of the 16 ways to draw two, six give equal names, six others, and four one record twice. A draw is never that exact.
+        // Of the 16 ways to draw two records, six give equal names, six give different names, and four give one record twice.
+        // Random draws would not be this exact.
         let counts: Vec<f64> = Sample::of(&rules, &records).random.sorted().into_iter().map(|(_, count)| count).collect();
         assert_eq!(counts, [499_920.0 * 6.0 / 16.0; 2]);
     }

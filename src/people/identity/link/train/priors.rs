@@ -44,17 +44,16 @@ pub(super) fn effective_size(records: &[Record]) -> usize {
     records.iter().map(terms).collect::<FxHashSet<_>>().len()
 }
 
-/// Blends the u learned from `cases` records with a prior. The prior comes from the same field in `known`, or else is
-/// assumed.
-pub(super) fn blend_with_prior(chances: &mut Probabilities, rules: &Rules, known: &Model, cases: usize) {
+/// Blends the u learned from `cases` records with a prior. The prior comes from the same field in `built_in`, or else is assumed.
+pub(super) fn blend_with_prior(chances: &mut Probabilities, rules: &Rules, built_in: &Model, cases: usize) {
     #[allow(clippy::cast_precision_loss, reason = "a count of pairs, for a share")]
     let pairs = |count: usize| (count * count.saturating_sub(1)) as f64;
     let share = pairs(cases.min(ENOUGH)) / pairs(ENOUGH);
-    for (place, field) in rules.fields.iter().enumerate() {
-        let (names, elsewhere) = (levels(field.kind), known.fields.get(&field.name));
+    for (index, field) in rules.fields.iter().enumerate() {
+        let (names, elsewhere) = (levels(field.kind), built_in.fields.get(&field.name));
         let usual: Option<Vec<f64>> = names.iter().map(|level| Some(elsewhere?.get(*level)?.u)).collect();
-        let usual = usual.unwrap_or_else(|| supposed(field, &chances.m[place][..names.len()]));
-        for (learned, usual) in chances.u[place].iter_mut().zip(usual) {
+        let usual = usual.unwrap_or_else(|| supposed(field, &chances.m[index][..names.len()]));
+        for (learned, usual) in chances.u[index].iter_mut().zip(usual) {
             *learned = share * *learned + (1.0 - share) * usual;
         }
     }
@@ -86,7 +85,7 @@ mod tests {
     const ANNA: &str = "anna,miller,19800312";
     const PETER: &str = "peter,okafor,19551130";
 
-    /// Persons and questions.
+    /// Returns the number of persons and of review questions.
     fn linked(lines: &[&str]) -> (usize, usize) {
         let rules = Rules::in_letters().unwrap();
         let raw = |(id, line): (usize, &&str)| {
@@ -101,23 +100,23 @@ mod tests {
     }
 
     #[test]
-    fn in_a_handful_of_records_the_same_are_one_person() {
+    fn equal_records_in_a_tiny_file_are_linked() {
         assert_eq!(linked(&[ANNA, ANNA, PETER]), (2, 0));
-        assert_eq!(linked(&[ANNA; 10]), (1, 0), "pairs enough to be fitted to, and all alike");
-        assert_eq!(linked(&["anna,miller", "anna,miller"]), (2, 1), "a name alone is a question");
+        assert_eq!(linked(&[ANNA; 10]), (1, 0), "enough pairs to train on, but all identical");
+        assert_eq!(linked(&["anna,miller", "anna,miller"]), (2, 1), "a name alone needs a review");
     }
 
     #[test]
-    fn in_a_handful_of_records_a_family_is_not_one_person() {
+    fn family_in_a_tiny_file_is_not_merged() {
         let at_home = |who: &str| format!("{who},12,wattle street,dapto,2530");
         for relative in ["peter,miller,19800312", "anna,miller,20051130", "peter,miller,19551130"] {
             assert_eq!(linked(&[&at_home(ANNA), &at_home(relative)]).0, 2, "{relative}");
         }
     }
 
-    /// A dozen strangers made a common home outweigh the given names.
+    /// With a dozen strangers in the file, a shared home must not outweigh the given names.
     #[test]
-    fn twins_among_strangers_are_two() {
+    fn twins_among_strangers_are_not_merged() {
         let lines = [
             "tom,miller,20051130,12,wattle street,dapto,2530",
             "lucy,miller,20051130,12,wattle street,dapto,2530",

@@ -67,12 +67,13 @@ impl Address {
         let full = whole.fold(hash(&district.or(city)), |full, part| join(full, hash(part)));
         let full = if stages == [0; 2] { full } else { join(full, hash(&stages)) };
         let town = site::town(&parts, numbers);
-        let unsaid = district.zip(parts.last()).filter(|_| town == 0).and_then(|(county, last)| before_village(county, last));
+        let implied_town =
+            district.zip(parts.last()).filter(|_| town == 0).and_then(|(county, last)| before_village(county, last));
         let [city, district] = [city, district].map(|name| name.map_or(0, |name| short(hash(name))));
         let inside = Dwelling::of(parts.last().copied().unwrap_or_default(), numbers, stages).with_collective_flag(&rest);
         let inside = inside.in_hamlet(site::hamlet(&parts, numbers));
         let site = Site::of(&parts, numbers);
-        let (town, also) = match unsaid {
+        let (town, also) = match implied_town {
             Some((town, village)) => (short(hash(divisions::behind_county(town))), Site::of(&[village], numbers)),
             None => (town, Site::alternative_site(&parts, numbers)),
         };
@@ -122,8 +123,8 @@ fn prefecture_and_district<'a>(parts: &[&'a str]) -> (Option<&'a str>, Option<&'
     let last = county.or_else(|| large().last().filter(|part| !divisions::is_prefecture(part)));
     let elsewhere = large().take(large().count().saturating_sub(1)).find_map(|part| divisions::city_outside_jilin(part));
     let around = || last.and_then(|part| divisions::prefecture_of_full_name(part));
-    let said = || large().find(|part| divisions::is_prefecture(part)).map(|part| divisions::stem(part));
-    (elsewhere.or_else(around).or_else(said), last.filter(|part| !divisions::is_zone(part)).map(|part| divisions::stem(part)))
+    let stated = || large().find(|part| divisions::is_prefecture(part)).map(|part| divisions::stem(part));
+    (elsewhere.or_else(around).or_else(stated), last.filter(|part| !divisions::is_zone(part)).map(|part| divisions::stem(part)))
 }
 
 #[cfg(test)]
@@ -135,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_door() {
+    fn parses_district_street_and_house_number() {
         let long = read("吉林省长春市朝阳区红旗街道西安社区人民大街123号4栋2单元501室");
         let short = read("长春市朝阳区人民大街１２３号4-2-501");
         assert_eq!((long.district, long.site.place, long.site.door), (short.district, short.site.place, short.site.door));
@@ -157,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn one_house_in_many_spellings() {
+    fn spellings_of_one_house_are_equal() {
         let same = |one: &str, other: &str| {
             let (left, right) = (read(one), read(other));
             assert_eq!(
@@ -190,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn the_province_without_its_kind() {
+    fn province_may_omit_its_suffix() {
         for text in ["吉林长春农安县民康路244号", "吉林长春市农安县民康路244号", "吉林农安县民康路244号"]
         {
             assert_eq!(read(text), read("吉林省长春市农安县民康路244号"), "{text}");
@@ -199,9 +200,9 @@ mod tests {
         assert_ne!(read("吉林长春路3号").site.place, read("长春路3号").site.place);
     }
 
-    /// 民小组, 第 and 二期 were places, so that all villages and estates of a county were one.
+    /// 民小组, 第 and 二期 must not be parsed as place names, or all villages and estates of a county would be equal.
     #[test]
-    fn words_that_every_place_has() {
+    fn generic_words_are_not_place_names() {
         for group in ["第三村民小组", "第3村民小组", "三村民组", "第三组", "第3组", "3小组"] {
             assert_eq!(read(&format!("榆树市大岭镇双井村{group}")), read("榆树市大岭镇双井村3组"), "{group}");
         }
@@ -212,9 +213,9 @@ mod tests {
         assert_eq!(read("榆树五棵树镇中心街3号").town, read("榆树市五棵树乡中心街3号").town);
     }
 
-    /// 办事处 was the beginning of whatever followed it, and 社区 behind a street the place of all such communities.
+    /// 办事处 must not start the next part, and 社区 after a street must not become the place name.
     #[test]
-    fn official_words_are_the_short_ones() {
+    fn official_suffixes_equal_their_short_forms() {
         for (official, short) in [
             ("南关区南岭街道办事处华阳社区居民委员会阳光小区3栋501", "南关区南岭街道华阳社区阳光小区3栋501"),
             ("榆树市大岭镇双井村村民委员会3组", "榆树市大岭镇双井村3组"),
@@ -230,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_look_like_counts_or_districts() {
+    fn parses_names_that_look_like_numbers_or_districts() {
         assert_eq!(read("长岭县前七号镇十二号村3组").site, read("长岭县十二号村3组").site);
         assert_ne!(read("长岭县前七号镇十二号村3组").site, read("长岭县前七号镇十七号村3组").site);
         assert_eq!(read("南关区永吉街道五一社区阳光小区3栋").site, read("南关区阳光小区3栋").site);
@@ -240,9 +241,9 @@ mod tests {
         assert_eq!(read("南关区恒大御景五区3栋").district, east.district);
     }
 
-    /// 三县堡乡 lay in the county 三县, 一座营镇 was a building, and 朝阳坡镇 lay in 朝阳区.
+    /// For example, 三县堡乡 is not in a county 三县, 一座营镇 is not a building, and 朝阳坡镇 is not in 朝阳区.
     #[test]
-    fn every_town_of_the_province_in_every_spelling() {
+    fn parses_every_town_of_the_province_in_every_spelling() {
         let above = |below: &division::Division| division::find(&below.parent.to_string()).unwrap();
         for town in division::all().into_iter().filter(|it| matches!(it.kind, "town" | "township") && !it.name.contains('（')) {
             let (county, name) = (above(town), town.name);
@@ -255,9 +256,9 @@ mod tests {
         }
     }
 
-    /// 不详 was a village, and namesakes of one county who lived there were one person.
+    /// If 不详 were a village, namesakes in one county would be merged by it.
     #[test]
-    fn a_placeholder_is_no_place() {
+    fn placeholder_is_not_a_place_name() {
         let parts = |it: Address| (it.city, it.district, it.town, it.site, it.also);
         for known in ["长春市南关区", "榆树市大岭镇", "榆树市大岭镇双井村"] {
             for rest in ["不详", "其他", "无", "(具体地址不详)", "无固定住所", "某某屯", "XX路XX号", "××路××号", "null"]
@@ -272,9 +273,9 @@ mod tests {
         crate::identity::link::tests::check(&[["王丽", "", "", "女", "长春市南关区不详", ""]; 2], &["0", "1"]);
     }
 
-    /// The last word was the place, and that of every estate or village; the code was taken for a postal one.
+    /// A generic last word would match every estate or village. A county code must not be read as a postal code.
     #[test]
-    fn a_word_that_many_places_have_is_not_the_place() {
+    fn generic_last_word_is_not_the_place_name() {
         for (one, other) in [
             ("阳光小区回迁楼3栋501", "锦绣小区回迁楼3栋501"),
             ("东安社区廉租房3栋501", "西林社区廉租房3栋501"),
@@ -289,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_village_as_a_brigade_or_without_the_word() {
+    fn village_may_be_written_as_a_brigade_or_without_its_suffix() {
         let village = read("前郭县小城子镇兴隆村14社49号");
         for text in ["兴隆大队14社49号", "兴隆大队十四社49号", "兴隆村大队14社49号"] {
             assert_eq!(read(&format!("前郭县小城子镇{text}")), village, "{text}");
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_whole() {
+    fn full_hash_ignores_province_and_spaces() {
         assert_eq!(read("榆树市五棵树镇双井村3组12号").full, read("吉林省榆树市五棵树镇双井村 3组12号").full);
         assert_ne!(read("南关区阳光家园13栋201").full, read("南关区阳光家园1栋3201").full);
         assert_eq!(site::parts("榆树市五棵树镇双井村", false)[..], ["榆树市", "五棵树镇", "双井村"]);

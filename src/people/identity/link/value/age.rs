@@ -66,15 +66,15 @@ mod tests {
     const HERS: &str = "220171198203150243";
 
     #[test]
-    fn ages_and_what_is_none() {
+    fn parses_ages_and_rejects_other_text() {
         let ages = ["3天", "12小时", "1月零5天", "３个月", "2周", "3D", "新生儿", "18个月", "1岁3个月", "2岁半", "5周岁"];
         assert_eq!(ages.map(years), [0, 0, 0, 0, 0, 0, 0, 1, 1, 2, 5].map(Some));
         assert_eq!(["", "3", "天", "半", "3月5日", "05-8月", "不详"].map(years), [None; 7]);
     }
 
-    /// The age said nothing, and the baby had her name, number, home and telephone.
+    /// The baby has her name, number, home and phone, so only the age separates them.
     #[test]
-    fn a_child_with_an_age_is_not_its_mother() {
+    fn child_with_an_age_is_not_linked_to_its_mother() {
         let of = |number, born| ["邝雨", number, born, "女", HOME, "14005802577"];
         for age in ["3天", "2月", "1岁3个月", "5岁", "新生儿"] {
             check(&[of(HERS, "1982-03-15"), of(HERS, age)], &["0", "1"]);
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn an_age_of_some_years_ago_leaves_a_child_its_own_number() {
+    fn outdated_age_does_not_contradict_a_childs_own_number() {
         let born = PartialDate::in_year(u16::try_from(clock::today().year()).unwrap() - 9);
         assert_eq!([year_of_child("3天", Some(born)), year_of_child("5岁", Some(born)), year_of_child("5岁", None)], [None; 3]);
     }

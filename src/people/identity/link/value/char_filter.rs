@@ -10,9 +10,9 @@ pub(super) struct CharFilter([u64; WORDS]);
 
 impl CharFilter {
     pub(super) fn of(text: &str) -> Self {
-        let mut sieve = Self::default();
-        text.chars().for_each(|c| sieve.add(c));
-        sieve
+        let mut filter = Self::default();
+        text.chars().for_each(|c| filter.add(c));
+        filter
     }
 
     pub(super) fn add(&mut self, c: char) {
@@ -35,11 +35,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_text_has_passes_and_little_else() {
+    fn has_no_false_negatives_and_few_false_positives() {
         let address = "长春市德惠市夏家店街道办事处中央街社区民主大街142号5栋𠮷";
-        let sieve = CharFilter::of(address);
-        assert!(address.chars().all(|c| sieve.may_contain(c)));
+        let filter = CharFilter::of(address);
+        assert!(address.chars().all(|c| filter.may_contain(c)));
         let others = '一'..='\u{9fff}';
-        assert!(others.clone().filter(|c| sieve.may_contain(*c)).count() * 30 < others.count());
+        assert!(others.clone().filter(|c| filter.may_contain(*c)).count() * 30 < others.count());
     }
 }

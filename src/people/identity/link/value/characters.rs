@@ -41,14 +41,14 @@ fn build() -> Characters {
     let (mut simplified, mut sounds) = (Vec::new(), Vec::new());
     let traditional = traditional();
     // Cache by pinyin, because about 20,000 characters share 400 syllables.
-    let mut heard: FxHashMap<&str, u16> = FxHashMap::default();
+    let mut cache: FxHashMap<&str, u16> = FxHashMap::default();
     for code in FIRST..=LAST {
         let plain = char::from_u32(code).unwrap_or('一');
         let simple = traditional.get(&plain).copied().unwrap_or(plain);
         simplified.push(u16::try_from(u32::from(simple)).unwrap_or(0));
         let given = GIVEN_NAME_READINGS.iter().find(|(c, _)| *c == plain || *c == simple).map(|(_, sound)| *sound);
         let sound = given.or_else(|| Some(simple.to_pinyin()?.plain()));
-        sounds.push(sound.map_or(0, |sound| *heard.entry(sound).or_insert_with(|| number(&mut syllables, fold(sound)))));
+        sounds.push(sound.map_or(0, |sound| *cache.entry(sound).or_insert_with(|| number(&mut syllables, fold(sound)))));
     }
     for (_, sound) in SURNAMES {
         number(&mut syllables, sound.to_owned());
@@ -129,16 +129,16 @@ pub(super) fn letters(sounds: &[u16]) -> Option<String> {
     sounds.iter().map(|sound| table().spelt.get(sound).map(String::as_str)).collect()
 }
 
-/// Returns the Latin spellings that may stand for character `c` with syllable `heard`. Set `first` for a surname.
-pub(super) fn readings(c: char, heard: u16, first: bool) -> impl Iterator<Item = &'static str> {
+/// Returns the Latin spellings that may stand for character `c` with the syllable `syllable_id`. Set `first` for a surname.
+pub(super) fn readings(c: char, syllable_id: u16, first: bool) -> impl Iterator<Item = &'static str> {
     let spelt = |syllable: u16| table().spelt.get(&syllable).map(String::as_str);
-    let own = spelt(heard);
+    let primary = spelt(syllable_id);
     // Software converts a surname with the character's common reading: 曾 as CENG, 单 as DAN.
     let common = if first { spelt(sound(c, false)) } else { None };
     let surnames: &'static [(char, &str)] = if first { &SPELT_SURNAMES } else { &[] };
     let lists: [&'static [(char, &str)]; 3] = [&SECOND_READINGS, &LATIN_SPELLINGS, surnames];
     let listed = lists.into_iter().flatten().filter(move |(known, _)| *known == c).map(|(_, reading)| *reading);
-    own.into_iter().chain(listed.chain(common).filter(move |reading| Some(*reading) != own))
+    primary.into_iter().chain(listed.chain(common).filter(move |reading| Some(*reading) != primary))
 }
 
 /// Returns whether `sound` is an alternative reading of the character.
@@ -212,13 +212,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_level_is_common_from_end_to_end() {
+    fn exactly_the_gb2312_level_1_characters_are_common() {
         assert_eq!(['啊', '座', '亍', '喆', '䶮', '?'].map(is_rare), [false, false, true, true, true, true]);
         assert_eq!(('\u{3400}'..='\u{9fff}').filter(|c| !is_rare(*c)).count(), 3755);
     }
 
     #[test]
-    fn forms_and_sounds() {
+    fn looks_up_simplified_forms_sounds_and_look_alikes() {
         assert_eq!(simplify('國'), '国');
         assert_eq!(simplify('峯'), '峰');
         assert_eq!(simplify('䶮'), '龑');
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn letters_as_syllables() {
+    fn splits_latin_letters_into_syllables() {
         let of = |text: &str| text.chars().map(|c| sound(c, false)).collect::<Vec<_>>();
         assert_eq!(syllables("ZHANGJIANHUA"), of("张建华"));
         assert_eq!(syllables("lv"), of("吕"));

@@ -42,8 +42,8 @@ impl PartialDate {
         let (year, month, day) = if zoned || is_spelt { moment().or_else(written) } else { written().or_else(moment) }?;
         let [month, day] = [month, day].map(|part| u8::try_from(part).unwrap_or(0));
         // Systems write their minimum or maximum date for "unknown".
-        let is_filling = (year, month, day) <= (1900, 1, 1) || (year, month, day) >= (2099, 12, 31);
-        (!is_filling).then(|| Self::new(u16::try_from(in_the_past(year)).unwrap_or(0), month, day))
+        let is_placeholder = (year, month, day) <= (1900, 1, 1) || (year, month, day) >= (2099, 12, 31);
+        (!is_placeholder).then(|| Self::new(u16::try_from(in_the_past(year)).unwrap_or(0), month, day))
     }
 
     fn new(year: u16, month: u8, day: u8) -> Self {
@@ -128,15 +128,15 @@ fn groups(text: &str) -> Option<SmallVec<(u32, usize), 4>> {
     let mut groups: SmallVec<(u32, usize), 4> = SmallVec::new();
     let mut open = false;
     for (at, c) in text.char_indices().map(|(at, c)| (at, half_width(c))) {
-        let (before, behind) = text.split_at(at);
-        if open && !c.is_ascii_digit() && is_age(before, behind) {
+        let (before, after) = text.split_at(at);
+        if open && !c.is_ascii_digit() && is_age(before, after) {
             groups.pop();
         }
         // Anything after the day is the time or the age.
         let is_whole = groups.len() == 3 || matches!(groups[..], [(_, 8)]);
         // Stop at a month without digits, or the day would be read as the month: 1953年腊月5日.
         let lacks_month = c == '月' && matches!(groups[..], [(_, 4)]);
-        if c == 'T' || lacks_month || behind.starts_with("年龄") || (is_whole && !c.is_ascii_digit()) {
+        if c == 'T' || lacks_month || after.starts_with("年龄") || (is_whole && !c.is_ascii_digit()) {
             break;
         }
         match (c.to_digit(10), open) {
@@ -199,13 +199,13 @@ fn is_short_day(value: u32) -> bool {
 
 /// Returns whether the digits at the end of `before` are an age, as in 1953年8月(73岁) or 1953(73). An age must not be read as a
 /// missing day or month.
-fn is_age(before: &str, behind: &str) -> bool {
-    if behind.starts_with(['-', '/', '.']) {
+fn is_age(before: &str, after: &str) -> bool {
+    if after.starts_with(['-', '/', '.']) {
         return false;
     }
     let start = before.trim_end_matches(|c: char| half_width(c).is_ascii_digit());
-    let is_in_brackets = start.ends_with(['(', '（']) && behind.starts_with([')', '）']);
-    let has_unit = || AGES.iter().any(|unit| behind.trim_start().starts_with(*unit));
+    let is_in_brackets = start.ends_with(['(', '（']) && after.starts_with([')', '）']);
+    let has_unit = || AGES.iter().any(|unit| after.trim_start().starts_with(*unit));
     (is_in_brackets || has_unit()) && before[start.len()..].chars().count() <= 3
 }
 
@@ -259,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_way_to_write_a_day() {
+    fn parses_every_supported_date_format() {
         for text in [
             "1953-08-05",
             "19530805",
@@ -301,9 +301,10 @@ mod tests {
         assert!(PartialDate::read("unknown").is_none() && PartialDate::read("5.8.23").is_none());
     }
 
-    /// A baby under its mother's name and number had no birthday, and became her. Who was born in 1937 was born in the future.
+    /// A baby listed under its mother's name and number needs its birth date to stay separate. The year 37 must not be in the
+    /// future.
     #[test]
-    fn a_year_of_two_digits() {
+    fn parses_two_digit_years() {
         let read = |text: &str| PartialDate::read(text).map(PartialDate::packed);
         for text in ["19-3月 -26", "19-MAR-26", "19-MAR-26 10:30:00", "260319", "26年3月19日"] {
             assert_eq!(read(text), Some(20_260_319), "{text}");
@@ -316,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn an_age_is_neither_day_nor_month() {
+    fn age_is_not_read_as_day_or_month() {
         let read = |text: &str| PartialDate::read(text).map(PartialDate::packed);
         for text in ["1953年8月(73岁)", "1953.8 73周岁", "195308（７３岁）", "1953-08(73)", "73岁,1953年8月", "1953年8月 年龄:73"]
         {
@@ -326,9 +327,9 @@ mod tests {
         assert!(["1953年(农历)8月5日", "(1953-08-05)"].iter().all(|text| read(text) == Some(19_530_805)));
     }
 
-    /// The day was taken for the month, so that namesakes born on the fifth of any month had one birthday.
+    /// The day must not be read as the month, or namesakes born on the fifth of any month would share a birth date.
     #[test]
-    fn a_month_in_characters() {
+    fn parses_a_month_in_chinese_characters() {
         let read = |text: &str| PartialDate::read(text).map(PartialDate::packed);
         for text in ["1953年八月5日", "1953年八月五日", "1953年8月五日", "一九五三年八月五日"] {
             assert_eq!(read(text), Some(19_530_805), "{text}");
@@ -339,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn lunar_days() {
+    fn recognises_the_lunar_form_of_a_date() {
         let (solar, lunar) = (PartialDate::read("2017-10-04").unwrap(), PartialDate::read("2017-08-15").unwrap());
         assert!(lunar.is_lunar_of(solar) && !solar.is_lunar_of(lunar));
     }

@@ -54,29 +54,29 @@ struct DivisionTables {
 fn division_tables() -> &'static DivisionTables {
     static PLACES: OnceLock<DivisionTables> = OnceLock::new();
     PLACES.get_or_init(|| {
-        let mut places = DivisionTables::default();
+        let mut tables = DivisionTables::default();
         let mut by_level = division::all();
         let all: Vec<_> = by_level.iter().copied().filter(|division| matches!(division.level, 2 | 3)).collect();
         for division in &all {
             let name = stem(division.name);
             if division.kind == "functional-zone" {
                 let cuts = || name.char_indices().map(|(at, _)| at).chain([name.len()]);
-                places.zones.extend(cuts().flat_map(|start| cuts().filter_map(move |end| name.get(start..end))));
+                tables.zones.extend(cuts().flat_map(|start| cuts().filter_map(move |end| name.get(start..end))));
             }
             if division.until.is_none() && division.level == 2 {
-                places.today.push(name);
+                tables.today.push(name);
             } else if division.until.is_none()
                 && let Some(prefecture) = all.iter().find(|other| other.code == division.parent)
             {
-                places.around.insert(name, stem(prefecture.name));
+                tables.around.insert(name, stem(prefecture.name));
             }
             match first_two(name) {
-                Some(start) if division.level == 2 => places.prefectures.entry(start).or_default().push(name),
+                Some(start) if division.level == 2 => tables.prefectures.entry(start).or_default().push(name),
                 Some(start) if division.level == 3 => {
-                    let known = places.counties.entry(start).or_default();
-                    if !known.contains(&name) {
-                        known.push(name);
-                        known.sort_unstable_by_key(|name| std::cmp::Reverse(name.len()));
+                    let names = tables.counties.entry(start).or_default();
+                    if !names.contains(&name) {
+                        names.push(name);
+                        names.sort_unstable_by_key(|name| std::cmp::Reverse(name.len()));
                     }
                 }
                 _ => {}
@@ -86,12 +86,12 @@ fn division_tables() -> &'static DivisionTables {
         for division in by_level {
             let Some(start) = first_two(division.name) else { continue };
             if division.level <= 3 {
-                places.whole.entry(start).or_default().push(division.name);
-            } else if places.whole.contains_key(&start) {
-                places.alike.entry(start).or_default().push(spelling::standard(division.name));
+                tables.whole.entry(start).or_default().push(division.name);
+            } else if tables.whole.contains_key(&start) {
+                tables.alike.entry(start).or_default().push(spelling::standard(division.name));
             }
         }
-        places
+        tables
     })
 }
 
@@ -130,8 +130,9 @@ pub(super) fn is_prefecture(part: &str) -> bool {
 /// Returns whether an address part is Jilin or one of its prefectures or counties, with the right suffix: 西安区 and 前郭县, but
 /// not 西安市.
 pub(super) fn is_known(part: &str) -> bool {
-    let is_it = |name: &&str| *name == part || (name.chars().next_back() == part.chars().next_back() && stem(name) == stem(part));
-    listed(&division_tables().whole, part).iter().any(is_it)
+    let is_same =
+        |name: &&str| *name == part || (name.chars().next_back() == part.chars().next_back() && stem(name) == stem(part));
+    listed(&division_tables().whole, part).iter().any(is_same)
 }
 
 /// Returns the last two characters of the name of a city outside Jilin. Only those are used, because the province may precede
@@ -176,16 +177,16 @@ pub(super) fn prefecture_of(county: &str) -> Option<&'static str> {
 
 /// Returns the prefecture of a county, given its current or former full name. 朝阳县 is not in Jilin.
 pub(super) fn prefecture_of_full_name(part: &str) -> Option<&'static str> {
-    let today = current_name(stem(part));
-    prefecture_of(today).filter(|_| today != stem(part) || is_known(part))
+    let current = current_name(stem(part));
+    prefecture_of(current).filter(|_| current != stem(part) || is_known(part))
 }
 
 /// Strips a leading 吉林 if it means the province, that is, if a prefecture follows. 吉林长春路 is a street in Jilin City and stays
 /// unchanged.
 pub(super) fn behind_province(address: &str) -> &str {
     let is_prefecture_first = |rest: &&str| {
-        let behind = division_tables().today.iter().find_map(|prefecture| rest.strip_prefix(*prefecture));
-        behind.is_some_and(|behind| !is_street(behind))
+        let after = division_tables().today.iter().find_map(|prefecture| rest.strip_prefix(*prefecture));
+        after.is_some_and(|after| !is_street(after))
     };
     address.strip_prefix("吉林").filter(is_prefecture_first).unwrap_or(address)
 }
@@ -198,11 +199,11 @@ pub(super) fn behind_county(town: &str) -> &str {
 
 /// Parses a leading prefecture and county, each with or without its suffix. Returns the county and the rest of the address.
 pub(super) fn parse_leading_county(address: &str) -> Option<(&'static str, &str)> {
-    let places = division_tables();
-    let behind = |prefecture: &&'static str| address.strip_prefix(*prefecture);
-    let rest = listed(&places.prefectures, address).iter().find_map(behind)?;
+    let tables = division_tables();
+    let after = |prefecture: &&'static str| address.strip_prefix(*prefecture);
+    let rest = listed(&tables.prefectures, address).iter().find_map(after)?;
     let within = KINDS.iter().find_map(|kind| rest.strip_prefix(kind)).unwrap_or(rest);
-    let county = listed(&places.counties, within).iter().find(|county| within.starts_with(**county))?;
+    let county = listed(&tables.counties, within).iter().find(|county| within.starts_with(**county))?;
     let rest = within.get(county.len()..)?;
     let rest = rest.strip_prefix("尔罗斯").unwrap_or(rest);
     match KINDS.iter().find_map(|kind| rest.strip_prefix(kind)) {
@@ -216,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counties_in_every_spelling() {
+    fn parses_counties_in_every_spelling() {
         for text in ["长春市南关区民康路", "长春南关民康路", "长春市南关民康路", "长春南关区民康路"]
         {
             assert_eq!(parse_leading_county(text), Some(("南关", "民康路")), "{text}");

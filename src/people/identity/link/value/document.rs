@@ -100,11 +100,12 @@ pub(super) fn parse_korean(text: &str) -> Option<Document> {
         return None;
     }
     let sum: u32 = digits[..12].iter().zip((2..=9_u32).cycle()).map(|(digit, weight)| digit * weight).sum();
-    let is_ours = OFFICES.iter().any(|start| born.starts_with(start)) || serial.starts_with("19") || serial.starts_with("20");
-    let is_checked = (11 - sum % 11) % 10 == digits[12] && !is_ours;
+    let looks_chinese =
+        OFFICES.iter().any(|start| born.starts_with(start)) || serial.starts_with("19") || serial.starts_with("20");
+    let is_checked = (11 - sum % 11) % 10 == digits[12] && !looks_chinese;
     // Reject placeholder serials, which would be equal for everyone with that birth date.
-    let is_filled = serial == "1234567" || digits[7..].iter().all(|digit| *digit == digits[7]);
-    ((rest.starts_with('-') || is_checked) && !is_filled)
+    let is_placeholder_serial = serial == "1234567" || digits[7..].iter().all(|digit| *digit == digits[7]);
+    ((rest.starts_with('-') || is_checked) && !is_placeholder_serial)
         .then(|| Document { form: form("KOR"), plain: format!("{born}-{serial}") })
 }
 
@@ -132,8 +133,8 @@ fn unlabelled(text: &str) -> &str {
     }
     let text = text.rsplit([':', '：']).next().filter(|rest| rest.len() > 5).unwrap_or(text);
     let (words, rest) = text.split_at(text.find(|c: char| half_width(c).is_ascii_alphanumeric()).unwrap_or(0));
-    let says_more = || words.replace("电子", "").contains(|c: char| NO_LABEL.contains(c));
-    let is_label = KINDS.iter().any(|kind| words.contains(*kind)) && !says_more();
+    let is_disqualified = || words.replace("电子", "").contains(|c: char| NO_LABEL.contains(c));
+    let is_label = KINDS.iter().any(|kind| words.contains(*kind)) && !is_disqualified();
     let text = if is_label { rest } else { text };
     let text = CARDS.iter().find_map(|card| text.strip_prefix(*card)).filter(|rest| rest.contains('字')).unwrap_or(text);
     let labels = || LABELS.split_ascii_whitespace();
@@ -187,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn documents_of_every_kind() {
+    fn parses_every_document_type() {
         let cases = [
             ("M12345678", "M12345678"),
             (" e 1234-5678 ", "E12345678"),
@@ -238,10 +239,10 @@ mod tests {
     }
 
     #[test]
-    fn namesakes_with_two_cards_of_one_kind_are_two() {
+    fn namesakes_with_different_numbers_of_one_type_are_not_linked() {
         use crate::identity::link::tests::{HOME, check};
         let of = |number| ["邝雨", number, "1990-01-01", "女", HOME, "14005802577"];
-        for (one, again, other) in [
+        for (one, respelled, other) in [
             ("A123456(3)", "香港身份证A1234563", "Z654312(A)"),
             ("900101-2345670", "9001012345670", "韩国身份证 900101-2765431"),
             ("南字第123457号", "南123457", "沈文字第6543120号"),
@@ -249,17 +250,17 @@ mod tests {
         ] {
             println!("{one}");
             check(&[of(one), of(other)], &["0", "1"]);
-            check(&[of(one), ["邝雨", again, "", "", "", ""]], &["0", "0"]);
+            check(&[of(one), ["邝雨", respelled, "", "", "", ""]], &["0", "0"]);
         }
         assert_ne!(read("低保123457").unwrap().form, read("南123457").unwrap().form);
-        // Cut numbers of residents, fillers, a mask, no day.
+        // Truncated resident IDs, placeholders, a masked number and an invalid date.
         for text in ["2201021985031", "2201028503151", "900101-1000000", "900101-1234567", "900101-1******", "901301-2765431"] {
             assert!(parse_korean(text).is_none(), "{text}");
         }
     }
 
     #[test]
-    fn others_are_none() {
+    fn rejects_text_that_is_not_a_document_number() {
         for text in [
             "军字第1号",
             "无",

@@ -106,8 +106,8 @@ impl Dwelling {
     pub(super) fn with_collective_flag(mut self, address: &str) -> Self {
         let is_office = || OFFICES.iter().any(|word| address.ends_with(*word));
         let is_collective = || {
-            let signs = CharFilter::of(address);
-            COLLECTIVE.iter().any(|word| word.starts_with(|c| signs.may_contain(c)) && address.contains(*word))
+            let filter = CharFilter::of(address);
+            COLLECTIVE.iter().any(|word| word.starts_with(|c| filter.may_contain(c)) && address.contains(*word))
         };
         // The house number in a village group is not a room: 3组12号敬老院.
         let is_whole_house = self.of_group == Some(true) && self.counts[1] == 0 && !address.contains('室');
@@ -170,17 +170,17 @@ pub(super) fn without_stages(address: &str) -> (Cow<'_, str>, [u8; 2]) {
     let (mut text, mut stages) = (Cow::Borrowed(address), [0; 2]);
     // Work from the end, so that earlier offsets stay valid after a removal.
     for (at, word) in address.rmatch_indices(STAGES) {
-        let (Some(before), Some(behind)) = (text.get(..at), text.get(at..).and_then(|rest| rest.strip_prefix(word))) else {
+        let (Some(before), Some(after)) = (text.get(..at), text.get(at..).and_then(|rest| rest.strip_prefix(word))) else {
             continue;
         };
-        let has_house = behind.starts_with(|c: char| c.is_ascii_alphanumeric());
+        let has_house = after.starts_with(|c: char| c.is_ascii_alphanumeric());
         let is_quarter = word == "区";
-        let Some((name, mark)) = marked(before, is_quarter, has_house).filter(|_| has_house || behind.is_empty()) else {
+        let Some((name, mark)) = marked(before, is_quarter, has_house).filter(|_| has_house || after.is_empty()) else {
             continue;
         };
         stages[usize::from(is_quarter)] = mark.bytes().fold(0_u8, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte)).max(1);
         let sign = if name.ends_with(|c: char| c.is_ascii_alphanumeric()) { "号" } else { "" };
-        text = Cow::Owned(format!("{name}{sign}{behind}"));
+        text = Cow::Owned(format!("{name}{sign}{after}"));
     }
     (text, stages)
 }
@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stages_and_districts() {
+    fn strips_estate_phases_but_keeps_districts() {
         for text in ["万科城五区3栋", "万科城二期A区3栋", "万科城A区二期3栋", "万科城12期3栋", "万科城首期3栋", "万科城东区3栋"]
         {
             assert_eq!(without_stages(text).0, "万科城3栋", "{text}");

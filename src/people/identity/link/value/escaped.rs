@@ -16,13 +16,13 @@ pub(super) fn unescaped(text: &str) -> Cow<'_, str> {
     let text = text.replace("&amp;#", "&#").replace(LOST, "?");
     let (mut units, mut rest) = (Vec::with_capacity(text.len()), text.as_str());
     while let Some(first) = rest.chars().next() {
-        let (code, behind) = escape(rest).unwrap_or_else(|| (first.into(), &rest[first.len_utf8()..]));
+        let (code, after) = escape(rest).unwrap_or_else(|| (first.into(), &rest[first.len_utf8()..]));
         // A character outside the Basic Multilingual Plane may be written as a surrogate pair.
         match char::from_u32(code) {
             Some(c) => units.extend_from_slice(c.encode_utf16(&mut [0; 2])),
             None => units.push(u16::try_from(code).unwrap_or(0xfffd)),
         }
-        rest = behind;
+        rest = after;
     }
     Cow::Owned(String::from_utf16_lossy(&units))
 }
@@ -37,8 +37,9 @@ pub(super) fn spaced(text: &str) -> Cow<'_, str> {
 
 /// Parses a leading escape, and returns its code point and the rest of the string.
 fn escape(text: &str) -> Option<(u32, &str)> {
-    let (rest, base, most) = FORMS.iter().find_map(|(start, base, most)| Some((text.strip_prefix(start)?, *base, *most)))?;
-    let (digits, rest) = rest.split_at(rest.chars().take(most).take_while(|c| c.is_digit(base)).count());
+    let (rest, base, max_digits) =
+        FORMS.iter().find_map(|(start, base, max_digits)| Some((text.strip_prefix(start)?, *base, *max_digits)))?;
+    let (digits, rest) = rest.split_at(rest.chars().take(max_digits).take_while(|c| c.is_digit(base)).count());
     Some((u32::from_str_radix(digits, base).ok()?, rest.strip_prefix(';').unwrap_or(rest)))
 }
 
@@ -47,7 +48,7 @@ mod tests {
     use super::unescaped;
 
     #[test]
-    fn numbers_are_characters() {
+    fn decodes_numeric_escapes() {
         for text in ["李&#19886;", "李&#x4dae;", "李&amp;#19886;", "李&#19886", "李\\u4DAE", "李U+4DAE"] {
             assert_eq!(unescaped(text), "李䶮", "{text}");
         }

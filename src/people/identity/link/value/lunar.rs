@@ -41,14 +41,14 @@ pub(super) fn of(day: Date) -> Option<(i32, u8, u8)> {
     let entry = entry(year)?;
     let leap = (entry >> 13 & 15) as u8;
     let mut month = 1;
-    for place in 0..13 {
-        let days = 29 + (entry >> place & 1) as i32;
+    for index in 0..13 {
+        let days = 29 + (entry >> index & 1) as i32;
         if left < days {
             return Some((year, month, u8::try_from(left + 1).ok()?));
         }
         left -= days;
         // A leap month repeats the number of the month before it.
-        if leap == 0 || place + 1 != i32::from(leap) {
+        if leap == 0 || index + 1 != i32::from(leap) {
             month += 1;
         }
     }
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn days_of_the_calendar() {
+    fn converts_dates_to_the_lunar_calendar() {
         assert_eq!(of(date!(2017 - 01 - 28)), Some((2017, 1, 1)));
         assert_eq!(of(date!(2017 - 01 - 27)), Some((2016, 12, 30)));
         // A leap sixth month began on 23 July 2017.
@@ -82,7 +82,7 @@ mod tests {
         assert_eq!(of(date!(1850 - 01 - 01)), None);
     }
 
-    /// Older tables begin these months a day off, and who was born in one had no lunar birthday.
+    /// Older tables start these months one day off.
     #[test]
     fn months_begin_on_the_day_of_the_new_moon() {
         assert_eq!(of(date!(1933 - 07 - 23)), Some((1933, 6, 1)));

@@ -159,8 +159,8 @@ impl Value {
 /// Returns whether a string means "sex unknown" in HL7, ISO 5218 or clerks' usage. Any other word may be a source's own code
 /// for a sex.
 pub fn is_unknown_sex(text: &str) -> bool {
-    let is_it = |word: &str| text.trim().chars().map(|c| half_width(c).to_ascii_lowercase()).eq(word.chars());
-    !matches!(text, "男" | "女" | "1" | "2" | "M" | "F") && UNKNOWN_SEX.into_iter().any(is_it)
+    let equals_text = |word: &str| text.trim().chars().map(|c| half_width(c).to_ascii_lowercase()).eq(word.chars());
+    !matches!(text, "男" | "女" | "1" | "2" | "M" | "F") && UNKNOWN_SEX.into_iter().any(equals_text)
 }
 
 /// Parses a categorical value. All spellings of a sex become the same value, and other strings are kept distinct.
@@ -206,16 +206,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digits_that_became_fractions() {
+    fn strips_the_fraction_from_digits_exported_as_floats() {
         for (kind, text) in [(Kind::Phone, "14000001234"), (Kind::Date, "19530805"), (Kind::Number, "110105491231002")] {
             assert_eq!(Value::read(kind, &format!("{text}.0")), Value::read(kind, text));
             assert!(Value::read(kind, text).is_some());
         }
     }
 
-    /// As their number it made twins one; as a sex it kept a woman's records apart.
+    /// Such a value would merge twins as a number, and split a person as a sex.
     #[test]
-    fn what_programs_write_for_a_gap_says_nothing() {
+    fn null_placeholders_are_ignored() {
         for text in ["NA", "#N/A", r"\N", "--", "—", "/", "?"] {
             assert!([Kind::Code, Kind::Category].iter().all(|kind| Value::read(*kind, text).is_none()), "{text}");
         }
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_sex_contradicts_none() {
+    fn unknown_sex_does_not_conflict() {
         use crate::identity::link::{Rules, tests::check};
         let of = |sex| ["邝雨", "", "1982-03-15", sex, "", ""];
         for sex in ["U", "ｕ", "UNK", "unknown", "0", "9", "09", "未知", "未说明"] {
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sexes_in_every_spelling() {
+    fn parses_every_spelling_of_the_sexes() {
         let read = |text| Value::read(Kind::Category, text);
         for (texts, code) in [(["男", "Male", "M", "１", "1-男"], "1"), (["女性", "FEMALE", "f", "02", "2.0"], "2")] {
             for text in texts {

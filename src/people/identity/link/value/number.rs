@@ -58,8 +58,8 @@ impl Number {
 
     /// Returns the sex encoded in a valid resident ID number: `1` for male, `2` for female.
     pub fn sex(&self) -> Option<&'static str> {
-        let tells = self.class != Class::Bad && self.form == 0 && self.chars[0] != b'9';
-        tells.then(|| sex_of(self.chars[16]))
+        let encodes_sex = self.class != Class::Bad && self.form == 0 && self.chars[0] != b'9';
+        encodes_sex.then(|| sex_of(self.chars[16]))
     }
 
     /// Returns the encoded sex, also for a masked number if that digit is visible.
@@ -102,23 +102,23 @@ impl Number {
     /// Returns the strong number that this would be if its trailing 000 is genuine and not a spreadsheet truncation. Also
     /// applies to an upgraded 15-digit number that ends in 000.
     pub fn with_genuine_zeros(&self) -> Option<Self> {
-        let is_it = match self.class {
+        let applies = match self.class {
             Class::Bad => self.may_be_uncut,
             Class::Old => self.chars().ends_with(b"000"),
             _ => false,
         };
-        let chars = is_it.then(|| self.chars.map(|c| if c == HIDDEN { b'0' } else { c }))?;
-        let uncut =
+        let chars = applies.then(|| self.chars.map(|c| if c == HIDDEN { b'0' } else { c }))?;
+        let genuine =
             Self { chars, length: 18, class: Class::Strong, birth: date(&chars), form: 0, may_be_uncut: false, is_filled: false };
-        (!uncut.is_dummy()).then_some(uncut)
+        (!genuine.is_dummy()).then_some(genuine)
     }
 
     /// Returns whether the number is a placeholder built from the date 1900-01-01 or from repeated ones, which upgrading 15
     /// digits makes valid. A whole county shares such a number, and it belongs to nobody.
     pub fn is_dummy(&self) -> bool {
-        let is_filled = self.chars[6..].starts_with(b"19000101") || self.chars[6..].starts_with(b"19111111111");
+        let is_placeholder = self.chars[6..].starts_with(b"19000101") || self.chars[6..].starts_with(b"19111111111");
         // An odd number has that date when its century is unknown.
-        self.birth.is_some() && self.class != Class::Odd && is_filled
+        self.birth.is_some() && self.class != Class::Odd && is_placeholder
     }
 
     /// Returns the strings that a valid resident ID number becomes when stored as a double, printed in full and in shortest
@@ -157,8 +157,8 @@ impl Number {
         if !self.is_far_from(stated) {
             return;
         }
-        match self.as_truncated().filter(|stump| stump.shown_birth() == stated.date()) {
-            Some(stump) => *self = stump,
+        match self.as_truncated().filter(|truncated| truncated.shown_birth() == stated.date()) {
+            Some(truncated) => *self = truncated,
             None => self.class = Class::Odd,
         }
     }
@@ -172,13 +172,13 @@ impl Number {
     /// the same year, or the Unix epoch.
     pub fn is_far_from(&self, stated: PartialDate) -> bool {
         let Some(born) = self.birth.filter(|_| self.class != Class::Bad) else { return false };
-        let is_filling = stated.is_epoch() || (stated.is_vague() && i32::from(stated.year) == born.year());
+        let is_placeholder = stated.is_epoch() || (stated.is_vague() && i32::from(stated.year) == born.year());
         let far = match stated.date() {
             Some(stated) => (born - stated).whole_days().abs() > super::date::MAX_LUNAR_OFFSET_DAYS,
             // Forms often ask only for year and month, and the lunar year may be the previous one.
             None => born.year().abs_diff(stated.year.into()) > 1,
         };
-        far && !is_filling
+        far && !is_placeholder
     }
 }
 
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn classes() {
+    fn classifies_numbers_by_strength() {
         check_class(" １１０１０５１９４９１２３１００２ｘ ", Class::Strong);
         check_class("110105491231002", Class::Old);
         check_class("220105000101997", Class::Odd);
@@ -217,7 +217,7 @@ mod tests {
         check_class("220105198003150000", Class::Bad);
         assert!(Number::read("000000000000000000").is_none());
         assert!(Number::read("军字第1号").is_none() && Number::read("无").is_none());
-        // Residents of Taiwan, and a foreigner.
+        // A resident of Taiwan, and a foreigner.
         check_class("830000199001010055", Class::Strong);
         check_class("922410198501010012", Class::Strong);
         for text in ["M12345678", "L12345678", "X1234567", "H01234567", "01234567"] {
@@ -229,19 +229,19 @@ mod tests {
     }
 
     #[test]
-    fn a_good_number_is_found_among_what_is_written_around_it() {
+    fn extracts_a_valid_number_from_surrounding_text() {
         let forms = ["身份证:{}", "{}(已注销)", "=\"{}\"", "G{}", "\u{200b}{}\u{202c}", "{},", "#{}", "{}43", "{}43B1"];
         let number = "11010519491231002X";
         for text in forms.iter().map(|form| form.replace("{}", number)).chain(["Ⅹ", "×"].map(|ten| number.replace('X', ten))) {
             assert_eq!(Number::read(&text), Number::read(number), "{text}");
         }
-        assert!(Number::read("11010519491231002X、220171197001010053").is_none(), "whose is which?");
+        assert!(Number::read("11010519491231002X、220171197001010053").is_none(), "two numbers are ambiguous");
         assert_eq!(Number::read("220171××××××××0053"), Number::read("220171********0053"));
         check_class("22017119700101005399", Class::Bad);
     }
 
     #[test]
-    fn zeros_that_pass_the_check_may_be_the_numbers_own() {
+    fn trailing_zeros_that_pass_the_checksum_may_be_genuine() {
         let uncut = |text: &str| Number::read(text).unwrap().with_genuine_zeros().map(|number| number.text().to_owned());
         let valid = "220171195006013000";
         for text in [valid, "身份证:220171195006013000", "220171500601300"] {
@@ -253,14 +253,14 @@ mod tests {
     }
 
     #[test]
-    fn a_far_birth_date_makes_it_odd() {
+    fn distant_birth_date_makes_the_number_odd() {
         let mut number = Number::read("110105491231002").unwrap();
         assert_eq!(number.chars(), b"11010519491231002X");
         number.compare_birth(PartialDate::of(date!(1950 - 02 - 10)));
         assert_eq!(number.class, Class::Old);
         number.compare_birth(PartialDate::of(date!(1949 - 01 - 01)));
         number.compare_birth(PartialDate::of(date!(1970 - 01 - 01)));
-        assert_eq!(number.class, Class::Old, "nobody knew the day");
+        assert_eq!(number.class, Class::Old, "placeholder dates must be ignored");
         number.compare_birth(PartialDate::of(date!(1960 - 02 - 10)));
         assert_eq!(number.class, Class::Odd);
     }

@@ -100,10 +100,10 @@ fn between_days(text: &str) -> impl Iterator<Item = &str> {
         let text = left.take()?;
         let mut years = text.match_indices("20").map(|(at, _)| text.split_at(at));
         let found = years.find_map(|(before, rest)| {
-            let behind = behind_day(rest).filter(|_| !before.ends_with(|c: char| c.is_ascii_digit()))?;
-            Some((before, behind))
+            let after = behind_day(rest).filter(|_| !before.ends_with(|c: char| c.is_ascii_digit()))?;
+            Some((before, after))
         });
-        left = found.map(|(_, behind)| behind);
+        left = found.map(|(_, after)| after);
         Some(found.map_or(text, |(before, _)| before))
     })
 }
@@ -115,11 +115,11 @@ fn behind_day(text: &str) -> Option<&str> {
     Some(rest.strip_prefix(['.', '-', '/', '月']).and_then(|day| behind_part(day, 1..=2, 31)).unwrap_or(rest))
 }
 
-/// If the string starts with a number from 1 to `most` of the given length, returns the rest.
-fn behind_part(text: &str, digits: RangeInclusive<usize>, most: u16) -> Option<&str> {
+/// If the string starts with a number from 1 to `max` of the given length, returns the rest.
+fn behind_part(text: &str, digits: RangeInclusive<usize>, max: u16) -> Option<&str> {
     let rest = text.trim_start_matches(|c: char| c.is_ascii_digit());
     let part = &text[..text.len() - rest.len()];
-    (digits.contains(&part.len()) && part.parse::<u16>().is_ok_and(|part| (1..=most).contains(&part))).then_some(rest)
+    (digits.contains(&part.len()) && part.parse::<u16>().is_ok_and(|part| (1..=max).contains(&part))).then_some(rest)
 }
 
 /// Splits a string at its first extension marker.
@@ -130,11 +130,11 @@ fn at_sign(text: &str) -> Option<(&str, &str)> {
 /// Splits off the extension, which follows a marker, or a dash after a complete local number. The extension is 0 if there is
 /// none.
 fn split_extension(text: &str) -> (&str, u16) {
-    let is_behind_local = |(dialled, rest): &(&str, &str)| {
+    let is_after_local = |(dialled, rest): &(&str, &str)| {
         let last = dialled.rsplit(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
         matches!(last.len(), 7 | 8) && !last.starts_with(['0', '1']) && rest.len() <= 4
     };
-    let Some((dialled, rest)) = at_sign(text).or_else(|| text.rsplit_once('-').filter(is_behind_local)) else {
+    let Some((dialled, rest)) = at_sign(text).or_else(|| text.rsplit_once('-').filter(is_after_local)) else {
         return (text, 0);
     };
     let digits: String = rest.chars().map(half_width).filter(char::is_ascii_digit).collect();
@@ -189,9 +189,9 @@ pub fn are_near(mut one: u64, mut other: u64) -> bool {
     while (one > 0 || other > 0) && differ <= 1 {
         let pair = (one % 10, other % 10);
         // The second half of a swap is free and does not start another swap.
-        let is_slip = pair.0 != pair.1 && last != Some((pair.1, pair.0));
-        differ += u32::from(is_slip);
-        last = is_slip.then_some(pair);
+        let is_typo = pair.0 != pair.1 && last != Some((pair.1, pair.0));
+        differ += u32::from(is_typo);
+        last = is_typo.then_some(pair);
         (one, other) = (one / 10, other / 10);
     }
     differ <= 1
@@ -206,8 +206,8 @@ pub fn are_near(mut one: u64, mut other: u64) -> bool {
 fn is_filler(digits: &[u8]) -> bool {
     let end = &digits[digits.len().saturating_sub(8)..];
     let steps = |step: u8| end.windows(2).all(|pair| (pair[0] + step) % 10 == pair[1]);
-    let is_nobodys = matches!((digits, digits.len()), ([1, 2, 3, ..], 11) | ([4 | 8, 0, 0, ..], 10));
-    is_nobodys || FILLERS.contains(&whole(digits)) || digits.first() == Some(&1) && [0, 1, 9].into_iter().any(steps)
+    let is_impersonal = matches!((digits, digits.len()), ([1, 2, 3, ..], 11) | ([4 | 8, 0, 0, ..], 10));
+    is_impersonal || FILLERS.contains(&whole(digits)) || digits.first() == Some(&1) && [0, 1, 9].into_iter().any(steps)
 }
 
 #[cfg(test)]
@@ -215,7 +215,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn prefixes_and_slips() {
+    fn strips_prefixes_and_tolerates_one_typo() {
         let phone = |text| Phone::read(text).unwrap();
         assert_eq!(phone("+86 140-0000-1234"), phone("14000001234"));
         assert_eq!(phone("0086 14000001234 / 14000005678").numbers().collect::<Vec<_>>(), [14_000_001_234, 14_000_005_678]);
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn digits_beside_a_whole_number_are_not_dialled() {
+    fn ignores_digits_beside_a_complete_number() {
         for text in ["手机1:14000001234", "14000001234(2)", "0431-14000001234"] {
             assert_eq!(Phone::read(text), Some(Phone::of(14_000_001_234)), "{text}");
         }
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_date_beside_a_telephone_is_not_dialled() {
+    fn ignores_a_date_beside_the_number() {
         for form in
             ["# 2023.1.5", "# 2023/1/15", "2023-01-05 #", "#(2023年1月5日核实)", "# 2023.1", "2022.3.4 # 2023-01-05 10:30"]
         {
@@ -255,9 +255,10 @@ mod tests {
     }
 
     #[test]
-    fn fillers_are_no_numbers() {
-        let fillers = ["13800000000", "13800138000", "12345678901", "13812345678", "+86 139 8765 4321", "1234567", "13988888888"];
-        for text in fillers {
+    fn rejects_placeholder_numbers() {
+        let placeholders =
+            ["13800000000", "13800138000", "12345678901", "13812345678", "+86 139 8765 4321", "1234567", "13988888888"];
+        for text in placeholders {
             assert!(Phone::read(text).is_none(), "{text}");
         }
         assert!(

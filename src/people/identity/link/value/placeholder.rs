@@ -21,8 +21,8 @@ const ABOUT: [&str; 5] = ["死者", "逝者", "患者", "申请人", "姓名"];
 /// Extracts the name from a label such as 死者(王丽). Returns any other string unchanged, including 患者(车祸), where the brackets
 /// give a cause.
 pub(super) fn unlabelled(text: &str) -> &str {
-    let behind = ABOUT.iter().find_map(|label| text.trim().strip_prefix(label));
-    let inside = behind.and_then(|rest| rest.trim_start().strip_prefix(OPENING)?.strip_suffix(CLOSING));
+    let after_label = ABOUT.iter().find_map(|label| text.trim().strip_prefix(label));
+    let inside = after_label.and_then(|rest| rest.trim_start().strip_prefix(OPENING)?.strip_suffix(CLOSING));
     let is_name = |name: &&str| {
         let chars: Vec<char> = name.chars().collect();
         kin::is_plain_name(&chars) && !name.ends_with(PLACES) && !kin::mentions_relative(name)
@@ -34,14 +34,14 @@ pub(super) fn unlabelled(text: &str) -> &str {
 pub fn placeholder_kind(text: &str) -> Option<Unnamed> {
     let text = spaced(unlabelled(text).trim());
     let text = &*text;
-    let why = match text.strip_prefix(OPENING).and_then(|rest| rest.split_once(CLOSING)) {
+    let kind = match text.strip_prefix(OPENING).and_then(|rest| rest.split_once(CLOSING)) {
         // The named person is inside the brackets.
         Some((name, rest)) if rest.starts_with(['之', '的']) => nameless(name).and(Some(Unnamed::Somebody)),
         Some((remark, rest)) if is_named(remark, rest) => nameless(rest),
         _ => nameless(text),
     }?;
     // Such as 不详(王丽之子) or (王丽)妻.
-    Some(if parts(text).any(kin::mentions_relative) { Unnamed::Somebody } else { why })
+    Some(if parts(text).any(kin::mentions_relative) { Unnamed::Somebody } else { kind })
 }
 
 /// Returns whether the ID number next to a placeholder name belongs to someone else.
@@ -90,7 +90,7 @@ mod tests {
     };
 
     #[test]
-    fn a_relative_is_not_who_has_the_number_wherever_the_brackets_stand() {
+    fn relative_is_not_the_number_holder_wherever_the_brackets_are() {
         let number = "220171198203150243";
         let of = |name| [name, number, "", "", HOME, "14005802577"];
         for name in
@@ -103,9 +103,9 @@ mod tests {
         assert_eq!(Value::read(Kind::Name, "（邝雨）之子").unwrap(), Value::read(Kind::Name, "邝雨之子").unwrap());
     }
 
-    /// Adapters take the birthday from the number, so the newborn passed for a foundling with its own, and became its mother.
+    /// Adapters derive the birth date from the number, so the newborn must not pass for a foundling with its own number.
     #[test]
-    fn the_birthday_in_a_number_does_not_make_it_a_relatives_own() {
+    fn derived_birth_date_does_not_make_the_number_a_relatives_own() {
         let (number, born) = ("220171198203150243", "1982-03-15");
         let of = |name| [name, number, born, "女", "", ""];
         for name in
@@ -120,9 +120,9 @@ mod tests {
         }
     }
 
-    /// The death did not find her, and her aid went on.
+    /// Otherwise her death would not be linked to her, and her benefits would continue.
     #[test]
-    fn a_name_in_brackets_behind_a_label_is_the_name() {
+    fn bracketed_name_after_a_label_is_the_name() {
         let of = |name| [name, "220171198203150243", "", "", "", ""];
         for name in ["死者(王丽)", "患者（王丽）", "申请人 (王丽)"] {
             assert_eq!(Value::read(Kind::Name, name), Value::read(Kind::Name, "王丽"), "{name}");
@@ -136,9 +136,9 @@ mod tests {
         );
     }
 
-    /// The word for the status was all that was read, and the record was that of who has the number.
+    /// If only the status were read, the record would be linked to the number's holder.
     #[test]
-    fn a_name_beside_a_status_counts() {
+    fn name_beside_a_status_is_used() {
         let of = |name| [name, "220171198203150243", "1982-03-15", "女", "", ""];
         for name in "(学生)李小明 (低保户)李小明 (独居老人)李小明 低保户(李小明) 患\u{3000}儿 黑户 120送来".split(' ')
         {

@@ -78,7 +78,7 @@ mod tests {
     };
 
     #[test]
-    fn who_is_said_not_to_be_her_does_not_join_her_by_her_number() {
+    fn record_marked_as_not_the_holder_is_not_linked_by_number() {
         let number = "220171198203150243";
         let beside = |name| [["邝雨", number, "1982-03-15", "女", HOME, ""], [name, number, "", "", "", ""]];
         for name in ["邝雨(非本人)", "邝雨非本人", "邝雨-非本人"] {
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_among_remarks() {
+    fn strips_labels_and_remarks_from_a_name() {
         for text in [
             "12床王丽",
             "患者：王丽",
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_remark() {
+    fn keeps_text_that_only_resembles_a_remark() {
         assert_ne!(Name::read("MRS JOHN SMITH"), Name::read("JOHN SMITH"));
         assert_ne!(Name::read("王丽户主"), Name::read("王丽"));
         assert_ne!(Name::read("王丽家老人"), Name::read("王丽家"));

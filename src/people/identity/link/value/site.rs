@@ -75,9 +75,9 @@ impl Site {
     /// - the estate after a street number (民康路12号阳光小区3栋)
     pub(super) fn alternative_site(parts: &[&str], numbers: &str) -> Self {
         let around = &parts[..parts.len().saturating_sub(1)];
-        let lies_in = |ends: &[char]| around.last().is_some_and(|part| part.ends_with(ends));
-        let is_hamlet = lies_in(&['村']) && (numbers.is_empty() || is_group(numbers));
-        if is_hamlet || (is_ward(numbers) && lies_in(&['街', '道', '镇', '乡'])) {
+        let is_inside = |ends: &[char]| around.last().is_some_and(|part| part.ends_with(ends));
+        let is_hamlet = is_inside(&['村']) && (numbers.is_empty() || is_group(numbers));
+        if is_hamlet || (is_ward(numbers) && is_inside(&['街', '道', '镇', '乡'])) {
             return Self::of(around, numbers);
         }
         // Groups belong to a village, even if its 村 is omitted: 大岭镇兴隆14社.
@@ -86,7 +86,7 @@ impl Site {
         }
         // A hamlet or street numbers its own houses. Its village only distinguishes it from others of that name.
         let of_village = || Self { place: Self::of(around, "").place, ..Self::of(parts, numbers) };
-        let is_in_village = lies_in(&['村']) && parts.last().is_some_and(|last| last.ends_with(['屯', '街']));
+        let is_in_village = is_inside(&['村']) && parts.last().is_some_and(|last| last.ends_with(['屯', '街']));
         Self::of_estate(numbers).or_else(|| is_in_village.then(of_village).filter(|it| it.door != 0)).unwrap_or_default()
     }
 
@@ -102,8 +102,8 @@ impl Site {
 pub(super) fn town(parts: &[&str], numbers: &str) -> u16 {
     let Some((last, before)) = last_named(parts, numbers) else { return 0 };
     // A street may cross several subdistricts, but a village, ward or community lies in one.
-    let lies_in_one = last.ends_with(['村', '屯', '委']) || last.ends_with("社区");
-    let subdistrict = || before.iter().rev().find_map(|part| part.strip_suffix("街道")).filter(|_| lies_in_one);
+    let has_one_subdistrict = last.ends_with(['村', '屯', '委']) || last.ends_with("社区");
+    let subdistrict = || before.iter().rev().find_map(|part| part.strip_suffix("街道")).filter(|_| has_one_subdistrict);
     let town = before.iter().rev().find(|part| part.ends_with(['镇', '乡'])).map(|town| town.trim_end_matches(['镇', '乡']));
     town.or_else(subdistrict).map_or(0, |town| short(hash(divisions::behind_county(town))))
 }
@@ -192,7 +192,7 @@ pub(super) fn is_group(numbers: &str) -> bool {
 /// a group and a house.
 pub(super) fn is_house(numbers: &str) -> bool {
     let rest = after_first_number(numbers);
-    let is_pair = rest.strip_prefix('号').is_some_and(|behind| behind.starts_with(|c: char| c.is_ascii_digit()));
+    let is_pair = rest.strip_prefix('号').is_some_and(|after| after.starts_with(|c: char| c.is_ascii_digit()));
     rest.starts_with(HOUSE) && !is_pair
 }
 
@@ -204,8 +204,8 @@ pub(super) fn is_ward(numbers: &str) -> bool {
 /// Returns whether the first of the `numbers` after `part` is a street number, judging by the part's name or by an estate
 /// that follows.
 pub(super) fn is_of_street(part: &str, numbers: &str) -> bool {
-    let behind = part.rsplit_once(['路', '街', '道', '巷', '同']);
-    behind.is_some_and(|(_, rest)| rest.is_empty() || is_side(rest)) || Site::of_estate(numbers).is_some()
+    let street = part.rsplit_once(['路', '街', '道', '巷', '同']);
+    street.is_some_and(|(_, rest)| rest.is_empty() || is_side(rest)) || Site::of_estate(numbers).is_some()
 }
 
 /// Returns whether `rest` only qualifies the preceding street or estate, as in 民康路东, 民康路甲 or 民康路南段.

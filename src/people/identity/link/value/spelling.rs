@@ -40,16 +40,16 @@ const MASKED: [&str; 22] = [
 /// form.
 pub(super) fn standard(text: &str) -> String {
     // The filter stays valid, because no step adds a character that a later step looks for.
-    let (plain, signs) = plain(&with_masks_spelt(text));
-    let mut text = shortened(plain, &signs);
-    if signs.may_contain('族') {
+    let (plain, filter) = plain(&with_masks_spelt(text));
+    let mut text = shortened(plain, &filter);
+    if filter.may_contain('族') {
         text = without_ethnic_groups(text);
     }
-    if DIGITS.into_iter().any(|digit| signs.may_contain(digit)) {
+    if DIGITS.into_iter().any(|digit| filter.may_contain(digit)) {
         text = numerals(text);
     }
-    text = with_numbered_name(if signs.may_contain('第') { without_ordinals(text) } else { text });
-    if signs.may_contain('队') { without_brigade(text) } else { text }
+    text = with_numbered_name(if filter.may_contain('第') { without_ordinals(text) } else { text });
+    if filter.may_contain('队') { without_brigade(text) } else { text }
 }
 
 /// Replaces the old term "brigade" with "village", as in 兴隆大队14社. Police brigades have no groups and farm brigades are
@@ -74,7 +74,7 @@ fn with_masks_spelt(text: &str) -> Cow<'_, str> {
         let (before, masked) = rest.split_at(start);
         rest = masked.trim_start_matches(is_mask);
         // An estate is identifiable without its masked street number: 人民大街1**号阳光小区3栋.
-        if let Some(estate) = rest.strip_prefix('号').filter(|behind| behind.starts_with(is_name)) {
+        if let Some(estate) = rest.strip_prefix('号').filter(|after| after.starts_with(is_name)) {
             out.push_str(before.trim_end_matches(is_digit));
             rest = estate;
             continue;
@@ -92,32 +92,32 @@ fn with_masks_spelt(text: &str) -> Cow<'_, str> {
 /// A dash after a number, or any separator after a short number, becomes 号. A room number gets a 室 if a date or postal code
 /// follows, which would otherwise be read as the room of all neighbours.
 fn plain(text: &str) -> (String, CharFilter) {
-    let (mut out, mut signs) = (String::with_capacity(text.len()), CharFilter::default());
+    let (mut out, mut filter) = (String::with_capacity(text.len()), CharFilter::default());
     let is_digit = |c: char| c.is_ascii_alphanumeric() || DIGITS.contains(&c);
     let is_short = |out: &str| matches!(out.bytes().rev().take(3).take_while(u8::is_ascii_digit).count(), 1 | 2);
-    let mut is_behind_sign = false;
+    let mut after_separator = false;
     for (at, c) in text.char_indices() {
         let c = if c == '〇' { '零' } else { half_width(c) };
-        if is_behind_sign && c.is_ascii_digit() {
+        if after_separator && c.is_ascii_digit() {
             if is_short(&out) {
                 out.push('号');
             } else if is_behind_room(&out, &text[at..]) {
                 out.push('室');
             }
         }
-        is_behind_sign = !c.is_ascii_digit();
+        after_separator = !c.is_ascii_digit();
         match c {
             c if c.is_ascii_alphanumeric() => out.push(c.to_ascii_uppercase()),
             c if is_ideograph(c) || c.is_alphanumeric() => {
                 let c = characters::simplify(c);
-                signs.add(c);
+                filter.add(c);
                 out.push(c);
             }
             '-' | '－' | '—' | '#' if out.ends_with(is_digit) => out.push('号'),
             _ => {}
         }
     }
-    (out, signs)
+    (out, filter)
 }
 
 /// Returns whether six or more digits follow a room number that lacks its 室 but follows a unit: 2单元501, 3-2-501.
@@ -130,8 +130,8 @@ fn is_behind_room(before: &str, rest: &str) -> bool {
         && rest.chars().map(half_width).take_while(char::is_ascii_digit).nth(5).is_some()
 }
 
-fn shortened(mut text: String, signs: &CharFilter) -> String {
-    for (_, words, short) in SHORTER.iter().filter(|(sign, ..)| signs.may_contain(*sign)) {
+fn shortened(mut text: String, filter: &CharFilter) -> String {
+    for (_, words, short) in SHORTER.iter().filter(|(sign, ..)| filter.may_contain(*sign)) {
         for word in *words {
             if text.contains(*word) {
                 text = text.replace(*word, short);
@@ -173,8 +173,8 @@ fn with_numbered_name(mut text: String) -> String {
     let Some(end) = text.match_indices(is_digit).map(|(at, _)| at + 1).find(is_name) else { return text };
     let start = text[..end].trim_end_matches(is_digit).len();
     let Ok(count @ 1..=99) = text[start..end].parse::<usize>() else { return text };
-    let places = [(count >= 20, count / 10), (count >= 10, 10), (!count.is_multiple_of(10), count % 10)];
-    let name: String = places.into_iter().filter(|(is_said, _)| *is_said).map(|(_, digit)| DIGITS[digit]).collect();
+    let parts = [(count >= 20, count / 10), (count >= 10, 10), (!count.is_multiple_of(10), count % 10)];
+    let name: String = parts.into_iter().filter(|(is_written, _)| *is_written).map(|(_, digit)| DIGITS[digit]).collect();
     text.replace_range(start..end, &name);
     text
 }
@@ -207,10 +207,10 @@ fn numerals(text: String) -> String {
     out
 }
 
-/// Returns whether the text `behind` a numeral is a numbered thing and not the rest of a name such as 八号镇 or 一座营镇.
-fn is_count(mut behind: impl Iterator<Item = char>) -> bool {
-    let Some(word) = behind.next().filter(|word| COUNTED.contains(*word)) else { return false };
-    let (second, third) = (behind.next(), behind.next());
+/// Returns whether the text `after` a numeral is a numbered thing and not the rest of a name such as 八号镇 or 一座营镇.
+fn is_count(mut after: impl Iterator<Item = char>) -> bool {
+    let Some(word) = after.next().filter(|word| COUNTED.contains(*word)) else { return false };
+    let (second, third) = (after.next(), after.next());
     let is_town = matches!(word, '号' | '座') && matches!(third, Some('镇' | '乡' | '村' | '屯'));
     !is_town && second.is_none_or(|second| !NAMED.contains(second))
 }
@@ -222,7 +222,7 @@ pub(super) fn number(run: &str) -> Option<u32> {
         let is_plain = !rest.contains('百') && (rest.is_empty() || rest.starts_with('零') || rest.contains('十'));
         return number(hundreds).filter(|_| is_plain)?.checked_mul(100)?.checked_add(number(rest)?);
     }
-    let value = |c: char| DIGITS.iter().position(|digit| *digit == c).and_then(|place| u32::try_from(place).ok());
+    let value = |c: char| DIGITS.iter().position(|digit| *digit == c).and_then(|index| u32::try_from(index).ok());
     match run.split_once('十') {
         Some((tens, ones)) => {
             let part = |text: &str, empty: u32| match text.chars().count() {

@@ -59,22 +59,22 @@ mod tests {
     }
 
     #[test]
-    fn a_title_leaves_the_surname() {
+    fn stripping_a_title_leaves_the_surname() {
         for title in TITLES.split_ascii_whitespace() {
             assert_eq!(of(&format!("王{title}")), "王", "{title}");
         }
         assert_eq!([of("老王"), of("欧阳先生"), of("王秀英女士")], ["王", "欧", "王秀英"]);
     }
 
-    /// 医生 ends as 先生 does, and a woman under her own number became a second person.
+    /// 医生 ends like 先生, but must not mark a woman as male.
     #[test]
-    fn a_profession_tells_no_sex() {
+    fn profession_implies_no_sex() {
         let sex = |text: &str| sex_of(&text.chars().collect::<Vec<_>>());
         assert_eq!(["孙医生", "孙先生", "孙女士"].map(sex), [None, Some("1"), Some("2")]);
     }
 
     #[test]
-    fn names_stay() {
+    fn real_names_are_not_stripped() {
         for name in ["王春生", "王李氏", "小红", "老舍", "李大志", "王", "欧阳", "MAX", "金顺子"] {
             assert_eq!(of(name), name);
         }

@@ -39,17 +39,17 @@ mod tests {
     use crate::identity::link::tests::check;
 
     #[test]
-    fn a_town_without_its_kind_is_that_town() {
+    fn town_without_its_suffix_is_recognised() {
         let read = |text| Address::read(text).unwrap();
         let (short, whole) = (read("榆树市大岭兴隆村3组"), read("榆树市大岭镇兴隆村3组"));
         assert_eq!((short.also, short.town), (whole.site, whole.town));
-        // A village may be called after its town.
+        // A village may be named after its town.
         assert_eq!(short.site, read("榆树市大岭镇大岭兴隆村3组").site);
         assert_eq!(["榆树市大岭子村3组", "敦化市大岭兴隆村3组", "农安县烧锅营子村3组"].map(|text| read(text).town), [0; 3]);
     }
 
     #[test]
-    fn a_hamlet_is_not_the_village_of_its_name() {
+    fn hamlet_differs_from_a_village_of_the_same_name() {
         let at = |home| ["蹇德福", "", "", "男", home, ""];
         check(&[at("榆树市太平村新立村3组12号"), at("榆树市新立村王家屯3组12号")], &["0", "1"]);
     }

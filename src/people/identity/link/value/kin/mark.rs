@@ -69,9 +69,9 @@ impl OrdinalMark {
         Self { stem: sounds.fold(0, join), order, is_yi: false, is_counter: false, is_wards: false }
     }
 
-    fn written(stem: &[char], order: u16, signs: &[char]) -> Self {
-        let is_wards = signs.iter().any(|c| matches!(c, 'A'..='D' | 'T' | '甲' | '乙' | '丙'));
-        Self { is_counter: is_numeral(signs), is_wards, ..Self::of(stem, order) }
+    fn written(stem: &[char], order: u16, notation: &[char]) -> Self {
+        let is_ward_mark = notation.iter().any(|c| matches!(c, 'A'..='D' | 'T' | '甲' | '乙' | '丙'));
+        Self { is_counter: is_numeral(notation), is_wards: is_ward_mark, ..Self::of(stem, order) }
     }
 
     /// For a `(男)` or `(女)` mark, returns the code of that sex and of the opposite sex.
@@ -104,8 +104,8 @@ impl OrdinalMark {
 /// Returns each possible reading of a mark in a name: the range to remove, and the ordinal.
 pub(super) fn mark_readings(chars: &[char]) -> impl Iterator<Item = (Range<usize>, u16)> {
     // Remove the remarks too, because 张天一(子) is not the first son of 张天.
-    let behind = endings(before_remarks(chars)).map(move |(stem, order)| (stem.len()..chars.len(), order));
-    behind.chain(remarks(chars).filter_map(|(place, remark)| Some((place, order_in(remark)?))))
+    let suffixes = endings(before_remarks(chars)).map(move |(stem, order)| (stem.len()..chars.len(), order));
+    suffixes.chain(remarks(chars).filter_map(|(range, remark)| Some((range, order_in(remark)?))))
 }
 
 fn is_numeral(chars: &[char]) -> bool {
@@ -161,9 +161,9 @@ fn ordinal(chars: &[char]) -> Option<(&[char], u16)> {
     // The end of a bed number or syllable is not an ordinal, nor is an initial. Adapters drop spaces, so the result must not
     // depend on them.
     let word = before(rest, " ").unwrap_or(rest);
-    let goes_on = |is: fn(&char) -> bool| word.last().is_some_and(is) && chars.last().is_some_and(is);
+    let continues = |is: fn(&char) -> bool| word.last().is_some_and(is) && chars.last().is_some_and(is);
     let is_baby = || ["BB", "BABY", "TWIN"].iter().any(|baby| before(word, baby).is_some());
-    let is_part = goes_on(char::is_ascii_digit) || (goes_on(char::is_ascii_alphabetic) && !is_baby());
+    let is_part = continues(char::is_ascii_digit) || (continues(char::is_ascii_alphabetic) && !is_baby());
     (!is_part).then_some((rest, order))
 }
 
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_that_contradict_are_two_whatever_else_agrees() {
+    fn conflicting_marks_separate_persons_whatever_else_agrees() {
         let pairs = "邝雨A/邝雨B 邝雨Ａ/邝雨ｃ 邝雨甲/邝雨乙 邝雨大/邝雨小 邝雨一/邝雨二 邝雨Ⅰ/邝雨Ⅱ 邝雨T1/邝雨T2 \
             邝雨(大)/邝雨(小) 邝雨(T1)/邝雨(T2) 大邝雨/小邝雨 邝雨老大/邝雨老二 邝大宝/邝二宝 邝雨A婴/邝雨B婴 邝雨TWINA/邝雨TWINC 邝雨(大)/邝宇(小) \
             邝天一(A)/邝天一(C) 邝雨A(2)/邝雨C(2) 邝雨家属(1)/邝雨家属(2) 邝雨之子(哥哥)/邝雨之子(弟弟) 邝雨之女(姐姐)/邝雨之女(妹妹) \
@@ -196,15 +196,15 @@ mod tests {
     }
 
     #[test]
-    fn numerals_are_a_sources_own_where_both_bear_out_one_number() {
+    fn numerals_are_ignored_when_both_confirm_the_same_number() {
         let pairs = "邝雨1/邝雨2 邝雨①/邝雨② 邝雨（01）/邝雨（02） 邝雨(1)/邝宇(2) 邝天一(1)/邝天一(2) 邝雨(大)/邝雨(2)";
         for (one, other) in pairs.split(' ').filter_map(|pair| pair.split_once('/')) {
             println!("{one} {other}");
-            let own = of(one, NUMBER, "1982-03-15");
-            check(&[own, of(other, NUMBER, "1982-03-15")], &["0", "0"]);
-            check(&[own, of(other, NUMBER, "")], &["0", "1"]);
-            check(&[own, [other, NUMBER, "1982-03-15", "男", HOME, ""]], &["0", "1"]);
-            // Twins under their mother's number, under one that was made of county and birthday, and under none.
+            let confirmed = of(one, NUMBER, "1982-03-15");
+            check(&[confirmed, of(other, NUMBER, "1982-03-15")], &["0", "0"]);
+            check(&[confirmed, of(other, NUMBER, "")], &["0", "1"]);
+            check(&[confirmed, [other, NUMBER, "1982-03-15", "男", HOME, ""]], &["0", "1"]);
+            // Twins under their mother's number, under a number made up from county and birth date, and without a number.
             for (number, born) in [(NUMBER, "2023-03-14"), (NUMBER, ""), ("220171197003150009", "1970-03-15"), ("", "2023-03-14")]
             {
                 check(&[of(one, number, born), of(other, number, born)], &["0", "1"]);
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_without_a_mark_does_not_join_two_that_have_one() {
+    fn unmarked_name_does_not_merge_two_marked_names() {
         for number in [NUMBER, ""] {
             let texts = ["邝雨", "邝雨(大)", "邝雨(小)"]
                 .map(|name| of(name, number, "1982-03-15").map(|text| (!text.is_empty()).then(|| text.to_owned())));
@@ -226,15 +226,15 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_fits_two_with_marks_is_for_a_human() {
+    fn name_that_fits_two_marked_persons_goes_to_review() {
         let marked = |name| [name, "", "1982-03-15", "女", HOME, ""];
-        // It says more than they do, and must still wait for them.
+        // The unmarked record has more fields, but must still be linked after the marked ones.
         let clusters = check(&[marked("邝雨(大)"), marked("邝雨(小)"), of("邝雨", "", "1982-03-15")], &["0", "1", "2"]);
         assert!(clusters.engine.questions.iter().any(|question| question.reason == Reason::Ambiguous));
     }
 
     #[test]
-    fn a_wards_mark_under_a_womans_number_needs_her_birthday() {
+    fn ward_mark_under_a_womans_number_needs_her_birth_date() {
         let mother = of("邝雨", NUMBER, "1982-03-15");
         for name in ["邝雨A", "邝雨Ｃ", "邝雨(A)", "邝雨(T2)", "邝雨甲", "邝雨(乙)"] {
             println!("{name}");
@@ -245,7 +245,7 @@ mod tests {
             check(&[mother, of(name, NUMBER, "1982-03-15")], &["0", "0"]);
             check(&[of(name, NUMBER, ""); 2], &["0", "0"]);
         }
-        // The birthday is enough, whatever the number is worth.
+        // The birth date is enough, even if the number is weak.
         check(&["邝雨", "邝雨(A)"].map(|name| of(name, "220171197003150009", "1970-03-15")), &["0", "0"]);
         let mans = "220171197001010053";
         for (one, other, number) in [("邝雨", "邝雨A", mans), ("邝雨", "邝雨(2)", NUMBER), ("曾士琛", "曾士C", NUMBER)]
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn initials_and_own_names_have_no_marks() {
+    fn initials_and_real_names_have_no_marks() {
         for name in "王甲,张一,李大明,李小明,梁a,曾士Z,曾士zhi,SMITH JOHN A,Smith John C.,JOHN SMITH III".split(',')
         {
             assert!(Name::read(name).unwrap().marks.is_empty(), "{name}");
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_on_one_side_and_the_end_of_an_own_name_part_nobody() {
+    fn one_sided_mark_or_name_ending_does_not_separate_persons() {
         let pairs = "邝雨/邝雨1 邝雨/邝雨(2) 邝雨/邝雨A 邝雨(1)/邝雨(A) 邝天一/邝天一(2) 邝天一/邝天一2 邝天一/邝天乙 邝雨(65)/邝雨(66) 邝小姐/邝小妹 \
             梁琦/梁q 赵瑄/赵X 曾士祯/曾士Z 曾士琛/曾士C 李小明/李大明";
         for (one, other) in pairs.split(' ').filter_map(|pair| pair.split_once('/')) {

@@ -39,8 +39,8 @@ const CALLED: &str = "大二三四五六七八九小老黑白胖";
 /// normalised to `(` and `)`.
 pub(super) fn read(mut chars: Vec<char>) -> (Vec<char>, Kinship) {
     chars.truncate(LONGEST);
-    let counted = mark::mark_readings(&chars).find_map(|(place, order)| {
-        let (name, kin) = without_order([&chars[..place.start], &chars[place.end..]].concat());
+    let counted = mark::mark_readings(&chars).find_map(|(range, order)| {
+        let (name, kin) = without_order([&chars[..range.start], &chars[range.end..]].concat());
         (kin.with_ordinal(order) != kin).then(|| (name, kin.with_ordinal(order)))
     });
     counted.unwrap_or_else(|| without_order(chars))
@@ -144,8 +144,9 @@ fn is_of_newborn(remark: &[char]) -> bool {
     let remark: String = remark.iter().collect();
     // 新生儿科 is a department, and 新生儿黄疸 is a diagnosis.
     let is_alone = |rest: &str| !rest.starts_with(|c| is_ideograph(c) && !"男女".contains(c));
-    let says = |word: &&str| remark.split_once(word).is_some_and(|(_, rest)| is_alone(rest));
-    !remark.contains(['母', '妇', '父']) && ["新生儿", "男婴", "女婴", "早产儿", "足月儿", "未取名", "未起名"].iter().any(says)
+    let mentions = |word: &&str| remark.split_once(word).is_some_and(|(_, rest)| is_alone(rest));
+    !remark.contains(['母', '妇', '父'])
+        && ["新生儿", "男婴", "女婴", "早产儿", "足月儿", "未取名", "未起名"].iter().any(mentions)
 }
 
 /// Returns the characters outside brackets.
@@ -303,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn the_relative_is_meant() {
+    fn parses_descriptions_of_a_relative() {
         let son = of("王丽之子").1;
         assert!(!son.is_own());
         let texts = "王丽之子 王丽儿子 王丽的儿子 王丽(之子) 王丽(子) 王丽之男婴 王丽之(子) 之子(王丽) 王丽·之子 王丽之子(户主)";
@@ -329,9 +330,9 @@ mod tests {
         assert_eq!(of("SON OF WANG LI"), ("WANG LI".to_owned(), son));
     }
 
-    /// Under her number they became the one who is named.
+    /// Under her number, such records must not be linked to the named person.
     #[test]
-    fn brackets_and_homely_words_mean_another() {
+    fn brackets_and_colloquial_terms_denote_a_relative() {
         for text in ["王丽(SON)", "王丽(BABY BOY)", "王丽(儿子用)", "王丽(男胎)"] {
             assert_eq!(of(text), of("王丽之子"), "{text}");
         }
@@ -344,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_household_is_found_by_its_head_and_a_member_is_not() {
+    fn household_links_to_its_head_but_a_member_does_not() {
         use crate::identity::link::tests::check;
         let of = |name| [name, "220171198203150243", "1982-03-15", "女", "", ""];
         for (name, person) in [("邝雨家庭", "0"), ("邝雨家庭户", "0"), ("邝雨家庭成员", "1")] {
@@ -354,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn a_label_before_the_name_and_a_neighbour_behind_it_mean_another() {
+    fn parent_label_or_neighbour_remark_denotes_another_person() {
         let name = |text| crate::identity::link::value::Name::read(text).unwrap();
         for text in
             ["母:王丽", "父：王丽", "母-王丽", "母亲:王丽", "母亲姓名：王丽", "其母王丽", "其父亲:王丽", "BB王丽", "bb-王丽"]
@@ -368,9 +369,9 @@ mod tests {
         }
     }
 
-    /// Under her number they became the woman who is named.
+    /// Under her number, such records must not be linked to the named woman.
     #[test]
-    fn short_words_behind_a_name_and_labels_of_a_birth_before_it_mean_another() {
+    fn short_kinship_suffix_or_birth_prefix_denotes_another_person() {
         use crate::identity::link::tests::check;
         let beside =
             |name| [["邝雨华", "220171198203150243", "1982-03-15", "女", "", ""], [name, "220171198203150243", "", "", "", ""]];
@@ -386,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn twins_are_told_apart_wherever_their_order_stands() {
+    fn twin_ordinals_are_parsed_in_any_position() {
         let (first, second) = (of("王丽之长女"), of("王丽之次女"));
         let texts = "王丽之女(大) 王丽之女(1) 王丽之女·1 王丽(之女)(A) 王丽之女(双胎之大) 王丽之女(老大) 王丽之女(大宝) 王丽之女(大双) \
             王丽之女(T1) 王丽之女T1 王丽之女(01) 王丽之女1号 王丽之女大双 王丽之女老大(早产) 王丽之女(第1) 王丽之女(女婴1)";
@@ -397,7 +398,7 @@ mod tests {
         assert_ne!(of("王丽大宝"), of("王丽二宝"));
         assert_eq!([of("王丽之子(哥哥)"), of("王丽之子(弟弟)")], [of("王丽之长子"), of("王丽之幼子")]);
         assert!(of("王丽大宝").1.has_conflicting_ordinal(of("王丽小宝").1));
-        // Of three the second is not the youngest; of two she is.
+        // The second is the youngest of two, but not of three.
         assert!(of("王丽二宝") != of("王丽小宝") && !of("王丽二宝").1.has_conflicting_ordinal(of("王丽小宝").1));
         for (one, other) in [("王丽(弟)", "王丽之弟"), ("王丽之兄长", "王丽之兄"), ("张天一(子)", "张天一之子")]
         {
@@ -410,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn own_names_stay_names() {
+    fn real_names_are_not_parsed_as_descriptions() {
         let names = "王丽 金顺子 王子 李公子 张小妹 欧阳小妹 司马长子 王羲之 陈宝宝 买买提 刘之女子涵 孙女 王小宝 阿拉坦·三宝 王羲之WANG 刘之涵 欧阳之涵 芥川龙之介 吾买尔·阿的力 KIM MINJUN";
         for text in names.split(' ').chain(["SON HEUNGMIN", "VAN DER OF"]) {
             let expected = if text == "刘之女子涵" { "子涵" } else { text };
@@ -427,9 +428,9 @@ mod tests {
         }
     }
 
-    /// Their numbers were taken for those of relatives, so no hospital found them.
+    /// Otherwise their numbers would count as a relative's, and hospital lookups would fail.
     #[test]
-    fn names_that_look_like_descriptions_are_own() {
+    fn names_that_resemble_descriptions_are_real_names() {
         for text in "王之双 张王之涵 李杨之一 南宫之涵 鲜于长女 夏侯小妹 吴二小子 韩三丫头 包白姑娘".split(' ')
         {
             assert_eq!(of(text), (text.to_owned(), Kinship::OWN), "{text}");
@@ -440,32 +441,32 @@ mod tests {
     }
 
     #[test]
-    fn a_megabyte_of_brackets_is_not_read_to_its_end() {
+    fn stops_parsing_a_megabyte_of_brackets_early() {
         assert_eq!(of(&format!("王丽{}之子", "()".repeat(500_000))), ("王丽".to_owned(), Kinship::OWN));
     }
 
     #[test]
-    fn an_uncle_or_in_law_in_brackets_is_another_beside_a_number_of_the_other_sex() {
-        for (words, own, other) in [("孙媳 孙媳妇 侄媳 二姨 大嫂 小姑子", "2", "1"), ("二叔 大舅 孙女婿 小叔子", "1", "2")]
+    fn bracketed_in_law_is_a_relative_if_the_number_has_the_other_sex() {
+        for (words, same, other) in [("孙媳 孙媳妇 侄媳 二姨 大嫂 小姑子", "2", "1"), ("二叔 大舅 孙女婿 小叔子", "1", "2")]
         {
             for word in words.split(' ') {
                 let (name, kin) = of(&format!("李文({word})"));
                 assert_eq!(
-                    (name.as_str(), kin.resolve_by_sex(Some(own)), kin.resolve_by_sex(None)),
+                    (name.as_str(), kin.resolve_by_sex(Some(same)), kin.resolve_by_sex(None)),
                     ("李文", Kinship::OWN, Kinship::OWN),
                     "{word}"
                 );
                 assert!(!kin.resolve_by_sex(Some(other)).is_own(), "{word}");
             }
         }
-        // These say what the one who is named is or does, or who helps.
+        // These describe the named person, or somebody who acts for them.
         for word in "监护人 代办 代领 户主 已故 孙媳代领 张阿姨 孙阿姨".split(' ') {
             assert_eq!(of(&format!("李文({word})")), ("李文".to_owned(), Kinship::OWN), "{word}");
         }
     }
 
     #[test]
-    fn a_bracket_with_the_sex_is_settled_by_the_number() {
+    fn bracketed_sex_is_resolved_by_the_number() {
         let (name, kin) = of("李国强(女)");
         assert_eq!(
             (name.as_str(), kin.resolve_by_sex(Some("2")), kin.resolve_by_sex(None)),
@@ -475,9 +476,9 @@ mod tests {
         assert!(of("李国强(妻)").1.has_own_number(Some("2")) && !of("李国强(妻)").1.has_own_number(Some("1")));
     }
 
-    /// The death of his wife became his own.
+    /// For example, his wife's death must not be recorded as his own.
     #[test]
-    fn a_remark_that_names_somebody_else_keeps_a_record_from_who_has_the_number() {
+    fn remark_about_another_person_prevents_linking_by_number() {
         use crate::identity::link::tests::{HOME, check};
         let number = "220171198203150251";
         let beside = |name| [["李文", number, "1982-03-15", "男", HOME, ""], [name, number, "", "", HOME, ""]];

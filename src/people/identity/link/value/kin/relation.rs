@@ -211,7 +211,7 @@ fn relation(chars: &[char]) -> Option<u16> {
         return None;
     }
     let is_in = |words: &str| words.split(' ').any(|word| word.chars().eq(chars.iter().copied()));
-    let known = KINSHIP_TERMS.iter().position(|words| is_in(words)).and_then(|place| u16::try_from(place + 1).ok());
+    let known = KINSHIP_TERMS.iter().position(|words| is_in(words)).and_then(|index| u16::try_from(index + 1).ok());
     known.or_else(|| is_in(ANY).then_some(SOMEBODY))
 }
 
@@ -251,7 +251,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_word_ends_as_it_must() {
+    fn every_kinship_term_passes_the_last_character_filter() {
         for word in KINSHIP_TERMS.iter().chain([&ANY]).flat_map(|words| words.split(' ')) {
             assert!(word.ends_with(|c| ENDS.contains(c)), "{word}");
         }

@@ -41,11 +41,11 @@ impl Name {
     }
 
     /// Returns whether `letters` is exactly a reading of the characters at the given positions.
-    fn is_spelt(&self, letters: &str, mut places: impl Iterator<Item = usize> + Clone) -> bool {
-        let Some(at) = places.next() else { return letters.is_empty() };
+    fn is_spelt(&self, letters: &str, mut positions: impl Iterator<Item = usize> + Clone) -> bool {
+        let Some(at) = positions.next() else { return letters.is_empty() };
         let (Some(c), Some(sound)) = (self.chars.get(at), self.sounds.get(at)) else { return false };
         characters::readings(*c, *sound, at == 0)
             .filter_map(|reading| letters.strip_prefix(reading))
-            .any(|rest| self.is_spelt(rest, places.clone()))
+            .any(|rest| self.is_spelt(rest, positions.clone()))
     }
 }

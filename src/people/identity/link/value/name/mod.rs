@@ -111,8 +111,8 @@ impl Name {
 
     fn in_characters(folded: &[char]) -> Self {
         let (chars, sounds, ends) = characters_and_sounds(folded);
-        let is_heard = chars.iter().zip(&sounds).any(|(c, sound)| *c == WILD && *sound != UNREAD);
-        let term = if is_heard { hash(&(&chars, &sounds)) } else { hash(&chars) };
+        let has_pinyin_part = chars.iter().zip(&sounds).any(|(c, sound)| *c == WILD && *sound != UNREAD);
+        let term = if has_pinyin_part { hash(&(&chars, &sounds)) } else { hash(&chars) };
         let sorted = if sounds.contains(&UNREAD) { 0 } else { sorted(&sounds) };
         Self {
             chars,
@@ -202,8 +202,8 @@ impl Name {
     /// Returns whether both names refer to the same mother and may describe the same child in different terms.
     pub fn may_describe_the_child_of(&self, other: &Self) -> bool {
         let both = (self.kin != other.kin).then(|| self.as_described().zip(other.as_described())).flatten();
-        both.is_some_and(|((mother, child), (same, word))| {
-            mother == same && !mother.contains(&UNREAD) && child.may_be_one_child(word)
+        both.is_some_and(|((mother, child), (same, other_child))| {
+            mother == same && !mother.contains(&UNREAD) && child.may_be_one_child(other_child)
         })
     }
 
@@ -222,12 +222,12 @@ impl Name {
     pub fn is_reversed(&self, other: &Self) -> bool {
         let (one, another) = (&self.sounds[..], &other.sounds[..]);
         let same = one.iter().zip(another).take_while(|(one, other)| one == other).count();
-        let turns = |from: usize, to: usize| one[to..] == another[to..] && is_rotation(&one[from..to], &another[from..to]);
+        let is_rotated = |from: usize, to: usize| one[to..] == another[to..] && is_rotation(&one[from..to], &another[from..to]);
         let has_no_surname = |it: &Self| !it.in_letters && !it.has_parts() && !begins_with_surname(&it.chars);
         match self.own_length().max(other.own_length()) {
             _ if one.len() != another.len() || same == one.len() => false,
-            own @ 1.. if turns(0, own) => true,
-            _ if same > 0 => turns(same, one.len()),
+            given_length @ 1.. if is_rotated(0, given_length) => true,
+            _ if same > 0 => is_rotated(same, one.len()),
             _ => {
                 one.len() == 4
                     && has_no_surname(self)
@@ -309,7 +309,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_name_in_many_spellings() {
+    fn spellings_of_one_name_are_equal() {
         let plain = Name::read("张国强").unwrap();
         for text in ["張 國強", "张·国强", "　张国强 ", "张国强 ZHANG GUOQIANG"] {
             assert_eq!(Name::read(text).unwrap().term, plain.term, "{text}");
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn characters_that_a_system_lacks() {
+    fn normalises_characters_that_a_system_lacks() {
         let term = |text| Name::read(text).unwrap().term;
         assert_eq!(term("李\u{e863}"), term("李䶮"));
         assert_eq!(term("李\u{e000}"), term("李?"));
@@ -343,9 +343,9 @@ mod tests {
         assert_eq!(Name::read("赵?xuan").unwrap().chars.len(), 3);
     }
 
-    /// `孙(min)慧` was somebody's grandson, `邝(jing)慧` her twin 邝旻慧, and a tone was a character.
+    /// `孙(min)慧` is not a grandson, `邝(jing)慧` is not her twin 邝旻慧, and a tone digit is not a character.
     #[test]
-    fn a_syllable_in_brackets_or_with_its_tone_is_a_character() {
+    fn bracketed_or_toned_syllable_counts_as_a_character() {
         let term = |text: &str| Name::read(text).unwrap().term;
         for (text, same) in [
             ("孙(min)慧", "孙min慧"),
@@ -367,9 +367,9 @@ mod tests {
         assert!(!Name::read("儿子(li)").unwrap().kin.is_own());
     }
 
-    /// `WANG_FANG` was a masked 王小芳, and all who are called `NO_NAME` had one name.
+    /// `WANG_FANG` is not a masked 王小芳, and `NO_NAME` is a placeholder.
     #[test]
-    fn tones_and_lines_below_part_syllables() {
+    fn tone_digits_and_underscores_separate_syllables() {
         use crate::identity::link::value::placeholder_kind;
         for text in ["WANG_FANG", "wang2 fang1", "Wang2Fang1", "wang2_fang1"] {
             assert_eq!(Name::read(text), Name::read("WANG FANG"), "{text}");
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_long_names() {
+    fn normalises_the_dot_in_long_names() {
         let dotted = Name::read("艾力·买买提").unwrap();
         for dot in ["•", ".", "．", "・", "‧", "⸱", "-", "—"] {
             assert_eq!(Name::read(&format!("艾力{dot}买买提")).unwrap(), dotted, "{dot}");
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_relative_is_somebody_else() {
+    fn relative_differs_from_the_named_person() {
         let (mother, son) = (Name::read("王丽").unwrap(), Name::read("王丽之子").unwrap());
         assert_eq!(mother.chars, son.chars);
         assert!(mother.term != son.term && mother.sorted != son.sorted);

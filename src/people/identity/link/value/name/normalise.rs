@@ -98,8 +98,8 @@ pub(super) fn characters_and_sounds(folded: &[char]) -> (SmallVec<char, 4>, Smal
             at += run;
             // Skip the tone digit in 李MIN2慧. If it is an ordinal, the marks have it.
             let is_mixed = chars.first().is_some_and(|c| *c != WILD);
-            let is_heard = run > 1 && sounds.last().is_some_and(|sound| *sound != UNREAD);
-            at += usize::from(is_mixed && is_heard && folded.get(at).is_some_and(|c| TONES.contains(c)));
+            let is_pinyin_run = run > 1 && sounds.last().is_some_and(|sound| *sound != UNREAD);
+            at += usize::from(is_mixed && is_pinyin_run && folded.get(at).is_some_and(|c| TONES.contains(c)));
             continue;
         }
         // In 王某英, 某 masks a character.
@@ -229,7 +229,7 @@ mod tests {
     use super::super::Name;
 
     #[test]
-    fn a_sex_that_stands_apart_is_as_one_in_brackets() {
+    fn separate_sex_is_read_like_a_bracketed_one() {
         for text in ["王丽华 女", "王丽华/女", "王丽华，女", "王丽华\u{3000}女"] {
             assert_eq!(Name::read(text), Name::read("王丽华(女)"), "{text}");
         }
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mouth_is_a_box() {
+    fn kou_is_read_as_a_missing_character() {
         for (typed, shown) in [("赵玉口", "赵玉□"), ("赵口强", "赵□强"), ("赵囗", "赵□")] {
             assert_eq!(Name::read(typed), Name::read(shown), "{typed}");
         }

@@ -74,7 +74,7 @@ mod tests {
     const HERS: &str = "220171198203150243";
 
     #[test]
-    fn whose_a_label_says_it_is() {
+    fn label_decides_whose_number_it_is() {
         let class = |form: &str| classify(&form.replace('#', HERS), None, Some("李小红")).1;
         for form in
             "#(母亲) 母亲:# #（父） 监护人身份证号# #代 (代办)# #/家属 户主身份证# #(非本人) 用其子的# #(户主,非本人) #(mother) 母亲:M12345678"
@@ -91,18 +91,18 @@ mod tests {
     }
 
     #[test]
-    fn children_under_their_mothers_number_are_neither_one_nor_she() {
-        let lent = format!("{HERS}(母亲)");
+    fn children_under_their_mothers_number_stay_separate() {
+        let borrowed = format!("{HERS}(母亲)");
         let bare = |name, number| [name, number, "", "", "", ""];
-        check(&[bare("李小明", lent.as_str()), bare("李小红", lent.as_str())], &["0", "1"]);
-        check(&[bare("李小梅", HERS), bare("李小红", lent.as_str()), bare("", lent.as_str())], &["0", "1", "2"]);
-        let twin = |name| [name, lent.as_str(), "2019-05-06", "女", HOME, "14005802577"];
+        check(&[bare("李小明", borrowed.as_str()), bare("李小红", borrowed.as_str())], &["0", "1"]);
+        check(&[bare("李小梅", HERS), bare("李小红", borrowed.as_str()), bare("", borrowed.as_str())], &["0", "1", "2"]);
+        let twin = |name| [name, borrowed.as_str(), "2019-05-06", "女", HOME, "14005802577"];
         check(&[twin("李小明"), twin("李小红"), twin("李小红")], &["0", "1", "1"]);
     }
 
-    /// Without their numbers she was two persons, and namesakes of one birthday and home were one.
+    /// Without the number she would be split in two, and namesakes with one birth date and home would be merged.
     #[test]
-    fn a_place_in_the_household_leaves_a_person_her_number() {
+    fn household_role_label_keeps_the_number_as_evidence() {
         for form in "#(户主) 户主:# #(户主本人) #(本人,户主) #(非户主) #(妻) #(户主之女) #(第2代)".split(' ')
         {
             let hers = form.replace('#', HERS);
@@ -116,9 +116,9 @@ mod tests {
         check(&[twin("李小明"), twin("李小红")], &["0", "1"]);
     }
 
-    /// The mother herself was left without a number, and joined a namesake of her birthday and village.
+    /// Without the number, the mother would be linked to a namesake with her birth date and village.
     #[test]
-    fn beside_its_birthday_a_labelled_number_parts_namesakes_and_joins_nobody() {
+    fn labelled_number_with_its_birth_date_only_separates_namesakes() {
         let namesakes = "220171198203153866";
         let [hers, other] = [HERS, namesakes].map(|number| format!("{number}(母亲)"));
         let of = |name, number| [name, number, "1982-03-15", "女", HOME, ""];
@@ -129,9 +129,9 @@ mod tests {
     }
 
     #[test]
-    fn beside_a_relatives_name_the_label_changes_nothing() {
-        let lent = format!("母亲:{HERS}");
+    fn label_has_no_effect_beside_a_relatives_name() {
+        let borrowed = format!("母亲:{HERS}");
         let son = |number| ["邝雨之子", number, "", "", HOME, ""];
-        check(&[son(HERS), son(lent.as_str())], &["0", "0"]);
+        check(&[son(HERS), son(borrowed.as_str())], &["0", "0"]);
     }
 }

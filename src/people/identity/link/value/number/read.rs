@@ -86,12 +86,12 @@ impl Number {
         }
         let number = if length == 15 { Self::of_15(chars) } else { Self::of_any(chars, length) };
         // Clerks type such runs after the county code when a form requires a number. A whole family may share the result.
-        let goes_by = |run: &[u8], step: u8| run.windows(2).all(|pair| pair[0] != HIDDEN && pair[0] + step == pair[1]);
-        let has_run = || chars[..length].windows(PLACEHOLDER_RUN).any(|run| goes_by(run, 0) || goes_by(run, 1));
+        let has_step = |run: &[u8], step: u8| run.windows(2).all(|pair| pair[0] != HIDDEN && pair[0] + step == pair[1]);
+        let has_run = || chars[..length].windows(PLACEHOLDER_RUN).any(|run| has_step(run, 0) || has_step(run, 1));
         // Another placeholder is a birth date between zeros.
-        let is_filled = || has_run() || (length == 18 && chars.starts_with(b"000000"));
+        let is_placeholder = || has_run() || (length == 18 && chars.starts_with(b"000000"));
         match number.class {
-            Class::Bad if is_filled() => None,
+            Class::Bad if is_placeholder() => None,
             Class::Bad => Self::from_truncated(number.chars()).or(Some(number)),
             _ => Some(number),
         }
@@ -117,8 +117,8 @@ impl Number {
         if length == 18 && chars.ends_with(b"000\0\0") {
             // Clerks write four zeros after the birth date when they do not know the rest.
             let is_filled = chars[14] == b'0' && chars[..14].iter().all(u8::is_ascii_digit) && date(&chars).is_some();
-            let known = if is_filled { 14 } else { 15 };
-            chars[known..18].fill(HIDDEN);
+            let known_digits = if is_filled { 14 } else { 15 };
+            chars[known_digits..18].fill(HIDDEN);
             return Self { chars, length: 18, class: Class::Bad, birth: None, form: 0, may_be_uncut: is_valid, is_filled };
         }
         if !is_valid && birth.is_some() && is_made_up(&chars[6..18]) {
@@ -155,8 +155,8 @@ impl Number {
 
 /// Returns whether the last four digits are a placeholder such as 1234 or 8888. Taken literally, they would look like a twin
 /// of the true number. With the date 1900-01-01 nothing is known at all.
-fn is_made_up(behind_county: &[u8]) -> bool {
-    let (born, ending) = behind_county.split_at(8);
+fn is_made_up(after_county: &[u8]) -> bool {
+    let (born, ending) = after_county.split_at(8);
     (ending == b"1234" || ending.iter().all(|digit| *digit == ending[0])) && born != b"19000101"
 }
 
